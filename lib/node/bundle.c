@@ -3,6 +3,7 @@
 #include "node/bundle.h"
 
 #include "node/bundle_file.h"
+#include "node/bundle_tags.h"
 #include "secure/crypto.h"
 #include "state/state.h"
 #include "wire/message_snapshot.h"
@@ -12,7 +13,8 @@
 /* Maximum number of entries that bundle_expand() adds to a bundle's version vector. */
 #define MSY_BUNDLE_EPOCHS_MAX 4096u
 
-/* Reads the version vector of the bundle at path, which must belong to the space. */
+/* Reads the version vector and tag requests of the bundle at path, which must belong to the
+ * space. */
 static meshsync_status bundle_base(struct msy_bundle *base, const char *path,
                                    const meshsync_space *space)
 {
@@ -28,8 +30,12 @@ static meshsync_status bundle_base(struct msy_bundle *base, const char *path,
     }
     while (status == MESHSYNC_OK) {
         status = msy_bundle_next(base, &type, &content);
+        if (status == MESHSYNC_OK && type == MSY_MESSAGE_TAG) {
+            status = msy_bundle_note_tag_request(base, content);
+            continue;
+        }
         if (status != MESHSYNC_OK || type != MSY_MESSAGE_VECTOR) {
-            break; /* All VECTOR messages are at the start of the file. */
+            break; /* These messages are at the start of the file. */
         }
         if (!msy_message_get_tips(content, &tips)) {
             return msy_bundle_malformed(base);
@@ -43,15 +49,6 @@ static meshsync_status bundle_base(struct msy_bundle *base, const char *path,
 
 /* ---- Writing ---- */
 
-static meshsync_status bundle_flush(struct msy_bundle *bundle)
-{
-    meshsync_status status =
-        msy_file_write(&bundle->file, bundle->buf.data, bundle->buf.len, bundle->at, bundle->error);
-    bundle->at += bundle->buf.len;
-    msy_buf_reset(&bundle->buf);
-    return status;
-}
-
 static meshsync_status bundle_put_vector(struct msy_bundle *bundle)
 {
     const struct msy_vector *vector = &bundle->vector;
@@ -62,7 +59,7 @@ static meshsync_status bundle_put_vector(struct msy_bundle *bundle)
         status = msy_message_put_tips(&bundle->buf, MSY_MESSAGE_VECTOR, BUNDLE_CHANNEL,
                                       n < left ? 1 : 0, vector->tips + at, n);
         if (status == MESHSYNC_OK) {
-            status = bundle_flush(bundle);
+            status = msy_bundle_flush(bundle);
         }
         at += n;
     }
@@ -162,7 +159,7 @@ static meshsync_status bundle_plan(const struct msy_bundle *bundle, struct msy_s
 /* Writes the message in bundle->buf, if `status` says that it was built. */
 static meshsync_status bundle_emit(struct msy_bundle *bundle, meshsync_status status)
 {
-    return status == MESHSYNC_OK ? bundle_flush(bundle) : bundle_unreadable(bundle, status);
+    return status == MESHSYNC_OK ? msy_bundle_flush(bundle) : bundle_unreadable(bundle, status);
 }
 
 static meshsync_status bundle_put_image(struct msy_bundle *bundle, const struct msy_pins *pins,
@@ -297,16 +294,20 @@ static meshsync_status bundle_put_all(struct msy_bundle *bundle, struct msy_stre
                         meshsync_strerror(status));
     }
     status = bundle_put_vector(bundle);
+    status = status == MESHSYNC_OK ? msy_bundle_put_tag_requests(bundle, txn, pins.space) : status;
     if (status == MESHSYNC_OK && theirs != NULL) {
         status = bundle_put_snapshots(bundle, pins, theirs, complete ? NULL : after);
     }
     if (status == MESHSYNC_OK && !complete) { /* Only the changes after the images remain. */
         msy_stream_fini(stream);
         stream->gaps = MSY_GAPS_SKIP;
-        status = msy_history_vector(txn, pins.space, theirs);
+        struct msy_vector now; /* Unlike bundle->vector, it has only the tips. */
+        msy_vector_init(&now, bundle->alloc);
+        status = msy_history_vector(txn, pins.space, &now);
         if (status == MESHSYNC_OK) {
-            status = msy_stream_plan(stream, txn, pins.space, after, theirs->tips, theirs->count);
+            status = msy_stream_plan(stream, txn, pins.space, after, now.tips, now.count);
         }
+        msy_vector_fini(&now);
         status = status == MESHSYNC_OK ? status : bundle_unreadable(bundle, status);
     }
     while (status == MESHSYNC_OK && stream->count > 0) {
@@ -332,7 +333,7 @@ static meshsync_status bundle_finish(struct msy_bundle *bundle)
 /* Reads everything in one transaction, as a backup does. Compaction could otherwise release an
  * image or discard a change while the file is being written. */
 static meshsync_status bundle_fill(struct msy_bundle *bundle, meshsync_space *space,
-                                   struct msy_vector *theirs, enum msy_bundle_content content)
+                                   struct msy_bundle *base, enum msy_bundle_content content)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_stream stream;
@@ -347,8 +348,9 @@ static meshsync_status bundle_fill(struct msy_bundle *bundle, meshsync_space *sp
     msy_stream_init(&stream, bundle->alloc);
     msy_vector_init(&after, bundle->alloc);
     stream.space = msy_space_in(txn, space->number);
-    status =
-        bundle_put_all(bundle, &stream, txn, content == MSY_BUNDLE_CHANGES ? theirs : NULL, &after);
+    status = bundle_put_all(bundle, &stream, txn,
+                            content == MSY_BUNDLE_CHANGES ? &base->vector : NULL, &after);
+    status = status == MESHSYNC_OK ? msy_bundle_put_tags(bundle, txn, stream.space, base) : status;
     msy_node_end_read(txn);
     msy_vector_fini(&after);
     msy_stream_fini(&stream);
@@ -400,7 +402,7 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
         status = msy_file_create(&bundle.file, path, space->node->options.path, error);
     }
     if (status == MESHSYNC_OK) {
-        status = bundle_fill(&bundle, space, &theirs.vector, content);
+        status = bundle_fill(&bundle, space, &theirs, content);
         status = msy_file_finish(&bundle.file, path, status, error);
     }
     *info = bundle.info;

@@ -2,6 +2,7 @@
 /* Checks a bundle file, and applies its signed snapshots and changes to a space. */
 #include "node/bundle_file.h"
 #include "node/bundle_install.h"
+#include "node/bundle_tags.h"
 #include "secure/crypto.h"
 #include "wire/message_snapshot.h"
 
@@ -130,7 +131,7 @@ static meshsync_status bundle_gather(struct msy_bundle *bundle, const meshsync_s
                                                             : bundle_submit(bundle, space, work);
 }
 
-/* Applies all changes to the space. If space is NULL, only checks and counts them. */
+/* Applies all changes and tags to the space. If space is NULL, only checks and counts them. */
 static meshsync_status bundle_read_all(struct msy_bundle *bundle, const meshsync_space *space)
 {
     struct msy_work *work = NULL;
@@ -141,6 +142,9 @@ static meshsync_status bundle_read_all(struct msy_bundle *bundle, const meshsync
     while (status == MESHSYNC_OK) {
         if (type == MSY_MESSAGE_CHANGES) {
             status = bundle_gather(bundle, space, &work, content);
+        } else if (type == MSY_MESSAGE_TAG) { /* A tag's pages need the changes before them. */
+            status = space != NULL ? bundle_submit(bundle, space, &work) : MESHSYNC_OK;
+            status = status == MESHSYNC_OK ? msy_bundle_apply_tag(bundle, space, content) : status;
         } else if (type != MSY_MESSAGE_VECTOR && type != MSY_MESSAGE_IMAGE &&
                    type < MSY_MESSAGE_TYPE_OPTIONAL) {
             status = msy_bundle_malformed(bundle);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens bundle files and reads their messages. */
+/* Opens bundle files, and reads and writes their messages. */
 #include "node/bundle_file.h"
 
 #include "secure/crypto.h"
@@ -17,6 +17,7 @@ void msy_bundle_init(struct msy_bundle *bundle, struct msy_alloc *alloc, meshsyn
     bundle->error = error;
     msy_buf_init(&bundle->buf, alloc, (size_t)2 * MSY_MESSAGE_BYTES_MAX);
     msy_vector_init(&bundle->vector, alloc);
+    msy_buf_init(&bundle->wanted, alloc, SIZE_MAX / 2);
     bundle->alloc = alloc;
     msy_buf_init(&bundle->hashes, alloc, (size_t)MSY_CHANGE_OPS_MAX * MSY_CHANGE_HASH_BYTES);
 }
@@ -29,6 +30,7 @@ void msy_bundle_fini(struct msy_bundle *bundle)
         msy_free(bundle->alloc, bundle->change, sizeof *bundle->change);
     }
     msy_buf_fini(&bundle->hashes);
+    msy_buf_fini(&bundle->wanted);
     msy_buf_fini(&bundle->buf);
     msy_vector_fini(&bundle->vector);
 }
@@ -99,5 +101,14 @@ meshsync_status msy_bundle_next(struct msy_bundle *bundle, uint8_t *type, meshsy
     bundle->buf.len = len;
     bundle->at += len;
     *content = msy_buf_bytes(&bundle->buf);
+    return status;
+}
+
+meshsync_status msy_bundle_flush(struct msy_bundle *bundle)
+{
+    meshsync_status status =
+        msy_file_write(&bundle->file, bundle->buf.data, bundle->buf.len, bundle->at, bundle->error);
+    bundle->at += bundle->buf.len;
+    msy_buf_reset(&bundle->buf);
     return status;
 }

@@ -39,6 +39,7 @@ struct msy_bundle {
     struct msy_change *change; /* Scratch space for checking a change before it is written.
                                   Owned. */
     struct msy_buf hashes;     /* Scratch space for the op hashes of the change being checked. */
+    struct msy_buf wanted;     /* The tags that the file requests or has (bundle_tags.c). */
     struct msy_alloc *alloc;
     bool trusted; /* True if the user trusts the file. Only then may it contain changes whose values
                      were removed by an erasure. */
@@ -52,6 +53,8 @@ meshsync_status msy_bundle_open(struct msy_bundle *bundle, const meshsync_node *
                                 const char *path);
 /* Reads the next message into bundle->buf. Returns E_END after the last message. */
 meshsync_status msy_bundle_next(struct msy_bundle *bundle, uint8_t *type, meshsync_bytes *content);
+/* Writes bundle->buf at the current offset, and empties it. */
+meshsync_status msy_bundle_flush(struct msy_bundle *bundle);
 /* Reports that the last message read is malformed. Returns E_PROTOCOL. */
 meshsync_status msy_bundle_malformed(const struct msy_bundle *bundle);
 

@@ -87,10 +87,9 @@ static meshsync_status install_call(const meshsync_space *space, enum msy_replic
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", answer.error.message);
 }
 
-/* Lets background work advance. A simulated writer runs only during a call, and a call also reveals
- * a writer that has stopped, so this function sometimes submits an empty batch. */
-static meshsync_status install_pause(const meshsync_space *space, uint64_t polls,
-                                     meshsync_error *error)
+/* A simulated writer runs only during a call, and a call also reveals a writer that has stopped, so
+ * this function sometimes submits an empty batch. */
+meshsync_status msy_bundle_pause(const meshsync_space *space, uint64_t polls, meshsync_error *error)
 {
     meshsync_node *node = space->node;
     uint32_t result = 0;
@@ -113,7 +112,7 @@ meshsync_status msy_bundle_offer(const meshsync_space *space, meshsync_bytes cer
         status = install_call(space, MSY_REPLICA_OFFER, certificate, NULL, &answer, error);
         struct install_view view = {.building = answer == MSY_OFFER_ADOPTING};
         for (uint64_t polls = 0; status == MESHSYNC_OK && view.building; polls++) {
-            status = install_pause(space, polls, error);
+            status = msy_bundle_pause(space, polls, error);
             status =
                 status == MESHSYNC_OK ? install_look(space, certificate, &view, error) : status;
         }
@@ -202,7 +201,7 @@ meshsync_status msy_bundle_await(const meshsync_space *space, meshsync_bytes cer
     for (uint64_t polls = 0;
          status == MESHSYNC_OK && view.staging.state == MSY_STAGING_COMPLETE && !view.staging.waits;
          polls++) {
-        status = install_pause(space, polls, error);
+        status = msy_bundle_pause(space, polls, error);
         status = status == MESHSYNC_OK ? install_look(space, certificate, &view, error) : status;
     }
     *waits = status == MESHSYNC_OK && !view.held && view.staging.state == MSY_STAGING_COMPLETE;

@@ -20,5 +20,8 @@ meshsync_status msy_bundle_stage(const meshsync_space *space, meshsync_bytes cer
  * that another image may have. */
 meshsync_status msy_bundle_await(const meshsync_space *space, meshsync_bytes certificate,
                                  bool *waits, meshsync_error *error);
+/* Lets background work advance. `polls` counts the earlier calls of the same wait. */
+meshsync_status msy_bundle_pause(const meshsync_space *space, uint64_t polls,
+                                 meshsync_error *error);
 
 #endif

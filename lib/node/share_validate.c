@@ -93,7 +93,13 @@ meshsync_status msy_share_validate(struct msy_work *work, meshsync_error *error)
     struct validation check = {.work = work};
     struct msy_intent intent;
     struct msy_image_batch batch;
+    struct msy_tag_page page;
     size_t at = 0;
+    if (work->event.type == MSY_REPLICA_TAG &&
+        (!msy_tag_page_parse(work->event.bytes, &page) || page.base == MSY_BASE_OWN ||
+         page.serial != MSY_PAGE_SERIAL_ANSWERED)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "the owner refused a malformed page of a tag");
+    }
     if (work->event.type == MSY_REPLICA_IMAGE && !msy_image_batch_read(work->event.bytes, &batch)) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "the owner refused malformed rows of a snapshot");

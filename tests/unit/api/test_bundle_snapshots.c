@@ -275,6 +275,47 @@ static void test_concurrent_snapshots(void **state)
     assert_converged(2, 1);
 }
 
+static meshsync_status read_tag(int at, const char *tag, const char *key, const char *value)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    meshsync_bytes part;
+    const meshsync_path path = api_path(&part, key, NULL);
+    const meshsync_status status = meshsync_snapshot_open_at(spaces[at], tag, &snapshot, &error);
+    if (status == MESHSYNC_OK) {
+        API_OK(meshsync_get(snapshot, "r", &path, &entry, &error));
+        assert_true(msy_bytes_equal(entry.value.bytes, meshsync_bytes_of(value)));
+        meshsync_snapshot_close(snapshot);
+    }
+    return status;
+}
+
+static void test_older_tags_are_carried(void **state)
+{
+    (void)state;
+    api_put(spaces[0], "same", "unchanged");
+    (void)carry(0, 2);
+    put_large_values();
+    api_put(spaces[0], "k", "first");
+    API_OK(meshsync_tag_create(spaces[0], "v1", NULL, NULL, NULL, &error));
+    put_large_values();
+    api_put(spaces[0], "k", "second");
+    API_OK(meshsync_tag_create(spaces[0], "v2", NULL, NULL, NULL, &error));
+    overwrite_and_compact(spaces[0], "k", "now");
+    assert_int_equal(carry(0, 1).installed, 1);
+    API_OK(read_tag(1, "v1", "k", "first"));
+    API_OK(read_tag(1, "v1", "same", "unchanged"));
+    API_OK(read_tag(1, "v2", "k", "second"));
+
+    /* This node has overwritten a value that the differences leave out, so it asks again. */
+    api_put(spaces[2], "same", "overwritten");
+    assert_int_equal(carry(1, 2).installed, 1);
+    assert_int_not_equal(read_tag(2, "v1", "same", "unchanged"), MESHSYNC_OK);
+    assert_int_equal(carry(1, 2).snapshots, 0);
+    API_OK(read_tag(2, "v1", "same", "unchanged"));
+    API_OK(read_tag(2, "v2", "k", "second"));
+}
+
 static void test_erased_values_need_no_trust(void **state)
 {
     meshsync_erase_report report = {.size = sizeof report};
@@ -362,6 +403,8 @@ static void test_a_client_process_installs(void **state)
     meshsync_node *client = NULL;
     meshsync_space *space = NULL;
     (void)state;
+    api_put(spaces[0], "k", "tagged");
+    API_OK(meshsync_tag_create(spaces[0], "v1", NULL, NULL, NULL, &error));
     overwrite_and_compact(spaces[0], "k", "v");
     (void)create(0, 1);
     API_OK(meshsync_node_share(nodes[1], 0, &error));
@@ -373,6 +416,7 @@ static void test_a_client_process_installs(void **state)
     assert_int_equal(apply(client).installed, 1);
     expect(space, "k", "v");
     expect(spaces[1], "k", "v");
+    API_OK(read_tag(1, "v1", "k", "tagged"));
     assert_int_equal(meshsync_node_close(client), MESHSYNC_OK);
 }
 
@@ -437,6 +481,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_node_with_every_change_adopts, setup_version_1,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_concurrent_snapshots, setup_version_1, teardown),
+        TEST(test_older_tags_are_carried),
         TEST(test_erased_values_need_no_trust),
         TEST(test_an_altered_bundle_installs_nothing),
         TEST(test_staged_rows_are_skipped),

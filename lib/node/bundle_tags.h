@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Carries tags in bundles, as the TAG messages that a peer would request and send. */
+#ifndef MSY_NODE_BUNDLE_TAGS_H
+#define MSY_NODE_BUNDLE_TAGS_H
+
+#include "node/bundle_file.h"
+
+/* Writes a request for each tag that this node must fetch. */
+meshsync_status msy_bundle_put_tag_requests(struct msy_bundle *bundle, struct msy_store_txn *txn,
+                                            uint32_t space);
+/* Adds the content of a base's TAG message to base->wanted if it is a request. Returns E_END if it
+ * is not. */
+meshsync_status msy_bundle_note_tag_request(struct msy_bundle *base, meshsync_bytes content);
+/* Writes the tags that `base` requested. If the bundle has an image, also writes the tags whose
+ * changes the creator of `base` lacks. */
+meshsync_status msy_bundle_put_tags(struct msy_bundle *bundle, struct msy_store_txn *txn,
+                                    uint32_t space, const struct msy_bundle *base);
+/* Handles the content of a TAG message. If `space` is NULL, only checks it. */
+meshsync_status msy_bundle_apply_tag(struct msy_bundle *bundle, const meshsync_space *space,
+                                     meshsync_bytes content);
+
+#endif
