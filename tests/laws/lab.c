@@ -185,7 +185,7 @@ static bool lab_was_failed(struct lab *lab, struct lab_replica *replica, meshsyn
     }
     plan->armed = false;
     plan->left = 0;
-    if (!plan->fired || lab_was_told(lab, status)) {
+    if (!plan->fired || lab_was_told(lab, status) || fail_plan_tolerated(plan, status)) {
         return false;
     }
     lab_note(lab, "%s failed with %s", fail_op_name(plan->op), meshsync_status_name(plan->status));
@@ -204,6 +204,7 @@ void lab_machine_open(struct lab *lab, struct lab_replica *replica)
     uint8_t before[32] = {0};
     struct msy_replica_options options = {.alloc = &lab->alloc,
                                           .store = replica->store,
+                                          .log = fail_plan_log(lab->plan),
                                           .identity = replica->identity,
                                           .verified = lab->verified,
                                           .entropy = msy_prng_entropy(&replica->prng),
