@@ -354,10 +354,14 @@ struct compact_job {
 static meshsync_status compact_rounds(struct compact_job *job, struct compact_plan *plan,
                                       meshsync_error *error)
 {
+    const uint64_t from = plan->from;
     const uint64_t first = plan->keep.lsn;
     meshsync_status status = compact_round(job->space, plan, job->requested, job->report, error);
     if (status == MESHSYNC_OK) {
         status = compact_plan(job->space, plan, error);
+    }
+    if (plan->from == from) { /* The planned changes had no data, so nobody sealed them. */
+        job->report->looked_at = 0;
     }
     if (status == MESHSYNC_OK && job->requested && !job->waited && compact_awaits_signer(plan)) {
         job->waited = true;

@@ -191,7 +191,22 @@ def by_policy(checks):
         checks.equal(first.run("collection", "home", "notes", "--history", "7").code, 2, "no span")
 
 
+def repeated(checks):
+    """The deletion of a tag has no data, so no snapshot is signed for it."""
+    with Place("compact-again") as place:
+        node = place.node("node")
+        node.run("space", "create", "home")
+        node.run("collection", "home", "notes", "--type", "register")
+        node.run("put", "home", "notes", "k", "v")
+        node.run("tag", "home", "v1")
+        checks.that(node.json("space", "compact", "home").one()["looked_at"] > 0, "it examines")
+        node.run("tag", "home", "v1", "--delete")
+        node.run("space", "compact", "home")
+        checks.equal(node.json("space", "compact", "home").one()["looked_at"], 0, "nothing is left")
+
+
 def test(checks):
+    repeated(checks)
     by_policy(checks)
     mesh(checks, "--version", "1")
     mesh(checks, "--version", "2", "--compactable")
