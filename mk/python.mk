@@ -90,6 +90,8 @@ python-campaign: wheel $(addsuffix /packages,$(PYTHON_VENV) $(PYTHON_VENV_NEW) $
 	@$(PYTHON_VENV_NEW)/bin/pip $(PYTHON_INSTALL_WHEEL)
 	@PATH=$(abspath $(PYTHON_VENV_NEW)/bin) $(PYTHON_TEST_WHEEL) -k 'not resume' \
 	    $(call python_tests,columns fsspec* integrations lineage load_* round_trip* rows sites)
+	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_VENV_NEW)/bin/python tests/compat/old_programs.py \
+	    0.2 integrations
 	@$(PYTHON_VENV_FEAST)/bin/pip $(PYTHON_INSTALL_WHEEL)
 	@PATH=$(abspath $(PYTHON_VENV_FEAST)/bin) $(PYTHON_TEST_WHEEL) $(call python_tests,feast*)
 	@$(MAKE) python-sdist python-git
