@@ -99,6 +99,7 @@ TESTS := \
     tests/unit/api/test_arrays.c \
     tests/unit/api/test_backup.c \
     tests/unit/api/test_bundle.c \
+    tests/unit/api/test_bundle_snapshots.c \
     tests/unit/api/test_compact.c \
     tests/unit/api/test_compacted_reads.c \
     tests/unit/api/test_diff.c \
@@ -174,6 +175,7 @@ TESTS := \
     tests/unit/replica/test_early_push.c \
     tests/unit/replica/test_install.c \
     tests/unit/replica/test_install_faults.c \
+    tests/unit/replica/test_install_previous_copy.c \
     tests/unit/replica/test_install_schedules.c \
     tests/unit/replica/test_pending.c \
     tests/unit/replica/test_pinned_tags.c \
