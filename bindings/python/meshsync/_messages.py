@@ -8,7 +8,6 @@ from __future__ import annotations
 REPLACEMENTS = {
     "commit with the option mass": "pass mass=True to space.txn() or space.undo()",
     "or upgrade anyway": "or call space.upgrade(anyway=True)",
-    "(space leave --erase)": "with space.leave(erase=True)",
     'pass it as "to"': "call space.undo(to=...)",
     "use meshsync_collection_find()": "pass the result of snapshot.freeze() instead of the table",
     "question: a path needs a collection": "key was given without a table: pass table as well",
