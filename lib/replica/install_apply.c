@@ -187,7 +187,8 @@ static meshsync_status apply_choose_ops(struct msy_install_job *job, const struc
     for (uint32_t i = 0; i < change->dead.len * 8 && status == MESHSYNC_OK; i++) {
         bool dead = i < change->parsed.ops_count && apply_is_dead(change, i);
         struct msy_op *op = &change->parsed.ops[i < change->parsed.ops_count ? i : 0];
-        if (i >= change->parsed.ops_count) {
+        if (i >= change->parsed.ops_count ||
+            (op->form == MSY_OP_INTACT && op->kind == MSY_OP_ERASE)) {
             dead = false;
         } else if (op->form != MSY_OP_INTACT) {
             const bool live = op->form == MSY_OP_REDACTED && join->covered && !dead;
@@ -196,8 +197,6 @@ static meshsync_status apply_choose_ops(struct msy_install_job *job, const struc
         } else if (op->kind == MSY_OP_CLEAR) {
             dead = cleared;
             op->kind = cleared && trusted ? MSY_OP_ERASE : op->kind;
-        } else if (op->kind == MSY_OP_ERASE) {
-            dead = false;
         } else if (dead || (op->kind == MSY_OP_ADD && summed)) {
             op->kind = MSY_OP_ERASE;
         }
