@@ -363,7 +363,7 @@ bool msy_replica_frees_space(const struct msy_replica_event *events, uint32_t co
     for (uint32_t i = 0; i < count && removes; i++) {
         removes =
             events[i].type == MSY_REPLICA_SWEEP || events[i].type == MSY_REPLICA_COMPACT ||
-            events[i].type == MSY_REPLICA_ERASURE ||
+            events[i].type == MSY_REPLICA_ERASURE || events[i].type == MSY_REPLICA_OFFER ||
             (events[i].type == MSY_REPLICA_LEAVE && events[i].erase != 0) ||
             (events[i].type == MSY_REPLICA_CHANGES && replica_only_control(events[i].bytes)) ||
             (events[i].type == MSY_REPLICA_COMMIT && replica_commit_frees_space(events[i].request));
