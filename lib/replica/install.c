@@ -222,6 +222,18 @@ static meshsync_status install_step(struct msy_replica *replica,
     return status == MESHSYNC_OK && job->problem != 0 ? install_fail(job, old) : status;
 }
 
+/* Damaged rows of a download must not prevent opening the store or leaving the space. */
+static meshsync_status install_tolerate(const struct msy_replica *replica, uint32_t space,
+                                        meshsync_status status)
+{
+    if (status != MESHSYNC_E_STORE_CORRUPT) {
+        return status;
+    }
+    msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                  "ignoring a damaged snapshot download of space %u", space);
+    return MESHSYNC_OK;
+}
+
 /* Finds a space with images to install, or with a hidden copy from before a restart. */
 static meshsync_status install_find(struct msy_replica *replica, struct msy_space_state **found,
                                     bool *leftover)
@@ -236,7 +248,7 @@ static meshsync_status install_find(struct msy_replica *replica, struct msy_spac
         if (status == MESHSYNC_OK) {
             status = install_complete(replica, space->number, list, &count);
         }
-        if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT) {
+        if (install_tolerate(replica, space->first, status) != MESHSYNC_OK) {
             return status;
         }
         *leftover = note.hidden != 0;
@@ -326,7 +338,7 @@ meshsync_status msy_install_leave(struct msy_replica *replica, struct msy_space_
     if (status == MESHSYNC_OK && erase) {
         status = msy_install_drop_kept(replica, space);
     }
-    status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Leaving must work. */
+    status = install_tolerate(replica, space->first, status);
     return status == MESHSYNC_OK && erase ? msy_space_unmap(replica->txn, space->first) : status;
 }
 
@@ -342,7 +354,7 @@ meshsync_status msy_install_open(struct msy_replica *replica)
     }
     for (uint32_t i = 0; i < replica->spaces_count && count == 0 && status == MESHSYNC_OK; i++) {
         status = msy_staging_list(replica->txn, replica->spaces[i].number, list, &count);
-        status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+        status = install_tolerate(replica, replica->spaces[i].first, status);
     }
     if (status == MESHSYNC_OK && count > 0 &&
         (status = msy_install_state(replica)) == MESHSYNC_OK) {

@@ -58,8 +58,10 @@ static meshsync_status feed_fresh(struct msy_feed_reader *feed, struct msy_store
     feed->outdated = false;
     if (status == MESHSYNC_OK) {
         struct msy_schema schema;
-        feed->was_empty =
-            msy_schema_next(txn, feed->space, msy_bytes(NULL, 0), &schema) == MESHSYNC_E_END;
+        status = msy_schema_next(txn, feed->space, msy_bytes(NULL, 0), &schema);
+        feed->was_empty = status == MESHSYNC_E_END;
+    }
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
         status = msy_watermarks_read(txn, feed->space, MSY_WATERMARKS_LOWEST, &watermark);
         feed->watermark = watermark.lsn;
     }

@@ -34,13 +34,17 @@ static uint32_t forget_in_steps(struct lab_replica *replica, uint64_t until)
                                             .space = replica->space,
                                             .id = 1,
                                             .lsn = until,
+                                            .ask_bytes = 1, /* Sign a snapshot first. */
                                             .limiter = &brake};
     const struct msy_replica_effect *done = NULL;
     uint32_t count = 0;
     do {
         lab_step(&schedule_lab, replica, &event, 1, NULL, NULL);
         done = schedule_lab.effects.items;
-        assert_int_equal(schedule_lab.effects.count, 1);
+        while (done->type != MSY_REPLICA_DONE) {
+            done += 1;
+            assert_true(done < schedule_lab.effects.items + schedule_lab.effects.count);
+        }
         count += done->accepted;
         if (done->status == MESHSYNC_E_STORE_CORRUPT && schedule_lab.plan != NULL) {
             continue; /* The store that fails on purpose did. */

@@ -103,7 +103,7 @@ static void reached_states(const struct world_counts *counts)
         {"state: key removed", counts->tombs},
         {"state: reply to what was read", counts->replies},
         {"state: joined again", counts->joins},
-        {"state: name of a forgotten change", counts->names},
+        {"state: snapshot installed", counts->installs},
         {"work: operations", counts->ops},
         {"work: commits acknowledged", counts->acked},
         {"work: samples checked", counts->samples},

@@ -2,7 +2,7 @@
 /*
  * Tests that a mesh converges while its nodes compact independently. Clients write, overwrite and
  * delete, and nodes go offline for long periods or lose power. One node runs an older release
- * without stubs until the end, one joins after most history is compacted, and one has a corrupt
+ * without snapshots until the end, one joins after most history is compacted, and one has a corrupt
  * state. In every second run, the founder upgrades the space midway, after which nodes compact only
  * the changes that it has acknowledged.
  *
@@ -210,20 +210,20 @@ static void test_all_show_what_lives(void **state)
     uint64_t count = number_of("MESHSYNC_FORGOTTEN", COURSES_DEFAULT);
     const uint64_t base = number_of("MESHSYNC_SEED", SEED_BASE);
     uint64_t forgets = 0;
-    uint64_t names = 0;
+    uint64_t installs = 0;
     (void)state;
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
         play(base + i);
         forgets += world.counts.forgets;
-        names += world.counts.names;
+        installs += world.counts.installs;
         world_close(&world);
     }
-    print_message("%llu courses from seed %llu: nodes forgot %llu times, %llu names taken, %llu "
+    print_message("%llu courses from seed %llu: nodes forgot %llu times, %llu installs, %llu "
                   "damaged states, %llu earlier programs\n",
                   (unsigned long long)count, (unsigned long long)base, (unsigned long long)forgets,
-                  (unsigned long long)names, (unsigned long long)damaged,
+                  (unsigned long long)installs, (unsigned long long)damaged,
                   (unsigned long long)old_ones);
-    assert_true(count < COURSES_DEFAULT || (names > 0 && damaged > 0 && old_ones > 0));
+    assert_true(count < COURSES_DEFAULT || (installs > 0 && damaged > 0 && old_ones > 0));
 }
 
 int main(void)

@@ -262,8 +262,8 @@ static void forget(uint32_t group)
     }
 }
 
-/* All had compacted. A removal brings back what the device had replaced, and newcomers get names:
- * from members that may delete, since a name can take a value away. */
+/* All had compacted. A removal brings back what the device had replaced, and newcomers get the
+ * snapshots from any member, even a reader. */
 static void test_compacted_before(void **state)
 {
     (void)state;
@@ -286,7 +286,7 @@ static void test_compacted_before(void **state)
     club_same(F, club_newcomer(B, 1));
     club_same(F, club_newcomer(B, 2));
     const uint32_t late = club_newcomer(C, 1);
-    assert_false(club_has(late, "kept"));
+    club_same(F, late);
     assert_int_equal(meshsync_sim_heal(club, (meshsync_sim_pair){late, A}), MESHSYNC_OK);
     assert_int_equal(meshsync_sim_heal(club, (meshsync_sim_pair){A, late}), MESHSYNC_OK);
     assert_int_equal(meshsync_sim_dial(club, (meshsync_sim_pair){late, A}), MESHSYNC_OK);
@@ -296,8 +296,8 @@ static void test_compacted_before(void **state)
     meshsync_sim_free(club);
 }
 
-/* B compacts what D wrote, while the founder upgrades and removes D. B cannot bring back what D had
- * replaced, and says so. */
+/* B compacts what D wrote, while the founder upgrades and removes D. B's snapshot seals D's
+ * changes, so they count on every node. */
 static void test_compacted_meanwhile(void **state)
 {
     (void)state;
@@ -313,7 +313,8 @@ static void test_compacted_meanwhile(void **state)
     assert_int_equal(put_out(D), MESHSYNC_OK);
     club_link_groups(BIT_B, BIT_ALL, true);
     club_run(5 * MINUTE_MS);
-    assert_true((told_lost & BIT_B) != 0);
+    assert_int_equal(told_lost, 0);
+    club_same(F, B);
     club_put(B, "goes on");
     club_run(5 * MINUTE_MS);
     club_all_show(BIT_ALL & ~BIT_D, "goes on", true);

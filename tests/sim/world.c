@@ -82,7 +82,7 @@ bool world_chance(struct world *world, uint32_t percent)
     return world_draw(world, 100) < percent;
 }
 
-static void world_follow_node(struct world *world, uint32_t node);
+static void world_follow_node(struct world *world, uint32_t node, bool installs);
 
 /* Nothing that the faults do is a reason for one but clocks that are far off: nobody here is
  * malicious. */
@@ -102,7 +102,7 @@ static void world_committed(void *user, uint32_t node, uint64_t lsn_first, uint6
     (void)lsn_first;
     (void)lsn_last;
     for (; world != NULL && world->followed; world = world->beside) {
-        world_follow_node(world, node);
+        world_follow_node(world, node, false);
     }
 }
 
@@ -273,15 +273,24 @@ static void world_count_change(struct world *world, const struct model_change *c
     }
 }
 
+static void world_check_causes(struct world *world, uint32_t node, uint32_t index)
+{
+    const struct model_change *change = &world->model.changes[index];
+    for (uint32_t i = 0; i < change->causes_count; i++) {
+        if (change->causes[i] < 0 ||
+            !model_set_has(&world->nodes[node].accepted, (uint32_t)change->causes[i])) {
+            world_fail(world, "node %u took change %u before its cause %d", node, index,
+                       change->causes[i]);
+        }
+    }
+}
+
 static void world_take(struct world *world, uint32_t node, uint64_t lsn,
                        const struct msy_record *record)
 {
     struct world_node *known = &world->nodes[node];
     uint32_t before = world->model.count;
-    const bool name = msy_record_is_stub(record); /* It was seen whole when it was new. */
-    int32_t index = name ? model_find_hash(&world->model, record->hash)
-                         : model_add(&world->model, record->change);
-    world->counts.names += name ? 1 : 0;
+    int32_t index = model_add(&world->model, record->change);
     if (index < 0) {
         world_fail(world, "record %llu of node %u does not parse", (unsigned long long)lsn, node);
     }
@@ -289,14 +298,7 @@ static void world_take(struct world *world, uint32_t node, uint64_t lsn,
     if (world->model.count > before) {
         world_count_change(world, change);
     }
-    /* A name does not tell what its change built on. Who owes for it lacks that, perhaps. */
-    for (uint32_t i = 0; i < change->causes_count && !name; i++) {
-        if (change->causes[i] < 0 ||
-            !model_set_has(&known->accepted, (uint32_t)change->causes[i])) {
-            world_fail(world, "node %u took change %d before its cause %d", node, index,
-                       change->causes[i]);
-        }
-    }
+    world_check_causes(world, node, (uint32_t)index);
     if (!model_stamp_follows(&world->model, (uint32_t)index)) {
         world_fail(world, "change %d is stamped before one of its causes", index);
     }
@@ -306,7 +308,43 @@ static void world_take(struct world *world, uint32_t node, uint64_t lsn,
     model_set_put(&known->accepted, (uint32_t)index);
 }
 
-static void world_follow_node(struct world *world, uint32_t node)
+/* Follows a node that has installed a snapshot. It now has every change that its new copy stores or
+ * has discarded. These must include all that it had before, and the causes of each. */
+static void world_take_copy(struct world *world, uint32_t node, struct msy_store_txn *txn)
+{
+    struct world_node *known = &world->nodes[node];
+    struct msy_record record;
+    known->copy = msy_sim_node(world->sim, node)->spaces[world->space];
+    world->counts.installs += 1;
+    for (uint64_t lsn = 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn++) {
+        known->lsn = lsn > known->lsn ? lsn : known->lsn;
+        if (record.space == known->copy && model_find_hash(&world->model, record.hash) < 0 &&
+            model_add(&world->model, record.change) < 0) {
+            world_fail(world, "record %llu of node %u does not parse", (unsigned long long)lsn,
+                       node);
+        }
+    }
+    for (uint32_t i = 0; i < world->model.count; i++) {
+        const struct model_change *change = &world->model.changes[i];
+        uint64_t lsn = 0;
+        const meshsync_status status =
+            msy_history_find(txn, known->copy, &change->parsed.header.actor,
+                             change->parsed.header.seq, change->hash, &lsn);
+        if (status == MESHSYNC_OK || status == MESHSYNC_E_FORGOTTEN) {
+            model_set_put(&known->accepted, i);
+        } else if (model_set_has(&known->accepted, i)) {
+            world_fail(world, "node %u lost change %u by installing a snapshot", node, i);
+        }
+    }
+    for (uint32_t i = 0; i < world->model.count; i++) {
+        if (model_set_has(&known->accepted, i)) {
+            world_check_causes(world, node, i);
+        }
+    }
+}
+
+/* Skips a node that has installed a snapshot since the last call, unless `installs` is true. */
+static void world_follow_node(struct world *world, uint32_t node, bool installs)
 {
     const struct msy_sim_node *at = msy_sim_node(world->sim, node);
     struct world_node *known = &world->nodes[node];
@@ -317,7 +355,16 @@ static void world_follow_node(struct world *world, uint32_t node)
         return; /* It is just joining: what it wrote is looked at when that is done. */
     }
     world_must(world, msy_store_begin(at->store, MSY_TXN_READ, &txn), "begin");
-    while (msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK) {
+    struct msy_space_origin origin = {0};
+    if (known->copy != at->spaces[world->space]) {
+        world_must(world, msy_space_origin(txn, at->spaces[world->space], &origin), "the origin");
+    }
+    if (origin.swap_lsn == 0) {
+        known->copy = at->spaces[world->space];
+    } else if (installs) {
+        world_take_copy(world, node, txn);
+    }
+    while (origin.swap_lsn == 0 && msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK) {
         if (record.space == at->spaces[world->space]) {
             world_take(world, node, lsn, &record);
         }
@@ -330,9 +377,12 @@ static void world_follow_node(struct world *world, uint32_t node)
 void world_follow(struct world *world)
 {
     world_enter(world);
-    for (uint32_t i = 0; i < world->sim->nodes_count; i++) {
-        if (!world->sim->nodes[i]->retired) {
-            world_follow_node(world, i);
+    /* Installed copies come last, because the model must first see their changes whole. */
+    for (uint32_t i = 0; i < 2 * world->sim->nodes_count; i++) {
+        const uint32_t node = i % world->sim->nodes_count;
+        const struct msy_sim_node *at = world->sim->nodes[node];
+        if (!at->retired && (i == node || world->nodes[node].copy != at->spaces[world->space])) {
+            world_follow_node(world, node, i != node);
         }
     }
 }

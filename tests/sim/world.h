@@ -60,6 +60,7 @@ struct world_reply {
 /* What is known of a node's log. */
 struct world_node {
     uint64_t lsn;
+    uint32_t copy; /* The number of the space's copy that was followed last. */
     struct model_set accepted;
 };
 
@@ -67,7 +68,7 @@ struct world_counts {
     uint64_t acked, unknown, refused, refused_condition, unknown_kept, unknown_gone, lost_allowed;
     uint64_t siblings, merges, epochs, roots, clears, resets, explicit_changes, merged_changes;
     uint64_t samples, replies, tombs, one_way, flaps, slow, skews, joins, ops, too_new;
-    uint64_t metered, forgets, names;
+    uint64_t metered, forgets, installs;
 };
 
 enum world_failing { FAILED_CAUGHT = 0, FAILED_TOLD = 1 };
