@@ -26,7 +26,8 @@
 static void session_unknown(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     const uint64_t numbers[6] = {mesh->unix_ms, mesh->unix_ms, 0, 1, 2, 3};
-    for (uint32_t type = MSY_MESSAGE_TYPE_OPTIONAL; type <= UINT8_MAX; type += 42) {
+    /* The first optional types are assigned. */
+    for (uint32_t type = MSY_MESSAGE_TYPE_OPTIONAL + 42; type <= UINT8_MAX; type += 42) {
         msy_session_numbers(mesh, link, (enum msy_message_type)type, numbers, 6);
     }
     msy_session_numbers(mesh, link, MSY_MESSAGE_PONG, numbers, 6);

@@ -257,6 +257,8 @@ static meshsync_status build_advance(struct msy_replica *replica, struct msy_spa
     }
     build_end_job(own);
     if (status == MESHSYNC_E_STORE_CORRUPT) { /* Give up until the repair has had some time. */
+        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                      "cannot compute a snapshot of space %u: a record is damaged", space->first);
         space->seal.signed_lsn = 0;
         space->seal.retry = true;
         space->seal.failed_ms = replica->now_ms;

@@ -87,9 +87,12 @@ void lab_exclude(struct lab *lab, uint32_t at, const struct model_set *holes)
 bool lab_was_told(const struct lab *lab, meshsync_status status)
 {
     const struct msy_replica_effect *effects = lab->effects.items;
-    return status == MESHSYNC_OK && lab->plan->status == MESHSYNC_E_STORE_CORRUPT &&
-           lab->effects.count == 1 && effects[0].type == MSY_REPLICA_DONE &&
-           effects[0].status == MESHSYNC_E_STORE_CORRUPT;
+    bool told = false;
+    for (uint32_t i = 0; i < lab->effects.count; i++) {
+        told = told || (effects[i].type == MSY_REPLICA_DONE &&
+                        effects[i].status == MESHSYNC_E_STORE_CORRUPT);
+    }
+    return told && status == MESHSYNC_OK && lab->plan->status == MESHSYNC_E_STORE_CORRUPT;
 }
 
 bool lab_passed_names(const struct lab *lab, const struct lab_replica *replica,
