@@ -279,10 +279,11 @@ typedef enum meshsync_revoke {
     MESHSYNC_REVOKE_INVITED = 1, /**< The device and, recursively, the members that depend on it.
                                      These are the members that joined with its tickets, or that
                                      only it has admitted or granted rights. */
-    /** Also void the snapshots that the device has signed or will sign, except those that this node
-     * holds. A node that has already accepted a voided snapshot stops syncing the space, and must
-     * join it again. The device may have been revoked before. Since 0.3. */
-    MESHSYNC_REVOKE_STOLEN = 2
+    MESHSYNC_REVOKE_STOLEN = 2 /**< Also void the snapshots that the device has signed or will sign,
+                                    except those that this node holds. A node that has already
+                                    accepted a voided snapshot stops syncing the space, and must
+                                    join it again. The device may have been revoked before. Since
+                                    0.3. */
 } meshsync_revoke;
 
 /**

@@ -33,33 +33,32 @@ enum meshsync_held_by {
     MESHSYNC_HELD_BY_TAG = 2,     /**< A tag, whose version must stay readable. */
     MESHSYNC_HELD_BY_PEER = 3,    /**< A peer that lacks changes, and for which they are a smaller
                                     download than the snapshot. */
-    /** An administrator that has not acknowledged or signed some changes. Let it sync, or name a
-     * signer (MESHSYNC_ACTION_SIGN). */
-    MESHSYNC_HELD_BY_ADMINISTRATOR = 4,
-    /** A named signer that has not signed some changes. Let it sync, or name another. Since 0.3. */
-    MESHSYNC_HELD_BY_SIGNER = 5,
-    /** An administrator whose release cannot sign snapshots. Update it. Since 0.3. */
-    MESHSYNC_HELD_BY_OLD_RELEASE = 6,
-    /** This node, or every signer, received compacted changes under release 0.2 and never
-     * reconciled them. Compact on a reconciled signer, or name one. Failing that, use
-     * MESHSYNC_COMPACT_FORCE on a signer. Since 0.3. */
-    MESHSYNC_HELD_BY_UNRECONCILED = 7,
-    /** The signers lack changes that this node compacted under release 0.2. Name this node as a
-     * signer. Since 0.3. */
-    MESHSYNC_HELD_BY_STUBS = 8,
-    /** This node holds a void snapshot of a stolen device, and has stopped syncing. Leave the
-     * space, erasing it, and join again. Since 0.3. */
-    MESHSYNC_HELD_BY_STOLEN = 9
+    MESHSYNC_HELD_BY_ADMINISTRATOR = 4, /**< An administrator that has not acknowledged or signed
+                                             some changes. Let it sync, or name a signer
+                                             (MESHSYNC_ACTION_SIGN). */
+    MESHSYNC_HELD_BY_SIGNER = 5, /**< A named signer that has not signed some changes. Let it sync,
+                                      or name another. Since 0.3. */
+    MESHSYNC_HELD_BY_OLD_RELEASE = 6, /**< An administrator whose release cannot sign snapshots.
+                                           Update it. Since 0.3. */
+    MESHSYNC_HELD_BY_UNRECONCILED = 7, /**< This node, or every signer, received compacted changes
+                                            under release 0.2 and never reconciled them. Compact on
+                                            a reconciled signer, or name one. Failing that, use
+                                            MESHSYNC_COMPACT_FORCE on a signer. Since 0.3. */
+    MESHSYNC_HELD_BY_STUBS = 8, /**< The signers lack changes that this node compacted under release
+                                     0.2. Name this node as a signer. Since 0.3. */
+    MESHSYNC_HELD_BY_STOLEN = 9 /**< This node holds a void snapshot of a stolen device, and has
+                                     stopped syncing. Leave the space, erasing it, and join again.
+                                     Since 0.3. */
 };
 
 /** Flags for meshsync_compact_options. Since 0.3. */
 enum meshsync_compact_flag {
-    /** Let an unreconciled signer sign its own state. All other nodes then replace their data with
-     * it, so values may vanish or reappear. Has no effect on a reconciled node. */
-    MESHSYNC_COMPACT_FORCE = 1,
-    /** Only report what keeps a requested snapshot from being signed, or needs an operator. This is
-     * quick, and sets only `held_by`, `held_ms`, `device` and `name`. Requires `dry_run`. */
-    MESHSYNC_COMPACT_STATUS = 2,
+    MESHSYNC_COMPACT_FORCE = 1, /**< Let an unreconciled signer sign its own state. All other nodes
+                                     then replace their data with it, so values may vanish or
+                                     reappear. Has no effect on a reconciled node. */
+    MESHSYNC_COMPACT_STATUS = 2, /**< Only report what keeps a requested snapshot from being signed,
+                                      or needs an operator. This is quick, and sets only `held_by`,
+                                      `held_ms`, `device` and `name`. Requires `dry_run`. */
     MESHSYNC_COMPACT_DROP_PREVIOUS = 4 /**< Only delete the version MESHSYNC_PREVIOUS_COPY
                                             (version.h), if there is one. Takes no other option. */
 };
@@ -95,9 +94,9 @@ typedef struct meshsync_compact_report {
                                                  or "". */
     uint8_t reserved[3];                    /**< Always 0. */
     uint64_t trimmed; /**< Number of changes that were kept but had their obsolete ops removed. */
-    /** Size of the rows that no compaction removes: epochs, counter sums, access records, erasures
-     * and excluded changes. It is 0 until this node holds a signed snapshot. Since 0.3. */
-    uint64_t permanent_bytes;
+    uint64_t permanent_bytes; /**< Size of the rows that no compaction removes: epochs, counter
+                                   sums, access records, erasures and excluded changes. It is 0
+                                   until this node holds a signed snapshot. Since 0.3. */
 } meshsync_compact_report;
 
 /**

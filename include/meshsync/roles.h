@@ -16,10 +16,10 @@ typedef enum meshsync_action {
     MESHSYNC_ACTION_DELETE = 4,  /**< Delete values. */
     MESHSYNC_ACTION_TAG = 8,     /**< Create, move and delete tags and aliases. */
     MESHSYNC_ACTION_INVITE = 16, /**< Create tickets with which other devices can join. */
-    /** Sign the snapshots that compaction needs, without waiting for the administrators. Only an
-     * administrator of a version 3 space can give this right, and no ticket gives it. See
-     * docs/guides/compaction.md. Since 0.3. */
-    MESHSYNC_ACTION_SIGN = 32
+    MESHSYNC_ACTION_SIGN = 32 /**< Sign the snapshots that compaction needs, without waiting for the
+                                   administrators. Only an administrator of a version 3 space can
+                                   give this right, and no ticket gives it. See
+                                   docs/guides/compaction.md. Since 0.3. */
 } meshsync_action;
 
 /** Roles, which are common combinations of enum meshsync_action flags. */

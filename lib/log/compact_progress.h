@@ -68,8 +68,8 @@ meshsync_status msy_watermark_mark_part(struct msy_store_txn *txn, uint32_t spac
                                         uint32_t part, const uint8_t bits[MSY_DEAD_PART_BYTES]);
 /* Deletes the bitmaps that mark a change's ops as superseded. */
 meshsync_status msy_watermark_drop_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn);
-/* Rewrites a damaged stub of release 0.2 (log/compact_stubs.h). Deletes any record and dead marks at
- * the LSN. Compaction itself writes no stubs. */
+/* Rewrites a damaged stub of release 0.2 (log/compact_stubs.h). Deletes any record and dead marks
+ * at the LSN. Compaction itself writes no stubs. */
 meshsync_status msy_watermark_restore_stub(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                            const struct msy_tip *tip, uint32_t flags);
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Stores stubs. A stub is what release 0.2 kept of a compacted change: its actor, sequence number and hash.
- * The stubs of 32 consecutive LSNs share one row of the NAMES table, because a row per stub would
- * take twice the space. msy_history_record() and related functions return stubs as log records, so
- * most readers need not know this layout.
+ * Stores stubs. A stub is what release 0.2 kept of a compacted change: its actor, sequence number
+ * and hash. The stubs of 32 consecutive LSNs share one row of the NAMES table, because a row per
+ * stub would take twice the space. msy_history_record() and related functions return stubs as log
+ * records, so most readers need not know this layout.
  */
 #ifndef MSY_LOG_COMPACT_STUBS_H
 #define MSY_LOG_COMPACT_STUBS_H

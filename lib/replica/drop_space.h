@@ -13,7 +13,7 @@ meshsync_status msy_sweep_next(struct msy_replica *replica);
 meshsync_status msy_sweep_step(struct msy_replica *replica, struct msy_replica_limiter *brake);
 /* Deletes up to `rows` rows. */
 meshsync_status msy_sweep_rows(struct msy_replica *replica, uint32_t rows);
-/* Like msy_sweep_step(), but if the store is damaged, logs a warning instead of failing the batch. */
+/* Like msy_sweep_step(), but on damage, logs a warning instead of failing the batch. */
 meshsync_status msy_sweep_background(struct msy_replica *replica,
                                      struct msy_replica_limiter *brake);
 /* Deletes some rows in the same way. Call on each tick. */

@@ -50,8 +50,7 @@ meshsync_status msy_cut_in_log(const struct msy_cut *cut, struct msy_store_txn *
 /*
  * Makes msy_cut_retained() accept the cut even though this node later received stubs (compacted
  * changes) from a peer. The caller must confirm with the tag's digest that the node still has all
- * of the cut's data. The cut is rejected again once a value is removed by an access decision or by
- * live-set reconciliation with a peer.
+ * of the cut's data. The cut is rejected again once a value is removed by an access decision.
  */
 meshsync_status msy_cut_trust(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space);
 /* Configures a rewind to include only the changes in the cut. The rewind borrows the cut. */

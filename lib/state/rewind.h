@@ -189,7 +189,12 @@ bool msy_rewind_in_source(const struct msy_rewind *rewind, const struct msy_path
 /* Returns true if the change at lsn counts as received in the state being rebuilt, even if the
  * change is omitted. A counter reset can cover an omitted change, but only if that change was
  * received. */
-bool msy_rewind_exists(const struct msy_rewind *rewind, uint64_t lsn);
+static inline bool msy_rewind_exists(const struct msy_rewind *rewind, uint64_t lsn)
+{
+    return lsn < rewind->until &&
+           (!rewind->absent || lsn < rewind->from || rewind->counts(rewind->user, lsn, true));
+}
+
 /* Returns the entry of a dot in the list of superseded dots, or NULL. */
 struct msy_rewind_dot *msy_rewind_find(const struct msy_rewind *rewind, const struct msy_ref *ref,
                                        uint32_t index);

@@ -8,12 +8,6 @@
 #include "state/folded_counter.h"
 #include "wire/msgpack_check.h"
 
-bool msy_rewind_exists(const struct msy_rewind *rewind, uint64_t lsn)
-{
-    return lsn < rewind->until &&
-           (!rewind->absent || lsn < rewind->from || rewind->counts(rewind->user, lsn, true));
-}
-
 /* The counter op that the rewind is currently processing. */
 struct sum_op {
     const struct msy_pathlog_change *found;
