@@ -33,7 +33,7 @@ TRIES = {
     "sim/test_malicious": 7, "sim/test_pairwise_sync": 14, "sim/test_revocation": 3,
     "sim/test_sim": 3, "sim/test_ttl": 12, "sim/test_undo_model": 60, "sim/test_upgrade": 2,
     "unit/sync/test_compact_random": 7, "unit/sync/test_compare_since": 12,
-    "unit/table/test_table_model": 2,
+    "unit/table/test_table_model": 2, "laws/test_image": 60, "sim/test_folded_counters": 6,
 }
 # Programs that choose their fault injection points by the seed.
 STRIDED = ("fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",

@@ -106,7 +106,9 @@ COMMANDS = {
     "space leave": Command("space leave s", {"erase": FLAG}, "space list"),
     "space compact": Command("space compact v1", {
         "keep": SPAN, "dry-run": FLAG,
-        "force": Option(shown_by="tests/sim/test_signers.c MESHSYNC_COMPACT_FORCE")},
+        "force": Option(shown_by="tests/sim/test_signers.c MESHSYNC_COMPACT_FORCE"),
+        "drop-previous": Option(
+            shown_by="tests/unit/replica/test_install_previous_copy.c DROP_PREVIOUS")},
         hides=(("keep", "dry-run"),)),
     "space upgrade": Command("space upgrade v1", {
         "dry-run": FLAG, "version": Option("2", "3", "9"),
