@@ -39,8 +39,9 @@ struct msy_view_range {
     meshsync_bytes low;
     meshsync_bytes high;
     bool descending;
-    struct msy_rewind *
-        rewind; /* May be NULL. If it reads a pinned tag, the archive's paths count too, and may have an empty value. */
+    /* May be NULL. If it reads a pinned tag, the archive's paths count too, and may have an empty
+     * value. */
+    struct msy_rewind *rewind;
 };
 meshsync_status msy_view_seek(const struct msy_view_range *range, meshsync_bytes *key,
                               meshsync_bytes *value);

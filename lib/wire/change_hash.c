@@ -5,7 +5,6 @@
 
 #include "wire/change.h"
 #include "wire/change_merkle.h"
-#include "wire/op_hash.h"
 
 enum { SALT_BYTES = MSY_SALT_BYTES, SKELETON_FIXED = 13, KILL_BYTES = MSY_OP_KILL_BYTES };
 /* Ops are hashed in chunks, so that a helper thread can take some of the work. The chunk size is a

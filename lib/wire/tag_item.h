@@ -7,7 +7,7 @@
 #ifndef MSY_WIRE_TAG_ITEM_H
 #define MSY_WIRE_TAG_ITEM_H
 
-#include "wire/op_hash.h"
+#include "wire/change.h"
 
 enum {
     MSY_TAG_ID_BYTES = 32,

@@ -17,6 +17,7 @@ class Option:
     data: str = None  # Standard input, if not that of the command.
     # The effect takes a network or a clock, and is tested in "FILE" or "FILE SEARCH-TEXT".
     shown_by: str = None
+    alone: bool = False  # It cannot be combined with other options.
     useless: bool = False  # It never has an effect, and is only accepted for compatibility.
 
 
@@ -108,11 +109,12 @@ COMMANDS = {
         "keep": SPAN, "dry-run": FLAG,
         "force": Option(shown_by="tests/sim/test_signers.c MESHSYNC_COMPACT_FORCE"),
         "drop-previous": Option(
-            shown_by="tests/unit/replica/test_install_previous_copy.c DROP_PREVIOUS")},
+            alone=True, shown_by="tests/unit/replica/test_install_previous_copy.c DROP_PREVIOUS")},
         hides=(("keep", "dry-run"),)),
     "space upgrade": Command("space upgrade v1", {
-        "dry-run": FLAG, "version": Option("2", "3", "9"),
-        "anyway": Option(shown_by="tests/sim/test_upgrade.c UPGRADE_ANYWAY")}),
+        "dry-run": FLAG, "version": Option("3", "2", "9"),
+        "anyway": Option(shown_by="tests/sim/test_upgrade.c UPGRADE_ANYWAY")},
+        hides=(("dry-run", "version"),)),
     "space invite": Command("space invite s", probe="space invite s --list", options={
         "expires": Option("86400", "60", "soon"), "role": Option("reader", "writer", "king"),
         "uses": Option("3", "4", "many"), "mine": FLAG, "list": FLAG,

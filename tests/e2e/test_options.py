@@ -291,7 +291,9 @@ def repeated_elsewhere(trials, name):
     spec, folder = COMMANDS[name], trials.copy()
     words = [word for word, option in spec.options.items()
              if option.shown_by and word not in ("listen", "verbose") and name != "demo"]
-    if words:
+    alone = [word for word in words if spec.options[word].alone]
+    together = [word for word in words if word not in alone]
+    for words in filter(None, (together, *([word] for word in alone))):
         twice = " ".join(given(word, spec.options[word].value) for word in words * 2)
         # --no-create on a missing folder stops a run before it reaches the network.
         answer = trials.run(folder, f"{'sync' if name == 'sync' else spec.base} {twice}", spec.data,

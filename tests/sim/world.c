@@ -315,7 +315,6 @@ static void world_take_copy(struct world *world, uint32_t node, struct msy_store
     struct world_node *known = &world->nodes[node];
     struct msy_record record;
     known->copy = msy_sim_node(world->sim, node)->spaces[world->space];
-    world->counts.installs += 1;
     for (uint64_t lsn = 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn++) {
         known->lsn = lsn > known->lsn ? lsn : known->lsn;
         if (record.space == known->copy && model_find_hash(&world->model, record.hash) < 0 &&
@@ -359,12 +358,15 @@ static void world_follow_node(struct world *world, uint32_t node, bool installs)
     if (known->copy != at->spaces[world->space]) {
         world_must(world, msy_space_origin(txn, at->spaces[world->space], &origin), "the origin");
     }
-    if (origin.swap_lsn == 0) {
+    /* A restored backup may have holes, like an installed copy. */
+    const bool whole = origin.swap_lsn == 0 && (known->lsn > 0 || !msy_store_has_compacted(txn));
+    if (whole) {
         known->copy = at->spaces[world->space];
     } else if (installs) {
+        world->counts.installs += origin.swap_lsn != 0 ? 1 : 0;
         world_take_copy(world, node, txn);
     }
-    while (origin.swap_lsn == 0 && msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK) {
+    while (whole && msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK) {
         if (record.space == at->spaces[world->space]) {
             world_take(world, node, lsn, &record);
         }

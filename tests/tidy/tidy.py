@@ -122,7 +122,7 @@ def headers_of_functions():
         with open(path, encoding="utf-8") as file:
             code = Source(path, file.read()).code
         for line in code:
-            match = re.match(r"(?!static|typedef|#)[\w ]+[ *](msy_\w+)\(", line)
+            match = re.match(r"(?!static|typedef|#| )[\w ]+[ *](msy_\w+)\(", line)
             if match:
                 headers.setdefault(match.group(1), set()).add(path)
     return headers
