@@ -5,6 +5,7 @@
 #include "base/path_encoding.h"
 #include "node/common.h"
 #include "wire/change.h"
+#include "wire/discarded_dot.h"
 #include "wire/msgpack_check.h"
 
 struct validation {
@@ -41,9 +42,14 @@ static meshsync_status validate_exact(struct validation *check, const struct msy
                                  : MESHSYNC_OK;
     while (status == MESHSYNC_OK && msy_exact_dot(&exact, &lsn, &index)) {
         check->dots_count += 1;
-        status = index < MSY_CHANGE_OPS_MAX && check->dots_count <= MSY_CHANGE_KILLS_MAX
-                     ? msy_history_record_raw(check->txn, lsn, &record)
-                     : MESHSYNC_E_INVALID;
+        const bool fits = index < MSY_CHANGE_OPS_MAX && check->dots_count <= MSY_CHANGE_KILLS_MAX;
+        struct msy_ref ref;
+        if (lsn == 0) {
+            status = fits && msy_discarded_dot_read(&exact.dots, &ref) ? MESHSYNC_OK
+                                                                       : MESHSYNC_E_INVALID;
+            continue;
+        }
+        status = fits ? msy_history_record_raw(check->txn, lsn, &record) : MESHSYNC_E_INVALID;
         if (status == MESHSYNC_OK && record.space != check->work->event.space) {
             status = MESHSYNC_E_INVALID;
         }

@@ -8,6 +8,7 @@
 #include "replica/repair_state.h"
 #include "replica/supersede.h"
 #include "state/state.h"
+#include "wire/counter_base.h"
 
 /* ---- Resets ---- */
 
@@ -47,7 +48,12 @@ meshsync_status msy_fold_reset(struct msy_commit *at, struct msy_leaf *leaf,
         return status;
     }
     struct msy_folded *folded = leaf->folded;
-    status = msy_ranges_begin(payload, folded->sums_count);
+    const uint64_t serial = leaf->resets_count > 0
+                                ? msy_counter_base_serial(&leaf->resets->actor, leaf->resets->seq)
+                                : 0;
+    const struct msy_counter_range base = {.last = serial + 1};
+    status = msy_ranges_begin(payload, folded->sums_count + (serial > 0 ? 1 : 0));
+    status = status == MESHSYNC_OK && serial > 0 ? msy_ranges_put(payload, &base) : status;
     /* The op is not in the log yet, but later writes of the change must see its effect. */
     leaf->resets_count = 0;
     leaf->plus = 0;

@@ -7,6 +7,7 @@
 #include "base/path_encoding.h"
 #include "replica/common.h"
 #include "replica/intent.h"
+#include "wire/discarded_dot.h"
 
 meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *intent,
                                 meshsync_error *error)
@@ -48,8 +49,12 @@ meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *
     uint32_t index = 0;
     while (status == MESHSYNC_OK && msy_exact_dot(&exact, &lsn, &index)) {
         struct msy_record record;
-        status =
-            lsn < watermark.lsn ? msy_history_record_raw(at->replica->txn, lsn, &record) : status;
+        struct msy_ref ref;
+        if (lsn == 0) {
+            status = msy_discarded_dot_read(&exact.dots, &ref) ? MESHSYNC_OK : MESHSYNC_E_INTERNAL;
+        } else if (lsn < watermark.lsn) {
+            status = msy_history_record_raw(at->replica->txn, lsn, &record);
+        }
     }
     return status == MESHSYNC_E_NOT_FOUND
                ? msy_fail(error, MESHSYNC_E_CONFLICT, "the path was compacted concurrently")
@@ -78,6 +83,11 @@ meshsync_status msy_exact_commit(struct msy_commit *at, const struct msy_intent 
                                  ? msy_commit_leaf(at, intent->path, &leaf)
                                  : MESHSYNC_E_INTERNAL;
     while (status == MESHSYNC_OK && msy_exact_dot(&exact, &lsn, &index)) {
+        struct msy_ref ref;
+        if (lsn == 0 && msy_discarded_dot_read(&exact.dots, &ref)) {
+            msy_builder_kill(&at->replica->builder, &ref, index);
+            continue;
+        }
         const int64_t found = msy_leaf_find(&leaf->leaf, lsn, index);
         status = found >= 0 ? msy_commit_kill(at, leaf, (uint32_t)found)
                             : exact_reference(at, lsn, index);

@@ -6,6 +6,7 @@
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
+#include "wire/discarded_dot.h"
 
 /* Estimated encoded sizes of a change reference and a dot reference. */
 enum { UNDO_REF_BYTES = 40, UNDO_DOT_BYTES = 10, UNDO_SLACK_BYTES = 1 << 20 };
@@ -115,7 +116,7 @@ bool msy_undo_has_counter(const struct msy_leaf *leaf)
 static void undo_count_ref(struct msy_undo_path *at, uint64_t lsn)
 {
     uint64_t *slot = &at->refs[lsn % MSY_UNDO_REF_SLOTS];
-    at->refs_count += *slot == lsn ? 0 : 1;
+    at->refs_count += *slot == lsn && lsn != 0 ? 0 : 1;
     *slot = lsn;
     at->dots_count += 1;
 }
@@ -154,6 +155,9 @@ meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync
     for (uint32_t i = 0; i < at->dots.count; i++) {
         (void)msy_buf_append_varint(context, at->dots.items[i].lsn);
         (void)msy_buf_append_varint(context, at->dots.items[i].index);
+        if (at->dots.items[i].lsn == 0) {
+            msy_discarded_dot_write(context, &at->discarded);
+        }
         undo_count_ref(at, at->dots.items[i].lsn);
     }
     at->dots.count = 0;

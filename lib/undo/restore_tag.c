@@ -4,9 +4,11 @@
 #include <stdlib.h>
 
 #include "leaf/control.h"
+#include "leaf/folded.h"
 #include "state/tag_read.h"
 #include "state/ttl_read_filter.h"
 #include "undo/helpers.h"
+#include "wire/counter_base.h"
 #include "wire/msgpack_check.h"
 
 static int restore_order(const void *a, const void *b)
@@ -52,6 +54,42 @@ static meshsync_status restore_same(const struct msy_undo_path *at,
     return status;
 }
 
+/* Makes the original the first reference of the next op. A concurrent erasure finds the copy by
+ * this reference (replica/erasure_copies.h). */
+static meshsync_status restore_reference(struct msy_undo_path *at,
+                                         const struct msy_leaf_entry *entry)
+{
+    struct msy_sibling_order origin;
+    const uint32_t place = at->dots.count;
+    meshsync_status status = MESHSYNC_OK;
+    if (entry->lsn == 0 && (status = msy_control_order(at->txn, entry, &origin)) == MESHSYNC_OK) {
+        at->discarded = (struct msy_ref){
+            .actor = origin.actor, .seq = origin.seq, .hash_prefix = origin.hash_prefix};
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_undo_dot_add(at, &at->dots, entry->lsn, entry->index);
+    }
+    if (status == MESHSYNC_OK) {
+        at->dots.items[place] = at->dots.items[0];
+        at->dots.items[0] = (struct msy_undo_dot){entry->lsn, entry->index};
+    }
+    return status;
+}
+
+/* Lists the current entries for removal. One that the tag also has is left to the op that copies
+ * it. */
+static meshsync_status restore_remove(struct msy_undo_path *at)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < at->now.entries_count && status == MESHSYNC_OK; i++) {
+        const struct msy_leaf_entry *entry = &at->now.entries[i];
+        if (entry->kind > MSY_OP_CLEAR || msy_leaf_find(&at->then, entry->lsn, entry->index) < 0) {
+            status = msy_undo_dot_add(at, &at->dots, entry->lsn, entry->index);
+        }
+    }
+    return status;
+}
+
 static meshsync_status restore_entries(struct msy_undo_path *at, struct msy_sibling_order *order)
 {
     static const uint8_t nil[] = {0xc0};
@@ -60,9 +98,7 @@ static meshsync_status restore_entries(struct msy_undo_path *at, struct msy_sibl
     meshsync_status status = restore_sort(at, &at->now, order);
     status = status == MESHSYNC_OK ? restore_sort(at, &at->then, then) : status;
     status = status == MESHSYNC_OK ? restore_same(at, order, then, &same) : status;
-    for (uint32_t i = 0; i < at->now.entries_count && status == MESHSYNC_OK && !same; i++) {
-        status = msy_undo_dot_add(at, &at->dots, at->now.entries[i].lsn, at->now.entries[i].index);
-    }
+    status = status == MESHSYNC_OK && !same ? restore_remove(at) : status;
     for (uint32_t i = 0; i < at->then.entries_count && status == MESHSYNC_OK && !same; i++) {
         const struct msy_leaf_entry *entry = &at->then.entries[then[i].entry];
         meshsync_bytes payload;
@@ -71,7 +107,8 @@ static meshsync_status restore_entries(struct msy_undo_path *at, struct msy_sibl
             at->effect.lost = true; /* A later release wrote it. */
         } else if (status == MESHSYNC_OK) {
             at->effect.restored = true;
-            status = msy_undo_write(at, entry->kind, payload);
+            status = restore_reference(at, entry);
+            status = status == MESHSYNC_OK ? msy_undo_write(at, entry->kind, payload) : status;
         }
     }
     return status == MESHSYNC_OK && at->dots.count > 0
@@ -79,7 +116,66 @@ static meshsync_status restore_entries(struct msy_undo_path *at, struct msy_sibl
                : status;
 }
 
-/* Adds the difference to a counter. One that the tag lacks is left at zero. */
+/* Returns the sums of the increments that no reset cancels. They are zero only if the counter is
+ * absent. */
+static struct msy_totals restore_totals(const struct msy_leaf *leaf)
+{
+    struct msy_totals totals = {.plus = leaf->plus, .minus = leaf->minus};
+    for (uint32_t i = 0; i < leaf->resets_count; i++) {
+        totals.plus -= leaf->resets[i].plus;
+        totals.minus -= leaf->resets[i].minus;
+    }
+    if (totals.plus == 0 && totals.minus == 0 && msy_undo_has_counter(leaf)) {
+        totals.plus = totals.minus = 1;
+    }
+    return totals;
+}
+
+/* Resets a folded counter, and states the tag's value as its base. Resets are united, and only one
+ * base takes effect, so concurrent undos restore the value once. */
+static meshsync_status restore_folded(struct msy_undo_path *at)
+{
+    const struct msy_totals now = restore_totals(&at->now);
+    const struct msy_totals then = restore_totals(&at->then);
+    const bool had = msy_undo_has_counter(&at->then);
+    const bool differs =
+        msy_leaf_sum(&at->then) != msy_leaf_sum(&at->now) || had != msy_undo_has_counter(&at->now);
+    const bool changed = at->effect.changed || differs;
+    if (now.plus == then.plus && now.minus == then.minus) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_folded_ensure(&at->now);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const struct msy_folded *folded = at->now.folded;
+    const struct msy_leaf_reset *first = at->now.resets;
+    const uint64_t serial =
+        at->now.resets_count > 0 ? msy_counter_base_serial(&first->actor, first->seq) : 0;
+    const struct msy_counter_range base = {.last = serial + 1,
+                                           .after = msy_totals_sub((struct msy_totals){0}, then)};
+    msy_buf_reset(&at->payload);
+    status = msy_ranges_begin(&at->payload, folded->sums_count + 1);
+    status = status == MESHSYNC_OK ? msy_ranges_put(&at->payload, &base) : status;
+    for (uint32_t i = 0; i < folded->sums_count && status == MESHSYNC_OK; i++) {
+        const struct msy_folded_sum *sum = &folded->sums[i];
+        const struct msy_counter_range prefix = {
+            .actor = sum->actor, .last = sum->seq, .after = sum->totals};
+        status = msy_ranges_put(&at->payload, &prefix);
+    }
+    for (uint32_t i = 0; i < folded->resets_count && status == MESHSYNC_OK; i++) {
+        status = msy_undo_dot_add(at, &at->dots, folded->resets[i].lsn, folded->resets[i].index);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_undo_write(at, MSY_OP_RESET, msy_buf_bytes(&at->payload));
+    }
+    at->effect.changed = changed;
+    at->effect.restored = at->effect.restored || (had && differs);
+    return status;
+}
+
+/* Before space version 3, adds the difference to a counter. One that the tag lacks is left at zero.
+ * Concurrent undos each add it, so the report counts the counter as being at risk. */
 static meshsync_status restore_counter(struct msy_undo_path *at)
 {
     const bool had = msy_undo_has_counter(&at->then);
@@ -89,6 +185,7 @@ static meshsync_status restore_counter(struct msy_undo_path *at)
     }
     msy_buf_reset(&at->payload);
     at->effect.restored = at->effect.restored || had;
+    at->effect.added = true;
     const meshsync_status status = msy_mp_put_int(&at->payload, (int64_t)delta);
     return status == MESHSYNC_OK ? msy_undo_write(at, MSY_OP_ADD, msy_buf_bytes(&at->payload))
                                  : status;
@@ -108,5 +205,8 @@ meshsync_status msy_undo_restore_tag(struct msy_undo_path *at)
         status = order != NULL ? restore_entries(at, order) : MESHSYNC_E_NO_MEMORY;
     }
     msy_free(at->alloc, order, all * sizeof *order);
-    return status == MESHSYNC_OK ? restore_counter(at) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return at->rewind.folded ? restore_folded(at) : restore_counter(at);
 }

@@ -229,6 +229,7 @@ static meshsync_status undo_path_pinned(struct msy_undo_path *at, meshsync_bytes
     report->lost += effect->lost ? 1 : 0;
     report->changed += effect->changed ? 1 : 0;
     report->restored += effect->restored ? 1 : 0;
+    report->added += effect->added ? 1 : 0;
     return effect->changed && effect->existed && !effect->exists ? undo_count_removal(at) : status;
 }
 

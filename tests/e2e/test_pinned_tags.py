@@ -1,13 +1,16 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that every command that takes a tag gives the same answer after compaction and at a
-newcomer, that an erasure reaches pinned values, and that a revocation does not alter a tag."""
+newcomer, that an erasure reaches pinned values, that a revocation does not alter a tag, and that
+concurrent undos to a pinned tag give the same result as with the history."""
 
 import json
+import os
 
 from support import Place, converged, main, until
 
 SECRET = "the-erased-value-7f3a"
+TYPES = {"notes": "register", "hits": "counter", "marks": "set", "docs": "map"}
 READS = [("export", "lab", name, "--at", at) for name in ("notes", "hits", "rows")
          for at in ("v1", "prod")] + [("get", "lab", "notes", "gone", "--at", "v1"),
                                       ("diff", "lab", "v1", "v2"), ("diff", "lab", "v1"),
@@ -68,7 +71,110 @@ def history(checks, place, hub):
         write(checks, hub, put("new", str(number)))
 
 
+class Pair:
+    """Two stopped nodes that exchange bundles, with a tag v1 and later changes of every type."""
+
+    def __init__(self, checks, place, name, compacting, version=()):
+        self.checks, self.file = checks, place.write(name + ".bundle", "")
+        self.nodes = self.first, self.second = place.node(name + "1"), place.node(name + "2")
+        must(checks, self.first, "space", "create", "lab", *version)
+        for collection, kind in TYPES.items():
+            self.do(self.first, f"collection {collection} --type {kind}")
+        ticket = self.first.json("space", "invite", "lab").one()["ticket"]
+        must(checks, self.second, "space", "join", "-", data=ticket + "\n")
+        self.sync()
+        self.do(self.first, f"put notes private {SECRET}", "put notes both 1", "incr hits page 7",
+                "incr hits reset 4", "add marks key old", "mset docs key a.b 1")
+        self.do(self.second, "put notes both 2")
+        self.sync()
+        self.do(self.first, "tag v1", "del notes private", "put notes both 3", "incr hits page 3",
+                "del hits reset", "incr hits new 3", "remove marks key old", "add marks key new",
+                "del docs key", "mset docs key a 2")
+        self.sync()
+        for node in self.nodes[:compacting]:
+            must(checks, node, "space", "compact", "lab")
+            self.sync()
+        self.tagged = self.state(self.first, "--at", "v1")
+
+    def do(self, node, *commands):
+        for verb, *rest in map(str.split, commands):
+            must(self.checks, node, verb, "lab", *rest)
+
+    def undo(self, node, *words):
+        return node.json("undo", "lab", *(words or ("--to", "v1"))).one()
+
+    def sync(self, rounds=1):
+        for source, target in (self.nodes, self.nodes[::-1]) * rounds:
+            os.remove(self.file)
+            must(self.checks, source, "bundle", "create", "lab", self.file)
+            must(self.checks, target, "bundle", "apply", self.file, "--trust")
+
+    def state(self, node, *at):
+        return [must(self.checks, node, "export", "lab", name, *at)
+                for name in TYPES]
+
+    def expect(self, state, what):
+        self.sync()
+        self.checks.equal([self.state(node) for node in self.nodes], [state] * 2, what)
+
+
+def concurrent_undos(checks, place, compacting):
+    """`compacting` nodes have lost the history, and the others undo in the ordinary way."""
+    pair = Pair(checks, place, f"undo{compacting}-", compacting)
+    first, second = pair.nodes
+    before = pair.state(first)
+    report = pair.undo(first)
+    checks.equal(report["changes"] == 0, compacting > 0, "the undo uses the pinned tag")
+    pair.expect(pair.tagged, "an undo restores the tag")
+    pair.undo(first, report["version"])
+    pair.expect(before, "the undo can be undone")
+
+    pair.do(second, "incr hits page 20")  # Only one of the two undos sees this increment.
+    reports = [pair.undo(node) for node in pair.nodes]
+    pair.expect(pair.tagged, "concurrent undos restore everything once")
+    checks.equal([report["added"] for report in reports], [0, 0], "no counter is at risk")
+    checks.equal(pair.undo(first, "--to", "v1", "--collection", "hits")["changed"], 0,
+                 "a repeated undo changes no counter")
+
+    pair.do(first, "incr hits page 1", "del notes private")
+    pair.sync()
+    pair.do(second, "incr hits page 100", "del hits reset")
+    pair.undo(first, "--to", "v1", "--collection", "hits")
+    pair.sync()
+    for node in pair.nodes:
+        checks.equal(must(checks, node, "get", "lab", "hits", "page"), "107\n",
+                     "a concurrent increment is kept")
+        checks.that(node.run("get", "lab", "hits", "reset").code != 0, "and so is a delete")
+
+    pair.do(first, "erase notes private")
+    checks.that(pair.undo(second)["restored"] > 0, "a node restores a value that is being erased")
+    pair.sync(3)
+    for node in pair.nodes:
+        checks.that(node.run("get", "lab", "notes", "private").code != 0, "the copy is deleted")
+        must(checks, node, "space", "compact", "lab")
+        checks.equal(pair.state(node)[1], pair.tagged[1], "compaction keeps restored counters")
+        must(checks, node, "verify", "lab")
+        must(checks, node, "backup", node.folder + ".backup")
+        with open(node.folder + ".backup", "rb") as file:
+            checks.that(SECRET.encode() not in file.read(), "the store lacks the copy")
+
+
+def undos_before_version_3(checks, place):
+    pair = Pair(checks, place, "old", 2, ("--version", "2", "--compactable"))
+    checks.equal([pair.undo(node)["added"] for node in pair.nodes], [3, 3],
+                 "the report counts the counters at risk")
+    pair.sync()
+    pair.undo(pair.first)
+    pair.sync()
+    checks.equal([must(checks, node, "get", "lab", "hits", "page") for node in pair.nodes],
+                 ["7\n"] * 2, "repeating the undo corrects them")
+
+
 def test(checks):
+    with Place("pinned-undo") as place:
+        for compacting in range(3):
+            concurrent_undos(checks, place, compacting)
+        undos_before_version_3(checks, place)
     with Place("pinned-tags") as place:
         hub = place.node("hub")
         must(checks, hub, "space", "create", "lab")

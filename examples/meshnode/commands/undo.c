@@ -49,12 +49,13 @@ static void undo_print(struct cli_context *ctx, const meshsync_undo_report *repo
                   report->lost);
     }
     if (report->added > 0) {
+        const bool pinned = report->changes == 0; /* An undo to a pinned tag selects no commits. */
         io_printf(
             &ctx->io,
-            "deleted counters:  %" PRIu64
-            " %s by adding the old amount; if another node undoes the same commits concurrently, "
+            "%s %" PRIu64 " %s by adding %s; if another node undoes the same commits concurrently, "
             "repeat this undo after the two have synced\n",
-            report->added, dry ? "would be restored" : "restored");
+            pinned ? "counters:         " : "deleted counters: ", report->added,
+            dry ? "would be restored" : "restored", pinned ? "the difference" : "the old amount");
     }
     if (report->version.len > 0) {
         meshsync_token_format(&report->version, version);
