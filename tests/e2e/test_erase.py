@@ -53,13 +53,16 @@ def on_disk(folder, word):
     return found
 
 
+def at_tag(node):
+    return len(node.json("scan", "home", "notes", "--at", "v1").lines())
+
+
 def is_clean(checks, node, name):
     checks.equal(node.run("verify", "home").code, 0, f"{name} is sound")
     checks.equal(node.run("shrink").code, 0, f"{name} shrinks")
     checks.equal(on_disk(node.folder, b"SECRET"), [], f"no file of {name} has an erased value")
     checks.that(on_disk(node.folder, b"public-k1-0-"), f"{name} has the others of the first import")
-    checks.equal(len(node.json("scan", "home", "notes", "--at", "v1").lines()),
-                 KEYS - len(ERASED), f"{name} shows the rest at the tag")
+    checks.equal(at_tag(node), KEYS - len(ERASED), f"{name} shows the rest at the tag")
 
 
 def everywhere(checks):
@@ -93,6 +96,7 @@ def everywhere(checks):
         checks.equal(far.run("bundle", "apply", place.path("bundle"), "--trust").code, 0, "but so")
         for node in nodes[:4]:
             checks.that(until(lambda one=node: "put" not in ops(one, ERASED[-1]), 30), "by itself")
+            checks.that(until(lambda one=node: at_tag(one) == KEYS - len(ERASED), 30), "tags too")
             checks.equal(node.stop(), 0, "it ends")
         for node in nodes:
             is_clean(checks, node, os.path.basename(node.folder))
