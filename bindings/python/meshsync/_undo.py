@@ -26,7 +26,8 @@ class Undone(NamedTuple):
     lost: int
     """The number of paths whose earlier value was erased or has expired."""
     added: int
-    """The number of deleted counters that were restored by adding their old value back."""
+    """The number of deleted counters that were restored by adding their old value back.
+    Before space version 3, it includes the counters that were restored from a pinned tag."""
     commits: int
     version: str
     """The version of the last commit, or "" if nothing was committed."""

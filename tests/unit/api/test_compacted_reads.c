@@ -123,9 +123,13 @@ static void test_tags_keep_what_they_name(void **state)
     expect_at(one->space, "v1", "gone", "9");
     API_OK(meshsync_tag_check(one->space, "v1", &report, &error));
     assert_memory_equal(report.digest, report.expected, sizeof report.digest);
-    /* When the tag goes, so can its version. */
+    /* The tag was pinned, so it kept no change from being discarded. */
+    meshsync_compact_report compacted = {.size = sizeof compacted};
+    meshsync_snapshot *snapshot = NULL;
     API_OK(meshsync_tag_delete(one->space, "v1", NULL, &error));
-    forget(one->space);
+    API_OK(meshsync_space_compact(one->space, NULL, &compacted, &error));
+    assert_int_equal(compacted.changes, 0);
+    API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_snapshot_open_at(one->space, "v1", &snapshot, &error));
     api_put(one->space, "k", "last");
 }
 
