@@ -160,12 +160,7 @@ static meshsync_status blocker_limit(const struct blocker *at, uint64_t wanted)
                                  ? msy_checkpoint_stable(&query->in, perms, query->self, &stable)
                                  : MESHSYNC_OK;
     const bool signs = role != MSY_SIGNER_NONE && (!at->unreconciled || query->force);
-    uint64_t unsealed = at->sealed;
-    if (status == MESHSYNC_OK && signs) { /* It signs only if there is data to seal. */
-        status = msy_checkpoint_weigh(&query->in, wanted, 1, &unsealed);
-    }
-    const uint64_t until =
-        signs && unsealed != 0 && stable.until > at->sealed ? stable.until : at->sealed;
+    const uint64_t until = signs && stable.until > at->sealed ? stable.until : at->sealed;
     uint64_t first = until;
     if (status != MESHSYNC_OK || until >= wanted) {
         return status;
