@@ -51,7 +51,12 @@ meshsync_status msy_control_name(struct msy_store_txn *txn, uint32_t space, uint
                                  meshsync_bytes *name)
 {
     uint8_t key[9];
-    return msy_store_get(txn, MSY_TABLE_NAMES, msy_key_collection_number(key, space, number), name);
+    const meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_NAMES, msy_key_collection_number(key, space, number), name);
+    if (status == MESHSYNC_OK && name->len == 1 && name->data[0] == 0) {
+        name->len = 0; /* The empty name is stored as one zero byte. */
+    }
+    return status;
 }
 
 meshsync_status msy_control_leaf(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,

@@ -2,7 +2,6 @@
 /* Derives from epochs, floors and the index what verification cannot see in a log with holes. */
 #include "verify/holes.h"
 
-#include "secure/crypto.h"
 #include <stdlib.h>
 
 #include "base/dynamic_array.h"
@@ -106,43 +105,4 @@ meshsync_status msy_holes_check_index(const struct msy_holes *holes, meshsync_ve
     }
     report->damaged_indexes += row.status == MESHSYNC_E_STORE_CORRUPT ? 1 : 0;
     return row.status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : row.status;
-}
-
-/* Returns E_STORE_CORRUPT if the pins of a slot are damaged. */
-static meshsync_status holes_check_slot(const struct msy_pins *pins, const struct msy_cert *cert)
-{
-    uint8_t digest[MSY_IMAGE_DIGEST_BYTES] = {0};
-    struct msy_image_row row = {.key = {NULL, 0}};
-    meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && (status = msy_pins_next(pins, row.key, &row)) == MESHSYNC_OK) {
-        const struct msy_tip *tip = &row.change.tip;
-        uint64_t lsn = 0;
-        msy_image_digest_add(&msy_hasher_default, digest, &row);
-        if (row.type == MSY_IMAGE_CHANGE) {
-            status =
-                msy_history_find(pins->txn, pins->space, &tip->actor, tip->seq, tip->hash, &lsn);
-        }
-    }
-    if (status == MESHSYNC_E_END && memcmp(digest, cert->digest, sizeof digest) == 0) {
-        return MESHSYNC_OK;
-    }
-    return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND ||
-                   status == MESHSYNC_E_FORGOTTEN
-               ? MESHSYNC_E_STORE_CORRUPT
-               : status;
-}
-
-meshsync_status msy_holes_check_pins(const struct msy_holes *holes, meshsync_verify_report *report)
-{
-    struct msy_pins pins = {holes->txn, holes->space, 0};
-    struct msy_slot slot;
-    meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK) {
-        status = msy_pins_next_slot(&pins, &slot);
-        if (status == MESHSYNC_OK && msy_slot_seals(&slot)) {
-            status = holes_check_slot(&pins, &slot.cert);
-        }
-    }
-    report->damaged_indexes += status == MESHSYNC_E_STORE_CORRUPT ? 1 : 0;
-    return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }

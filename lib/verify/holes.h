@@ -26,7 +26,5 @@ meshsync_status msy_holes_continued(const struct msy_holes *holes, const struct 
 /* Reports each change that is indexed but has no record. It was lost, not discarded. */
 meshsync_status msy_holes_check_index(const struct msy_holes *holes,
                                       meshsync_verify_report *report);
-/* Reports a held snapshot whose pins do not have its digest, or name a change that is gone. */
-meshsync_status msy_holes_check_pins(const struct msy_holes *holes, meshsync_verify_report *report);
 
 #endif

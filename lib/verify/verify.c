@@ -480,9 +480,6 @@ static meshsync_status verify_tables(struct verify_log *at)
     at->report->damaged_indexes +=
         counted < at->report->changes || (!discards && counted != at->report->changes) ? 1 : 0;
     status = discards ? msy_holes_check_index(&at->holes, at->report) : MESHSYNC_OK;
-    if (status == MESHSYNC_OK) {
-        status = msy_pinned_check(at->txn, at->space, at->change, &at->report->damaged_indexes);
-    }
     return status == MESHSYNC_OK ? verify_own(at) : status;
 }
 
@@ -575,7 +572,7 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
     }
     /* Reads and writes need no pins, so their damage must not keep a store from opening. */
     if (status == MESHSYNC_OK && at->mode != MSY_VERIFY_REPAIR) {
-        status = msy_holes_check_pins(&at->holes, at->report);
+        status = msy_pinned_check(at->txn, at->space, at->change, &at->report->damaged_indexes);
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "verification did not finish");
