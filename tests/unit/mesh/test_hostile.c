@@ -134,7 +134,7 @@ static void harmless_messages_do_not(void **state)
     static const uint8_t nobody[5] = {0x94, 2, 2, 6, 0x90}; /* A walk of nobody. */
     static const uint8_t spare[2] = {0x91, 0};
     open_two();
-    say_message(129, NULL, 0);
+    say_message(254, NULL, 0);
     say_message(255, "anything", 8);
     say_message(MSY_MESSAGE_PING, more, sizeof more);
     say_message(MSY_MESSAGE_NEAR, nobody, sizeof nobody);
