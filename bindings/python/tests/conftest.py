@@ -22,6 +22,8 @@ def pytest_sessionfinish(session):
     reporter = session.config.pluginmanager.get_plugin("terminalreporter")
     skipped = reporter.stats.get("skipped", ()) if os.environ.get("MESHSYNC_WITH_ALL") else ()
     for report in skipped:
+        if "not permitted here" in str(report.longrepr):  # No package provides a privilege.
+            continue
         print(f"\n{report.nodeid} was skipped, and nothing may be: {report.longrepr}")
         session.exitstatus = 1
 

@@ -34,19 +34,22 @@ def test_a_copy_does_not_lead_to_the_owner_of_the_original(node, tmp_path):
 def run_with_own_mounts(program, folder):
     """Run a program whose mounts no other process sees, and which end with it."""
     unshare = ["unshare", "--mount", *(["--map-root-user"] if os.geteuid() else [])]
-    if not shutil.which("unshare") or subprocess.run(
-            [*unshare, "mount", "-t", "tmpfs", "none", folder], capture_output=True).returncode:
-        pytest.skip("needs a mount namespace")
+    # The tests of the wheel have no system directories in PATH.
+    env = {**os.environ, "PATH": os.environ["PATH"] + os.pathsep + os.defpath,
+           "PYTHONPATH": os.pathsep.join(map(os.path.abspath, sys.path))}
+    if not shutil.which("unshare", path=env["PATH"]):
+        pytest.skip("needs unshare")
+    if subprocess.run([*unshare, "mount", "-t", "tmpfs", "none", folder], capture_output=True,
+                      env=env).returncode:
+        pytest.skip("not permitted here: a mount namespace")
     prelude = textwrap.dedent("""
         import contextlib, os, subprocess, sys, meshsync as ms, pytest
         os.chdir(sys.argv[1])
         def mount(*words):
             os.makedirs(words[-1], exist_ok=True)
             subprocess.run(["mount", *words], check=True)""")
-    paths = os.pathsep.join(map(os.path.abspath, sys.path))
     done = subprocess.run([*unshare, sys.executable, "-c", prelude + textwrap.dedent(program),
-                           folder], capture_output=True, text=True, timeout=120,
-                          env={**os.environ, "PYTHONPATH": paths})
+                           folder], capture_output=True, text=True, timeout=120, env=env)
     assert done.returncode == 0, done.stderr
 
 
