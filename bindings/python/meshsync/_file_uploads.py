@@ -108,6 +108,12 @@ def discard_stale(table: Table) -> None:
                 Upload(table, marker).discard()
 
 
+def visible_parts(table: Table, key: str) -> list[str]:
+    """Return the keys of the parts that a table or its snapshot has of any version of a file."""
+    ending = f"-{_hash(key)}/"
+    return [name for name in table.keys(prefix=PARTS_PREFIX) if ending in name]
+
+
 def unreferenced_parts(table: Table, key: str) -> Iterator[str]:
     """Yield the keys of a file's parts that its history may not refer to, for erasing them.
 
@@ -120,8 +126,7 @@ def unreferenced_parts(table: Table, key: str) -> Iterator[str]:
     for marker in list(table.keys(prefix=_own_prefix(table))):
         if parts(marker.rpartition("/")[2]):
             Upload(table, marker).discard()
-    ending = f"-{_hash(key)}/"
-    yield from (name for name in table.keys(prefix=PARTS_PREFIX) if ending in name)
+    yield from visible_parts(table, key)
     for upload in {op.value for change in table.history(_DISCARDED) for op in change.ops
                    if op.kind == "put"}:
         yield from parts(upload)

@@ -19,7 +19,7 @@ from errno import EEXIST, EIO
 from typing import Any, NamedTuple
 
 from ._errors import Conflict, Error, Forgotten, Limit, NotFound, Unsupported, WrongType
-from ._file_uploads import PARTS_PREFIX, Upload, discard_stale, unreferenced_parts
+from ._file_uploads import PARTS_PREFIX, Upload, discard_stale, unreferenced_parts, visible_parts
 from ._node import Space, Table
 
 VALUE_BYTES_MAX = 4 << 20
@@ -128,14 +128,30 @@ def stored(table: Table, path: Path) -> Content | None:
     return _of_parts(table, path, value["meshsync.parts"], value["size"])
 
 
-def parts_ever(table: Table, key: str) -> list[str]:
-    """Return the keys of the parts of all versions of a file, whether they are deleted or not."""
+def _tagged(table: Table) -> Iterator[Table]:
+    """Yield the table at each tag that this node can read."""
+    for tag in table.space.tags():
+        if not tag.of and not tag.clash:
+            with contextlib.suppress(Forgotten, NotFound), table.space.at(tag.name) as snapshot:
+                yield snapshot[table.name]
+
+
+def parts_ever(table: Table, key: str) -> list[str] | None:
+    """Return the keys of the parts of all versions of a file, whether they are deleted or not.
+
+    Returns None if this node has no trace of the file.
+    """
     found = set(unreferenced_parts(table, key))
+    known = False
+    for tagged in _tagged(table):  # A pinned tag keeps values whose history is discarded.
+        found.update(visible_parts(tagged, key))
+        known = known or key in tagged
     for change in table.history(key):
+        known = True
         for manifest in filter(_is_manifest, (op.value for op in change.ops)):
             found.update(f"{PARTS_PREFIX}{manifest['meshsync.parts']}/{index}"
                          for index in range(-(-manifest["size"] // PART_BYTES)))
-    return sorted(found)
+    return sorted(found) if found or known else None
 
 
 def exists_error(path: Path) -> FileExistsError:

@@ -737,7 +737,7 @@ class MeshFileSystem(AbstractFileSystem):
             space = self._space(at.space)
         table = space.table(at.table)
         parts = _files.parts_ever(table, at.key)
-        if not parts and next(table.history(at.key), None) is None:
+        if parts is None:
             raise _missing(at)
         # The manifests go last, because repeating an interrupted call needs them.
         values = space.erase(at.table, *parts, why=why).values if parts else 0

@@ -314,6 +314,18 @@ def test_erasing_a_file_destroys_all_its_parts(tmp_path, run, monkeypatch, compa
     assert (folder / "data.mdb").read_bytes().count(b"secretsecret") == 0
 
 
+def test_a_file_that_only_a_tag_keeps_is_erased(files, space):
+    space.tag("empty")
+    files.pipe("lab/t/small", b"secret")
+    space.tag("v1")
+    files.rm("lab/t/small")
+    files.pipe("lab/t/other", b"")
+    space.compact(keep=timedelta(0))
+    assert space.at("v1")["t"]["small"] == b"secret"
+    files.erase("lab/t/small")
+    assert "small" not in space.at("v1")["t"]
+
+
 def test_parts_are_erased_after_their_reference(files, space):
     files.pipe("lab/t/big", noise(5 * MIB))
     space.erase("t", "big")
