@@ -38,7 +38,7 @@ enum meshsync_held_by {
                                              (MESHSYNC_ACTION_SIGN). */
     MESHSYNC_HELD_BY_SIGNER = 5, /**< A named signer that has not signed some changes. Let it sync,
                                       or name another. Since 0.3. */
-    MESHSYNC_HELD_BY_OLD_RELEASE = 6, /**< An administrator whose release cannot sign snapshots.
+    MESHSYNC_HELD_BY_OLD_RELEASE = 6,  /**< An administrator whose release cannot sign snapshots.
                                            Update it. Since 0.3. */
     MESHSYNC_HELD_BY_UNRECONCILED = 7, /**< This node, or every signer, received compacted changes
                                             under release 0.2 and never reconciled them. Compact on
@@ -53,7 +53,7 @@ enum meshsync_held_by {
 
 /** Flags for meshsync_compact_options. Since 0.3. */
 enum meshsync_compact_flag {
-    MESHSYNC_COMPACT_FORCE = 1, /**< Let an unreconciled signer sign its own state. All other nodes
+    MESHSYNC_COMPACT_FORCE = 1,  /**< Let an unreconciled signer sign its own state. All other nodes
                                      then replace their data with it, so values may vanish or
                                      reappear. Has no effect on a reconciled node. */
     MESHSYNC_COMPACT_STATUS = 2, /**< Only report what keeps a requested snapshot from being signed,
