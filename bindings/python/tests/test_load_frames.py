@@ -151,7 +151,10 @@ def test_rules_for_keys_and_columns(space):
     assert table["a"] == {"x": 3, "y": None}
 
 
-def test_ctrl_c_stops_a_load_that_can_then_be_undone(space):
+def test_ctrl_c_stops_a_load_that_can_then_be_undone(space, request):
+    # A shell starts background jobs with SIGINT ignored.
+    inherited = signal.signal(signal.SIGINT, signal.default_int_handler)
+    request.addfinalizer(lambda: signal.signal(signal.SIGINT, inherited))
     table = space.table("t")
     with pytest.raises(KeyboardInterrupt) as caught:
         table.load({"id": np.arange(150_000), "x": np.zeros(150_000)}, key="id",
