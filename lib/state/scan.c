@@ -411,7 +411,7 @@ bool msy_scanner_enter(struct msy_scanner *walk, meshsync_entry *entry)
     struct msy_store_row row = walk->unread;
     walk->unread.key.data = NULL;
     if (walk->done || walk->left == 0 || walk->deep || walk->descending || walk->conflicts ||
-        walk->over_iter != NULL || !scan_has_schema(walk) ||
+        walk->over_iter != NULL || msy_view_is_pinned(walk->view) || !scan_has_schema(walk) ||
         walk->view->schema.type != MESHSYNC_MAP) {
         return false;
     }

@@ -220,8 +220,17 @@ static void test_sites_agree_with_the_model(void **state)
     }
 }
 
+/* In this history, compaction leaves a cell of a row only in the archive of a pinned tag. */
+static void test_a_scan_at_a_pinned_tag_reads_archived_cells(void **state)
+{
+    (void)state;
+    run(1798377437005);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_sites_agree_with_the_model)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_sites_agree_with_the_model),
+        cmocka_unit_test(test_a_scan_at_a_pinned_tag_reads_archived_cells)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
