@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests on running nodes that `status` shows the download of a signed snapshot, that the download
-continues after a crash, and that a sleeper syncs through a read-only hub that it does not know."""
+continues after a crash, and that an offline node syncs through an unknown read-only hub."""
 
 import json
 import random
@@ -64,7 +64,7 @@ def unknown_hub(checks, founder, edge, hub):
     checks.that(space_status(hub)["readable_ms"], "from a snapshot")
     wanted = founder.run("get", "s", "c", "k7").out
     founder.stop()
-    checks.that(edge.start(peers=[hub.address()]), "the sleeper wakes")
+    checks.that(edge.start(peers=[hub.address()]), "the offline node returns")
     checks.that(converged((edge, hub), "s", 60), "and syncs through the hub")
     checks.equal(edge.run("get", "s", "c", "k7").out, wanted, "it has the founder's value")
     checks.equal(edge.run("verify", "s").code, 0, "and a sound store")

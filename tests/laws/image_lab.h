@@ -68,7 +68,7 @@ struct msy_pins image_slot(const struct image_store *store, const struct naive_c
 struct msy_pins image_slot_at(const struct image_store *store, const struct msy_vector *cut,
                               uint32_t flags);
 struct msy_image_job *image_job(const struct msy_pins *pins);
-/* Runs one step of so many pieces of work. */
+/* Runs one step with the given amount of work. */
 struct msy_image_result image_step(struct msy_image_job *job, struct msy_store_txn *txn,
                                    uint32_t pieces);
 /* Builds a slot in steps of random length, sometimes after an abandoned attempt. */

@@ -262,7 +262,7 @@ static const char *look_at_last(void)
             const bool done = compaction_finish_erasures(&lab, i);
             if (round == 1 && judge_at(i, i).member) { /* Others cannot ask for a checkpoint. */
                 wrong = done ? compaction_check_redaction(&lab, i, true, NULL)
-                             : "an erasure waits for ever";
+                             : "an erasure waits forever";
             }
         }
     }

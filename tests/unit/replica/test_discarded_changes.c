@@ -289,7 +289,7 @@ static void test_a_fork_below_the_floor_raises_an_alarm(void **state)
     assert_int_equal(alarms(&node), 1);
     assert_converged(&node, &twins[0]);
 
-    /* Above the floor the branch is accepted, so nothing that builds on it waits for ever. */
+    /* Above the floor the branch is accepted, so nothing that builds on it waits forever. */
     (void)put(&twins[1], "kept", 1);
     (void)put(&twins[1], "kept", 2);
     assert_int_equal(bring(&node, &twins[1]).accepted, 2);

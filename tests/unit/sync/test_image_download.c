@@ -252,7 +252,7 @@ static void an_idle_download_loses_its_image(void **state)
 /* --- access ----------------------------------------------------------------------------------- */
 
 /* Node 1 sleeps while node 0 admits node 2 with a new ticket, and then meets only node 2. */
-static void an_unknown_hub_serves_a_sleeper(void **state)
+static void an_unknown_hub_serves_an_offline_node(void **state)
 {
     (void)state;
     for (uint32_t behind = 0; behind < 2; behind++) {
@@ -405,7 +405,7 @@ int main(void)
         cmocka_unit_test(a_server_that_fails_is_asked_rarely_and_replaced),
         cmocka_unit_test(a_slow_newcomer_finishes_while_the_signer_keeps_signing),
         cmocka_unit_test(an_idle_download_loses_its_image),
-        cmocka_unit_test(an_unknown_hub_serves_a_sleeper),
+        cmocka_unit_test(an_unknown_hub_serves_an_offline_node),
         cmocka_unit_test(a_stranger_gets_no_certificate_and_no_rows),
         cmocka_unit_test(malformed_messages_end_the_session),
         cmocka_unit_test(an_invented_snapshot_does_no_harm),
