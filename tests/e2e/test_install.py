@@ -9,6 +9,7 @@ import random
 from support import Place, converged, main, until
 
 VALUES = 200
+VALUES_PER_COMMIT = 10
 
 
 def space_status(node):
@@ -16,10 +17,13 @@ def space_status(node):
 
 
 def overwrite(checks, node, seed):
+    """Uses many commits, because a quota cannot stop a download in the middle of one."""
     draw = random.Random(seed)
-    rows = "".join(json.dumps({"key": f"k{i}", "value": draw.randbytes(1000).hex()}) + "\n"
-                   for i in range(VALUES))
-    checks.equal(node.run("import", "s", "c", "-", data=rows).code, 0, "an import")
+    rows = [json.dumps({"key": f"k{i}", "value": draw.randbytes(1000).hex()}) + "\n"
+            for i in range(VALUES)]
+    codes = {node.run("import", "s", "c", "-", data="".join(rows[i:i + VALUES_PER_COMMIT])).code
+             for i in range(0, VALUES, VALUES_PER_COMMIT)}
+    checks.equal(codes, {0}, "the imports")
 
 
 def compact(checks, node):
@@ -37,7 +41,10 @@ def progress(checks, founder, edge):
     checks.that(founder.start(extra=("--day-bytes", "70kB", "--rate", "100kB")), "the founder runs")
     join(checks, founder, edge)
     checks.that(edge.start(peers=[founder.address()]), "the newcomer runs")
-    checks.that(until(lambda: "install" in space_status(edge), 60), "status shows the download")
+    checks.that(until(lambda: founder.json("status").one()["stats"]["paused"] == 2, 60),
+                "the founder uses up its quota")
+    checks.that(until(lambda: space_status(edge).get("install", {}).get("bytes"), 60),
+                "status shows the download")
     install = space_status(edge)["install"]
     checks.equal(install["state"], "downloading", "its state")
     checks.that(0 < install["bytes"] < install["total_bytes"], "its progress", install)
