@@ -71,7 +71,7 @@ def run_one(who, keys, rows):
             return figures
 
 
-def main(rows="1000000", rounds="3"):
+def main(rows="1000000", rounds="7"):
     for keys in KEYS:
         runs = {"to_sql": [], "load": []}
         for _ in range(int(rounds)):

@@ -15,7 +15,7 @@ from itertools import chain, islice
 from typing import Any, NamedTuple
 
 from ._errors import Invalid, WrongType
-from ._load_column import Array, Column, Strings, is_array, python_values
+from ._load_column import Array, ArrowStrings, Column, Strings, is_array, python_values
 
 KeyFunction = Callable[[dict[str, Any]], Any]
 # The number of rows, and the values of each column that these rows have.
@@ -162,6 +162,9 @@ def _pandas_reader(series: Any) -> Callable[[slice], Any]:
     if _holds_strings(series):
         strings = series.to_numpy()
         return lambda rows: Strings(strings[rows].tolist())
+    if getattr(series.dtype, "storage", "") == "pyarrow" and series.dtype.type is str:
+        chunks = series.array.__arrow_array__()
+        return lambda rows: ArrowStrings(chunks[rows].cast("large_string"))
     if isinstance(series.dtype, numpy.dtype) and series.dtype.kind in "biuf":
         numbers = series.to_numpy()
         return lambda rows: numpy.ma.array(numbers[rows], mask=numpy.isnan(numbers[rows]))
@@ -179,15 +182,15 @@ def from_pandas(frame: Any, target: Target) -> Source:
                       f"{frame.columns[frame.columns.duplicated()][0]!r}: rename or drop them")
     step = slice_rows(_cells(frame.iloc[0]) if len(frame) else 1)
     readers = {name: _pandas_reader(series) for name, series in frame.items()}
+    if any(frame.index.names):
+        frame.iloc[:0].reset_index()  # Raises if a column has the name of the index.
+        index = frame.iloc[:, :0].reset_index()
+        readers = {name: _pandas_reader(series) for name, series in index.items()} | readers
 
     def slices() -> Iterator[Slice]:
         for start in range(0, len(frame), step):
             rows = slice(start, min(start + step, len(frame)))
-            if any(frame.index.names):
-                part = frame.iloc[rows].reset_index()
-                yield len(part), {name: _pandas_values(series) for name, series in part.items()}
-            else:
-                yield rows.stop - start, {name: read(rows) for name, read in readers.items()}
+            yield rows.stop - start, {name: read(rows) for name, read in readers.items()}
     return _from_slices(slices, target)
 
 

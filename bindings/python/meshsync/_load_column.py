@@ -11,7 +11,7 @@ import json
 import reprlib
 import struct
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from itertools import chain
@@ -48,6 +48,25 @@ class Overflow(WrongType, Invalid, OverflowError):
 
 class Strings(list[str]):
     """A slice whose values are known to be strings."""
+
+
+class ArrowStrings:
+    """A slice of a pyarrow array of large strings, which is encoded without Python objects."""
+
+    def __init__(self, chunks: Any) -> None:
+        self.chunks = chunks
+
+    def __len__(self) -> int:
+        return len(self.chunks)
+
+    def __iter__(self) -> Iterator[str | None]:
+        return iter(self.chunks.to_pylist())
+
+    def encode(self) -> Array:
+        """Return a copy of the slice's part of each buffer."""
+        array = sys.modules["pyarrow"].concat_arrays(self.chunks.chunks)
+        valid, offsets, text = (bytes(buffer or b"") for buffer in array.buffers())
+        return (len(array), array.null_count, (valid or None, offsets, text), ())
 
 
 def is_number(kind: str) -> bool:
@@ -206,6 +225,9 @@ class Column:
             return
         if isinstance(values, Strings):
             self._observe_kind("str", values, rows)
+            return
+        if isinstance(values, ArrowStrings) and "str" in self.first:
+            self.gaps = self.gaps or values.chunks.null_count > 0
             return
         values = self._objects(values)
         classes = set(map(type, values))
@@ -427,6 +449,8 @@ class Column:
             return (count, count, (), ())
         if self._is_native(values) and (values.ndim == 1 or self.shape):
             return self._encode_array(values)
+        if isinstance(values, ArrowStrings) and self.kind in ("str", "text"):
+            return values.encode()
         values = self._objects(values)
         present = None
         if self.gaps or (self.nan and self._nan_is_missing()) or self.kind in (

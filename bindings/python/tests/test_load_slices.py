@@ -37,3 +37,18 @@ def test_a_number_in_the_last_slice_of_strings_is_refused(space):
     with pytest.raises(ms.WrongType, match="row 9, column 'name'"):
         table.load(frame, key="id")
     assert len(table) == 0
+
+
+@pytest.mark.parametrize("indexed", [False, True])
+@pytest.mark.parametrize("schema", [None, {"text": "json", "late": "str", "empty": "str"}])
+def test_arrow_strings_in_pandas(space, monkeypatch, indexed, schema):
+    pd = pytest.importorskip("pandas")
+    pytest.importorskip("pyarrow")
+    monkeypatch.setattr("meshsync._load._SLICE_ROWS", 5)
+    rows = {f"ü{at:03}": {"text": None if at % 7 == 6 else "日a" * (at % 4),
+                          "late": "x" if at > 20 else None, "empty": ""} for at in range(40)}
+    frame = pd.DataFrame([{"id": key, **row} for key, row in rows.items()], dtype="string[pyarrow]")
+    frame = pd.concat([frame[:3], frame[3:19], frame[19:]])  # Slices then span chunks.
+    table = space.table("t", schema=schema)
+    table.load(frame.set_index("id") if indexed else frame, key="id")
+    assert dict(table) == rows
