@@ -26,15 +26,16 @@ FAST_SOURCES := $(wildcard lib/clock/*.c lib/table/*.c) \
     $(addprefix lib/base/,alloc.c arena.c buf.c bytes.c callback_wrappers.c crc32c.c \
         dynamic_array.c entropy.c file_owner.c path_encoding.c) \
     $(addprefix lib/leaf/,commit_request.c counter.c leaf.c) \
-    $(addprefix lib/node/,handle_table.c writer_inbox.c) \
-    $(addprefix lib/replica/,apply.c common.c intent.c step.c supersede.c writeset.c) \
+    $(addprefix lib/node/,handle_table.c txn.c writer_inbox.c) \
+    $(addprefix lib/replica/,access_check.c apply.c commit.c common.c intent.c step.c \
+        supersede.c writeset.c) \
     $(addprefix lib/secure/,blake2b_avx2.c crypto.c lthash.c lthash_avx2.c) \
     $(addprefix lib/state/,merge_rules.c point_read.c scan.c ttl_read_filter.c) \
     $(addprefix lib/store/,adjacent_rows.c lmdb_assert_recovery.c lmdb_checked_btree.c \
         lmdb_page_check.c lmdb_scan.c lmdb_small_tables.c memtable.c store.c store_lmdb.c \
-        store_memory.c treap.c) \
-    $(addprefix lib/wire/,change_hash.c change_parse.c msgpack_check.c msgpack_put.c value.c \
-        value_ttl.c)
+        store_journaled.c store_memory.c treap.c) \
+    $(addprefix lib/wire/,change_build.c change_hash.c change_parse.c msgpack_check.c \
+        msgpack_put.c value.c value_ttl.c)
 ifneq ($(filter-out $(LIB_SOURCES),$(FAST_SOURCES)),)
 $(error FAST_SOURCES names files that do not exist: $(filter-out $(LIB_SOURCES),$(FAST_SOURCES)))
 endif
@@ -81,7 +82,7 @@ example-list:
 say = $(if $(filter 1,$(V)),,@printf '  %-3s %s\n' $(1) $@; )
 
 # Objects. The rule for the longest stem's folder wins, so each kind of source has its own flags.
-ALL_FLAGS = $(COMPILE) | $(COMPILE_SMALL) but $(FAST_SOURCES) | $(LINK)
+ALL_FLAGS = $(COMPILE) $(CC_FASTEST) | $(COMPILE_SMALL) but $(FAST_SOURCES) | $(LINK)
 $(O)/flags: FORCE
 	@mkdir -p $(@D)
 	@echo '$(subst ','\'',$(ALL_FLAGS))' | cmp -s - $@ || \
@@ -89,7 +90,7 @@ $(O)/flags: FORCE
 
 $(O)/obj/lib/%.o: lib/%.c $(O)/flags
 	@mkdir -p $(@D)
-	$(call say,CC)$(if $(filter $<,$(FAST_SOURCES)),$(COMPILE),$(COMPILE_SMALL)) \
+	$(call say,CC)$(if $(filter $<,$(FAST_SOURCES)),$(COMPILE) $(CC_FASTEST),$(COMPILE_SMALL)) \
 	    $(if $(filter lib/base/callback_wrappers.c,$<),$(CALL_CFLAGS)) \
 	    $(LIB_CFLAGS) $(LIB_STACK) -Iinclude -Ilib $(DEP_CFLAGS) $(DEPFLAGS) -c $< -o $@
 

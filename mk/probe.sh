@@ -109,12 +109,17 @@ printf '#include <features.h>\n#if __GLIBC_PREREQ(2, 36)\nint main(void) { retur
 fast_linker=-fuse-ld=gold
 $cc $fast_linker -Wl,--version >/dev/null 2>&1 || fast_linker=
 
+# On x86, gcc clears small structs with "rep stos", which is slower for them than memset().
+fastest=-mstringop-strategy=libcall
+$cc $fastest -Werror -E -x c /dev/null >/dev/null 2>&1 || fastest=
+
 core="libuv lmdb $msgpack libsodium libzstd"
 # shellcheck disable=SC2086
 cat <<END
 CONFIG_KEY := $(echo "$cc $pkg_config" | tr ' ' '_')
 CC_KIND := $kind
 CC_SMALLEST := $smallest
+CC_FASTEST := $fastest
 LD_PACKED := $packed
 LD_TESTS := $fast_linker
 MSGPACK_PC := $msgpack

@@ -32,32 +32,36 @@ void msy_request_reset(struct msy_request *request)
     request->meta = (meshsync_bytes){NULL, 0};
 }
 
-static meshsync_status request_part(struct msy_buf *bytes, meshsync_bytes part)
-{
-    meshsync_status status = msy_buf_append_varint(bytes, part.len);
-    return status == MESHSYNC_OK ? msy_buf_append(bytes, part.data, part.len) : status;
-}
-
 meshsync_status msy_request_add(struct msy_request *request, const struct msy_intent *intent)
 {
-    size_t start = request->bytes.len;
-    const meshsync_bytes parts[] = {intent->collection, intent->path, intent->payload,
-                                    intent->context};
-    if (request->intents_count >= MESHSYNC_TXN_OPS_MAX) {
-        return MESHSYNC_E_LIMIT;
+    enum { PARTS = 4 };
+    const meshsync_bytes parts[PARTS] = {intent->collection, intent->path, intent->payload,
+                                         intent->context};
+    uint8_t varint[MSY_VARINT_BYTES_MAX];
+    size_t len = INTENT_HEAD_BYTES;
+    for (size_t i = 0; i < PARTS; i++) {
+        if (parts[i].len > request->bytes.max) {
+            return MESHSYNC_E_LIMIT;
+        }
+        len += msy_put_varint(varint, parts[i].len) + parts[i].len;
     }
-    meshsync_status status = msy_buf_append_u8(&request->bytes, (uint8_t)intent->type);
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append_u8(
-            &request->bytes, (uint8_t)(intent->condition | (intent->exact ? INTENT_EXACT : 0)));
-    }
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0] && status == MESHSYNC_OK; i++) {
-        status = request_part(&request->bytes, parts[i]);
-    }
+    const meshsync_status status = request->intents_count < MESHSYNC_TXN_OPS_MAX
+                                       ? msy_buf_reserve(&request->bytes, len)
+                                       : MESHSYNC_E_LIMIT;
     if (status != MESHSYNC_OK) {
-        request->bytes.len = start;
         return status;
     }
+    uint8_t *at = request->bytes.data + request->bytes.len;
+    *at++ = (uint8_t)intent->type;
+    *at++ = (uint8_t)(intent->condition | (intent->exact ? INTENT_EXACT : 0));
+    for (size_t i = 0; i < PARTS; i++) {
+        at += msy_put_varint(at, parts[i].len);
+        if (parts[i].len > 0) {
+            memcpy(at, parts[i].data, parts[i].len);
+            at += parts[i].len;
+        }
+    }
+    request->bytes.len += len;
     request->intents_count += 1;
     return MESHSYNC_OK;
 }

@@ -41,6 +41,12 @@ void msy_leaf_reset(struct msy_leaf *leaf)
 
 static meshsync_status leaf_reserve_entries(struct msy_leaf *leaf, uint32_t count)
 {
+    /* Most leaves have one entry, and spare ones would push a large batch out of the cache. */
+    if (leaf->entries_cap == 0 && count == 1) {
+        leaf->entries = msy_new_array(leaf->alloc, 1, sizeof *leaf->entries);
+        leaf->entries_cap = leaf->entries != NULL ? 1 : 0;
+        return leaf->entries != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    }
     if (!msy_array_grow(leaf->alloc, &leaf->entries, &leaf->entries_cap, count,
                         sizeof *leaf->entries)) {
         return MESHSYNC_E_NO_MEMORY;

@@ -48,6 +48,9 @@ static meshsync_status merge_header(struct msy_view *view, uint64_t lsn, uint64_
 uint32_t msy_merge_kind(const struct msy_leaf *leaf, int32_t type)
 {
     static const uint32_t precedence[] = {MSY_OP_VALUE, MSY_OP_ADD, MSY_OP_MEMBER, MSY_OP_MARKER};
+    if (leaf->entries_count == 0 && !leaf->has_counter) {
+        return MSY_OP_ERASE;
+    }
     /* In a counter collection, read the counter's sum, even if another program also wrote a plain
      * value to the path. */
     size_t first = type == MESHSYNC_COUNTER ? 1 : 0;

@@ -6,9 +6,9 @@
 #include "table/key_encoding.h"
 #include "table/load.h"
 
-/* A transaction is committed when it reaches either size. Larger ones are slower, because the
- * writer's data for them no longer fits in the processor's cache. */
-enum { WRITE_TXN_OPS = 8192, WRITE_TXN_BYTES = 4 << 20 };
+/* A transaction is committed when it reaches either size. Smaller ones need more disk syncs, and
+ * the writer's data for larger ones does not fit in the processor's cache. */
+enum { WRITE_TXN_OPS = 16384, WRITE_TXN_BYTES = 4 << 20 };
 /* From this size on, writing the rows twice costs more than the syncs that the journal saves. */
 enum { WRITE_BULK_BYTES = 256 << 10 };
 /* Rows are prefetched in blocks of this many, so that their cache misses overlap. */
