@@ -21,7 +21,10 @@ PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h include/meshsync/*.hpp)
 
 # Hot files, which are optimized for speed. Each has at least 0.5% of the instructions of a row of
 # bench/profile.py, or reads TTL values, or limits the simulator. The others are optimized for size.
-FAST_SOURCES := $(wildcard lib/clock/*.c lib/table/*.c) \
+FAST_SOURCES := $(wildcard lib/clock/*.c) \
+    $(filter-out $(addprefix lib/table/,arrow_schema.c causal_past.c drop.c inspect.c \
+        layout_records.c load_commit.c load_plan.c records_write.c undo_columns.c), \
+        $(wildcard lib/table/*.c)) \
     $(addprefix lib/api/,check_arguments.c read.c txn.c) \
     $(addprefix lib/base/,alloc.c arena.c buf.c bytes.c callback_wrappers.c crc32c.c \
         dynamic_array.c entropy.c file_owner.c path_encoding.c) \
