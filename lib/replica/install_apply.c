@@ -180,8 +180,10 @@ static meshsync_status apply_choose_ops(struct msy_install_job *job, const struc
     struct msy_install_change *change = &job->change;
     /* The image has already left out what a sealed CLEAR op removes. */
     const bool cleared = join->sealed && !join->whole;
-    /* See install_sums.c. An unsealed increment is applied, so that it can be excluded. */
-    const bool summed = join->sealed && job->copy.row.version >= 3;
+    /* See install_sums.c. An unsealed increment of a staged image is applied, because it is
+     * excluded before the sums are joined. Any other covered increment comes after them. */
+    const bool summed =
+        (join->sealed || (join->covered && !join->staged)) && job->copy.row.version >= 3;
     const bool trusted = !change->optional || change->old_lsn != 0;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < change->dead.len * 8 && status == MESHSYNC_OK; i++) {
