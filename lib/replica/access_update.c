@@ -543,6 +543,13 @@ static meshsync_status update_snapshot(struct msy_replica *replica, struct msy_s
     return status;
 }
 
+static bool update_is_revoked(struct msy_perms *perms, const uint8_t device[32])
+{
+    struct msy_access access;
+    msy_perms_why(perms, device, &access);
+    return access.why == MSY_ACCESS_REMOVED;
+}
+
 /* Finds the changes that have gained or lost authorization. */
 static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
 {
@@ -552,17 +559,19 @@ static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
     const bool member = msy_perms_now(scan->after, self).member;
     const bool was_member = before != NULL && msy_perms_now(before, self).member;
     meshsync_status status = MESHSYNC_OK;
-    scan->joining = scan->space->row.joining && !member;
+    const bool revoked = scan->space->row.joining && update_is_revoked(scan->after, self);
+    scan->joining = scan->space->row.joining && !member && !revoked;
     if (scan->joining) {
         status = msy_guests_find(scan->after, replica->txn, scan->space->number,
                                  MSY_GUESTS_EXPECTED, self);
     }
     if (status == MESHSYNC_OK && renewed) {
-        /* If this device has just been admitted, recheck all changes, because some were authorized
-         * only provisionally. The recheck may find stubs of changes that were excluded long ago.
-         * Such stubs do not mean that data was lost. */
+        /* If this device has just been admitted or revoked, recheck all changes, because some were
+ * authorized only provisionally. The recheck may find stubs of changes that were excluded
+ * long ago. Such stubs do not mean that data was lost. */
         const bool all =
-            member && !was_member && (scan->space->row.joining || scan->space->admitted);
+            revoked ? before == NULL || !update_is_revoked(before, self)
+                    : member && !was_member && (scan->space->row.joining || scan->space->admitted);
         scan->before = all ? NULL : before;
         status = update_scan_old(scan);
         scan->before = before;
