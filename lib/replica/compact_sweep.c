@@ -120,6 +120,7 @@ static meshsync_status sweep_mark_again(struct msy_compact_step *at, bool *done)
     status = msy_liveness_get(own->liveness, own->lsn, &entry);
     if (status == MESHSYNC_OK && entry->stays != own->slice.incomplete) {
         entry->stays = own->slice.incomplete;
+        at->sweep.flags |= MSY_SWEEP_HAS_LEAVES; /* An excluded change keeps its empty leaves. */
         status = entry->stays ? msy_apply_flags(at->replica, own->lsn, MSY_RECORD_RETAINED, 0)
                               : msy_apply_flags(at->replica, own->lsn, 0,
                                                 MSY_RECORD_RETAINED | MSY_RECORD_EXCLUDED);
