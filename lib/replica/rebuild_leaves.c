@@ -518,6 +518,7 @@ static meshsync_status exclude_run(struct msy_replica *replica, struct msy_space
     if (status == MESHSYNC_OK) {
         status = exclude_all(&at, marks, count);
     }
+    space->tags.controls = 0; /* A tag may now need other history. */
     replica->repaired = true; /* Force the batch to be committed. */
     msy_repair_drop(replica); /* Cancel any running repair, which would use the old set of excluded
                                  changes. */

@@ -9,22 +9,6 @@
 
 enum { PIN_ERASURE_UNITS = 16 }; /* Units of work in one slice of an erasure. */
 
-/* Gets the tag after *tag, skipping aliases. Start with an empty name. */
-static meshsync_status pin_next_tag(struct msy_store_txn *txn, uint32_t space, struct msy_tag *tag,
-                                    uint8_t id[MSY_TAG_ID_BYTES])
-{
-    meshsync_status status = MESHSYNC_OK;
-    do {
-        char after[sizeof tag->name];
-        memcpy(after, tag->name, sizeof after);
-        status = msy_tag_next(txn, space, msy_key_name(after), tag);
-    } while (status == MESHSYNC_OK && tag->of[0] != '\0');
-    if (status == MESHSYNC_OK) {
-        msy_tag_id(tag, id);
-    }
-    return status;
-}
-
 /* Gets a number, never 0, that changes when the tags or the history that they need change. */
 static meshsync_status pin_fingerprint(struct msy_store_txn *txn, uint32_t space, uint64_t *out)
 {
@@ -80,11 +64,11 @@ static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag
     const bool fits = entry->number < MSY_PINNED_TAGS_MAX;
     meshsync_status status = msy_tag_log_cut(txn, space, &at->tag, &at->cut);
     uint64_t from = at->cut.from;
-    if (status == MESHSYNC_E_FORGOTTEN && fits) {
+    if (status == MESHSYNC_E_FORGOTTEN && fits && !at->tag.dormant) {
         entry->bound = at->tag.lsn;
         return pin_want(at->job, space, entry);
     }
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && at->tag.lists_excluded) {
         status = msy_tag_excluded_first(txn, space, at->tag.excluded, &from);
     }
     if (status != MESHSYNC_OK) {
@@ -111,7 +95,8 @@ static meshsync_status pin_review_tags(struct pin_review *at)
     uint8_t id[MSY_TAG_ID_BYTES];
     meshsync_status status;
     job->set.len = 0;
-    while ((status = pin_next_tag(replica->txn, at->space->number, &at->tag, id)) == MESHSYNC_OK) {
+    while ((status = msy_tag_next_version(replica->txn, at->space->number, &at->tag, id)) ==
+           MESHSYNC_OK) {
         struct msy_pinned_tag entry = msy_tag_table_find(msy_buf_bytes(&job->table), id);
         if (entry.state == MSY_PIN_FREE && !at->tag.clash) {
             entry.serial = replica->lsn_last;
@@ -124,7 +109,8 @@ static meshsync_status pin_review_tags(struct pin_review *at)
         if (status != MESHSYNC_OK) {
             return status;
         }
-        if (entry.state != MSY_PIN_FREE) {
+        /* A dormant tag keeps the data that is here, but is fetched only once it is reinstated. */
+        if (entry.state != MSY_PIN_FREE && !(at->tag.dormant && msy_pin_is_fetched(entry.state))) {
             msy_tag_set_add(&job->set, entry.number);
         }
     }
@@ -247,7 +233,8 @@ static meshsync_status pin_choose(struct msy_tag_task *task, uint32_t from,
         msy_source_use_pin(source, &held);
         return status;
     }
-    status = task->cut.tagged ? MESHSYNC_OK : msy_tag_log_cut(txn, from, &task->tag, &task->cut);
+    status = task->cut.tagged ? msy_tag_excluded_compare(txn, from, &task->cut)
+                              : msy_tag_log_cut(txn, from, &task->tag, &task->cut);
     status = status == MESHSYNC_OK ? msy_cut_in_log(&task->cut, txn, from, MSY_WATERMARKS_HIGHEST)
                                    : status;
     if (status == MESHSYNC_E_FORGOTTEN && task->cut.tagged) { /* Only the digest can tell. */
@@ -381,7 +368,12 @@ meshsync_status msy_tags_before_compaction(struct msy_replica *replica,
 {
     struct msy_tag_job *job = NULL;
     meshsync_status status = msy_tag_job(replica, &job);
-    status = status == MESHSYNC_OK ? pin_review(job, space, *end, later) : status;
+    struct msy_watermark watermark = {.lsn = 0};
+    status = status == MESHSYNC_OK ? msy_watermark_read(replica->txn, space->number, &watermark)
+                                   : status;
+    if (status == MESHSYNC_OK) { /* The sweep also discards history before the watermark. */
+        status = pin_review(job, space, *end > watermark.lsn ? *end : watermark.lsn, later);
+    }
     *end = space->tags.needed_lsn < *end ? space->tags.needed_lsn : *end;
     /* A step that has added entries ends here, so that the caller can compute them instead. */
     while (status == MESHSYNC_OK && !*later) {
@@ -445,7 +437,7 @@ static meshsync_status pin_offer(struct msy_tag_job *job, uint32_t old,
     uint8_t id[MSY_TAG_ID_BYTES];
     meshsync_status status = msy_tag_table_copy(replica->txn, copy->number, &job->table);
     while (status == MESHSYNC_OK &&
-           (status = pin_next_tag(replica->txn, copy->number, &tag, id)) == MESHSYNC_OK) {
+           (status = msy_tag_next_version(replica->txn, copy->number, &tag, id)) == MESHSYNC_OK) {
         struct msy_pinned_tag entry = msy_tag_table_find(msy_buf_bytes(&job->table), id);
         struct msy_tag same = tag;
         status = msy_tag_by_id(replica->txn, old, id, &same);

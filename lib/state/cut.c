@@ -40,6 +40,7 @@ void msy_cut_until(struct msy_cut *cut, uint64_t last)
     cut->from = last + 1;
     cut->last = last;
     cut->proven = 0;
+    cut->flipped = UINT64_MAX;
     cut->tagged = false;
     cut->lists_excluded = false;
     msy_buf_reset(&cut->excluded);
@@ -50,6 +51,7 @@ meshsync_status msy_cut_copy(struct msy_cut *to, const struct msy_cut *from)
     msy_cut_until(to, from->last);
     to->from = from->from;
     to->proven = from->proven;
+    to->flipped = from->flipped;
     to->tagged = from->tagged;
     to->lists_excluded = from->lists_excluded;
     if (from->tagged) {
@@ -99,8 +101,9 @@ meshsync_status msy_cut_in_log(const struct msy_cut *cut, struct msy_store_txn *
     if (status == MESHSYNC_OK && cut->proven != 0) {
         status = msy_history_invalidation(txn, space, &marked);
     }
-    const bool kept = cut->from >= watermark.lsn &&
-                      (cut->last + 1 >= watermark.past || cut->proven == marked.at + 1);
+    /* A change before `past` cannot be rewound: what it superseded may never have been here. */
+    const bool intact = cut->from >= watermark.past && cut->flipped >= watermark.past;
+    const bool kept = cut->from >= watermark.lsn && (intact || cut->proven == marked.at + 1);
     return status == MESHSYNC_OK && !kept ? MESHSYNC_E_FORGOTTEN : status;
 }
 

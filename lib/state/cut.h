@@ -27,6 +27,7 @@ struct msy_cut {
      * may describe the empty cut, and only msy_cut_open() can read it. */
     bool tagged;
     bool lists_excluded;
+    uint64_t flipped; /* See msy_tag_excluded_compare(). UINT64_MAX for other cuts. */
     uint8_t tag[MSY_TAG_ID_BYTES];
     struct msy_buf excluded; /* Owned. As in struct msy_tag. */
 };
@@ -48,9 +49,9 @@ meshsync_status msy_cut_retained(const struct msy_cut *cut, struct msy_store_txn
 meshsync_status msy_cut_in_log(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                                uint32_t collection);
 /*
- * Makes msy_cut_retained() accept the cut even though this node later received stubs (compacted
- * changes) from a peer. The caller must confirm with the tag's digest that the node still has all
- * of the cut's data. The cut is rejected again once a value is removed by an access decision.
+ * Makes msy_cut_retained() accept the cut even though the history that it needs may have gaps. The
+ * caller must confirm with the tag's digest that the node still has all of the cut's data. The cut
+ * is rejected again once a value is removed by an access decision.
  */
 meshsync_status msy_cut_trust(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space);
 /* Configures a rewind to include only the changes in the cut. The rewind borrows the cut. */

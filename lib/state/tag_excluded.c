@@ -17,7 +17,8 @@ struct excluded_scan {
     meshsync_status (*visit)(struct excluded_scan *scan, uint64_t lsn, const struct msy_tip *tip);
     struct msy_buf *out;
     const struct msy_cut *cut;
-    struct msy_rewind *rewind;
+    struct msy_rewind *rewind; /* May be NULL. */
+    uint64_t flipped;          /* As in struct msy_cut. */
 };
 
 static meshsync_status excluded_visit(struct excluded_scan *scan, uint64_t lsn)
@@ -48,6 +49,21 @@ static meshsync_status excluded_each(struct excluded_scan *scan)
                                         : excluded_visit(scan, lsn);
     }
     return row.status;
+}
+
+meshsync_status msy_tag_excluded_from(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn)
+{
+    uint8_t key[MSY_EXCLUDED_KEY_BYTES];
+    struct msy_store_each row = {
+        .txn = txn, .table = MSY_TABLE_NAMES, .from = msy_key_excluded(key, space, *lsn)};
+    bool found = false;
+    row.prefix = msy_bytes(key, sizeof key - 8);
+    while (msy_store_has_excluded(txn) && msy_store_each(&row)) {
+        found = row.key.len == sizeof key;
+        *lsn = found ? msy_get_be64(row.key.data + row.prefix.len) : *lsn;
+        row.status = found ? MESHSYNC_E_END : MESHSYNC_E_STORE_CORRUPT;
+    }
+    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
 }
 
 static struct msy_cert excluded_cert(meshsync_bytes ranges)
@@ -151,13 +167,20 @@ meshsync_status msy_tag_excluded_first(struct msy_store_txn *txn, uint32_t space
         }
         *lsn = status == MESHSYNC_OK && found < *lsn ? found : *lsn;
     }
-    return MESHSYNC_OK;
+    uint64_t first = 0;
+    const meshsync_status status = msy_tag_excluded_from(txn, space, &first);
+    *lsn = status == MESHSYNC_OK && first < *lsn ? first : *lsn;
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-static meshsync_status excluded_flip(const struct excluded_scan *scan, uint64_t lsn)
+static meshsync_status excluded_flip(struct excluded_scan *scan, uint64_t lsn)
 {
     struct msy_rewind *rewind = scan->rewind;
     if (!msy_cut_has(scan->cut, lsn)) {
+        return MESHSYNC_OK;
+    }
+    scan->flipped = lsn < scan->flipped ? lsn : scan->flipped;
+    if (rewind == NULL) {
         return MESHSYNC_OK;
     }
     if (!msy_array_grow(rewind->pathlog.alloc, &rewind->flipped, &rewind->flipped_cap,
@@ -177,14 +200,19 @@ static meshsync_status excluded_flip_unlisted(struct excluded_scan *scan, uint64
     return status == MESHSYNC_OK && !listed ? excluded_flip(scan, lsn) : status;
 }
 
-static meshsync_status excluded_flip_reinstated(const struct excluded_scan *scan,
+static meshsync_status excluded_flip_reinstated(struct excluded_scan *scan,
                                                 const struct msy_cert_range *range)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint64_t seq = range->first; status == MESHSYNC_OK; seq++) {
         uint64_t lsn = 0;
         bool authorized = false;
+        const uint64_t next = seq;
         status = excluded_next(scan->txn, scan->space, range, &seq, &lsn);
+        if (next <= range->last.seq && (status == MESHSYNC_E_END || seq != next)) {
+            scan->flipped = 0; /* Only a sealed change is discarded. */
+        }
+        status = status == MESHSYNC_OK && lsn > scan->last ? MESHSYNC_E_END : status;
         if (status == MESHSYNC_OK) {
             status = msy_history_authorized(scan->txn, scan->space, lsn, &authorized);
         }
@@ -193,22 +221,45 @@ static meshsync_status excluded_flip_reinstated(const struct excluded_scan *scan
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+static meshsync_status excluded_flip_all(struct excluded_scan *scan)
+{
+    const struct msy_cert cert = excluded_cert(msy_buf_bytes(&scan->cut->excluded));
+    scan->visit = excluded_flip_unlisted;
+    meshsync_status status = msy_store_has_excluded(scan->txn) ? excluded_each(scan) : MESHSYNC_OK;
+    for (uint32_t i = 0; i < msy_cert_ranges_count(&cert) && status == MESHSYNC_OK; i++) {
+        const struct msy_cert_range range = msy_cert_range(&cert, i);
+        status = excluded_flip_reinstated(scan, &range);
+    }
+    return status;
+}
+
+meshsync_status msy_tag_excluded_compare(struct msy_store_txn *txn, uint32_t space,
+                                         struct msy_cut *cut)
+{
+    struct excluded_scan scan = {.txn = txn, .space = space, .cut = cut, .flipped = UINT64_MAX};
+    struct msy_watermark watermark = {.past = 0};
+    meshsync_status status =
+        cut->lists_excluded ? msy_watermark_read(txn, space, &watermark) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && watermark.past > 0) {
+        scan.last = watermark.past - 1;
+        scan.header = (struct msy_change_header *)msy_new(cut->gaps.alloc, sizeof *scan.header);
+        status = scan.header != NULL ? excluded_flip_all(&scan) : MESHSYNC_E_NO_MEMORY;
+        msy_free(cut->gaps.alloc, scan.header, sizeof *scan.header);
+    }
+    cut->flipped = scan.flipped;
+    return status;
+}
+
 meshsync_status msy_tag_excluded_flips(const struct msy_cut *cut, struct msy_rewind *rewind)
 {
-    const struct msy_cert cert = excluded_cert(msy_buf_bytes(&cut->excluded));
     struct excluded_scan scan = {.txn = rewind->pathlog.txn,
                                  .space = rewind->pathlog.space,
                                  .last = cut->last,
                                  .header = rewind->scratch,
-                                 .visit = excluded_flip_unlisted,
                                  .cut = cut,
                                  .rewind = rewind};
     rewind->flipped_count = 0;
-    meshsync_status status = msy_store_has_excluded(scan.txn) ? excluded_each(&scan) : MESHSYNC_OK;
-    for (uint32_t i = 0; i < msy_cert_ranges_count(&cert) && status == MESHSYNC_OK; i++) {
-        const struct msy_cert_range range = msy_cert_range(&cert, i);
-        status = excluded_flip_reinstated(&scan, &range);
-    }
+    const meshsync_status status = excluded_flip_all(&scan);
     if (rewind->flipped_count > 1) {
         qsort(rewind->flipped, rewind->flipped_count, sizeof *rewind->flipped,
               msy_rewind_lsn_order);

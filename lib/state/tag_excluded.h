@@ -18,8 +18,15 @@ meshsync_status msy_tag_excluded_has(struct msy_store_txn *txn, uint32_t space,
                                      bool *listed);
 /* Fills rewind->flipped with the changes of a tag's cut whose authorization has changed since. */
 meshsync_status msy_tag_excluded_flips(const struct msy_cut *cut, struct msy_rewind *rewind);
-/* Lowers *lsn to that of the first stored change in the ranges. */
+/* Lowers *lsn to that of the first stored change that is in the ranges or is excluded now. */
 meshsync_status msy_tag_excluded_first(struct msy_store_txn *txn, uint32_t space,
                                        meshsync_bytes ranges, uint64_t *lsn);
+
+/* Sets cut->flipped to the LSN of the first compacted change whose authorization differs from the
+ * tag's, to 0 if such a change is discarded, or else to UINT64_MAX. */
+meshsync_status msy_tag_excluded_compare(struct msy_store_txn *txn, uint32_t space,
+                                         struct msy_cut *cut);
+/* Advances *lsn to the first change at or after it that is excluded now, or returns E_END. */
+meshsync_status msy_tag_excluded_from(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);
 
 #endif

@@ -8,6 +8,7 @@
 #include "leaf/commit_request.h"
 #include "leaf/control.h"
 #include "leaf/lww_order.h"
+#include "state/tag_excluded.h"
 #include "wire/msgpack_check.h"
 
 size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name)
@@ -219,6 +220,81 @@ void msy_tag_id(const struct msy_tag *tag, uint8_t id[MSY_TAG_ID_BYTES])
     msy_hash(id, MSY_TAG_ID_BYTES, parts, sizeof parts / sizeof *parts);
 }
 
+/* Gets the first tag record of a change from op `index` on, unless compaction has found it
+ * deleted. Returns E_NOT_FOUND if there is none. */
+static meshsync_status tag_in_change(struct msy_store_txn *txn, uint64_t lsn, uint32_t index,
+                                     struct msy_change *change, struct msy_tag *tag)
+{
+    enum { WORD_BYTES = 5, END_BYTES = 2 }; /* The encoded path around the name. */
+    struct msy_record record;
+    meshsync_status status = msy_history_record(txn, lsn, &record);
+    if (status != MESHSYNC_OK || msy_record_is_stub(&record)) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
+    }
+    status = msy_change_parse(change, record.change, NULL);
+    for (; status == MESHSYNC_OK && index < change->ops_count; index++) {
+        const struct msy_op *op = &change->ops[index];
+        bool dead = true;
+        if (op->kind == MSY_OP_VALUE && change->collections[op->collection].len == 0 &&
+            msy_control_is(op->path, "tag") && op->path.len > WORD_BYTES + END_BYTES &&
+            tag_parse(op->payload, tag) &&
+            tag_take_name(
+                msy_bytes(op->path.data + WORD_BYTES, op->path.len - WORD_BYTES - END_BYTES),
+                tag->name)) {
+            status = msy_history_dead(txn, record.space, lsn, index, &dead);
+        }
+        if (!dead) {
+            tag->lsn = lsn;
+            tag->index = index;
+            tag->dormant = true;
+            return status;
+        }
+    }
+    return status == MESHSYNC_OK           ? MESHSYNC_E_NOT_FOUND
+           : status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT
+                                           : status;
+}
+
+static meshsync_status tag_next_dormant(struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_tag *tag)
+{
+    uint64_t lsn = tag->dormant ? tag->lsn : 0;
+    uint32_t index = tag->dormant ? tag->index + 1 : 0;
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    struct msy_change *change = (struct msy_change *)msy_new(&alloc, sizeof *change);
+    if (change == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_change_init(change, &alloc);
+    meshsync_status status = MESHSYNC_E_NOT_FOUND;
+    for (; status == MESHSYNC_E_NOT_FOUND; lsn++, index = 0) {
+        status = msy_tag_excluded_from(txn, space, &lsn);
+        status = status == MESHSYNC_OK ? tag_in_change(txn, lsn, index, change, tag) : status;
+    }
+    msy_change_fini(change);
+    msy_free(&alloc, change, sizeof *change);
+    return status;
+}
+
+meshsync_status msy_tag_next_version(struct msy_store_txn *txn, uint32_t space, struct msy_tag *tag,
+                                     uint8_t id[MSY_TAG_ID_BYTES])
+{
+    meshsync_status status = MESHSYNC_OK;
+    do {
+        char after[sizeof tag->name];
+        memcpy(after, tag->name, sizeof after);
+        status = tag->dormant ? MESHSYNC_E_END : msy_tag_next(txn, space, msy_key_name(after), tag);
+        if (status == MESHSYNC_E_END && msy_store_has_excluded(txn)) {
+            status = tag_next_dormant(txn, space, tag);
+        }
+    } while (status == MESHSYNC_OK && tag->of[0] != '\0');
+    if (status == MESHSYNC_OK) {
+        msy_tag_id(tag, id);
+    }
+    return status;
+}
+
 meshsync_status msy_tag_by_id(struct msy_store_txn *txn, uint32_t space,
                               const uint8_t id[MSY_TAG_ID_BYTES], struct msy_tag *tag)
 {
@@ -226,16 +302,18 @@ meshsync_status msy_tag_by_id(struct msy_store_txn *txn, uint32_t space,
     uint8_t found[MSY_TAG_ID_BYTES];
     memcpy(name, tag->name, sizeof name);
     meshsync_status status = msy_tag_find(txn, space, msy_key_name(name), tag);
-    for (name[0] = '\0'; status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND;) {
-        if (status == MESHSYNC_OK && tag->of[0] == '\0') {
-            msy_tag_id(tag, found);
-            if (memcmp(found, id, sizeof found) == 0) {
-                return MESHSYNC_OK;
-            }
+    if (status == MESHSYNC_OK && tag->of[0] == '\0') {
+        msy_tag_id(tag, found);
+        if (memcmp(found, id, sizeof found) == 0) {
+            return MESHSYNC_OK;
         }
-        status = msy_tag_next(txn, space, msy_key_name(name), tag);
-        memcpy(name, tag->name, sizeof name);
+    } else if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return status;
     }
+    memset(tag, 0, sizeof *tag);
+    do {
+        status = msy_tag_next_version(txn, space, tag, found);
+    } while (status == MESHSYNC_OK && memcmp(found, id, sizeof found) != 0);
     return status == MESHSYNC_E_END ? MESHSYNC_E_NOT_FOUND : status;
 }
 
@@ -313,7 +391,8 @@ meshsync_status msy_tag_log_cut(struct msy_store_txn *txn, uint32_t space,
     cut->tagged = true;
     cut->lists_excluded = tag->lists_excluded;
     msy_tag_id(tag, cut->tag);
-    return msy_buf_append(&cut->excluded, tag->excluded.data, tag->excluded.len);
+    status = msy_buf_append(&cut->excluded, tag->excluded.data, tag->excluded.len);
+    return status == MESHSYNC_OK ? msy_tag_excluded_compare(txn, space, cut) : status;
 }
 
 meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const struct msy_tag *tag,

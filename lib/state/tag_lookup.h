@@ -17,7 +17,9 @@ struct msy_tag {
     meshsync_bytes excluded; /* Borrowed from the transaction. */
     uint8_t digest[MESHSYNC_DIGEST_BYTES]; /* Digest of the cut, as stated by the tag's creator. */
     uint64_t lsn;                          /* LSN of the record. */
-    bool clash; /* True if a concurrent record defines the same name differently. */
+    bool clash;     /* True if a concurrent record defines the same name differently. */
+    bool dormant;   /* True if the record is in an excluded change, which may be reinstated. */
+    uint32_t index; /* Of the op of a dormant record. */
 };
 
 /* Gets a tag or alias by name, without following aliases. Returns E_NOT_FOUND if there is none. */
@@ -34,8 +36,12 @@ meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const
                                 struct msy_tag *tag, meshsync_error *error);
 /* Computes the id that all tags of one data version share. */
 void msy_tag_id(const struct msy_tag *tag, uint8_t id[MSY_TAG_ID_BYTES]);
-/* Finds a tag by its id, or returns E_NOT_FOUND. It is fast if tag->name is already its name, which
- * must otherwise be empty or another name. */
+/* Gets the tag after *tag and its id: first those in effect, then the dormant ones. Skips aliases.
+ * Start with zeros. Returns E_END after the last. */
+meshsync_status msy_tag_next_version(struct msy_store_txn *txn, uint32_t space, struct msy_tag *tag,
+                                     uint8_t id[MSY_TAG_ID_BYTES]);
+/* Finds a tag, which may be dormant, by its id, or returns E_NOT_FOUND. It is fast if tag->name is
+ * already its name, which must otherwise be empty or another name. */
 meshsync_status msy_tag_by_id(struct msy_store_txn *txn, uint32_t space,
                               const uint8_t id[MSY_TAG_ID_BYTES], struct msy_tag *tag);
 /* Finds a tag's cut in this node's log. Returns E_NOT_FOUND if some of its changes have not

@@ -225,7 +225,7 @@ meshsync_status msy_cut_open_history(const struct msy_cut *cut, struct msy_rewin
     msy_cut_apply(cut, rewind);
     const meshsync_status status =
         cut->lists_excluded ? msy_tag_excluded_flips(cut, rewind) : MESHSYNC_OK;
-    return status == MESHSYNC_OK && rewind->flipped_count > 0 &&
+    return status == MESHSYNC_OK && cut->proven == 0 && rewind->flipped_count > 0 &&
                    rewind->flipped[0] < rewind->watermark
                ? MESHSYNC_E_FORGOTTEN
                : status;
