@@ -83,6 +83,7 @@ TESTS := \
     tests/sim/test_scenarios.c \
     tests/sim/test_signers.c \
     tests/sim/test_sim.c \
+    tests/sim/test_snapshot_schedules.c \
     tests/sim/test_ttl.c \
     tests/sim/test_undo_erased.c \
     tests/sim/test_undo_malicious.c \
@@ -258,6 +259,8 @@ TEST_SUPPORT := \
     tests/sim/required_coverage.c \
     tests/sim/schedule.c \
     tests/sim/shrink.c \
+    tests/sim/snapshot_fleet.c \
+    tests/sim/snapshot_oracle.c \
     tests/sim/swarm.c \
     tests/sim/swarm_faults.c \
     tests/sim/swim_baseline.c \

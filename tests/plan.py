@@ -34,12 +34,14 @@ TRIES = {
     "sim/test_sim": 3, "sim/test_ttl": 12, "sim/test_undo_model": 60, "sim/test_upgrade": 2,
     "unit/sync/test_compact_random": 7, "unit/sync/test_compare_since": 12,
     "unit/table/test_table_model": 2, "laws/test_image": 60, "sim/test_folded_counters": 6,
+    "sim/test_snapshot_schedules": 100,
 }
 # Programs that choose their fault injection points by the seed.
 STRIDED = ("fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",
            "fault/test_power_loss", "fault/test_syscalls")
 # Revocation and compaction can lose data, so a campaign gives these programs many more tries.
-DEEP = ("laws/test_compact_revoke", "laws/test_compaction", "laws/test_revocation")
+DEEP = ("laws/test_compact_revoke", "laws/test_compaction", "laws/test_revocation",
+        "sim/test_snapshot_schedules")
 
 # Sizes of the tests. A test that has no variable here uses its own default.
 CHECK = {"MESHSYNC_SCHEDULES": 10000, "MESHSYNC_SEEDS": 300, "MESHSYNC_STEPS": 3,

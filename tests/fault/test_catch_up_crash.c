@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Injects a kill, a power loss or a full disk at every step while a node that was offline receives
- * stubs and trimmed changes, reconciles its live set and compacts. Each time, the store must verify
- * and end with the live values and the node's own offline writes.
+ * Injects a kill, a power loss or a full disk at every step while a node that was offline installs
+ * a signed snapshot and compacts. Each time, the store must verify and end with the live values and
+ * the node's own offline writes.
  */
 #include "unit/api/api_kit.h"
 
