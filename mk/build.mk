@@ -144,9 +144,12 @@ $(EXAMPLES): $(O)/examples/%: $(O)/obj/examples/%.o $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) -o $@ $< $(SIM_STATIC) $(STATIC) $(DEP_LIBS)
 
+# bench_steps times internal functions, which it lists in WRAP() lines.
+$(O)/bench/bench_steps: BENCH_WRAPS = \
+    $(shell sed -n 's/^WRAP(\(.*\));/-Wl,--wrap=msy_\1/p' bench/bench_steps.c)
 $(BENCHES): $(O)/bench/%: $(O)/obj/bench/%.o $(O)/bench/libsupport.a $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $^ $(DEP_LIBS) -lm
+	$(call say,LD)$(LINK) -o $@ $^ $(BENCH_WRAPS) $(DEP_LIBS) -lm
 
 $(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
