@@ -207,6 +207,19 @@ def joining_node_and_removed_device(scene):
     scene.syncs(scene.founder, newcomer, removed)
 
 
+def alarm_names_its_reason(scene):
+    removed = scene.member("removed")
+    scene.start(scene.founder)
+    scene.that(removed.start(peers=[scene.founder.address()], extra=["-v"]), "a node starts")
+    scene.syncs(scene.founder, removed)
+    scene.do(scene.founder, "access", "revoke", "s", scene.id(removed))
+
+    def logged():
+        with open(removed.log, encoding="utf-8") as log:
+            return "alarm: this device is not in" in log.read()
+    scene.that(until(logged, SECONDS), "the log gives the reason for the alarm")
+
+
 def metered_newcomer(scene):
     """The newcomer can verify the member only by what that member sends it."""
     member = scene.member("member")
@@ -353,7 +366,7 @@ STORIES = (expired_ticket, hub_admitted_later, hub_with_a_limited_ticket,
            withdrawn_ticket, inviter_was_removed, joining_node_and_removed_device, metered_newcomer,
            limited_ticket_through_a_hub, limited_ticket_through_a_reader,
            second_ticket_through_a_hub, pending_ticket_expires, grant_ends_with_the_ticket,
-           refused_holder_serves_no_other,
+           refused_holder_serves_no_other, alarm_names_its_reason,
            limited_guest_of_an_unsynced_inviter, guest_cannot_verify_its_inviter, no_common_space)
 
 

@@ -445,7 +445,9 @@ static void run_log_event(struct cli_context *ctx, struct run_log *log, const me
         io_flush(&ctx->io);
     }
     if (event->type == MESHSYNC_EVENT_ALARM) {
-        run_log_info(log, "alarm: two replicas differ, a clock is wrong, or data is damaged");
+        const meshsync_bytes reason = event->value.bytes;
+        run_log_info(log, "alarm: %.*s", (int)reason.len,
+                     reason.len > 0 ? (const char *)reason.data : "");
     }
     if (event->type != MESHSYNC_EVENT_SYNCED || event->space == NULL ||
         meshsync_space_get_info(event->space, &info, &error) != MESHSYNC_OK) {
