@@ -23,7 +23,8 @@ struct field {
     const char *text; /* Zero-terminated. */
     size_t len;
     enum field_form form;
-    bool point; /* True if a number in this field certainly has a decimal point. */
+    bool point;  /* True if a number in this field certainly has a decimal point. */
+    bool quoted; /* True if a CSV file has the field in quotes. */
 };
 
 /* How a file writes its values. */
@@ -107,6 +108,10 @@ enum column_reading {
 bool field_is_missing(const struct field *field, const struct notation *notation, bool typed);
 /* Returns true for a number of days that a spreadsheet shows as a date from 1954 to 2064. */
 bool field_is_serial(const struct field *field);
+/* Returns true for an array of numbers that was printed with "..." in place of some. */
+bool field_is_shortened(const struct field *field);
+#define FIELD_SHORTENED_ADVICE                                                                     \
+    "'...' replaces some of its numbers, so convert the arrays to lists and save the file again"
 /* Rewrites a number that uses the given decimal separator as meshsync_cell_parse() takes it. */
 bool number_to_json(const char *text, size_t len, char decimal,
                     char json[CELL_NUMBER_BYTES_MAX + 1]);

@@ -38,6 +38,13 @@ bool field_is_serial(const struct field *field)
            (field->len == 5 || field->text[5] == '.' || field->text[5] == ',');
 }
 
+bool field_is_shortened(const struct field *field)
+{
+    return field->text[0] == '[' && strstr(field->text, " ...") != NULL &&
+           strpbrk(field->text, "0123456789") != NULL &&
+           strspn(field->text, "[]0123456789+-.,e \r\n") == field->len;
+}
+
 /* Returns true for digits with at most a sign and one decimal point, which is the usual case. */
 static bool number_is_simple(const char *text, size_t len, char decimal)
 {
@@ -131,6 +138,9 @@ static bool convert_number(struct column *column, const struct field *field, mes
     if (!convert_parse(column, number, strlen(number), cell)) {
         if (integer && strpbrk(number, ".eEI") == NULL) {
             *hint = "it is out of range, so correct it or use a wider type";
+        } else if (integer && !column->key) {
+            *hint = "correct it, or load the data into a new table in which the column is declared "
+                    "as f8";
         }
         return false;
     }
@@ -332,12 +342,15 @@ static bool convert_is_missing(const struct column *column, const struct notatio
     if (kind == MESHSYNC_KIND_NULL) {
         return true;
     }
-    if (column->key && field->len == 0 &&
+    /* Blanks in quotes are meant, as in a vocabulary of tokens. */
+    const bool meant = field->form == FIELD_STRING || (field->quoted && notation->empty_strings);
+    if (column->key && (field->len == 0 || meant) &&
         (kind == MESHSYNC_KIND_STR || kind == MESHSYNC_KIND_BYTES)) {
-        return field_is_missing(field, notation, false);
+        return field->len == 0 && field_is_missing(field, notation, false);
     }
     if (column->key) {
-        return field->form == FIELD_ABSENT || cell_is(field->text, field->len, "");
+        return field->form == FIELD_ABSENT || cell_is(field->text, field->len, "") ||
+               (field->form == FIELD_NUMBER && strcmp(field->text, "NaN") == 0);
     }
     const bool json = column->type.kind == MESHSYNC_KIND_JSON && column->type.lists == 0;
     const bool text = kind == MESHSYNC_KIND_STR || kind == MESHSYNC_KIND_BYTES ||
@@ -364,6 +377,7 @@ bool column_convert(struct column *column, const struct notation *notation,
     }
     (void)snprintf(message, COLUMN_MESSAGE_BYTES, "the value '%s' does not fit the type %s: %s",
                    cell_show(field->text, field->len, shown),
-                   meshsync_type_format(&column->type, type), hint);
+                   meshsync_type_format(&column->type, type),
+                   field_is_shortened(field) ? FIELD_SHORTENED_ADVICE : hint);
     return false;
 }

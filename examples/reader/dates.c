@@ -221,16 +221,26 @@ bool duration_read(const char *text, size_t len, char iso[DATE_TEXT_BYTES])
     if (!date_copy(text, len, copy)) {
         return false;
     }
+    const bool negative = date_take(&at, "-");
+    const char *start = at;
     if (date_number(&at, &parts.day) > 0 && (date_take(&at, " days") || date_take(&at, " day"))) {
-        at += strspn(at, ", ");
+        at += strspn(at, ", +");
     } else {
-        at = copy;
+        at = start;
         parts.day = 0;
     }
     /* 12:30 could be hours or minutes, so the seconds are required. */
     const bool clock =
         *at == '\0' || (strchr(at, ':') != strrchr(at, ':') && date_clock(&at, &parts));
+    /* In "-1 days +23:59:57", as Python and pandas write -3 seconds, only the days are negative. */
+    if (negative && parts.day > 0) {
+        const long long seconds = parts.day * 86400LL - parts.hour * 3600LL - parts.minute * 60LL -
+                                  parts.second - (parts.nanos > 0 ? 1 : 0);
+        return clock && *at == '\0' &&
+               snprintf(iso, DATE_TEXT_BYTES, "-PT%lld.%09uS", seconds,
+                        parts.nanos > 0 ? 1000000000 - parts.nanos : 0) > 0;
+    }
     return clock && *at == '\0' &&
-           snprintf(iso, DATE_TEXT_BYTES, "P%uDT%uH%uM%u.%09uS", parts.day, parts.hour,
-                    parts.minute, parts.second, parts.nanos) > 0;
+           snprintf(iso, DATE_TEXT_BYTES, "%sP%uDT%uH%uM%u.%09uS", negative ? "-" : "", parts.day,
+                    parts.hour, parts.minute, parts.second, parts.nanos) > 0;
 }

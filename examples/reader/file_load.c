@@ -102,6 +102,11 @@ static const meshsync_type *load_declared(const struct load *load, const char **
         *name = spelled != NULL ? spelled : *name;
     }
     const meshsync_table_info *table = &load->file->table;
+    for (size_t i = 0; table->clashes > 0 && i < load->file->chosen_count; i++) {
+        if (strcmp(load->file->chosen[i].name, *name) == 0) {
+            return &load->file->chosen[i].type;
+        }
+    }
     const size_t at = index != NULL ? (size_t)json_integer_value(index) : SIZE_MAX;
     return at < table->columns_count - table->untyped_count ? &table->columns[at].type : NULL;
 }
@@ -225,6 +230,42 @@ static void load_note_float_key(struct load *load, const struct field *field)
     }
 }
 
+/* pandas, polars and databases each spell a time in their own way. */
+static void load_note_time_key(struct load *load, const struct field *field)
+{
+    char *warning = load->file->warnings[FILE_WARNING_TIME_KEY];
+    char usual[DATE_TEXT_BYTES];
+    size_t len = sizeof usual;
+    struct date_text date;
+    meshsync_cell time;
+    if (load->file->table.key_count == 0 && warning[0] == '\0' &&
+        memchr(field->text, ':', field->len) != NULL &&
+        date_read(field->text, field->len, DATE_ORDER_UNKNOWN, &date) && !date.ordered &&
+        scalar_parse(date.iso, MESHSYNC_KIND_TIME_NS, &time) &&
+        meshsync_cell_text(&time, usual, &len, NULL) == MESHSYNC_OK &&
+        (len != field->len || memcmp(usual, field->text, len) != 0)) {
+        (void)snprintf(warning, FILE_MESSAGE_BYTES,
+                       "the key '%s' in line %" PRIu64
+                       " is kept as written, but the same time in a frame gives the key '%.*s': if "
+                       "the keys are times, give the table a typed key",
+                       field->text, load->rows.line, (int)len, usual);
+    }
+}
+
+/* numpy prints only the ends of a long array, and pandas writes that text to CSV files. */
+static void load_note_shortened(struct load *load, const struct column *column,
+                                const struct field *field)
+{
+    char *warning = load->file->warnings[FILE_WARNING_SHORTENED];
+    char shown[CELL_SHOWN_BYTES];
+    if (!column->declared && warning[0] == '\0' && field_is_shortened(field)) {
+        (void)snprintf(warning, FILE_MESSAGE_BYTES,
+                       "column '%s' was loaded as text because of the array in line %" PRIu64
+                       ": " FIELD_SHORTENED_ADVICE,
+                       cell_show(column->name, strlen(column->name), shown), load->rows.line);
+    }
+}
+
 static bool load_observe(struct load *load)
 {
     struct notation *notation = &load->file->notation;
@@ -248,6 +289,9 @@ static bool load_observe(struct load *load)
             column_observe(&load->columns[i], notation, field, load->rows.line);
             if (load->columns[i].key) {
                 load_note_float_key(load, field);
+                load_note_time_key(load, field);
+            } else if (field->text[0] == '[') {
+                load_note_shortened(load, &load->columns[i], field);
             }
         }
         load->rows_count++;

@@ -15,6 +15,8 @@ enum {
     FILE_WARNING_STRAY,
     FILE_WARNING_EMPTY,
     FILE_WARNING_FLOAT_KEY,
+    FILE_WARNING_TIME_KEY,
+    FILE_WARNING_SHORTENED,
     FILE_WARNING_AMOUNT,
     FILE_WARNING_SERIAL,
     FILE_WARNINGS
@@ -27,11 +29,13 @@ typedef bool (*file_key_fn)(void *user, const meshsync_cell *cells, size_t count
 
 struct file_load {
     /* Set by the caller. */
-    struct file_input input;   /* csv.key and csv.keyless are derived from the key. */
-    struct notation notation;  /* Only the user's choices. */
-    meshsync_table_info table; /* The table's columns and key, which must outlive the load. */
-    file_key_fn key_fn;        /* Used instead of key columns, or NULL. It receives input.user. */
-    bool exported;             /* True to recognize the rows of 'meshnode export'. */
+    struct file_input input;       /* csv.key and csv.keyless are derived from the key. */
+    struct notation notation;      /* Only the user's choices. */
+    meshsync_table_info table;     /* The table's columns and key, which must outlive the load. */
+    const meshsync_column *chosen; /* The handle's own columns, which decide in a clash. */
+    size_t chosen_count;
+    file_key_fn key_fn; /* Used instead of key columns, or NULL. It receives input.user. */
+    bool exported;      /* True to recognize the rows of 'meshnode export'. */
 
     /* Set by the load. */
     struct csv_notes notes;

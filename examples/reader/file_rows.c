@@ -104,6 +104,7 @@ const char *file_rows_start(struct file_rows *rows, const struct file_input *inp
     }
     json_lines_init(&rows->lines, source, input->encoding);
     item_reader_init(&rows->items, &rows->bytes, true, input->list);
+    rows->lines.nonfinite = rows->items.nonfinite = true;
     return input->format == FILE_CSV ? rows_header(rows) : NULL;
 }
 
@@ -120,7 +121,8 @@ static int rows_next_csv(struct file_rows *rows, const char **problem)
             (struct field){.text = text->data != NULL ? text->data : "",
                            .len = text->len,
                            .form = text->len > 0 || text->quoted ? FIELD_TEXT : FIELD_ABSENT,
-                           .point = rows->cursor.input->sheet && !text->quoted};
+                           .point = rows->cursor.input->sheet && !text->quoted,
+                           .quoted = !rows->cursor.input->sheet && text->quoted};
     }
     return got;
 }
@@ -152,7 +154,7 @@ static const char *rows_member(struct file_rows *rows, const char *name, const j
         *field = (struct field){.text = ""};
     } else if (json_is_text(value)) {
         *field = (struct field){json_string_value(value), json_string_length(value), FIELD_STRING,
-                                false};
+                                false, false};
     } else {
         sink.text->len = 0;
         json_write(value, JSON_ONE_LINE, rows_sink, &sink);
@@ -161,7 +163,7 @@ static const char *rows_member(struct file_rows *rows, const char *name, const j
                                 : json_is_boolean(value) ? FIELD_BOOL
                                 : json_is_array(value)   ? FIELD_ARRAY
                                                          : FIELD_OBJECT,
-                                true};
+                                true, false};
     }
     return sink.failed ? rows_no_memory : NULL;
 }

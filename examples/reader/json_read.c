@@ -15,6 +15,7 @@
 struct json_in {
     const char *begin, *at, *end;
     int depth;
+    bool nonfinite;
     struct json_syntax_error *problem;
 };
 
@@ -225,12 +226,21 @@ static json_t *read_container(struct json_in *in, char closing)
 /* Recursion is limited to JSON_DEPTH_MAX. */
 static json_t *read_value(struct json_in *in)
 {
+    /* Each starts with JSON_NUMBER_MARK. */
+    static const char *const marked[] = {"\xffNaN", "\xffInfinity", "\xff-Infinity"};
     int byte = read_peek(in);
     if (byte < 0) {
         return read_error(in, "a value is missing");
     }
     if (byte == '"') {
         return read_string(in);
+    }
+    for (size_t i = 0; in->nonfinite && i < sizeof marked / sizeof marked[0]; i++) {
+        const size_t len = byte == marked[i][1] ? strlen(marked[i] + 1) : SIZE_MAX;
+        if ((size_t)(in->end - in->at) >= len && memcmp(in->at, marked[i] + 1, len) == 0) {
+            in->at += len;
+            return json_stringn_nocheck(marked[i], len + 1);
+        }
     }
     if (byte != '{' && byte != '[') {
         return byte == '-' || (byte >= '0' && byte <= '9') ? read_number(in) : read_word(in);
@@ -245,9 +255,11 @@ static json_t *read_value(struct json_in *in)
     return json;
 }
 
-json_t *json_read(const char *text, size_t len, struct json_syntax_error *problem)
+static json_t *read_all(const char *text, size_t len, bool nonfinite,
+                        struct json_syntax_error *problem)
 {
-    struct json_in in = {.begin = text, .at = text, .end = text + len, .problem = problem};
+    struct json_in in = {
+        .begin = text, .at = text, .end = text + len, .nonfinite = nonfinite, .problem = problem};
     (void)snprintf(problem->message, sizeof problem->message, "out of memory");
     problem->at = 0;
     if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) {
@@ -259,6 +271,16 @@ json_t *json_read(const char *text, size_t len, struct json_syntax_error *proble
         return read_error(&in, "more text follows the end of the value");
     }
     return json;
+}
+
+json_t *json_read(const char *text, size_t len, struct json_syntax_error *problem)
+{
+    return read_all(text, len, false, problem);
+}
+
+json_t *json_read_nonfinite(const char *text, size_t len, struct json_syntax_error *problem)
+{
+    return read_all(text, len, true, problem);
 }
 
 const char *json_number_text(const json_t *json)

@@ -23,6 +23,9 @@ struct json_syntax_error {
 
 /* Parses exactly one value. Returns a new reference, or NULL with *problem set. */
 json_t *json_read(const char *text, size_t len, struct json_syntax_error *problem);
+/* Also reads NaN, Infinity and -Infinity as numbers, as Python writes them. The result is for typed
+ * columns, and must not be stored as JSON. */
+json_t *json_read_nonfinite(const char *text, size_t len, struct json_syntax_error *problem);
 
 /* Returns the zero-terminated text of a number that is stored as text, or NULL for any other value.
  * The text is borrowed from json. */

@@ -118,6 +118,7 @@ int line_reader_next(struct line_reader *reader, char **line, size_t *len, const
 void json_lines_init(struct json_lines *reader, struct reader_input input, const char *encoding)
 {
     reader->rows = 0;
+    reader->nonfinite = false;
     line_reader_init(&reader->lines, input, encoding);
 }
 
@@ -132,7 +133,7 @@ int json_lines_next(struct json_lines *reader, json_t **row, const char **proble
             return got;
         }
     } while (strspn(line, " \t") == len);
-    *row = json_read(line, len, &error);
+    *row = (reader->nonfinite ? json_read_nonfinite : json_read)(line, len, &error);
     if (*row == NULL) {
         (void)snprintf(reader->message, sizeof reader->message, "invalid JSON: %s%s", error.message,
                        reader->rows == 0

@@ -29,6 +29,7 @@ int line_reader_next(struct line_reader *reader, char **line, size_t *len, const
 struct json_lines {
     struct line_reader lines;
     uint64_t rows;
+    bool nonfinite; /* True to use json_read_nonfinite(). */
     char message[JSON_MESSAGE_BYTES + 96];
 };
 void json_lines_init(struct json_lines *reader, struct reader_input input, const char *encoding);

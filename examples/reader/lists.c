@@ -75,15 +75,28 @@ static bool list_word(struct list_in *in)
     static const struct {
         const char *text, *json;
         unsigned item;
-    } words[] = {{"true", "true", LIST_BOOLS},          {"false", "false", LIST_BOOLS},
-                 {"null", "null", LIST_NULLS},          {"none", "null", LIST_NULLS},
-                 {"nan", "\"NaN\"", LIST_FLOATS},       {"inf", "\"Infinity\"", LIST_FLOATS},
-                 {"-inf", "\"-Infinity\"", LIST_FLOATS}};
+    } words[] = {{"true", "true", LIST_BOOLS},
+                 {"false", "false", LIST_BOOLS},
+                 {"null", "null", LIST_NULLS},
+                 {"none", "null", LIST_NULLS},
+                 {"nan", "\"NaN\"", LIST_FLOATS},
+                 {"inf", "\"Infinity\"", LIST_FLOATS},
+                 {"-inf", "\"-Infinity\"", LIST_FLOATS},
+                 {"infinity", "\"Infinity\"", LIST_FLOATS},
+                 {"-infinity", "\"-Infinity\"", LIST_FLOATS}};
     const char *word = in->at;
     while (in->at < in->end && *in->at != ',' && *in->at != ']' && !list_space(*in->at)) {
         in->at++;
     }
-    const size_t len = (size_t)(in->at - word);
+    size_t len = (size_t)(in->at - word);
+    /* A list of numpy's numbers is printed as [np.float32(0.5), np.float32(1.0)]. */
+    const char *bracket = word[len - 1] == ')' ? memchr(word, '(', len) : NULL;
+    if (bracket != NULL && bracket + 2 < in->at &&
+        (strncmp(word, "np.float", 8) == 0 || strncmp(word, "np.int", 6) == 0 ||
+         strncmp(word, "np.uint", 7) == 0)) {
+        word = bracket + 1;
+        len = (size_t)(in->at - 1 - word);
+    }
     for (size_t i = 0; word[len - 1] >= 'A' && i < sizeof words / sizeof words[0]; i++) {
         if (cell_is(word, len, words[i].text)) {
             in->shape->items |= words[i].item;

@@ -150,6 +150,7 @@ struct item_reader {
     bool inner;       /* True if the items are in an array within the top-level object. */
     bool first;       /* True if no item of the current array or object has been read yet. */
     bool list_found;  /* True if the array that holds the items was found. */
+    bool nonfinite;   /* True to use json_read_nonfinite(). */
     size_t lists_count;
     char lists[CSV_COLUMNS_BYTES]; /* Names of the arrays of objects, for an error message. */
     enum item_place place;

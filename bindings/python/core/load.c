@@ -201,6 +201,8 @@ static void load_file(struct load_call *call)
     if (description == NULL) {
         return;
     }
+    call->file.chosen = call->table->options.columns;
+    call->file.chosen_count = call->table->options.columns_count;
     call->file.table.size = sizeof call->file.table;
     call->state = core_release_gil(space->node);
     meshsync_status status = call->txn != NULL

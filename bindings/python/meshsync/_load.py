@@ -176,15 +176,19 @@ def from_pandas(frame: Any, target: Target) -> Source:
     frame = frame.to_frame() if frame.ndim == 1 else frame
     if not all(isinstance(name, (str, type(None))) for name in [*frame.columns,
                                                                  *frame.index.names]):
-        raise TypeError("the column and index names of a DataFrame must be str")
+        raise TypeError("the column and index names of a DataFrame must be str: for numbers, pass "
+                        "frame.rename(columns=str), and join the levels of a MultiIndex")
     if frame.columns.has_duplicates:
         raise Invalid(f"the input has several columns named "
                       f"{frame.columns[frame.columns.duplicated()][0]!r}: rename or drop them")
     step = slice_rows(_cells(frame.iloc[0]) if len(frame) else 1)
     readers = {name: _pandas_reader(series) for name, series in frame.items()}
     if any(frame.index.names):
-        frame.iloc[:0].reset_index()  # Raises if a column has the name of the index.
         index = frame.iloc[:, :0].reset_index()
+        for name in index.columns.intersection(frame.columns):  # As after set_index(drop=False).
+            if not index[name].equals(frame[name].reset_index(drop=True)):
+                raise Invalid(f"the index and a column are both named {name!r}, but differ: rename "
+                              "or drop one")
         readers = {name: _pandas_reader(series) for name, series in index.items()} | readers
 
     def slices() -> Iterator[Slice]:

@@ -9,11 +9,15 @@ times keep their nanoseconds if they have any.
 from __future__ import annotations
 
 import importlib
+import os
 import re
 import tempfile
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import Any
+from urllib.parse import unquote
 
 from ._errors import Invalid, Unsupported
 from ._load import Source, Target, slice_rows
@@ -241,14 +245,76 @@ def from_arrow(data: Any, target: Target) -> Source:
     return _from_batches(reader.schema, batches, None, target)
 
 
+def _parquet_batches(parquet: Any) -> Any:
+    size = sum(parquet.metadata.row_group(at).total_byte_size
+               for at in range(parquet.num_row_groups))
+    return parquet.iter_batches(slice_rows(size // 8 // max(1, parquet.metadata.num_rows)))
+
+
 def from_parquet(file: Any, target: Target) -> Source:
     """Read a Parquet file in batches."""
     parquet = require("pyarrow.parquet", "a Parquet file").ParquetFile(file)
-    groups = [parquet.metadata.row_group(at) for at in range(parquet.num_row_groups)]
     total = parquet.metadata.num_rows
-    step = slice_rows(sum(group.total_byte_size for group in groups) // 8 // max(1, total))
-    return _from_batches(parquet.schema_arrow, lambda: parquet.iter_batches(step), total,
+    return _from_batches(parquet.schema_arrow, partial(_parquet_batches, parquet), total,
                          target)._replace(check=True)
+
+
+def _partitions(paths: list[Path], target: Target) -> dict[str, Any]:
+    """Return the columns that folders such as year=2024 stand for, with one value for each file."""
+    pyarrow = require("pyarrow", "a Parquet folder")
+    found = [{unquote(name): unquote(text) for name, text in
+              (part.split("=", 1) for part in path.parent.parts if "=" in part)} for path in paths]
+    kinds = target.columns | dict(zip(target.key, target.key_kinds))
+    columns = {}
+    for name in dict.fromkeys(name for parts in found for name in parts):
+        texts = [None if parts.get(name) == "__HIVE_DEFAULT_PARTITION__" else parts.get(name)
+                 for parts in found]
+        columns[name] = pyarrow.array(texts)
+        # pyarrow's own inference would turn 007 into 7.
+        for kind in ("int64", "date32", "bool") if any(texts) and kinds.get(name) != "str" else ():
+            with suppress(pyarrow.ArrowException):
+                if (typed := columns[name].cast(kind)).cast("string").equals(columns[name]):
+                    columns[name] = typed
+                    break
+    return columns
+
+
+def from_parquet_folder(folder: Path, target: Target) -> Source:
+    """Read all Parquet files below a folder, as Spark, DuckDB and pandas write a data set."""
+    def fail(error: OSError) -> None:
+        raise error
+
+    paths: list[Path] = []
+    for parent, folders, names in os.walk(folder, onerror=fail, followlinks=True):
+        folders[:] = sorted(name for name in folders if name[0] not in "._" or "=" in name)
+        paths += [Path(parent, name) for name in sorted(names) if name[0] not in "._"]
+    other = [path.name for path in paths if path.suffix not in (".parquet", ".parq", ".pq")]
+    if other or not paths:
+        raise IsADirectoryError(f"{folder} is a folder that holds {other[:3] or 'nothing'}: pass a "
+                                "file, or a folder that holds only Parquet files")
+    parquet = require("pyarrow.parquet", "a Parquet folder")
+    pyarrow = require("pyarrow", "a Parquet folder")
+    try:
+        schema = pyarrow.unify_schemas([parquet.read_schema(path) for path in paths])
+    except pyarrow.ArrowException as error:
+        raise Invalid(f"the files cannot be combined: {error}; load them one by one") from None
+    partitions = _partitions([path.relative_to(folder) for path in paths], target)
+    for name, values in partitions.items():
+        schema = schema if name in schema.names else schema.append(pyarrow.field(name, values.type))
+
+    def batches() -> Iterator[Any]:
+        for at, path in enumerate(paths):
+            with parquet.ParquetFile(path) as file:
+                for batch in _parquet_batches(file):
+                    arrays = {name: pyarrow.repeat(values[at], len(batch))
+                              for name, values in partitions.items()}
+                    arrays.update(zip(batch.schema.names, batch.columns))
+                    yield pyarrow.RecordBatch.from_arrays(
+                        [arrays[field.name].cast(field.type) if field.name in arrays else
+                         pyarrow.nulls(len(batch), field.type) for field in schema], schema=schema)
+    total = sum(parquet.read_metadata(path).num_rows for path in paths)
+    # Partitioning reorders the rows, so they no longer match the range index in the metadata.
+    return _from_batches(schema, batches, None, target)._replace(total=total, check=True)
 
 
 def from_feather(file: Any, target: Target) -> Source:

@@ -60,7 +60,8 @@ class ArrowStrings:
         return len(self.chunks)
 
     def __iter__(self) -> Iterator[str | None]:
-        return iter(self.chunks.to_pylist())
+        strings: list[str | None] = self.chunks.to_pylist()
+        return iter(strings)
 
     def encode(self) -> Array:
         """Return a copy of the slice's part of each buffer."""
@@ -160,6 +161,8 @@ def key_text(value: Any) -> bytes:
         return str.encode(value, errors="surrogateescape")
     if kind == "int" or (kind == "float" and float(value).is_integer() and abs(value) < 2**63):
         return str(int(value)).encode()
+    if kind == "decimal":  # A common scale would make one key depend on the other rows.
+        return format(value, "f").encode()
     if kind in ("uuid", "date", "bool", "float"):
         return str(value).encode()
     raise TypeError("cannot be mixed with keys of other types: convert the keys to str")
@@ -379,7 +382,7 @@ class Column:
         fits = -2**63 <= self.low and self.high < (2**63 if self.low < 0 else 2**64)
         if self.declared[:1] == "f" and not fits:
             kinds.add("float")
-        if self.text_key and (len(kinds) > 1 or not fits or kinds == {"str"}):
+        if self.text_key and (len(kinds) > 1 or not fits or kinds in ({"str"}, {"decimal"})):
             return "text"
         if kinds == {"int", "float"} and self.inexact is not None:
             raise self.error(*self.inexact, "cannot be stored exactly in a column of floats")
@@ -454,7 +457,7 @@ class Column:
         values = self._objects(values)
         present = None
         if self.gaps or (self.nan and self._nan_is_missing()) or self.kind in (
-                "decimal", "time", "duration"):
+                "time", "duration") or "decimal" in self.first:
             kept = ("list", "json") if self._nan_is_missing() else ("list", "json", "float")
             present = [(kind := _kind(type(value))) != "missing" and
                        (kind in kept or bool(value == value)) for value in values]

@@ -12,12 +12,13 @@ import tempfile
 import zipfile
 import zlib
 from collections.abc import Sequence
+from pathlib import Path
 from typing import IO, Any, Literal, NamedTuple, TypedDict
 
 from . import _arguments
 from ._errors import Invalid
 from ._load import Source, Target
-from ._load_arrow import from_feather, from_parquet
+from ._load_arrow import from_feather, from_parquet, from_parquet_folder
 from ._load_column import key_text
 from ._load_sheet import write_csv
 
@@ -196,16 +197,24 @@ def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions,
         target.default_key and found in ("json", "jsonl"))
 
 
-def from_file(source: Any, options: FileOptions, target: Target) -> Source:
-    """Read a path or an open file."""
-    choice("format", options.get("format"), (None, *_OPTIONS))
-    file = _open(source, target)
-    extension = re.sub(r"\.(gz|bz2|xz)$", "", name_of(source).lower()).rpartition(".")[2]
-    found = options.get("format") or _format(os.pread(file.fileno(), _COPY_BYTES, 0), extension)
+def _check_options(options: FileOptions, found: str) -> None:
     for name, value in options.items():
         if name != "format" and name not in _OPTIONS[found] and value is not None and (
                 value is not False):
             raise Invalid(f"{name} does not apply to the format {found}: leave it out")
+
+
+def from_file(source: Any, options: FileOptions, target: Target) -> Source:
+    """Read a path or an open file."""
+    choice("format", options.get("format"), (None, *_OPTIONS))
+    if (isinstance(source, (str, os.PathLike)) and options.get("format") in (None, "parquet") and
+            os.path.isdir(path := os.path.expanduser(source))):
+        _check_options(options, "parquet")
+        return from_parquet_folder(Path(path), target)
+    file = _open(source, target)
+    extension = re.sub(r"\.(gz|bz2|xz)$", "", name_of(source).lower()).rpartition(".")[2]
+    found = options.get("format") or _format(os.pread(file.fileno(), _COPY_BYTES, 0), extension)
+    _check_options(options, found)
     if found in ("parquet", "arrow"):
         return (from_parquet if found == "parquet" else from_feather)(file, target)
     if found == "xlsx":

@@ -2,14 +2,17 @@
 """Loads keep the keys of exported files, and warn where a key, a type or a value is at risk."""
 
 import io
+import json
 import shutil
 import subprocess
+from datetime import date, timedelta
 from decimal import Decimal
 
 import meshsync as ms
 import pytest
 
-KEYS = ["b64:YQ", "b64:", "b64:_w", b"\xff\0", " a ", "#b", "NA", "007", 'q",\n', "=1", "x/y"]
+KEYS = ["b64:YQ", "b64:", "b64:_w", b"\xff\0", " a ", "#b", "NA", "007", 'q",\n', "=1", "x/y",
+        " ", "\n", "\t"]
 
 
 def meshnode(folder, *arguments):
@@ -229,3 +232,68 @@ def test_ordinary_codes_and_numbers_do_not_warn(space):
                                       "1,45322,31,007,555-1234,10.0.0.1,12A,5 Elm Road\n"),
                           key="id")
     space.table("j").load(io.StringIO('{"id":1,"zip":"12345","version":"1.2.3"}\n'), key="id")
+
+
+@pytest.mark.filterwarnings("error")
+def test_a_time_key_that_a_frame_would_spell_differently_warns(space):
+    space.table("t").load(io.StringIO("id,v\n2024-01-31 10:00:00,1\n2024-02-01,1\n"), key="id")
+    for text in "id,v\n2024-02-01 00:00:00,1\n", '{"id":"2024-02-01T00:00:00.000","v":1}':
+        with pytest.warns(ms.ArgumentWarning, match="gives the key '2024-02-01'.*typed key"):
+            space.table("t").load(io.StringIO(text), key="id")
+
+
+@pytest.mark.parametrize("wrap", ["{}", "[{}]"])
+def test_json_may_have_the_nan_and_infinity_that_python_writes(space, wrap):
+    def load(name, **row):
+        space.table(name).load(io.StringIO(wrap.format(json.dumps(row))), key="id")
+
+    nan, inf = float("nan"), float("inf")
+    load("t", id=1, a=nan, b=-inf, c=[inf, -inf, nan, None])
+    assert repr(space.table("t")["1"]) == "{'a': nan, 'b': -inf, 'c': [inf, -inf, nan, None]}"
+    with pytest.raises(ms.Invalid, match="the key is missing"):
+        load("t", id=nan, a=1)
+    with pytest.raises(ms.Error, match='line 1.*column "a"'):
+        load("u", id=1, a={"nested": nan})
+
+
+def test_lists_and_durations_as_python_prints_them(space):
+    table = space.table("t", {"d": "duration"})
+    table.load(io.StringIO("id;d;v\n1;-1 days +23:59:57;[np.float32(0.5), np.int64(2)]\n"
+                           "2;-2 days, 23:59:59.750000;[]\n3;-0:00:05;[]\n"), key="id",
+               add_columns=True)
+    assert [row["d"] for row in table.values()] == [timedelta(0, s) for s in (-3, -86400.25, -5)]
+    assert table["1"]["v"] == [0.5, 2]
+    shortened = "id,v\n1,[0.1 0.2 ... 0.8 0.9]\n"
+    with pytest.raises(ms.Invalid, match="replaces some of its numbers"):
+        table.load(io.StringIO(shortened), key="id")
+    with pytest.warns(ms.ArgumentWarning, match="line 2.*replaces some of its numbers"):
+        space.table("u").load(io.StringIO(shortened), key="id")
+
+
+def test_a_folder_of_parquet_files(space, tmp_path):
+    pyarrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+    parts = {"site": "007", "n": 5, "day": date(2024, 1, 31), "path": "a/b"}
+    rows = [{"id": 1, "x": None, **parts}, {"id": 2, "x": 0.5, "y": "new", **parts, "site": "7"}]
+    for row in rows:
+        parquet.write_to_dataset(pyarrow.Table.from_pylist([row]), tmp_path / "d", list(parts))
+    (tmp_path / "d" / "_SUCCESS").touch()
+    table = space.table("t", key={"id": int})
+    table.load(tmp_path / "d")
+    assert dict(table) == {row.pop("id"): {"y": None} | row for row in rows}
+    (tmp_path / "d" / "more.csv").touch()
+    with pytest.raises(IsADirectoryError, match="more.csv"):
+        table.load(tmp_path / "d")
+
+
+def test_a_decimal_key_does_not_depend_on_other_rows(space):
+    keys = [Decimal(text) for text in ("2", "1.50", "NaN")]
+    space.table("t").load({"id": keys, "v": [1, 2, 3]}, key="id", missing_keys="skip")
+    assert set(space.table("t")) == {"2", "1.50"}
+
+
+def test_an_index_may_repeat_a_column(space):
+    frame = pytest.importorskip("pandas").DataFrame({"id": ["a"], "v": [1]})
+    space.table("t").load(frame.set_index("id", drop=False), key="id")
+    assert dict(space.table("t")) == {"a": {"v": 1}}
+    with pytest.raises(ms.Invalid, match="both named 'id'"):
+        space.table("t").load(frame.rename_axis("id"), key="id")

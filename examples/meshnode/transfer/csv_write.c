@@ -40,7 +40,7 @@ void csv_write_quoted(struct io *io, const char *data, size_t len)
 
 void csv_write_field(struct io *io, const char *data, size_t len, char separator)
 {
-    bool quoted = len == 0 || data[0] == ' ' || data[len - 1] == ' ';
+    bool quoted = len == 0 || cell_is(data, len, "") || data[0] == ' ' || data[len - 1] == ' ';
     for (size_t i = 0; i < len && !quoted; i++) {
         quoted = data[i] == separator || data[i] == '"' || data[i] == '\n' || data[i] == '\r';
     }
