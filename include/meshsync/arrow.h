@@ -113,7 +113,7 @@ typedef struct meshsync_arrow_options {
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TYPE       A value is not a row or does not fit its column. @p error names the
- *     key and the column. If a name has several types, open the table with the one to read it as.
+ *     key and the column. If a name has several types and none is wider, open the table with one.
  * @retval MESHSYNC_E_INVALID    A selected column is repeated or does not exist.
  * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call.
  * @threads One at a time per table and snapshot. Reads the store.

@@ -375,6 +375,17 @@ bool msy_catalog_same_key(const struct msy_layout *a, const struct msy_layout *b
     return same;
 }
 
+bool msy_catalog_moves_key(const struct msy_layout *a, const struct msy_layout *b)
+{
+    bool moves = false;
+    for (uint32_t i = 0; a != NULL && b != NULL && i < a->key_count; i++) {
+        for (uint32_t k = 0; k < b->key_count; k++) {
+            moves = moves || (i != k && strcmp(a->key[i].name, b->key[k].name) == 0);
+        }
+    }
+    return moves;
+}
+
 static bool catalog_has_key(const struct msy_catalog *catalog, const struct msy_layout *layout)
 {
     bool has = false;
@@ -398,6 +409,9 @@ static meshsync_status build_layout(struct catalog_build *build, const struct ms
     if (!msy_array_grow(catalog->alloc, (void *)&catalog->keys, &catalog->keys_cap,
                         catalog->keys_count + 1, sizeof *catalog->keys)) {
         return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < catalog->keys_count; i++) {
+        catalog->has_moved_key |= msy_catalog_moves_key(catalog->keys[i], layout);
     }
     catalog->keys[catalog->keys_count++] = layout;
     return MESHSYNC_OK;
@@ -480,8 +494,7 @@ static meshsync_status build_layouts(struct catalog_build *build, struct catalog
     }
     for (uint32_t i = 0; i < cache->count; i++) {
         listed[count] = cache->items[i];
-        count +=
-            listed[count]->listed == catalog->builds && listed[count]->rank != MSY_RANK_UNTYPED;
+        count += listed[count]->listed == catalog->builds && listed[count]->rank < MSY_RANK_UNDONE;
     }
     qsort((void *)listed, count, sizeof *listed, build_rank_order);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
@@ -499,7 +512,8 @@ static meshsync_status build_untyped(struct catalog_build *build)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < catalog->layouts.count; i++) {
         const struct msy_cached_layout *cached = catalog->layouts.items[i];
-        const bool untyped = cached->listed == catalog->builds && cached->rank == MSY_RANK_UNTYPED;
+        const bool untyped = cached->listed == catalog->builds && cached->rank >= MSY_RANK_UNDONE;
+        catalog->has_undone |= untyped && cached->rank == MSY_RANK_UNDONE;
         for (uint32_t k = 0; untyped && k < cached->layout->columns_count; k++) {
             const meshsync_column *column = &cached->layout->columns[k];
             if (status == MESHSYNC_OK &&
@@ -653,7 +667,7 @@ static meshsync_status catalog_build(struct catalog_read *read)
         catalog->type != 0 && ((read->schema.flags & MSY_SCHEMA_DROPPED) == 0 || read->has_rows);
     catalog->generation = catalog->first_generation = 0;
     catalog->columns_count = catalog->slots_count = catalog->keys_count = catalog->clashes = 0;
-    catalog->has_plain_keys = false;
+    catalog->has_plain_keys = catalog->has_moved_key = catalog->has_undone = false;
     catalog->mismatch.status = MESHSYNC_OK;
     meshsync_status status = build_old_schemas(&build, read);
     status = status == MESHSYNC_OK ? build_layouts(&build, read) : status;

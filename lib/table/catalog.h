@@ -63,6 +63,8 @@ struct msy_catalog {
     const struct msy_layout **keys; /* Owned. One layout for each typed key, oldest first. */
     uint32_t keys_count, keys_cap;
     bool has_plain_keys;     /* True if the table has columns that were recorded without a key. */
+    bool has_moved_key;      /* True if two keys have one column in different positions. */
+    bool has_undone;         /* True if a layout has the rank MSY_RANK_UNDONE. */
     meshsync_error mismatch; /* Why the declared columns contradict the table's, or MESHSYNC_OK. */
 };
 
@@ -90,6 +92,18 @@ meshsync_status msy_catalog_layout(struct msy_catalog *catalog, struct msy_table
 /* Returns the layout that defines the key that this handle uses, or NULL for byte strings. */
 const struct msy_layout *msy_catalog_key(const struct msy_catalog *catalog);
 bool msy_catalog_same_key(const struct msy_layout *a, const struct msy_layout *b);
+/* Returns true if two keys have one name in different positions. Either layout may be NULL. */
+bool msy_catalog_moves_key(const struct msy_layout *a, const struct msy_layout *b);
+/* `slot` may be any number. */
+static inline bool msy_catalog_is_untyped(const struct msy_catalog *catalog, uint32_t slot)
+{
+    return slot < catalog->slots_count && slot >= catalog->slots_count - catalog->untyped_count;
+}
+/* Returns true if rows may have types that the table no longer lists. */
+static inline bool msy_catalog_was_retyped(const struct msy_catalog *catalog)
+{
+    return catalog->generation > 0 || catalog->has_undone;
+}
 /* Returns true if a slot's name has this type in the table. */
 bool msy_catalog_has_type(const struct msy_catalog *catalog, const struct msy_field *slot,
                           const meshsync_type *type);

@@ -373,3 +373,20 @@ bool msy_cell_equal(const meshsync_cell *a, const meshsync_cell *b)
     }
     return kind == MESHSYNC_KIND_NULL || a->integer == b->integer;
 }
+
+meshsync_status msy_cell_convert_exact(const meshsync_cell *cell, const meshsync_type *type,
+                                       struct msy_arena *arena, meshsync_cell *out,
+                                       meshsync_error *error)
+{
+    meshsync_cell back;
+    meshsync_status status = msy_cell_convert(cell, type, arena, out, error);
+    if (status != MESHSYNC_OK || !msy_kind_is_float(cell->type.kind) ||
+        !msy_kind_is_float(type->kind) || type->kind >= cell->type.kind) {
+        return status;
+    }
+    status = msy_cell_convert(out, &cell->type, arena, &back, error);
+    return status != MESHSYNC_OK || msy_cell_equal(cell, &back)
+               ? status
+               : msy_fail(error, MESHSYNC_E_TYPE,
+                          "the value would be rounded: open the table with the wider type");
+}

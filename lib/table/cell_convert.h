@@ -27,5 +27,9 @@ meshsync_status msy_cell_parse(meshsync_bytes text, const meshsync_type *type,
 /* Compares the types and values of two valid cells. Floats are compared by their bits, except that
  * all scalar NaNs are equal. */
 bool msy_cell_equal(const meshsync_cell *a, const meshsync_cell *b);
+/* Like msy_cell_convert(), but does not round floats. `out` must differ from `cell`. */
+meshsync_status msy_cell_convert_exact(const meshsync_cell *cell, const meshsync_type *type,
+                                       struct msy_arena *arena, meshsync_cell *out,
+                                       meshsync_error *error);
 
 #endif

@@ -136,13 +136,32 @@ static meshsync_status get_finish(meshsync_table *table, meshsync_status status,
     return MESHSYNC_OK;
 }
 
+/* A key holds no names, so a row whose author ordered the key's columns differently would appear
+ * under another row's key. Where a row does not record the order, only a lookup through a handle
+ * that declares one reads it. */
+static meshsync_status get_check_key_order(const meshsync_table *table, bool lookup,
+                                           meshsync_error *error)
+{
+    const struct msy_row_reader *reader = &table->reader;
+    const bool recorded = reader->layout != NULL && reader->layout->key_count > 0;
+    const bool chosen = lookup && table->declared != NULL && table->declared->key_count > 0;
+    if (recorded ? !reader->last->moves_key : !table->catalog.has_moved_key || chosen) {
+        return MESHSYNC_OK;
+    }
+    return msy_row_fail(reader, NULL, MESHSYNC_E_TYPE,
+                        "the table has had its key columns in different orders: look the row up "
+                        "with its author's key declared, and copy it to a new table",
+                        error);
+}
+
 static meshsync_status get_entry(meshsync_table *table, struct msy_table_view at,
-                                 meshsync_entry *entry, meshsync_table_row *row,
+                                 meshsync_entry *entry, bool lookup, meshsync_table_row *row,
                                  meshsync_error *error)
 {
     meshsync_status status = msy_table_check_type(table, at.view->schema.type, error);
     status = status == MESHSYNC_OK ? msy_row_begin(&table->reader, row->key, error) : status;
     status = status == MESHSYNC_OK ? msy_row_from_entry(&table->reader, at, entry, error) : status;
+    status = status == MESHSYNC_OK ? get_check_key_order(table, lookup, error) : status;
     return get_finish(table, status, entry, row, error);
 }
 
@@ -162,7 +181,7 @@ meshsync_status msy_table_get(meshsync_table *table, meshsync_snapshot *snapshot
     }
     status = msy_view_get(at.view, msy_key_name(table->name), path, &entry, error);
     row->context = entry.context;
-    return status == MESHSYNC_OK ? get_entry(table, at, &entry, row, error) : status;
+    return status == MESHSYNC_OK ? get_entry(table, at, &entry, true, row, error) : status;
 }
 
 meshsync_status msy_table_next(meshsync_table *table, meshsync_scan *scan, meshsync_table_row *row,
@@ -188,7 +207,7 @@ meshsync_status msy_table_next(meshsync_table *table, meshsync_scan *scan, meshs
                             "the key holds the data of another type of collection", error);
     }
     table->reader.entered = entered ? &scan->walk : NULL;
-    status = get_entry(table, at, &entry, row, error);
+    status = get_entry(table, at, &entry, false, row, error);
     table->reader.entered = NULL;
     return status;
 }

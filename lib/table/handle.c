@@ -125,8 +125,7 @@ static bool known_includes(const meshsync_table *table, const struct msy_field *
     if (table->declared != NULL && table->declared->columns_count > 0) {
         return slot->declared;
     }
-    if (table->only_key &&
-        slot >= table->catalog.slots + table->catalog.slots_count - table->catalog.untyped_count) {
+    if (msy_catalog_is_untyped(&table->catalog, (uint32_t)(slot - table->catalog.slots))) {
         return false;
     }
     return before == NULL || msy_layout_find(before, name) != MSY_NAME_ABSENT;

@@ -19,7 +19,6 @@ struct meshsync_table {
     void *handle;           /* The application's handle, or NULL for an internal table. */
     struct msy_exclusive exclusive;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
-    bool only_key;  /* True for a load without typed columns. It must not fix any column's type. */
     bool by_column; /* The storage with which the handle creates the table. */
     struct msy_catalog catalog;
     struct msy_layout *declared; /* Owned, or NULL. */

@@ -71,8 +71,8 @@ static bool inspect_key_fits(struct inspect *at, meshsync_bytes key)
 static meshsync_status inspect_rows(struct inspect *at, meshsync_scan *handle,
                                     meshsync_error *error)
 {
-    /* Without a drop, every layout is listed. A key without a type sorts before all typed keys. */
-    const uint64_t most = at->table->catalog.generation > 0 ? UINT64_MAX : 1;
+    /* Normally, every layout is listed. A key without a type sorts before all typed keys. */
+    const uint64_t most = msy_catalog_was_retyped(&at->table->catalog) ? UINT64_MAX : 1;
     meshsync_status status = MESHSYNC_OK;
     meshsync_scan *scan = (meshsync_scan *)msy_handle_get(handle, MSY_HANDLE_SCAN, &status, error);
     for (uint64_t rows = 0; rows < most && status == MESHSYNC_OK; rows++) {

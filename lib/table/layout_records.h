@@ -13,6 +13,8 @@
 #define MSY_RANK_UNLISTED UINT64_MAX
 /* The rank of a layout of columns that a load had no values for. Any other type replaces theirs. */
 #define MSY_RANK_UNTYPED (UINT64_MAX - 1)
+/* The rank of the layout of a load that was undone. The columns that only it has are untyped. */
+#define MSY_RANK_UNDONE (UINT64_MAX - 2)
 
 struct msy_layout_record {
     uint64_t generation; /* Number of drops that the author had seen. */
@@ -46,7 +48,8 @@ struct msy_cached_layout {
     uint64_t mapped;           /* The build for which the members below are valid, or 0. */
     uint32_t extras;           /* Number of columns that the table does not list. */
     bool converts;             /* True if the handle has declared another type for a column. */
-    uint32_t places[];         /* The position of each column in a row. */
+    bool moves_key;    /* True if its key has a column of the handle's key in another position. */
+    uint32_t places[]; /* The position of each column in a row. */
 };
 
 struct msy_layout_cache {

@@ -170,10 +170,6 @@ static meshsync_status plan_new_untyped(struct msy_load *load, const struct plan
         status = msy_layout_new(load->alloc, (struct msy_columns){columns, count},
                                 (struct msy_columns){NULL, 0}, &table->untyped, &load->error);
     }
-    table->only_key = load->columns_count == 0;
-    if (status == MESHSYNC_OK && table->only_key) {
-        status = msy_table_update_known(table, true, &load->error);
-    }
     return msy_table_release(table, status);
 }
 

@@ -2,7 +2,9 @@
 /* Implements meshsync_table_put(): checks the cells against the table's columns, and repeats the
  * writes of a transaction if a row changed before the commit. */
 #include "table/cell_convert.h"
+#include "table/records_write.h"
 #include "table/row_write.h"
+#include "table/value_cells.h"
 
 /* A commit is repeated only if another one succeeded on the same row, so threads that compete for
  * one row need about as many attempts as there are threads. */
@@ -173,6 +175,39 @@ static meshsync_status put_convert_unknown(meshsync_table *table, const meshsync
                : msy_fail(error, MESHSYNC_E_INVALID, "the cell's type is malformed");
 }
 
+/* Returns the type of a cell. A list gets the common type of its items, if they have values. */
+static meshsync_type put_own_type(const meshsync_cell *cell, uint32_t depth)
+{
+    meshsync_type type = {.kind = MESHSYNC_KIND_NULL};
+    if (cell->type.lists == 0 || cell->items == NULL || depth == MESHSYNC_LISTS_MAX) {
+        return cell->type;
+    }
+    for (size_t i = 0; i < cell->items_count; i++) {
+        const meshsync_type item = put_own_type(&cell->items[i], depth + 1);
+        if (msy_type_valid(&item)) {
+            (void)msy_type_widen(&type, &item); /* The conversion reports an item that differs. */
+        }
+    }
+    type.lists += 1;
+    return type.kind != MESHSYNC_KIND_NULL ? type : cell->type;
+}
+
+/* Converts the first value of an untyped column to the type that the column gets. */
+static meshsync_status put_convert_untyped(meshsync_table *table, const meshsync_cell *cell,
+                                           meshsync_cell *out, meshsync_error *error)
+{
+    meshsync_cell typed = *cell;
+    typed.type = put_own_type(cell, 0);
+    meshsync_status status = put_convert_unknown(table, &typed, out, error);
+    status = status == MESHSYNC_OK ? msy_cell_infer(out, &table->write_arena, error) : status;
+    if (status != MESHSYNC_OK || msy_cell_is_null(out)) {
+        return status;
+    }
+    typed = *out;
+    typed.type.precision = typed.type.kind == MESHSYNC_KIND_DECIMAL ? MSY_DECIMAL_DIGITS_MAX : 0;
+    return put_convert_unknown(table, &typed, out, error);
+}
+
 /* Converts one cell into the write. `at` is its position in the handle's layout, if it has one. */
 static meshsync_status put_cell(struct msy_row_write *write, const meshsync_cell *cell, uint32_t at,
                                 struct msy_name_index *others, meshsync_error *error)
@@ -201,7 +236,9 @@ static meshsync_status put_cell(struct msy_row_write *write, const meshsync_cell
         write->roles[at] = MSY_CELL_UNKNOWN;
         return put_convert_unknown(table, cell, out, error);
     }
-    status = put_convert_slot(table, &table->catalog.slots[slot], cell, out, error);
+    status = msy_catalog_is_untyped(&table->catalog, slot)
+                 ? put_convert_untyped(table, cell, out, error)
+                 : put_convert_slot(table, &table->catalog.slots[slot], cell, out, error);
     write->fits =
         write->fits && status == MESHSYNC_OK && known &&
         (msy_cell_is_null(out) || msy_type_equal(&out->type, &write->layout->columns[at].type));
@@ -383,6 +420,22 @@ static meshsync_status put_fields(struct msy_row_write *write, const meshsync_ta
     return status == MESHSYNC_OK ? msy_row_write_fields(write, error) : status;
 }
 
+/* Records the types of the untyped columns for which the row has values. */
+static meshsync_status put_record_types(const struct msy_row_write *write, meshsync_error *error)
+{
+    const struct msy_catalog *catalog = &write->table->catalog;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = write->layout->columns_count; i < write->count && status == MESHSYNC_OK;
+         i++) {
+        const meshsync_column column = {write->cells[i].name, write->cells[i].type};
+        const uint32_t slot = msy_name_index_find(&catalog->index, msy_key_name(column.name));
+        if (msy_catalog_is_untyped(catalog, slot) && !msy_cell_is_null(&write->cells[i])) {
+            status = msy_records_add_column(write->txn, catalog, &column, error);
+        }
+    }
+    return status;
+}
+
 static meshsync_status put_row(meshsync_table *table, meshsync_txn *txn,
                                const meshsync_table_write *row, struct msy_typed_cells *typed,
                                meshsync_error *error)
@@ -406,8 +459,11 @@ static meshsync_status put_row(meshsync_table *table, meshsync_txn *txn,
         write.condition.context = row->condition.context;
     }
     const struct msy_txn_mark mark = msy_txn_rows_mark(txn);
-    status =
-        type == MESHSYNC_MAP ? put_fields(&write, row, error) : msy_row_write_value(&write, error);
+    status = put_record_types(&write, error);
+    if (status == MESHSYNC_OK) {
+        status = type == MESHSYNC_MAP ? put_fields(&write, row, error)
+                                      : msy_row_write_value(&write, error);
+    }
     if (status != MESHSYNC_OK) {
         msy_txn_rows_rollback(txn, &mark);
         memset(table->recorded, 0, sizeof table->recorded);

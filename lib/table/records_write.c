@@ -61,3 +61,19 @@ meshsync_status msy_records_add_layout(meshsync_txn *txn, const char *table,
     msy_buf_fini(&array);
     return status;
 }
+
+meshsync_status msy_records_add_column(meshsync_txn *txn, const struct msy_catalog *catalog,
+                                       const meshsync_column *column, meshsync_error *error)
+{
+    const struct msy_layout *keyed = msy_catalog_key(catalog);
+    const struct msy_columns key = {keyed == NULL ? NULL : keyed->key,
+                                    keyed == NULL ? 0 : keyed->key_count};
+    struct msy_cached_layout cached = {.rank = catalog->recorded_count};
+    meshsync_status status =
+        msy_layout_new(catalog->alloc, (struct msy_columns){column, 1}, key, &cached.layout, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_records_add_layout(txn, catalog->name, &cached, catalog->generation, error);
+        msy_layout_free(cached.layout);
+    }
+    return status;
+}

@@ -4,7 +4,7 @@
 #define MSY_TABLE_RECORDS_WRITE_H
 
 #include "api/check_arguments.h"
-#include "table/layout_records.h"
+#include "table/catalog.h"
 
 /* Starts a new generation of layouts, and replaces the collection's schema unless that is NULL. */
 meshsync_status msy_records_add_drop(meshsync_txn *txn, const char *table,
@@ -14,5 +14,8 @@ meshsync_status msy_records_add_drop(meshsync_txn *txn, const char *table,
 meshsync_status msy_records_add_layout(meshsync_txn *txn, const char *table,
                                        const struct msy_cached_layout *cached, uint64_t generation,
                                        meshsync_error *error);
+/* Gives an untyped column its type. */
+meshsync_status msy_records_add_column(meshsync_txn *txn, const struct msy_catalog *catalog,
+                                       const meshsync_column *column, meshsync_error *error);
 
 #endif

@@ -126,7 +126,7 @@ static meshsync_status read_other_type(const struct msy_row_reader *reader, mesh
 {
     meshsync_error advice;
     (void)msy_fail(&advice, status, "%s%s", cause,
-                   reader->catalog->generation > 0 ? "; rewrite or delete the row" : "");
+                   msy_catalog_was_retyped(reader->catalog) ? "; rewrite or delete the row" : "");
     return read_misfit(reader, cell, status, advice.message, error);
 }
 
@@ -139,21 +139,12 @@ static meshsync_status read_as_declared(struct msy_row_reader *reader, uint32_t 
     meshsync_cell *cell = &reader->cells[place];
     meshsync_error inner;
     meshsync_cell converted;
-    meshsync_cell back;
     if (place >= catalog->slots_count || !catalog->slots[place].declared || reader->as_written ||
         msy_cell_is_null(cell) || msy_type_equal(&cell->type, &catalog->slots[place].type)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status =
-        msy_cell_convert(cell, &catalog->slots[place].type, &reader->arena, &converted, &inner);
-    if (status == MESHSYNC_OK && msy_kind_is_float(cell->type.kind) &&
-        msy_kind_is_float(converted.type.kind)) {
-        status = msy_cell_convert(&converted, &cell->type, &reader->arena, &back, &inner);
-        if (status == MESHSYNC_OK && !msy_cell_equal(cell, &back)) {
-            status = msy_fail(&inner, MESHSYNC_E_TYPE,
-                              "the value would be rounded: open the table with the wider type");
-        }
-    }
+    const meshsync_status status = msy_cell_convert_exact(cell, &catalog->slots[place].type,
+                                                          &reader->arena, &converted, &inner);
     if (status != MESHSYNC_OK) {
         return read_other_type(reader, cell, status, inner.message, error);
     }
@@ -171,16 +162,17 @@ static meshsync_status read_untyped(struct msy_row_reader *reader, uint32_t plac
     meshsync_error inner;
     meshsync_cell converted;
     meshsync_status status = MESHSYNC_OK;
+    /* A field that outlived a drop may have the type that its column had before. */
+    const bool outlived = reader->from_fields && msy_catalog_was_retyped(catalog);
     if (slot != NULL && (slot->types_count == 1 || (slot->declared && !reader->as_written))) {
-        status = msy_cell_convert(cell, &slot->type, &reader->arena, &converted, &inner);
+        status = (outlived ? msy_cell_convert_exact : msy_cell_convert)(
+            cell, &slot->type, &reader->arena, &converted, &inner);
         if (status == MESHSYNC_OK) {
             *cell = converted;
             return MESHSYNC_OK;
         }
     }
-    /* A field that outlived a drop may have the type that its column had before. */
-    const bool keeps = reader->as_written || (catalog->generation > 0 && reader->from_fields &&
-                                              slot != NULL && !slot->declared);
+    const bool keeps = reader->as_written || (outlived && slot != NULL && !slot->declared);
     if (status == MESHSYNC_OK || (keeps && status != MESHSYNC_E_NO_MEMORY)) {
         status = msy_cell_infer(cell, &reader->arena, &inner);
     }
@@ -195,6 +187,7 @@ static void read_map_layout(const struct msy_catalog *catalog, struct msy_cached
     const struct msy_layout *layout = cached->layout;
     cached->extras = 0;
     cached->converts = false;
+    cached->moves_key = msy_catalog_moves_key(layout, msy_catalog_key(catalog));
     for (uint32_t i = 0; i < layout->columns_count; i++) {
         const meshsync_column *column = &layout->columns[i];
         const uint32_t at = msy_name_index_find(&catalog->index, msy_key_name(column->name));

@@ -32,7 +32,7 @@ static bool record_suffices(meshsync_bytes payload, const struct msy_layout_reco
     return msy_layout_record_read(payload, &record) &&
            msy_bytes_equal(record.encoding, wanted->encoding) &&
            (wanted->rank == MSY_RANK_UNLISTED ||
-            (record.rank != MSY_RANK_UNLISTED && record.generation >= wanted->generation));
+            (record.rank < MSY_RANK_UNDONE && record.generation >= wanted->generation));
 }
 
 static meshsync_status record_exists(meshsync_txn *txn, meshsync_bytes path,
@@ -157,7 +157,9 @@ static meshsync_status write_check_stored(const struct msy_row_write *write, mes
                                           meshsync_error *error)
 {
     struct msy_row_reader *stored = &write->table->stored;
-    const bool all = write->complete && write->count >= write->table->catalog.slots_count;
+    const struct msy_catalog *catalog = &write->table->catalog;
+    const bool all =
+        write->complete && write->count >= catalog->slots_count - catalog->untyped_count;
     if ((status == MESHSYNC_E_TYPE && all) ||
         (status == MESHSYNC_OK && !stored->is_row && write->complete)) {
         write->table->replaced_value = write->table->replaced_value || status == MESHSYNC_OK;

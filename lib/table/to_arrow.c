@@ -110,10 +110,14 @@ static meshsync_status export_declare(struct exporter *at, const meshsync_column
         }
         if (place != MSY_NAME_ABSENT) {
             struct export_column *column = &at->columns[place];
-            column->clashes = column->declared && !overrides;
+            meshsync_type type = columns[i].type;
+            /* Sites often infer different types, such as i8 and f8, of which one holds both. */
+            column->clashes = column->declared && !overrides &&
+                              (column->clashes || !msy_type_widen(&type, &column->type) ||
+                               type.kind == MESHSYNC_KIND_JSON);
             column->declared = true;
             column->shadows = 0;
-            column->type = columns[i].type;
+            column->type = type;
         }
     }
     return MESHSYNC_OK;
@@ -211,7 +215,9 @@ static meshsync_status export_append(struct exporter *at, struct export_column *
     meshsync_cell converted;
     if (validate || !msy_type_equal(&cell->type, &column->type)) {
         const meshsync_status status =
-            msy_cell_convert(cell, &column->type, &at->scratch, &converted, &at->error);
+            validate
+                ? msy_cell_convert(cell, &column->type, &at->scratch, &converted, &at->error)
+                : msy_cell_convert_exact(cell, &column->type, &at->scratch, &converted, &at->error);
         if (status == MESHSYNC_E_TYPE && !validate) {
             const meshsync_error cause = at->error;
             return msy_fail(&at->error, status, "%s; rewrite or delete the row", cause.message);

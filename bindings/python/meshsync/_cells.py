@@ -60,12 +60,12 @@ class Described(NamedTuple):
     known: tuple[str, ...]
     """The columns that the object was opened with. Assigning a row replaces only these."""
     types: dict[str, bytes | None]
-    """The meshsync_type of each column, or None if it has several and the schema selects none."""
+    """The meshsync_type of each column, or None if the value decides: in a clash, or if untyped."""
     key: Schema
     kinds: Schema
     clashes: dict[str, tuple[str, ...]]
     untyped: frozenset[str]
-    """The columns that a load added without values. The next load may give them any type."""
+    """The columns that have no values yet. The first values give them their type."""
 
     def knowing_all(self) -> Described:
         return self._replace(known=self.names)
@@ -85,14 +85,16 @@ def describe(given: _Columns, stored: _Columns, key: _Columns,
     known = tuple(name for name in (before.known if before else chosen) if name in found)
     earlier = (name for name in (before.names if before else ()) if name in found)
     names = tuple(dict.fromkeys((*known, *earlier, *found)))
+    typeless = frozenset(name for name, _, _ in stored[len(stored) - untyped:])
     return Described(
         names, known or names,
-        {name: next(iter(found[name].values())) if name in chosen or len(found[name]) == 1 else None
+        {name: next(iter(found[name].values()))
+         if name in chosen or (len(found[name]) == 1 and name not in typeless) else None
          for name in names},
         tuple((name, kind) for name, kind, _ in key),
         tuple((name, next(iter(found[name]))) for name in names),
         {name: tuple(sorted(found[name])) for name in names if len(found[name]) > 1},
-        frozenset(name for name, _, _ in stored[len(stored) - untyped:]))
+        typeless)
 
 
 # Errors.

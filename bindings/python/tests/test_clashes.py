@@ -2,10 +2,12 @@
 """Tables whose keys or rows have other types than the table."""
 
 import contextlib
+import io
 import re
 import shutil
 import subprocess
 from datetime import date
+from decimal import Decimal
 
 import pytest
 
@@ -131,3 +133,97 @@ def test_a_type_error_in_a_table_without_rows_suggests_a_drop(lab):
     lab.drop("t")
     table.load([{"id": 1, "v": 2}], key="id")
     assert dict(table) == {"1": {"v": 2}}
+
+
+@pytest.mark.parametrize("by_column", [False, True])
+def test_key_columns_in_another_order_are_never_swapped(sites, by_column):
+    keys = [{"user": int, "item": int}, {"item": int, "user": int}]
+    for site, space in enumerate(sites.spaces):
+        space.table("t", {"x": int}, key=keys[site], by_column=by_column)[site, 9] = {"x": site}
+    sites.sync()
+    space = sites.spaces[0]
+    for key in None, *keys:
+        table = space.table("t", key=key)
+        assert "key" in table.clashes and list(table) == [(0, 9), (1, 9)]
+        with pytest.raises(ms.WrongType, match="different orders"):
+            table.columns()
+        with pytest.raises(ms.WrongType, match="different orders"):
+            list(table.items())
+    for site, key in enumerate(keys):
+        assert space.table("t", key=key)[site, 9] == {"x": site}
+
+
+def test_a_clash_of_numbers_reads_as_the_wider_type(sites):
+    for space, text in zip(sites.spaces, ["id,x,y\na,1,0.5\n", "id,x,y\nb,2.5,3\n"]):
+        space.table("t").load(io.StringIO(text), key="id")
+    sites.sync()
+    space = sites.spaces[0]
+    space.table("t", {"x": float, "y": float}).load(io.StringIO("id,x,y\nc,.5,.5\n"), key="id")
+    table = space.table("t")
+    assert table.clashes == {"x": ("f8", "i8"), "y": ("f8", "i8")}
+    assert [list(table.columns()[name]) for name in "xy"] == [[1, 2.5, .5], [.5, 3, .5]]
+    with space.snapshot() as snapshot:
+        assert [list(snapshot.freeze("t")[name]) for name in "xy"] == [[1, 2.5, .5], [.5, 3, .5]]
+    table["d"] = {"x": 2**53 + 1}
+    with pytest.raises(ms.WrongType, match='key "d", column "x"'):
+        table.columns()
+
+
+@pytest.mark.parametrize("by_column", [False, True])
+def test_a_float_that_survives_a_drop_is_not_rounded(sites, by_column):
+    sites.spaces[0].table("t", {"x": "f8"}, by_column=by_column)["a"] = {"x": 1}
+    sites.sync()
+    here, there = sites.spaces
+    here.drop("t")
+    here.table("t", {"x": "f2"}, by_column=by_column)["a"] = {"x": 1}
+    there.table("t", {"x": "f8"})["b"] = {"x": 0.1}
+    sites.sync()
+    with pytest.raises(ms.WrongType, match='key "b".*rounded'):
+        sites.spaces[0].table("t").columns()
+
+
+@pytest.mark.parametrize("by_column", [False, True])
+@pytest.mark.parametrize("key", [None, {"id": str}])
+def test_only_a_value_gives_an_empty_column_its_type(lab, by_column, key):
+    values = {"i8": 1, "bool": True, "date": date(2024, 1, 1), "list[f8]": [1, None, 0.5],
+              "json": {"a": 1}, "decimal(38,1)": Decimal("1.5"), "list[list[i8]]": [[], [1]]}
+    table = lab.table("t", {"x": int}, key=key, by_column=by_column)
+    table.load([{"id": "a", "f8": None, **dict.fromkeys(values)}], key="id", add_columns=True)
+    table = lab.table("t")
+    table["b"] = {"x": 1}
+    with lab.txn():
+        table.patch("a", values)
+        with pytest.raises(TypeError):
+            table.patch("b", {"i8": "text"})
+    table.load(io.StringIO("id,f8\na,0.5\n"), key="id")
+    assert table["a"] == {"x": None, "f8": 0.5, **values} and not table.clashes
+    assert all(name in (kind, "x") for name, kind in table.columns_kinds)
+
+
+@pytest.mark.parametrize("by_column", [False, True])
+def test_an_undone_load_leaves_the_types_of_its_columns_open(lab, by_column):
+    def load(row):
+        return table.load(io.StringIO(f"id,y\n{row}\n"), key="id", add_columns=True)
+
+    lab.table("t", {"x": int}, by_column=by_column)["a"] = {"x": 1}
+    table = lab.table("t")
+    for _ in range(2):
+        wrong = load("a,oops")
+        lab.undo(load=wrong)
+        assert table["a"] == {"x": 1, "y": None}
+    undone = lab.undo(load=load("a,5"))
+    lab.undo(undone.version)
+    assert table["a"] == {"x": 1, "y": 5} and not table.clashes
+    with pytest.raises(ms.Invalid, match="does not fit the type i8"):
+        load("b,oops")
+    lab.undo(to=wrong.version)
+    assert table["a"]["y"] == "oops" and table.clashes == {"y": ("i8", "str")}
+
+
+def test_an_undone_load_keeps_the_types_that_other_rows_use(lab):
+    table = lab.table("t")
+    first = table.load([{"id": 1, "v": 1}], key="id")
+    table.load([{"id": 2, "v": 2}], key="id")
+    lab.undo(load=first)
+    with pytest.raises(ms.WrongType):
+        table.load([{"id": 3, "v": "x"}], key="id")
