@@ -32,9 +32,18 @@ struct signer_cut {
 static meshsync_status signer_open_cut(struct signer_cut *cut, const struct msy_cert *cert)
 {
     const struct msy_checkpoints *in = cut->in;
+    uint8_t key[5];
+    meshsync_bytes hidden;
     msy_vector_init(&cut->tips, in->alloc);
-    const meshsync_status status = msy_pins_cert_vector(in->txn, in->space, cert, &cut->tips);
-    return status == MESHSYNC_OK
+    meshsync_status status = msy_pins_cert_vector(in->txn, in->space, cert, &cut->tips);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    /* The version vector of an unfinished copy can omit stored changes, so it gives no bound. */
+    cut->until = 0;
+    status = msy_store_get(in->txn, MSY_TABLE_SPACES,
+                           msy_key_space(key, in->space, MSY_SPACE_ROW_HIDDEN), &hidden);
+    return status == MESHSYNC_E_NOT_FOUND
                ? msy_cut_first_lacking(in->txn, in->space, &cut->tips, &cut->until)
                : status;
 }
