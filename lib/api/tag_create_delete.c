@@ -22,6 +22,7 @@ struct tag_draft {
     struct msy_buf context;
     bool lists_excluded;
     struct msy_buf excluded;
+    uint64_t lsn; /* The last LSN of a version that no tag protects yet, or 0. */
     bool exists;
     struct msy_tag old; /* The existing record. Its pointers are valid only during the read
                            transaction. */
@@ -65,7 +66,7 @@ static meshsync_status draft_read(struct tag_draft *draft, struct msy_store_txn 
 }
 
 /* Commits the new tag record. Returns E_CONFLICT if the stored record has changed since
- * draft_read(). */
+ * draft_read(), or if the history of the version is gone. */
 static meshsync_status draft_commit(struct tag_draft *draft, meshsync_token *token,
                                     meshsync_error *error)
 {
@@ -76,7 +77,7 @@ static meshsync_status draft_commit(struct tag_draft *draft, meshsync_token *tok
         .path = {path, msy_tag_path(path, msy_key_name(draft->name))},
         .payload = msy_buf_bytes(&draft->array),
         .context = msy_buf_bytes(&draft->context)};
-    return msy_admin_write(draft->space, &intent, token, error);
+    return msy_admin_write_from(draft->space, &intent, draft->lsn, token, error);
 }
 
 /* Callback that encodes the new record into draft->array. It returns an error to refuse the
@@ -153,6 +154,7 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
     memset(digest, 0, MESHSYNC_DIGEST_BYTES);
     if (version == NULL) {
         meshsync_status status = msy_cut_write(txn, space, UINT64_MAX, out);
+        status = status == MESHSYNC_OK ? msy_history_last_lsn(txn, &draft->lsn) : status;
         status = status == MESHSYNC_OK ? tag_list_excluded(draft, txn, space, UINT64_MAX) : status;
         return status == MESHSYNC_OK ? msy_collections_digest(txn, space, digest, &entries)
                                      : status;
@@ -180,6 +182,7 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
         status = msy_horizon_check_cut(txn, space, MSY_WATERMARKS_HIGHEST, &cut, error);
     }
     if (status == MESHSYNC_OK) {
+        draft->lsn = cut.last;
         status = msy_cut_write(txn, space, cut.last, out);
     }
     status = status == MESHSYNC_OK ? tag_list_excluded(draft, txn, space, cut.last) : status;

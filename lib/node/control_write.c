@@ -27,6 +27,12 @@ static meshsync_status admin_add(struct msy_request *request, const struct msy_i
 meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *record,
                                 meshsync_token *token, meshsync_error *error)
 {
+    return msy_admin_write_from(space, record, 0, token, error);
+}
+
+meshsync_status msy_admin_write_from(meshsync_space *space, const struct msy_intent *record,
+                                     uint64_t lsn, meshsync_token *token, meshsync_error *error)
+{
     meshsync_node *node = space->node;
     struct msy_answer answer;
     struct msy_work *work = msy_work_new(node);
@@ -41,6 +47,7 @@ meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *
     work->request.explicit_txn = true;
     work->event.type = MSY_REPLICA_COMMIT;
     work->event.space = space->number;
+    work->event.lsn = lsn;
     work->event.request = &work->request;
     status = msy_writer_call(&node->writer, work, &answer);
     if (status != MESHSYNC_OK && error != NULL) {

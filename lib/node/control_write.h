@@ -15,6 +15,9 @@ meshsync_status msy_admin_name(meshsync_space *space, const char *name, meshsync
  * Returns E_CONFLICT if record->condition does not hold. */
 meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *record,
                                 meshsync_token *token, meshsync_error *error);
+/* The same for a record that was made from the state at `lsn` (see struct msy_replica_event). */
+meshsync_status msy_admin_write_from(meshsync_space *space, const struct msy_intent *record,
+                                     uint64_t lsn, meshsync_token *token, meshsync_error *error);
 /* Commits one control record. `parts` lists the components of the record's path, and `array` is the
  * record's msgpack value. */
 meshsync_status msy_admin_record(meshsync_space *space, const meshsync_bytes *parts,

@@ -462,6 +462,29 @@ static bool commit_is_refusal(meshsync_status status)
            status == MESHSYNC_E_LIMIT || status == MESHSYNC_E_REFUSED;
 }
 
+/* Refuses a tag or a decision if the state at event->lsn, from which it was made, is outdated. */
+static meshsync_status commit_check_basis(const struct msy_commit *at,
+                                          const struct msy_replica_event *event,
+                                          meshsync_error *error)
+{
+    struct msy_watermark watermark;
+    struct msy_intent intent;
+    size_t position = 0;
+    if (!msy_request_next(event->request, &position, &intent) ||
+        !msy_control_is(intent.path, "tag")) {
+        return event->lsn < at->space->acked_lsn
+                   ? msy_fail(error, MESHSYNC_E_CONFLICT,
+                              "a checkpoint was acknowledged in the meantime: try again")
+                   : MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_watermark_read(at->replica->txn, at->space->number, &watermark);
+    return status == MESHSYNC_OK && event->lsn + 1 < watermark.past
+               ? msy_fail(error, MESHSYNC_E_CONFLICT,
+                          "the version was compacted in the meantime: try again")
+               : status;
+}
+
 /* Checks and applies one request. If the request is refused, reports the refusal to the requester.
  * Any other error fails the whole batch. */
 static meshsync_status commit_one(struct msy_commit *at, const struct msy_replica_event *event,
@@ -470,11 +493,10 @@ static meshsync_status commit_one(struct msy_commit *at, const struct msy_replic
     meshsync_error error;
     msy_error_clear(&error);
     *taken = false;
-    meshsync_status status =
-        event->lsn != 0 && event->lsn < at->space->acked_lsn
-            ? msy_fail(&error, MESHSYNC_E_CONFLICT,
-                       "a checkpoint was acknowledged in the meantime: try again")
-            : commit_check(at, event->request, &error);
+    meshsync_status status = event->lsn != 0 ? commit_check_basis(at, event, &error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = commit_check(at, event->request, &error);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_guard_check(at->replica, at->space, event->request, &error);
     }

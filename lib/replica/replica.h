@@ -123,7 +123,8 @@ struct msy_replica_event {
     meshsync_status failed;
     /* For COMPACT, the LSN up to which to compact. For a COMMIT of access decisions, the last LSN
      * that was read to make the decisions. Such a commit fails with E_CONFLICT if this device has
-     * since acknowledged later changes in a checkpoint. */
+     * since acknowledged later changes in a checkpoint. For a COMMIT of a tag, the last LSN of its
+     * version. It fails likewise if compaction or a swap has since passed that version. */
     uint64_t lsn;
     struct msy_request *request; /* COMMIT: borrowed for the step. */
     /* Borrowed for the step. CHANGES: a sequence of changes, each preceded by its be32 length.

@@ -221,6 +221,9 @@ static bool is_revoked(uint32_t at, uint32_t device)
 /* A peer can tell a device of its revocation before the device has that change. */
 static bool succeeded(uint32_t node, meshsync_status status)
 {
+    if (status == MESHSYNC_E_REFUSED) {
+        (void)check(node); /* A swap may have brought the revocation. */
+    }
     if (status != MESHSYNC_E_REFUSED ||
         !(is_revoked(node, node) || (fleet.networked && node >= ADMINS))) {
         fleet_must(status, "writing");
@@ -307,6 +310,9 @@ static void create_tag(uint32_t node)
         while (strcmp((const char *)fold_history.changes[tag->change].parsed.ops[0].path.data,
                       "tag") != 0) {
             tag->change += 1; /* The node has answered a checkpoint first. */
+        }
+        if (run.known[node].copy != club->nodes[node]->space) {
+            tag->state = check(node); /* A swap came first. */
         }
         fold_put(&run.known[node].tags, run.tags_count++);
     }
@@ -804,11 +810,14 @@ static void test_random_schedules(void **state)
 static void test_fixed_schedules(void **state)
 {
     static const uint64_t seeds[] = {
-        21,  445,      /* A join counted an excluded increment of the old copy's snapshot twice. */
-        157,           /* A revoked device that joined again showed its own excluded writes. */
-        24,  118, 285, /* A tag was rewound over changes that came with an image. */
-        258, 479,      /* A tag lost its data while its own change was excluded. */
-        156,           /* An empty leaf stayed after its last writer was reinstated. */
+        21,   445,      /* A join counted an excluded increment of the old copy's snapshot twice. */
+        157,            /* A revoked device that joined again showed its own excluded writes. */
+        24,   118, 285, /* A tag was rewound over changes that came with an image. */
+        229,            /* A tag was not fetched after a compacted change was reinstated. */
+        258,  479,      /* A tag lost its data while its own change was excluded. */
+        156,            /* An empty leaf stayed after its last writer was reinstated. */
+        5139,           /* An install judged a signer by a decision outside its cut. */
+        5361,           /* A swap came between reading a version and committing its tag. */
     };
     bool passed = true;
     (void)state;
