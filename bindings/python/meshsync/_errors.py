@@ -23,7 +23,11 @@ class Error(Exception):
     """The underlying operating system error number, or None."""
 
     def __str__(self) -> str:
-        return escaped(str(self.args[0])) if self.args else ""
+        text = str(self.args[0]) if self.args else ""
+        if text.startswith(f"Caught {type(self).__name__} in "):
+            # PyTorch raises a worker's error again, with its traceback as the message.
+            return "\n".join(map(escaped, text.split("\n")))
+        return escaped(text)
 
 
 class Invalid(Error, ValueError):

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import hashlib
+import math
 import os
 import pickle
 import weakref
@@ -21,6 +22,7 @@ from ._frozen import Frozen, is_float, is_numeric
 from ._messages import counted
 
 _SHARED_BYTES = 4096  # One page, which holds any reasonable seed.
+_STARTED, _FINISHED = range(2)
 _datasets: weakref.WeakSet[Batches] = weakref.WeakSet()
 
 
@@ -37,7 +39,8 @@ class _Position(NamedTuple):
 class _SharedPosition:
     """A position in shared memory. Persistent workers get no new copy of the dataset.
 
-    Byte 0 says whether an iteration has started from the position, and its pickle follows.
+    Two bytes say whether an iteration from the position has started and finished. Its pickle
+    follows.
     """
 
     def __init__(self, position: _Position) -> None:
@@ -46,13 +49,18 @@ class _SharedPosition:
         self.write(position)
 
     def write(self, position: _Position) -> None:
-        data = b"\0" + pickle.dumps(tuple(position))
+        data = b"\0\0" + pickle.dumps(tuple(position))
         if len(data) > _SHARED_BYTES:
             raise Invalid("the seed or the epoch is too large: use an integer")
         self.memory.numpy()[:len(data)] = np.frombuffer(data, "u1")
 
     def read(self) -> _Position:
-        return _Position(*pickle.loads(self.memory.numpy()[1:].tobytes()))
+        return _Position(*pickle.loads(self.memory.numpy()[2:].tobytes()))
+
+    def holds(self, position: _Position) -> bool:
+        """Compare without unpickling, because the owner may be writing another position."""
+        data = pickle.dumps(tuple(position))
+        return bool(self.memory.numpy()[2:2 + len(data)].tobytes() == data)
 
 
 def _position_field(name: str, doc: str) -> Any:
@@ -96,11 +104,15 @@ class Batches(IterableDataset):
                  columns: Sequence[str] | None = None, shuffle: bool = True, fill: Any = None,
                  mask: bool = False) -> None:
         super().__init__()
+        if not isinstance(frozen, Frozen):
+            raise TypeError(f"Batches needs a frozen table, not a {type(frozen).__name__}: pass "
+                            "space.snapshot().freeze(name) or space.at(tag).freeze(name)")
+        batch, rank, world = (integer(name, value, -math.inf) for name, value in (
+            ("batch", batch), ("rank", rank), ("world", world)))
         if batch < 1 or not 0 <= rank < world:
             raise Invalid(f"invalid batch={batch}, rank={rank} or world={world}: batch must be 1 "
                           "or more, and rank from 0 to world - 1")
-        batch, world = integer("batch", batch, 1), integer("world", world, 1)
-        rank, shuffle = integer("rank", rank, 0), flag("shuffle", shuffle)
+        shuffle = flag("shuffle", shuffle)
         if seed is None:
             warn("seed=None gives the same order in every run: pass a random integer to vary it")
         elif seed != 0 and not shuffle:
@@ -126,6 +138,7 @@ class Batches(IterableDataset):
         self._shared = _SharedPosition(self._local)
         self._iterated = False  # Whether this copy has been iterated in a worker.
         self._selected: Any = None  # The epoch of the last set_epoch().
+        self._resuming = False  # Whether load_state() was called after that.
         frozen._folder.pinned = True
         _datasets.add(self)
 
@@ -208,19 +221,28 @@ class Batches(IterableDataset):
         Selecting the epoch of a checkpoint that has just been loaded keeps the checkpoint's place.
         """
         self._selected = epoch
-        if epoch != self._position.epoch or self._shared.memory[0]:
+        # Programs and trainers look at a first batch before their loop.
+        used = _FINISHED if self._resuming else _STARTED
+        if epoch != self._position.epoch or self._shared.memory[used]:
             self._move(self._position._replace(epoch=epoch, step=0))
+        self._resuming = False
 
     # Resuming.
 
     def _state(self, position: _Position) -> dict[str, Any]:
-        return {**position._asdict(), "content": self.frozen.digest, "batch": self.batch,
+        # JSON and torch.load() refuse NumPy's integers.
+        plain = {name: int(value) if isinstance(value, np.integer) else value
+                 for name, value in position._asdict().items()}
+        return {**plain, "content": self.frozen.digest, "batch": self.batch,
                 "world": self.world, "shuffle": self.shuffle, "columns": list(self.columns)}
 
     def state(self, steps: int) -> dict[str, Any]:
         """Return the state to checkpoint after `steps` batches of the current iteration."""
-        position = self._position
-        return self._state(position._replace(step=position.step + integer("steps", steps, 0)))
+        position, steps = self._position, integer("steps", steps, 0)
+        if steps > len(self):
+            warn(f"steps is more than the {len(self)} batches of this iteration, so resuming skips "
+                 "the rest of the epoch: count from the start of the loop over the loader")
+        return self._state(position._replace(step=position.step + steps))
 
     def _checked(self, state: dict[str, Any]) -> _Position:
         """Reject a checkpoint that was made for a different sequence of batches."""
@@ -240,6 +262,7 @@ class Batches(IterableDataset):
     def load_state(self, state: dict[str, Any]) -> None:
         """Make the next iteration resume from a checkpoint, with any number of workers."""
         self._move(self._checked(state))
+        self._resuming = True
 
     def state_dict(self) -> dict[str, Any]:
         """Return the position at which the next iteration starts.
@@ -296,8 +319,11 @@ class Batches(IterableDataset):
             self._local = self._shared.read()
         self._iterated = worker is not None
         position = self._position
-        self._shared.memory[0] = 1
+        self._shared.memory[_STARTED] = 1
         turn, workers = (0, 1) if worker is None else (worker.id, worker.num_workers)
+        if turn == 0 and position.step > 0 and self._shared.memory[_FINISHED]:
+            warn(f"this iteration starts at the checkpoint's step {position.step} again, and skips "
+                 "the batches before it: call set_epoch() before every epoch")
         return _BatchIterator(self, position, turn, workers)
 
 
@@ -310,12 +336,15 @@ class _BatchIterator(Iterator[Any]):
     def __init__(self, data: Batches, position: _Position, turn: int, workers: int) -> None:
         self._data = data
         self._workers = workers
+        self._start = position if turn == 0 else None  # Only one worker reports the end.
         self._position = position._replace(step=position.step + turn)
         self._order: np.ndarray[Any, Any] | None = None
 
     def __next__(self) -> Any:
         data, step = self._data, self._position.step
         if step >= data._steps():
+            if self._start is not None and data._shared.holds(self._start):
+                data._shared.memory[_FINISHED] = 1
             raise StopIteration
         if self._order is None:
             self._order = data._order(self._position)

@@ -96,6 +96,53 @@ def test_epochs_and_resuming(frozen, workers, context, persistent):
         assert len(loader) == len(expected) and numbers(loader) == expected
 
 
+@pytest.mark.filterwarnings("error::meshsync.ArgumentWarning")
+@pytest.mark.parametrize("workers, persistent", [(0, False), (2, False), (2, True)])
+def test_a_look_at_one_batch_keeps_the_checkpoint(frozen, workers, persistent):
+    data, whole = Batches(frozen, 4, seed=3), epoch_of(frozen, 0)
+    loader = torch.utils.data.DataLoader(
+        data, None, num_workers=workers, persistent_workers=persistent,
+        multiprocessing_context="fork" if workers else None)
+    state = data.state(2)
+    data.load_state(state)
+    next(iter(loader))
+    data.set_epoch(0)
+    assert numbers(loader) == whole[2:]
+    data.load_state(state)
+    assert numbers(loader) == whole[2:]
+    data.set_epoch(0)
+    assert numbers(loader) == whole
+
+
+def test_mistakes_that_skip_batches_are_reported(frozen):
+    data = Batches(frozen, 4, shuffle=False)
+    data.load_state(data.state(5))
+    with pytest.warns(ms.ArgumentWarning, match="more than the 6 batches"):
+        data.state(7)
+    numbers(data)
+    with pytest.warns(ms.ArgumentWarning, match="call set_epoch"):
+        numbers(data)
+
+
+def test_a_state_has_plain_integers(frozen):
+    data, again = Batches(frozen, 4, seed=frozen["n"][3]), Batches(frozen, 4)
+    data.set_epoch(frozen["n"][1])
+    again.load_state(json.loads(json.dumps(data.state(2))))
+    assert numbers(again) == numbers(data)[2:] == epoch_of(frozen, 1)[2:]
+
+
+def test_messages(frozen, space):
+    with pytest.raises(TypeError, match="freeze"):
+        Batches(space.table("rows"), 4)
+    with pytest.raises(TypeError, match="rank must be an integer"):
+        Batches(frozen, 4, rank="0")
+    batches = iter(torch.utils.data.DataLoader(space.table("rows"), sampler=["00"], num_workers=1,
+                                               multiprocessing_context="fork"))
+    with pytest.raises(ms.Forked, match="\nOriginal Traceback"):
+        next(batches)
+    assert not list(batches)
+
+
 def test_copies_are_independent(frozen):
     data = Batches(frozen, 4, seed=3)
     data.set_epoch(1)
