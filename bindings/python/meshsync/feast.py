@@ -40,6 +40,7 @@ _TIME_BIAS = 1 << 63  # Added to times, so that those before 1970 are positive a
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 # The creation time is stored like a feature with this name, which release 0.2 can also decode.
 _CREATED = ""
+_OLDER = ":"  # Likewise for the times of single features. No feature has a colon in its name.
 _NAME_BYTES_MAX = 64
 _KEY_BYTES_MAX = 478
 # Starts a hashed key. Feast's keys start with a small count or type, in four bytes.
@@ -67,30 +68,45 @@ def _time(at: datetime | None) -> bytes:
     return _TIME.pack((aware - _EPOCH) // timedelta(microseconds=1) + _TIME_BIAS)
 
 
+def _is_late(times: bytes, stored: bytes) -> bool:
+    """Compare pairs of an event time and a creation time, which may be missing."""
+    return times < stored and times != stored[:_TIME.size] + _time(None)
+
+
 class _Features(NamedTuple):
     """The serialized features of one entity, with their encoded times."""
 
-    event: bytes
-    created: bytes
+    times: bytes
+    """The event time and the creation time of the newest write."""
     values: dict[str, bytes]
+    older: dict[str, bytes]
+    """The times of the features that the newest write did not mention."""
 
     @classmethod
     def decode(cls, data: bytes) -> _Features:
         values = _core.unpack(data[_TIME.size:])
         created = values.pop(_CREATED, b"")[-_TIME.size:] or _time(None)
-        return cls(data[:_TIME.size], created, values)
+        older = values.pop(_OLDER, None)
+        return cls(data[:_TIME.size] + created, values,
+                   _core.unpack(Value.FromString(older).bytes_val) if older else {})
 
     def encode(self) -> bytes:
         """The times come first, so that merge="max" selects the newest of concurrent rows."""
-        created = Value(bytes_val=self.created).SerializeToString()
-        return self.event + _core.pack({_CREATED: created, **self.values})
+        own = {_CREATED: self.times[_TIME.size:]}
+        if self.older:
+            own[_OLDER] = _core.pack(self.older)
+        own = {name: Value(bytes_val=data).SerializeToString() for name, data in own.items()}
+        return self.times[:_TIME.size] + _core.pack(own | self.values)
 
     def then(self, later: _Features) -> _Features:
         """Combine the row with one that is written later. Of each feature, the newest is kept."""
-        late = later.event < self.event or (
-            later.event == self.event and _time(None) < later.created < self.created)
-        old, new = (later, self) if late else (self, later)
-        return new._replace(values=old.values | new.values)
+        values, times = dict(self.values), dict.fromkeys(self.values, self.times) | self.older
+        for name, value in later.values.items():
+            at = later.older.get(name, later.times)
+            if name not in times or not _is_late(at, times[name]):
+                values[name], times[name] = value, at
+        newest = self.times if _is_late(later.times, self.times) else later.times
+        return _Features(newest, values, {name: at for name, at in times.items() if at != newest})
 
 
 def _found(data: bytes | None, wanted: Sequence[str] | None) -> Found:
@@ -98,7 +114,7 @@ def _found(data: bytes | None, wanted: Sequence[str] | None) -> Found:
         return None, None
     row = _Features.decode(data)
     names = row.values if wanted is None else filter(row.values.__contains__, wanted)
-    return (from_us(_TIME.unpack(row.event)[0] - _TIME_BIAS),
+    return (from_us(_TIME.unpack_from(row.times)[0] - _TIME_BIAS),
             {name: Value.FromString(row.values[name]) for name in names})
 
 
@@ -167,8 +183,8 @@ class MeshOnlineStore(OnlineStore):
         for entity, features, event, created in data:
             if features:
                 key = _key(config, entity)
-                row = _Features(_time(event), _time(created), {
-                    name: value.SerializeToString() for name, value in features.items()})
+                row = _Features(_time(event) + _time(created), {
+                    name: value.SerializeToString() for name, value in features.items()}, {})
                 rows[key] = rows[key].then(row) if key in rows else row
         stored = self._opened(config).space(config.online_store.space).table(
             _table_name(config, table, _version(config, table)), merge="max")

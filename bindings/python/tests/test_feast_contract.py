@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The online store answers like Feast's own SQLite store, and Feast's commands run on it."""
 
+import itertools
 import json
 import os
 import shutil
@@ -95,6 +96,18 @@ def every_type():
         if items is not None and items.message_type is None:
             getattr(value, field.name).val.append(example(items))
     return values
+
+
+def test_each_feature_keeps_its_newest_value_in_any_order(tmp_path, node):
+    store, table = both(tmp_path, node)[0], view("v", "a", "b")
+    writes = [({"a": 1, "b": 1}, DAY, None), ({"a": 2}, DAY + HOUR, DAY),
+              ({"a": 3}, DAY + HOUR, DAY + HOUR), ({"b": 4}, DAY + 2 * HOUR, None)]
+    for number, order in enumerate(itertools.permutations(writes)):
+        store.write(table, *((f"batch{number}", *write) for write in order))
+        for write in order:
+            store.write(table, (f"single{number}", *write))
+        assert store.read(table, f"batch{number}", f"single{number}") == 2 * [
+            (DAY + 2 * HOUR, {"a": Value(int64_val=3), "b": Value(int64_val=4)})]
 
 
 def test_answers_equal_those_of_sqlite(tmp_path, node):
