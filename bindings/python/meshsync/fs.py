@@ -23,7 +23,7 @@ from fsspec.transaction import Transaction
 from . import _files, _open, _options
 from ._arguments import DEFAULT, flag, integer, warn
 from ._erasure import Erased
-from ._errors import Invalid, Limit, NotFound, ReadOnly, WrongState, WrongType
+from ._errors import Forked, Invalid, Limit, NotFound, ReadOnly, WrongState, WrongType
 from ._file_listing import KEY_BYTES_MAX, Folder, key_fits, name_of
 from ._file_uploads import PARTS_PREFIX
 from ._files import Batch, Content, Path
@@ -592,6 +592,9 @@ class MeshFileSystem(AbstractFileSystem):
     def _change(self, changes: _Changes, pending: Batch | None) -> None:
         """Add changes to a transaction's batch, or commit them if there is none."""
         if pending is not None:
+            if _in_transaction.get(id(self), (os.getpid(),))[0] != os.getpid():
+                raise Forked("the open transaction belongs to the parent process, which would not "
+                             "see this change: create a file system in this process")
             pending.add(changes)
             return
         if not self._intrans:
@@ -677,12 +680,17 @@ class MeshFileSystem(AbstractFileSystem):
         recursive = flag("recursive", recursive)
         if maxdepth is not None:
             maxdepth = integer("maxdepth", maxdepth, 1)
-        if path1 == path2:
+        path1, path2 = (os.fspath(one) if isinstance(one, os.PathLike) else one
+                        for one in (path1, path2))
+        if self._strip_protocol(path1) == self._strip_protocol(path2):
             return
-        if not recursive:
+        single = isinstance(path1, str) and isinstance(path2, str)
+        if single and self.isfile(path1):  # A name such as "a[1]" is then not a pattern.
+            if path2.endswith("/") or self.isdir(path2):
+                path2 = f"{path2.rstrip('/')}/{self._strip_protocol(path1).rpartition('/')[2]}"
+            path1, path2 = [path1], [path2]
+        elif not recursive:
             self._files_of(path1, False, maxdepth)
-        if isinstance(path1, os.PathLike):
-            path1 = os.fspath(path1)
         pairs = _Pairs(self)
         AbstractFileSystem.copy(pairs, path1, path2, recursive, maxdepth, on_error="raise")
         targets = {target for _, target in pairs.found}

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Files follow fsspec's contract, their transactions are atomic, and other libraries use them."""
 
+import os
 import pickle
 import random
 import threading
@@ -492,3 +493,29 @@ def test_zarr_in_a_transaction(files, options):
     assert files.find("lab") == []
     with files.transaction, pytest.warns(ms.ArgumentWarning, match="get_mapper"):
         zarr.create_array("meshsync://lab/z/a", shape=(4,), dtype="i4", storage_options=options)
+
+
+def test_a_move_takes_only_what_it_names(files):
+    before = {"lab/t/d/x": b"x", "lab/t/q[1]": b"named", "lab/t/q1": b"other"}
+    files.pipe(before)
+    for same in ("lab/t/d/", "meshsync://lab/t/d"):
+        files.mv("lab/t/d", same, recursive=True)
+    assert everything(files) == before
+    files.mv("lab/t/q[1]", "lab/t/d")
+    files.mv("lab/t/d/q[1]", "lab/t/new")
+    assert everything(files) == {"lab/t/d/x": b"x", "lab/t/new": b"named", "lab/t/q1": b"other"}
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_a_child_cannot_write_into_the_transaction_of_its_parent(files):
+    with files.transaction:
+        files.pipe("lab/t/parent", b"1")
+        if (child := os.fork()) == 0:
+            try:
+                files.pipe("lab/t/child", b"2")
+            except ms.Forked:
+                os._exit(0)
+            finally:
+                os._exit(1)
+        assert os.waitpid(child, 0)[1] == 0
+    assert everything(files) == {"lab/t/parent": b"1"}
