@@ -26,8 +26,8 @@ typedef int32_t (*meshsync_interrupt_fn)(void *user);
  * MESHSYNC_E_CANCELLED, and can be repeated. These calls poll the handler:
  *
  * - Opening a node, a backup, a restore and shrinking. They leave no partial file.
- * - Creating or checking a tag, opening an earlier version, a diff and a history. They write
- *   nothing.
+ * - Creating or checking a tag, opening an earlier version, a diff, a history, and a step of a scan
+ *   that passes over many keys. They write nothing.
  * - Compaction, an erasure and leaving a space. They keep the steps that they completed.
  *
  * Calls that have a progress callback or a timeout use that instead.

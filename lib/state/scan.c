@@ -4,8 +4,13 @@
 #include "state/point_read.h"
 
 #include "base/error.h"
+#include "base/interrupt.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
+
+/* One step may pass over any number of keys, such as all that were written after a tag. It polls
+ * the interrupt handler at this interval. */
+enum { SCAN_SKIPS_PER_POLL = 1024 };
 
 bool msy_key_after(uint8_t *key, size_t *len)
 {
@@ -481,7 +486,10 @@ meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry
             return status;
         }
     }
-    while (!walk->done && walk->left > 0) {
+    for (uint32_t tries = 1; !walk->done && walk->left > 0; tries++) {
+        if (tries % SCAN_SKIPS_PER_POLL == 0 && msy_interrupt_poll(error) != MESHSYNC_OK) {
+            return MESHSYNC_E_CANCELLED;
+        }
         meshsync_bytes key;
         meshsync_bytes value;
         meshsync_status status = scan_candidate(walk, &key, &value);

@@ -13,7 +13,7 @@ enum {
     SCAN_READY_MAX = 16,        /* Maximum number of entries that a scan reads ahead. */
     SCAN_READY_BYTES = 1 << 16, /* After a larger batch, the next one has a single entry. */
     SCAN_COUNT_BATCH = 128,     /* Number of keys that counting reads per call. */
-    SCAN_COUNT_BATCHES = 1024   /* Number of those calls between checks for Ctrl-C. */
+    SCAN_COUNT_BATCHES = 256    /* Number of those calls between checks for Ctrl-C. */
 };
 
 struct core_scan {
@@ -225,7 +225,7 @@ static meshsync_status scan_values(struct core_scan *self, meshsync_table *handl
                           : core_value_to(&entries[i].value));
         }
     }
-    return count > 0 ? MESHSYNC_OK : status; /* The next call reports any error again. */
+    return status;
 }
 
 /* Reads and converts the next batch, which may be empty. */
@@ -252,7 +252,8 @@ static meshsync_status scan_fill(struct core_scan *self, meshsync_table *handle,
     } else if (self->wanted < SCAN_READY_MAX) {
         self->wanted *= 2;
     }
-    if (self->ready_count > 0 && status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+    if (self->ready_count > 0 && status != MESHSYNC_OK && status != MESHSYNC_E_END &&
+        status != MESHSYNC_E_CANCELLED) {
         self->failed |= 1u << self->ready_count;
         (void)core_raise(status, error);
         self->ready[self->ready_count++] = core_take_exception();
@@ -298,6 +299,8 @@ static int scan_read(struct core_scan *self)
             failed = failed > 0 ? scan_catch_up(self) : failed;
         } else if (status == MESHSYNC_E_FORGOTTEN && live) {
             failed = scan_catch_up(self);
+        } else if (status == MESHSYNC_E_CANCELLED) { /* The loop can go on after Ctrl-C. */
+            failed = scan_open(self, false) != 0 || core_raise(status, &error) == NULL ? -1 : 0;
         } else if (status != MESHSYNC_OK) {
             meshsync_scan_close(self->handle);
             self->handle = NULL;

@@ -9,6 +9,7 @@ import signal
 import sys
 import threading
 import time
+import types
 from functools import partial
 
 import pytest
@@ -69,6 +70,33 @@ def test_calls_of_a_space(table, press, function, call):
         call(table)
     assert not results and table.space.version == version
     call(table)
+
+
+@pytest.mark.parametrize("schema", [None, {"n": int}])
+def test_a_loop_that_passes_over_later_keys(space, schema):
+    table = space.table("t", schema)
+    table["z"] = {"n": 1}
+    space.tag("early")
+    table.update((f"{i:05}", {"n": 2}) for i in range(60_000))
+    scan, seen = iter(space.at("early")["t"].items()), []
+    before = signal.signal(signal.SIGALRM, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            signal.setitimer(signal.ITIMER_REAL, 0.001)
+            seen.extend(scan)
+            time.sleep(60)
+    finally:
+        signal.signal(signal.SIGALRM, before)
+    assert seen + list(scan) == [("z", {"n": 1})]
+
+
+def test_the_search_for_conflicts(table, press):
+    with table.space.snapshot() as now:
+        calls = types.SimpleNamespace(conflicts=now._conflicts)
+        results = press(calls, "conflicts")
+        with pytest.raises(KeyboardInterrupt):
+            calls.conflicts()
+        assert not results and calls.conflicts() == []
 
 
 def test_history(space, press):

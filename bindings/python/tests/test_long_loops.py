@@ -111,3 +111,15 @@ def test_a_loop_inside_a_transaction(tmp_path):
                     outlive(space)
                 table[key] = {"n": row["n"] + table[key]["n"]}
         assert dict(table) == {key: {"n": 2} for key in KEYS}
+
+
+def test_a_loop_reports_a_damaged_value(tmp_path):
+    with ms.open(tmp_path / "node", network=False) as node:
+        for key in KEYS[:8]:
+            node.space("lab").table("t")[key] = f"<{key}>" * 2000
+    store = tmp_path / "node" / "data.mdb"
+    store.write_bytes(store.read_bytes().replace(b"<005>" * 9, b"<xxx>" * 9))
+    seen = []
+    with ms.open(tmp_path / "node", read_only=True) as node, pytest.raises(ms.Corrupt):
+        seen.extend(key for key, _ in node.space("lab").table("t").items())
+    assert seen == KEYS[:5]
