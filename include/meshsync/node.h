@@ -80,7 +80,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_start(meshsync_nod
  * later. Sharing costs nothing while no client is attached.
  *
  * A client has the owner's identity and reads its own writes. These calls need the owner, and
- * return MESHSYNC_E_READ_ONLY in a client: listening, LAN discovery, port mapping, compaction, and
+ * return MESHSYNC_E_READ_ONLY in a client: listening, LAN discovery, port mapping, and
  * starting on an event loop. If the owner dies, a client's commit that was in progress returns
  * MESHSYNC_E_IO, and may or may not have been made. Later calls use the next owner, or return
  * MESHSYNC_E_UNREACHABLE. Reads continue. See docs/guides/processes.md.

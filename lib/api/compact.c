@@ -53,9 +53,6 @@ meshsync_status meshsync_space_compact(meshsync_space *space,
         status = msy_check_result(report, "report", error);
     }
     if (status == MESHSYNC_OK && full.dry_run == 0) {
-        status = msy_node_not_client(space->node, "compact a space", error);
-    }
-    if (status == MESHSYNC_OK && full.dry_run == 0) {
         status = msy_check_enter(space->node, error);
     }
     if (status != MESHSYNC_OK) {

@@ -12,6 +12,7 @@
 #include "base/interrupt.h"
 #include "node/maintenance_throttle.h"
 #include "node/node_status.h"
+#include "node/share_client.h"
 #include "node/tag_pin_driver.h"
 #include "system/clock.h"
 
@@ -564,6 +565,15 @@ meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_
 {
     struct compact_job job = {
         .space = space, .options = *options, .requested = true, .others = true, .report = report};
+    if (space->node->client != NULL && options->dry_run == 0) {
+        struct msy_client_call call = {.request = {.code = MSY_SHARE_COMPACT,
+                                                   .space = space->number,
+                                                   .a = options->keep_ms,
+                                                   .b = options->flags},
+                                       .result = report,
+                                       .result_size = sizeof *report};
+        return msy_client_call(space->node, &call, error);
+    }
     if ((options->flags & MESHSYNC_COMPACT_DROP_PREVIOUS) != 0) {
         return compact_drop_previous(space, error);
     }

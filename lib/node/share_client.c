@@ -185,7 +185,8 @@ static bool client_changes(int32_t op)
 
 static uint64_t client_answer_ms(int32_t op)
 {
-    if (op == MSY_SHARE_LEAVE || op == MSY_SHARE_BACKUP || op == MSY_SHARE_ROUND) {
+    if (op == MSY_SHARE_LEAVE || op == MSY_SHARE_BACKUP || op == MSY_SHARE_ROUND ||
+        op == MSY_SHARE_COMPACT) {
         return UINT64_MAX; /* These take as long as the data requires. */
     }
     return client_changes(op) ? MSY_CLIENT_COMMIT_MS_MAX : MSY_CLIENT_QUERY_MS_MAX;

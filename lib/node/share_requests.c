@@ -3,10 +3,14 @@
  * the handler checks before it calls the function that an application of the owner would reach. */
 #include "node/share_requests.h"
 
+#include <meshsync/interrupt.h>
+
+#include <poll.h>
 #include <sys/stat.h>
 
 #include "base/dynamic_array.h"
 #include "node/backup_restore.h"
+#include "node/compact_driver.h"
 #include "node/node_stats.h"
 #include "node/node_status.h"
 #include "node/share_validate.h"
@@ -209,6 +213,36 @@ static meshsync_status call_leave(struct call *call)
                                  : status;
 }
 
+/* A client sends nothing while it awaits a reply, so a readable socket means that it has gone. */
+static int32_t call_abandoned(void *user)
+{
+    const struct call *call = (const struct call *)user;
+    struct pollfd polled = {.fd = call->session->link.fd, .events = POLLIN};
+    return poll(&polled, 1, 0) > 0 || msy_progress_closing(&call->node->progress) ? 1 : 0;
+}
+
+static meshsync_status call_compact(struct call *call)
+{
+    const meshsync_compact_options options = {
+        .size = sizeof options, .keep_ms = call->request->a, .flags = call->request->b};
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_space *space = NULL;
+    if (options.flags != 0 && options.flags != MESHSYNC_COMPACT_FORCE &&
+        options.flags != MESHSYNC_COMPACT_DROP_PREVIOUS) {
+        return call_malformed(call);
+    }
+    meshsync_status status = call_space(call, &space);
+    status = status == MESHSYNC_OK ? msy_progress_enter(&call->node->progress) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    meshsync_set_interrupt(call_abandoned, call);
+    status = msy_compact_space(space, &options, &report, &call->error);
+    meshsync_set_interrupt(NULL, NULL);
+    msy_progress_leave(&call->node->progress);
+    return call_return(call, status, &report, sizeof report);
+}
+
 /* ---- Waits ---- */
 
 static uint64_t call_deadline_ms(const struct call *call)
@@ -377,6 +411,7 @@ static meshsync_status call_dispatch(struct call *call)
     case MSY_SHARE_CREATE: return call_create(call);
     case MSY_SHARE_JOIN: return call_join(call);
     case MSY_SHARE_LEAVE: return call_leave(call);
+    case MSY_SHARE_COMPACT: return call_compact(call);
     case MSY_SHARE_WAIT: return call_wait(call);
     case MSY_SHARE_WAIT_SYNCED: return call_wait_synced(call);
     case MSY_SHARE_OWNER:
@@ -400,9 +435,10 @@ meshsync_status msy_share_execute(struct msy_share_session *session,
     struct call call = {.session = session, .node = session->node, .request = request};
     msy_buf_init(&call.data, &call.node->alloc, MSY_SHARE_MESSAGE_BYTES_MAX);
     const meshsync_status result = call_dispatch(&call);
-    /* Closing the owner ended a wait. The client can continue it with the next owner. */
+    /* Closing the owner ended the request. The client can continue it with the next owner. */
     const bool ended = result == MESHSYNC_E_CANCELLED &&
-                       (request->code == MSY_SHARE_WAIT || request->code == MSY_SHARE_WAIT_SYNCED);
+                       (request->code == MSY_SHARE_WAIT || request->code == MSY_SHARE_WAIT_SYNCED ||
+                        request->code == MSY_SHARE_COMPACT);
     call.reply.code = ended ? (int32_t)MSY_SHARE_GOODBYE : (int32_t)result;
     if (result == MESHSYNC_OK) {
         call.reply.data = msy_buf_bytes(&call.data);

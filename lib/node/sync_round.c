@@ -60,6 +60,29 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
     }
 }
 
+/* Names a refusal as the cause of a timeout. A space that was left is the cause only if the node
+ * has no other. */
+static void round_explain(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    uint32_t left = 0;
+    bool active = false;
+    for (uint32_t i = 0; msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        meshsync_refusal refusal = {.size = sizeof refusal};
+        if (msy_wait_refusal(node, space->number, &refusal) == MESHSYNC_OK &&
+            refusal.reason == MESHSYNC_REFUSAL_LEFT) {
+            left = space->number;
+        } else if (msy_wait_explain(node, space->number, error)) {
+            return;
+        } else {
+            active = true;
+        }
+    }
+    if (!active && left != 0) {
+        (void)msy_wait_explain(node, left, error);
+    }
+}
+
 meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint64_t timeout_ms,
                                    meshsync_sync_report *report, meshsync_error *error)
 {
@@ -98,12 +121,8 @@ meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint
     if (status == MESHSYNC_OK && round.peers == 0) {
         status = msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", round_no_peer);
     }
-    meshsync_space *space = NULL;
-    for (uint32_t i = 0;
-         status == MESHSYNC_E_TIMEOUT && msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
-        if (msy_wait_explain(node, space->number, error)) {
-            break;
-        }
+    if (status == MESHSYNC_E_TIMEOUT) {
+        round_explain(node, error);
     }
     report->in_bytes = round.in_bytes;
     report->out_bytes = round.out_bytes;

@@ -119,9 +119,33 @@ def test_a_script_works_beside_meshnode_run(start, folder, tmp_path):
         ms.restore(tmp_path / "backup", tmp_path / "restored")
         with ms.open(tmp_path / "restored", network=False) as restored:
             assert restored.id == node.id and restored.space("new").table("t")["b"] == {"x": 3}
-        for refused in (lambda: node.listen("127.0.0.1:0"), space.compact):
-            with pytest.raises(ms.ReadOnly, match=rf"process {owner.pid} \(meshnode\)"):
-                refused()
+        with pytest.raises(ms.ReadOnly, match=rf"process {owner.pid} \(meshnode\)"):
+            node.listen("127.0.0.1:0")
+
+
+def test_a_client_compacts_through_the_owner(folder):
+    with ms.open(folder, network=False), ms.open(folder, client=True) as node:
+        space = node.space("lab")
+        table = space.table("t")
+        table["k"] = "tagged"
+        space.tag("v1")
+        versions = [table.put("k", number) for number in range(10)]
+        assert node.client and space.compact(keep=3600).changes == 0
+        assert space.at(versions[3])["t"]["k"] == 3
+        assert space.compact().changes >= 9
+        assert table["k"] == 9 and space.at("v1")["t"]["k"] == "tagged"
+        with pytest.raises(ms.Forgotten):
+            space.at(versions[3])["t"]["k"]
+        with pytest.raises(ms.Error, match="keep all history"):
+            node.create_administered("strict")[0].compact()
+
+
+@needs_meshnode
+def test_sync_without_a_peer_does_not_blame_a_space_that_was_left(folder):
+    with ms.open(folder, metered="notes") as node:
+        node.space("old").leave()
+        node.space("lab")
+        assert "no peer to sync with" in cli(folder, "sync", "--timeout", "100ms").stderr
 
 
 @needs_meshnode
@@ -135,9 +159,9 @@ def test_commands_work_beside_a_python_node(folder, tmp_path):
         assert status["running"] and status["pid"] == os.getpid()
         assert json.loads(cli(folder, "peers", "--json").stdout)["id"] == other.id
         assert cli(folder, "backup", tmp_path / "backup").returncode == 0
-        for words in (("space", "compact", "lab"), ("run",)):
-            done = cli(folder, *words)
-            assert done.returncode != 0 and f"process {os.getpid()} (" in done.stderr
+        assert cli(folder, "space", "compact", "lab").returncode == 0
+        done = cli(folder, "run")
+        assert done.returncode != 0 and f"process {os.getpid()} (" in done.stderr
     for options, why in (({"network": False}, "network off"), ({"share": False}, "not answer")):
         with ms.open(folder, **options):
             for said in (cli(folder, "status").stdout, cli(folder, "peers").stderr):

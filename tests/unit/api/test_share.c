@@ -104,7 +104,7 @@ static void test_calls_that_need_the_owner_name_it(void **state)
     assert_non_null(strstr(error.message, process));
     API_FAILS(MESHSYNC_E_READ_ONLY, meshsync_node_share(pair->client, 0, &error));
     API_FAILS(MESHSYNC_E_READ_ONLY, meshsync_node_start_external(pair->client, &error));
-    API_FAILS(MESHSYNC_E_READ_ONLY, meshsync_space_compact(pair->space, NULL, NULL, &error));
+    API_OK(meshsync_space_compact(pair->space, NULL, NULL, &error));
     API_OK(meshsync_node_owner(pair->client, &info, &error));
     assert_true(info.pid == getpid() && info.shared == 1 && info.started == 0);
 }
