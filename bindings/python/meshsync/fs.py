@@ -579,6 +579,9 @@ class MeshFileSystem(AbstractFileSystem):
         if path.key.startswith(PARTS_PREFIX):
             raise Invalid(f"{path} is reserved for the parts of large files: remove the double "
                           "slash")
+        if "//" in name_of(path):
+            warn(f"{path} has a double slash, so listing, copying and removing its folder will "
+                 "skip it: use single slashes")
         self._space(path.space)
         _check_table_name(path.table)
         if not key_fits(path.key):

@@ -519,3 +519,10 @@ def test_a_child_cannot_write_into_the_transaction_of_its_parent(files):
                 os._exit(1)
         assert os.waitpid(child, 0)[1] == 0
     assert everything(files) == {"lab/t/parent": b"1"}
+
+
+@pytest.mark.parametrize("path", ["lab/t//x", "meshsync://lab/t/d//x"])
+def test_a_file_that_would_not_be_listed_causes_a_warning(files, path):
+    with pytest.warns(ms.ArgumentWarning, match="double slash"):
+        files.pipe(path, b"1")
+    assert files.cat(path) == b"1"
