@@ -189,22 +189,29 @@ struct workload {
 static const struct workload workloads[] = {
     {"single puts", MESHSYNC_REGISTER, 3000, 1, 100, false, false},
     {"batches of 1,000", MESHSYNC_REGISTER, 50000, 1000, 100, false, false},
-    {"bulk load", MESHSYNC_REGISTER, 65536, 16384, 100, false, false},
-    {"wide rows", MESHSYNC_REGISTER, 12000, 6000, 1200, false, false},
+    /* The limits of a transaction of `meshnode import`, and those of a table's load. */
+    {"import", MESHSYNC_REGISTER, 32768, 16384, 64, false, false},
+    {"table load", MESHSYNC_REGISTER, 16384, 8192, 480, false, false},
+    {"8 MiB of rows", MESHSYNC_REGISTER, 24000, 24000, 300, false, false},
     {"largest transaction", MESHSYNC_REGISTER, 65536, MESHSYNC_TXN_OPS_MAX, 80, false, false},
     {"4 MiB values", MESHSYNC_REGISTER, 6, 1, MESHSYNC_VALUE_BYTES_MAX - 16, false, false},
-    {"counters", MESHSYNC_COUNTER, 30000, 10000, 0, false, false},
+    {"counters", MESHSYNC_COUNTER, 20000, 20000, 0, false, false},
     {"big set", MESHSYNC_SET, 30000, 10000, 0, false, false},
     {"cleared map", MESHSYNC_MAP, 30000, 10000, 20, false, false},
     {"epochs", MESHSYNC_REGISTER, 1000, 1, 100, true, false},
     {"tags", MESHSYNC_REGISTER, 2000, 20, 100, false, true}};
+
+static bool is_sorted(const struct workload *load)
+{
+    return strcmp(load->name, "table load") == 0;
+}
 
 static void write_key(meshsync_txn *txn, const struct workload *load, uint32_t number, bool last)
 {
     static uint8_t bytes[MESHSYNC_VALUE_BYTES_MAX];
     char key[KIT_KEY_BYTES + 1];
     meshsync_error error = {0};
-    kit_key(0, number, key);
+    kit_key_sorted(is_sorted(load), number, key);
     kit_value(number, bytes);
     const meshsync_bytes parts[] = {meshsync_bytes_of("all"), meshsync_bytes_of(key)};
     const meshsync_path path =
@@ -238,7 +245,9 @@ static void write_pass(struct mesh_node *node, const struct workload *load, uint
         kit_ok(meshsync_txn_begin(node->space, &txn, &error), &error, "begin");
         for (uint32_t i = first; i < first + load->batch && i < load->keys; i++) {
             /* Each pass has another order, so a commit overwrites parts of many others. */
-            const uint32_t number = (uint32_t)((uint64_t)i * (pass % 2 * 7918 + 1) % load->keys);
+            const uint32_t number =
+                (uint32_t)((uint64_t)i * (pass % 2 == 0 || is_sorted(load) ? 1 : 7919) %
+                           load->keys);
             if (!last || number % 5 < 3) {
                 write_key(txn, load, number, last);
             }
@@ -269,7 +278,8 @@ static void await_quiet(void)
  * the first, and must install. */
 static void run(const struct workload *load, struct kit_figures figures[PHASES])
 {
-    enum { PASSES = 4 };
+    /* An absent peer holds compaction back until it lacks more than the image. */
+    const uint32_t passes = load->type == MESHSYNC_COUNTER ? 12 : 4;
     struct mesh_node nodes[3];
     meshsync_compact_report report = {.size = sizeof report};
     meshsync_error error = {0};
@@ -280,8 +290,8 @@ static void run(const struct workload *load, struct kit_figures figures[PHASES])
     write_pass(&nodes[0], load, 0, false);
     mesh_wait(&nodes[2], &nodes[0]);
     mesh_offline(&nodes[2]);
-    for (uint32_t pass = 1; pass < PASSES; pass++) {
-        write_pass(&nodes[0], load, pass, pass == PASSES - 1);
+    for (uint32_t pass = 1; pass < passes; pass++) {
+        write_pass(&nodes[0], load, pass, pass == passes - 1);
     }
     if (load->batch == MESHSYNC_TXN_OPS_MAX) { /* One such transaction stays whole. */
         own_commit(nodes[0].space, 0, 0, (uint64_t)load->keys * 7 / 8, NULL);

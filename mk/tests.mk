@@ -183,6 +183,7 @@ TESTS := \
     tests/unit/replica/test_scan.c \
     tests/unit/replica/test_space_version_2.c \
     tests/unit/replica/test_spaces.c \
+    tests/unit/replica/test_step_size.c \
     tests/unit/replica/test_supersede.c \
     tests/unit/replica/test_values.c \
     tests/unit/secure/test_crypto.c \

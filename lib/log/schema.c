@@ -87,7 +87,7 @@ meshsync_status msy_record_read(meshsync_bytes value, struct msy_record *record)
     return MESHSYNC_OK;
 }
 
-static uint32_t record_crc(uint64_t lsn, const uint8_t *value, size_t len)
+uint32_t msy_record_crc(uint64_t lsn, const uint8_t *value, size_t len)
 {
     uint8_t key[8];
     msy_put_be64(key, lsn);
@@ -96,12 +96,12 @@ static uint32_t record_crc(uint64_t lsn, const uint8_t *value, size_t len)
 
 meshsync_status msy_record_add_checksum(struct msy_buf *value, uint64_t lsn)
 {
-    return msy_buf_append_be32(value, record_crc(lsn, value->data, value->len));
+    return msy_buf_append_be32(value, msy_record_crc(lsn, value->data, value->len));
 }
 
 bool msy_record_checksum_ok(const struct msy_record *record, uint64_t lsn)
 {
     const size_t len = record->all.len - MSY_RECORD_CRC_BYTES;
     return msy_record_is_stub(record) || !msy_record_has_checksum(record) ||
-           msy_get_be32(record->all.data + len) == record_crc(lsn, record->all.data, len);
+           msy_get_be32(record->all.data + len) == msy_record_crc(lsn, record->all.data, len);
 }

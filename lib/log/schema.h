@@ -269,6 +269,8 @@ struct msy_record {
 };
 
 meshsync_status msy_record_read(meshsync_bytes value, struct msy_record *record);
+/* Computes the checksum that follows the first `len` bytes of a record. */
+uint32_t msy_record_crc(uint64_t lsn, const uint8_t *value, size_t len);
 /* Appends the checksum to a complete value. */
 meshsync_status msy_record_add_checksum(struct msy_buf *value, uint64_t lsn);
 /* True if the record has a checksum. Version 1 records are protected only by their hashes. */

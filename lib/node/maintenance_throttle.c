@@ -13,7 +13,8 @@ enum { THROTTLE_ROWS_SHARE = 2, THROTTLE_PAUSE_TIMES = 12, THROTTLE_PAUSE_US_MAX
  * THROTTLE_PAUSE_CHANGES commits have been made. */
 enum { THROTTLE_PAUSE_CHANGES = 400, THROTTLE_POLL_US = 1000 };
 enum { THROTTLE_IDLE_US = 1000000, THROTTLE_IDLE_TIMES = 8 };
-enum { THROTTLE_ROWS_US_MIN = 100, THROTTLE_ROWS_US_MAX = 10000, THROTTLE_SHORTER_SHARE = 4 };
+/* A step should block commits for at most 10 ms, and its last piece of work can take 6 ms. */
+enum { THROTTLE_ROWS_US_MIN = 100, THROTTLE_ROWS_US_MAX = 2500, THROTTLE_SHORTER_SHARE = 4 };
 
 /* Returns the monotonic time in microseconds. Simulated time does not advance during a call, so in
  * a simulation a step never reaches its time limit. */
@@ -80,18 +81,16 @@ static void throttle_pause(const struct msy_throttle *steps, struct msy_pause *r
     }
 }
 
-/* Returns the minimum duration of the next maintenance step. If maintenance is falling behind the
- * other writes, the step may last as long as an average commit took during the last pause. */
-static uint64_t throttle_min_us(const struct msy_throttle *steps, const struct msy_pause *rest)
+uint64_t msy_pause_next_step_us(const struct msy_pause *rest, uint64_t rows_us)
 {
-    if (msy_pause_state(rest) !=
-        MSY_PAUSE_BEHIND) { /* Maintenance is keeping up, so shorten its steps, but only gradually.
-                               With an abrupt cut, it would fall behind again after every second
-                               step. */
-        return steps->rows_us - steps->rows_us / THROTTLE_SHORTER_SHARE;
+    /* Steps shrink gradually. After an abrupt cut, maintenance would fall behind again. */
+    const uint64_t shorter_us = rows_us - rows_us / THROTTLE_SHORTER_SHARE;
+    if (msy_pause_state(rest) != MSY_PAUSE_BEHIND) {
+        return shorter_us;
     }
-    const uint64_t commit_us = rest->changes > 0 ? rest->us / rest->changes : 0;
-    return commit_us > THROTTLE_ROWS_US_MAX ? commit_us : THROTTLE_ROWS_US_MAX;
+    const bool outrun = rest->changes > 0 && 2 * rest->ops / rest->changes >= rest->step_ops;
+    const uint64_t us = outrun ? rest->us / rest->changes : shorter_us;
+    return us > THROTTLE_ROWS_US_MAX ? us : THROTTLE_ROWS_US_MAX;
 }
 
 void msy_throttle_end(struct msy_throttle *steps, uint64_t ops)
@@ -105,7 +104,7 @@ void msy_throttle_end(struct msy_throttle *steps, uint64_t ops)
     if (changes != steps->changes) {
         struct msy_pause rest = {.step_us = took_us, .step_ops = ops};
         throttle_pause(steps, &rest);
-        min_us = throttle_min_us(steps, &rest);
+        min_us = msy_pause_next_step_us(&rest, steps->rows_us);
         steps->changes = changes;
         steps->idle_since_us = now_us;
     } else if (now_us - steps->idle_since_us >= THROTTLE_IDLE_US) {

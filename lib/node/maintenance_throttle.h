@@ -44,6 +44,10 @@ struct msy_pause {
 enum msy_pause_state { MSY_PAUSE_CONTINUE, MSY_PAUSE_OVER, MSY_PAUSE_BEHIND };
 
 enum msy_pause_state msy_pause_state(const struct msy_pause *rest);
+/* Returns the least time for the rows of the next step, given that of the last one. It exceeds the
+ * usual limit only if single commits are so large that no shorter pause could keep up with them.
+ * The step may then last as long as such a commit. */
+uint64_t msy_pause_next_step_us(const struct msy_pause *rest, uint64_t rows_us);
 
 void msy_throttle_init(struct msy_throttle *steps, meshsync_node *node);
 void msy_throttle_begin(struct msy_throttle *steps);

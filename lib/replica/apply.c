@@ -69,7 +69,7 @@ meshsync_status msy_apply_touch(struct msy_replica *replica, struct msy_ws_leaf 
     return MESHSYNC_OK;
 }
 
-/* Encodes the log record of a change into replica->record. */
+/* Encodes the log record of a change into replica->record, without the change and the checksum. */
 static meshsync_status apply_write_record(struct msy_replica *replica, uint32_t space,
                                           const struct msy_change *change, const uint8_t *hash,
                                           uint32_t flags)
@@ -84,10 +84,6 @@ static meshsync_status apply_write_record(struct msy_replica *replica, uint32_t 
     msy_put_be32(head + 6 + MSY_CHANGE_HASH_BYTES, (uint32_t)change->bytes.len);
     msy_buf_reset(record);
     meshsync_status status = msy_buf_append(record, head, sizeof head);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_buf_append(record, change->bytes.data, change->bytes.len);
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
         status = msy_buf_append_varint(record, replica->previous[i]);
     }
@@ -103,13 +99,20 @@ meshsync_status msy_apply_put_log(struct msy_replica *replica, uint32_t space, u
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_record_add_checksum(&replica->record, lsn);
-    if (status != MESHSYNC_OK) {
-        return status;
+    const struct msy_buf *rest = &replica->record;
+    const size_t len = rest->len + change->bytes.len;
+    uint8_t *value = NULL;
+    status = msy_store_reserve(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn),
+                               len + MSY_RECORD_CRC_BYTES,
+                               lsn > replica->lsn_last ? MSY_PUT_APPEND : MSY_PUT_ANY, &value);
+    if (status == MESHSYNC_OK) {
+        memcpy(value, rest->data, MSY_RECORD_HEAD_BYTES);
+        memcpy(value + MSY_RECORD_HEAD_BYTES, change->bytes.data, change->bytes.len);
+        memcpy(value + MSY_RECORD_HEAD_BYTES + change->bytes.len,
+               rest->data + MSY_RECORD_HEAD_BYTES, rest->len - MSY_RECORD_HEAD_BYTES);
+        msy_put_be32(value + len, msy_record_crc(lsn, value, len));
     }
-    return msy_store_put(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn),
-                         msy_buf_bytes(&replica->record),
-                         lsn > replica->lsn_last ? MSY_PUT_APPEND : MSY_PUT_ANY);
+    return status;
 }
 
 meshsync_status msy_apply_flags(struct msy_replica *replica, uint64_t lsn, uint32_t set,

@@ -28,6 +28,9 @@ enum { COMPACT_OPS_MAX = 65536 };
 /* Free space that compaction requires per op. In a nearly full store, this limits the number of ops
  * in a step so that the step fits. */
 enum { COMPACT_OP_BYTES = 512 };
+/* A run counts as abandoned after this time without a step. Simulated time may stand still, so the
+ * number of steps that wait for it is limited too. */
+enum { COMPACT_YIELD_MS = 1000, COMPACT_YIELDS_MAX = 4096 };
 
 static void compact_free(struct msy_compaction *own)
 {
@@ -36,7 +39,7 @@ static void compact_free(struct msy_compaction *own)
     }
     msy_liveness_free(own->liveness);
     msy_change_fini(&own->change);
-    msy_change_fini(&own->other);
+    msy_trim_job_free(own->trim);
     msy_buf_fini(&own->bytes);
     msy_vector_fini(&own->vector);
     msy_leaf_fini(&own->leaf);
@@ -62,7 +65,6 @@ static meshsync_status compact_new(struct msy_replica *replica)
     }
     made->alloc = alloc;
     msy_change_init(&made->change, alloc);
-    msy_change_init(&made->other, alloc);
     msy_buf_init(&made->bytes, alloc, MSY_CHANGE_BYTES_MAX);
     msy_vector_init(&made->vector, alloc);
     msy_leaf_init(&made->leaf, alloc);
@@ -122,6 +124,9 @@ static meshsync_status compact_leaves(struct msy_compact_step *at)
                 at->watermark.lsn, &later);
         }
         at->sweep.flags |= later ? MSY_SWEEP_HAS_LEAVES : 0;
+        if (change->ops_count > MSY_COMPACT_SLICE_OPS) {
+            break;
+        }
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
@@ -134,9 +139,10 @@ static meshsync_status compact_pass(struct msy_compact_step *at, const struct ms
     const uint64_t lsn = at->watermark.lsn;
     bool sealed = false;
     meshsync_status status = msy_compact_load(at, lsn, record);
-    if (status == MESHSYNC_OK) {
-        status = msy_pins_sealed(at->replica->txn, at->space->number, &own->tip, &sealed);
+    if (status != MESHSYNC_OK || at->enough) {
+        return status;
     }
+    status = msy_pins_sealed(at->replica->txn, at->space->number, &own->tip, &sealed);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -247,6 +253,10 @@ static meshsync_status compact_begin(struct msy_compact_step *at)
     status = status == MESHSYNC_OK ? compact_new(replica) : status;
     if (status == MESHSYNC_OK) {
         at->own = replica->compaction;
+        at->own->last.space = at->space->number;
+        at->own->last.collection = at->collection;
+        at->own->last.ms = replica->now_ms;
+        at->own->last.waits = 0;
         msy_liveness_begin(at->own->liveness, at->space);
     }
     return status;
@@ -297,7 +307,11 @@ static meshsync_status compact_step(struct msy_compact_step *at, bool asked, boo
     if (status == MESHSYNC_OK && !*more && error->status == MESHSYNC_OK) {
         at->enough = at->ops > 0; /* A trim is long, so it gets a step of its own. */
         status = msy_compact_trim_some(at, more, error);
-        msy_compaction_drop(at->replica); /* Trimming moves the ops that the cache locates. */
+        msy_liveness_clear(at->own->liveness); /* Trimming moves the ops that it locates. */
+        at->own->lsn = 0;
+        if (!*more) {
+            msy_compaction_drop(at->replica);
+        }
     }
     return status;
 }
@@ -338,6 +352,17 @@ static meshsync_status compact_plan(struct msy_compact_step *at,
     return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
 }
 
+/* Returns true if another run is in the middle of a change. Two runs that take turns would
+ * otherwise undo each other's progress forever. */
+static bool compact_yields(const struct msy_compact_step *at)
+{
+    struct msy_compaction *own = at->replica->compaction;
+    return own != NULL && (own->lsn != 0 || own->trim != NULL) &&
+           (own->last.space != at->space->number || own->last.collection != at->collection) &&
+           at->replica->now_ms - own->last.ms < COMPACT_YIELD_MS &&
+           own->last.waits++ < COMPACT_YIELDS_MAX;
+}
+
 meshsync_status msy_compaction(struct msy_replica *replica, struct msy_space_state *space,
                                const struct msy_replica_event *event)
 {
@@ -347,7 +372,11 @@ meshsync_status msy_compaction(struct msy_replica *replica, struct msy_space_sta
                                   .collection = event->collection};
     meshsync_error error = {0};
     bool more = false;
+    if (at.limiter != NULL) {
+        (void)at.limiter->enough(at.limiter); /* A limiter counts the time from its first call. */
+    }
     meshsync_status status = compact_plan(&at, event, &more, &error);
+    more = more || (error.status == MESHSYNC_OK && compact_yields(&at));
     if (status == MESHSYNC_OK && error.status == MESHSYNC_OK && !more) {
         status = compact_step(&at, event->ask_bytes == 1, &more, &error);
     }

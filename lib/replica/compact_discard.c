@@ -5,7 +5,6 @@
 #include "base/error.h"
 #include "base/path_encoding.h"
 #include "replica/compact_trim.h"
-#include "replica/ttl_schedule.h"
 
 /* ---- Per-collection watermarks ---- */
 
@@ -55,26 +54,6 @@ static meshsync_status discard_is_tip(const struct msy_compact_step *at, const s
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Sets *needed if an op of own->other is neither dead nor a plain delete. The counts in the
- * liveness cache only suggest this, because deletes can have dead marks too. */
-static meshsync_status discard_has_value(const struct msy_compact_step *at,
-                                         const struct msy_liveness_entry *target, bool *needed)
-{
-    const struct msy_change *change = &at->own->other;
-    uint8_t dead[MSY_DEAD_PART_BYTES];
-    meshsync_status status = MESHSYNC_OK;
-    *needed = false;
-    for (uint32_t i = 0; i < change->ops_count && !*needed && status == MESHSYNC_OK; i++) {
-        const uint32_t bit = i % MSY_DEAD_PART_OPS;
-        if (bit == 0) {
-            status = msy_liveness_bits(at->own->liveness, target, i / MSY_DEAD_PART_OPS, dead);
-        }
-        *needed = status == MESHSYNC_OK && change->ops[i].kind != MSY_OP_ERASE &&
-                  (dead[bit / 8] & (1U << (bit % 8))) == 0;
-    }
-    return status;
-}
-
 /* ---- Discarding ---- */
 
 /* Sets *stays if the change `tip` must remain in the log whatever its ops are. */
@@ -110,25 +89,25 @@ static meshsync_status discard_change(struct msy_compact_step *at,
                                       struct msy_liveness_entry *target)
 {
     struct msy_store_txn *txn = at->replica->txn;
-    struct msy_change *change = &at->own->other;
+    struct msy_change_header *header = &at->own->header;
     const uint64_t lsn = target->lsn;
     struct msy_record record;
     meshsync_status status = msy_history_record_raw(txn, lsn, &record);
     if (status == MESHSYNC_OK) {
-        status = msy_change_parse(change, record.change, NULL);
+        status = msy_control_header(&record, header);
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_PROTOCOL
                    ? MESHSYNC_E_STORE_CORRUPT
                    : status;
     }
-    struct msy_tip tip = {.actor = change->header.actor, .seq = change->header.seq};
+    struct msy_tip tip = {.actor = header->actor, .seq = header->seq};
     const bool has_data = msy_change_has_data(record.change);
-    const struct msy_ttl_entry expiry = msy_ttl_scheduled(at->replica, change, lsn, record.flags);
+    const struct msy_ttl_entry expiry = {.at_ms = target->expiry_ms, .lsn = lsn};
     memcpy(tip.hash, record.hash, sizeof tip.hash);
     status = discard_stays(at, &tip, &target->kept);
     if (status == MESHSYNC_OK && !target->kept) {
-        status = discard_has_value(at, target, &target->kept);
+        status = msy_liveness_has_value(at->own->liveness, target, &target->kept);
     }
     if (status != MESHSYNC_OK || target->kept) {
         return status;
@@ -220,7 +199,22 @@ static meshsync_status discard_choose(const struct msy_trim_op *op, enum msy_op_
     return MESHSYNC_OK;
 }
 
-/* Trims the change at `lsn`, unless it is gone or must stay whole. */
+static bool discard_pins_more(const struct msy_pinned *now, const struct msy_pinned *before)
+{
+    uint32_t more = 0;
+    for (size_t i = 0; i < now->live_len; i++) {
+        more |= now->live[i] & (0xffU ^ (i < before->live_len ? before->live[i] : 0U));
+    }
+    return more != 0;
+}
+
+static void discard_end_trim(struct msy_compaction *own)
+{
+    msy_trim_job_free(own->trim);
+    own->trim = NULL;
+}
+
+/* Does a slice of trimming the change at `lsn`, unless it is gone or must stay whole. */
 static meshsync_status discard_trim(struct msy_compact_step *at, struct msy_trim *trim)
 {
     struct msy_store_txn *txn = at->replica->txn;
@@ -248,7 +242,12 @@ static meshsync_status discard_trim(struct msy_compact_step *at, struct msy_trim
     if (status != MESHSYNC_OK || at->own->pinned.whole || forked || !sealed) {
         return status;
     }
+    if (at->own->trim != NULL && discard_pins_more(&at->own->pinned, &at->own->trim_pinned)) {
+        discard_end_trim(at->own); /* A snapshot was adopted between two slices. */
+    }
+    at->own->trim_pinned = at->own->pinned;
     trim->user = &at->own->pinned;
+    trim->job = &at->own->trim;
     return msy_trim(at->replica, at->space, trim);
 }
 
@@ -260,7 +259,6 @@ meshsync_status msy_compact_trim_some(struct msy_compact_step *at, bool *more,
     meshsync_status status = msy_history_next_trim(txn, at->space->number, &lsn);
     while (status == MESHSYNC_OK && !at->enough) {
         struct msy_trim trim = {.lsn = lsn, .choose = discard_choose, .only_smaller = true};
-        at->replica->compacted = true;
         /* A change stays as it is if it is damaged, or if the store has no room for its copy. */
         const meshsync_status done = discard_trim(at, &trim);
         if (done != MESHSYNC_OK && done != MESHSYNC_E_STORE_CORRUPT && done != MESHSYNC_E_BUSY) {
@@ -268,6 +266,12 @@ meshsync_status msy_compact_trim_some(struct msy_compact_step *at, bool *more,
         }
         at->trimmed += trim.ops > 0 ? 1 : 0;
         (void)msy_compact_enough(at, trim.work);
+        if (trim.job != NULL && *trim.job != NULL) {
+            at->enough = at->enough || trim.pause;
+            continue;
+        }
+        discard_end_trim(at->own);
+        at->replica->compacted = true;
         status = msy_watermark_dequeue_trim(txn, at->space->number, lsn);
         if (status == MESHSYNC_OK) {
             status = done == MESHSYNC_E_STORE_CORRUPT

@@ -5,6 +5,8 @@
 
 #include "base/error.h"
 #include "replica/common.h"
+#include "replica/ttl_schedule.h"
+#include "wire/change_slice.h"
 #include "wire/msgpack_check.h"
 
 enum {
@@ -30,6 +32,7 @@ struct msy_liveness {
     struct msy_replica *replica;
     struct msy_space_state *space;
     struct msy_change change; /* The change being read. */
+    size_t read_bytes;        /* Since msy_liveness_has_read_much() was last true. */
     struct msy_liveness_entry small[LIVENESS_SMALL];
     struct msy_liveness_entry large[LIVENESS_LARGE];
     struct liveness_part parts[LIVENESS_PARTS];
@@ -53,17 +56,22 @@ static void liveness_drop(struct msy_liveness *cache, struct msy_liveness_entry 
     memset(entry, 0, sizeof *entry);
 }
 
-void msy_liveness_free(struct msy_liveness *cache)
+void msy_liveness_clear(struct msy_liveness *cache)
 {
-    if (cache == NULL) {
-        return;
-    }
     for (uint32_t i = 0; i < LIVENESS_SMALL; i++) {
         liveness_drop(cache, &cache->small[i]);
     }
     for (uint32_t i = 0; i < LIVENESS_LARGE; i++) {
         liveness_drop(cache, &cache->large[i]);
     }
+}
+
+void msy_liveness_free(struct msy_liveness *cache)
+{
+    if (cache == NULL) {
+        return;
+    }
+    msy_liveness_clear(cache);
     msy_change_fini(&cache->change);
     msy_free(cache->replica->alloc, cache, sizeof *cache);
 }
@@ -142,12 +150,12 @@ void msy_liveness_evict(struct msy_liveness *cache, struct msy_liveness_entry *e
 /* ---- Changes ---- */
 
 /* Stores the local numbers of the change's collections in entry->places, after the op offsets. */
-static meshsync_status liveness_numbers(struct msy_liveness *cache,
+static meshsync_status liveness_numbers(struct msy_liveness *cache, const struct msy_change *change,
                                         struct msy_liveness_entry *entry)
 {
     for (uint32_t i = 0; i < entry->collections_count; i++) {
         struct msy_collection_state *collection = NULL;
-        const meshsync_bytes name = cache->change.collections[i];
+        const meshsync_bytes name = change->collections[i];
         meshsync_status status =
             msy_replica_collection(cache->replica, cache->space, name, false, &collection);
         if (status != MESHSYNC_OK) { /* The number must exist, because it was assigned when the
@@ -160,10 +168,10 @@ static meshsync_status liveness_numbers(struct msy_liveness *cache,
     return MESHSYNC_OK;
 }
 
-static meshsync_status liveness_read(struct msy_liveness *cache, struct msy_liveness_entry *entry)
+static meshsync_status liveness_read(struct msy_liveness *cache, const struct msy_change *change,
+                                     struct msy_liveness_entry *entry)
 {
-    const struct msy_change *change = &cache->change;
-    entry->places_count = (change->ops_count + LIVENESS_STRIDE - 1) / LIVENESS_STRIDE;
+    entry->places_count = (change->ops_count + LIVENESS_STRIDE - 1) / LIVENESS_STRIDE * 2;
     entry->collections_count = change->collections_count;
     entry->places = (uint32_t *)msy_new_array(
         cache->replica->alloc, (size_t)entry->places_count + entry->collections_count,
@@ -173,16 +181,45 @@ static meshsync_status liveness_read(struct msy_liveness *cache, struct msy_live
         entry->collections_count = 0;
         return MESHSYNC_E_NO_MEMORY;
     }
+    size_t largest = 1;
     entry->ops = change->ops_count;
     for (uint32_t i = 0; i < change->ops_count; i++) {
         const struct msy_op *op = &change->ops[i];
         entry->values += op->kind == MSY_OP_ERASE && op->form == MSY_OP_INTACT ? 0 : 1;
         entry->dropped += op->form == MSY_OP_DROPPED ? 1 : 0;
-        if (i % LIVENESS_STRIDE == 0) {
-            entry->places[i / LIVENESS_STRIDE] = op->at;
-        }
+        largest = op->payload.len > largest ? op->payload.len : largest;
+        uint32_t *place = &entry->places[(size_t)(i / LIVENESS_STRIDE) * 2];
+        place[0] = i % LIVENESS_STRIDE == 0 ? op->at : place[0];
+        place[1] |= op->kind != MSY_OP_ERASE ? 1U << i % LIVENESS_STRIDE : 0;
     }
-    return liveness_numbers(cache, entry);
+    entry->half_ops = (uint32_t)(change->bytes.len / 2 / largest) + 1;
+    return liveness_numbers(cache, change, entry);
+}
+
+/* `change` is ignored for a stub. */
+static meshsync_status liveness_put(struct msy_liveness *cache, uint64_t lsn,
+                                    const struct msy_record *record,
+                                    const struct msy_change *change,
+                                    struct msy_liveness_entry **found)
+{
+    const bool whole = !msy_record_is_stub(record);
+    struct msy_liveness_entry *entry = whole && change->ops_count > LIVENESS_OPS_SMALL
+                                           ? &cache->large[lsn & (LIVENESS_LARGE - 1)]
+                                           : &cache->small[lsn & (LIVENESS_SMALL - 1)];
+    struct msy_liveness_entry made = {.lsn = lsn};
+    meshsync_status status = MESHSYNC_OK;
+    if (whole) { /* Before the first write, because the change may borrow from the store. */
+        made.stays = (record->flags & MSY_RECORD_RETAINED) != 0;
+        made.expiry_ms = msy_ttl_scheduled(cache->replica, change, lsn, record->flags).at_ms;
+        status = liveness_read(cache, change, &made);
+    }
+    status = status == MESHSYNC_OK ? liveness_flush_entry(cache, entry, false) : status;
+    liveness_drop(cache, status == MESHSYNC_OK ? entry : &made);
+    if (status == MESHSYNC_OK) {
+        *entry = made;
+        *found = entry;
+    }
+    return status;
 }
 
 static meshsync_status liveness_load(struct msy_liveness *cache, uint64_t lsn,
@@ -190,39 +227,43 @@ static meshsync_status liveness_load(struct msy_liveness *cache, uint64_t lsn,
 {
     struct msy_record record;
     meshsync_status status = msy_history_record(cache->replica->txn, lsn, &record);
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    if (status == MESHSYNC_OK && !msy_record_is_stub(&record)) {
+        cache->read_bytes += record.change.len;
+        status = msy_change_parse(&cache->change, record.change, NULL);
     }
-    const bool whole = !msy_record_is_stub(&record);
-    status = whole ? msy_change_parse(&cache->change, record.change, NULL) : MESHSYNC_OK;
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
+    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_PROTOCOL) {
+        return MESHSYNC_E_STORE_CORRUPT;
     }
-    struct msy_liveness_entry *entry = whole && cache->change.ops_count > LIVENESS_OPS_SMALL
-                                           ? &cache->large[lsn & (LIVENESS_LARGE - 1)]
-                                           : &cache->small[lsn & (LIVENESS_SMALL - 1)];
-    status = liveness_flush_entry(cache, entry, false);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    liveness_drop(cache, entry);
-    if (whole) {
-        entry->stays = (record.flags & MSY_RECORD_RETAINED) != 0;
-        status = liveness_read(cache, entry);
-    }
-    entry->lsn = status == MESHSYNC_OK ? lsn : 0;
-    *found = entry;
-    return status;
+    return status == MESHSYNC_OK ? liveness_put(cache, lsn, &record, &cache->change, found)
+                                 : status;
+}
+
+bool msy_liveness_has_read_much(struct msy_liveness *cache)
+{
+    const bool much = cache->read_bytes >= MSY_SLICE_BYTES;
+    cache->read_bytes = much ? 0 : cache->read_bytes;
+    return much;
+}
+
+/* Returns the entry of a change, or one with another LSN. */
+static struct msy_liveness_entry *liveness_find(struct msy_liveness *cache, uint64_t lsn)
+{
+    struct msy_liveness_entry *entry = &cache->large[lsn & (LIVENESS_LARGE - 1)];
+    return entry->lsn == lsn ? entry : &cache->small[lsn & (LIVENESS_SMALL - 1)];
+}
+
+meshsync_status msy_liveness_offer(struct msy_liveness *cache, uint64_t lsn,
+                                   const struct msy_record *record, const struct msy_change *change)
+{
+    struct msy_liveness_entry *entry = liveness_find(cache, lsn);
+    return entry->lsn == lsn ? MESHSYNC_OK : liveness_put(cache, lsn, record, change, &entry);
 }
 
 meshsync_status msy_liveness_get(struct msy_liveness *cache, uint64_t lsn,
                                  struct msy_liveness_entry **entry)
 {
     meshsync_status status = MESHSYNC_OK;
-    *entry = &cache->large[lsn & (LIVENESS_LARGE - 1)];
-    if ((*entry)->lsn != lsn) {
-        *entry = &cache->small[lsn & (LIVENESS_SMALL - 1)];
-    }
+    *entry = liveness_find(cache, lsn);
     if ((*entry)->lsn != lsn) {
         status = liveness_load(cache, lsn, entry);
     }
@@ -253,7 +294,7 @@ static meshsync_status liveness_match(struct msy_liveness *cache,
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_history_record_raw(cache->replica->txn, op->lsn, &record);
-    const uint32_t at = entry->places[op->index / LIVENESS_STRIDE];
+    const uint32_t at = entry->places[(size_t)(op->index / LIVENESS_STRIDE) * 2];
     if (status != MESHSYNC_OK || at >= record.change.len) {
         return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT
                                                                        : status;
@@ -307,14 +348,17 @@ static meshsync_status liveness_open(struct msy_liveness *cache,
     return status;
 }
 
-meshsync_status msy_liveness_bits(struct msy_liveness *cache,
-                                  const struct msy_liveness_entry *entry, uint32_t part,
-                                  uint8_t bits[MSY_DEAD_PART_BYTES])
+meshsync_status msy_liveness_has_value(struct msy_liveness *cache,
+                                       const struct msy_liveness_entry *entry, bool *has)
 {
-    struct liveness_part *found = NULL;
-    meshsync_status status = liveness_open(cache, entry, part, &found);
-    if (status == MESHSYNC_OK) {
-        memcpy(bits, found->bits, sizeof found->bits);
+    meshsync_status status = MESHSYNC_OK;
+    *has = false;
+    for (uint32_t i = 0; i < entry->ops && !*has && status == MESHSYNC_OK; i += 8) {
+        struct liveness_part *part = NULL;
+        const uint32_t values = entry->places[i / LIVENESS_STRIDE * 2 + 1] >> i % LIVENESS_STRIDE;
+        status = liveness_open(cache, entry, i / MSY_DEAD_PART_OPS, &part);
+        *has = status == MESHSYNC_OK &&
+               (values & (0xffU ^ part->bits[i % MSY_DEAD_PART_OPS / 8])) != 0;
     }
     return status;
 }

@@ -21,14 +21,18 @@ struct msy_liveness_entry {
     uint32_t values; /* Number of ops that need a dead mark: all except intact deletes. */
     uint32_t dead;   /* Number of ops that are marked as superseded. */
     uint32_t dropped;
-    uint32_t control; /* Local number of the control collection, if the change uses it, or 0. */
-    bool stays;       /* True if the record has the flag MSY_RECORD_RETAINED. */
-    bool kept;        /* True if this step has found that the change cannot be discarded. */
-    bool listed;      /* True if the change is known to be queued for trimming. */
+    uint32_t half_ops;  /* Fewer ops than this cannot make up half of the change's bytes. */
+    uint64_t expiry_ms; /* Its place in the expiry queue, or 0. */
+    uint32_t control;   /* Local number of the control collection, if the change uses it, or 0. */
+    bool stays;         /* True if the record has the flag MSY_RECORD_RETAINED. */
+    bool kept;          /* True if this step has found that the change cannot be discarded. */
+    bool listed;        /* True if the change is known to be queued for trimming. */
     /* Private to the cache: */
-    bool counted;     /* True if `dead` is valid for the current compaction step. */
-    bool dirty;       /* True if the change's bitmaps of superseded ops have unwritten updates. */
-    uint32_t *places; /* Offset of every 32nd op, then the local collection numbers. Owned. */
+    bool counted; /* True if `dead` is valid for the current compaction step. */
+    bool dirty;   /* True if the change's bitmaps of superseded ops have unwritten updates. */
+    /* For every 32 ops, the offset of the first and a bitmap of those that are not deletes. Then
+     * the local collection numbers. Owned. */
+    uint32_t *places;
     uint32_t places_count, collections_count;
 };
 
@@ -47,12 +51,12 @@ static inline bool msy_liveness_obsolete(const struct msy_liveness_entry *entry)
 
 /* Returns true if the change is worth trimming, because at most half of its remaining ops are
  * needed. Each trim therefore halves the change, so all trims together cost at most twice as much
- * as the first. */
+ * as the first. A few dead ops may be enough too, if they are much larger than the others. */
 static inline bool msy_liveness_sparse(const struct msy_liveness_entry *entry)
 {
     const uint32_t left = entry->ops - entry->dropped;
     const uint32_t live = entry->values > entry->dead ? entry->values - entry->dead : 0;
-    return left > 0 && !entry->stays && 2 * live <= left;
+    return left > 0 && !entry->stays && (2 * live <= left || left - live >= entry->half_ops);
 }
 
 /* Identifies an op to be marked as superseded. The op is marked only if it is at `path` in
@@ -75,6 +79,14 @@ void msy_liveness_begin(struct msy_liveness *cache, struct msy_space_state *spac
  * E_STORE_CORRUPT if the log record is missing or damaged. */
 meshsync_status msy_liveness_get(struct msy_liveness *cache, uint64_t lsn,
                                  struct msy_liveness_entry **entry);
+/* Caches a change that the caller has parsed from `record`, which saves reading it again. */
+meshsync_status msy_liveness_offer(struct msy_liveness *cache, uint64_t lsn,
+                                   const struct msy_record *record,
+                                   const struct msy_change *change);
+/* Returns true once for every few hundred kilobytes that the cache has had to read. */
+bool msy_liveness_has_read_much(struct msy_liveness *cache);
+/* Empties the cache, whose bitmaps must have been flushed. */
+void msy_liveness_clear(struct msy_liveness *cache);
 /* Marks an op as superseded, provided that the op is at the given path and its kind can be
  * superseded. */
 meshsync_status msy_liveness_supersede(struct msy_liveness *cache, const struct msy_liveness_op *op,
@@ -82,10 +94,10 @@ meshsync_status msy_liveness_supersede(struct msy_liveness *cache, const struct 
 /* Marks op `index` of the change at `lsn`, whatever its kind and path. */
 meshsync_status msy_liveness_mark(struct msy_liveness *cache, uint64_t lsn, uint32_t index,
                                   struct msy_liveness_entry **entry);
-/* Copies one bitmap of a change's dead marks, including those that are not written yet. */
-meshsync_status msy_liveness_bits(struct msy_liveness *cache,
-                                  const struct msy_liveness_entry *entry, uint32_t part,
-                                  uint8_t bits[MSY_DEAD_PART_BYTES]);
+/* Sets *has if an op is neither dead nor a plain delete. The counts in the entry only suggest this,
+ * because deletes can have dead marks too. */
+meshsync_status msy_liveness_has_value(struct msy_liveness *cache,
+                                       const struct msy_liveness_entry *entry, bool *has);
 /* Drops the cache entry and the unwritten bitmaps of a change that was discarded. */
 void msy_liveness_evict(struct msy_liveness *cache, struct msy_liveness_entry *entry);
 /* Writes all modified bitmaps of superseded ops to the store. */

@@ -10,23 +10,30 @@ meshsync_status msy_compact_load(struct msy_compact_step *at, uint64_t lsn,
                                  const struct msy_record *record)
 {
     struct msy_compaction *own = at->own;
-    if (own->lsn == lsn && own->slice.collection == at->collection) {
+    meshsync_status status = MESHSYNC_OK;
+    if (own->lsn != lsn || own->slice.collection != at->collection) {
+        own->lsn = lsn;
+        own->slice = (struct msy_compact_slice){.collection = at->collection};
+    }
+    if (own->slice.parsed) {
         return MESHSYNC_OK;
     }
-    own->lsn = 0;
-    msy_buf_reset(&own->bytes);
-    meshsync_status status = msy_buf_append(&own->bytes, record->change.data, record->change.len);
-    if (status == MESHSYNC_OK) {
-        status = msy_change_parse(&own->change, msy_buf_bytes(&own->bytes), NULL);
+    while ((status = msy_change_load_slice(&own->change, record->change, &own->bytes,
+                                           &own->slice.parsing)) == MESHSYNC_E_BUSY) {
+        if (msy_compact_enough(at, 0)) {
+            return MESHSYNC_OK;
+        }
     }
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
-    }
-    own->lsn = lsn;
-    own->slice = (struct msy_compact_slice){.collection = at->collection};
     own->tip = (struct msy_tip){.actor = own->change.header.actor, .seq = own->change.header.seq};
     memcpy(own->tip.hash, record->hash, sizeof own->tip.hash);
-    return MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = msy_liveness_offer(own->liveness, lsn, record, &own->change);
+    }
+    own->slice.parsed = status == MESHSYNC_OK;
+    if (own->bytes.len > MSY_SLICE_BYTES) {
+        (void)msy_compact_enough(at, 0);
+    }
+    return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
 /* Marks the op that `kill` refers to. */
@@ -142,8 +149,7 @@ meshsync_status msy_compact_mark(struct msy_compact_step *at, bool own)
             status = mark_op(at, slice->next, number, own);
         }
         slice->next += status == MESHSYNC_OK ? 1 : 0;
-        if (slice->next % MSY_COMPACT_SLICE_OPS == 0 && slice->next < change->ops_count &&
-            msy_compact_enough(at, MSY_COMPACT_SLICE_OPS)) {
+        if (slice->next < change->ops_count && msy_compact_enough_after(at, slice->next)) {
             break;
         }
     }

@@ -7,7 +7,7 @@
 #include "replica/compact_step.h"
 
 /* Makes the change in `record` the current change (own->change). If it already is, keeps the
- * progress within it. */
+ * progress within it. A large change may end the step; call again in the next one. */
 meshsync_status msy_compact_load(struct msy_compact_step *at, uint64_t lsn,
                                  const struct msy_record *record);
 /*

@@ -6,7 +6,9 @@
 
 #include "log/log.h"
 #include "replica/compact_liveness.h"
+#include "replica/compact_trim.h"
 #include "replica/machine.h"
+#include "wire/change_slice.h"
 
 /* A step consults its limiter after this many ops of a change. */
 enum { MSY_COMPACT_SLICE_OPS = 256 };
@@ -16,7 +18,9 @@ struct msy_compact_slice {
     uint32_t collection; /* The watermark that is passing the change. */
     uint32_t next;       /* The next op whose references become dead marks. */
     uint32_t cleared;    /* The next op to look up in the index of CLEAR ops. */
-    bool incomplete;     /* True if an earlier op could not be processed completely. */
+    struct msy_parsing parsing;
+    bool parsed;
+    bool incomplete; /* True if an earlier op could not be processed completely. */
 };
 
 /* Memory that is kept between the steps of one run. */
@@ -29,7 +33,13 @@ struct msy_compaction {
                                  bytes. */
     struct msy_tip tip;
     struct msy_compact_slice slice;
-    struct msy_change other;          /* Scratch: a change that is about to be discarded. */
+    struct msy_trim_job *trim;     /* The unfinished trim of a large change, or NULL. Owned. */
+    struct msy_pinned trim_pinned; /* The pins for which `trim` chooses its ops. */
+    struct {                       /* The run that made the last step. */
+        uint32_t space, collection;
+        uint64_t ms;
+        uint32_t waits; /* Steps of other runs that have yielded to it since. */
+    } last;
     struct msy_change_header header;  /* Scratch. */
     struct msy_change_header scratch; /* Scratch. */
     struct msy_vector vector;         /* Scratch: the payload of a CLEAR op. */
@@ -59,6 +69,15 @@ static inline bool msy_compact_enough(struct msy_compact_step *at, uint32_t ops)
     at->enough = at->enough || at->ops >= at->ops_max ||
                  (at->limiter != NULL && at->limiter->enough(at->limiter));
     return at->enough;
+}
+
+/* Call after op number `next` - 1 of a change. Returns true if the step must end. One op can take
+ * milliseconds, if it is the first to supersede something in a large change. */
+static inline bool msy_compact_enough_after(struct msy_compact_step *at, uint32_t next)
+{
+    const bool slice = next % MSY_COMPACT_SLICE_OPS == 0;
+    return (msy_liveness_has_read_much(at->own->liveness) || slice) &&
+           msy_compact_enough(at, slice ? MSY_COMPACT_SLICE_OPS : 0);
 }
 
 #endif

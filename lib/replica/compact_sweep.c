@@ -163,7 +163,8 @@ static meshsync_status sweep_change(struct msy_compact_step *at, uint64_t lsn, b
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     status = msy_compact_load(at, lsn, &record);
-    if (status == MESHSYNC_OK && (at->sweep.flags & MSY_SWEEP_HAS_CLEARS) != 0) {
+    *done = !at->enough;
+    if (status == MESHSYNC_OK && *done && (at->sweep.flags & MSY_SWEEP_HAS_CLEARS) != 0) {
         status = sweep_mark_cleared(at);
         *done = own->slice.cleared == own->change.ops_count;
     }

@@ -20,6 +20,9 @@ struct msy_trim_op {
     bool dead; /* True if the op is marked as superseded. */
 };
 
+struct msy_trim_job; /* Opaque. */
+void msy_trim_job_free(struct msy_trim_job *job);
+
 struct msy_trim {
     uint64_t lsn;
     /* Callback that decides whether an op is kept, redacted or dropped. It must not write to the
@@ -27,9 +30,13 @@ struct msy_trim {
     meshsync_status (*choose)(const struct msy_trim_op *op, enum msy_op_form *form);
     void *user;
     bool only_smaller; /* If true, rewrite the record only if it shrinks by at least an eighth. */
+    /* If not NULL, a large change is trimmed in slices, one per call. The progress is kept here,
+     * and is NULL again once the trim has ended. */
+    struct msy_trim_job **job;
     /* Results: */
     uint32_t ops;  /* Number of ops trimmed. */
     uint32_t work; /* Work done, in units of one op hashed and written. */
+    bool pause;    /* True if the next slice is long, and should start a step. */
 };
 
 /* Trims the change at trim->lsn, which must not be a stub. Returns E_BUSY if the store has no space

@@ -17,6 +17,7 @@ enum {
     /* The copy of a change takes up to this many times its size, with its leaves and indexes. */
     INSTALL_SPACE_FACTOR = 3,
     INSTALL_UNITS_PER_CHECK = 256, /* Units of work between two checks of the free space. */
+    INSTALL_PAUSE_BYTES = 2 << 20,
     INSTALL_CHECK_BYTES = 16 << 10 /* A larger change gets a check of its own. */
 };
 
@@ -175,18 +176,27 @@ static uint64_t install_quota(struct msy_install_job *job)
 static meshsync_status install_advance(struct msy_install_job *job,
                                        struct msy_replica_limiter *limiter, uint64_t *missing)
 {
-    const uint64_t quota = install_quota(job);
+    uint64_t quota = install_quota(job);
     meshsync_status status = MESHSYNC_OK;
     bool enough = false;
     for (uint32_t units = 0; status == MESHSYNC_OK && job->problem == 0 && !enough; units++) {
-        const bool large =
-            job->change.stage == MSY_APPLY_LOADED && job->change.bytes.len > INSTALL_CHECK_BYTES;
+        const bool large = job->change.stage == MSY_APPLY_LOADED &&
+                           job->change.hashing.hashed == 0 &&
+                           job->change.bytes.len > INSTALL_CHECK_BYTES;
         *missing = large || units % INSTALL_UNITS_PER_CHECK == 0 ? install_missing(job) : 0;
         if (*missing > 0) {
             return MESHSYNC_OK;
         }
         status = install_unit(job);
-        enough = limiter != NULL && limiter->enough(limiter) && units >= quota;
+        const struct msy_install_change *change = &job->change;
+        /* Writing a large log record takes milliseconds, so it starts a step. */
+        const bool pause =
+            change->stage == MSY_APPLY_RECORD && change->bytes.len > INSTALL_PAUSE_BYTES;
+        /* The quota does not provide for the slices of loading and hashing. */
+        const bool extra = msy_install_is_loading(job) ||
+                           (change->stage == MSY_APPLY_LOADED && change->hashing.hashed > 0);
+        enough = limiter != NULL && (limiter->enough(limiter) || pause) && quota == 0;
+        quota -= quota > 0 && !extra ? 1 : 0;
     }
     job->seen_lsn = job->replica->lsn_last;
     job->seen_ops = job->replica->stats.ops_in + job->replica->stats.ops_local;

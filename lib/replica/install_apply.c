@@ -13,6 +13,9 @@
 #include "replica/install_job.h"
 #include "replica/rebuild_leaves.h"
 
+/* Each slice of resets indexes its change again, so it is larger than a slice of ops. */
+enum { APPLY_SLICE_RESETS = 512 };
+
 /* What the images say about a change. */
 struct apply_join {
     bool pinned;
@@ -272,17 +275,16 @@ static bool apply_needs_pin(const struct msy_change *parsed, bool folds)
     return needs;
 }
 
-/* Checks a change. Clears *wanted if the copy must do without it. */
+/* Checks a change whose hashing returned `hashed`. Clears *wanted if the copy must
+ * do without it. */
 static meshsync_status apply_verify(struct msy_install_job *job, const struct apply_join *join,
-                                    bool *wanted)
+                                    meshsync_status hashed, bool *wanted)
 {
     struct msy_install_change *change = &job->change;
     bool good = true;
     *wanted = !change->optional ||
               (!job->lean && !apply_needs_pin(&change->parsed, job->copy.row.version >= 3));
-    meshsync_status status = *wanted ? msy_change_check(&job->replica->hasher, &change->parsed,
-                                                        change->tip.hash, &change->hashes)
-                                     : MESHSYNC_OK;
+    meshsync_status status = *wanted ? hashed : MESHSYNC_OK;
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         return apply_invalid(job, change->source, "the ops of a change do not match its hash");
     }
@@ -342,10 +344,15 @@ static meshsync_status apply_prepare(struct msy_install_job *job)
     struct apply_join join;
     bool wanted = false;
     bool authorized = false;
+    const meshsync_status hashed = msy_change_hash_slice(&job->replica->hasher, &change->parsed,
+                                                         &change->hashing, &change->hashes);
+    if (hashed == MESHSYNC_E_BUSY) {
+        return MESHSYNC_OK;
+    }
     change->stage = MSY_APPLY_IDLE;
     meshsync_status status = apply_join(job, &join);
     if (status == MESHSYNC_OK && job->problem == 0) {
-        status = apply_verify(job, &join, &wanted);
+        status = apply_verify(job, &join, hashed, &wanted);
     }
     if (status != MESHSYNC_OK || job->problem != 0 || !wanted) {
         return status;
@@ -474,13 +481,13 @@ static meshsync_status apply_record(struct msy_install_job *job)
     return status == MESHSYNC_OK && change->inner ? apply_unlist(job, &before) : status;
 }
 
-static meshsync_status apply_finish(struct msy_install_job *job)
+static meshsync_status apply_store(struct msy_install_job *job)
 {
     struct msy_replica *replica = job->replica;
     struct msy_install_change *change = &job->change;
     struct msy_space_state *copy = &job->copy;
-    const struct msy_exclusion mark = {.lsn = change->lsn};
-    change->stage = MSY_APPLY_IDLE;
+    change->stage = MSY_APPLY_RESETS;
+    change->next = 0;
     meshsync_status status = apply_record(job);
     if (status != MESHSYNC_OK || job->problem != 0) {
         return status;
@@ -497,10 +504,42 @@ static meshsync_status apply_finish(struct msy_install_job *job)
         status = msy_history_raise_floor(replica->txn, copy->number, &change->tip.actor,
                                          change->tip.seq);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_reset_recompute(replica, copy, &change->parsed, false);
+    return status;
+}
+
+/* Recomputes the counters that the next ops reset. That needs the log record. */
+static meshsync_status apply_resets(struct msy_install_job *job)
+{
+    struct msy_install_change *change = &job->change;
+    struct msy_change *some = &change->hashing.some;
+    const uint32_t first = change->next;
+    uint32_t resets = 0;
+    while (change->next < change->parsed.ops_count && resets < APPLY_SLICE_RESETS) {
+        resets += change->parsed.ops[change->next++].kind == MSY_OP_RESET ? 1 : 0;
     }
-    if (status == MESHSYNC_OK && change->excluded && copy->row.version >= 2) {
+    if (resets == 0) {
+        return MESHSYNC_OK;
+    }
+    *some = change->parsed;
+    some->ops += first;
+    some->ops_count = change->next - first;
+    const meshsync_status status = msy_reset_recompute(job->replica, &job->copy, some, false);
+    return status == MESHSYNC_OK ? msy_writeset_flush_leaves(&job->replica->set) : status;
+}
+
+static meshsync_status apply_finish(struct msy_install_job *job)
+{
+    struct msy_replica *replica = job->replica;
+    struct msy_install_change *change = &job->change;
+    struct msy_space_state *copy = &job->copy;
+    const struct msy_exclusion mark = {.lsn = change->lsn};
+    meshsync_status status = change->stage == MSY_APPLY_RECORD ? apply_store(job) : MESHSYNC_OK;
+    status = status == MESHSYNC_OK && job->problem == 0 ? apply_resets(job) : status;
+    if (status != MESHSYNC_OK || change->next < change->parsed.ops_count) {
+        return status;
+    }
+    change->stage = MSY_APPLY_IDLE;
+    if (change->excluded && copy->row.version >= 2) {
         status = msy_exclude(replica, copy, &mark, 1);
     }
     if (status != MESHSYNC_OK || copy->perms == NULL) {

@@ -10,6 +10,7 @@
 #define MSY_REPLICA_INSTALL_JOB_H
 
 #include "replica/machine.h"
+#include "wire/change_slice.h"
 
 enum { MSY_INSTALL_SLICE_OPS = 128 }; /* Ops in one unit of work: about half a millisecond. */
 
@@ -58,11 +59,19 @@ struct msy_install_image {
 
 /* The change that is being applied. */
 struct msy_install_change {
-    enum { MSY_APPLY_IDLE = 0, MSY_APPLY_LOADED, MSY_APPLY_OPS, MSY_APPLY_RECORD } stage;
+    enum {
+        MSY_APPLY_IDLE = 0,
+        MSY_APPLY_LOADED,
+        MSY_APPLY_OPS,
+        MSY_APPLY_RECORD,
+        MSY_APPLY_RESETS
+    } stage;
     struct msy_tip tip;
     struct msy_buf bytes;
     struct msy_change parsed; /* Dead ops are turned into MSY_OP_ERASE here. */
     struct msy_buf hashes;
+    struct msy_parsing parsing;
+    struct msy_hashing hashing;
     struct msy_buf dead;     /* A bit for each op that gets a dead mark. */
     struct msy_buf previous; /* This change's part of replica->previous, between steps. */
     uint64_t old_lsn;        /* In the current copy, or 0. */
@@ -121,6 +130,12 @@ struct msy_install {
 static inline struct msy_pins msy_install_pins(const struct msy_install_job *job, uint32_t image)
 {
     return (struct msy_pins){job->replica->txn, job->copy.number, image + 1};
+}
+
+/* Returns true if the last unit has loaded only a part of job->change. */
+static inline bool msy_install_is_loading(const struct msy_install_job *job)
+{
+    return job->change.parsing.source_bytes != 0;
 }
 
 /* Records a problem, unless there is one already. Returns MESHSYNC_OK. */

@@ -21,11 +21,8 @@ static meshsync_status replay_check(struct msy_install_job *job, const struct ms
 static meshsync_status replay_first(struct msy_install_job *job, meshsync_bytes bytes)
 {
     struct msy_install_change *change = &job->change;
-    msy_buf_reset(&change->bytes);
-    meshsync_status status = msy_buf_append(&change->bytes, bytes.data, bytes.len);
-    if (status == MESHSYNC_OK) {
-        status = msy_change_parse(&change->parsed, msy_buf_bytes(&change->bytes), NULL);
-    }
+    const meshsync_status status =
+        msy_change_load_slice(&change->parsed, bytes, &change->bytes, &change->parsing);
     if (status == MESHSYNC_OK) {
         msy_change_hash(&job->replica->hasher, change->parsed.header_bytes,
                         change->parsed.signature, change->tip.hash);
@@ -58,14 +55,20 @@ static meshsync_status replay_merge(struct msy_install_job *job, meshsync_bytes 
         status =
             msy_change_merge(&job->replica->hasher, &change->parsed, &job->other, &job->merged);
     }
-    return status == MESHSYNC_OK ? replay_first(job, msy_buf_bytes(&job->merged)) : status;
+    for (bool more = status == MESHSYNC_OK; more; more = status == MESHSYNC_E_BUSY) {
+        status = replay_first(job, msy_buf_bytes(&job->merged));
+    }
+    return status;
 }
 
 static meshsync_status replay_load_old(struct msy_install_job *job)
 {
     struct msy_install_change *change = &job->change;
     struct msy_record record;
-    meshsync_status status = msy_history_record(job->replica->txn, change->old_lsn, &record);
+    meshsync_status status =
+        msy_install_is_loading(job)
+            ? msy_history_record_raw(job->replica->txn, change->old_lsn, &record)
+            : msy_history_record(job->replica->txn, change->old_lsn, &record);
     if (status == MESHSYNC_OK) {
         change->old_flags = record.flags;
         status = replay_first(job, record.change);
@@ -74,7 +77,7 @@ static meshsync_status replay_load_old(struct msy_install_job *job)
 }
 
 /* Loads every op that the current copy or a staged image has of a change. The current copy's form
- * of an op wins, so a value that was erased here stays erased. */
+ * of an op wins, so a value that was erased here stays erased. Call again after E_BUSY. */
 static meshsync_status replay_load(struct msy_install_job *job, const struct msy_tip *tip,
                                    uint64_t old_lsn, uint32_t images)
 {
@@ -83,6 +86,7 @@ static meshsync_status replay_load(struct msy_install_job *job, const struct msy
     change->tip = *tip;
     change->old_lsn = old_lsn;
     change->old_flags = 0;
+    change->hashing.hashed = 0;
     change->source = UINT32_MAX;
     meshsync_status status = loaded ? replay_load_old(job) : MESHSYNC_OK;
     for (uint32_t i = 0; i < images && status == MESHSYNC_OK && job->problem == 0 &&
@@ -174,7 +178,7 @@ meshsync_status msy_install_covered(struct msy_install_job *job)
     const uint32_t depth = job->stack_count;
     status = replay_load(job, &task.tip, msy_get_be64(value.data), job->staged_count);
     if (status != MESHSYNC_OK || job->problem != 0) {
-        return status;
+        return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
     }
     /* Hashes rule out a cycle, but only 8 bytes of them are compared here. */
     status = depth / MSY_CHANGE_HEADS_MAX <= job->wanted_count ? replay_push_causes(job) : status;
@@ -224,6 +228,14 @@ static meshsync_status replay_stub(struct msy_install_job *job, const struct msy
     return status;
 }
 
+static meshsync_status replay_load_uncovered(struct msy_install_job *job, struct msy_tip tip,
+                                             uint64_t lsn)
+{
+    const meshsync_status status = replay_load(job, &tip, lsn, 0);
+    job->change.stage = status == MESHSYNC_OK ? MSY_APPLY_LOADED : MSY_APPLY_IDLE;
+    return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
+}
+
 static meshsync_status replay_record(struct msy_install_job *job, uint64_t lsn,
                                      const struct msy_record *record)
 {
@@ -249,9 +261,7 @@ static meshsync_status replay_record(struct msy_install_job *job, uint64_t lsn,
     if (stub) {
         return replay_stub(job, &tip);
     }
-    status = replay_load(job, &tip, lsn, 0);
-    job->change.stage = status == MESHSYNC_OK ? MSY_APPLY_LOADED : MSY_APPLY_IDLE;
-    return status;
+    return replay_load_uncovered(job, tip, lsn);
 }
 
 meshsync_status msy_install_replay(struct msy_install_job *job)
@@ -260,6 +270,9 @@ meshsync_status msy_install_replay(struct msy_install_job *job)
     struct msy_install_task task;
     struct msy_record record;
     meshsync_status status = MESHSYNC_E_END;
+    if (msy_install_is_loading(job)) {
+        return replay_load_uncovered(job, job->change.tip, job->change.old_lsn);
+    }
     if (job->phase == MSY_INSTALL_REPLAY && job->item == 0) {
         status = msy_task_take(job, MSY_QUEUE_REPLAY, &task);
         job->item = status == MESHSYNC_E_END ? 1 : 0;

@@ -186,6 +186,10 @@ bool msy_change_payload_fits(uint32_t kind, meshsync_bytes payload);
  */
 meshsync_status msy_change_parse(struct msy_change *change, meshsync_bytes bytes,
                                  meshsync_error *error);
+struct msy_parsing; /* See wire/change_slice.h. */
+/* Does one slice of msy_change_parse(). Returns E_BUSY while slices remain. */
+meshsync_status msy_change_parse_slice(struct msy_change *change, meshsync_bytes bytes,
+                                       struct msy_parsing *at);
 /* msy_change_pick() finds the ops of an already validated change whose path is accepted by the
  * `wants` callback. The other ops are skipped cheaply. The function appends one struct msy_op_place
  * per match to `places`, in ascending order. */

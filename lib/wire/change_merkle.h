@@ -43,5 +43,13 @@ struct msy_tree_walk {
 /* Advances the iterator. Returns false at the end. If a subtree hash is missing, returns false and
  * marks the `subtrees` cursor as failed. */
 bool msy_tree_next(struct msy_tree_walk *walk);
+/* Restarts a finished iterator for the next collection. */
+static inline void msy_tree_next_collection(struct msy_tree_walk *walk)
+{
+    walk->collection += 1;
+    walk->next = 0;
+    walk->leaves = 0;
+    walk->dropped = 0;
+}
 
 #endif

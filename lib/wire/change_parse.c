@@ -6,10 +6,12 @@
 #include "base/error.h"
 #include "base/path_encoding.h"
 #include "wire/change.h"
+#include "wire/change_slice.h"
 #include "wire/counter_ranges.h"
 #include "wire/msgpack_check.h"
 
 enum { HEADER_ELEMENTS = 12 };
+enum { PARSE_SLICE_OPS = 4096 }; /* About half a millisecond. */
 
 #define SEQ_MAX (UINT64_C(1) << 53)
 
@@ -390,28 +392,25 @@ static meshsync_status parse_op(struct msy_change *change, struct msy_cursor *cu
                                                                                : status;
 }
 
-static meshsync_status parse_ops(struct msy_change *change, struct msy_cursor *cursor)
+/* Parses up to `most` further ops. Returns E_BUSY if more remain. */
+static meshsync_status parse_ops(struct msy_change *change, struct msy_parsing *at, uint32_t most)
 {
-    uint32_t count = 0;
-    uint32_t collections_seen = 0;
-    if (!msy_mp_array(cursor, &count) || count < 1 || count > MSY_CHANGE_OPS_MAX) {
-        return MESHSYNC_E_PROTOCOL;
-    }
-    if (!msy_array_grow(change->alloc, &change->ops, &change->ops_cap, count,
-                        sizeof *change->ops)) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    change->kills_count = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        meshsync_status status = parse_op(change, cursor, i, &change->ops[i], &collections_seen);
+    const uint32_t end = at->count - at->next > most ? at->next + most : at->count;
+    for (uint32_t i = at->next; i < end; i++) {
+        meshsync_status status =
+            parse_op(change, &at->cursor, i, &change->ops[i], &at->collections_seen);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
-    change->ops_count = count;
-    bool whole = collections_seen == change->collections_count &&
-                 (change->bounds_count == 0 || change->bounds[change->bounds_count - 1] == count);
-    return whole ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+    at->next = end;
+    if (end < at->count) {
+        return MESHSYNC_E_BUSY;
+    }
+    change->ops_count = end;
+    bool whole = at->collections_seen == change->collections_count &&
+                 (change->bounds_count == 0 || change->bounds[change->bounds_count - 1] == end);
+    return whole && msy_cursor_left(&at->cursor) == 0 ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
 }
 
 /* Parses the part of the body before the ops. */
@@ -433,21 +432,23 @@ static meshsync_status parse_tables(struct msy_change *change, struct msy_cursor
     return status == MESHSYNC_OK ? parse_refs(change, cursor) : status;
 }
 
-static meshsync_status parse_body(struct msy_change *change)
+static meshsync_status parse_body(struct msy_change *change, struct msy_parsing *at, uint32_t most)
 {
-    struct msy_cursor cursor;
-    meshsync_status status = parse_tables(change, &cursor);
-    if (status == MESHSYNC_OK) {
-        status = parse_ops(change, &cursor);
+    const meshsync_status status = parse_tables(change, &at->cursor);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && msy_cursor_left(&cursor) != 0) {
-        status = MESHSYNC_E_PROTOCOL;
+    if (!msy_mp_array(&at->cursor, &at->count) || at->count < 1 || at->count > MSY_CHANGE_OPS_MAX) {
+        return MESHSYNC_E_PROTOCOL;
     }
-    return status;
+    return msy_array_grow(change->alloc, &change->ops, &change->ops_cap, at->count,
+                          sizeof *change->ops)
+               ? parse_ops(change, at, most)
+               : MESHSYNC_E_NO_MEMORY;
 }
 
-meshsync_status msy_change_parse(struct msy_change *change, meshsync_bytes bytes,
-                                 meshsync_error *error)
+static meshsync_status parse_begin(struct msy_change *change, meshsync_bytes bytes,
+                                   struct msy_parsing *at, uint32_t most, meshsync_error *error)
 {
     change->bytes = bytes;
     change->ops_count = 0;
@@ -461,9 +462,28 @@ meshsync_status msy_change_parse(struct msy_change *change, meshsync_bytes bytes
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the change's header is malformed or too new");
     }
-    status = parse_body(change);
+    status = parse_body(change, at, most);
     return status == MESHSYNC_OK ? status
                                  : msy_fail(error, status, "the change's body is malformed");
+}
+
+meshsync_status msy_change_parse(struct msy_change *change, meshsync_bytes bytes,
+                                 meshsync_error *error)
+{
+    struct msy_parsing at = {.next = 0};
+    return parse_begin(change, bytes, &at, MSY_CHANGE_OPS_MAX, error);
+}
+
+meshsync_status msy_change_parse_slice(struct msy_change *change, meshsync_bytes bytes,
+                                       struct msy_parsing *at)
+{
+    const meshsync_status status = at->next == 0
+                                       ? parse_begin(change, bytes, at, PARSE_SLICE_OPS, NULL)
+                                       : parse_ops(change, at, PARSE_SLICE_OPS);
+    if (status != MESHSYNC_E_BUSY) {
+        *at = (struct msy_parsing){.next = 0};
+    }
+    return status;
 }
 
 meshsync_status msy_change_parse_some(struct msy_change *change, meshsync_bytes bytes,

@@ -4,23 +4,27 @@
 
 #include <string.h>
 
-#include "wire/change_merkle.h"
+#include "wire/change_slice.h"
 #include "wire/msgpack_check.h"
 
 enum { TRIM_SALTS_BYTES = 2 * MSY_SALT_BYTES };
 
 /* The state of re-encoding one change. Append errors are recorded in the output buffer and checked
- * once at the end. */
-struct trim {
+ * at the end of each slice. */
+struct msy_trimmer {
     const struct msy_hasher *hasher;
     const struct msy_change *change;
     const uint8_t *forms;
-    bool salted;     /* True if each op stores its salts and the change's salt secret is omitted. */
-    uint8_t *hashes; /* Op hashes. */
-    uint8_t *salts;  /* Op salts, if they were derived from the change's salt secret. */
-    uint32_t *refs;  /* New 1-based number of each referenced change, or 0 if no remaining op refers
+    bool salted;    /* True if each op stores its salts and the change's salt secret is omitted. */
+    uint8_t *salts; /* Op salts, if they were derived from the change's salt secret. */
+    uint32_t *refs; /* New 1-based number of each referenced change, or 0 if no remaining op refers
                         to it. */
     struct msy_buf *out;
+    enum { TRIM_HASHES = 0, TRIM_SUBTREES, TRIM_OPS } stage;
+    struct msy_hashing hashing; /* TRIM_SUBTREES uses its members for a second walk. */
+    struct msy_buf hashes, subtrees;
+    size_t scratch_bytes; /* Of `refs` and `salts` together. */
+    uint32_t next;        /* The next op to write. */
 };
 
 /* Appends the Merkle subtree hashes for a run of consecutive dropped ops, and starts the next
@@ -32,29 +36,28 @@ static void trim_run(struct msy_tree *run, uint32_t end, struct msy_buf *subtree
     run->end = end;
 }
 
-static meshsync_status trim_subtrees(const struct trim *trim, struct msy_buf *subtrees)
+static meshsync_status trim_subtrees(struct msy_trimmer *trim)
 {
-    struct msy_cursor before;
-    msy_cursor_init(&before, trim->change->subtrees);
-    const size_t start = msy_buf_begin(subtrees);
-    for (uint32_t i = 0; i < trim->change->collections_count; i++) {
-        struct msy_tree run = {.depth = 0};
-        struct msy_tree_walk walk = {
-            .change = trim->change, .hashes = trim->hashes, .subtrees = &before, .collection = i};
-        while (msy_tree_next(&walk)) {
-            if (walk.index == UINT32_MAX || trim->forms[walk.index] == MSY_OP_DROPPED) {
-                msy_tree_add(trim->hasher, &run, walk.node, walk.size);
-            } else {
-                trim_run(&run, walk.leaves, subtrees);
-            }
+    struct msy_tree_walk *walk = &trim->hashing.walk;
+    struct msy_tree *run = &trim->hashing.tree;
+    const size_t start = msy_buf_begin(&trim->subtrees);
+    for (uint32_t i = 0; i < MSY_SLICE_OPS; i++) {
+        if (!msy_tree_next(walk)) {
+            trim_run(run, 0, &trim->subtrees);
+            msy_tree_next_collection(walk);
+            break;
         }
-        trim_run(&run, 0, subtrees);
+        if (walk->index == UINT32_MAX || trim->forms[walk->index] == MSY_OP_DROPPED) {
+            msy_tree_add(trim->hasher, run, walk->node, walk->size);
+        } else {
+            trim_run(run, walk->leaves, &trim->subtrees);
+        }
     }
-    return msy_buf_end(subtrees, start);
+    return msy_buf_end(&trim->subtrees, start);
 }
 
 /* Writes the table of referenced changes, omitting the entries that no remaining op uses. */
-static void trim_refs(const struct trim *trim)
+static void trim_refs(const struct msy_trimmer *trim)
 {
     const struct msy_change *change = trim->change;
     uint32_t count = 0;
@@ -81,7 +84,7 @@ static void trim_refs(const struct trim *trim)
     }
 }
 
-static void trim_salts(const struct trim *trim, uint32_t index)
+static void trim_salts(const struct msy_trimmer *trim, uint32_t index)
 {
     const struct msy_op *op = &trim->change->ops[index];
     const uint8_t *salts = op->salts_at != 0 ? trim->change->bytes.data + op->salts_at
@@ -99,7 +102,7 @@ static void trim_salts(const struct trim *trim, uint32_t index)
     (void)msy_mp_put_bin(trim->out, msy_bytes(blank, sizeof blank));
 }
 
-static void trim_op(const struct trim *trim, uint32_t index)
+static void trim_op(const struct msy_trimmer *trim, uint32_t index)
 {
     const struct msy_op *op = &trim->change->ops[index];
     const bool blank = trim->forms[index] == MSY_OP_REDACTED;
@@ -124,7 +127,7 @@ static void trim_op(const struct trim *trim, uint32_t index)
     }
 }
 
-static meshsync_status trim_write(const struct trim *trim, meshsync_bytes subtrees)
+static meshsync_status trim_head(const struct msy_trimmer *trim, meshsync_bytes subtrees)
 {
     const struct msy_change *change = trim->change;
     struct msy_buf *out = trim->out;
@@ -145,52 +148,89 @@ static meshsync_status trim_write(const struct trim *trim, meshsync_bytes subtre
     }
     trim_refs(trim);
     (void)msy_mp_put_array(out, change->ops_count);
-    for (uint32_t i = 0; i < change->ops_count; i++) {
-        trim_op(trim, i);
-    }
     return msy_buf_end(out, start);
 }
 
-static meshsync_status trim_all(const struct trim *trim, struct msy_buf *subtrees)
+static meshsync_status trim_ops(struct msy_trimmer *trim)
+{
+    const size_t start = msy_buf_begin(trim->out);
+    for (const uint32_t end = msy_change_slice_end(trim->change, trim->next); trim->next < end;) {
+        trim_op(trim, trim->next++);
+    }
+    return msy_buf_end(trim->out, start);
+}
+
+meshsync_status msy_trimmer_slice(struct msy_trimmer *trim)
 {
     const struct msy_change *change = trim->change;
-    uint8_t root[MSY_CHANGE_HASH_BYTES];
-    meshsync_status status = msy_change_op_hashes(trim->hasher, change, trim->hashes, root);
-    if (status == MESHSYNC_OK && memcmp(root, change->header.root, sizeof root) != 0) {
-        status = MESHSYNC_E_STORE_CORRUPT;
+    struct msy_hashing *at = &trim->hashing;
+    meshsync_status status = MESHSYNC_OK;
+    if (trim->stage == TRIM_HASHES) {
+        status = msy_change_hash_slice(trim->hasher, change, at, &trim->hashes);
+        if (status == MESHSYNC_OK) {
+            trim->stage = TRIM_SUBTREES;
+            *at = (struct msy_hashing){
+                .walk = {.change = change, .hashes = trim->hashes.data, .subtrees = &at->subtrees}};
+            msy_cursor_init(&at->subtrees, change->subtrees);
+        }
+    } else if (at->walk.collection < change->collections_count) {
+        status = trim_subtrees(trim);
+    } else if (trim->stage == TRIM_SUBTREES) {
+        if (trim->salted && change->secret != NULL) {
+            msy_change_salts(trim->hasher, change, trim->salts);
+        }
+        trim->stage = TRIM_OPS;
+        status = trim_head(trim, msy_buf_bytes(&trim->subtrees));
+    } else {
+        status = trim_ops(trim);
     }
-    if (status == MESHSYNC_OK) {
-        status = trim_subtrees(trim, subtrees);
+    return status == MESHSYNC_OK && trim->next < change->ops_count ? MESHSYNC_E_BUSY : status;
+}
+
+struct msy_trimmer *msy_trimmer_new(const struct msy_hasher *hasher,
+                                    const struct msy_change *change, const uint8_t *forms,
+                                    struct msy_buf *out)
+{
+    const bool derives =
+        change->secret != NULL && memchr(forms, MSY_OP_REDACTED, change->ops_count) != NULL;
+    const size_t refs_bytes = ((size_t)change->refs_count + 1) * sizeof(uint32_t);
+    const size_t size = refs_bytes + (derives ? (size_t)change->ops_count * TRIM_SALTS_BYTES : 0);
+    struct msy_trimmer *trim = (struct msy_trimmer *)msy_new(change->alloc, sizeof *trim + size);
+    if (trim != NULL) {
+        *trim = (struct msy_trimmer){.hasher = hasher,
+                                     .change = change,
+                                     .forms = forms,
+                                     .salted = derives || change->secret == NULL,
+                                     .refs = (uint32_t *)(trim + 1),
+                                     .salts = (uint8_t *)(trim + 1) + refs_bytes,
+                                     .scratch_bytes = size,
+                                     .out = out};
+        msy_buf_init(&trim->hashes, change->alloc, MSY_CHANGE_BYTES_MAX);
+        msy_buf_init(&trim->subtrees, change->alloc,
+                     (size_t)change->ops_count * MSY_CHANGE_HASH_BYTES);
     }
-    if (status == MESHSYNC_OK && trim->salted && change->secret != NULL) {
-        msy_change_salts(trim->hasher, change, trim->salts);
+    return trim;
+}
+
+void msy_trimmer_free(struct msy_trimmer *trim)
+{
+    if (trim != NULL) {
+        msy_buf_fini(&trim->hashes);
+        msy_buf_fini(&trim->subtrees);
+        msy_free(trim->change->alloc, trim, sizeof *trim + trim->scratch_bytes);
     }
-    return status == MESHSYNC_OK ? trim_write(trim, msy_buf_bytes(subtrees)) : status;
 }
 
 meshsync_status msy_change_trim(const struct msy_hasher *hasher, const struct msy_change *change,
                                 const uint8_t *forms, struct msy_buf *out)
 {
-    const size_t refs_bytes = ((size_t)change->refs_count + 1) * sizeof(uint32_t);
-    const size_t hashes_bytes = (size_t)change->ops_count * MSY_CHANGE_HASH_BYTES;
-    const size_t size = refs_bytes + hashes_bytes + (size_t)change->ops_count * TRIM_SALTS_BYTES;
-    struct msy_buf subtrees;
-    uint32_t *scratch = (uint32_t *)msy_new(change->alloc, size);
-    if (scratch == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
+    const size_t len = out->len;
+    struct msy_trimmer *trim = msy_trimmer_new(hasher, change, forms, out);
+    meshsync_status status = trim != NULL ? MESHSYNC_E_BUSY : MESHSYNC_E_NO_MEMORY;
+    while (status == MESHSYNC_E_BUSY) {
+        status = msy_trimmer_slice(trim);
     }
-    const struct trim trim = {.hasher = hasher,
-                              .change = change,
-                              .forms = forms,
-                              .salted = change->secret == NULL ||
-                                        memchr(forms, MSY_OP_REDACTED, change->ops_count) != NULL,
-                              .refs = scratch,
-                              .hashes = (uint8_t *)scratch + refs_bytes,
-                              .salts = (uint8_t *)scratch + refs_bytes + hashes_bytes,
-                              .out = out};
-    msy_buf_init(&subtrees, change->alloc, hashes_bytes);
-    meshsync_status status = trim_all(&trim, &subtrees);
-    msy_buf_fini(&subtrees);
-    msy_free(change->alloc, scratch, size);
+    msy_trimmer_free(trim);
+    out->len = status == MESHSYNC_OK ? out->len : len;
     return status;
 }

@@ -20,4 +20,14 @@
 meshsync_status msy_change_trim(const struct msy_hasher *hasher, const struct msy_change *change,
                                 const uint8_t *forms, struct msy_buf *out);
 
+/* The same in slices. The arguments are borrowed until the trimmer is freed. */
+struct msy_trimmer; /* Opaque. */
+/* Returns NULL if out of memory. */
+struct msy_trimmer *msy_trimmer_new(const struct msy_hasher *hasher,
+                                    const struct msy_change *change, const uint8_t *forms,
+                                    struct msy_buf *out);
+/* Returns E_BUSY while slices remain. */
+meshsync_status msy_trimmer_slice(struct msy_trimmer *trim);
+void msy_trimmer_free(struct msy_trimmer *trim);
+
 #endif

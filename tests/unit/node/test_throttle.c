@@ -59,11 +59,23 @@ static void test_other_work_is_never_behind(void **state)
     assert_int_equal(msy_pause_state(&rest), MSY_PAUSE_OVER);
 }
 
+static void test_steps_stay_short_unless_single_commits_outrun_them(void **state)
+{
+    struct msy_pause rest = rest_beside(2500, 4000, 1000, 100);
+    (void)state;
+    assert_int_equal(msy_pause_state(&rest), MSY_PAUSE_BEHIND);
+    assert_in_range(msy_pause_next_step_us(&rest, 2500), 2000, 3000);
+    rest = rest_beside(2500, 4000, 20000, 8000);
+    assert_int_equal(msy_pause_next_step_us(&rest, 2500), 20000);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_few_close_commits_meet_a_step),
-                                       cmocka_unit_test(test_a_slow_writer_holds_little_up),
-                                       cmocka_unit_test(test_forgetting_keeps_up),
-                                       cmocka_unit_test(test_other_work_is_never_behind)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_few_close_commits_meet_a_step),
+        cmocka_unit_test(test_a_slow_writer_holds_little_up),
+        cmocka_unit_test(test_forgetting_keeps_up),
+        cmocka_unit_test(test_steps_stay_short_unless_single_commits_outrun_them),
+        cmocka_unit_test(test_other_work_is_never_behind)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
