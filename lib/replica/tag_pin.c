@@ -2,6 +2,8 @@
 /* Keeps the table of pinned tags in step with the tag records, and schedules the work on it. */
 #include "replica/tag_pin.h"
 
+#include <stdlib.h>
+
 #include "base/error.h"
 #include "replica/background.h"
 #include "replica/common.h"
@@ -148,6 +150,8 @@ static meshsync_status pin_review(struct msy_tag_job *job, struct msy_space_stat
     }
     tags->needed_lsn = UINT64_MAX;
     msy_cut_init(&at.cut, job->replica->alloc);
+    msy_buf_reset(&job->scratch);
+    at.cut.epochs = &job->scratch;
     status = status == MESHSYNC_OK ? msy_tag_table_copy(txn, space->number, &job->table) : status;
     status = status == MESHSYNC_OK ? pin_review_tags(&at) : status;
     msy_cut_fini(&at.cut);
@@ -428,6 +432,28 @@ meshsync_status msy_tags_after_erasure(struct msy_replica *replica, struct msy_s
     return status;
 }
 
+static int pin_id_order(const void *a, const void *b)
+{
+    return memcmp(a, b, MSY_TAG_ID_BYTES);
+}
+
+/* Gets the sorted ids of all tags of a copy. */
+static meshsync_status pin_list_ids(struct msy_store_txn *txn, uint32_t space, struct msy_buf *ids)
+{
+    struct msy_tag tag = {.name = ""};
+    uint8_t id[MSY_TAG_ID_BYTES];
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_reset(ids);
+    while (status == MESHSYNC_OK &&
+           (status = msy_tag_next_version(txn, space, &tag, id)) == MESHSYNC_OK) {
+        status = msy_buf_append(ids, id, sizeof id);
+    }
+    if (ids->len > 0) {
+        qsort(ids->data, ids->len / sizeof id, sizeof id, pin_id_order);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 /* Gives each tag of a hidden copy an entry, if the copy `old` has that tag too. */
 static meshsync_status pin_offer(struct msy_tag_job *job, uint32_t old,
                                  struct msy_space_state *copy)
@@ -436,19 +462,19 @@ static meshsync_status pin_offer(struct msy_tag_job *job, uint32_t old,
     struct msy_tag tag = {.name = ""};
     uint8_t id[MSY_TAG_ID_BYTES];
     meshsync_status status = msy_tag_table_copy(replica->txn, copy->number, &job->table);
+    struct msy_buf *ids = &job->scratch;
+    status = status == MESHSYNC_OK ? pin_list_ids(replica->txn, old, ids) : status;
     while (status == MESHSYNC_OK &&
            (status = msy_tag_next_version(replica->txn, copy->number, &tag, id)) == MESHSYNC_OK) {
         struct msy_pinned_tag entry = msy_tag_table_find(msy_buf_bytes(&job->table), id);
-        struct msy_tag same = tag;
-        status = msy_tag_by_id(replica->txn, old, id, &same);
-        if (status == MESHSYNC_OK && entry.state == MSY_PIN_FREE &&
-            entry.number < MSY_PINNED_TAGS_MAX) {
+        const bool shared = ids->len > 0 && bsearch(id, ids->data, ids->len / sizeof id, sizeof id,
+                                                    pin_id_order) != NULL;
+        if (shared && entry.state == MSY_PIN_FREE && entry.number < MSY_PINNED_TAGS_MAX) {
             entry.state = MSY_PIN_COMPUTING;
             entry.bound = tag.lsn;
             entry.serial = replica->lsn_last;
             status = msy_tag_table_set(&job->table, &entry);
         }
-        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     return status == MESHSYNC_E_END ? msy_tag_job_put_table(job, copy) : status;
 }

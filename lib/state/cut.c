@@ -23,6 +23,7 @@ void msy_cut_init(struct msy_cut *cut, struct msy_alloc *alloc)
     msy_buf_init(&cut->gaps, alloc, CUT_GAPS_BYTES_MAX);
     msy_buf_init(&cut->touched, alloc, CUT_TOUCHED_BYTES);
     msy_buf_init(&cut->excluded, alloc, CUT_GAPS_BYTES_MAX);
+    cut->epochs = NULL;
     msy_cut_until(cut, 0);
 }
 
@@ -260,6 +261,10 @@ struct cut_lacking {
     uint64_t first;      /* Lowest LSN of these changes, or UINT64_MAX if none is stored. */
     bool forgotten;      /* True if one of them is discarded or has dropped ops. */
     struct msy_cut *cut; /* If not NULL, receives those up to cut->last as gaps. */
+    struct msy_buf
+        *epochs; /* If not NULL, the search skips intact epochs after the LSN `after`, and
+                               ends once `forgotten` is set. */
+    uint64_t after;
 };
 
 /* Gets the highest sequence number from `low` to tip->seq that the vector covers in the chain of
@@ -317,7 +322,7 @@ static meshsync_status cut_lacks_from(struct cut_lacking *at, struct msy_tip tip
         if (status == MESHSYNC_OK && covered < tip.seq) {
             status = cut_lacks(at, &tip, covered);
         }
-        if (status != MESHSYNC_OK || covered >= line.seq) {
+        if (status != MESHSYNC_OK || covered >= line.seq || (at->forgotten && at->epochs != NULL)) {
             return status;
         }
         status = msy_history_epoch(at->txn, at->space, &tip.actor, &epoch);
@@ -328,12 +333,68 @@ static meshsync_status cut_lacks_from(struct cut_lacking *at, struct msy_tip tip
     }
 }
 
+/* An item of cut->epochs. The first items are those of the version vector. */
+struct cut_epoch {
+    struct msy_tip tip;
+    uint64_t lsn;  /* Of its first change. 0 if not read yet, and 1 if it is never skipped. */
+    size_t before; /* Index of its predecessor. */
+};
+
+static struct cut_epoch *cut_epoch_at(const struct cut_lacking *at, size_t index)
+{
+    return (struct cut_epoch *)(void *)at->epochs->data + index;
+}
+
+static meshsync_status cut_read_epoch(const struct cut_lacking *at, size_t index)
+{
+    struct cut_epoch *item = cut_epoch_at(at, index);
+    struct msy_epoch epoch = {.has_predecessor = false};
+    uint64_t floor = 0;
+    item->lsn = 1;
+    meshsync_status status = msy_history_floor(at->txn, at->space, &item->tip.actor, &floor);
+    if (status == MESHSYNC_OK && floor == 0) {
+        status = msy_history_epoch(at->txn, at->space, &item->tip.actor, &epoch);
+    }
+    if (status == MESHSYNC_OK && epoch.has_predecessor && !epoch.fork_line) {
+        const struct cut_epoch before = {.tip = epoch.predecessor};
+        uint64_t lsn = 0;
+        item->before = at->epochs->len / sizeof before;
+        status = msy_history_find(at->txn, at->space, &item->tip.actor, 1, NULL, &lsn);
+        status =
+            status == MESHSYNC_OK ? msy_buf_append(at->epochs, &before, sizeof before) : status;
+        cut_epoch_at(at, index)->lsn = status == MESHSYNC_OK ? lsn : 1;
+    }
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+}
+
+/* Moves each tip back over the epochs that cannot affect the cut. */
+static meshsync_status cut_skip_epochs(const struct cut_lacking *at, struct msy_vector *now)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = at->epochs->len / sizeof(struct cut_epoch);
+         i < now->count && status == MESHSYNC_OK; i++) {
+        const struct cut_epoch item = {.tip = now->tips[i]};
+        status = msy_buf_append(at->epochs, &item, sizeof item);
+    }
+    for (uint32_t i = 0; i < now->count && status == MESHSYNC_OK; i++) {
+        for (size_t index = i; status == MESHSYNC_OK; index = cut_epoch_at(at, index)->before) {
+            status = cut_epoch_at(at, index)->lsn == 0 ? cut_read_epoch(at, index) : MESHSYNC_OK;
+            if (cut_epoch_at(at, index)->lsn <= at->after) {
+                now->tips[i] = cut_epoch_at(at, index)->tip;
+                break;
+            }
+        }
+    }
+    return status;
+}
+
 static meshsync_status cut_find_lacking(struct cut_lacking *at)
 {
     struct msy_vector now;
     msy_vector_init(&now, at->tips->alloc);
     at->first = UINT64_MAX;
     meshsync_status status = msy_history_vector(at->txn, at->space, &now);
+    status = status == MESHSYNC_OK && at->epochs != NULL ? cut_skip_epochs(at, &now) : status;
     for (uint32_t i = 0; i < now.count && status == MESHSYNC_OK; i++) {
         status = cut_lacks_from(at, now.tips[i]);
     }
@@ -350,6 +411,8 @@ static meshsync_status cut_find_gaps(struct msy_cut *cut, struct msy_store_txn *
     struct msy_watermark watermark;
     meshsync_status status = msy_watermark_read(txn, space, &watermark);
     if (status == MESHSYNC_OK) {
+        at.epochs = cut->epochs;
+        at.after = cut->from > watermark.lsn ? cut->from : watermark.lsn;
         status = cut_find_lacking(&at);
     }
     if (status != MESHSYNC_OK || at.forgotten || at.first < watermark.lsn) {
@@ -406,7 +469,7 @@ meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uin
     if (status == MESHSYNC_OK && *missing == 0) {
         status = cut_find_gaps(cut, txn, space, &named);
     }
-    if (status == MESHSYNC_OK && cut->gaps.len > 0) {
+    if (status == MESHSYNC_OK && cut->gaps.len > 0 && cut->epochs == NULL) {
         status = cut_touch(cut, txn, space);
     }
     msy_vector_fini(&named);

@@ -30,6 +30,9 @@ struct msy_cut {
     uint64_t flipped; /* See msy_tag_excluded_compare(). UINT64_MAX for other cuts. */
     uint8_t tag[MSY_TAG_ID_BYTES];
     struct msy_buf excluded; /* Owned. As in struct msy_tag. */
+    /* Borrowed, and normally NULL. A caller that needs only the bounds of many cuts, without a
+     * change to the log in between, supplies an empty buffer. Each epoch is then read only once. */
+    struct msy_buf *epochs;
 };
 
 /* Initializes an empty cut. */

@@ -374,10 +374,71 @@ static void test_altered_rows_are_refused(void **state)
     kit_close(&founder);
 }
 
+/* Runs the shortest possible steps until no work remains. Returns the most operations of one. */
+static uint64_t costliest_step(struct kit *kit, struct fail_plan *plan, bool compacts)
+{
+    struct units units = {{units_enough}, 0};
+    struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
+                                      .space = kit->space,
+                                      .lsn = UINT64_MAX,
+                                      .ask_bytes = 1,
+                                      .limiter = &units.limiter};
+    uint64_t most = 0;
+    while (compacts || msy_replica_has_work(kit->machine)) {
+        plan->counted = 0;
+        if (compacts) {
+            compacts = kit_step(kit, &event).space != 0;
+        } else {
+            OK(try_work(kit, 1, NULL));
+        }
+        most = plan->counted > most ? plan->counted : most;
+    }
+    return most;
+}
+
+static void test_no_step_is_quadratic_in_tags_and_epochs(void **state)
+{
+    enum { TAGS = 300, OPERATIONS_PER_TAG = 100 };
+    static struct kit founder;
+    static struct kit lagging;
+    struct fail_plan plan = {.armed = true, .reads = true};
+    struct reports reports = {0};
+    struct expected first;
+    struct expected last;
+    struct msy_ticket ticket;
+    (void)state;
+    kit_open(&founder, 1, &plan);
+    founder.space = kit_create(&founder, msy_key_name("s")).space;
+    kit_ticket(&founder, &ticket);
+    for (size_t i = 0; i < 3; i++) {
+        OK(kit_schema(&founder, collections[i], MESHSYNC_REGISTER, 0).status);
+    }
+    kit_open(&lagging, 2, &plan);
+    join_space(&lagging, &ticket);
+    for (uint32_t i = 0; i < TAGS; i++) {
+        put_keys(&founder, 0, 1, 8);
+        create_tag(&founder, i, i == 0 ? &first : &last);
+        kit_reopen(&founder);
+        if (i == TAGS / 2) {
+            send_changes(&lagging, &founder, 0);
+        }
+    }
+    assert_in_range(costliest_step(&founder, &plan, true), 1, TAGS * OPERATIONS_PER_TAG);
+    OK(check_tag(&founder, &first));
+    OK(check_tag(&founder, &last));
+    stage_images(&lagging, &founder, &reports);
+    assert_in_range(costliest_step(&lagging, &plan, false), 1, TAGS * OPERATIONS_PER_TAG);
+    OK(check_tag(&lagging, &first));
+    kit_close(&lagging);
+    kit_close(&founder);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_altered_rows_are_refused),
-                                       cmocka_unit_test(test_cost_follows_the_difference),
-                                       cmocka_unit_test(test_random_histories)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_altered_rows_are_refused),
+        cmocka_unit_test(test_cost_follows_the_difference),
+        cmocka_unit_test(test_no_step_is_quadratic_in_tags_and_epochs),
+        cmocka_unit_test(test_random_histories)};
     return msy_crypto_init() == MESHSYNC_OK ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }
