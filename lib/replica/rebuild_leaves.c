@@ -38,6 +38,7 @@ struct exclude {
     struct msy_exclusion *marks; /* The changes in the current group that were just excluded or
                                     reinstated. */
     uint32_t marks_count, marks_cap;
+    uint64_t cleared_lsn; /* The last compacted change in the group whose CLEAR op is excluded. */
     struct exclude_path *paths;
     uint32_t paths_count, paths_cap;
     struct msy_arena arena;
@@ -162,6 +163,9 @@ static meshsync_status exclude_op(struct exclude *at, const struct msy_exclusion
                          : msy_control_is_exempt(found->collections[op->collection], said.path)) {
         return MESHSYNC_OK;
     }
+    if (said.kind == MSY_OP_CLEAR && !mark->authorized && mark->lsn < at->rewind.watermark) {
+        at->cleared_lsn = mark->lsn;
+    }
     meshsync_status status =
         exclude_add_path(at, msy_key_state(key, at->space->number, collection, said.path),
                          said.kind == MSY_OP_CLEAR);
@@ -192,6 +196,52 @@ static meshsync_status exclude_change(struct exclude *at, const struct msy_exclu
         }
         if (status == MESHSYNC_OK) {
             status = exclude_op(at, mark, found, op, collection);
+        }
+    }
+    return status;
+}
+
+/* Adds the path of an op that has no leaf although compaction has not marked it as dead. */
+static meshsync_status exclude_orphan(struct exclude *at, const struct msy_pathlog_change *found,
+                                      const struct msy_pathlog_op *op)
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    struct msy_pathlog_decoded said;
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    meshsync_bytes value;
+    uint32_t collection = 0;
+    bool dead = false;
+    msy_pathlog_read(found, op, &said);
+    meshsync_status status = msy_history_dead(txn, at->space->number, found->lsn, op->index, &dead);
+    if (status != MESHSYNC_OK || dead || said.kind == MSY_OP_ERASE || said.kind == MSY_OP_CLEAR) {
+        return status;
+    }
+    status =
+        msy_control_number(txn, at->space->number, found->collections[op->collection], &collection);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    const meshsync_bytes key = msy_key_state(bytes, at->space->number, collection, said.path);
+    status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
+    return status == MESHSYNC_E_NOT_FOUND ? exclude_add_path(at, key, false) : status;
+}
+
+/* Compaction may have deleted the leaves that a reinstated CLEAR op emptied. If the op is excluded
+ * again before it is sealed, only the log has their paths. */
+static meshsync_status exclude_orphans(struct exclude *at)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint64_t lsn = 1; lsn < at->cleared_lsn && status == MESHSYNC_OK; lsn++) {
+        struct msy_pathlog_change *found = NULL;
+        struct msy_record record;
+        status = msy_history_record_from(at->replica->txn, &lsn, &record);
+        if (status != MESHSYNC_OK || record.space != at->space->number) {
+            continue;
+        }
+        status = msy_pathlog_change(&at->rewind.pathlog, lsn, &found);
+        for (uint32_t i = 0; status == MESHSYNC_OK && found->authorized && i < found->ops_count;
+             i++) {
+            status = exclude_orphan(at, found, &found->ops[i]);
         }
     }
     return status;
@@ -363,8 +413,7 @@ static meshsync_status exclude_next(const struct exclude *at, meshsync_bytes pre
     return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
 }
 
-/* Rebuilds all leaves whose keys start with `prefix`. The rebuild adds no leaves during the scan,
- * because every path that was ever written already has a leaf. */
+/* Rebuilds all stored leaves whose keys start with `prefix`. */
 static meshsync_status exclude_below(struct exclude *at, meshsync_bytes prefix)
 {
     uint8_t key[MSY_KEY_BYTES_MAX + 1];
@@ -390,6 +439,14 @@ static int exclude_path_order(const void *a, const void *b)
     return order != 0 ? order : (int)right->below - (int)left->below;
 }
 
+/* Rebuilds a leaf that exclude_below() has missed, because compaction deleted it while empty. */
+static meshsync_status exclude_if_missing(struct exclude *at, meshsync_bytes key)
+{
+    meshsync_bytes value;
+    const meshsync_status status = msy_store_get(at->replica->txn, MSY_TABLE_STATE, key, &value);
+    return status == MESHSYNC_E_NOT_FOUND ? exclude_leaf(at, key) : status;
+}
+
 /* Rebuilds each affected leaf exactly once. */
 static meshsync_status exclude_leaves(struct exclude *at)
 {
@@ -403,6 +460,9 @@ static meshsync_status exclude_leaves(struct exclude *at)
         if (done != NULL && path->key.len >= done->key.len &&
             (done->below || path->key.len == done->key.len) &&
             memcmp(path->key.data, done->key.data, done->key.len) == 0) {
+            if (!path->below && exclude_path_order(path - 1, path) != 0) {
+                status = exclude_if_missing(at, path->key);
+            }
             continue;
         }
         done = path;
@@ -422,6 +482,7 @@ static meshsync_status exclude_part(struct exclude *at, const struct msy_exclusi
     size_t bytes = 0;
     at->marks_count = 0;
     at->paths_count = 0;
+    at->cleared_lsn = 0;
     msy_arena_reset(&at->arena);
     for (*taken = 0; *taken < count && status == MESHSYNC_OK && bytes < EXCLUDE_PART_BYTES;
          *taken += 1) {
@@ -435,6 +496,7 @@ static meshsync_status exclude_part(struct exclude *at, const struct msy_exclusi
     for (uint32_t i = 0; i < at->marks_count && status == MESHSYNC_OK; i++) {
         status = exclude_change(at, &at->marks[i]);
     }
+    status = status == MESHSYNC_OK ? exclude_orphans(at) : status;
     return status == MESHSYNC_OK ? exclude_leaves(at) : status;
 }
 

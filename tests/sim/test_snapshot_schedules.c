@@ -810,14 +810,15 @@ static void test_random_schedules(void **state)
 static void test_fixed_schedules(void **state)
 {
     static const uint64_t seeds[] = {
-        21,   445,      /* A join counted an excluded increment of the old copy's snapshot twice. */
-        157,            /* A revoked device that joined again showed its own excluded writes. */
-        24,   118, 285, /* A tag was rewound over changes that came with an image. */
-        229,            /* A tag was not fetched after a compacted change was reinstated. */
-        258,  479,      /* A tag lost its data while its own change was excluded. */
-        156,            /* An empty leaf stayed after its last writer was reinstated. */
-        5139,           /* An install judged a signer by a decision outside its cut. */
-        5361,           /* A swap came between reading a version and committing its tag. */
+        21,    445, /* A join counted an excluded increment of the old copy's snapshot twice. */
+        157,        /* A revoked device that joined again showed its own excluded writes. */
+        24,    118, 285, /* A tag was rewound over changes that came with an image. */
+        229,             /* A tag was not fetched after a compacted change was reinstated. */
+        258,   479,      /* A tag lost its data while its own change was excluded. */
+        156,             /* An empty leaf stayed after its last writer was reinstated. */
+        5139,            /* An install judged a signer by a decision outside its cut. */
+        5361,            /* A swap came between reading a version and committing its tag. */
+        26235, /* A value stayed hidden when it was reinstated together with an earlier clear. */
     };
     bool passed = true;
     (void)state;
@@ -825,6 +826,56 @@ static void test_fixed_schedules(void **state)
         passed = passes(seeds[i], false) && passed;
     }
     assert_true(passed);
+}
+
+static void write_field(uint32_t node, const char *key, enum write what)
+{
+    const meshsync_bytes parts[] = {msy_key_name("k"), msy_key_name(key)};
+    const meshsync_path path = {parts, what == CLEAR ? 1 : 2};
+    const meshsync_value value = {.type = MESHSYNC_VALUE_INT, .integer = ++run.values};
+    meshsync_txn *txn = NULL;
+    MUST(meshsync_txn_begin(club_space(node), &txn, &fleet.error));
+    MUST(what == PUT ? meshsync_txn_put(txn, "b", &path, &value, NULL, &fleet.error)
+                     : meshsync_txn_delete(txn, "b", &path, NULL, &fleet.error));
+    MUST(meshsync_txn_commit(txn, NULL, NULL, &fleet.error));
+}
+
+static void meet(uint32_t a, uint32_t b)
+{
+    fleet_heal((const uint32_t[]){a, b}, 2);
+    (void)check(a);
+    (void)check(b);
+}
+
+/* The watermark passes a clear that is authorized but not sealed. The leaves that it has emptied
+ * are needed once it is excluded again. Random schedules hardly ever get here. */
+static void test_a_reinstated_clear_is_excluded_again(void **state)
+{
+    (void)state;
+    fleet.seed = 1;
+    fleet.networked = false;
+    if (setjmp(fleet.failed) != 0) {
+        fail();
+    }
+    set_up();
+    write_field(A, "1", PUT);
+    write_field(A, "", CLEAR); /* Makes compaction look for empty leaves. */
+    write_field(A, "0", PUT);
+    meet(A, B);
+    write_field(B, "", CLEAR);
+    for (uint32_t admin = 0; admin < ADMINS; admin++) {
+        MUST(meshsync_access_revoke(club_space(admin), club_key_of(B), MESHSYNC_REVOKE_DEVICE,
+                                    &fleet.error));
+    }
+    meet(A, B);
+    sign(A);
+    grant(A, B, false);
+    discard(A, DISCARD_OTHERS, 0);
+    assert_int_equal(check(A).cells[FOLD_FIELDS], 0);
+    meet(A, F);
+    assert_int_not_equal(check(A).cells[FOLD_FIELDS], 0);
+    verify(A);
+    meshsync_sim_free(club);
 }
 
 int main(int argc, char **argv)
@@ -837,6 +888,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest chosen[] = {
         {"test_random_schedules", test_random_schedules, NULL, club_tell_seed, &seeds}};
     const struct CMUnitTest others[] = {
+        cmocka_unit_test(test_a_reinstated_clear_is_excluded_again),
         cmocka_unit_test_teardown(test_fixed_schedules, club_tell_seed),
         {"test_networked_schedules", test_random_schedules, NULL, club_tell_seed, &networked}};
     if (argc == 4 && (strcmp(argv[1], "direct") == 0 || strcmp(argv[1], "networked") == 0)) {
