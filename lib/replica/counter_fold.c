@@ -3,6 +3,7 @@
 #include "replica/counter_fold.h"
 
 #include "base/error.h"
+#include "base/path_encoding.h"
 #include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/repair_state.h"
@@ -260,6 +261,38 @@ meshsync_status msy_fold_upgrade(struct msy_replica *replica, struct msy_space_s
     return status;
 }
 
+/* A filter for the keys of one slice of an install. It lets few other keys pass. */
+enum { FOLD_FILTER_BYTES = 2048 };
+
+static uint32_t fold_key_bit(meshsync_bytes path)
+{
+    return msy_crc32c(0, path.data, msy_path_first_bytes(path)) % (8 * FOLD_FILTER_BYTES);
+}
+
+static bool fold_wants(const void *filter, meshsync_bytes path)
+{
+    const uint32_t bit = fold_key_bit(path);
+    return (((const uint8_t *)filter)[bit / 8] >> bit % 8 & 1) != 0;
+}
+
+/* An install derives a change in slices, none of which should index all of its ops. */
+static meshsync_status fold_filter(struct fold *at, const struct msy_change *slice)
+{
+    uint8_t *filter = (uint8_t *)msy_arena_take(&at->replica->set.arena, FOLD_FILTER_BYTES);
+    if (filter == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memset(filter, 0, FOLD_FILTER_BYTES);
+    for (uint32_t i = 0; i < slice->ops_count; i++) {
+        if (slice->ops[i].kind == MSY_OP_RESET) {
+            const uint32_t bit = fold_key_bit(slice->ops[i].path);
+            filter[bit / 8] |= (uint8_t)(1U << bit % 8);
+        }
+    }
+    msy_pathlog_filter(&at->rewind.pathlog, fold_wants, filter);
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_fold_change(struct msy_replica *replica, struct msy_space_state *space,
                                 const struct msy_change *change)
 {
@@ -278,6 +311,7 @@ meshsync_status msy_fold_change(struct msy_replica *replica, struct msy_space_st
     }
     meshsync_status status =
         msy_rewind_init(&at.rewind, replica->alloc, replica->txn, space->number);
+    status = status == MESHSYNC_OK && space->hidden ? fold_filter(&at, change) : status;
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
         struct msy_ws_leaf *leaf = NULL;
         if (change->ops[i].kind == MSY_OP_RESET) {

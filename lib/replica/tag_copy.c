@@ -275,9 +275,12 @@ meshsync_status msy_tag_release_some(struct msy_tag_job *job, struct msy_space_s
         return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
     }
     job->replica->worked = true;
-    for (uint32_t i = 0; i < MSY_TAG_UNIT_ROWS && status == MESHSYNC_OK; i++) {
+    size_t bytes = 0;
+    for (uint32_t i = 0;
+         i < MSY_TAG_UNIT_ROWS && bytes < MSY_TAG_UNIT_BYTES && status == MESHSYNC_OK; i++) {
         status = msy_archive_next(txn, &job->release_row, 5, &value);
         if (status == MESHSYNC_OK) {
+            bytes += value.len;
             status = msy_archive_edit(txn, &job->release_row, &edit, &job->scratch);
             status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
         }

@@ -196,9 +196,12 @@ static meshsync_status fetch_drop(struct msy_tag_job *job, uint32_t space)
     msy_put_be32(number, space);
     msy_archive_below(&key, MSY_NAME_ROW_TAG_STAGED, msy_bytes(number, sizeof number));
     job->replica->worked = true;
-    for (uint32_t i = 0; i < MSY_TAG_UNIT_PATHS && status == MESHSYNC_OK; i++) {
+    size_t bytes = 0;
+    for (uint32_t i = 0;
+         i < MSY_TAG_UNIT_PATHS && bytes < MSY_TAG_UNIT_BYTES && status == MESHSYNC_OK; i++) {
         status = msy_archive_next(txn, &key, 5, &value);
         if (status == MESHSYNC_OK) {
+            bytes += value.len;
             status = msy_store_del(txn, MSY_TABLE_NAMES, msy_bytes(key.bytes, key.len));
         }
     }

@@ -181,6 +181,9 @@ static meshsync_status digest_add_path(struct digest_walk *walk)
     return status;
 }
 
+/* Reading an archived value verifies its checksums, so a call also ends after this many bytes. */
+enum { DIGEST_READ_BYTES_MAX = 1 << 20 };
+
 meshsync_status msy_tag_sum_some(struct msy_tag_source *source, struct msy_tag_position *position,
                                  uint32_t paths_max, struct msy_tag_sum *sum)
 {
@@ -189,9 +192,14 @@ meshsync_status msy_tag_sum_some(struct msy_tag_source *source, struct msy_tag_p
     struct digest_walk *const user = &walk;
     meshsync_status status =
         msy_access_totals(log->txn, log->space, digest_has, &user, &walk.totals);
-    for (uint32_t i = 0; i < paths_max && status == MESHSYNC_OK; i++) {
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < paths_max && bytes < DIGEST_READ_BYTES_MAX && status == MESHSYNC_OK;
+         i++) {
         status = msy_source_next(source, NULL, position);
         status = status == MESHSYNC_OK ? digest_add_path(&walk) : status;
+        for (uint32_t k = 0; k < source->items_count; k++) {
+            bytes += source->items[k].bytes.len;
+        }
     }
     if (status == MESHSYNC_E_END) {
         digest_end_collection(sum);

@@ -433,12 +433,36 @@ static void test_no_step_is_quadratic_in_tags_and_epochs(void **state)
     kit_close(&founder);
 }
 
+static void test_large_values_are_released_a_few_at_a_time(void **state)
+{
+    enum { KEYS = 40, VALUE_BYTES = 4000 };
+    static struct kit kit;
+    struct expected tag;
+    struct msy_ticket ticket;
+    (void)state;
+    found_space(&kit, 3, &ticket);
+    put_keys(&kit, 0, KEYS, VALUE_BYTES);
+    create_tag(&kit, 0, &tag);
+    put_keys(&kit, 0, KEYS, 1);
+    compact(&kit);
+    delete_tag(&kit, &tag);
+    assert_true(archive_bytes(&kit) > (size_t)KEYS * VALUE_BYTES);
+    while (msy_replica_has_work(kit.machine)) {
+        const size_t before = archive_bytes(&kit);
+        OK(try_work(&kit, 1, NULL));
+        assert_in_range(before - archive_bytes(&kit), 0, 8 * VALUE_BYTES);
+    }
+    assert_int_equal(archive_bytes(&kit), 0);
+    kit_close(&kit);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_altered_rows_are_refused),
         cmocka_unit_test(test_cost_follows_the_difference),
         cmocka_unit_test(test_no_step_is_quadratic_in_tags_and_epochs),
+        cmocka_unit_test(test_large_values_are_released_a_few_at_a_time),
         cmocka_unit_test(test_random_histories)};
     return msy_crypto_init() == MESHSYNC_OK ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }
