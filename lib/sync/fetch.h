@@ -41,6 +41,8 @@ struct msy_fetch_channel {
     struct msy_pull pull;
     struct msy_pruned_set pruned; /* Devices whose changes we asked the peer not to push. */
     struct msy_gap gap;
+    bool image_metered;        /* True if image_again_ms only awaits new metering limits. */
+    bool told_busy, peer_busy; /* The last MSY_PAGE_BUSY or IDLE that was sent, and received. */
     struct msy_tags_channel tags;
     uint32_t fruitless; /* Number of consecutive streams that brought nothing new. */
     bool asked_hidden;  /* True if the peer could not see our vector at our last WANT. */

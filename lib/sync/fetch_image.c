@@ -145,7 +145,7 @@ static bool download_is_needed(struct msy_mesh *mesh, const struct msy_mesh_spac
 static bool download_may_ask(struct msy_mesh *mesh, struct msy_mesh_space *space,
                              const struct msy_mesh_link *link, const struct msy_channel *channel)
 {
-    const uint64_t at_ms = msy_pace_metered_may_request(mesh, link)
+    const uint64_t at_ms = msy_pace_metered_allows(mesh, link)
                                ? channel->fetch->image_again_ms
                                : mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX;
     if (at_ms > mesh->now_ms) {
@@ -413,7 +413,8 @@ meshsync_status msy_fetch_on_image(struct msy_mesh *mesh, struct msy_mesh_link *
     }
     if (current && message.status == MSY_IMAGE_STATUS_METERED) {
         msy_pace_metered_pause(mesh, link);
-        channel->fetch->image_again_ms = mesh->now_ms + MSY_WANT_BACKOFF_MS_MIN;
+        channel->fetch->image_metered = true;
+        channel->fetch->image_again_ms = mesh->now_ms + MSY_IMAGE_BACKOFF_MS_MAX;
     } else if (current) {
         download_back_off(mesh, channel);
     }

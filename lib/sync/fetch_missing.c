@@ -746,6 +746,7 @@ void msy_want_swapped(struct msy_mesh *mesh, struct msy_mesh_space *space, uint3
     msy_fetch_parallel_free(mesh, space);
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
         msy_gap_clear(channel);
+        msy_pace_metered_resume(link);
         channel->fetch->synced = false;
         channel->fetch->fruitless = 0;
     }

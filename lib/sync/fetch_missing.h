@@ -66,6 +66,11 @@ void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t 
 void msy_want_swapped(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t old);
 /* Returns true if the channel has caught up, as of the last msy_want_update_status(). */
 bool msy_want_is_synced(const struct msy_channel *channel);
+/* Returns true while a snapshot or a tag is on its way from the peer into the store. */
+bool msy_want_is_busy(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                      const struct msy_mesh_link *link, const struct msy_channel *channel);
+/* Returns true if the peer has said the same of itself. Only a metered node is told. */
+bool msy_want_peer_is_busy(const struct msy_channel *channel);
 /* Returns true if the space has no wanted tips, and the replica is not processing any batch of the
  * space. */
 bool msy_want_is_idle(const struct msy_mesh_space *space);

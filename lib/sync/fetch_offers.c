@@ -155,7 +155,7 @@ static void offer_request(struct msy_mesh *mesh, const struct msy_mesh_space *sp
     struct msy_get_image get = {.kind = MSY_GET_CERTIFICATE, .name = offer->id};
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
         if (msy_snapshot_ids_have(msy_buf_bytes(&channel->fetch->held), offer->id) &&
-            msy_pace_metered_may_request(mesh, link) &&
+            msy_pace_metered_allows(mesh, link) &&
             (chosen == NULL || (chosen->number <= offer->link && link->number > offer->link))) {
             chosen = link;
             get.channel = channel->ours;
@@ -270,10 +270,15 @@ static void offers_reopen(struct msy_mesh *mesh, struct msy_mesh_space *space, c
 void msy_offers_again(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < link->channels_count && link->state == MSY_LINK_LIVE; i++) {
-        const struct msy_channel *channel = link->channels[i];
+        struct msy_channel *channel = link->channels[i];
         struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+        if (channel->fetch->image_metered) {
+            channel->fetch->image_metered = false;
+            channel->fetch->image_again_ms = 0;
+        }
+        msy_fetch_tags_again(channel);
         if (space != NULL && msy_channel_is(channel, MSY_DIR_IN) &&
-            space->fetch->offers_count > 0) {
+            (space->fetch->offers_count > 0 || space->fetch->tags.fetches)) {
             msy_offers_due(mesh, space);
         }
     }
@@ -373,6 +378,5 @@ bool msy_offers_are_busy(const struct msy_mesh_space *space, const struct msy_me
         const struct msy_offer *offer = &space->fetch->offers[i];
         busy = offer->link == link->number || offer->submit != 0;
     }
-    return busy || download->in_flight > 0 || space->fetch->tags.asked ||
-           space->fetch->tags.submitted;
+    return busy || download->in_flight > 0;
 }

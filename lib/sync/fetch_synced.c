@@ -18,7 +18,32 @@ static bool want_awaits_snapshot(const struct msy_mesh *mesh, const struct msy_m
     return space->fetch->unreconciled || msy_fetch_image_is_pending(space) ||
            (answers & MSY_ANSWER_BIT(NEEDS_IMAGE)) != 0 ||
            ((answers & MSY_ANSWER_BIT(NONE)) != 0 && !channel->fetch->synced &&
-            msy_pace_metered_may_request(mesh, link));
+            msy_pace_metered_allows(mesh, link));
+}
+
+bool msy_want_is_busy(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                      const struct msy_mesh_link *link, const struct msy_channel *channel)
+{
+    return msy_offers_are_busy(space, link) || msy_fetch_tags_are_busy(mesh, space, link, channel);
+}
+
+bool msy_want_peer_is_busy(const struct msy_channel *channel)
+{
+    return channel->fetch->peer_busy && msy_channel_is(channel, MSY_DIR_IN);
+}
+
+/* A metered peer ends its sync round when the link falls silent, as it does while this node installs an image or checks a tag. So tell the peer whether more requests will follow. */
+static void want_tell_busy(struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                           struct msy_mesh_link *link, struct msy_channel *channel)
+{
+    const bool busy = link->peer_heartbeat_ms > 0 &&
+                      (link->features & MSY_FEATURE_SNAPSHOTS) != 0 &&
+                      msy_want_is_busy(mesh, space, link, channel);
+    if (busy != channel->fetch->told_busy) {
+        const struct msy_tag_page page = {.type = busy ? MSY_PAGE_BUSY : MSY_PAGE_IDLE};
+        channel->fetch->told_busy = busy;
+        msy_session_wrote(mesh, link, msy_message_put_tag(&link->plain, channel->ours, &page));
+    }
 }
 
 void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space)
@@ -54,6 +79,7 @@ void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space)
             }
         }
         channel->fetch->synced = synced;
+        want_tell_busy(mesh, space, link, channel);
     }
 }
 

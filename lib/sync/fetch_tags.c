@@ -72,7 +72,24 @@ bool msy_fetch_tags_awaited(struct msy_mesh *mesh, struct msy_mesh_space *space,
         msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
     }
     return tags->proves || (tags->fetches && !channel->fetch->tags.exhausted &&
-                            msy_pace_metered_may_request(mesh, link));
+                            msy_pace_metered_allows(mesh, link));
+}
+
+bool msy_fetch_tags_are_busy(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                             const struct msy_mesh_link *link, const struct msy_channel *channel)
+{
+    const struct msy_tags_space *tags = &space->fetch->tags;
+    const struct msy_tags_channel *peer = &channel->fetch->tags;
+    return tags->asked || tags->submitted || tags->proves ||
+           (tags->fetches && msy_channel_is(channel, MSY_DIR_IN) && !peer->exhausted &&
+            !peer->metered && msy_pace_metered_allows(mesh, link));
+}
+
+void msy_fetch_tags_again(struct msy_channel *channel)
+{
+    struct msy_tags_channel *peer = &channel->fetch->tags;
+    peer->again_ms = peer->again_ms == MSY_NEVER ? MSY_NEVER : 0;
+    peer->metered = false;
 }
 
 /* Passes a page to the replica. */
@@ -193,7 +210,7 @@ static void tags_choose(struct msy_mesh *mesh, struct msy_mesh_space *space, str
         (void)tags_renew(space, link, channel);
         if (!tags_next(plan->table, peer->passed, &wanted)) {
             tags_end_round(mesh, peer);
-        } else if (peer->again_ms <= mesh->now_ms && !msy_pace_metered_may_request(mesh, link)) {
+        } else if (peer->again_ms <= mesh->now_ms && !msy_pace_metered_allows(mesh, link)) {
             peer->again_ms = mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX;
         } else if (peer->again_ms <= mesh->now_ms &&
                    (plan->channel == NULL || link->number == space->fetch->tags.link)) {
@@ -283,6 +300,10 @@ meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *li
         return msy_serve_tag(mesh, link, number, &page);
     }
     const meshsync_status status = msy_channel_slot(link, number, MSY_DIR_IN, &channel);
+    if (channel != NULL && page.type >= MSY_PAGE_BUSY) {
+        channel->fetch->peer_busy = page.type == MSY_PAGE_BUSY;
+        return status;
+    }
     struct msy_mesh_space *space = channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
     struct msy_tags_space *tags = space != NULL ? &space->fetch->tags : NULL;
     if (tags == NULL || !tags->asked || tags->link != link->number || tags->serial != page.serial) {
@@ -291,7 +312,10 @@ meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *li
     struct msy_tags_channel *peer = &channel->fetch->tags;
     tags->asked = false;
     msy_pace_metered_got(link, page.rows.len);
-    if (page.type == MSY_PAGE_LATER) {
+    peer->metered = page.type == MSY_PAGE_METERED;
+    if (peer->metered) {
+        peer->again_ms = mesh->now_ms + MSY_TAG_BACKOFF_MS_MAX;
+    } else if (page.type == MSY_PAGE_LATER) {
         tags_delay(mesh, tags, peer);
     } else if (page.type == MSY_PAGE_LIMITED) {
         peer->again_ms = mesh->now_ms + MSY_TAG_LIMITED_MS;

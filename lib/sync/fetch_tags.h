@@ -16,6 +16,7 @@ struct msy_tags_channel {
     uint64_t again_ms; /* The peer is not asked before this time. */
     bool sent;         /* True if the peer has sent a whole tag in this round. */
     bool exhausted;    /* True if the peer has none of the tags that are still wanted. */
+    bool metered;      /* True if metering held back the last reply. */
 };
 
 struct msy_tags_space {
@@ -36,11 +37,16 @@ void msy_fetch_tags_load(struct msy_mesh *mesh, struct msy_store_txn *txn,
 /* Sends the next request, if one is due. */
 meshsync_status msy_fetch_tags_due(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_space *space);
-/* Handles a TAG message, which is a request or a reply. */
+/* Handles a TAG message, which is a request, a reply or a notice. */
 meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  meshsync_bytes content);
 /* Returns true while the peer may still supply a tag. Has a new peer asked. */
 bool msy_fetch_tags_awaited(struct msy_mesh *mesh, struct msy_mesh_space *space,
                             const struct msy_mesh_link *link, struct msy_channel *channel);
+/* Returns true while a tag is on its way into the store, or the peer is about to be asked. */
+bool msy_fetch_tags_are_busy(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                             const struct msy_mesh_link *link, const struct msy_channel *channel);
+/* Ends the pause before the next request. Call this when the metering limits have changed. */
+void msy_fetch_tags_again(struct msy_channel *channel);
 
 #endif

@@ -107,10 +107,13 @@ bool msy_pace_metered_is_round(const struct msy_mesh *mesh, const struct msy_mes
 
 bool msy_pace_metered_may_request(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    if (link->pace->terms.paused_ms != 0 &&
-        mesh->now_ms - link->pace->terms.paused_ms < MSY_METERED_ASK_MS) {
-        return false;
-    }
+    const uint64_t paused_ms = link->pace->terms.paused_ms;
+    return (paused_ms == 0 || mesh->now_ms - paused_ms >= MSY_METERED_ASK_MS) &&
+           msy_pace_metered_allows(mesh, link);
+}
+
+bool msy_pace_metered_allows(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
     if (mesh->metered == MESHSYNC_METERED_NOT || msy_pace_metered_is_round(mesh, link)) {
         return true;
     }

@@ -78,7 +78,9 @@ void msy_pace_metered_pause(const struct msy_mesh *mesh, struct msy_mesh_link *l
 void msy_pace_metered_cut(struct msy_mesh_link *link);
 /* Returns true if it is this peer's turn in a sync round. */
 bool msy_pace_metered_is_round(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
-/* Returns true if the metering state allows requesting changes from the peer. */
+/* Returns true if this node's metering mode allows requests to the peer. */
+bool msy_pace_metered_allows(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
+/* The same for changes, whose requests may also be paused. */
 bool msy_pace_metered_may_request(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
 
 #endif

@@ -53,7 +53,7 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
         const bool one_way = channel->state == MSY_CHANNEL_INBOUND ||      /* We cannot send. */
                              channel->refused == MESHSYNC_REFUSAL_PENDING; /* The peer cannot
                                                                               send. */
-        round->more = round->more || one_way ||
+        round->more = round->more || one_way || msy_want_peer_is_busy(channel) ||
                       (msy_channel_is(channel, MSY_DIR_IN) && !msy_want_is_synced(channel));
     }
     link->pace->terms.out_bytes = 0;
@@ -95,9 +95,9 @@ static bool round_turn_complete(struct msy_mesh *mesh, const struct msy_mesh_lin
     for (uint32_t i = 0; i < link->channels_count && complete; i++) {
         const struct msy_channel *channel = link->channels[i];
         const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-        complete = (space == NULL || !msy_offers_are_busy(space, link)) &&
-                   !msy_serve_image_is_active(channel) && !channel->serving && !channel->fetching &&
-                   msy_submit_is_idle(channel) &&
+        complete = (space == NULL || !msy_want_is_busy(mesh, space, link, channel)) &&
+                   !msy_want_peer_is_busy(channel) && !msy_serve_image_is_active(channel) &&
+                   !channel->serving && !channel->fetching && msy_submit_is_idle(channel) &&
                    (!msy_channel_is(channel, MSY_DIR_IN) || channel->vector_known);
     }
     return complete;

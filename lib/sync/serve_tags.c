@@ -21,10 +21,14 @@ meshsync_status msy_serve_tag(struct msy_mesh *mesh, struct msy_mesh_link *link,
         return status; /* The peer asks again. */
     }
     msy_buf_init(&rows, mesh->alloc, MSY_ITEM_BYTES_MAX + 2 * MSY_TAG_PAGE_BYTES);
-    page->type = mesh->ports.tag_serve != NULL ? MSY_PAGE_LIMITED : MSY_PAGE_UNAVAILABLE;
-    if (mesh->ports.tag_serve != NULL && msy_pace_metered_may(mesh, link, MSY_RANK_BULK) &&
-        msy_serve_may(mesh, link, MSY_RATE_BULK) &&
-        (status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn)) == MESHSYNC_OK) {
+    page->type = MSY_PAGE_LIMITED;
+    if (mesh->ports.tag_serve == NULL) {
+        page->type = MSY_PAGE_UNAVAILABLE;
+    } else if (!msy_pace_metered_may(mesh, link, MSY_RANK_BULK)) {
+        page->type = MSY_PAGE_METERED;
+        msy_pace_metered_cut(link);
+    } else if (msy_serve_may(mesh, link, MSY_RATE_BULK) &&
+               (status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn)) == MESHSYNC_OK) {
         status = mesh->ports.tag_serve(txn, channel->space, page, MSY_TAG_PAGE_BYTES, &rows);
     }
     msy_store_abort(txn);

@@ -231,9 +231,8 @@ bool msy_tag_page_parse(meshsync_bytes bytes, struct msy_tag_page *page)
     uint8_t base = 0;
     memset(page, 0, sizeof *page);
     msy_cursor_init(&cursor, bytes);
-    if (!msy_cursor_u8(&cursor, &type) || type > MSY_PAGE_UNAVAILABLE ||
-        !msy_cursor_u8(&cursor, &base) || base > MSY_BASE_OWN ||
-        !msy_cursor_copy(&cursor, page->tag, sizeof page->tag) ||
+    if (!msy_cursor_u8(&cursor, &type) || type > MSY_PAGE_IDLE || !msy_cursor_u8(&cursor, &base) ||
+        base > MSY_BASE_OWN || !msy_cursor_copy(&cursor, page->tag, sizeof page->tag) ||
         (base == MSY_BASE_TAG && !msy_cursor_copy(&cursor, page->base_tag, sizeof page->tag)) ||
         !msy_cursor_varint(&cursor, &page->serial) ||
         !item_field(&cursor, MSY_TAG_POSITION_BYTES_MAX, &page->after) ||

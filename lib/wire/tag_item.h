@@ -82,9 +82,12 @@ enum msy_page_type {
     MSY_PAGE_REQUEST = 0,
     MSY_PAGE_MORE = 1,
     MSY_PAGE_LAST = 2,
-    MSY_PAGE_LATER = 3,      /* The sender may be able to send the tag soon. */
-    MSY_PAGE_LIMITED = 4,    /* A rate limit, a quota or metering holds the rows back. */
-    MSY_PAGE_UNAVAILABLE = 5 /* The sender cannot read the tag. */
+    MSY_PAGE_LATER = 3,       /* The sender may be able to send the tag soon. */
+    MSY_PAGE_LIMITED = 4,     /* A rate limit or a quota holds the rows back. */
+    MSY_PAGE_UNAVAILABLE = 5, /* The sender cannot read the tag. */
+    MSY_PAGE_METERED = 6,     /* Metering holds the rows back until the limits change. */
+    MSY_PAGE_BUSY = 7,        /* The sender is catching up, and will make further requests. */
+    MSY_PAGE_IDLE = 8         /* The sender is no longer busy. */
 };
 
 /* What a tag has at the paths for which no row is sent. */

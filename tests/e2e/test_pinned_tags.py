@@ -170,7 +170,31 @@ def undos_before_version_3(checks, place):
                  ["7\n"] * 2, "repeating the undo corrects them")
 
 
+def sync_rounds(checks, place):
+    """`sync` carries a snapshot, the later changes and the tags, in either direction."""
+    laptop, hub, phone = map(place.node, ("laptop", "hub", "phone"))
+    must(checks, laptop, "space", "create", "lab")
+    must(checks, laptop, "collection", "lab", "notes", "--type", "register")
+    ticket = laptop.json("space", "invite", "lab").one()["ticket"]
+    for node in (hub, phone):
+        must(checks, node, "space", "join", "-", data=ticket + "\n")
+    for tag in ("v1", "v2", "v3"):
+        write(checks, laptop, *(put(str(key), os.urandom(20).hex()) for key in range(1500)))
+        must(checks, laptop, "tag", "lab", tag)
+    compact(checks, laptop)
+    write(checks, laptop, put("last", "1"))
+    checks.that(hub.start(), "the hub runs")
+    for node, receiver in ((laptop, hub), (phone, phone)):
+        rounds = next((count for count in range(1, 30) if not node.json(
+            "sync", "--peer", hub.address(), "--budget", "150kB").one()["more"]), 0)
+        checks.that(rounds > 2, "the rounds keep to their budget, and finish", rounds)
+        must(checks, receiver, "get", "lab", "notes", "last")
+        must(checks, receiver, "tag", "lab", "v1", "--check")
+
+
 def test(checks):
+    with Place("pinned-sync") as place:
+        sync_rounds(checks, place)
     with Place("pinned-undo") as place:
         for compacting in range(3):
             concurrent_undos(checks, place, compacting)
