@@ -46,6 +46,11 @@ static meshsync_status seal_look(struct msy_replica *replica, struct msy_space_s
     const bool asks = (changed && (seal->opened || space->controls > 1)) || (ticks && seal->retry);
     const bool named =
         ticks && seal->named && (seal->changes != space->changes || seal->since.merge_ms != 0);
+    if (status == MESHSYNC_OK && ticks && seal->retry) {
+        uint64_t stubs = 0;
+        status = msy_sign_unsealed_stubs(replica, space, &stubs);
+        seal->considers = seal->considers || stubs != 0;
+    }
     seal->retry = !seal->opened || (seal->retry && !ticks);
     seal->opened = true;
     seal->controls = space->controls;

@@ -267,6 +267,41 @@ static meshsync_status sign_must_merge(struct msy_replica *replica, struct msy_s
     return status;
 }
 
+meshsync_status msy_sign_unsealed_stubs(struct msy_replica *replica, struct msy_space_state *space,
+                                        uint64_t *lsn)
+{
+    struct msy_watermark watermark = {.lsn = 0};
+    uint64_t sealed = 0;
+    *lsn = 0;
+    meshsync_status status = msy_watermark_read(replica->txn, space->number, &watermark);
+    if (status != MESHSYNC_OK || watermark.past == 0) {
+        return status;
+    }
+    status = msy_sign_sealed_lsn(replica, space, &sealed);
+    /* Stubs from a peer raised only `past`, which installing a snapshot does too. */
+    if (status == MESHSYNC_OK && (sealed == 1 || sealed < watermark.lsn)) {
+        *lsn = sealed == 1 ? watermark.past : watermark.lsn - 1;
+    }
+    return status;
+}
+
+/* Asks the administrators to seal stubs. Only stubs from before an upgrade lack a checkpoint. */
+static meshsync_status sign_request_for_stubs(struct msy_replica *replica,
+                                              struct msy_space_state *space)
+{
+    const struct msy_checkpoints in = msy_seal_context(replica, space);
+    uint64_t stubs = 0;
+    uint64_t checkpoint = 0;
+    meshsync_status status = msy_sign_unsealed_stubs(replica, space, &stubs);
+    if (status != MESHSYNC_OK || stubs == 0 || space->row.left || space->seal.signed_lsn != 0) {
+        return status;
+    }
+    status = msy_checkpoint_last(&in, &checkpoint, NULL);
+    return status == MESHSYNC_OK && checkpoint == 0
+               ? msy_checkpoint_request(replica, space, 1, replica->lsn_last + 1, 1)
+               : status;
+}
+
 meshsync_status msy_sign_is_requested(struct msy_replica *replica, struct msy_space_state *space,
                                       enum msy_signer_role role, bool *due)
 {
@@ -274,8 +309,11 @@ meshsync_status msy_sign_is_requested(struct msy_replica *replica, struct msy_sp
     uint64_t checkpoint = 0;
     uint64_t sealed = 0;
     uint64_t until = 0;
+    uint64_t stubs = 0;
     *due = false;
     meshsync_status status = msy_checkpoint_last(&in, &checkpoint, NULL);
+    status = status == MESHSYNC_OK ? msy_sign_unsealed_stubs(replica, space, &stubs) : status;
+    checkpoint = stubs > checkpoint ? stubs : checkpoint;
     if (role == MSY_SIGNER_NAMED && space->erasure_lsn > checkpoint) {
         checkpoint = space->erasure_lsn;
     }
@@ -325,6 +363,8 @@ meshsync_status msy_sign_unasked(struct msy_replica *replica, struct msy_space_s
     }
     if (status == MESHSYNC_OK && until != 0) {
         status = sign_start(replica, space, until, &busy);
+    } else if (status == MESHSYNC_OK) {
+        status = sign_request_for_stubs(replica, space);
     }
     space->seal.retry = busy;
     return status;

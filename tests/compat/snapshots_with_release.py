@@ -75,9 +75,33 @@ def old_hub_has_compacted(checks, place, program):
     old.stop()
     old.program = MESHNODE
     checks.that(old.start(listen=[address]), "the hub is updated")
-    checks.equal(old.run("space", "compact", "s").code, 0, "and signs a snapshot")
     checks.that(converged((new, old), "s", 60), "the newcomer catches up")
     checks.equal(needs_update(new), None, "and no longer reports the hub")
+
+
+def updated_hub_serves_unasked(checks, place, program, case):
+    """Release 0.2 wrote no checkpoint in these cases, so only the stubs call for a snapshot."""
+    founder, hub, late = (place.node(f"{case} {name}") for name in ("founder", "hub", "late"))
+    founder.program = hub.program = program
+    create(checks, founder, hub, *(() if case == "alone" else ("--version", "1")))
+    if case != "upgraded":
+        compact(checks, founder)
+    checks.that(hub.start(peers=[founder.address()]) and converged((founder, hub), "s", 60), case)
+    if case == "upgraded":
+        checks.that(until(lambda: hub.run("put", "s", "c", "k", "v", "--ack", "1").code == 0
+                          and hub.json("space", "compact", "s").one()["changes"], 60), "compacted")
+        checks.equal(founder.run("space", "upgrade", "s").code, 0, "the space is upgraded")
+        checks.that(converged((founder, hub), "s", 60), "on both nodes")
+    for node in (founder, hub):
+        node.stop()
+        node.program = MESHNODE
+    late.run("space", "join", "-", data=founder.run("space", "invite", "s").out)
+    apart = ("--exchange", "none", "--no-remember")
+    checks.that(hub.start(extra=apart) and late.start(peers=[hub.address()], extra=apart)
+                and founder.start(listen=(), peers=[hub.address()], extra=apart), "all run")
+    checks.that(converged((founder, hub, late), "s", 60), f"{case}: the newcomer catches up")
+    for node in (founder, hub, late):
+        node.stop()
 
 
 def default_space(checks, place, program):
@@ -153,6 +177,8 @@ def test(checks):
         if release != "0.1":  # Release 0.1 cannot compact.
             old_hub_has_compacted(checks, place, program)
             updated_stores_lose_their_stubs(checks, place, program)
+            for case in ("alone", "upgraded"):
+                updated_hub_serves_unasked(checks, place, program, case)
 
 
 if __name__ == "__main__":
