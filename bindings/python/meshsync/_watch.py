@@ -18,6 +18,7 @@ from ._values import from_us
 _KINDS = {**OP_KINDS, 20: "peer_up", 21: "peer_down", 22: "synced", 23: "alarm", 24: "overflow",
           26: "mapped", 27: "unmapped", 28: "member", 31: "held"}
 _FIRST_NODE_EVENT = 20  # Event types with lower numbers report writes.
+_OVERFLOW = 24
 _SLICE_MS = 100
 
 
@@ -39,6 +40,9 @@ class Event(NamedTuple):
 class Watch(Iterator[Event], AsyncIterator[Event]):
     """An endless iterator over events, in causal order.
 
+    An event of the kind "overflow" has no key. It means that writes were missed or have lost their
+    effect, as after compaction or a revocation, so read the data again.
+
     To stop, break out of the loop or call close() from another thread.
     """
 
@@ -58,7 +62,9 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
         """Return the next event that passes the filter, or None after `wait_ms`."""
         while (found := self._queue.next(wait_ms, self._tables)) is not None:
             number, table, (key, value), device, hlc, version, cursor, local, _, _ = found
-            if number >= _FIRST_NODE_EVENT:
+            if number == _OVERFLOW and cursor:  # Without a cursor, only node events were missed.
+                self.cursor, table = cursor, None
+            elif number >= _FIRST_NODE_EVENT:
                 if not self._node_events:
                     continue
             else:

@@ -5,6 +5,7 @@ import asyncio
 import json
 import logging
 import threading
+import time
 from datetime import timedelta
 from pathlib import Path
 
@@ -164,3 +165,27 @@ def test_log(tmp_path):
     finally:
         logger.removeHandler(handler)
         logger.setLevel(logging.NOTSET)
+
+
+def test_a_watch_reports_the_writes_that_a_snapshot_replaced(tmp_path):
+    with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
+        space = hub.space("lab")
+        notes = space.table("notes")
+        notes["gone"] = 1
+        with ms.open(tmp_path / "edge") as edge:
+            with edge.join(space.invite(), wait=20).snapshot() as snapshot:
+                cursor = snapshot.cursor
+        del notes["gone"]
+        for number in range(20):
+            notes["k"] = str(number) * 4000
+        deadline = time.monotonic() + 20
+        while space.compact().held_by and time.monotonic() < deadline:
+            time.sleep(0.05)
+        with ms.open(tmp_path / "edge") as edge:
+            there = edge.space("lab")
+            there.wait(space.version, timeout=20)
+            for source in (there, there.table("notes")):
+                watch = source.watch(since=cursor)
+                event = watch.next(5)
+                assert (event.kind, event.table, event.cursor) == ("overflow", None, watch.cursor)
+                assert source.watch(since=watch.cursor).next(0) is None
