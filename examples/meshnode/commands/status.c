@@ -229,7 +229,8 @@ static bool status_install(struct cli_context *ctx, const meshsync_space_info *i
     }
     if (!ctx->json && info->install_state == MESHSYNC_INSTALL_NO_ROOM) {
         io_printf(&ctx->io,
-                  "  cannot install a snapshot; free %" PRIu64 " more bytes of disk space\n",
+                  "  cannot install a snapshot; free %" PRIu64
+                  " more bytes of disk space, or raise store_bytes_max\n",
                   info->install_missing_bytes);
     } else if (!ctx->json) {
         io_printf(&ctx->io,
