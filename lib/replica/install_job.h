@@ -125,6 +125,7 @@ struct msy_install {
     struct msy_install_job *job; /* Owned; NULL if no copy is being built. */
     uint64_t review_ms;          /* Time of the next review of staged images, or 0 if none exist. */
     uint32_t lean;               /* Number of a copy whose next job must set `lean`, or 0. */
+    bool postponed;              /* True if an image was postponed since the replica opened. */
 };
 
 static inline struct msy_pins msy_install_pins(const struct msy_install_job *job, uint32_t image)

@@ -108,7 +108,9 @@ meshsync_status msy_staged_postpone(struct msy_replica *replica,
     msy_store_use_reserve(replica->txn);
     replica->worked = true;
     meshsync_status status = msy_staged_drop(replica, space->number, staging);
+    status = status == MESHSYNC_OK ? msy_install_state(replica) : status;
     if (status == MESHSYNC_OK) {
+        replica->install->postponed = true;
         status = msy_install_note_get(replica->txn, space->number, &note);
     }
     meshsync_error *error =
@@ -377,7 +379,9 @@ static meshsync_status stage_check_room(struct stage *at)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (memcmp(note.id, at->stored.id, sizeof note.id) == 0 && note.retry_ms > replica->now_ms &&
+    /* A reopened node tries at once, because reopening is how the size limit is raised. */
+    if (replica->install != NULL && replica->install->postponed &&
+        memcmp(note.id, at->stored.id, sizeof note.id) == 0 && note.retry_ms > replica->now_ms &&
         note.retry_ms - replica->now_ms <= (uint64_t)STAGE_RETRY_MS << STAGE_RETRY_DOUBLINGS_MAX) {
         at->result = MSY_STAGED_LATER;
         at->delay_ms = note.retry_ms - replica->now_ms;

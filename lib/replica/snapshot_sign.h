@@ -16,10 +16,12 @@ meshsync_status msy_sign_role(struct msy_replica *replica, struct msy_space_stat
 /* Gets the first LSN that no held snapshot covers. The result is cached until one is added. */
 meshsync_status msy_sign_sealed_lsn(struct msy_replica *replica, struct msy_space_state *space,
                                     uint64_t *lsn);
-/* Gets the LSN up to which release 0.2 compacted this store, or 0 if a snapshot has sealed that. Until one has, this node cannot serve a newcomer. */
+/* Gets the LSN up to which release 0.2 compacted this store, or 0 if a snapshot has sealed that.
+ * Until one has, this node cannot serve a newcomer. */
 meshsync_status msy_sign_unsealed_stubs(struct msy_replica *replica, struct msy_space_state *space,
                                         uint64_t *lsn);
-/* Sets *due if this signer must answer a checkpoint, seal an erasure or stubs, or merge snapshots. */
+/* Sets *due if this signer must answer a checkpoint, seal an erasure or stubs, or merge
+ * snapshots. */
 meshsync_status msy_sign_is_requested(struct msy_replica *replica, struct msy_space_state *space,
                                       enum msy_signer_role role, bool *due);
 /* Signs if that is requested, or if a named signer has enough unsealed changes. Sets *more if the

@@ -198,7 +198,7 @@ static void test_full_store(void **state)
         struct download load;
         assert_true(bytes_max < 16 << 20);
         open_limited(&node, path, bytes_max);
-        node.now_ms += delay_ms;
+        node.now_ms += early % 2 == 0 ? delay_ms : 0; /* Reopening ends the pause too. */
         assert_true(download_open(&load, &hub, 0));
         download_all(&load, &node, 65536, &reports);
         const bool staged = reports.staged == MSY_STAGED_COMPLETE;
