@@ -368,15 +368,3 @@ bool msy_offers_are_open(const struct msy_mesh_space *space, const struct msy_ch
     return space->fetch->unreconciled || msy_fetch_image_is_pending(space) ||
            (msy_offers_answers(space, channel) & MSY_ANSWERS_OPEN) != 0;
 }
-
-bool msy_offers_are_busy(const struct msy_mesh_space *space, const struct msy_mesh_link *link)
-{
-    const struct msy_download *download = &space->fetch->download;
-    bool busy = download->state != MSY_DOWNLOAD_IDLE &&
-                (download->state != MSY_DOWNLOAD_RECEIVING || download->link == link->number);
-    for (uint32_t i = 0; i < space->fetch->offers_count && !busy; i++) {
-        const struct msy_offer *offer = &space->fetch->offers[i];
-        busy = offer->link == link->number || offer->submit != 0;
-    }
-    return busy || download->in_flight > 0;
-}

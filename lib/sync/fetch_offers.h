@@ -34,8 +34,6 @@ void msy_offers_repaired(struct msy_mesh *mesh, struct msy_mesh_space *space);
 /* Returns true if this node's content may differ from the peer's although their version vectors
  * are equal: it is unreconciled, is installing, or lacks seals that the peer has. */
 bool msy_offers_are_open(const struct msy_mesh_space *space, const struct msy_channel *channel);
-/* Returns true while a certificate or an image is on its way from the peer into the store. */
-bool msy_offers_are_busy(const struct msy_mesh_space *space, const struct msy_mesh_link *link);
 void msy_offers_free(struct msy_mesh *mesh, struct msy_mesh_space *space);
 
 #endif

@@ -21,18 +21,34 @@ static bool want_awaits_snapshot(const struct msy_mesh *mesh, const struct msy_m
             msy_pace_metered_allows(mesh, link));
 }
 
+/* Returns true while a certificate or an image is on its way from the peer into the store. */
+static bool want_snapshot_is_busy(const struct msy_mesh_space *space,
+                                  const struct msy_mesh_link *link)
+{
+    const struct msy_download *download = &space->fetch->download;
+    bool busy = download->state != MSY_DOWNLOAD_IDLE &&
+                (download->state != MSY_DOWNLOAD_RECEIVING || download->link == link->number);
+    for (uint32_t i = 0; i < space->fetch->offers_count && !busy; i++) {
+        const struct msy_offer *offer = &space->fetch->offers[i];
+        busy = offer->link == link->number || offer->submit != 0;
+    }
+    return busy || download->in_flight > 0;
+}
+
 bool msy_want_is_busy(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
                       const struct msy_mesh_link *link, const struct msy_channel *channel)
 {
-    return msy_offers_are_busy(space, link) || msy_fetch_tags_are_busy(mesh, space, link, channel);
+    return want_snapshot_is_busy(space, link) ||
+           msy_fetch_tags_are_busy(mesh, space, link, channel);
 }
 
 bool msy_want_peer_is_busy(const struct msy_channel *channel)
 {
-    return channel->fetch->peer_busy && msy_channel_is(channel, MSY_DIR_IN);
+    return channel->fetch->peer_busy && msy_channel_is(channel, MSY_DIR_OUT);
 }
 
-/* A metered peer ends its sync round when the link falls silent, as it does while this node installs an image or checks a tag. So tell the peer whether more requests will follow. */
+/* A metered peer ends its sync round when the link falls silent, as it does while this node
+ * installs an image or checks a tag. So tell the peer whether more requests will follow. */
 static void want_tell_busy(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                            struct msy_mesh_link *link, struct msy_channel *channel)
 {

@@ -18,6 +18,8 @@
 /* A peer that puts a request off this often counts as lacking the tag for that round. Two nodes
  * that both want a tag would otherwise wait for each other. */
 enum { MSY_TAG_DELAYS_MAX = 6 };
+/* Another tag or an erasure can displace a download. If this many are dropped, room is lacking. */
+enum { MSY_TAG_DROPS_MAX = 3 };
 
 /* Orders the tags from the oldest to the newest. Never 0. */
 static uint64_t tags_order(const struct msy_pinned_tag *entry)
@@ -82,7 +84,8 @@ bool msy_fetch_tags_are_busy(const struct msy_mesh *mesh, const struct msy_mesh_
     const struct msy_tags_channel *peer = &channel->fetch->tags;
     return tags->asked || tags->submitted || tags->proves ||
            (tags->fetches && msy_channel_is(channel, MSY_DIR_IN) && !peer->exhausted &&
-            !peer->metered && msy_pace_metered_allows(mesh, link));
+            !peer->metered && tags->retry_ms <= mesh->now_ms &&
+            msy_pace_metered_allows(mesh, link));
 }
 
 void msy_fetch_tags_again(struct msy_channel *channel)
@@ -227,7 +230,23 @@ static void tags_choose(struct msy_mesh *mesh, struct msy_mesh_space *space, str
     plan->exhausted = peers > 0 && exhausted == peers && plan->channel == NULL;
 }
 
-/* Returns true while a reply or the replica is awaited. */
+/* Backs off if the replica keeps dropping downloads, which would otherwise repeat endlessly. */
+static void tags_note_drop(struct msy_mesh *mesh, struct msy_mesh_space *space)
+{
+    struct msy_tags_space *tags = &space->fetch->tags;
+    tags->drops += 1;
+    if (tags->drops >= MSY_TAG_DROPS_MAX) {
+        tags->retry_ms =
+            mesh->now_ms + msy_backoff_ms(MSY_TAG_ANSWER_MS, tags->drops - MSY_TAG_DROPS_MAX,
+                                          MSY_TAG_BACKOFF_MS_MAX);
+        const char *message = "cannot store the data of a tag: free disk space, raise the store's "
+                              "size limit or delete the tag";
+        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh", "space %u: %s", space->first, message);
+        msy_effect_alarm(mesh, space->number, message);
+    }
+}
+
+/* Returns true while a reply or the replica is awaited, or during a backoff. */
 static bool tags_waits(struct msy_mesh *mesh, struct msy_mesh_space *space,
                        const struct msy_tag_fetch *fetch)
 {
@@ -247,6 +266,14 @@ static bool tags_waits(struct msy_mesh *mesh, struct msy_mesh_space *space,
     tags->asked = false;
     tags->submitted = false;
     tags->pages = fetch->pages;
+    if (tags->unfinished && fetch->phase != MSY_TAG_FETCH_RECEIVING) {
+        tags_note_drop(mesh, space);
+    }
+    tags->unfinished = false;
+    if (tags->retry_ms > mesh->now_ms) {
+        msy_space_wake(mesh, &space->offers_at_ms, tags->retry_ms);
+        return true;
+    }
     return fetch->phase >= MSY_TAG_FETCH_CHECKING;
 }
 
@@ -300,8 +327,8 @@ meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *li
         return msy_serve_tag(mesh, link, number, &page);
     }
     const meshsync_status status = msy_channel_slot(link, number, MSY_DIR_IN, &channel);
-    if (channel != NULL && page.type >= MSY_PAGE_BUSY) {
-        channel->fetch->peer_busy = page.type == MSY_PAGE_BUSY;
+    if (status == MESHSYNC_OK && page.type >= MSY_PAGE_BUSY && link->slots[number] != NULL) {
+        link->slots[number]->fetch->peer_busy = page.type == MSY_PAGE_BUSY;
         return status;
     }
     struct msy_mesh_space *space = channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
@@ -325,6 +352,8 @@ meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *li
         peer->sent = peer->sent || page.type == MSY_PAGE_LAST;
     }
     if (page.type <= MSY_PAGE_LAST) {
+        tags->unfinished = page.type == MSY_PAGE_MORE;
+        tags->drops = tags->unfinished ? tags->drops : 0;
         tags_submit(mesh, space, msy_bytes(content.data + 4, content.len - 4));
     } else {
         msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);

@@ -28,6 +28,9 @@ struct msy_tags_space {
     bool asked;             /* True while that request is not answered. */
     bool submitted;         /* True while the replica has not handled the last page. */
     uint32_t pages;         /* msy_tag_fetch.pages before that page. */
+    bool unfinished;        /* True if more rows follow that page. */
+    uint32_t drops;         /* Consecutive downloads that the replica dropped half way. */
+    uint64_t retry_ms;      /* No peer is asked before this time, after such a download. */
     uint64_t until_ms;      /* When either wait ends. */
 };
 

@@ -229,14 +229,18 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_sketching_free(mesh, &compare->learn.seeking);
     compare->learn = (struct msy_learning){.state = MSY_LEARN_NEW};
     msy_buf_fini(&channel->fetch->held);
-    /* Keep the serial numbers of requests, because they must never decrease. */
+    /* Keep the serial numbers of requests, because they must never decrease, and the notices that
+     * both sides remember. */
     *channel->fetch = (struct msy_fetch_channel){.asked = channel->fetch->asked,
                                                  .image_serial = channel->fetch->image_serial,
+                                                 .told_busy = channel->fetch->told_busy,
+                                                 .peer_busy = channel->fetch->peer_busy,
                                                  .held = channel->fetch->held};
 }
 
 void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
 {
+    channel->fetch->peer_busy = false;
     struct msy_compare_channel *compare = channel->compare;
     struct msy_serve_channel *serve = channel->serve;
     msy_vector_reset(&channel->sent);

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """A table reads and freezes the same at a tag after compaction has pinned the tag."""
 
+import os
+import time
+
 import meshsync as ms
 
 
@@ -25,3 +28,22 @@ def test_a_table_outlives_its_history(tmp_path):
         assert before[0] == {f"LH{n}": {"minutes": n} for n in range(20)}
         assert space.compact().changes >= 11
         assert read("after") == before
+
+
+def test_a_tag_that_does_not_fit_is_reported_and_fetched_later(tmp_path, caplog):
+    with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
+        space = hub.space("lab")
+        blobs = space.table("blobs")
+        blobs.update({str(n): os.urandom(20000) for n in range(150)})
+        space.tag("v1")
+        blobs.update({str(n): b"" for n in range(150)})
+        space.compact()
+        with ms.open(tmp_path / "edge", store_bytes_max="2MiB") as edge:
+            edge.join(space.invite())
+            deadline = time.monotonic() + 30
+            while "cannot store the data of a tag" not in caplog.text:
+                assert time.monotonic() < deadline
+                time.sleep(0.05)
+        with ms.open(tmp_path / "edge") as edge:
+            edge.space("lab").wait(space.version, timeout=30)
+            assert len(edge.space("lab").at("v1")["blobs"]) == 150
