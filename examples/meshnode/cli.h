@@ -53,6 +53,7 @@ enum cli_option {
     CLI_OPT_COLUMNS,
     CLI_OPT_TYPED_KEY,
     CLI_OPT_BY_COLUMN,
+    CLI_OPT_WIDEN,
     CLI_OPT_DROP,
     CLI_OPT_FILE,
     CLI_OPT_JSON_VALUE,

@@ -224,7 +224,8 @@ static const struct cli_command commands[] = {
      CLI_BIT(CLI_OPT_TYPE) | CLI_BIT(CLI_OPT_VIEW) | CLI_BIT(CLI_OPT_PRIORITY) |
          CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_GUARD) | CLI_BIT(CLI_OPT_TTL) |
          CLI_BIT(CLI_OPT_RETENTION) | CLI_BIT(CLI_OPT_COLUMNS) | CLI_BIT(CLI_OPT_TYPED_KEY) |
-         CLI_BIT(CLI_OPT_BY_COLUMN) | CLI_BIT(CLI_OPT_DROP) | CLI_BIT(CLI_OPT_MASS),
+         CLI_BIT(CLI_OPT_BY_COLUMN) | CLI_BIT(CLI_OPT_WIDEN) | CLI_BIT(CLI_OPT_DROP) |
+         CLI_BIT(CLI_OPT_MASS),
      CLI_WRITES, 2, 3, cmd_collection},
     {"meter", "off|critical|notes", "Set which data syncs automatically over metered links", NULL,
      0, CLI_RUNNING, 1, 1, cmd_meter},

@@ -125,6 +125,7 @@ static const struct rule rules[] = {
      "cannot be combined with --drop: run two commands"},
     {RULE_REFUSE, OPT(FIELDS), OPT(COLUMNS) | OPT(TYPED_KEY) | OPT(BY_COLUMN), 0, NULL,
      "cannot be combined with --columns, --key or --by-column: give the columns with --columns"},
+    {RULE_REFUSE, OPT(WIDEN), 0, OPT(COLUMNS), NULL, "needs --columns: give the wider types"},
     {RULE_WARN, OPT(MASS), 0, OPT(DROP), rule_collection, "has no effect without --drop"},
 
     {RULE_REFUSE, OPT(IF_ABSENT), OPT(CONTEXT) | OPT(IF_CONTEXT), 0, NULL,

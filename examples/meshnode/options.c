@@ -89,6 +89,8 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_TYPED_KEY] = {"key", "NAME:TYPE,...", "the table's typed key, e.g. id:i8", 0},
     [CLI_OPT_BY_COLUMN] = {"by-column", NULL,
                            "let concurrent writes to different columns of a row merge", 0},
+    [CLI_OPT_WIDEN] = {"widen", NULL, "let --columns widen existing columns, e.g. from i8 to f8",
+                       0},
     [CLI_OPT_DROP] = {"drop", NULL, "delete the table with all its rows and columns", 0},
     [CLI_OPT_FILE] = {"file", "FILE", "read the value from FILE ('-' for standard input)", 0},
     [CLI_OPT_JSON_VALUE] = {"json-value", NULL, "parse the value as JSON", 0},

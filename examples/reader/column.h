@@ -49,6 +49,7 @@ struct column {
     meshsync_type type; /* The declared type, or the inferred one after column_decide(). It is
                            all zeros if the column has no values. */
     bool declared;
+    const meshsync_type *tentative; /* The table's type if the values may replace it, or NULL. */
     bool key;           /* True for a part of the key, whose spelling must be canonical. */
     bool escaped;       /* True for a key that may be in base64, as 'meshnode export' writes it. */
     unsigned readings;  /* The ways to read the column that no field has ruled out. */
@@ -60,6 +61,8 @@ struct column {
     uint64_t numbers, words;  /* Number of CSV values that resemble a number, and of others. */
     uint64_t others; /* Number of values that are neither numbers nor amounts such as $5. */
     struct column_sample ambiguous, mixed, word, amount;
+    struct column_sample padded; /* A number such as 1.10. */
+    unsigned fractions; /* Bit n: a number has n digits after its point. Bit 0: it is no version. */
     struct text scratch; /* Memory of the last cell. */
     uint8_t digits[16];
 };
@@ -81,6 +84,10 @@ uint64_t column_decide(struct column *column, const struct notation *notation,
 const struct column_sample *column_stray(const struct column *column);
 /* Returns the first amount of a text column that has only numbers and amounts, or NULL. */
 const struct column_sample *column_amount(const struct column *column);
+/* Returns the first value such as 1.10 in a column of floats that may be versions, or NULL. */
+const struct column_sample *column_version(const struct column *column);
+/* Returns true if only missing items kept a column of lists from being vectors. */
+bool column_has_gaps(const struct column *column);
 /* Returns true if a column of numbers has the name and the values of a spreadsheet's dates. */
 bool column_has_serials(const struct column *column);
 /* Converts a field. Lists and vectors become "json" cells; see

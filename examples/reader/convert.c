@@ -137,10 +137,12 @@ static bool convert_number(struct column *column, const struct field *field, mes
     }
     if (!convert_parse(column, number, strlen(number), cell)) {
         if (integer && strpbrk(number, ".eEI") == NULL) {
-            *hint = "it is out of range, so correct it or use a wider type";
+            *hint =
+                column->key
+                    ? "it is out of range, so correct it or use a wider type"
+                    : "it is out of range, so correct it, or declare a wider type and set widen";
         } else if (integer && !column->key) {
-            *hint = "correct it, or load the data into a new table in which the column is declared "
-                    "as f8";
+            *hint = "correct it, or declare the column as f8 and set widen";
         }
         return false;
     }
@@ -173,6 +175,9 @@ static bool convert_date(struct column *column, const struct notation *notation,
         *hint = "to read two-digit years as 1969 to 2068, add " OPTION(
             "date-order dmy") " or " OPTION("date-order mdy");
         return false;
+    }
+    if (day && !date.midnight && !column->key) {
+        *hint = "correct it, or declare the column as time and set widen";
     }
     return (!day || date.midnight) &&
            convert_parse(column, date.iso, day ? 10 : strlen(date.iso), cell);
@@ -294,6 +299,17 @@ static bool convert_escaped_key(struct column *column, const struct field *field
     return true;
 }
 
+/* Returns true for a JSON float of 2^53 or more, to which several ids round. */
+static bool convert_is_rounded_key(const struct column *column, const struct field *field)
+{
+    meshsync_cell value;
+    return column->key && field->form == FIELD_NUMBER && strpbrk(field->text, ".eE") != NULL &&
+           (column->type.kind < MESHSYNC_KIND_F2 || column->type.kind > MESHSYNC_KIND_F8) &&
+           column->type.kind != MESHSYNC_KIND_DECIMAL &&
+           scalar_parse(field->text, MESHSYNC_KIND_F8, &value) &&
+           (value.real >= 0x1p53 || value.real <= -0x1p53);
+}
+
 static bool convert_value(struct column *column, const struct notation *notation,
                           const struct field *field, meshsync_cell *cell, const char **hint)
 {
@@ -302,6 +318,11 @@ static bool convert_value(struct column *column, const struct notation *notation
     const bool text = field->form == FIELD_TEXT || field->form == FIELD_STRING;
     struct field trimmed = *field;
     *cell = (meshsync_cell){.type.kind = kind, .bytes = {(const uint8_t *)field->text, field->len}};
+    if (convert_is_rounded_key(column, field)) {
+        *hint = "a float of 2^53 or more may be a rounded id, so write the ids as integers or "
+                "text, or give the table a typed float key";
+        return false;
+    }
     if (column->escaped) {
         return convert_escaped_key(column, field, cell);
     }

@@ -102,7 +102,7 @@ static const meshsync_type *load_declared(const struct load *load, const char **
         *name = spelled != NULL ? spelled : *name;
     }
     const meshsync_table_info *table = &load->file->table;
-    for (size_t i = 0; table->clashes > 0 && i < load->file->chosen_count; i++) {
+    for (size_t i = 0; i < load->file->chosen_count; i++) {
         if (strcmp(load->file->chosen[i].name, *name) == 0) {
             return &load->file->chosen[i].type;
         }
@@ -144,7 +144,11 @@ static void load_add_columns(struct load *load)
         const char *name = part >= 0 ? load->key[part] : load->rows.names[load->known];
         const meshsync_type *type = load_declared(load, &name);
         if (part < 0 || type != NULL) {
-            (void)load_add(load, name, type);
+            bool tentative = false;
+            for (size_t i = 0; i < table->tentative_count; i++) {
+                tentative = tentative || strcmp(table->tentative[i].name, name) == 0;
+            }
+            load_add(load, name, tentative ? NULL : type)->tentative = tentative ? type : NULL;
         }
         if (part >= 0 && type != NULL) {
             char shown[CELL_SHOWN_BYTES];
@@ -211,22 +215,42 @@ static bool load_start(struct load *load)
     return problem == NULL || load_fail(load, load->rows.line, NULL, problem);
 }
 
-/* pandas writes the id 1 as 1.0 if its column holds floats. */
+/* pandas writes the id 1 as 1.0 if its column holds floats, and polars writes 1e-07 as 1e-7. */
 static void load_note_float_key(struct load *load, const struct field *field)
 {
     char *warning = load->file->warnings[FILE_WARNING_FLOAT_KEY];
     char shown[CELL_SHOWN_BYTES];
-    if (field->form != FIELD_TEXT || load->file->table.key_count > 0 || warning[0] != '\0') {
-        return;
-    }
-    const char *number = field->text + (field->text[0] == '-' ? 1 : 0);
-    const size_t digits = strspn(number, "0123456789");
-    if (digits > 0 && strcmp(number + digits, ".0") == 0) {
+    char usual[CELL_NUMBER_BYTES_MAX];
+    size_t len = sizeof usual;
+    meshsync_cell number;
+    /* Without a point or a signed exponent, text such as 12e3 is more likely a code. */
+    if (field->form == FIELD_TEXT && field->len > 0 && load->file->table.key_count == 0 &&
+        warning[0] == '\0' && strpbrk(field->text + 1, ".+-") != NULL &&
+        strspn(field->text, "0123456789.eE+-") == field->len &&
+        scalar_parse(field->text, MESHSYNC_KIND_F8, &number) &&
+        meshsync_cell_text(&number, usual, &len, NULL) == MESHSYNC_OK &&
+        (len != field->len || memcmp(usual, field->text, len) != 0)) {
         (void)snprintf(warning, FILE_MESSAGE_BYTES,
                        "the key '%s' in line %" PRIu64 " is kept as written, but the same number "
-                       "in a frame or in JSON gives a key without '.0': if the keys are numbers, "
+                       "in a frame or in JSON is spelled '%.*s': if the keys are numbers, "
                        "give the table a typed key",
-                       cell_show(field->text, field->len, shown), load->rows.line);
+                       cell_show(field->text, field->len, shown), load->rows.line, (int)len, usual);
+    }
+}
+
+/* Among other words, as in a vocabulary, "true" is no boolean. */
+static void load_count_bool_key(const struct load *load, struct column *column,
+                                const struct field *field)
+{
+    if (column->others > 0 || field->form != FIELD_TEXT || load->file->table.key_count > 0) {
+        return;
+    }
+    if (!cell_is(field->text, field->len, "true") && !cell_is(field->text, field->len, "false")) {
+        column->others++;
+    } else if (column->word.line == 0 && strcmp(field->text, "True") != 0 &&
+               strcmp(field->text, "False") != 0) {
+        column->word.line = load->rows.line;
+        (void)cell_show(field->text, field->len, column->word.text);
     }
 }
 
@@ -290,6 +314,7 @@ static bool load_observe(struct load *load)
             if (load->columns[i].key) {
                 load_note_float_key(load, field);
                 load_note_time_key(load, field);
+                load_count_bool_key(load, &load->columns[i], field);
             } else if (field->text[0] == '[') {
                 load_note_shortened(load, &load->columns[i], field);
             }
@@ -368,6 +393,46 @@ static void load_note_notation(struct load *load, const struct column *column)
     }
 }
 
+/* Warns about columns that allow another reading than the one that they got. */
+static void load_note_doubts(struct load *load, const struct column *column)
+{
+    const struct column_sample *version = column_version(column);
+    const struct notation *notation = &load->file->notation;
+    char(*warnings)[FILE_MESSAGE_BYTES] = load->file->warnings;
+    char shown[CELL_SHOWN_BYTES];
+    (void)cell_show(column->name, strlen(column->name), shown);
+    if (column->key && column->others == 0 && column->word.line != 0 &&
+        warnings[FILE_WARNING_BOOL_KEY][0] == '\0') {
+        (void)snprintf(warnings[FILE_WARNING_BOOL_KEY], FILE_MESSAGE_BYTES,
+                       "the key '%s' in line %" PRIu64
+                       " is kept as written, but a boolean in a frame or in JSON gives 'True' or "
+                       "'False': if the keys are booleans, give the table a typed key",
+                       column->word.text, column->word.line);
+    }
+    if (version != NULL && warnings[FILE_WARNING_VERSION][0] == '\0') {
+        (void)snprintf(warnings[FILE_WARNING_VERSION], FILE_MESSAGE_BYTES,
+                       "column '%s' was loaded as numbers, so '%s' in line %" PRIu64
+                       " lost its trailing zero: if it is a version or a code, undo the load and "
+                       "declare the column as str",
+                       shown, version->text, version->line);
+    }
+    if (!column->declared && column->type.kind == MESHSYNC_KIND_F8 &&
+        column->readings == READ_COMMA && notation->separator == ',' && notation->decimal == 0 &&
+        warnings[FILE_WARNING_COMMA][0] == '\0') {
+        (void)snprintf(
+            warnings[FILE_WARNING_COMMA], FILE_MESSAGE_BYTES,
+            "column '%s' was loaded as numbers with a decimal comma: confirm that with " OPTION(
+                "decimal ,") ", or undo the load and declare the column as str",
+            shown);
+    }
+    if (column_has_gaps(column) && warnings[FILE_WARNING_GAPS][0] == '\0') {
+        (void)snprintf(warnings[FILE_WARNING_GAPS], FILE_MESSAGE_BYTES,
+                       "column '%s' became a list, because a vector cannot have missing items: "
+                       "replace them with NaN, or declare the column as a list",
+                       shown);
+    }
+}
+
 static void load_note_empty(struct load *load, const struct column *column)
 {
     char *warning = load->file->warnings[FILE_WARNING_EMPTY];
@@ -397,6 +462,7 @@ static bool load_decide(struct load *load)
         load_note_stray(load, column);
         load_note_notation(load, column);
         load_note_empty(load, column);
+        load_note_doubts(load, column);
         load->fields[i] =
             (struct batch_field){column->name, column->type, column_cell_kind(column)};
     }

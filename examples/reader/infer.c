@@ -22,7 +22,7 @@ enum trait {
 
 /* A double preserves 15 decimal digits, and 17 identify it. */
 enum { EXACT_DIGITS = 15, DOUBLE_DIGITS = 17 };
-enum { UNIT_LETTERS_MAX = 3 };
+enum { UNIT_LETTERS_MAX = 3, MINOR_DIGITS_MAX = 3 };
 
 void column_init(struct column *column, const char *name, const meshsync_type *declared)
 {
@@ -257,6 +257,21 @@ static bool infer_is_amount(const struct field *field)
            (decorated || (field->form == FIELD_STRING && fraction));
 }
 
+static void infer_version(struct column *column, const struct field *field, uint64_t line)
+{
+    const size_t whole = strspn(field->text, "0123456789");
+    const size_t digits =
+        field->text[whole] == '.' ? strspn(field->text + whole + 1, "0123456789") : 0;
+    if (whole == field->len) {
+        return;
+    }
+    column->fractions |=
+        whole + 1 + digits == field->len && digits <= MINOR_DIGITS_MAX ? 1U << digits : 1U;
+    if (digits > 1 && field->text[field->len - 1] == '0' && field->text[whole + 1] != '0') {
+        infer_sample(&column->padded, field, line);
+    }
+}
+
 /* Counts a value as a number, an amount or a word, for the warnings about text columns. */
 static void infer_count(struct column *column, const struct field *field, uint64_t line)
 {
@@ -270,6 +285,9 @@ static void infer_count(struct column *column, const struct field *field, uint64
     column->traits[0] |= field_is_serial(field) ? 0 : TRAIT_NOT_SERIAL;
     if (field->form == FIELD_TEXT && number) {
         column->numbers++;
+        if ((column->fractions & 1) == 0) {
+            infer_version(column, field, line);
+        }
     } else if (column->words++ == 0) {
         infer_sample(&column->word, field, line);
     }
@@ -335,7 +353,7 @@ unsigned column_shown(const struct column *column)
     return number || reading == READ_DMY || reading == READ_MDY ? reading : 0;
 }
 
-/* Returns a type of kind 0 if the lists must stay text or JSON. */
+/* Returns all zeros if the lists must stay text or JSON. */
 static meshsync_type infer_list_type(const struct column *column)
 {
     const unsigned items = column->list.items & ~(unsigned)LIST_NULLS;
@@ -345,6 +363,9 @@ static meshsync_type infer_list_type(const struct column *column)
         column->list.count > 1) {
         return (meshsync_type){
             .kind = MESHSYNC_KIND_F8, .dims_count = 1, .shape = {(uint32_t)column->list.count}};
+    }
+    if (items == 0) {
+        return (meshsync_type){.kind = MESHSYNC_KIND_NULL, .lists = 1};
     }
     const int32_t kind = floats ? MESHSYNC_KIND_F8
                          : (items & ~(unsigned)LIST_LONG_INTEGERS) == LIST_INTEGERS
@@ -373,7 +394,7 @@ static meshsync_type infer_type(const struct column *column)
     } else if (column->readings == READ_BOOL) {
         type.kind = MESHSYNC_KIND_BOOL;
     }
-    if (type.kind == 0) {
+    if (type.kind == 0 && type.lists == 0) {
         const bool nested = (column->forms & (1U << FIELD_ARRAY | 1U << FIELD_OBJECT)) != 0;
         type.kind = nested ? MESHSYNC_KIND_JSON : MESHSYNC_KIND_STR;
     }
@@ -443,6 +464,13 @@ uint64_t column_decide(struct column *column, const struct notation *notation,
     if (column->has_text || (column->has_empty && notation->empty_strings)) {
         column->type = infer_type(column);
     }
+    const meshsync_type *tentative = column->tentative;
+    if (tentative != NULL &&
+        (tentative->lists > 0 ? column->type.lists + column->type.dims_count == 0
+                              : (column->readings & READ_NUMBER) != 0)) {
+        column->type = *tentative;
+        column->declared = true;
+    }
     return 0;
 }
 
@@ -456,6 +484,25 @@ const struct column_sample *column_amount(const struct column *column)
 {
     const bool text = !column->declared && column->type.kind == MESHSYNC_KIND_STR;
     return text && column->others == 0 && column->amount.line != 0 ? &column->amount : NULL;
+}
+
+const struct column_sample *column_version(const struct column *column)
+{
+    /* Programs print numbers with a fixed number of digits, or without trailing zeros. */
+    const bool uneven = (column->fractions & (column->fractions - 1)) != 0;
+    const bool named = strcasestr(column->name, "version") != NULL &&
+                       strcasestr(column->name, "conversion") == NULL;
+    return column->type.kind == MESHSYNC_KIND_F8 && column->padded.line != 0 &&
+                   (column->fractions & 1) == 0 && (uneven || named)
+               ? &column->padded
+               : NULL;
+}
+
+bool column_has_gaps(const struct column *column)
+{
+    return !column->declared && column->tentative == NULL &&
+           column->type.kind == MESHSYNC_KIND_F8 && column->type.lists == 1 &&
+           column->list.count > 1 && (column->traits[0] & TRAIT_RAGGED) == 0;
 }
 
 bool column_has_serials(const struct column *column)

@@ -53,6 +53,8 @@ const char *spell_remedies(const char *message, enum spelling spelling, char *ou
     static const char *const remedies[][3] = {
         {"commit with the option mass", "pass --mass", "load inside space.txn(mass=True)"},
         {"set add_columns", "add --add-columns", "pass add_columns=True"},
+        {"and set widen", "with meshnode collection SPACE TABLE --columns NAME:TYPE --widen",
+         "with space.table(name, {column: type}, widen=True)"},
         {"set skip_missing_keys", "add --skip-missing-keys", "pass missing_keys='skip'"},
         {"set duplicates", "add --duplicates first or --duplicates last",
          "pass duplicates='first' or duplicates='last'"},

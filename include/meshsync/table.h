@@ -54,6 +54,9 @@ typedef struct meshsync_table_options {
     int32_t missing_ok;             /**< 1 to open a table that does not exist at present, for
                                          example to read a dropped table at a tag. */
     int32_t reserved;               /**< Must be 0. */
+    uint64_t widen;                 /**< 1 to let `columns` give existing columns wider types, such
+                                         as f8 for i8. The call then reads all rows, and fails if a
+                                         value does not fit exactly. No row is rewritten. */
 } meshsync_table_options;
 
 /**
@@ -100,6 +103,9 @@ typedef struct meshsync_table_info {
     uint64_t untyped_count;         /**< Number of columns, at the end of `columns`, that a load
                                          added without values. They read as "str" until a load, a
                                          declaration or a written row gives them a type. */
+    const meshsync_column *tentative; /**< The columns for which a load had only NaN or empty
+                                           lists. A load or a declaration may change their types. */
+    size_t tentative_count;           /**< Number of tentative columns. */
 } meshsync_table_info;
 
 /**

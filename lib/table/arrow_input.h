@@ -39,6 +39,7 @@ struct msy_arrow_field {
     meshsync_type type; /* The type of a new column. Its kind is NULL for the null type. */
     meshsync_type flat; /* The vector type of a fixed-size list of numbers, or all zeros. */
     bool json;          /* True if the values are read as JSON text. */
+    bool valueless;     /* True if it can hold only missing values and lists of them. */
     uint32_t children_count;
     struct msy_arrow_field *children; /* For a dictionary, its values. */
 };

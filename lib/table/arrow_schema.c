@@ -266,6 +266,11 @@ static meshsync_status schema_declared(const char *metadata, struct msy_arrow_fi
     if (declared.len < sizeof text) {
         memcpy(text, declared.data, declared.len);
     }
+    if (strcmp(text, "list[null]") == 0) {
+        field->type = (meshsync_type){.kind = MESHSYNC_KIND_JSON, .lists = 1};
+        field->valueless = true;
+        return MESHSYNC_OK;
+    }
     if (meshsync_type_parse(text, &field->type, NULL) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "its metadata \"" MSY_ARROW_TYPE_KEY "\" is not a type: remove it");
@@ -296,6 +301,7 @@ static void schema_list_type(struct msy_arrow_field *field)
     }
     field->json = item->type.lists == MESHSYNC_LISTS_MAX;
     field->type = item->type;
+    field->valueless = item->valueless;
     field->type.lists += 1;
     if (item->form == MSY_ARROW_TICKS) {
         field->type.kind = item->kind; /* Lists keep nanoseconds. */
@@ -372,7 +378,8 @@ static meshsync_status schema_combine(struct schema_parser *parser, struct msy_a
                ? status
                : msy_fail(parser->error, MESHSYNC_E_TYPE,
                           "nested values are stored as JSON, which has no bytes, times or "
-                          "decimals: put these in columns of their own, or convert them to text");
+                          "decimals: give these their own columns, as pyarrow's flatten() and "
+                          "polars' unnest() do");
 }
 
 /* Parses a field's own format, and allocates its children. */
@@ -391,6 +398,7 @@ static meshsync_status schema_enter(struct schema_parser *parser, const struct A
                         "no column type holds the Arrow format \"%s\": convert it or leave it out",
                         shown);
     }
+    field->valueless = field->form == MSY_ARROW_NULL;
     int64_t count = field->form == MSY_ARROW_STRUCT ? schema->n_children
                     : field->form == MSY_ARROW_RUNS ? 2
                     : field->form >= MSY_ARROW_LIST ? 1

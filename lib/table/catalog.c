@@ -8,6 +8,7 @@
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"
 #include "state/point_read.h"
+#include "table/retype.h"
 #include "table/txn_rows.h"
 
 /* The source of stamps. A handle may see the views of any number of snapshots. */
@@ -32,6 +33,7 @@ void msy_catalog_fini(struct msy_catalog *catalog)
     msy_free(alloc, catalog->columns, catalog->columns_cap * sizeof *catalog->columns);
     msy_free(alloc, catalog->slots, catalog->slots_cap * sizeof *catalog->slots);
     msy_free(alloc, (void *)catalog->keys, catalog->keys_cap * sizeof *catalog->keys);
+    msy_free(alloc, catalog->tentative, catalog->tentative_cap * sizeof *catalog->tentative);
     msy_buf_fini(&catalog->description);
     msy_buf_fini(&catalog->scratch);
     msy_buf_fini(&catalog->signature);
@@ -246,8 +248,8 @@ struct catalog_build {
     uint32_t chains_cap;
 };
 
-static meshsync_status build_column(struct catalog_build *build, const meshsync_column *column,
-                                    bool old)
+static meshsync_status build_type(struct catalog_build *build, const meshsync_column *column,
+                                  bool old)
 {
     struct msy_catalog *catalog = build->catalog;
     const meshsync_bytes name = msy_key_name(column->name);
@@ -280,6 +282,24 @@ static meshsync_status build_column(struct catalog_build *build, const meshsync_
     catalog->slots[catalog->slots_count] = (struct msy_field){
         .name = column->name, .type = column->type, .first = next, .types_count = 1, .old = old};
     return msy_name_index_add(&catalog->index, catalog->alloc, name, catalog->slots_count++);
+}
+
+/* Adds a recorded column, with the type that replaces its own if there is one. */
+static meshsync_status build_column(struct catalog_build *build, const meshsync_column *column,
+                                    bool old)
+{
+    struct msy_catalog *catalog = build->catalog;
+    const struct msy_field found = msy_retype_resolve(catalog, column, old);
+    const meshsync_status status =
+        build_type(build, &(meshsync_column){found.name, found.type}, old);
+    if (status == MESHSYNC_OK && (found.tentative || found.retyped || found.retyping)) {
+        struct msy_field *slot =
+            &catalog->slots[msy_name_index_find(&catalog->index, msy_key_name(found.name))];
+        catalog->has_tentative |= slot->tentative |= found.tentative;
+        catalog->has_retyped |= slot->retyped |= found.retyped;
+        catalog->has_retyping |= slot->retyping |= found.retyping;
+    }
+    return status;
 }
 
 /* Puts the types of each name next to each other. */
@@ -428,10 +448,13 @@ static meshsync_status build_record(struct msy_catalog *catalog, const uint8_t *
         return MESHSYNC_OK;
     }
     const meshsync_status status = msy_layout_cache_add(&catalog->layouts, id, payload, &cached);
-    if (status == MESHSYNC_OK &&
-        (cached->listed != catalog->builds || record.rank < cached->rank)) {
+    if (status == MESHSYNC_OK) {
+        const bool listed = cached->listed == catalog->builds;
         cached->listed = catalog->builds;
-        cached->rank = record.rank;
+        cached->rank = listed && cached->rank < record.rank ? cached->rank : record.rank;
+        cached->untyped = (listed && cached->untyped) || record.rank == MSY_RANK_UNTYPED;
+        cached->retyped = (listed && cached->retyped) || record.rank == MSY_RANK_RETYPED;
+        catalog->has_marks |= cached->untyped || cached->retyped;
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
@@ -450,6 +473,9 @@ static meshsync_status build_leaf(struct catalog_read *read, meshsync_bytes rest
             const bool omitted = catalog->omits != NULL &&
                                  catalog->omits(catalog->omits_user, read->leaf.entries[i].lsn);
             status = omitted ? status : build_record(catalog, id, payload);
+            if (omitted) {
+                msy_layout_path_device(rest, catalog->omitted_device);
+            }
         } else if (status == MESHSYNC_OK && rest.len == 0 && msy_drop_record_read(payload, &drop)) {
             const uint64_t first = read->has_rows ? drop.previous : drop.generation;
             if (drop.generation > catalog->generation ||
@@ -472,10 +498,9 @@ static int build_rank_order(const void *a, const void *b)
     return memcmp(left->layout->id, right->layout->id, MSY_LAYOUT_ID_BYTES);
 }
 
-static meshsync_status build_layouts(struct catalog_build *build, struct catalog_read *read)
+static meshsync_status build_records(struct catalog_read *read)
 {
-    struct msy_catalog *catalog = build->catalog;
-    const struct msy_layout_cache *cache = &catalog->layouts;
+    struct msy_catalog *catalog = read->catalog;
     uint8_t id[MSY_LAYOUT_ID_BYTES];
     meshsync_bytes payload;
     meshsync_status status = read_records(read, build_leaf);
@@ -483,7 +508,15 @@ static meshsync_status build_layouts(struct catalog_build *build, struct catalog
          status == MESHSYNC_OK && catalog_pending(catalog, read->at.txn, &next, id, &payload);) {
         status = build_record(catalog, id, payload);
     }
-    if (status != MESHSYNC_OK || cache->count == 0) {
+    return status;
+}
+
+static meshsync_status build_layouts(struct catalog_build *build)
+{
+    struct msy_catalog *catalog = build->catalog;
+    const struct msy_layout_cache *cache = &catalog->layouts;
+    meshsync_status status = MESHSYNC_OK;
+    if (cache->count == 0) {
         return status;
     }
     struct msy_cached_layout **listed =
@@ -519,12 +552,27 @@ static meshsync_status build_untyped(struct catalog_build *build)
             if (status == MESHSYNC_OK &&
                 msy_name_index_find(&catalog->index, msy_key_name(column->name)) ==
                     MSY_NAME_ABSENT) {
-                status = build_column(build, column, false);
+                status = build_type(build, column, false);
             }
         }
     }
     catalog->untyped_count = catalog->slots_count - typed;
     return status;
+}
+
+static meshsync_status build_tentative(struct msy_catalog *catalog)
+{
+    for (uint32_t i = 0; i < catalog->slots_count; i++) {
+        const struct msy_field *slot = &catalog->slots[i];
+        if (slot->tentative && !slot->declared && slot->types_count == 1) {
+            if (!msy_array_grow(catalog->alloc, &catalog->tentative, &catalog->tentative_cap,
+                                catalog->tentative_count + 1, sizeof *catalog->tentative)) {
+                return MESHSYNC_E_NO_MEMORY;
+            }
+            catalog->tentative[catalog->tentative_count++] = catalog->columns[slot->first];
+        }
+    }
+    return MESHSYNC_OK;
 }
 
 /* ---- The declared columns ---- */
@@ -606,11 +654,14 @@ static void declared_apply(struct msy_catalog *catalog)
         const meshsync_column *column = &catalog->declared->columns[i];
         struct msy_field *slot =
             &catalog->slots[msy_name_index_find(&catalog->index, msy_key_name(column->name))];
-        if (!msy_catalog_has_type(catalog, slot, &column->type)) {
-            char text[16 + MESHSYNC_TYPE_TEXT_BYTES_MAX];
+        /* A program that knows a column from before it was widened keeps working. */
+        if (!msy_catalog_has_type(catalog, slot, &column->type) &&
+            !(slot->retyped && msy_retype_widens(&column->type, &slot->type))) {
+            char text[48 + MESHSYNC_TYPE_TEXT_BYTES_MAX];
             char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
-            (void)snprintf(text, sizeof text, "its type is %s",
-                           meshsync_type_format(&slot->type, type));
+            (void)snprintf(
+                text, sizeof text, "its type is %s%s", meshsync_type_format(&slot->type, type),
+                msy_retype_widens(&slot->type, &column->type) ? " (set widen to change it)" : "");
             declared_mismatch(catalog, "column", column, text);
         }
         slot->declared = true;
@@ -646,6 +697,7 @@ static meshsync_status catalog_revise(struct msy_catalog *catalog)
     const size_t start = msy_buf_begin(out);
     describe_columns(catalog->columns, catalog->columns_count, out);
     (void)msy_buf_append_varint(out, catalog->untyped_count);
+    describe_columns(catalog->tentative, catalog->tentative_count, out);
     describe_columns(key == NULL ? NULL : key->key, key == NULL ? 0 : key->key_count, out);
     const meshsync_status status = msy_buf_end(out, start);
     if (status == MESHSYNC_OK &&
@@ -669,8 +721,12 @@ static meshsync_status catalog_build(struct catalog_read *read)
     catalog->columns_count = catalog->slots_count = catalog->keys_count = catalog->clashes = 0;
     catalog->has_plain_keys = catalog->has_moved_key = catalog->has_undone = false;
     catalog->mismatch.status = MESHSYNC_OK;
-    meshsync_status status = build_old_schemas(&build, read);
-    status = status == MESHSYNC_OK ? build_layouts(&build, read) : status;
+    catalog->has_marks = catalog->has_tentative = catalog->has_retyped = false;
+    catalog->has_retyping = false;
+    catalog->tentative_count = 0;
+    meshsync_status status = build_records(read);
+    status = status == MESHSYNC_OK ? build_old_schemas(&build, read) : status;
+    status = status == MESHSYNC_OK ? build_layouts(&build) : status;
     catalog->recorded_count = catalog->slots_count;
     if (status == MESHSYNC_OK && catalog->declared != NULL) {
         status = declared_add(&build);
@@ -680,6 +736,7 @@ static meshsync_status catalog_build(struct catalog_read *read)
     if (status == MESHSYNC_OK && catalog->declared != NULL) {
         declared_apply(catalog);
     }
+    status = status == MESHSYNC_OK ? build_tentative(catalog) : status;
     msy_free(catalog->alloc, build.chains, build.chains_cap * sizeof *build.chains);
     if (status != MESHSYNC_OK) {
         catalog->columns_count = catalog->slots_count = catalog->keys_count = 0;

@@ -25,6 +25,9 @@ struct msy_field {
     uint32_t first;     /* Position of the name's first type in msy_catalog.columns. */
     uint32_t types_count;
     bool declared;
+    bool tentative; /* True if a load chose the type without a value, and none was written since. */
+    bool retyped;   /* True if some layout has a type that was replaced. */
+    bool retyping;  /* True if the declared type replaces one, and that is not recorded yet. */
     bool old; /* True if an old schema has the name. Its first type is then from that schema. */
 };
 
@@ -36,6 +39,8 @@ struct msy_catalog {
     bool (*omits)(const void *user,
                   uint64_t lsn); /* True to ignore a layout record. May be NULL. */
     const void *omits_user;
+    uint8_t omitted_device[MESHSYNC_NODE_ID_BYTES]; /* Whose records `omits` selected. */
+    bool widens; /* True if the declared types replace narrower ones. */
     struct msy_layout_cache layouts;
     struct msy_old_schemas python, fields;
 
@@ -56,15 +61,19 @@ struct msy_catalog {
     uint32_t columns_count, columns_cap;
     struct msy_field *slots; /* Owned. */
     uint32_t slots_count, slots_cap;
-    uint32_t recorded_count; /* The slots from here on are only declared, or untyped. */
-    uint32_t untyped_count;  /* Number of untyped columns, which are the last slots. */
+    uint32_t recorded_count;    /* The slots from here on are only declared, or untyped. */
+    uint32_t untyped_count;     /* Number of untyped columns, which are the last slots. */
+    meshsync_column *tentative; /* Owned. The tentative columns that are not declared. */
+    uint32_t tentative_count, tentative_cap;
     struct msy_name_index index;
     uint32_t clashes;
     const struct msy_layout **keys; /* Owned. One layout for each typed key, oldest first. */
     uint32_t keys_count, keys_cap;
-    bool has_plain_keys;     /* True if the table has columns that were recorded without a key. */
-    bool has_moved_key;      /* True if two keys have one column in different positions. */
-    bool has_undone;         /* True if a layout has the rank MSY_RANK_UNDONE. */
+    bool has_plain_keys; /* True if the table has columns that were recorded without a key. */
+    bool has_moved_key;  /* True if two keys have one column in different positions. */
+    bool has_undone;     /* True if a layout has the rank MSY_RANK_UNDONE. */
+    bool has_marks;      /* True if a record has the rank MSY_RANK_UNTYPED or MSY_RANK_RETYPED. */
+    bool has_tentative, has_retyped, has_retyping; /* True if some slot has that flag. */
     meshsync_error mismatch; /* Why the declared columns contradict the table's, or MESHSYNC_OK. */
 };
 
@@ -102,7 +111,7 @@ static inline bool msy_catalog_is_untyped(const struct msy_catalog *catalog, uin
 /* Returns true if rows may have types that the table no longer lists. */
 static inline bool msy_catalog_was_retyped(const struct msy_catalog *catalog)
 {
-    return catalog->generation > 0 || catalog->has_undone;
+    return catalog->generation > 0 || catalog->has_undone || catalog->has_retyped;
 }
 /* Returns true if a slot's name has this type in the table. */
 bool msy_catalog_has_type(const struct msy_catalog *catalog, const struct msy_field *slot,

@@ -61,7 +61,9 @@ meshsync_status msy_table_info(meshsync_table *table, meshsync_snapshot *snapsho
                                   .by_column = catalog->type == 0 ? table->by_column
                                                                   : catalog->type == MESHSYNC_MAP,
                                   .key_clashes = keys > 1 ? keys - 1 : 0,
-                                  .untyped_count = catalog->untyped_count};
+                                  .untyped_count = catalog->untyped_count,
+                                  .tentative = catalog->tentative,
+                                  .tentative_count = catalog->tentative_count};
     return MESHSYNC_OK;
 }
 

@@ -2,7 +2,10 @@
 /* Opens and closes table handles, and keeps track of the columns that a handle knows. */
 #include "table/handle.h"
 
+#include "base/interrupt.h"
 #include "table/records_write.h"
+
+enum { OPEN_POLL_ROWS = 4096 };
 
 meshsync_table *msy_table_new(meshsync_space *space, meshsync_bytes name)
 {
@@ -219,12 +222,12 @@ meshsync_status msy_table_learn(meshsync_table *table, meshsync_error *error)
 meshsync_status msy_table_record_untyped(meshsync_table *table, meshsync_txn *txn,
                                          meshsync_error *error)
 {
-    const struct msy_cached_layout cached = {.layout = table->untyped, .rank = MSY_RANK_UNTYPED};
+    const struct msy_listing listing = {table->catalog.generation, MSY_RANK_UNTYPED, NULL};
     if (table->untyped == NULL) {
         return MESHSYNC_OK;
     }
     const meshsync_status status =
-        msy_records_add_layout(txn, table->name, &cached, table->catalog.generation, error);
+        msy_records_add_layout(txn, table->name, table->untyped, listing, error);
     msy_layout_free(table->untyped);
     table->untyped = NULL;
     return status;
@@ -300,12 +303,35 @@ static meshsync_status open_check(meshsync_table *table, meshsync_error *error)
     return status == MESHSYNC_OK ? msy_table_update_known(table, true, error) : status;
 }
 
+/* Fails unless all rows can be read with the declared types. */
+static meshsync_status open_check_rows(meshsync_table *table, meshsync_error *error)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_status status =
+        meshsync_snapshot_open((meshsync_space *)table->space->handle, &snapshot, error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_scan_open(snapshot, table->name, NULL, &scan, error);
+    }
+    for (uint64_t rows = 1; status == MESHSYNC_OK; rows++) {
+        meshsync_table_row row = {.size = sizeof row};
+        status = meshsync_table_next((meshsync_table *)table->handle, scan, &row, error);
+        if (status == MESHSYNC_OK && rows % OPEN_POLL_ROWS == 0) {
+            status = msy_interrupt_poll(error);
+        }
+    }
+    meshsync_scan_close(scan);
+    meshsync_snapshot_close(snapshot);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 static meshsync_status open_table(meshsync_table *table, const meshsync_table_options *options,
                                   meshsync_error *error)
 {
     const struct msy_catalog *catalog = &table->catalog;
     meshsync_status status = MESHSYNC_OK;
     table->by_column = options->by_column != 0;
+    table->catalog.widens = options->widen != 0;
     if (options->columns_count > 0 || options->key_count > 0) {
         status = table_refresh_now(table, NULL, error);
         status = status == MESHSYNC_OK ? open_declare(table, options, error) : status;
@@ -315,6 +341,10 @@ static meshsync_status open_table(meshsync_table *table, const meshsync_table_op
         status = msy_table_create(table, error);
         status = status == MESHSYNC_OK ? open_check(table, error) : status;
     }
+    if (status == MESHSYNC_OK && catalog->has_retyping) {
+        status = open_check_rows(table, error);
+        status = status == MESHSYNC_OK ? open_check(table, error) : status;
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -322,7 +352,8 @@ static meshsync_status open_table(meshsync_table *table, const meshsync_table_op
     if (!catalog->exists && table->declared == NULL && options->missing_ok == 0) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no collection \"%s\"", table->name);
     }
-    const bool adds = catalog->slots_count > catalog->recorded_count + catalog->untyped_count ||
+    const bool adds = catalog->has_retyping ||
+                      catalog->slots_count > catalog->recorded_count + catalog->untyped_count ||
                       (table->known->key_count > 0 && catalog->keys_count == 0);
     return adds && options->create != 0 ? msy_table_record_known(table, error) : MESHSYNC_OK;
 }
@@ -344,9 +375,9 @@ static meshsync_status open_options(const meshsync_table_options *given,
                         (int)full->reserved);
     }
     if (status == MESHSYNC_OK &&
-        (uint32_t)(full->create | full->by_column | full->missing_ok) > 1) {
+        ((uint32_t)(full->create | full->by_column | full->missing_ok) | full->widen) > 1) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "table options: create, by_column and missing_ok must be 0 or 1");
+                        "table options: create, by_column, missing_ok and widen must be 0 or 1");
     }
     return status;
 }

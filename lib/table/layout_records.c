@@ -33,6 +33,17 @@ bool msy_layout_path_id(meshsync_bytes rest, uint8_t id[MSY_LAYOUT_ID_BYTES])
     return true;
 }
 
+void msy_layout_path_device(meshsync_bytes rest, uint8_t device[MESHSYNC_NODE_ID_BYTES])
+{
+    uint8_t scratch[MSY_KEY_BYTES_MAX];
+    meshsync_bytes id;
+    meshsync_bytes part;
+    if (rest.len <= sizeof scratch && msy_path_next(&rest, scratch, &id) &&
+        msy_path_next(&rest, scratch, &part) && part.len == MESHSYNC_NODE_ID_BYTES) {
+        memcpy(device, part.data, part.len);
+    }
+}
+
 /* Starts reading a record of version 1 that has at least `least` elements. */
 static bool record_open(meshsync_bytes payload, uint32_t least, struct msy_cursor *cursor)
 {

@@ -15,6 +15,8 @@
 #define MSY_RANK_UNTYPED (UINT64_MAX - 1)
 /* The rank of the layout of a load that was undone. The columns that only it has are untyped. */
 #define MSY_RANK_UNDONE (UINT64_MAX - 2)
+/* The rank of a layout whose types replace narrower and tentative types of the same names. */
+#define MSY_RANK_RETYPED (UINT64_MAX - 3)
 
 struct msy_layout_record {
     uint64_t generation; /* Number of drops that the author had seen. */
@@ -32,6 +34,8 @@ meshsync_bytes msy_layout_path(uint8_t out[MESHSYNC_PATH_BYTES_MAX], const char 
                                const uint8_t *id, const uint8_t *device);
 /* Gets the id from the part of a path that follows ("layout", table). */
 bool msy_layout_path_id(meshsync_bytes rest, uint8_t id[MSY_LAYOUT_ID_BYTES]);
+/* Gets the device from the same part. Leaves `device` unchanged if the path has none. */
+void msy_layout_path_device(meshsync_bytes rest, uint8_t device[MESHSYNC_NODE_ID_BYTES]);
 
 /* The readers take the payload of an op, and the writers append the record's array. */
 bool msy_layout_record_read(meshsync_bytes payload, struct msy_layout_record *record);
@@ -45,9 +49,10 @@ struct msy_cached_layout {
     struct msy_layout *layout; /* Owned. */
     uint64_t listed;           /* The last build of the catalog that listed the layout. */
     uint64_t rank;             /* The least rank of its records in that build. */
+    bool untyped, retyped;     /* True if one of those records has that rank. */
     uint64_t mapped;           /* The build for which the members below are valid, or 0. */
     uint32_t extras;           /* Number of columns that the table does not list. */
-    bool converts;             /* True if the handle has declared another type for a column. */
+    bool converts;             /* True if a column is read as another type. */
     bool moves_key;    /* True if its key has a column of the handle's key in another position. */
     uint32_t places[]; /* The position of each column in a row. */
 };

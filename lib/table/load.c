@@ -12,6 +12,7 @@
 #include "table/cell_convert.h"
 #include "table/cell_text.h"
 #include "table/key_encoding.h"
+#include "table/retype.h"
 #include "table/table.h"
 
 enum {
@@ -173,6 +174,22 @@ static meshsync_status load_check_part(struct msy_load *load, const meshsync_cel
     return MESHSYNC_OK;
 }
 
+/* From 2^digits on, several integers round to one float, so it may no longer be the record's id. */
+static meshsync_status load_check_float(struct msy_load *load, const meshsync_cell *cell,
+                                        const meshsync_column *part)
+{
+    const int32_t kind = cell->type.kind;
+    const int digits = kind == MESHSYNC_KIND_F8 ? 53 : kind == MESHSYNC_KIND_F4 ? 24 : 11;
+    if (!msy_type_is_scalar(&cell->type) || (part != NULL && msy_kind_is_float(part->type.kind)) ||
+        !isfinite(cell->real) || fabs(cell->real) < (double)(UINT64_C(1) << digits)) {
+        return MESHSYNC_OK;
+    }
+    return msy_fail(&load->error, MESHSYNC_E_INVALID,
+                    "a float of 2^%d or more may be a rounded id: read the ids as integers or "
+                    "text, or give the table a typed float key",
+                    digits);
+}
+
 /* Makes a row's key in load->key. It is left empty if the key is missing and the row is skipped. */
 static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
 {
@@ -195,6 +212,9 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
             }
             status = msy_fail(&load->error, MESHSYNC_E_INVALID,
                               "the key is missing: fill it in, or set skip_missing_keys");
+        }
+        if (status == MESHSYNC_OK && msy_kind_is_float(cell->type.kind)) {
+            status = load_check_float(load, cell, typed ? &load->typed_key[i] : NULL);
         }
         const size_t start = i > 0 ? load->key.len + 1 : 0;
         status = status == MESHSYNC_OK && !typed ? load_key_text(load, cell, i == 0) : status;
@@ -290,6 +310,22 @@ static void load_suggest_drop(struct msy_load *load)
     (void)msy_table_release(table, MESHSYNC_OK);
 }
 
+/* Returns false if no wider type would hold the input of stored column i. */
+static bool load_suggest_widen(struct msy_load *load, uint32_t i)
+{
+    const meshsync_error cause = load->error;
+    const meshsync_type *type = &load->columns[i].type;
+    meshsync_type wide = load->input.children[load->sources[i].input].type;
+    char text[MESHSYNC_TYPE_TEXT_BYTES_MAX];
+    if (!msy_type_widen(&wide, type) || !msy_retype_widens(type, &wide)) {
+        return false;
+    }
+    (void)msy_fail(&load->error, cause.status,
+                   "%s; to keep it, declare the column as %s and set widen", cause.message,
+                   meshsync_type_format(&wide, text));
+    return true;
+}
+
 static meshsync_status load_check_row(struct msy_load *load, struct msy_load_place at)
 {
     size_t bytes = 0;
@@ -306,7 +342,7 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
                 msy_fail(&load->error, MESHSYNC_E_LIMIT,
                          "the row is larger than %u bytes: split it", MESHSYNC_VALUE_BYTES_MAX);
         }
-        if (status == MESHSYNC_E_TYPE) {
+        if (status == MESHSYNC_E_TYPE && !load_suggest_widen(load, i)) {
             load_suggest_drop(load);
         }
         if (status != MESHSYNC_OK) {

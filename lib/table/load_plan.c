@@ -12,6 +12,7 @@ enum { PLAN_NAME_BYTES = 48 };
 struct plan_input {
     bool in_key, stored, clashes;
     bool untyped;    /* True if the table has the column, but without a type. */
+    bool tentative;  /* True if it gives a new column a type, but no value. */
     uint32_t column; /* Its position in load->columns, if it is stored. */
 };
 
@@ -112,6 +113,29 @@ static void plan_known(struct msy_load *load, struct plan_input *inputs, struct 
     }
 }
 
+/* Gives tentative columns the types of the input. Numbers stay floats, as in release 0.2. */
+static void plan_tentative(struct msy_load *load, struct plan_input *inputs,
+                           const meshsync_table_info *info)
+{
+    for (size_t i = 0; i < info->tentative_count; i++) {
+        const meshsync_column *column = &info->tentative[i];
+        const uint32_t input = msy_name_index_find(&load->input_names, msy_key_name(column->name));
+        if (input == MSY_NAME_ABSENT || !inputs[input].stored ||
+            load->input.children[input].valueless) {
+            continue;
+        }
+        meshsync_type type = load->input.children[input].type;
+        const bool number = msy_type_is_scalar(&type) &&
+                            (msy_kind_is_integer(type.kind) || msy_kind_is_float(type.kind));
+        if (column->type.lists > 0 && type.lists == 0) { /* A vector cannot be empty. */
+            type = (meshsync_type){.kind = type.kind, .lists = type.dims_count};
+        }
+        if (msy_type_valid(&type) && (column->type.lists > 0 ? type.lists > 0 : !number)) {
+            plan_store(load, inputs, input, &type);
+        }
+    }
+}
+
 static meshsync_status plan_new_columns(struct msy_load *load, struct plan_input *inputs,
                                         const char *table, bool allowed)
 {
@@ -132,6 +156,7 @@ static meshsync_status plan_new_columns(struct msy_load *load, struct plan_input
         }
         if (is_new && field->type.kind != MESHSYNC_KIND_NULL) {
             plan_store(load, inputs, i, &field->type);
+            inputs[i].tentative = field->valueless;
         }
     }
     return MESHSYNC_OK;
@@ -153,11 +178,14 @@ static void plan_known_untyped(struct msy_load *load, struct plan_input *inputs,
 /* Gives the load's handle the new columns that have no values. */
 static meshsync_status plan_new_untyped(struct msy_load *load, const struct plan_input *inputs)
 {
-    meshsync_column *columns = load->columns + load->columns_count; /* The unused part. */
+    meshsync_column *columns = load->columns + load->input.children_count; /* The second half. */
     meshsync_table *table = NULL;
     size_t count = 0;
     for (uint32_t i = 0; i < load->input.children_count; i++) {
-        if (!inputs[i].stored && !inputs[i].in_key && !inputs[i].untyped && i != load->line_input) {
+        if (inputs[i].tentative) {
+            columns[count++] = load->columns[inputs[i].column];
+        } else if (!inputs[i].stored && !inputs[i].in_key && !inputs[i].untyped &&
+                   i != load->line_input) {
             columns[count++] =
                 (meshsync_column){load->input.children[i].name, msy_type_of(MESHSYNC_KIND_STR)};
         }
@@ -202,6 +230,7 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
                (struct msy_columns){info->columns, info->columns_count - info->untyped_count},
                false);
     plan_known_untyped(load, inputs, info);
+    plan_tentative(load, inputs, info);
     plan_known(load, inputs, given, true);
     /* The rows of a table without columns may hold anything. */
     if (info->columns_count == 0 && load->options.mode == MESHSYNC_ROW_REPLACE &&
@@ -218,7 +247,8 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
                                             .key = load->typed_key,
                                             .key_count = info->key_count,
                                             .by_column = load->by_column ? 1 : 0,
-                                            .missing_ok = 1};
+                                            .missing_ok = 1,
+                                            .widen = table->catalog.widens};
     if (status == MESHSYNC_OK) {
         status = meshsync_table_open((meshsync_space *)load->space->handle, msy_table_name(table),
                                      &options, &load->table, &load->error);
@@ -257,7 +287,8 @@ meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table)
     const size_t count = load->input.children_count;
     struct plan_input *inputs =
         (struct plan_input *)msy_arena_take(&load->plan, count * sizeof *inputs);
-    load->columns = (meshsync_column *)msy_arena_take(&load->plan, count * sizeof *load->columns);
+    load->columns =
+        (meshsync_column *)msy_arena_take(&load->plan, 2 * count * sizeof *load->columns);
     load->sources =
         (struct msy_load_column *)msy_arena_take(&load->plan, count * sizeof *load->sources);
     load->cells = (meshsync_cell *)msy_arena_take(&load->plan, count * sizeof *load->cells);

@@ -134,6 +134,8 @@ meshsync_status msy_table_record_known(meshsync_table *table, meshsync_error *er
     }
     status = msy_txn_rows_open(txn, &put_hooks, &rows, error);
     status = status == MESHSYNC_OK ? msy_row_write_record(table, txn, table->known, error) : status;
+    status = status == MESHSYNC_OK ? msy_records_add_types(&table->catalog, txn, NULL, 0, error)
+                                   : status;
     if (status != MESHSYNC_OK) {
         msy_txn_end(txn);
         return status;
@@ -420,17 +422,21 @@ static meshsync_status put_fields(struct msy_row_write *write, const meshsync_ta
     return status == MESHSYNC_OK ? msy_row_write_fields(write, error) : status;
 }
 
-/* Records the types of the untyped columns for which the row has values. */
+/* Records the types of the untyped and tentative columns for which the row has values. */
 static meshsync_status put_record_types(const struct msy_row_write *write, meshsync_error *error)
 {
     const struct msy_catalog *catalog = &write->table->catalog;
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status =
+        catalog->has_tentative || catalog->has_retyping
+            ? msy_records_add_types(catalog, write->txn, write->cells, write->count, error)
+            : MESHSYNC_OK;
     for (uint32_t i = write->layout->columns_count; i < write->count && status == MESHSYNC_OK;
          i++) {
         const meshsync_column column = {write->cells[i].name, write->cells[i].type};
         const uint32_t slot = msy_name_index_find(&catalog->index, msy_key_name(column.name));
         if (msy_catalog_is_untyped(catalog, slot) && !msy_cell_is_null(&write->cells[i])) {
-            status = msy_records_add_column(write->txn, catalog, &column, error);
+            status = msy_records_add_column(write->txn, catalog, &column, catalog->recorded_count,
+                                            error);
         }
     }
     return status;

@@ -46,34 +46,70 @@ meshsync_status msy_records_add_drop(meshsync_txn *txn, const char *table,
 }
 
 meshsync_status msy_records_add_layout(meshsync_txn *txn, const char *table,
-                                       const struct msy_cached_layout *cached, uint64_t generation,
+                                       const struct msy_layout *layout, struct msy_listing listing,
                                        meshsync_error *error)
 {
-    const struct msy_layout_record record = {generation, cached->rank, cached->layout->encoding};
-    /* The record of untyped columns must not replace this device's record of an equal layout. */
-    const uint8_t *device = cached->rank == MSY_RANK_UNTYPED ? NULL : txn->space->node->id;
+    const struct msy_layout_record record = {listing.generation, listing.rank, layout->encoding};
+    /* These records must not replace a device's record of an equal layout. */
+    const bool shared = listing.rank == MSY_RANK_UNTYPED || listing.rank == MSY_RANK_RETYPED;
+    const uint8_t *device = shared ? NULL : listing.device;
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     struct msy_buf array;
     msy_buf_init(&array, &txn->space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
     const meshsync_status status =
-        records_add(txn, msy_layout_path(path, table, cached->layout->id, device), &array,
+        records_add(txn, msy_layout_path(path, table, layout->id, device), &array,
                     msy_layout_record_write(&record, &array), error);
     msy_buf_fini(&array);
     return status;
 }
 
 meshsync_status msy_records_add_column(meshsync_txn *txn, const struct msy_catalog *catalog,
-                                       const meshsync_column *column, meshsync_error *error)
+                                       const meshsync_column *column, uint64_t rank,
+                                       meshsync_error *error)
 {
     const struct msy_layout *keyed = msy_catalog_key(catalog);
     const struct msy_columns key = {keyed == NULL ? NULL : keyed->key,
                                     keyed == NULL ? 0 : keyed->key_count};
-    struct msy_cached_layout cached = {.rank = catalog->recorded_count};
+    const struct msy_listing listing = {catalog->generation, rank, txn->space->node->id};
+    struct msy_layout *layout = NULL;
     meshsync_status status =
-        msy_layout_new(catalog->alloc, (struct msy_columns){column, 1}, key, &cached.layout, error);
+        msy_layout_new(catalog->alloc, (struct msy_columns){column, 1}, key, &layout, error);
     if (status == MESHSYNC_OK) {
-        status = msy_records_add_layout(txn, catalog->name, &cached, catalog->generation, error);
-        msy_layout_free(cached.layout);
+        status = msy_records_add_layout(txn, catalog->name, layout, listing, error);
+        msy_layout_free(layout);
+    }
+    return status;
+}
+
+static bool records_has_value(const meshsync_cell *cell)
+{
+    bool has = cell->type.lists == 0 && !msy_cell_is_null(cell);
+    for (size_t i = 0; cell->type.lists > 0 && i < cell->items_count && !has; i++) {
+        has = records_has_value(&cell->items[i]);
+    }
+    return has;
+}
+
+meshsync_status msy_records_add_types(const struct msy_catalog *catalog, meshsync_txn *txn,
+                                      const meshsync_cell *cells, size_t count,
+                                      meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < catalog->slots_count && status == MESHSYNC_OK; i++) {
+        const struct msy_field *slot = &catalog->slots[i];
+        bool records = slot->retyping;
+        /* The search starts where the cell is if the write has all columns. */
+        for (size_t k = 0; slot->tentative && !records && k < count; k++) {
+            const meshsync_cell *cell = &cells[(i + k) % count];
+            if (strcmp(cell->name, slot->name) == 0) {
+                records = records_has_value(cell);
+                break;
+            }
+        }
+        if (records) {
+            const meshsync_column column = {slot->name, slot->type};
+            status = msy_records_add_column(txn, catalog, &column, MSY_RANK_RETYPED, error);
+        }
     }
     return status;
 }

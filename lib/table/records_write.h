@@ -6,16 +6,27 @@
 #include "api/check_arguments.h"
 #include "table/catalog.h"
 
+struct msy_listing {
+    uint64_t generation, rank;
+    const uint8_t *device; /* Whose record to write, or NULL for the one that devices share. */
+};
+
 /* Starts a new generation of layouts, and replaces the collection's schema unless that is NULL. */
 meshsync_status msy_records_add_drop(meshsync_txn *txn, const char *table,
                                      const struct msy_drop_record *record,
                                      const struct msy_schema *schema, meshsync_error *error);
 /* Lists a layout, with its rank, in a generation. */
 meshsync_status msy_records_add_layout(meshsync_txn *txn, const char *table,
-                                       const struct msy_cached_layout *cached, uint64_t generation,
+                                       const struct msy_layout *layout, struct msy_listing listing,
                                        meshsync_error *error);
-/* Gives an untyped column its type. */
+/* Lists a layout of one column. */
 meshsync_status msy_records_add_column(meshsync_txn *txn, const struct msy_catalog *catalog,
-                                       const meshsync_column *column, meshsync_error *error);
+                                       const meshsync_column *column, uint64_t rank,
+                                       meshsync_error *error);
+/* Records the declared types that replace others, and the tentative types of which the cells have
+ * values. */
+meshsync_status msy_records_add_types(const struct msy_catalog *catalog, meshsync_txn *txn,
+                                      const meshsync_cell *cells, size_t count,
+                                      meshsync_error *error);
 
 #endif

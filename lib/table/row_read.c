@@ -125,13 +125,20 @@ static meshsync_status read_other_type(const struct msy_row_reader *reader, mesh
                                        meshsync_error *error)
 {
     meshsync_error advice;
+    const struct msy_catalog *catalog = reader->catalog;
+    const uint32_t at = msy_name_index_find(&catalog->index, msy_key_name(cell->name));
+    const bool outdated =
+        at != MSY_NAME_ABSENT &&
+        !msy_catalog_has_type(catalog, &catalog->slots[at], &catalog->slots[at].type);
     (void)msy_fail(&advice, status, "%s%s", cause,
-                   msy_catalog_was_retyped(reader->catalog) ? "; rewrite or delete the row" : "");
+                   outdated ? "; open the table with the column's current type"
+                   : msy_catalog_was_retyped(reader->catalog) ? "; rewrite or delete the row"
+                                                              : "");
     return read_misfit(reader, cell, status, advice.message, error);
 }
 
-/* Converts a cell that was written with its own type to the type that the handle declared. Unlike a
- * write, this does not round floats. */
+/* Converts a cell that was written with its own type to the type that the handle declared, or that
+ * replaced its own. Unlike a write, this does not round floats. */
 static meshsync_status read_as_declared(struct msy_row_reader *reader, uint32_t place,
                                         meshsync_error *error)
 {
@@ -139,14 +146,23 @@ static meshsync_status read_as_declared(struct msy_row_reader *reader, uint32_t 
     meshsync_cell *cell = &reader->cells[place];
     meshsync_error inner;
     meshsync_cell converted;
-    if (place >= catalog->slots_count || !catalog->slots[place].declared || reader->as_written ||
-        msy_cell_is_null(cell) || msy_type_equal(&cell->type, &catalog->slots[place].type)) {
+    if (place >= catalog->slots_count || msy_cell_is_null(cell)) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status = msy_cell_convert_exact(cell, &catalog->slots[place].type,
-                                                          &reader->arena, &converted, &inner);
-    if (status != MESHSYNC_OK) {
-        return read_other_type(reader, cell, status, inner.message, error);
+    const struct msy_field *slot = &catalog->slots[place];
+    const bool declared = slot->declared && !reader->as_written;
+    const meshsync_type *type = declared ? &slot->type : &catalog->columns[slot->first].type;
+    if (!(declared || (slot->retyped && slot->types_count == 1)) ||
+        msy_type_equal(&cell->type, type)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_cell_convert_exact(cell, type, &reader->arena, &converted, &inner);
+    if (status !=
+        MESHSYNC_OK) { /* A concurrent write may not fit the new type. It keeps its own. */
+        return declared || status == MESHSYNC_E_NO_MEMORY
+                   ? read_other_type(reader, cell, status, inner.message, error)
+                   : MESHSYNC_OK;
     }
     *cell = converted;
     return MESHSYNC_OK;
@@ -192,9 +208,10 @@ static void read_map_layout(const struct msy_catalog *catalog, struct msy_cached
         const meshsync_column *column = &layout->columns[i];
         const uint32_t at = msy_name_index_find(&catalog->index, msy_key_name(column->name));
         cached->places[i] = at != MSY_NAME_ABSENT ? at : catalog->slots_count + cached->extras++;
-        cached->converts =
-            cached->converts || (at != MSY_NAME_ABSENT && catalog->slots[at].declared &&
-                                 !msy_type_equal(&catalog->slots[at].type, &column->type));
+        const struct msy_field *slot = at != MSY_NAME_ABSENT ? &catalog->slots[at] : NULL;
+        cached->converts |=
+            slot != NULL &&
+            (slot->retyped || (slot->declared && !msy_type_equal(&slot->type, &column->type)));
     }
     cached->mapped = catalog->builds;
 }

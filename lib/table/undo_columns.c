@@ -42,8 +42,13 @@ static meshsync_status restore_add_records(struct restore *restore, meshsync_txn
         msy_records_add_drop(txn, now->name, &drop, load ? &restore->schema : NULL, error);
     for (uint32_t i = 0; i < then->layouts.count && status == MESHSYNC_OK; i++) {
         const struct msy_cached_layout *cached = then->layouts.items[i];
-        if (cached->listed == then->builds) {
-            status = msy_records_add_layout(txn, now->name, cached, drop.generation, error);
+        const uint64_t ranks[] = {cached->rank, cached->retyped   ? MSY_RANK_RETYPED
+                                                : cached->untyped ? MSY_RANK_UNTYPED
+                                                                  : cached->rank};
+        const int count = cached->listed != then->builds ? 0 : ranks[0] == ranks[1] ? 1 : 2;
+        for (int k = 0; k < count && status == MESHSYNC_OK; k++) {
+            const struct msy_listing listing = {drop.generation, ranks[k], txn->space->node->id};
+            status = msy_records_add_layout(txn, now->name, cached->layout, listing, error);
         }
     }
     return status;
@@ -126,7 +131,7 @@ static bool restore_is_unused(const struct restore *restore, const struct msy_ca
     return adds;
 }
 
-/* Only this device's records change. Another device may be writing rows that rely on its own. */
+/* Only the load's own records change, so the columns stay typed if another device has used them. */
 static meshsync_status restore_add_types(const struct restore *restore, meshsync_snapshot *snapshot,
                                          meshsync_txn *txn, meshsync_error *error)
 {
@@ -138,16 +143,18 @@ static meshsync_status restore_add_types(const struct restore *restore, meshsync
     }
     meshsync_status status = restore_find_values(restore, snapshot, types, error);
     for (uint32_t i = 0; i < now->layouts.count && status == MESHSYNC_OK; i++) {
-        const struct msy_cached_layout undone = {.layout = now->layouts.items[i]->layout,
-                                                 .rank = MSY_RANK_UNDONE};
-        if (restore_is_unused(restore, now->layouts.items[i], types)) {
-            status = msy_records_add_layout(txn, now->name, &undone, now->generation, error);
+        const struct msy_cached_layout *cached = now->layouts.items[i];
+        const uint8_t *devices[] = {restore->then.omitted_device, NULL};
+        const int count = !restore_is_unused(restore, cached, types) ? 0 : cached->retyped ? 2 : 1;
+        for (int k = 0; k < count && status == MESHSYNC_OK; k++) {
+            const struct msy_listing listing = {now->generation, MSY_RANK_UNDONE, devices[k]};
+            status = msy_records_add_layout(txn, now->name, cached->layout, listing, error);
         }
     }
     for (uint32_t i = now->recorded_count; i < now->slots_count && status == MESHSYNC_OK; i++) {
         const meshsync_column column = {now->slots[i].name, types[i]};
         if (column.type.kind != MESHSYNC_KIND_NULL) {
-            status = msy_records_add_column(txn, now, &column, error);
+            status = msy_records_add_column(txn, now, &column, now->recorded_count, error);
         }
     }
     msy_free(now->alloc, types, now->slots_count * sizeof *types);

@@ -137,6 +137,7 @@ COMMANDS = {
         **{name: replace(option, base="collection s new --priority bulk") for name, option in {
             "columns": Option("a:f4[2,2]", "b:str", "a:f3"), "by-column": FLAG,
             "key": Option("id:i8", "id:str", "id:json")}.items()},
+        "widen": Option(base="collection s t", needs="--columns a:f8"),
         "drop": Option(base="collection s r"), "mass": Option(base="collection s gm --drop"),
         **{name: replace(option, base="collection s r") for name, option in {
             "view": Option("max", "min", "up"), "priority": Option("bulk", "critical", "low"),

@@ -307,7 +307,7 @@ void core_snapshot_close_deferred(struct core_snapshot *snapshot);
 
 /* ---- table_handle.c ---- */
 
-/* Opens the handle. `options` is (columns, key, by_column, create), with (name, type) pairs. */
+/* Opens the handle. `options` is (columns, key, by_column, create, widen), as in _core.pyi. */
 int core_table_init(struct core_table *table, PyObject *options);
 void core_table_fini(struct core_table *table);
 /* Returns a handle that the caller may use, also without the GIL, until core_table_return(). If the

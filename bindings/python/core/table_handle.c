@@ -25,10 +25,10 @@ static int handle_parse(PyObject *pairs, meshsync_column *columns)
 int core_table_init(struct core_table *table, PyObject *given)
 {
     PyObject *columns = NULL, *key = NULL;
-    int by_column = 0, create = 0;
+    int by_column = 0, create = 0, widen = 0;
     meshsync_error error = {.status = 0};
-    if (!PyArg_ParseTuple(given, "O!O!pp", &PyTuple_Type, &columns, &PyTuple_Type, &key, &by_column,
-                          &create) ||
+    if (!PyArg_ParseTuple(given, "O!O!ppp", &PyTuple_Type, &columns, &PyTuple_Type, &key,
+                          &by_column, &create, &widen) ||
         core_check(table->space->node) != 0) {
         return -1;
     }
@@ -49,13 +49,14 @@ int core_table_init(struct core_table *table, PyObject *given)
                                               .key = table->parsed + count,
                                               .key_count = key_count,
                                               .by_column = by_column,
-                                              .missing_ok = 1};
+                                              .missing_ok = 1,
+                                              .widen = widen != 0};
     meshsync_table_options first = table->options;
     first.create = create;
-    PyThreadState *state = create ? core_release_gil(table->space->node) : NULL;
+    PyThreadState *state = create || widen ? core_release_gil(table->space->node) : NULL;
     const meshsync_status status =
         meshsync_table_open(table->space->handle, table->name, &first, &table->handle, &error);
-    if (create) {
+    if (create || widen) {
         core_acquire_gil(table->space->node, state);
     }
     if (status != MESHSYNC_OK) {
@@ -155,10 +156,11 @@ static int handle_describe(struct core_table *table, const meshsync_table_info *
     const meshsync_column *key = given->key_count > 0 ? given->key : info->key;
     const size_t key_count = given->key_count > 0 ? given->key_count : info->key_count;
     PyObject *described = PyObject_CallMethod(
-        core.cells, "describe", "NNNOK", handle_columns(given->columns, given->columns_count),
+        core.cells, "describe", "NNNOKN", handle_columns(given->columns, given->columns_count),
         handle_columns(info->columns, info->columns_count), handle_columns(key, key_count),
         table->described == NULL ? Py_None : table->described,
-        (unsigned long long)info->untyped_count);
+        (unsigned long long)info->untyped_count,
+        handle_columns(info->tentative, info->tentative_count));
     if (described == NULL) {
         return -1;
     }

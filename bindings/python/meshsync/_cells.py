@@ -72,7 +72,7 @@ class Described(NamedTuple):
 
 
 def describe(given: _Columns, stored: _Columns, key: _Columns,
-             before: Described | None, untyped: int) -> Described:
+             before: Described | None, untyped: int, tentative: _Columns) -> Described:
     """Combine the schema that a table was opened with and the table's stored columns.
 
     An object never reorders its columns, because programs use their positions, and because the
@@ -94,7 +94,7 @@ def describe(given: _Columns, stored: _Columns, key: _Columns,
         tuple((name, kind) for name, kind, _ in key),
         tuple((name, next(iter(found[name]))) for name in names),
         {name: tuple(sorted(found[name])) for name in names if len(found[name]) > 1},
-        typeless)
+        typeless | {name for name, _, _ in tentative})
 
 
 # Errors.

@@ -63,7 +63,7 @@ def version_or_none(version: str | datetime | None) -> str | None:
 def converter(space: _core.Space, name: str, snapshot: _core.Snapshot | None = None) -> _core.Table:
     """Open a collection of any type, to convert its stored keys and values. Writes nothing."""
     try:
-        return _core.Table(space, name, snapshot, None, ((), (), False, False))
+        return _core.Table(space, name, snapshot, None, ((), (), False, False, False))
     except WrongType:
         return _core.Table(space, name, snapshot, None, None)
 

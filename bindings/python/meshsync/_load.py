@@ -46,6 +46,19 @@ class Target:
         if not (self.columns or self.key_kinds) and set(names) == set(self.key):
             raise Invalid("the input needs at least one column besides the key")
 
+    def note_scale(self, name: str, scale: int) -> None:
+        """Warn about a decimal key. It keeps its trailing zeros, as it did in release 0.2."""
+        if scale > 0 and name in self.key and not self.key_kinds:
+            self.warnings.append(
+                f"the keys from column {name!r} keep the trailing zeros of its decimals, so 1.5 "
+                "from another source is not the key 1.50: give the table a typed key, or convert "
+                "the column to text")
+
+    def note_gaps(self, name: str) -> None:
+        """Warn about float lists that would be vectors if they had no missing items."""
+        self.warnings.append(f"column {name!r} became a list, because a vector cannot have missing "
+                             "items: replace them with NaN, or declare the column as a list")
+
     def key_parts(self, row: dict[str, Any]) -> tuple[Any, ...]:
         """Call the key function, and return one value for each part of the key."""
         assert self.function is not None
@@ -105,6 +118,9 @@ def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target) -> Sourc
     target.check_names(columns)
     for column in columns.values():
         column.decide()
+        target.note_scale(column.name, column.scale)
+        if column.is_vector_with_gaps():
+            target.note_gaps(column.name)
 
     def batches() -> Iterator[Array]:
         start = 0
@@ -121,7 +137,7 @@ def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target) -> Sourc
 
 def _column(name: Any, target: Target) -> Column:
     if not isinstance(name, str):
-        raise TypeError(f"column names must be str, not {name!r}")
+        raise TypeError(f"column names must be str, not {name!r}: convert them with str()")
     if "\0" in name:
         raise Invalid(f"the column name {name!r} contains a zero byte: rename the column")
     key = name in target.key

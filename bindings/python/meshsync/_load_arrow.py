@@ -52,13 +52,17 @@ def from_polars(frame: Any, target: Target) -> Source:
             raise TypeError(f"column {name!r} holds Python objects: convert it to a polars type")
         if dtype == polars.Boolean and is_number(target.columns.get(name, "")):
             frame = frame.with_columns(column.cast(polars.UInt8))
+        target.note_scale(name, getattr(dtype, "scale", None) or 0)
         if name in target.columns:
             continue
         if isinstance(dtype, polars.List) and dtype.inner.is_float():
             present = column.drop_nulls()
             lengths = present.list.len().unique().to_list()
-            if len(lengths) == 1 and lengths[0] > 1 and not present.explode().null_count():
-                frame = frame.with_columns(column.list.to_array(lengths[0]))
+            if len(lengths) == 1 and lengths[0] > 1:
+                if (present.list.drop_nulls().list.len() < lengths[0]).any():
+                    target.note_gaps(name)
+                else:
+                    frame = frame.with_columns(column.list.to_array(lengths[0]))
         elif getattr(dtype, "time_unit", "") == "ns":
             precise = precise or (column.to_physical() % 1000 != 0).any()
     # Only pyarrow can attach the metadata that asks for nanoseconds.
@@ -169,6 +173,8 @@ def _from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int 
         raise Invalid(f"the input has several columns named {name!r}: rename or drop them")
     schema, batches = _with_range_index(schema, batches, total, target)
     target.check_names(schema.names)
+    for field in schema:
+        target.note_scale(field.name, getattr(field.type, "scale", 0))
     if lists := _lost_nan(schema, target):
         batches = partial(lambda read: (_with_nan(batch, lists) for batch in read()), batches)
     seen: dict[str, set[int]] = {name: set() for name in _open_choices(schema, target)}
@@ -180,7 +186,11 @@ def _from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int 
         for name, part in (_keys(target, batch.to_pylist()) if keys else {}).items():
             keys[name] += part
     for name, observed in seen.items():
-        if schema.pandas_metadata and len(set(map(abs, observed))) == 1 and min(observed) < 0:
+        if len(set(map(abs, observed))) != 1 or min(observed) >= 0:
+            continue
+        if not schema.pandas_metadata:
+            target.note_gaps(name)
+        else:
             target.warnings.append(
                 f"column {name!r} became a list, because pandas writes NaN as a missing item: to "
                 f"read such items as NaN, declare the column as f8[{-min(observed)}]")

@@ -28,6 +28,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 _DECIMAL_DIGITS = 38
 _LISTS_MAX = 3
+_FLOAT_DIGITS = {2: 11, 4: 24, 8: 53}  # The binary digits of a float of each size.
 # Arrow's format for each numpy type, and struct's code for each format of a fixed width.
 _FORMATS = {"b1": "b", "i1": "c", "i2": "s", "i4": "i", "i8": "l", "u1": "C", "u2": "S", "u4": "I",
             "u8": "L", "f2": "e", "f4": "f", "f8": "g"}
@@ -145,7 +146,8 @@ def _plain(value: Any) -> Any:
         return [_plain(item) for item in value]
     if kind in ("missing", "bool", "int", "float", "str"):
         return None if kind == "missing" else value
-    raise TypeError("cannot be written as JSON")
+    raise TypeError(f"cannot be written as JSON, which has no {type(value).__name__}: give such "
+                    "members their own columns, as pandas.json_normalize() does")
 
 
 def _json(value: Any) -> str:
@@ -159,7 +161,13 @@ def key_text(value: Any) -> bytes:
         return bytes(value)
     if kind == "str":
         return str.encode(value, errors="surrogateescape")
-    if kind == "int" or (kind == "float" and float(value).is_integer() and abs(value) < 2**63):
+    if kind == "float":
+        digits = _FLOAT_DIGITS[getattr(value, "itemsize", 8)]
+        if 2**digits <= abs(float(value)) < float("inf"):
+            raise Invalid(f"the key {value} is a float of 2^{digits} or more, so it may be a "
+                          "rounded id: read the ids as integers or text")
+        value = float(str(value))  # numpy has the shortest digits, but its own use of exponents.
+    if kind == "int" or (kind == "float" and value.is_integer()):
         return str(int(value)).encode()
     if kind == "decimal":  # A common scale would make one key depend on the other rows.
         return format(value, "f").encode()
@@ -207,6 +215,7 @@ class Column:
         self.shapes: set[tuple[int, ...]] = set()
         self.only_arrays = True
         self.gaps = False  # Whether any value is missing.
+        self.all_masked = True  # Whether all slices are masked arrays of floats without a value.
         self.items: Column | None = None
         self.kind = self.format = ""
         self.shape: tuple[int, ...] = ()
@@ -223,6 +232,8 @@ class Column:
         """Look at a slice. `rows` has the row number of each value."""
         if not len(values):
             return
+        self.all_masked = (self.all_masked and is_array(values) and values.dtype.kind == "f" and
+                           values.ndim == 1 and not sys.modules["numpy"].ma.count(values))
         if self._is_native(values):
             self._observe_array(values, rows)
             return
@@ -369,8 +380,7 @@ class Column:
     def _choose_kind(self) -> str:
         kinds = set(self.first)
         if not kinds:
-            known = self.declared or not self.depth
-            return "float" if self.nan else "missing" if known else "str"
+            return "float" if self.nan else "missing"
         if self.declared == "json" or (self.items is not None and "json" in self.items.first):
             return "json"
         if is_number(self.declared) and "bool" in kinds:
@@ -406,6 +416,8 @@ class Column:
             usual = "g" if self.kind == "float" else "L" if self.high >= 2**63 else "l"
             only = next(iter(self.dtypes)) if len(self.dtypes) == 1 else ""
             self.format = _FORMATS.get(only, usual) if set(self.first) <= {self.kind} else usual
+            if self.all_masked and not (self.declared or self.depth):
+                self.format = "n"  # pandas gives any empty column floats, so the type is tentative.
         elif self.kind in ("time", "duration"):
             self.format = f"ts{unit}:UTC" if self.kind == "time" else f"tD{unit}"
         elif self.kind == "decimal":
@@ -419,6 +431,11 @@ class Column:
             self.format = "+w" if self.shape else "+L"
         else:
             self.format = "Z" if self.kind == "text" else _PLAIN_FORMATS[self.kind]
+
+    def is_vector_with_gaps(self) -> bool:
+        """Return whether only missing items kept a new column from being vectors."""
+        return (self.format == "+L" and not self.declared and self.items is not None and
+                self.items.kind == "float" and len(self.shapes) == 1 and min(self.shapes)[0] > 1)
 
     def _leaf(self) -> Column:
         return self if self.items is None else self.items._leaf()
@@ -435,6 +452,8 @@ class Column:
         metadata = None
         if self.kind == "json":
             metadata = _metadata("ARROW:extension:name", "arrow.json")
+        elif self.kind == "float" and self.format == "n":
+            metadata = _metadata("meshsync.type", max(self.dtypes))
         elif (leaf := self._leaf()).nanoseconds and self.depth == 0:
             metadata = _metadata("meshsync.type",
                                  f"{'list[' * leaf.depth}{leaf.kind}_ns{']' * leaf.depth}")

@@ -71,8 +71,8 @@ _OPTIONS = {  # The options of each format. The C reader numbers the first three
     "xlsx": _VALUES | {"sheet", "skip_lines"}, "parquet": set(), "arrow": set()}
 _EXTENSIONS = {"csv": "csv", "tsv": "csv", "tab": "csv", "json": "json", "jsonl": "jsonl",
                "ndjson": "jsonl"}
-_SIGNATURES = {b"PAR1": "parquet", b"ARROW1": "arrow", b"PK\3\4": "xlsx",
-               b"\xd0\xcf\x11\xe0": "xlsx"}
+_ZIP = b"PK\3\4"
+_SIGNATURES = {b"PAR1": "parquet", b"ARROW1": "arrow", _ZIP: "xlsx", b"\xd0\xcf\x11\xe0": "xlsx"}
 _COMPRESSIONS = {rb"\x1f\x8b": "gzip", rb"BZh\d1AY": "bz2", rb"\xfd7zXZ\0": "lzma"}
 _COPY_BYTES = 2**20
 _COMMENTS_MAX, _COMMENT_BYTES_MAX = 64, 255  # The limits of reader/csv_table.h.
@@ -118,6 +118,27 @@ def _open(source: Any, target: Target) -> IO[bytes]:
     return file
 
 
+def _unzip(file: IO[bytes], name: str, target: Target) -> tuple[IO[bytes], str]:
+    """Return the only file in a ZIP archive, with its name. Workbooks and other files stay."""
+    if os.pread(file.fileno(), 4, 0) != _ZIP:
+        return file, name
+    try:
+        archive = zipfile.ZipFile(file)
+        names = [one for one in archive.namelist()
+                 if not one.endswith(("/", ".DS_Store")) and not one.startswith("__MACOSX/")]
+        if "[Content_Types].xml" in names or "content.xml" in names:
+            return file, name
+        if len(names) == 1:
+            with archive.open(names[0]) as unpacked:
+                return _open(unpacked, target), names[0]
+    except (zipfile.BadZipFile, zlib.error, EOFError) as error:
+        raise Invalid(f"the workbook or ZIP archive is damaged or incomplete: {error}") from None
+    except RuntimeError as error:  # It is encrypted, or Python lacks its compression.
+        raise Invalid(f"the ZIP archive cannot be read: {error}; unpack it first") from None
+    raise Invalid(f"the ZIP archive holds {len(names)} files: unpack it first, or pass "
+                  "zipfile.ZipFile(path).open(name)")
+
+
 def _format(head: bytes, extension: str) -> str:
     for signature, found in _SIGNATURES.items():
         if head.startswith(signature):
@@ -135,14 +156,7 @@ def _format(head: bytes, extension: str) -> str:
 
 
 def _workbook(file: IO[bytes], sheet: str | int | None, target: Target) -> IO[bytes]:
-    names = []
-    if os.pread(file.fileno(), 2, 0) == b"PK":
-        try:
-            names = zipfile.ZipFile(file).namelist()
-        except zipfile.BadZipFile as error:
-            raise Invalid(f"the workbook is damaged or incomplete: {error}") from None
-        if "[Content_Types].xml" not in names and "content.xml" not in names:
-            raise Invalid("the file is a ZIP archive, but not a workbook: unpack it first")
+    names = zipfile.ZipFile(file).namelist() if os.pread(file.fileno(), 4, 0) == _ZIP else []
     text = target.cleanup.enter_context(tempfile.TemporaryFile())
     file.seek(0)
     write_csv(file, "xl/workbook.xml" in names, sheet, target.key[0], text)
@@ -211,8 +225,8 @@ def from_file(source: Any, options: FileOptions, target: Target) -> Source:
             os.path.isdir(path := os.path.expanduser(source))):
         _check_options(options, "parquet")
         return from_parquet_folder(Path(path), target)
-    file = _open(source, target)
-    extension = re.sub(r"\.(gz|bz2|xz)$", "", name_of(source).lower()).rpartition(".")[2]
+    file, name = _unzip(_open(source, target), name_of(source), target)
+    extension = re.sub(r"\.(gz|bz2|xz)$", "", name.lower()).rpartition(".")[2]
     found = options.get("format") or _format(os.pread(file.fileno(), _COPY_BYTES, 0), extension)
     _check_options(options, found)
     if found in ("parquet", "arrow"):

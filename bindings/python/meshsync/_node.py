@@ -260,7 +260,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
 
     def table(self, name: str, schema: Mapping[str, Any] | None = None, *,
               key: Mapping[str, Any] | None = None, merge: str | None = None,
-              by_column: bool = DEFAULT) -> Table:
+              by_column: bool = DEFAULT, widen: bool = False) -> Table:
         """Open a table, creating it if necessary.
 
         Args:
@@ -274,6 +274,8 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             by_column: Store each column separately, so that nodes can change different columns of a
                 row concurrently. The last writer of each column wins. Reads and writes cost several
                 times as much, and the choice cannot be changed later.
+            widen: Let `schema` give existing columns wider types, such as "f8" for "i8". All
+                stored values must fit exactly.
 
         Raises:
             WrongType: The name belongs to another collection type, or a column or the key has
@@ -284,6 +286,8 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         parts = () if key is None else _schema.key_of(key)
         if shared := dict(columns).keys() & dict(parts):
             raise Invalid(f"{sorted(shared)} is in both key and schema: remove it from the schema")
+        if (widen := flag("widen", widen)) and not columns:
+            raise Invalid("widen=True needs a schema: give the wider types")
         view = self._view_of(merge)
         existing = self._collection(name)
         kind = self._table_class(name, existing, by_column, bool(columns))
@@ -296,15 +300,16 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         # Columns that cannot be recorded now are recorded with the first row that uses them.
         records = bool(columns or parts) and not self.node.read_only and not (txn and txn.has_read)
         if writes and rule is not None:
-            kind._make(self, name, None, None, columns, parts)  # Fail before changing the rule.
+            # Fail before changing the rule.
+            kind._make(self, name, None, None, columns, parts, widen=widen)
             self._create(name, _REGISTER, *view, existing is None)
             existing = self._collection(name)
         function = self._merge_of(name, existing)
         try:
             return kind._make(self, name, None, function, columns, parts,
-                              records or writes and existing is None)
+                              records or writes and existing is None, widen)
         except Refused:  # A device that may only read can still open a table.
-            if existing is None:
+            if existing is None or widen:
                 raise
             return kind._make(self, name, None, function, columns, parts)
 

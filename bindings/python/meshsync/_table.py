@@ -115,9 +115,9 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
     @classmethod
     def _make(cls, space: TxnMixin, name: str, snapshot: SnapshotBase | None,
               merge: Callable[[list[Any]], Any] | None, columns: Schema = (), key: Schema = (),
-              create: bool = False) -> Self:
+              create: bool = False, widen: bool = False) -> Self:
         table = cls(space, name, snapshot, merge,
-                    (columns, key, issubclass(cls, ByColumnBase), create))
+                    (columns, key, issubclass(cls, ByColumnBase), create, widen))
         table.space = space
         table._merge = merge
         table._snapshot = snapshot

@@ -209,7 +209,7 @@ class LoadMixin(_core.Table):
                                f"space.undo(load={reports[0][2]!r})")
             raise
         cast(Any, self)._columns_added()
-        for warning in target.warnings:
+        for warning in dict.fromkeys(target.warnings):
             _arguments.warn(f"{name_of(frame) or 'the file'}: {warning}" if _is_file(frame) else
                             warning)
         return result

@@ -88,7 +88,8 @@ int declare_table(struct cli_context *ctx, const char *name, int32_t type, bool 
                                                 .key_count = key.count,
                                                 .create = write,
                                                 .by_column = by_column || type == MESHSYNC_MAP,
-                                                .missing_ok = !write};
+                                                .missing_ok = !write,
+                                                .widen = cli_given(&ctx->args, CLI_OPT_WIDEN)};
         meshsync_table *table = NULL;
         meshsync_error error = {.status = MESHSYNC_OK};
         meshsync_status status = meshsync_table_open(ctx->space, name, &options, &table, &error);
