@@ -141,6 +141,16 @@ def _annotated(field: Any, observed: set[int]) -> Any:
     return field.with_metadata({**(field.metadata or {}), b"meshsync.type": kind})
 
 
+def _only_nan(schema: Any, batches: Callable[[], Iterator[Any]], target: Target) -> set[str]:
+    """Return the new columns that have doubles only because pandas had no values for them."""
+    names = {field.name for field in schema if str(field.type) == "double" and
+             field.name not in target.columns and b"meshsync.type" not in (field.metadata or {})}
+    for batch in batches() if names else ():
+        if not (names := {name for name in names if batch[name].null_count == len(batch)}):
+            break
+    return names
+
+
 def _with_range_index(schema: Any, batches: Callable[[], Iterator[Any]], total: int | None,
                       target: Target) -> tuple[Any, Callable[[], Iterator[Any]]]:
     """Add a named RangeIndex as a column. pandas stores it only in the schema's metadata."""
@@ -200,12 +210,17 @@ def _from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int 
               field.name in target.key or not re.fullmatch(r"__index_level_\d+__", field.name)]
     fields = [field.with_type(pyarrow.uint8()) if pyarrow.types.is_boolean(field.type) and
               is_number(target.columns.get(field.name, "")) else field for field in fields]
+    # Without a total, the batches may be readable only once.
+    empty = _only_nan(schema, batches, target) if total and schema.pandas_metadata else set()
+    fields = [pyarrow.field(field.name, pyarrow.null(), metadata={"meshsync.type": "f8"})
+              if field.name in empty else field for field in fields]
     result = pyarrow.schema([*fields, *((name, part.type) for name, part in computed.items())])
 
     def capsules() -> Iterator[Any]:
         start = 0
         for batch in batches():
             arrays = [array if (array := batch[field.name]).type == field.type else
+                      pyarrow.nulls(len(batch)) if field.name in empty else
                       array.cast(field.type) for field in fields]
             arrays += [part.slice(start, len(batch)) for part in computed.values()]
             start += len(batch)

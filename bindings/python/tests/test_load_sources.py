@@ -102,6 +102,16 @@ def test_numbers_that_may_be_text_warn(space, name, values):
     space.table("numbers", {name: float}).load(io.StringIO(text), key="id")
 
 
+def test_columns_without_values_in_parquet_fix_no_type(space, tmp_path):
+    pandas.DataFrame({"id": [1], "x": numpy.nan, "y": 0.5, "z": [[]]}).to_parquet(tmp_path / "t")
+    table = space.table("t")
+    table.load(tmp_path / "t", key="id")
+    assert numpy.isnan(table.columns()["x"][0])
+    table.load(polars.DataFrame({"id": [2], "x": ["a"], "z": [[1]]}), key="id")
+    assert table.columns_kinds == (("x", "str"), ("y", "f8"), ("z", "list[i8]"))
+    assert table["1"] == {"x": None, "y": 0.5, "z": []}
+
+
 def test_a_zip_archive(space, tmp_path):
     path, table = tmp_path / "t.zip", space.table("t")
     pandas.DataFrame({"id": ["007"], "v": [1]}).to_csv(path, index=False)

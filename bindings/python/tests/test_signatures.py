@@ -131,7 +131,7 @@ CALLS = {
     "Node.join": lambda w: dict(ticket=w.ticket(), name="new", wait=None),
     "Node.merge": lambda w: dict(name="union", version=1),
     "Space.table": lambda w: dict(name="new", schema={"n": int}, key={"id": int}, merge="max",
-                                  by_column=False),
+                                  by_column=False, widen=False),
     "Space.drop": lambda w: dict(name="t", why="w", mass=False),
     "Space.counters": lambda w: dict(name="new"),
     "Space.sets": lambda w: dict(name="new"),
