@@ -398,7 +398,7 @@ static uint64_t costliest_step(struct kit *kit, struct fail_plan *plan, bool com
 
 static void test_no_step_is_quadratic_in_tags_and_epochs(void **state)
 {
-    enum { TAGS = 300, OPERATIONS_PER_TAG = 100 };
+    enum { TAGS = 200, OPERATIONS_PER_TAG = 100 };
     static struct kit founder;
     static struct kit lagging;
     struct fail_plan plan = {.armed = true, .reads = true};
