@@ -567,8 +567,8 @@ static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
     }
     if (status == MESHSYNC_OK && renewed) {
         /* If this device has just been admitted or revoked, recheck all changes, because some were
- * authorized only provisionally. The recheck may find stubs of changes that were excluded
- * long ago. Such stubs do not mean that data was lost. */
+         * authorized only provisionally. The recheck may find stubs of changes that were excluded
+         * long ago. Such stubs do not mean that data was lost. */
         const bool all =
             revoked ? before == NULL || !update_is_revoked(before, self)
                     : member && !was_member && (scan->space->row.joining || scan->space->admitted);

@@ -102,7 +102,8 @@ class Node(NodeBase):
         """
         if version is not DEFAULT:
             if version not in (1, 2):
-                raise ValueError(f"version must be 1 or 2, not {version!r}")
+                raise ValueError(f"version must be 1 or 2, not {version!r}: omit it to create a "
+                                 "space of version 3")
             version = integer("version", version, 1, 2)
         creates = flag("create", create) and not self.read_only
         if creates and version is not DEFAULT:
