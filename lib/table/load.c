@@ -311,12 +311,21 @@ static void load_suggest_drop(struct msy_load *load)
 }
 
 /* Returns false if no wider type would hold the input of stored column i. */
-static bool load_suggest_widen(struct msy_load *load, uint32_t i)
+static bool load_suggest_widen(struct msy_load *load, struct msy_load_place at, uint32_t i)
 {
     const meshsync_error cause = load->error;
     const meshsync_type *type = &load->columns[i].type;
     meshsync_type wide = load->input.children[load->sources[i].input].type;
     char text[MESHSYNC_TYPE_TEXT_BYTES_MAX];
+    /* A file gives a vector as JSON text, whose length only the cell shows. */
+    struct msy_arena *arena = &load->reader.arena;
+    const meshsync_type list = {.kind = type->kind, .lists = 1};
+    meshsync_cell converted;
+    if (type->dims_count == 1 &&
+        load_read(load, at, load->sources[i].input, &converted) == MESHSYNC_OK &&
+        msy_cell_convert(&converted, &list, arena, &converted, NULL) == MESHSYNC_OK) {
+        wide = list;
+    }
     if (!msy_type_widen(&wide, type) || !msy_retype_widens(type, &wide)) {
         return false;
     }
@@ -342,7 +351,7 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
                 msy_fail(&load->error, MESHSYNC_E_LIMIT,
                          "the row is larger than %u bytes: split it", MESHSYNC_VALUE_BYTES_MAX);
         }
-        if (status == MESHSYNC_E_TYPE && !load_suggest_widen(load, i)) {
+        if (status == MESHSYNC_E_TYPE && !load_suggest_widen(load, at, i)) {
             load_suggest_drop(load);
         }
         if (status != MESHSYNC_OK) {

@@ -113,6 +113,16 @@ def test_widening_resolves_a_clash_and_works_in_a_transaction(sites):
     assert not space.table("t").clashes
 
 
+def test_a_vector_of_another_length_suggests_a_list(space):
+    table = space.table("t")
+    table["plain"] = 5
+    load(table, "id,x\na,[0.5 1]\n")
+    with pytest.raises(ms.WrongType, match=r"as list\[f8\] with"):
+        load(table, "id,x\nb,[0.5]\n")
+    load(space.table("t", {"x": "list[f8]"}, widen=True), "id,x\nb,[0.5]\n")
+    assert [table[key]["x"] for key in "ab"] == [[0.5, 1], [0.5]]
+
+
 def test_meshnode_widens_a_column(space, tmp_path):
     load(space.table("t"), "id,x\na,1\n")
     (tmp_path / "t.csv").write_text("key,x\nb,2.5\n")
