@@ -12,6 +12,7 @@ TESTS := \
     tests/conform/test_store_lmdb_readers.c \
     tests/conform/test_store_memory.c \
     tests/conform/test_store_random.c \
+    tests/conform/test_store_repack.c \
     tests/conform/test_store_sorted_runs.c \
     tests/conform/test_store_threads.c \
     tests/conform/test_store_upgrade.c \

@@ -7,7 +7,7 @@
  * When the watermark passes a sealed change, the ops that the change superseded get dead marks
  * (compact_mark.h). A change with only dead ops is discarded (compact_discard.h). Once the
  * watermark has reached the requested position, the sweep runs if it is due (compact_sweep.h), and
- * the changes with few live ops are trimmed.
+ * the changes with few live ops are trimmed. Last, the store refills its sparse pages.
  *
  * A collection can have its own watermark, which applies only to the ops of that collection. A
  * change stays intact until all of its ops have been processed.
@@ -312,6 +312,11 @@ static meshsync_status compact_step(struct msy_compact_step *at, bool asked, boo
         if (!*more) {
             msy_compaction_drop(at->replica);
         }
+    }
+    if (status == MESHSYNC_OK && !*more && error->status == MESHSYNC_OK) {
+        status = msy_store_repack(at->replica->txn, at->replica->alloc, more);
+        at->replica->worked = at->replica->worked || *more;
+        at->ops += *more ? MSY_COMPACT_SLICE_OPS : 0;
     }
     return status;
 }

@@ -225,6 +225,7 @@ meshsync_status msy_store_del(struct msy_store_txn *txn, enum msy_table table, m
         return status;
     }
     txn->changes_count++;
+    txn->store->repack.deletes++;
     return txn->ops->del(txn, table, key);
 }
 

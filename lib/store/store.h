@@ -270,6 +270,10 @@ meshsync_status msy_store_share(struct msy_store_txn *txn, struct msy_store_txn 
 /* True if a read transaction sees all commits. Returns false if the store cannot tell. */
 bool msy_store_is_newest(struct msy_store_txn *txn);
 
+/* Does one short step of refilling sparse pages, if enough rows were deleted to make that worth it.
+ * If it sets *worked, commit the transaction and call it again. After an error, only abort. */
+meshsync_status msy_store_repack(struct msy_store_txn *txn, struct msy_alloc *alloc, bool *worked);
+
 /* Flushes the memtable to the B-tree, which speeds up reads. Call this when there have been no
  * writes for a while. */
 meshsync_status msy_store_flush(struct msy_store *store);

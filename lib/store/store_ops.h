@@ -80,6 +80,14 @@ struct msy_store_ops {
                                                      on_disk(). If NULL, space is unlimited. */
 };
 
+/* The progress of msy_store_repack(). It is not stored. */
+struct msy_store_repack {
+    uint64_t deletes;     /* Since the last pass. */
+    uint32_t tables_left; /* 0 between passes. */
+    uint8_t key[MSY_STORE_KEY_BYTES_MAX];
+    size_t key_len;
+};
+
 /* Each implementation embeds the following three structs at the start of its own structs. store.c
  * maintains their members. A new transaction's `ops` is NULL until store.c copies it from the
  * store. */
@@ -97,6 +105,7 @@ struct msy_store {
     _Atomic uint32_t damaged_count;
     _Atomic uint64_t damaged[MSY_STORE_DAMAGED_MAX]; /* LSNs of corrupt log records, or 0 if
                                                         unused. */
+    struct msy_store_repack repack;                  /* Writer only. */
 };
 
 struct msy_store_txn {
