@@ -12,11 +12,12 @@ meshsync_status msy_sweep_progress_read(struct msy_store_txn *txn, uint32_t spac
     memset(progress, 0, sizeof *progress);
     meshsync_status status = msy_store_get(txn, MSY_TABLE_SPACES,
                                            msy_key_space(key, space, MSY_SPACE_ROW_SWEEP), &value);
-    /* Without a readable row, the next sweep examines everything, which is always safe. */
-    if (status != MESHSYNC_OK || value.len < SWEEP_HEAD_BYTES ||
-        value.len > SWEEP_HEAD_BYTES + sizeof progress->key || value.data[0] > MSY_SWEEP_LEAVES) {
-        return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
-                                                                                    : status;
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (value.len < SWEEP_HEAD_BYTES || value.len > SWEEP_HEAD_BYTES + sizeof progress->key ||
+        value.data[0] > MSY_SWEEP_LEAVES) {
+        return MESHSYNC_E_STORE_CORRUPT;
     }
     progress->phase = value.data[0];
     progress->flags = value.data[1];

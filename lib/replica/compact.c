@@ -249,6 +249,11 @@ static meshsync_status compact_begin(struct msy_compact_step *at)
     }
     if (status == MESHSYNC_OK) {
         status = msy_sweep_progress_read(replica->txn, at->space->number, &at->sweep);
+        if (status == MESHSYNC_E_STORE_CORRUPT) { /* Examining everything is always safe. */
+            msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                          "the progress of a compaction is damaged, so its sweep starts again");
+            status = MESHSYNC_OK;
+        }
     }
     status = status == MESHSYNC_OK ? compact_new(replica) : status;
     if (status == MESHSYNC_OK) {

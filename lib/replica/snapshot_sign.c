@@ -70,7 +70,8 @@ static meshsync_status sign_weigh(struct msy_replica *replica, struct msy_space_
     uint64_t lsn = 0;
     meshsync_status status = msy_sign_sealed_lsn(replica, space, &lsn);
     *more = false;
-    while (status == MESHSYNC_OK && seal->since.unsealed_bytes < enough && !*more) {
+    while (status == MESHSYNC_OK && seal->since.unsealed_bytes < enough && !*more &&
+           seal->since.weighed_lsn <= replica->lsn_last) {
         struct msy_record record;
         lsn = seal->since.weighed_lsn;
         status = msy_history_record_from(replica->txn, &lsn, &record);

@@ -11,7 +11,7 @@
 #include "laws/schedule.h"
 #include "replica/machine.h"
 
-enum { ROUNDS_MAX = 8 };
+enum { ROUNDS_MAX = 8, SIGN_STEPS = 8 };
 
 static struct msy_prng prng;
 
@@ -26,6 +26,22 @@ static bool stop_enough(struct msy_replica_limiter *brake)
     return draw(10) == 0;
 }
 
+/* Signs without failures. Each failure restarts the image, so few runs would get to discard. */
+static void sign_undisturbed(struct lab_replica *replica, uint64_t until)
+{
+    const struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
+                                            .space = replica->space,
+                                            .id = 1,
+                                            .seal_lsn = until,
+                                            .ask_bytes = 1};
+    const uint32_t percent = schedule_lab.fail_percent;
+    schedule_lab.fail_percent = 0;
+    for (uint32_t i = 0; i < SIGN_STEPS; i++) {
+        lab_step(&schedule_lab, replica, &event, 1, NULL, NULL);
+    }
+    schedule_lab.fail_percent = percent;
+}
+
 /* As the library does it, in steps. */
 static uint32_t forget_in_steps(struct lab_replica *replica, uint64_t until)
 {
@@ -38,6 +54,9 @@ static uint32_t forget_in_steps(struct lab_replica *replica, uint64_t until)
                                             .limiter = &brake};
     const struct msy_replica_effect *done = NULL;
     uint32_t count = 0;
+    if (draw(2) == 0) {
+        sign_undisturbed(replica, until);
+    }
     do {
         lab_step(&schedule_lab, replica, &event, 1, NULL, NULL);
         done = schedule_lab.effects.items;
