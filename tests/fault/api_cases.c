@@ -926,8 +926,9 @@ const struct api_case api_cases[] = {
     {"meshsync_peer_at meshsync_peer_refusal_at meshsync_space_refusal meshsync_refusal_name",
      case_peer_at},
     {"meshsync_member_at", case_member_at},
-    {"meshsync_wait", case_sync},
+    /* This wait comes first, so that the peer catches up before each failure would restart it. */
     {"meshsync_wait_peer", case_wait_peer},
+    {"meshsync_wait", case_sync},
     {"meshsync_wait_agreed", case_wait_agreed},
     {"meshsync_wait_queued", case_wait_queued},
     {"meshsync_wait_peer_queued", case_wait_peer_queued},
