@@ -191,19 +191,21 @@ static const struct workload workloads[] = {
     {"batches of 1,000", MESHSYNC_REGISTER, 50000, 1000, 100, false, false},
     /* The limits of a transaction of `meshnode import`, and those of a table's load. */
     {"import", MESHSYNC_REGISTER, 32768, 16384, 64, false, false},
-    {"table load", MESHSYNC_REGISTER, 16384, 8192, 480, false, false},
+    {"table load", MESHSYNC_REGISTER, 32768, 16384, 220, false, false},
+    {"wide rows", MESHSYNC_REGISTER, 26000, 13000, 280, false, false},
     {"8 MiB of rows", MESHSYNC_REGISTER, 24000, 24000, 300, false, false},
     {"largest transaction", MESHSYNC_REGISTER, 65536, MESHSYNC_TXN_OPS_MAX, 80, false, false},
     {"4 MiB values", MESHSYNC_REGISTER, 6, 1, MESHSYNC_VALUE_BYTES_MAX - 16, false, false},
     {"counters", MESHSYNC_COUNTER, 20000, 20000, 0, false, false},
     {"big set", MESHSYNC_SET, 30000, 10000, 0, false, false},
     {"cleared map", MESHSYNC_MAP, 30000, 10000, 20, false, false},
+    {"offline clear", MESHSYNC_MAP, 30000, 10000, 20, false, false},
     {"epochs", MESHSYNC_REGISTER, 1000, 1, 100, true, false},
     {"tags", MESHSYNC_REGISTER, 2000, 20, 100, false, true}};
 
 static bool is_sorted(const struct workload *load)
 {
-    return strcmp(load->name, "table load") == 0;
+    return strcmp(load->name, "table load") == 0 || strcmp(load->name, "wide rows") == 0;
 }
 
 static void write_key(meshsync_txn *txn, const struct workload *load, uint32_t number, bool last)
@@ -290,6 +292,10 @@ static void run(const struct workload *load, struct kit_figures figures[PHASES])
     write_pass(&nodes[0], load, 0, false);
     mesh_wait(&nodes[2], &nodes[0]);
     mesh_offline(&nodes[2]);
+    if (strcmp(load->name, "offline clear") == 0) { /* The second pass clears the first. */
+        write_pass(&nodes[2], load, 0, false);
+        write_pass(&nodes[2], load, 0, false);
+    }
     for (uint32_t pass = 1; pass < passes; pass++) {
         write_pass(&nodes[0], load, pass, pass == passes - 1);
     }
