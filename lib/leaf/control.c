@@ -128,11 +128,11 @@ meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    if (entry->payload_at > record.change.len ||
-        entry->payload_len > record.change.len - entry->payload_at) {
+    const uint32_t at = msy_record_payload_at(&record, entry->index, entry->payload_at);
+    if (at > record.change.len || entry->payload_len > record.change.len - at) {
         return msy_store_suspect(txn, entry->lsn, MESHSYNC_E_STORE_CORRUPT);
     }
-    *payload = msy_bytes(record.change.data + entry->payload_at, entry->payload_len);
+    *payload = msy_bytes(record.change.data + at, entry->payload_len);
     const struct msy_store_part part = {entry->lsn, *payload, entry->payload_crc};
     return msy_store_checksum_ok(txn, &part)
                ? MESHSYNC_OK

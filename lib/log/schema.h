@@ -93,7 +93,10 @@ enum msy_record_flag {
     MSY_RECORD_TRIMMED = 16, /* Compaction removed obsolete ops or values from the change. */
     MSY_RECORD_PARTIAL = 32, /* Compaction dropped whole ops, which leaves gaps in path
                                 histories. */
-    MSY_RECORD_ERASED = 64   /* The change is an erasure that this node has carried out. */
+    MSY_RECORD_ERASED = 64,  /* The change is an erasure that this node has carried out. */
+    /* The trailer ends with the be32 offset of each op's payload, last op first. These replace the
+     * offsets in the leaves. */
+    MSY_RECORD_OFFSETS = 128
 };
 
 /* LOG: be64 LSN. */
@@ -269,6 +272,19 @@ struct msy_record {
 };
 
 meshsync_status msy_record_read(meshsync_bytes value, struct msy_record *record);
+/* Returns the offset of the payload of op `index` in the change, given the offset in its leaf. The
+ * result is out of bounds if the record lacks the op. */
+static inline uint32_t msy_record_payload_at(const struct msy_record *record, uint32_t index,
+                                             uint32_t leaf_at)
+{
+    const meshsync_bytes trailer = record->trailer;
+    if ((record->flags & MSY_RECORD_OFFSETS) == 0) {
+        return leaf_at;
+    }
+    return index < trailer.len / 4
+               ? msy_get_be32(trailer.data + trailer.len - 4 * ((size_t)index + 1))
+               : UINT32_MAX;
+}
 /* Computes the checksum that follows the first `len` bytes of a record. */
 uint32_t msy_record_crc(uint64_t lsn, const uint8_t *value, size_t len);
 /* Appends the checksum to a complete value. */

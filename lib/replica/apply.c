@@ -87,6 +87,13 @@ static meshsync_status apply_write_record(struct msy_replica *replica, uint32_t 
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
         status = msy_buf_append_varint(record, replica->previous[i]);
     }
+    for (uint32_t i = change->ops_count;
+         (flags & MSY_RECORD_OFFSETS) != 0 && i > 0 && status == MESHSYNC_OK; i--) {
+        const meshsync_bytes payload = change->ops[i - 1].payload;
+        status = msy_buf_append_be32(record, payload.len > MSY_LEAF_INLINE_BYTES_MAX
+                                                 ? (uint32_t)(payload.data - change->bytes.data)
+                                                 : 0);
+    }
     return status;
 }
 
@@ -316,6 +323,7 @@ struct apply_op {
     uint32_t collection; /* Local collection number. */
     bool control;        /* True if the op is in the control collection. */
     uint64_t lsn;
+    struct msy_range_slice *slice; /* NULL if a CLEAR op cannot pause. */
 };
 
 static meshsync_bytes apply_kill_key(uint8_t key[MSY_KILL_KEY_BYTES], const struct apply_op *at,
@@ -561,8 +569,10 @@ static meshsync_status apply_clear_op(const struct apply_op *at)
     msy_clear_init(&clear.past, at->replica->alloc);
     meshsync_status status = msy_clear_read_vector(at->op->payload, &vector);
     if (status == MESHSYNC_OK) {
-        status = msy_range_each(at->replica, at->space->number, at->collection, at->op->path,
-                                apply_clear_leaf, &clear);
+        uint8_t key[MSY_KEY_BYTES_MAX];
+        status = msy_range_some(at->replica,
+                                msy_key_state(key, at->space->number, at->collection, at->op->path),
+                                at->slice, apply_clear_leaf, &clear);
     }
     msy_clear_fini(&clear.past);
     msy_vector_fini(&vector);
@@ -615,6 +625,9 @@ static meshsync_status apply_op(const struct apply_op *at)
     if (at->op->form == MSY_OP_DROPPED) {
         return apply_dropped(at);
     }
+    if (msy_range_is_paused(at->slice)) {
+        return apply_clear_op(at);
+    }
     meshsync_status status = msy_writeset_leaf(&at->replica->set, at->space->number, at->collection,
                                                at->op->path, &leaf);
     if (status != MESHSYNC_OK) {
@@ -657,6 +670,7 @@ meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_stat
 {
     struct apply_op at = {
         .replica = replica, .space = space, .change = change, .hash = hash, .lsn = range.lsn};
+    at.slice = range.pause != NULL ? &range.pause->leaves : NULL;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = range.first; i < range.end && status == MESHSYNC_OK; i++) {
         const bool same = i > range.first && change->ops[i].collection == at.op->collection;
@@ -666,6 +680,10 @@ meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_stat
         status = same ? MESHSYNC_OK : apply_find_collection(&at);
         if (status == MESHSYNC_OK) {
             status = apply_op(&at);
+        }
+        if (range.pause != NULL && msy_range_is_paused(at.slice)) {
+            range.pause->op = i;
+            break;
         }
     }
     return status;

@@ -5,6 +5,7 @@
 #define MSY_REPLICA_APPLY_H
 
 #include "replica/forks_detect.h"
+#include "replica/leaf_range.h"
 
 /* Adds a dot to the digest of a collection, or removes it if `add` is false. */
 meshsync_status msy_apply_digest(struct msy_replica *replica, uint32_t space, uint32_t collection,
@@ -25,10 +26,17 @@ meshsync_status msy_apply_index(struct msy_replica *replica, struct msy_space_st
                                 const struct msy_change_header *header,
                                 const struct msy_place *place, const struct msy_tip *tip,
                                 uint64_t lsn);
+/* Lets a CLEAR op pause. The next range must then start at that op, and must ignore its element of
+ * replica->previous, which the first call has filled in. */
+struct msy_clear_pause {
+    struct msy_range_slice leaves;
+    uint32_t op;
+};
 /* The ops from `first` up to, but excluding, `end` of the change that will be stored at `lsn`. */
 struct msy_op_range {
     uint64_t lsn;
     uint32_t first, end;
+    struct msy_clear_pause *pause; /* May be NULL. */
 };
 /* Applies some ops of a verified change to the leaves, and fills in replica->previous for them. */
 meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_state *space,

@@ -12,6 +12,9 @@
 enum { TRIM_READ_SHARE = 8, TRIM_OP_BYTES = 512 };
 /* A change up to this size is trimmed in one piece, which takes at most about 3 ms. */
 enum { TRIM_WHOLE_BYTES_MAX = 128 << 10 };
+/* Updating this many leaves takes up to 3 ms. If more values remain outside their leaves, the
+ * record lists their new offsets instead. */
+enum { TRIM_LEAVES_MAX = 512 };
 
 /* ---- Superseded ops and leaves ---- */
 
@@ -71,7 +74,7 @@ static meshsync_status trim_leaves(struct msy_replica *replica, uint32_t space,
 
 meshsync_status msy_trim_move(struct msy_replica *replica, uint32_t space, uint64_t lsn)
 {
-    const struct msy_op_range all = {lsn, 0, replica->change.ops_count};
+    const struct msy_op_range all = {.lsn = lsn, .end = replica->change.ops_count};
     meshsync_status status = trim_leaves(replica, space, &replica->change, all, false);
     return status == MESHSYNC_OK ? trim_leaves(replica, space, &replica->change, all, true)
                                  : status;
@@ -107,6 +110,7 @@ struct msy_trim_job {
     struct msy_buf forms; /* The new form of each op. */
     uint32_t count;       /* Number of ops whose form changes. */
     uint32_t next;        /* TRIM_LEAVES: the next op. */
+    bool offsets;         /* True if the new record gets MSY_RECORD_OFFSETS. */
     struct msy_trimmer *trimmer;
     struct msy_buf bytes; /* The trimmed change. */
 };
@@ -124,6 +128,7 @@ static meshsync_status trim_choose(struct msy_trim_job *job)
         .user = job->trim->user, .change = change, .hash = job->record.hash, .lsn = job->trim->lsn};
     uint8_t bits[MSY_DEAD_PART_BYTES];
     size_t kept_bytes = 0; /* A lower bound. */
+    uint32_t leaves = 0;
     meshsync_status status = msy_buf_reserve(&job->forms, change->ops_count);
     for (; op.index < change->ops_count && status == MESHSYNC_OK; op.index++) {
         const uint32_t bit = op.index % MSY_DEAD_PART_OPS;
@@ -142,7 +147,12 @@ static meshsync_status trim_choose(struct msy_trim_job *job)
             form == MSY_OP_INTACT && op.op->form == form ? op.op->path.len + op.op->payload.len : 0;
         job->count += form > op.op->form ? 1 : 0;
         job->forms.data[op.index] = (uint8_t)(form > op.op->form ? form : op.op->form);
+        leaves += form == MSY_OP_INTACT && op.op->payload.len > MSY_LEAF_INLINE_BYTES_MAX ? 1 : 0;
     }
+    /* Release 0.2 cannot read the offsets. It opens no store that has a snapshot, which compaction
+     * needs and an erasure does not. */
+    job->offsets = leaves > TRIM_LEAVES_MAX &&
+                   (job->trim->job != NULL || (job->record.flags & MSY_RECORD_OFFSETS) != 0);
     job->stage = job->count > 0 && trim_pays(job, kept_bytes) ? TRIM_ENCODE : TRIM_DONE;
     return status;
 }
@@ -191,12 +201,16 @@ static meshsync_status trim_encode(struct msy_trim_job *job)
 
 static meshsync_status trim_read_leaves(struct msy_trim_job *job)
 {
-    const struct msy_op_range range = {job->lsn, job->next,
-                                       msy_change_slice_end(job->change, job->next)};
+    const struct msy_op_range range = {.lsn = job->lsn,
+                                       .first = job->next,
+                                       .end = job->offsets
+                                                  ? job->change->ops_count
+                                                  : msy_change_slice_end(job->change, job->next)};
     job->next = range.end;
     job->stage = range.end == job->change->ops_count ? TRIM_WRITE : TRIM_LEAVES;
     job->trim->pause = job->stage == TRIM_WRITE && job->copy.len > MSY_SLICE_BYTES;
-    return trim_leaves(job->replica, job->space, job->change, range, false);
+    return job->offsets ? MESHSYNC_OK
+                        : trim_leaves(job->replica, job->space, job->change, range, false);
 }
 
 /* Reads the rest of what the rewrite needs, so that damage cannot stop the rewrite halfway. */
@@ -223,13 +237,15 @@ static meshsync_status trim_prepare(struct msy_trim_job *job)
 static meshsync_status trim_write(struct msy_trim_job *job)
 {
     struct msy_replica *replica = job->replica;
-    const struct msy_op_range all = {job->lsn, 0, job->change->ops_count};
-    const uint32_t flags = job->record.flags;
+    const struct msy_op_range all = {.lsn = job->lsn, .end = job->change->ops_count};
+    const uint32_t flags = (job->record.flags & ~(uint32_t)MSY_RECORD_OFFSETS) |
+                           (job->offsets ? MSY_RECORD_OFFSETS : 0U);
+    const size_t bytes = job->bytes.len + (job->offsets ? all.end * sizeof(uint32_t) : 0);
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
     memcpy(hash, job->record.hash, sizeof hash);
     job->stage = TRIM_DONE;
     meshsync_status status =
-        job->bytes.len > msy_store_spare(replica->txn) ? MESHSYNC_E_BUSY : trim_prepare(job);
+        bytes > msy_store_spare(replica->txn) ? MESHSYNC_E_BUSY : trim_prepare(job);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -238,7 +254,7 @@ static meshsync_status trim_write(struct msy_trim_job *job)
     if (status == MESHSYNC_OK) {
         status = msy_apply_put_log(replica, job->space, job->lsn, job->change, hash, flags);
     }
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !job->offsets) {
         status = trim_leaves(replica, job->space, job->change, all, true);
     }
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_E_IO : status; /* Fail the whole batch. */

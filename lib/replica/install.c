@@ -192,8 +192,9 @@ static meshsync_status install_advance(struct msy_install_job *job,
         /* Writing a large log record takes milliseconds, so it starts a step. */
         const bool pause =
             change->stage == MSY_APPLY_RECORD && change->bytes.len > INSTALL_PAUSE_BYTES;
-        /* The quota does not provide for the slices of loading and hashing. */
+        /* The quota does not provide for the slices of loading, hashing and clearing. */
         const bool extra = msy_install_is_loading(job) ||
+                           msy_range_is_paused(&change->pause.leaves) ||
                            (change->stage == MSY_APPLY_LOADED && change->hashing.hashed > 0);
         enough = limiter != NULL && (limiter->enough(limiter) || pause) && quota == 0;
         quota -= quota > 0 && !extra ? 1 : 0;

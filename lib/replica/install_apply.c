@@ -15,6 +15,8 @@
 
 /* Each slice of resets indexes its change again, so it is larger than a slice of ops. */
 enum { APPLY_SLICE_RESETS = 512 };
+/* Leaves that the CLEAR ops of one slice visit: about half a millisecond. */
+enum { APPLY_SLICE_LEAVES = 500 };
 
 /* What the images say about a change. */
 struct apply_join {
@@ -378,9 +380,13 @@ static meshsync_status apply_slice(struct msy_install_job *job)
     if (change->lsn == 0) { /* Commits between the slices get later LSNs. */
         change->lsn = ++replica->lsn_last;
     }
+    struct msy_clear_pause *pause = &change->pause;
+    /* Checking a deferred kill needs the cached leaf of the CLEAR op, which a pause drops. */
+    pause->leaves.left = replica->kills_count == 0 ? APPLY_SLICE_LEAVES : UINT32_MAX;
+    const uint32_t unsaved = (uint32_t)(change->previous.len / sizeof *replica->previous);
     const struct msy_op_range range = {
         change->lsn, change->next,
-        change->next + (left < MSY_INSTALL_SLICE_OPS ? left : MSY_INSTALL_SLICE_OPS)};
+        change->next + (left < MSY_INSTALL_SLICE_OPS ? left : MSY_INSTALL_SLICE_OPS), pause};
     meshsync_status status = change->optional ? apply_weight(job, &before) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
         status = msy_apply_ops(replica, &job->copy, &change->parsed, change->hashes.data,
@@ -389,17 +395,19 @@ static meshsync_status apply_slice(struct msy_install_job *job)
     if (status == MESHSYNC_OK && change->optional) {
         status = apply_weight(job, &after);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append(&change->previous, replica->previous + range.first,
-                                (range.end - range.first) * sizeof *replica->previous);
+    const bool paused = msy_range_is_paused(&pause->leaves);
+    const uint32_t begun = paused ? pause->op + 1 : range.end;
+    if (status == MESHSYNC_OK && begun > unsaved) {
+        status = msy_buf_append(&change->previous, replica->previous + unsaved,
+                                (begun - unsaved) * sizeof *replica->previous);
     }
     /* Write the leaves now: they borrow from the change, and the limiter must see their cost. */
     if (status == MESHSYNC_OK) {
         status = msy_writeset_flush_leaves(&replica->set);
         msy_writeset_drop_leaves(&replica->set);
     }
-    change->next = range.end;
-    change->stage = range.end == change->parsed.ops_count ? MSY_APPLY_RECORD : MSY_APPLY_OPS;
+    change->next = paused ? pause->op : range.end;
+    change->stage = change->next == change->parsed.ops_count ? MSY_APPLY_RECORD : MSY_APPLY_OPS;
     return status == MESHSYNC_OK && before != after
                ? msy_install_problem(job, MSY_INSTALL_LEAN, 0, NULL)
                : status;

@@ -9,6 +9,7 @@
 #ifndef MSY_REPLICA_INSTALL_JOB_H
 #define MSY_REPLICA_INSTALL_JOB_H
 
+#include "replica/apply.h"
 #include "replica/machine.h"
 #include "wire/change_slice.h"
 
@@ -78,6 +79,7 @@ struct msy_install_change {
     uint32_t old_flags;
     uint32_t source; /* Index of a staged image that supplied ops, or UINT32_MAX. */
     uint64_t lsn;
+    struct msy_clear_pause pause;
     uint32_t next; /* The next op to apply. */
     bool optional; /* True if a staged image covers it, and no image pins it. */
     bool inner;    /* True if an image covers one of its successors. */

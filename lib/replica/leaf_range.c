@@ -69,7 +69,13 @@ static meshsync_status range_visit(struct msy_replica *replica, meshsync_bytes k
 meshsync_status msy_range_each(struct msy_replica *replica, uint32_t space, uint32_t collection,
                                meshsync_bytes path, msy_range_fn visit, void *user)
 {
-    uint8_t prefix_bytes[MSY_KEY_BYTES_MAX];
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    return msy_range_some(replica, msy_key_state(key, space, collection, path), NULL, visit, user);
+}
+
+meshsync_status msy_range_some(struct msy_replica *replica, meshsync_bytes prefix,
+                               struct msy_range_slice *slice, msy_range_fn visit, void *user)
+{
     uint8_t from_bytes[MSY_KEY_BYTES_MAX];
     struct range_portion *portion =
         (struct range_portion *)msy_new(replica->alloc, sizeof *portion);
@@ -77,9 +83,12 @@ meshsync_status msy_range_each(struct msy_replica *replica, uint32_t space, uint
     if (portion == NULL) {
         return status;
     }
-    meshsync_bytes prefix = msy_key_state(prefix_bytes, space, collection, path);
     meshsync_bytes from = prefix;
     bool skip = false;
+    if (msy_range_is_paused(slice)) {
+        from = msy_bytes(slice->key, slice->len);
+        slice->len = 0;
+    }
     /* Flush first, so that the scan also finds the leaves that exist only in memory. */
     status = msy_writeset_flush_leaves(&replica->set);
     do {
@@ -87,6 +96,12 @@ meshsync_status msy_range_each(struct msy_replica *replica, uint32_t space, uint
             status = range_collect(replica, prefix, from, skip, portion);
         }
         for (uint32_t i = 0; i < portion->count && status == MESHSYNC_OK; i++) {
+            if (slice != NULL && slice->left-- == 0) {
+                slice->len = portion->lens[i];
+                memcpy(slice->key, portion->keys[i], slice->len);
+                portion->end = true;
+                break;
+            }
             status =
                 range_visit(replica, msy_bytes(portion->keys[i], portion->lens[i]), visit, user);
         }

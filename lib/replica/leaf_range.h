@@ -12,4 +12,19 @@ typedef meshsync_status (*msy_range_fn)(void *user, meshsync_bytes key, struct m
 meshsync_status msy_range_each(struct msy_replica *replica, uint32_t space, uint32_t collection,
                                meshsync_bytes path, msy_range_fn visit, void *user);
 
+/* The progress of visiting a range in several calls. */
+struct msy_range_slice {
+    uint32_t left;                  /* Leaves that may still be visited. The caller sets it. */
+    size_t len;                     /* Of `key`, or 0 unless the visit is paused. */
+    uint8_t key[MSY_KEY_BYTES_MAX]; /* The next leaf. */
+};
+static inline bool msy_range_is_paused(const struct msy_range_slice *slice)
+{
+    return slice != NULL && slice->len > 0;
+}
+/* Like msy_range_each(), for the keys that start with `prefix`. Unless `slice` is NULL, it resumes
+ * there, and pauses when no leaves are left. */
+meshsync_status msy_range_some(struct msy_replica *replica, meshsync_bytes prefix,
+                               struct msy_range_slice *slice, msy_range_fn visit, void *user);
+
 #endif

@@ -60,6 +60,51 @@ meshsync_status msy_compacted_leaf(struct msy_store_txn *txn, meshsync_bytes key
     return compacted_lacks_ops(txn, msy_get_be32(key.data), parts.last_lsn, spent);
 }
 
+/* Sets *same if the entries and counters of two leaves differ only in stale payload offsets. */
+static meshsync_status compacted_same_rest(struct msy_store_txn *txn, meshsync_bytes stored,
+                                           meshsync_bytes replayed, bool *same)
+{
+    struct msy_cursor actual;
+    struct msy_cursor expected;
+    const uint8_t *from = replayed.data; /* Earlier bytes have been compared. */
+    meshsync_bytes part;
+    uint64_t count = 0;
+    *same = false;
+    msy_cursor_init(&actual, stored);
+    msy_cursor_init(&expected, replayed);
+    (void)msy_cursor_varint(&expected, &count); /* The replay encoded these bytes itself. */
+    for (uint64_t i = 0; i < count; i++) {
+        uint64_t lsn = 0, index = 0, kind = 0, tagged = 0, stored_at = 0, at = 0;
+        (void)msy_cursor_varint(&expected, &lsn);
+        (void)msy_cursor_varint(&expected, &index);
+        (void)msy_cursor_varint(&expected, &kind);
+        (void)msy_cursor_bytes(&expected, MSY_LEAF_HASH_BYTES, &part);
+        (void)msy_cursor_varint(&expected, &tagged);
+        if ((tagged & 1) != 0) {
+            (void)msy_cursor_bytes(&expected, tagged >> 1, &part);
+            continue;
+        }
+        if (!msy_cursor_bytes(&actual, (size_t)(expected.at - from), &part) ||
+            memcmp(part.data, from, part.len) != 0 || !msy_cursor_varint(&actual, &stored_at)) {
+            return MESHSYNC_OK;
+        }
+        (void)msy_cursor_varint(&expected, &at);
+        from = expected.at;
+        (void)msy_cursor_bytes(&expected, sizeof(uint32_t), &part); /* The payload's checksum. */
+        struct msy_record record;
+        const meshsync_status status = msy_history_record_raw(txn, lsn, &record);
+        if (status != MESHSYNC_OK ||
+            msy_record_payload_at(&record, (uint32_t)index, (uint32_t)stored_at) != at) {
+            return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT
+                       ? MESHSYNC_OK
+                       : status;
+        }
+    }
+    *same = msy_bytes_equal(msy_bytes(actual.at, msy_cursor_left(&actual)),
+                            msy_bytes(from, (size_t)(expected.end - from)));
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_compacted_same(struct msy_store_txn *txn, meshsync_bytes key,
                                    meshsync_bytes stored, meshsync_bytes replayed, bool *same)
 {
@@ -83,9 +128,12 @@ meshsync_status msy_compacted_same(struct msy_store_txn *txn, meshsync_bytes key
         return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
     }
     if (!msy_leaf_intact(key, stored) || !compacted_read(stored, &actual) ||
-        actual.version != expected.version || actual.last_lsn < expected.last_lsn ||
-        !msy_bytes_equal(actual.rest, expected.rest)) {
+        actual.version != expected.version || actual.last_lsn < expected.last_lsn) {
         return MESHSYNC_OK;
+    }
+    const meshsync_status status = compacted_same_rest(txn, actual.rest, expected.rest, same);
+    if (status != MESHSYNC_OK || !*same || actual.last_lsn == expected.last_lsn) {
+        return status;
     }
     return compacted_lacks_ops(txn, msy_get_be32(key.data), actual.last_lsn, same);
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Defines how a compacted store may differ from a replay of its log (log/compact_progress.h). Live
- * values and counter sums must match. Two differences are allowed. The stored state of a path (its
- * leaf) may name a compacted change as the last write. A path without live data may have no leaf at
- * all.
+ * values and counter sums must match. Three differences are allowed. The stored state of a path
+ * (its leaf) may name a compacted change as the last write. A path without live data may have no
+ * leaf at all. A payload offset may be stale if the log record lists the offsets itself.
  */
 #ifndef MSY_VERIFY_COMPACTED_H
 #define MSY_VERIFY_COMPACTED_H

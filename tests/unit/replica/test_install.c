@@ -1,51 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Installing a signed snapshot gives a complete, verified copy that keeps what the node had. An
  * image that was altered in any way is refused, and does not keep a good one out. */
-#include "install_kit.h"
+#include "install_pair.h"
 #include "state/erasure_list.h"
 #include "wire/change_merge.h"
 #include "wire/change_trim.h"
 #include "wire/value_ttl.h"
-
-/* A founder that has compacted, and a node that has only joined. */
-struct pair {
-    struct kit hub, node;
-    struct msy_ticket ticket;
-    struct reports reports;
-};
-
-static void pair_open(struct pair *pair, int32_t version)
-{
-    pair->reports = (struct reports){0};
-    found_space(&pair->hub, version, &pair->ticket);
-    write_history(&pair->hub);
-    compact(&pair->hub);
-    kit_open(&pair->node, 2, NULL);
-    join_space(&pair->node, &pair->ticket);
-}
-
-static void pair_close(struct pair *pair)
-{
-    kit_close(&pair->node);
-    kit_close(&pair->hub);
-}
-
-static void assert_converges(struct kit *node, struct kit *hub)
-{
-    send_changes(hub, node, 0);
-    send_changes(node, hub, 0);
-    finish_work(node, NULL);
-    assert_same(node, hub);
-    assert_verifies(node);
-}
-
-static void install(struct kit *node, struct kit *hub, struct reports *reports)
-{
-    const uint32_t swaps = reports->swaps;
-    stage_images(node, hub, reports);
-    finish_work(node, reports);
-    assert_int_equal(reports->swaps, swaps + 1);
-}
 
 static void test_newcomer_installs_serves_and_adopts(void **state)
 {
@@ -556,18 +516,6 @@ static void test_oversized_changes_are_trimmed(void **state)
     download_close(&load);
     kit_close(&keeper);
     pair_close(&pair);
-}
-
-static void erase_key(struct kit *kit, uint32_t key)
-{
-    struct msy_request request;
-    struct msy_replica_event event = {.type = MSY_REPLICA_ERASURE, .space = kit->space};
-    msy_request_init(&request, &kit->alloc);
-    add_intent(&request, MSY_INTENT_CLEAR, "values", key, 0, msy_bytes(NULL, 0));
-    OK(msy_erased_add(&request));
-    commit_request(kit, &request);
-    while (kit_step(kit, &event).space != 0) {
-    }
 }
 
 static bool store_has(struct kit *kit, meshsync_bytes text)

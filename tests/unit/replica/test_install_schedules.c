@@ -2,11 +2,12 @@
 /*
  * Nodes write, compact, restart and install each other's snapshots at random, and commit between
  * the steps of an installation. No step shows a partial state, every installed copy verifies, and
- * all nodes end with the state of a node that never discards anything.
+ * all nodes end with the state of a node that never discards anything. Fixed schedules cover the
+ * trims and clears that are too large for one step.
  */
 #include <stdlib.h>
 
-#include "install_kit.h"
+#include "install_pair.h"
 
 enum { NODES = 4, ACTIONS = 70, SEEDS = 18, KEYS = 10 };
 
@@ -185,8 +186,160 @@ static void test_schedules(void **state)
     assert_true(count < SEEDS || (swaps >= SEEDS && joins >= SEEDS));
 }
 
+/* ---- Large changes ---- */
+
+/* Reads every value of the change at `lsn`, and returns the sum of the offsets in their leaves. */
+static uint64_t read_values(struct kit *kit, uint64_t lsn, uint32_t expected)
+{
+    struct msy_leaf leaf;
+    uint64_t offsets = 0;
+    uint32_t copy = 0;
+    struct msy_store_each row = {.txn = begin_read(kit, &copy), .table = MSY_TABLE_STATE};
+    msy_leaf_init(&leaf, &kit->alloc);
+    while (msy_store_each(&row)) {
+        meshsync_bytes payload;
+        OK(msy_leaf_read(&leaf, row.key, row.value));
+        if (leaf.entries_count > 0 && leaf.entries[0].lsn == lsn) {
+            OK(msy_control_payload(row.txn, &leaf.entries[0], &payload));
+            offsets += leaf.entries[0].payload_at;
+            expected -= 1;
+        }
+    }
+    assert_int_equal(expected, 0);
+    msy_leaf_fini(&leaf);
+    msy_store_abort(row.txn);
+    assert_verifies(kit);
+    return offsets;
+}
+
+static bool lists_offsets(struct kit *kit, uint64_t lsn)
+{
+    struct msy_record record;
+    uint32_t copy = 0;
+    struct msy_store_txn *txn = begin_read(kit, &copy);
+    OK(msy_history_record(txn, lsn, &record));
+    msy_store_abort(txn);
+    return (record.flags & MSY_RECORD_OFFSETS) != 0;
+}
+
+/* Damages the listed offset of the last op, and checks that reading its value fails. */
+static void damage_offset(struct kit *kit, uint64_t lsn, uint32_t ops)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    struct msy_buf bytes;
+    meshsync_bytes payload;
+    uint8_t key[8];
+    msy_buf_init(&bytes, &kit->alloc, INSTALL_BYTES_MAX);
+    OK(msy_store_begin(kit->store, MSY_TXN_WRITE, &txn));
+    OK(msy_history_record(txn, lsn, &record));
+    const uint8_t *value = record.change.data + msy_record_payload_at(&record, ops - 1, 0);
+    const struct msy_leaf_entry entry = {
+        .lsn = lsn, .index = ops - 1, .payload_len = 300, .payload_crc = msy_crc32c(0, value, 300)};
+    OK(msy_control_payload(txn, &entry, &payload));
+    OK(msy_buf_append(&bytes, record.all.data, record.all.len));
+    bytes.data[bytes.len - MSY_RECORD_CRC_BYTES - 4 * (size_t)ops + 3] ^= 1;
+    OK(msy_store_put(txn, MSY_TABLE_LOG, msy_key_log(key, lsn), msy_buf_bytes(&bytes),
+                     MSY_PUT_ANY));
+    assert_int_equal(msy_control_payload(txn, &entry, &payload), MESHSYNC_E_STORE_CORRUPT);
+    OK(msy_store_commit(txn));
+    msy_buf_fini(&bytes);
+}
+
+static void test_trim_of_many_values_writes_no_leaves(void **state)
+{
+    (void)state;
+    for (int repairs = 0; repairs < 2; repairs++) {
+        struct pair pair;
+        struct kit *hub = &pair.hub;
+        struct kit before;
+        pair_open(&pair, 3);
+        put_keys(hub, 100, 1500, 300);
+        const uint64_t lsn = hub->machine->lsn_last;
+        kit_clone(&before, hub);
+        put_keys(hub, 100, 900, 4);
+        const uint64_t offsets = read_values(hub, lsn, 600);
+        compact(hub);
+        kit_reopen(hub);
+        assert_true(lists_offsets(hub, lsn));
+        assert_int_equal(read_values(hub, lsn, 600), offsets);
+        install(&pair.node, hub, &pair.reports);
+        assert_converges(&pair.node, hub);
+        if (repairs) {
+            damage_offset(hub, lsn, 1500);
+            send_changes(hub, &before, lsn - 1);
+        } else {
+            erase_key(hub, 1000);
+            assert_true(lists_offsets(hub, lsn));
+            (void)read_values(hub, lsn, 599);
+            put_keys(hub, 1000, 500, 4);
+            compact(hub);
+        }
+        assert_false(lists_offsets(hub, lsn)); /* The leaves have the offsets again. */
+        (void)read_values(hub, lsn, repairs ? 600 : 100);
+        kit_close(&before);
+        pair_close(&pair);
+    }
+}
+
+/* Returns the number of live entries of "maps" in the hidden copy. */
+static uint64_t hidden_fields(struct kit *kit)
+{
+    const uint32_t hidden = note_of(kit).hidden;
+    uint32_t copy = 0, collection = 0, deltas = 0;
+    uint64_t entries = 0;
+    struct msy_store_txn *txn = begin_read(kit, &copy);
+    if (msy_control_number(txn, hidden, msy_key_name("maps"), &collection) == MESHSYNC_OK) {
+        OK(msy_sums_count(txn, hidden, collection, &entries, &deltas));
+    }
+    msy_store_abort(txn);
+    return entries;
+}
+
+static void test_large_clears_are_applied_in_slices(void **state)
+{
+    static const uint8_t one[1] = {1};
+    (void)state;
+    for (int32_t version = 1; version <= 3; version++) {
+        struct pair pair;
+        struct msy_request request;
+        pair_open(&pair, version);
+        install(&pair.node, &pair.hub, &pair.reports);
+        assert_converges(&pair.node, &pair.hub);
+        msy_request_init(&request, &pair.node.alloc);
+        for (uint32_t i = 1; i <= 3300; i++) {
+            add_intent(&request, MSY_INTENT_PUT, "maps", i % 3, i, msy_bytes(one, 1));
+        }
+        commit_request(&pair.node, &request);
+        msy_request_init(&request, &pair.node.alloc);
+        for (uint32_t key = 0; key < 3; key++) {
+            add_intent(&request, MSY_INTENT_PUT, "maps", 0, 3 + key, msy_bytes(one, 1));
+            add_intent(&request, MSY_INTENT_CLEAR, "maps", key, 0, msy_bytes(NULL, 0));
+        }
+        request.mass = true;
+        commit_request(&pair.node, &request);
+        write_history(&pair.hub);
+        compact(&pair.hub);
+        stage_images(&pair.node, &pair.hub, &pair.reports);
+        uint32_t clearing = 0;
+        for (uint64_t fields = 0; pair.reports.swaps < 2;) {
+            const uint64_t before = fields;
+            OK(try_work(&pair.node, 1, &pair.reports));
+            fields = hidden_fields(&pair.node);
+            if (fields < before && ++clearing % 2 == 0) {
+                put_keys(&pair.node, 100, 10, 4);
+            }
+        }
+        assert_true(clearing >= 6);
+        assert_converges(&pair.node, &pair.hub);
+        pair_close(&pair);
+    }
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_schedules)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_schedules),
+                                       cmocka_unit_test(test_trim_of_many_values_writes_no_leaves),
+                                       cmocka_unit_test(test_large_clears_are_applied_in_slices)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
