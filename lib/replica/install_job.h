@@ -118,6 +118,14 @@ struct msy_install_job {
     uint32_t stack_count, stack_cap;
     uint64_t wanted_count;
     struct msy_install_change change;
+    enum {
+        MSY_MERGE_IDLE = 0,
+        MSY_MERGE_LOAD, /* Copy `other` to `row`, and parse it. */
+        MSY_MERGE_CHECK_OTHER,
+        MSY_MERGE_CHECK_LOADED,
+        MSY_MERGE_RELOAD /* Load the change from `merged`. */
+    } merge;
+    uint32_t merge_image;    /* The staged image that has `other`. */
     struct msy_change other; /* A second form of the same change. */
     struct msy_buf row;      /* A value that was copied out of the store. */
     struct msy_buf merged;

@@ -10,12 +10,21 @@
 
 /* ---- Loading a change ---- */
 
-/* Returns E_PROTOCOL unless the ops of a parsed change match its header. */
-static meshsync_status replay_check(struct msy_install_job *job, const struct msy_change *change)
+/* Returns E_PROTOCOL unless the ops of a parsed change match its header. May return E_BUSY. */
+static meshsync_status replay_check(struct msy_install_job *job, const struct msy_change *parsed)
 {
+    struct msy_install_change *change = &job->change;
+    uint8_t hash[MSY_CHANGE_HASH_BYTES];
     const meshsync_status status =
-        msy_change_check(&job->replica->hasher, change, job->change.tip.hash, &job->change.hashes);
-    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_E_PROTOCOL : status;
+        msy_change_hash_slice(&job->replica->hasher, parsed, &change->hashing, &change->hashes);
+    if (status == MESHSYNC_E_BUSY) {
+        return status;
+    }
+    change->hashing.hashed = 0;
+    msy_change_hash(&job->replica->hasher, parsed->header_bytes, parsed->signature, hash);
+    return status == MESHSYNC_E_STORE_CORRUPT || memcmp(hash, change->tip.hash, sizeof hash) != 0
+               ? MESHSYNC_E_PROTOCOL
+               : status;
 }
 
 static meshsync_status replay_first(struct msy_install_job *job, meshsync_bytes bytes)
@@ -30,20 +39,10 @@ static meshsync_status replay_first(struct msy_install_job *job, meshsync_bytes 
     return status;
 }
 
-/* Adds the ops of another form of the loaded change. Sets *used if it has any new ones. */
-static meshsync_status replay_merge(struct msy_install_job *job, meshsync_bytes bytes, bool *used)
+static meshsync_status replay_combine(struct msy_install_job *job)
 {
     struct msy_install_change *change = &job->change;
-    meshsync_status status = msy_change_parse(&job->other, bytes, NULL);
-    *used = status == MESHSYNC_OK && msy_change_adds_ops(&change->parsed, &job->other);
-    if (!*used) {
-        return status;
-    }
-    status = replay_check(job, &job->other);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = replay_check(job, &change->parsed);
+    const meshsync_status status = replay_check(job, &change->parsed);
     if (status == MESHSYNC_E_PROTOCOL) {
         return change->source == UINT32_MAX
                    ? MESHSYNC_E_STORE_CORRUPT
@@ -51,12 +50,35 @@ static meshsync_status replay_merge(struct msy_install_job *job, meshsync_bytes 
                                          "the ops of a change do not match its hash");
     }
     msy_buf_reset(&job->merged);
-    if (status == MESHSYNC_OK) {
-        status =
-            msy_change_merge(&job->replica->hasher, &change->parsed, &job->other, &job->merged);
-    }
-    for (bool more = status == MESHSYNC_OK; more; more = status == MESHSYNC_E_BUSY) {
-        status = replay_first(job, msy_buf_bytes(&job->merged));
+    return status == MESHSYNC_OK
+               ? msy_change_merge(&job->replica->hasher, &change->parsed, &job->other, &job->merged)
+               : status;
+}
+
+/* Adds the ops of another form of the loaded change. Sets *used once it has added any. Call again
+ * after E_BUSY. */
+static meshsync_status replay_merge(struct msy_install_job *job, meshsync_bytes bytes, bool *used)
+{
+    struct msy_install_change *change = &job->change;
+    meshsync_status status = MESHSYNC_OK;
+    *used = false;
+    job->merge = job->merge == MSY_MERGE_IDLE ? MSY_MERGE_LOAD : job->merge;
+    while (status == MESHSYNC_OK && job->problem == 0 && job->merge != MSY_MERGE_IDLE) {
+        bool done = false;
+        if (job->merge == MSY_MERGE_LOAD) {
+            status = msy_change_load_slice(&job->other, bytes, &job->row, &change->parsing);
+            done = status == MESHSYNC_OK && !msy_change_adds_ops(&change->parsed, &job->other);
+        } else if (job->merge == MSY_MERGE_CHECK_OTHER) {
+            status = replay_check(job, &job->other);
+        } else if (job->merge == MSY_MERGE_CHECK_LOADED) {
+            status = replay_combine(job);
+        } else {
+            status = replay_first(job, msy_buf_bytes(&job->merged));
+            *used = done = status == MESHSYNC_OK;
+        }
+        if (status == MESHSYNC_OK) {
+            job->merge = done ? MSY_MERGE_IDLE : job->merge + 1;
+        }
     }
     return status;
 }
@@ -82,15 +104,20 @@ static meshsync_status replay_load(struct msy_install_job *job, const struct msy
                                    uint64_t old_lsn, uint32_t images)
 {
     struct msy_install_change *change = &job->change;
-    bool loaded = old_lsn != 0;
-    change->tip = *tip;
-    change->old_lsn = old_lsn;
-    change->old_flags = 0;
-    change->hashing.hashed = 0;
-    change->source = UINT32_MAX;
-    meshsync_status status = loaded ? replay_load_old(job) : MESHSYNC_OK;
-    for (uint32_t i = 0; i < images && status == MESHSYNC_OK && job->problem == 0 &&
-                         (!loaded || change->parsed.form == MSY_FORM_PARTIAL);
+    const bool resumes = job->merge != MSY_MERGE_IDLE;
+    bool loaded = old_lsn != 0 || resumes;
+    meshsync_status status = MESHSYNC_OK;
+    if (!resumes) {
+        change->tip = *tip;
+        change->old_lsn = old_lsn;
+        change->old_flags = 0;
+        change->hashing.hashed = 0;
+        change->source = UINT32_MAX;
+        status = loaded ? replay_load_old(job) : MESHSYNC_OK;
+    }
+    for (uint32_t i = resumes ? job->merge_image : 0;
+         i < images && status == MESHSYNC_OK && job->problem == 0 &&
+         (!loaded || job->merge != MSY_MERGE_IDLE || change->parsed.form == MSY_FORM_PARTIAL);
          i++) {
         uint8_t key[MSY_STAGED_KEY_BYTES];
         meshsync_bytes body;
@@ -98,6 +125,7 @@ static meshsync_status replay_load(struct msy_install_job *job, const struct msy
         status = msy_store_get(job->replica->txn, MSY_TABLE_NAMES,
                                msy_staged_key(key, job->staged[i].area, tip), &body);
         if (status == MESHSYNC_OK) {
+            job->merge_image = i;
             status = loaded ? replay_merge(job, body, &used) : replay_first(job, body);
             change->source = used ? i : change->source;
             loaded = true;
@@ -105,7 +133,8 @@ static meshsync_status replay_load(struct msy_install_job *job, const struct msy
         if (status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_UNSUPPORTED) {
             return msy_install_problem(job, MSY_INSTALL_INVALID, i, "a change is malformed");
         }
-        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        status =
+            status == MESHSYNC_E_NOT_FOUND && job->merge == MSY_MERGE_IDLE ? MESHSYNC_OK : status;
     }
     return status == MESHSYNC_OK && !loaded ? MESHSYNC_E_STORE_CORRUPT : status;
 }

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "install_pair.h"
+#include "replica/install_job.h"
 
 enum { NODES = 4, ACTIONS = 70, SEEDS = 18, KEYS = 10 };
 
@@ -336,9 +337,41 @@ static void test_large_clears_are_applied_in_slices(void **state)
     }
 }
 
+static void test_large_forms_are_merged_in_slices(void **state)
+{
+    enum { OPS = 6000 };
+    struct pair pair;
+    uint32_t merging = 0;
+    (void)state;
+    pair_open(&pair, 1);
+    install(&pair.node, &pair.hub, &pair.reports);
+    put_keys(&pair.hub, 100, OPS, 200);
+    write_history(&pair.hub);
+    assert_converges(&pair.node, &pair.hub);
+    put_keys(&pair.hub, 100, OPS * 3 / 5, 4);
+    put_keys(&pair.node, 100 + OPS / 4, OPS * 3 / 5, 4);
+    compact(&pair.hub);
+    compact(&pair.node);
+    stage_images(&pair.node, &pair.hub, &pair.reports);
+    while (msy_replica_has_work(pair.node.machine)) {
+        OK(try_work(&pair.node, 1, &pair.reports));
+        const struct msy_install_job *job = pair.node.machine->install->job;
+        if (job != NULL && job->merge != MSY_MERGE_IDLE) {
+            merging |= 1U << job->merge;
+            put_keys(&pair.node, 50, 1, 4);
+        }
+    }
+    assert_int_equal(merging, (2U << MSY_MERGE_RELOAD) - 2); /* A step ended in every stage. */
+    assert_int_equal(pair.reports.swaps, 2);
+    install(&pair.hub, &pair.node, &pair.reports);
+    assert_converges(&pair.node, &pair.hub);
+    pair_close(&pair);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_schedules),
+                                       cmocka_unit_test(test_large_forms_are_merged_in_slices),
                                        cmocka_unit_test(test_trim_of_many_values_writes_no_leaves),
                                        cmocka_unit_test(test_large_clears_are_applied_in_slices)};
     return cmocka_run_group_tests(tests, NULL, NULL);
