@@ -424,7 +424,7 @@ static void test_waiting_changes_and_expiry_survive(void **state)
 /* The founder revokes `member`, whose changes up to `seen` stay authorized. */
 static void revoke_member(struct kit *founder, const struct kit *member, struct msy_tip *seen)
 {
-    struct msy_decision decision = {.revokes = true, .level = MSY_RULES_LEVELS};
+    struct msy_decision decision = {.revokes = true, .level = MSY_RULES_LEVEL_OTHERS};
     struct msy_buf bufs[3]; /* The tips, the record and the value. */
     for (size_t i = 0; i < 3; i++) {
         msy_buf_init(&bufs[i], &founder->alloc, 4096);
@@ -460,7 +460,7 @@ static void test_excluded_changes_stay_excluded(void **state)
         put_keys(&thief, 20, 2, 4);
         revoke_member(&hub, &thief, &seen);
         send_changes(&hub, &thief, 0);
-        put_keys(&thief, 21, 3, 4);
+        put_keys(&thief, 21, 8, 4); /* Its new keys show in the number of entries. */
         send_changes(&node, &thief, 0);
         write_history(&hub);
         compact(&hub);
