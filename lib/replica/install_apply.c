@@ -46,6 +46,14 @@ static void apply_set_dead(struct msy_install_change *change, uint32_t index, bo
     *byte = (uint8_t)(dead ? *byte | 1U << (index % 8) : *byte & ~(1U << (index % 8)));
 }
 
+/* Returns true for a reset that must be applied even if it is dead. An image that excludes its
+ * change still lists the resets that it supersedes. */
+static bool apply_kills_resets(const struct msy_install_job *job, const struct msy_op *op)
+{
+    return !job->change.optional && job->copy.row.version >= 3 && op->kills_count > 0 &&
+           msy_ranges_listed(op->kind, op->payload);
+}
+
 /* ---- The join ---- */
 
 static int apply_tip_order(const void *a, const void *b)
@@ -204,7 +212,7 @@ static meshsync_status apply_choose_ops(struct msy_install_job *job, const struc
         } else if (op->kind == MSY_OP_CLEAR) {
             dead = cleared;
             op->kind = cleared && trusted ? MSY_OP_ERASE : op->kind;
-        } else if (dead || (op->kind == MSY_OP_ADD && summed)) {
+        } else if ((dead && !apply_kills_resets(job, op)) || (op->kind == MSY_OP_ADD && summed)) {
             op->kind = MSY_OP_ERASE;
         }
         apply_set_dead(change, i, dead);
@@ -515,6 +523,29 @@ static meshsync_status apply_store(struct msy_install_job *job)
     return status;
 }
 
+/* Removes a dead reset that was applied only for what it supersedes. */
+static meshsync_status apply_drop_reset(struct msy_install_job *job, uint32_t index)
+{
+    const struct msy_install_change *change = &job->change;
+    const struct msy_op *op = &change->parsed.ops[index];
+    struct msy_collection_state *collection = NULL;
+    struct msy_ws_leaf *leaf = NULL;
+    if (!apply_is_dead(change, index) || !apply_kills_resets(job, op)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_replica_collection(
+        job->replica, &job->copy, change->parsed.collections[op->collection], false, &collection);
+    if (status == MESHSYNC_OK) {
+        status = msy_writeset_leaf(&job->replica->set, job->copy.number, collection->number,
+                                   op->path, &leaf);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    leaf->dirty = true;
+    return msy_folded_set_reset(&leaf->leaf, change->lsn, index, false);
+}
+
 /* Recomputes the counters that the next ops reset. That needs the log record. */
 static meshsync_status apply_resets(struct msy_install_job *job)
 {
@@ -523,6 +554,10 @@ static meshsync_status apply_resets(struct msy_install_job *job)
     const uint32_t first = change->next;
     uint32_t resets = 0;
     while (change->next < change->parsed.ops_count && resets < APPLY_SLICE_RESETS) {
+        const meshsync_status dropped = apply_drop_reset(job, change->next);
+        if (dropped != MESHSYNC_OK) {
+            return dropped;
+        }
         resets += change->parsed.ops[change->next++].kind == MSY_OP_RESET ? 1 : 0;
     }
     if (resets == 0) {

@@ -819,6 +819,7 @@ static void test_fixed_schedules(void **state)
         5139,            /* An install judged a signer by a decision outside its cut. */
         5361,            /* A swap came between reading a version and committing its tag. */
         26235, /* A value stayed hidden when it was reinstated together with an earlier clear. */
+        75635, /* An install kept a counter undo that a dead reset had superseded. */
     };
     bool passed = true;
     (void)state;
