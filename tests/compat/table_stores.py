@@ -200,6 +200,33 @@ def check_files_0_3(folder):
         expect("keys", list(node.space("lab").table("t")), ["small"])
 
 
+def write_altered_0_3(folder):
+    """Write widened, tentative and undone columns, and a trimmed record that lists its offsets."""
+    with ms.open(folder, network=False) as node:
+        space = node.space("lab")
+        table = space.table("t")
+        table.load([{"id": "a", "wide": 1, "tentative": []}], key="id")
+        space.undo(load=table.load([{"id": "b", "undone": "x"}], key="id", add_columns=True))
+        space.table("t", {"wide": "f8"}, widen=True)
+        for count, times in ((1300, 80), (700, 1)):
+            space.table("texts").load(
+                [{"id": at, "text": f"{at:04}" * times} for at in range(count)], key="id")
+        space.compact()
+    ms.shrink(folder)
+
+
+def check_altered_0_3(folder):
+    with ms.open(folder, network=False) as node:
+        space = node.space("lab")
+        table = space.table("t")
+        table.load([{"id": "b", "wide": 2.5, "tentative": [1], "undone": 7}], key="id")
+        expect("types", dict(table.columns_kinds),
+               {"wide": "f8", "tentative": "list[i8]", "undone": "i8"})
+        expect("the first row", table["a"], {"wide": 1.0, "tentative": [], "undone": None})
+        expect("texts", dict(space.table("texts")),
+               {str(at): {"text": f"{at:04}" * (1 if at < 700 else 80)} for at in range(1300)})
+
+
 def read_as_0_2(folder):
     """Read a replica of write_0_3(). Rows must be right or raise, with any schema or none."""
     with ms.open(folder, network=False) as node:
@@ -246,7 +273,7 @@ def check_types_as_0_2(snapshot, name, errors, as_map):
 
 ACTIONS = {action.__name__: action for action in (
     write_0_2, check_0_2, write_0_3, check_0_3, write_files_0_3, check_files_0_3, read_as_0_2,
-    check_mixed)}
+    check_mixed, write_altered_0_3, check_altered_0_3)}
 
 if __name__ == "__main__":
     ACTIONS[sys.argv[1]](sys.argv[2])
