@@ -168,6 +168,20 @@ static meshsync_status sign_vector_at(const struct msy_checkpoints *in, uint64_t
     return status;
 }
 
+/* Removes the tips that a later epoch continues, which the union of several snapshots can have. A
+ * node that installs the snapshot would keep them in its version vector. */
+static meshsync_status sign_drop_covered(const struct msy_checkpoints *in, struct msy_vector *cut)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = cut->count; i > 0 && status == MESHSYNC_OK; i--) {
+        struct msy_tip tip = cut->tips[i - 1];
+        const struct msy_vector one = {.tips = &tip, .count = 1};
+        msy_vector_drop(cut, &tip.actor);
+        status = sign_add_tips(in, &one, cut, cut);
+    }
+    return status;
+}
+
 /* Computes the cut of the changes before `until` and of all held snapshots. */
 static meshsync_status sign_cut(struct msy_replica *replica, const struct msy_space_state *space,
                                 uint64_t until, struct msy_vector *cut)
@@ -184,6 +198,7 @@ static meshsync_status sign_cut(struct msy_replica *replica, const struct msy_sp
     status = status == MESHSYNC_OK ? msy_seal_raise(in.txn, in.space, &held) : status;
     status = status == MESHSYNC_OK ? sign_add_tips(&in, &stable, &held, cut) : status;
     status = status == MESHSYNC_OK ? sign_add_tips(&in, &held, cut, cut) : status;
+    status = status == MESHSYNC_OK ? sign_drop_covered(&in, cut) : status;
     msy_vector_fini(&held);
     msy_vector_fini(&stable);
     return status;

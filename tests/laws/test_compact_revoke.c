@@ -440,6 +440,13 @@ static void test_fixed_histories(void **state)
     }
 }
 
+/* The signer merges snapshots whose tips are in different epochs of one device. */
+static void test_a_merged_cut_has_no_covered_tip(void **state)
+{
+    (void)state;
+    play(21260380);
+}
+
 /* A step that finds no memory says so, and leaves the store as it was: the lab sees to that. */
 static void test_without_memory(void **state)
 {
@@ -496,7 +503,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_end_equal),
                                        cmocka_unit_test(test_fixed_histories)};
-    const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal)};
+    const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal),
+                                          cmocka_unit_test(test_a_merged_cut_has_no_covered_tip)};
     const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
     int failed = cmocka_run_group_tests(tests, setup_third, teardown);
     failed += cmocka_run_group_tests(tests, setup_second, teardown);
