@@ -2,6 +2,7 @@
 """Every call that takes a path expands "~", and none creates a folder of that name."""
 
 import os
+import time
 from pathlib import Path
 
 import pytest
@@ -67,4 +68,6 @@ def test_unix_sockets(home):
         for address in (f"unix:{home}/b", f"unix:{home}/c", "unix:~/d"):
             node.remove_peer(address)
         with pytest.raises(ms.NotFound):
-            node.remove_peer("unix:~/d")
+            for _ in range(1000):  # The network thread lists the peer until it sees the removal.
+                node.remove_peer("unix:~/d")
+                time.sleep(0.01)
