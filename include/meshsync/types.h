@@ -91,6 +91,7 @@ typedef enum meshsync_value_type {
     MESHSYNC_VALUE_MSGPACK = 7, /**< One MessagePack value in canonical form. */
     MESHSYNC_VALUE_OPAQUE = 8,  /**< A type that only a later release knows, with its bytes as
                                      received. It can be read but not written. */
+    MESHSYNC_VALUE_CONTENT = 9, /**< A reference to bytes of any size; see content.h. */
     MESHSYNC_VALUE_ARRAY = 10,  /**< An n-dimensional array of numbers; see array.h. */
     MESHSYNC_VALUE_ROW = 11     /**< A table row; see array.h. */
 } meshsync_value_type;

@@ -2,7 +2,7 @@
 """The rule tables of tidy.py."""
 
 CORE = ("base", "clock", "wire", "secure", "store", "log", "leaf", "access", "state", "undo",
-        "verify", "replica", "peer", "presence", "sync", "mesh", "couple")
+        "verify", "replica", "peer", "presence", "sync", "mesh", "couple", "content", "transfer")
 TOOLS = ("base", "clock", "wire", "secure")
 # Outside a module, only its module header may be included. TOOLS are open to all.
 DATA = (*TOOLS, "store/store.h", "log/log.h")
@@ -36,6 +36,13 @@ MAY_INCLUDE = {
             "net/net.h", "node/node.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "system", "node", "api"),
+    "content": TOOLS,
+    "content_store": (*TOOLS, "store/store.h", "content/content.h", "system"),
+    "transfer": (*TOOLS, "content/content.h", "content_store/content_store.h"),
+    "files": (*STATE, "system", "net/net.h", "node", "api", "content/content.h",
+              "content_store/content_store.h", "transfer/transfer.h"),
+    "folder": (*STATE, "system", "node", "api", "content/content.h",
+               "content_store/content_store.h", "files/files.h"),
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h"),
 }
 

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the mesh state machine and the transfer of contents tell each other. The mesh checks
+ * membership, adds and removes the channel number, and paces the output. It does not interpret the
+ * messages, because answering them needs file I/O. */
+#ifndef MSY_WIRE_CONTENT_LINK_H
+#define MSY_WIRE_CONTENT_LINK_H
+
+#include "base/buf.h"
+
+enum msy_content_message {
+    MSY_CONTENT_GET = 144,
+    MSY_CONTENT_PIECE = 145,
+    MSY_CONTENT_HAVE = 146,
+    MSY_CONTENT_CREDIT = 147,
+    MSY_CONTENT_CANCEL = 148,
+    MSY_CONTENT_CORRUPT = 149,
+    MSY_CONTENT_SUMMARY = 150
+};
+enum {
+    MSY_CONTENT_MESSAGE_BYTES_MAX = 512 << 10, /* Fits a GET of 4,096 items. */
+    /* The mesh closes a session whose queued PIECE and HAVE messages exceed this. */
+    MSY_CONTENT_QUEUE_BYTES_MAX = 8 << 20
+};
+
+enum msy_content_link_type {
+    /* From the mesh. A peer is a pair of `link` and `space`. */
+    MSY_CONTENT_PEER_UP = 1,   /* `device` is a current member, and supports contents. */
+    MSY_CONTENT_PEER_DOWN = 2, /* Its queued output is dropped without MSY_CONTENT_SENT. */
+    MSY_CONTENT_RECEIVED = 3,  /* `message` arrived with the body `bytes`. */
+    MSY_CONTENT_SENT = 4,      /* PIECE and HAVE bodies of `count` bytes have left the queue. */
+    /* Applies to all peers. `count` is how many more bytes may be fetched without a waiting
+     * caller: UINT64_MAX if not metered, the budget in a sync round, or else 0. `paused` is set
+     * while metering, the schedule or the quota forbids serving. */
+    MSY_CONTENT_BUDGET = 5,
+    MSY_CONTENT_RESET = 6, /* The mesh has restarted, and all peers are down. */
+    /* To the mesh. */
+    MSY_CONTENT_ENABLE = 7, /* Report the peers of `space`. A member's message does this too. */
+    MSY_CONTENT_SEND = 8,   /* PIECE and HAVE are paced and keep their order. Others go at once. */
+    MSY_CONTENT_CLOSE = 9,  /* End the session because the peer violated the protocol. */
+    MSY_CONTENT_BUSY = 10   /* `count` is 1 while requests to or from the peer are open, or 0. */
+};
+
+struct msy_content_link {
+    enum msy_content_link_type type;
+    uint32_t link;
+    uint32_t space; /* The first number of the space. */
+    uint8_t message;
+    bool paused;
+    uint64_t count;
+    uint64_t rtt_us; /* In PEER_UP, RECEIVED and SENT; 0 if unknown. */
+    uint8_t device[32];
+    meshsync_bytes bytes; /* Borrowed for the call. */
+};
+
+#endif
