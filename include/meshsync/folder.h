@@ -1,0 +1,277 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file folder.h
+ * @brief Synced folders, which keep a directory the same on several machines.
+ *
+ * A folder connects a directory to a register collection whose keys are file paths. The node
+ * remembers its folders, and syncs them in the background while it is started. A node that is not
+ * started touches a directory only during a call from this header. See docs/guides/folders.md.
+ *
+ * A space has at most one folder per collection on each node, so the collection identifies the
+ * folder. Every function that takes a collection returns MESHSYNC_E_NOT_FOUND if it has no folder.
+ * Folders belong to the process that owns the node. In a read-only node or a client process, these
+ * functions return MESHSYNC_E_READ_ONLY.
+ *
+ * A pattern selects paths relative to the directory. It may contain the wildcards of a .gitignore
+ * file, and also selects everything below a directory that it matches. NULL selects all paths.
+ *
+ * Threads: the functions in this header may be called from any thread, but not from a callback.
+ */
+#ifndef MESHSYNC_FOLDER_H
+#define MESHSYNC_FOLDER_H
+
+#include <meshsync/types.h>
+
+MESHSYNC_BEGIN_DECLS
+
+/** Size of a buffer for a file path, including the terminating zero. */
+#define MESHSYNC_FILE_PATH_BYTES_MAX 4096
+/** Maximum length of the key of a file, in bytes. A longer path gets a shortened key. */
+#define MESHSYNC_FILE_KEY_BYTES_MAX 478
+
+/** Options for a folder. They apply to this node only. A member that is 0 selects the default. */
+typedef struct meshsync_folder_options {
+    size_t size;          /**< Set this to the sizeof of the struct. */
+    const char *ignore;   /**< Lines in .gitignore syntax that take precedence over the folder's
+                               .meshignore file, or NULL. */
+    int32_t all_links;    /**< 1 to create symbolic links that point outside the folder too. */
+    int32_t all_modes;    /**< 1 to sync all nine permission bits instead of the execute bit. */
+    int32_t receive_only; /**< 1 to commit no local changes, as on a device with the reader role. */
+    int32_t no_guard;     /**< 1 not to set a delete guard on a collection that has none. */
+} meshsync_folder_options;
+
+/**
+ * Sync a directory with a collection. Both are created if they do not exist, and both may already
+ * hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if
+ * this device may set it. Repeating the call for the same directory replaces the options.
+ *
+ * The call returns before the files are synced; see meshsync_folder_sync().
+ *
+ * @param[in] options  The options, or NULL for the defaults.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_EXISTS   The collection is synced with another directory, or the directory
+ *                             overlaps another folder or the node's own directory.
+ * @retval MESHSYNC_E_TYPE     The collection is not a register collection.
+ * @retval MESHSYNC_E_INVALID  An option or the name of the collection is invalid.
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_folder_add(meshsync_space *space, const char *collection, const char *directory,
+                    const meshsync_folder_options *options, meshsync_error *error);
+
+/**
+ * Stop syncing a folder. The files stay in the directory, and the collection is unchanged. The
+ * directory's .meshsync subdirectory is deleted, with the earlier versions in it.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_remove(meshsync_space *space,
+                                                                       const char *collection,
+                                                                       meshsync_error *error);
+
+/** What a folder is doing. */
+typedef enum meshsync_folder_state {
+    MESHSYNC_FOLDER_IDLE = 0,      /**< No known work remains. */
+    MESHSYNC_FOLDER_SYNCING = 1,   /**< Files are being scanned, fetched or written. */
+    MESHSYNC_FOLDER_WAITING = 2,   /**< Local changes wait for the first sync with a peer. */
+    MESHSYNC_FOLDER_UNMOUNTED = 3, /**< The directory or its .meshsync/id file is missing. */
+    MESHSYNC_FOLDER_FAILED = 4     /**< An error interrupted the work, which will be retried. */
+} meshsync_folder_state;
+
+/** Information about a folder. */
+typedef struct meshsync_folder_info {
+    size_t size;             /**< Set this to the sizeof of the struct. */
+    uint64_t files;          /**< Number of synced files and links in the directory. */
+    uint64_t bytes;          /**< Their total size. */
+    uint64_t pending_files;  /**< Number of files that wait for their content. */
+    uint64_t pending_bytes;  /**< Their total size. */
+    uint64_t absent_files;   /**< Number of files that are left out by a rule or were released. */
+    uint64_t conflicts;      /**< Number of conflict copies. */
+    uint64_t held_deletions; /**< Number of deletions that the delete guard holds back. */
+    uint64_t problems;       /**< Number of paths that cannot be synced. */
+    int32_t state;           /**< enum meshsync_folder_state. */
+    int32_t receive_only;    /**< 1 if local changes are not committed, by option or by role. */
+    char directory[MESHSYNC_FILE_PATH_BYTES_MAX];  /**< The absolute path of the directory. */
+    char reason[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Why the folder cannot proceed, or "". */
+    char collection[MESHSYNC_NAME_BYTES_MAX + 1];  /**< The name of the collection. */
+    uint8_t reserved[7];                           /**< Always 0. */
+} meshsync_folder_info;
+
+/**
+ * Get information about a folder. Call this from another thread, or between calls of
+ * meshsync_folder_sync() with a short timeout, to show progress.
+ *
+ * @threads Any. Does not wait for the folder's work.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_get_info(meshsync_space *space,
+                                                                         const char *collection,
+                                                                         meshsync_folder_info *info,
+                                                                         meshsync_error *error);
+
+/**
+ * Get a folder of a space by its zero-based index, in order of addition. Returns MESHSYNC_E_END if
+ * @p index is past the last folder.
+ *
+ * @threads Any. Does not wait for the folder's work.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_at(meshsync_space *space,
+                                                                   uint32_t index,
+                                                                   meshsync_folder_info *info,
+                                                                   meshsync_error *error);
+
+/** The kinds of paths that meshsync_folder_list() reports. They can be combined with bitwise OR. */
+typedef enum meshsync_folder_item_kind {
+    MESHSYNC_FOLDER_CONFLICT = 1, /**< A conflict copy. `detail` is the path of the copy. */
+    MESHSYNC_FOLDER_PROBLEM = 2,  /**< A path that cannot be synced. `detail` is the reason. */
+    MESHSYNC_FOLDER_HELD = 4,     /**< A deletion that the delete guard holds back. */
+    MESHSYNC_FOLDER_PENDING = 8,  /**< A file that waits for its content. */
+    MESHSYNC_FOLDER_ABSENT = 16,  /**< A file that is left out by a rule or was released. */
+    MESHSYNC_FOLDER_RENAMED = 32, /**< A file whose name is taken. `detail` is its local path. */
+    MESHSYNC_FOLDER_OLD = 64      /**< A version that a peer replaced or deleted. `detail` is its
+                                       path in .meshsync/old. */
+} meshsync_folder_item_kind;
+
+/** One path of a folder. Its strings are valid until the callback returns. */
+typedef struct meshsync_folder_item {
+    size_t size;        /**< The sizeof of the struct, set by the library. */
+    const char *path;   /**< The path, relative to the directory. It need not be UTF-8. */
+    const char *detail; /**< Depends on the kind, and may be "". */
+    uint64_t bytes;     /**< The size of the file, if known. */
+    int32_t kind;       /**< enum meshsync_folder_item_kind. */
+    int32_t reserved;   /**< Always 0. */
+} meshsync_folder_item;
+
+/** Receives one path on the calling thread. Returns 0 to continue, or any other value to stop. */
+typedef int32_t (*meshsync_folder_item_fn)(void *user, const meshsync_folder_item *item);
+
+/**
+ * List the conflicts, problems and other notable paths of a folder. Stopping early is not an error.
+ *
+ * @param[in] kinds  The bitwise OR of the enum meshsync_folder_item_kind values to report.
+ *
+ * @threads Any. Reads the disk, but does not wait for the folder's work.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_folder_list(meshsync_space *space, const char *collection, uint32_t kinds,
+                     meshsync_folder_item_fn callback, void *user, meshsync_error *error);
+
+/**
+ * Scan the directory, and wait until its changes are committed and it has all wanted files that
+ * this node knows of. The call does not wait for peers to receive anything. Conflicts, problems and
+ * held deletions do not make it fail; see meshsync_folder_get_info().
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_TIMEOUT    Work remains, and @p error says which. The work continues.
+ * @retval MESHSYNC_E_STATE      The directory is not mounted.
+ * @retval MESHSYNC_E_CANCELLED  The node is closing, or the interrupt handler cancelled the call.
+ * @threads Any. Blocks for up to timeout_ms.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_sync(meshsync_space *space,
+                                                                     const char *collection,
+                                                                     uint64_t timeout_ms,
+                                                                     meshsync_error *error);
+
+/**
+ * Request absent files. They then stay in the directory, and are kept up to date until they are
+ * released. Use meshsync_folder_sync() to wait for them.
+ *
+ * @param[out] count  Receives the number of files that were requested. May be NULL.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_get(meshsync_space *space,
+                                                                    const char *collection,
+                                                                    const char *pattern,
+                                                                    uint64_t *count,
+                                                                    meshsync_error *error);
+
+/**
+ * Remove files from the directory without deleting them from the collection. Files with changes
+ * that are not committed stay. The content store takes over each content, and keeps it until its
+ * rules allow it to go, so releasing never destroys the only copy.
+ *
+ * @param[out] count  Receives the number of files that were removed. May be NULL.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_release(meshsync_space *space,
+                                                                        const char *collection,
+                                                                        const char *pattern,
+                                                                        uint64_t *count,
+                                                                        meshsync_error *error);
+
+/**
+ * Bring files back. If the pattern selects held deletions, those are cancelled and the files are
+ * fetched again. Otherwise each selected path gets its latest version from .meshsync/old, which is
+ * then committed like a local edit. A NULL pattern only cancels held deletions.
+ *
+ * @param[out] count  Receives the number of files. May be NULL.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_restore(meshsync_space *space,
+                                                                        const char *collection,
+                                                                        const char *pattern,
+                                                                        uint64_t *count,
+                                                                        meshsync_error *error);
+
+/**
+ * Commit deletions that the delete guard holds back.
+ *
+ * @param[out] count  Receives the number of deletions. May be NULL.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_approve(meshsync_space *space,
+                                                                        const char *collection,
+                                                                        const char *pattern,
+                                                                        uint64_t *count,
+                                                                        meshsync_error *error);
+
+/**
+ * Get the key under which a file is stored. A path of up to MESHSYNC_FILE_KEY_BYTES_MAX bytes is
+ * its own key. A longer path is shortened with a hash, and its reference must hold the full path.
+ *
+ * @param[out] key      A buffer of MESHSYNC_FILE_KEY_BYTES_MAX bytes. It is not zero-terminated.
+ * @param[out] key_len  Receives the length of the key.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The path is too long, or has a component that is empty, "." or "..".
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_file_key(const char *path, uint8_t *key,
+                                                                  size_t *key_len,
+                                                                  meshsync_error *error);
+
+/**
+ * Get the path of a file from its key and value. The result is relative and has no ".." component.
+ *
+ * @param[in]  key   The decoded key; see meshsync_entry_part().
+ * @param[out] path  A buffer of MESHSYNC_FILE_PATH_BYTES_MAX bytes that receives the
+ *                   zero-terminated path.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The key does not stand for a valid path.
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_file_path(meshsync_bytes key,
+                                                                   const meshsync_value *value,
+                                                                   char *path,
+                                                                   meshsync_error *error);
+
+MESHSYNC_END_DECLS
+
+#endif
