@@ -1,0 +1,304 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The content store holds the contents of one space (docs/internals/content-store.md).
+ *
+ * Any thread may call any function. A writer, reader or tree belongs to one thread at a time. Other
+ * processes may open the store read-only; their updates fail with E_READ_ONLY.
+ *
+ * An update is visible in this process at once. It becomes durable, and visible to other processes,
+ * at the next msy_cstore_sync(), which the store also calls by itself when a batch is full. A crash
+ * loses only the latest updates, so an update never survives without those before it.
+ *
+ * A content is named by its whole root. A reference with a true id but a false size or level thus
+ * names another content, which never completes. Inline contents do not belong in the store.
+ *
+ * E_NOT_FOUND means that bytes are not here (any more), and E_STORE_FULL that the budget or the
+ * disk is used up. Iterating functions return E_END after the last item, hold nothing between
+ * calls, and allow updates meanwhile.
+ */
+#ifndef MSY_CONTENT_STORE_CONTENT_STORE_H
+#define MSY_CONTENT_STORE_CONTENT_STORE_H
+
+#include "content/content.h"
+
+enum {
+    MSY_CSTORE_PACKED_BYTES_MAX = 1 << 20, /* A larger content has a plain file of its own. */
+    MSY_CSTORE_PRIORITIES = 5,             /* 0 to 3 as on the wire; 4 for tagged versions. */
+    MSY_CSTORE_KEY_BYTES_MAX = 500         /* Keys of the rows of upper layers. */
+};
+
+struct msy_clock;
+struct msy_cstore;      /* Opaque. */
+struct msy_cstore_disk; /* Opaque: files and an index in memory, which outlive a store. */
+
+/* Opening and syncing. */
+
+struct msy_cstore_options {
+    struct msy_alloc *alloc;
+    const char *path;              /* The space's directory. Created with its parents. */
+    struct msy_cstore_disk *disk;  /* If set, the store lives there and `path` is ignored. */
+    const struct msy_clock *clock; /* Borrowed. NULL selects the system's clock. */
+    uint64_t bytes_max;            /* 0 selects half of the free space at creation. */
+    bool read_only;                /* Opening fails with E_NOT_FOUND if there is no store yet. */
+    /* Optional. Called on any thread, without a lock, after bytes were found damaged or gone. The
+     * writing process has already dropped them, and has queued the content if it is kept. A
+     * read-only process should ask the writing one to call msy_cstore_verify(). */
+    void (*on_damage)(void *user, const struct msy_content_root *root);
+    void *user;
+};
+/* If the index is lost or corrupt, this rebuilds it from the files. Uses, pins, in-place copies and
+ * the rows of upper layers are then gone, so their owners must rescan. */
+meshsync_status msy_cstore_open(const struct msy_cstore_options *options, struct msy_cstore **store,
+                                meshsync_error *error);
+/* Syncs and closes the store. Accepts NULL. */
+void msy_cstore_close(struct msy_cstore *store);
+/* Closes the store without syncing, as a crash would. */
+void msy_cstore_abandon(struct msy_cstore *store);
+/* Makes all updates so far durable. Costs nothing if there are none. */
+meshsync_status msy_cstore_sync(struct msy_cstore *store, meshsync_error *error);
+/* Removes the directory of a closed store, with all that it holds. It need not exist. */
+meshsync_status msy_cstore_destroy(const char *path, meshsync_error *error);
+meshsync_status msy_cstore_disk_new(struct msy_alloc *alloc, struct msy_cstore_disk **disk);
+void msy_cstore_disk_free(struct msy_cstore_disk *disk);
+
+struct msy_cstore_totals {
+    uint64_t complete_count, complete_bytes; /* Including in-place copies. */
+    uint64_t queued_count, queued_bytes;     /* The fetch queue, and the bytes that it lacks. */
+    uint64_t missing_count, missing_bytes;   /* The part of the queue that has MSY_CSTORE_KEEP. */
+    uint64_t cached_bytes;                   /* Stored without MSY_CSTORE_KEEP. */
+    uint64_t unread_bytes;                   /* The part of the cache that was never read. */
+    uint64_t disk_bytes, garbage_bytes;      /* All files, and the unused parts of packs. */
+    uint64_t bytes_max, free_bytes;          /* The budget, and how much more can be stored. */
+    uint64_t refused_bytes; /* The largest write refused since space was last freed. */
+    uint64_t queue_changes; /* Increases whenever a content enters the queue or moves in it. */
+    bool has_unsynced;
+};
+meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_totals *totals);
+
+/* The state of a content. */
+
+enum msy_cstore_flag {
+    /* This node is responsible for the content while it is live, tagged or in retained history.
+     * Without this flag or a pin, it is cache. Adding sets it. Set it when the rules want the
+     * content, and clear it only after a hand-over. */
+    MSY_CSTORE_KEEP = 1,
+    /* A user's file does not suffice, so the store does not give up its own copy for one. Adding a
+     * copy sets it. Set it before promising a peer to retain the content. */
+    MSY_CSTORE_OWN_COPY = 2,
+    MSY_CSTORE_RELEASING = 4 /* A hand-over is under way. The store only records this. */
+};
+struct msy_cstore_info {
+    struct msy_content_root root;
+    uint64_t present_bytes; /* Readable here. */
+    uint64_t disk_bytes;    /* In the store's own files, without holes. */
+    uint64_t sequence;      /* Larger for contents that were stored later. */
+    uint64_t added_ms;      /* Unix time of the last local add, or 0 once a live use followed. */
+    uint64_t touched_ms;    /* Unix time when it was last stored or read, to within an hour. */
+    uint32_t flags;
+    uint8_t priority; /* If queued. */
+    bool is_complete; /* In the store, or in a user's file. */
+    bool is_stored;   /* Complete in the store's own files. */
+    bool is_used, is_live, is_queued, is_pinned, is_held, was_read;
+};
+/* Succeeds for an unknown content too, with zero in all but `root`. */
+meshsync_status msy_cstore_info(struct msy_cstore *store, const struct msy_content_root *root,
+                                struct msy_cstore_info *info);
+/* Gets the content after info->root. Start with a zeroed `info`. */
+meshsync_status msy_cstore_next(struct msy_cstore *store, struct msy_cstore_info *info);
+/* Finds the content with this id that the space uses, or returns E_NOT_FOUND. If references
+ * disagree about the root, one that stored bytes or lists have confirmed wins. */
+meshsync_status msy_cstore_find(struct msy_cstore *store, const uint8_t id[MSY_CONTENT_ID_BYTES],
+                                struct msy_cstore_info *info);
+meshsync_status msy_cstore_set_flags(struct msy_cstore *store, const struct msy_content_root *root,
+                                     uint32_t set, uint32_t clear);
+/* Tells the cache that an application, or a peer that it was fetched for, read the content. */
+meshsync_status msy_cstore_touch(struct msy_cstore *store, const struct msy_content_root *root);
+/* A hold protects a content from collection, but not from erasure, while a handle or transfer uses
+ * it. Holds are counted and live in memory. */
+meshsync_status msy_cstore_hold(struct msy_cstore *store, const struct msy_content_root *root);
+void msy_cstore_release(struct msy_cstore *store, const struct msy_content_root *root);
+/* A pin is a persistent hold by a named owner, such as a checkout. Both calls are idempotent. With
+ * a NULL root, unpinning removes all pins of the owner. */
+meshsync_status msy_cstore_pin(struct msy_cstore *store, const struct msy_content_root *root,
+                               meshsync_bytes owner);
+meshsync_status msy_cstore_unpin(struct msy_cstore *store, const struct msy_content_root *root,
+                                 meshsync_bytes owner);
+
+/* Receiving and serving. */
+
+/* Each content has its own list nodes. To reuse a node of a base, get it there and put it here. */
+meshsync_status msy_cstore_list_get(struct msy_cstore *store, const struct msy_content_root *root,
+                                    const uint8_t hash[MSY_CONTENT_ID_BYTES], struct msy_buf *node);
+/* The caller has checked the node with msy_list_verify(). */
+meshsync_status msy_cstore_list_put(struct msy_cstore *store, const struct msy_content_root *root,
+                                    const uint8_t hash[MSY_CONTENT_ID_BYTES], meshsync_bytes node);
+/* A cursor over the stored lists. It must not move. End it with msy_tree_cursor_fini(). */
+struct msy_cstore_tree {
+    struct msy_tree_cursor cursor;
+    struct msy_cstore *store;
+};
+void msy_cstore_tree_init(struct msy_cstore_tree *tree, struct msy_cstore *store,
+                          const struct msy_content_root *root);
+
+/* Stores one or more whole, adjacent chunks that the caller has verified, `repeats` times in a row.
+ * Chunks may come in any order, and twice. Zeros take neither space nor time. With its last chunk,
+ * a content leaves the fetch queue. `is_complete` may be NULL. */
+meshsync_status msy_cstore_write(struct msy_cstore *store, const struct msy_content_root *root,
+                                 uint64_t offset, meshsync_bytes chunks, uint64_t repeats,
+                                 bool *is_complete);
+struct msy_cstore_range {
+    uint64_t first, end;
+};
+/* Gets the first maximal range of present bytes that ends after `offset`, or returns E_END. */
+meshsync_status msy_cstore_present(struct msy_cstore *store, const struct msy_content_root *root,
+                                   uint64_t offset, struct msy_cstore_range *range);
+/* Reads exactly `len` bytes without hashing them, for a peer or caller that verifies them. */
+meshsync_status msy_cstore_read_raw(struct msy_cstore *store, const struct msy_content_root *root,
+                                    uint64_t offset, void *buffer, size_t len);
+/* Hashes the present chunks that overlap `range` (NULL for all), and drops the damaged ones. */
+meshsync_status msy_cstore_verify(struct msy_cstore *store, const struct msy_content_root *root,
+                                  const struct msy_cstore_range *range, uint64_t *damaged_bytes);
+
+/* Adding. An added content is safe from collection until it is used, for at most a day. Sync before
+ * committing its reference. */
+
+/* Optional for long calls. A status other than OK ends the call with that status. */
+struct msy_cstore_progress {
+    meshsync_status (*report)(void *user, uint64_t done_bytes, uint64_t total_bytes);
+    void *user;
+};
+/* A user's file is trusted only while these stay the same. */
+struct msy_cstore_stamp {
+    uint64_t size, inode;
+    int64_t mtime_ns;
+};
+struct msy_cstore_added {
+    struct msy_content_root root;               /* The id is zero if the content is inline. */
+    uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX]; /* The bytes of an inline content. */
+    struct msy_cstore_stamp stamp;              /* Of a regular file. */
+};
+struct msy_cstore_source {
+    int fd; /* A regular file is read from its start, anything else until it ends. */
+    /* The file's absolute path, to register it as an in-place copy. NULL copies the bytes. */
+    const char *in_place;
+    struct msy_cstore_progress progress;
+};
+/* Returns E_BUSY if the file changed while it was read. */
+meshsync_status msy_cstore_add_file(struct msy_cstore *store,
+                                    const struct msy_cstore_source *source,
+                                    struct msy_cstore_added *added, meshsync_error *error);
+meshsync_status msy_cstore_add_bytes(struct msy_cstore *store, meshsync_bytes bytes,
+                                     struct msy_cstore_added *added, meshsync_error *error);
+struct msy_cstore_writer;
+meshsync_status msy_cstore_writer_new(struct msy_cstore *store, struct msy_cstore_writer **writer);
+meshsync_status msy_cstore_writer_append(struct msy_cstore_writer *writer, meshsync_bytes bytes,
+                                         meshsync_error *error);
+meshsync_status msy_cstore_writer_finish(struct msy_cstore_writer *writer,
+                                         struct msy_cstore_added *added, meshsync_error *error);
+/* Always call this. It discards an unfinished content. Accepts NULL. */
+void msy_cstore_writer_free(struct msy_cstore_writer *writer);
+
+/* Verified reading. Damaged bytes are reported to on_damage, and then count as absent. */
+
+struct msy_cstore_reader; /* Holds its content, which need not be present yet. */
+meshsync_status msy_cstore_reader_new(struct msy_cstore *store, const struct msy_content_root *root,
+                                      struct msy_cstore_reader **reader);
+void msy_cstore_reader_free(struct msy_cstore_reader *reader);
+/* Reads `len` bytes, or fewer at the end. On E_NOT_FOUND, *got bytes precede the first absent
+ * chunk. */
+meshsync_status msy_cstore_read(struct msy_cstore_reader *reader, uint64_t offset, void *buffer,
+                                size_t len, size_t *got);
+/* Writes a complete content to an empty file (with a reflink or holes) or a pipe. Does not sync. */
+meshsync_status msy_cstore_save(struct msy_cstore *store, const struct msy_content_root *root,
+                                int fd, const struct msy_cstore_progress *progress,
+                                meshsync_error *error);
+/* Appends the zero-terminated path of the store's read-only plain file, to map or hard-link it.
+ * Returns E_NOT_FOUND if the content is packed, incomplete, only in place, or in memory. */
+meshsync_status msy_cstore_path(struct msy_cstore *store, const struct msy_content_root *root,
+                                struct msy_buf *path);
+
+/* In-place copies: users' files that hold a content. Paths are absolute and may exceed PATH_MAX.
+ * The store never changes these files, and ignores one while its stamp differs. These calls accept
+ * and ignore inline roots. */
+
+/* Registers a file, or updates its stamp. For a rename, add the new path and then forget the old
+ * one. Returns E_NOT_FOUND if the lists are not here; use msy_cstore_add_file() then. */
+meshsync_status msy_cstore_copy_add(struct msy_cstore *store, const struct msy_content_root *root,
+                                    const char *path, const struct msy_cstore_stamp *stamp);
+meshsync_status msy_cstore_copy_forget(struct msy_cstore *store,
+                                       const struct msy_content_root *root, const char *path);
+/* Renames the store's plain file to `path`, which becomes a synced in-place copy with mode 0600.
+ * Returns E_UNSUPPORTED if there is no such file, retention needs it, or `path` is on another file
+ * system; use msy_cstore_save() then. */
+meshsync_status msy_cstore_move_out(struct msy_cstore *store, const struct msy_content_root *root,
+                                    const char *path);
+/* Drops the store's own copy if an in-place copy exists and retention allows it. Call this once a
+ * saved file is durable and registered. */
+meshsync_status msy_cstore_drop_duplicate(struct msy_cstore *store,
+                                          const struct msy_content_root *root);
+/* Reflinks or copies a content that is only in place into the store, and sets OWN_COPY. */
+meshsync_status msy_cstore_copy_in(struct msy_cstore *store, const struct msy_content_root *root,
+                                   const struct msy_cstore_progress *progress,
+                                   meshsync_error *error);
+
+/* Uses: where the space references a content. */
+
+struct msy_cstore_place {
+    meshsync_bytes collection; /* Its name. */
+    meshsync_bytes path;       /* Encoded as in base/path_encoding.h. */
+};
+/* Sets the live contents of a place, one per sibling. Its other uses become replaced, and a content
+ * whose last live use ends leaves the fetch queue unless it is pinned or held. `previous` may be
+ * NULL. It gets the latest replaced content of the place that is complete (a base), or zeros. */
+meshsync_status msy_cstore_uses_set(struct msy_cstore *store, const struct msy_cstore_place *place,
+                                    const struct msy_content_root *live, size_t count,
+                                    struct msy_content_root *previous);
+/* Records a reference in a tag or in history as a replaced use, unless the use is known. */
+meshsync_status msy_cstore_use_add(struct msy_cstore *store, const struct msy_cstore_place *place,
+                                   const struct msy_content_root *root);
+meshsync_status msy_cstore_use_drop(struct msy_cstore *store, const struct msy_cstore_place *place,
+                                    const struct msy_content_root *root);
+struct msy_cstore_use {
+    struct msy_content_root root;
+    struct msy_cstore_place place; /* Points into `bytes`. */
+    uint64_t replaced_ms;          /* Unix time, or 0 while live. */
+    uint8_t place_hash[16];
+    uint8_t bytes[1024];
+};
+/* Gets the next use of `root`, or of any content if it is NULL. Start with a zeroed `use`. */
+meshsync_status msy_cstore_use_next(struct msy_cstore *store, const struct msy_content_root *root,
+                                    struct msy_cstore_use *use);
+
+/* The persistent fetch queue. Each priority has a queue of packed and one of large contents. */
+
+struct msy_cstore_queued {
+    struct msy_content_root root;
+    struct msy_content_root base; /* Its size is 0 if there is none. */
+    uint64_t position;            /* Increases in the order of queueing, across all queues. */
+    uint8_t priority;
+};
+/* Queues a content unless it is complete, and sets `flags` in any case. A queued content only moves
+ * to a more urgent priority. `base` may be NULL. */
+meshsync_status msy_cstore_enqueue(struct msy_cstore *store, const struct msy_content_root *root,
+                                   uint8_t priority, const struct msy_content_root *base,
+                                   uint32_t flags);
+meshsync_status msy_cstore_dequeue(struct msy_cstore *store, const struct msy_content_root *root);
+/* Gets the entry of one queue after queued->position. Start with 0. */
+meshsync_status msy_cstore_queue_next(struct msy_cstore *store, uint8_t priority, bool is_large,
+                                      struct msy_cstore_queued *queued);
+
+/* Ordered rows for upper layers, batched with all other updates. A key starts with its owner's
+ * byte: 'w' for the worker, 'f' for folders, 't' for transfers and 'c' for garbage collection. The
+ * getters replace what their buffers hold. */
+
+meshsync_status msy_cstore_row_get(struct msy_cstore *store, meshsync_bytes key,
+                                   struct msy_buf *value);
+meshsync_status msy_cstore_row_put(struct msy_cstore *store, meshsync_bytes key,
+                                   meshsync_bytes value);
+/* Succeeds if the row does not exist. */
+meshsync_status msy_cstore_row_delete(struct msy_cstore *store, meshsync_bytes key);
+/* Gets the first row with `prefix` after `key`, which starts empty. `value` may be NULL. */
+meshsync_status msy_cstore_row_next(struct msy_cstore *store, meshsync_bytes prefix,
+                                    struct msy_buf *key, struct msy_buf *value);
+
+#endif
