@@ -35,6 +35,7 @@
 #include <meshsync/bundle.h>
 #include <meshsync/cell.h>
 #include <meshsync/compact.h>
+#include <meshsync/content.h>
 #include <meshsync/diff.h>
 #include <meshsync/erase.h>
 #include <meshsync/export.h>

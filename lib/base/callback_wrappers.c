@@ -38,6 +38,12 @@ int32_t msy_call_progress(meshsync_progress_fn fn, void *user, uint32_t permille
     return fn(user, permille);
 }
 
+int32_t msy_call_content_progress(meshsync_content_progress_fn fn, void *user,
+                                  const meshsync_content_progress *progress)
+{
+    return fn(user, progress);
+}
+
 int32_t msy_call_rows(meshsync_rows_fn fn, void *user, uint64_t rows)
 {
     return fn(user, rows);

@@ -9,6 +9,7 @@
 #define MSY_BASE_CALLBACK_WRAPPERS_H
 
 #include <meshsync/arrow.h>
+#include <meshsync/content.h>
 #include <meshsync/merge.h>
 #include <meshsync/node.h>
 #include <meshsync/space.h>
@@ -25,6 +26,8 @@ void msy_call_event(meshsync_event_fn fn, void *user, meshsync_node *node,
 void msy_call_commit(meshsync_commit_fn fn, void *user, meshsync_status status,
                      const meshsync_token *token, const meshsync_error *error);
 int32_t msy_call_progress(meshsync_progress_fn fn, void *user, uint32_t permille);
+int32_t msy_call_content_progress(meshsync_content_progress_fn fn, void *user,
+                                  const meshsync_content_progress *progress);
 int32_t msy_call_rows(meshsync_rows_fn fn, void *user, uint64_t rows);
 meshsync_status msy_call_row(meshsync_row_fn fn, void *user, meshsync_table_row *row);
 void msy_call_close(meshsync_close_fn fn, void *user);

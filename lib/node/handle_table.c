@@ -45,9 +45,9 @@ static _Atomic uint32_t handle_next; /* Slot at which the next search starts. It
 
 static const char *handle_name(int kind)
 {
-    static const char *const names[] = {"handle",   "node",    "space", "transaction",
-                                        "snapshot", "scan",    "feed",  "watch",
-                                        "queue",    "history", "diff",  "table"};
+    static const char *const names[] = {"handle", "node",  "space",   "transaction",   "snapshot",
+                                        "scan",   "feed",  "watch",   "queue",         "history",
+                                        "diff",   "table", "content", "content writer"};
     return names[kind];
 }
 

@@ -20,7 +20,9 @@ enum msy_handle_kind {
     MSY_HANDLE_QUEUE = 8,
     MSY_HANDLE_HISTORY = 9,
     MSY_HANDLE_DIFF = 10,
-    MSY_HANDLE_TABLE = 11
+    MSY_HANDLE_TABLE = 11,
+    MSY_HANDLE_CONTENT = 12,
+    MSY_HANDLE_CONTENT_WRITER = 13
 };
 
 /* Creates a handle for object. Returns NULL if memory ran out or there are too many handles. */

@@ -32,7 +32,8 @@ enum msy_share_op {
     MSY_SHARE_ROUND = 16,
     MSY_SHARE_BACKUP = 17,
     MSY_SHARE_NOTICE = 18,
-    MSY_SHARE_COMPACT = 19
+    MSY_SHARE_COMPACT = 19,
+    MSY_SHARE_FILES = 20
 };
 
 /* A request or a reply. The meaning of the arguments depends on the operation. */

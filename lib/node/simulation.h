@@ -7,6 +7,8 @@
 #include "replica/replica.h"
 #include "system/clock.h"
 
+struct msy_content_link;
+struct msy_cstore_disk;
 struct msy_work;
 
 struct msy_simulation {
@@ -22,6 +24,12 @@ struct msy_simulation {
     void (*get_stats)(void *user, struct msy_replica_stats *stats);
     /* Called when the node closes. Must deliver a result for every queued work item. */
     void (*closing)(void *user);
+    /* Returns the disk for the contents of a space, or NULL if it has none and `create` is false. */
+    struct msy_cstore_disk *(*content_disk)(void *user, const uint8_t *space_id, bool create);
+    /* Passes a copy of an event of the content worker to the mesh. */
+    meshsync_status (*content_send)(void *user, const struct msy_content_link *link);
+    /* Asks for a call of msy_files_step() soon, but not from within this function. */
+    void (*content_wake)(void *user);
 };
 
 /* Opens a node in a simulation. options must be complete; options->path is ignored. */

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The module header of lib/files, which joins the replica, the content store and the transfer of
+ * contents. Nodes and spaces are objects here, not handles. Any thread may call these functions. */
+#ifndef MSY_FILES_FILES_H
+#define MSY_FILES_FILES_H
+
+#include <meshsync/content.h>
+
+#include "wire/value_content.h"
+
+struct msy_cstore;
+
+/* How lib/files calls lib/folder, in the owning process only. Any member may be NULL. */
+struct msy_folder_hooks {
+    /* The node is opening, and this space has a content store. The public API is usable. */
+    meshsync_status (*open)(meshsync_space *space, meshsync_error *error);
+    /* The node is closing, and its blocking calls have returned. Join threads and free memory. */
+    void (*close)(meshsync_node *node);
+    /* The space was erased. Its content store is deleted when this returns. */
+    void (*leave)(meshsync_space *space);
+    /* The next two run on the worker, and must neither block nor call this module. */
+    void (*completed)(meshsync_space *space, const struct msy_content_root *root);
+    void (*rules_changed)(meshsync_space *space);
+    /* Executes the untrusted request of msy_files_folder_call(), within a second. */
+    meshsync_status (*request)(meshsync_space *space, meshsync_bytes request, struct msy_buf *reply,
+                               meshsync_error *error);
+};
+extern const struct msy_folder_hooks msy_folder_hooks; /* Defined by lib/folder. */
+
+/* Gets the content store of a space, which is valid until the `close` or `leave` hook returns. If
+ * there is none, `create` makes it and starts the worker; otherwise the result is E_NOT_FOUND. */
+meshsync_status msy_files_store(meshsync_space *space, bool create, struct msy_cstore **store,
+                                meshsync_error *error);
+/* Applies the rules to a key, which is not encoded as a path. */
+meshsync_want msy_files_rule(meshsync_space *space, const char *collection, meshsync_bytes key,
+                             uint64_t size);
+/* Fetches a content in the background whatever the rules say, as after losing its only copy. */
+meshsync_status msy_files_request(meshsync_space *space, const struct msy_content_root *root);
+/* Runs the `request` hook in the owner, and copies up to `result_size` bytes of its reply. */
+meshsync_status msy_files_folder_call(meshsync_space *space, meshsync_bytes request, void *result,
+                                      size_t result_size, meshsync_error *error);
+
+/* Does a bounded amount of the worker's work, and returns the monotonic time at which more is due.
+ * A simulated node has no worker thread, so the simulator calls this. */
+uint64_t msy_files_step(meshsync_node *node, uint64_t now_ms);
+
+#endif
