@@ -28,6 +28,7 @@ FAST_SOURCES := $(wildcard lib/clock/*.c) \
     $(addprefix lib/api/,check_arguments.c read.c txn.c) \
     $(addprefix lib/base/,alloc.c arena.c buf.c bytes.c callback_wrappers.c crc32c.c \
         dynamic_array.c entropy.c file_owner.c path_encoding.c) \
+    lib/content/chunker.c lib/wire/content_codec.c \
     $(addprefix lib/leaf/,commit_request.c counter.c leaf.c) \
     $(addprefix lib/node/,handle_table.c txn.c writer_inbox.c) \
     $(addprefix lib/replica/,access_check.c apply.c commit.c common.c intent.c step.c \

@@ -140,6 +140,10 @@ typedef struct meshsync_options {
                                          are older than this, as meshsync_space_compact() does. With
                                          the default, 0, only collection policies cause automatic
                                          compaction. */
+    const char *content_path;       /**< Directory for the bytes of files (content.h). The default,
+                                         NULL, means `content` in the node's folder. */
+    uint64_t content_bytes_max;     /**< Disk space for the files of each space, in bytes: 1 MiB to
+                                         1 PiB. The default, 0, means half of the free space. */
 } meshsync_options;
 
 /**

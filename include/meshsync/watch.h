@@ -86,6 +86,10 @@ typedef enum meshsync_event_type {
     MESHSYNC_EVENT_UNMAPPED = 27,  /**< Node event: a port mapping has ended. */
     MESHSYNC_EVENT_MEMBER = 28,    /**< Node event: a mesh member's state changed to alive, suspect,
                                         dead or left. */
+    MESHSYNC_EVENT_CONTENT = 29,   /**< Node event: contents have arrived, are damaged, or do not
+                                        fit on the disk. The value is a message. */
+    MESHSYNC_EVENT_FOLDER = 30,    /**< Node event: a synced folder needs attention, for example
+                                        because of a conflict. The value is a message. */
     MESHSYNC_EVENT_HELD = 31,      /**< Node event: changes are delayed because their author's clock
                                         was ahead. The value names that device and the time at which
                                         they will be applied. */

@@ -16,7 +16,7 @@
 #define OPTION_DAY_MS ((uint64_t)24 * 3600 * 1000)
 
 _Static_assert(sizeof(meshsync_options) ==
-                   offsetof(meshsync_options, history_ms) + sizeof(uint64_t),
+                   offsetof(meshsync_options, content_bytes_max) + sizeof(uint64_t),
                "meshsync_options ends in padding");
 
 static const struct msy_option option_table[] = {
@@ -61,6 +61,9 @@ static const struct msy_option option_table[] = {
     {"remember", MSY_OPTION_U64, offsetof(meshsync_options, remember), 1, 0, 1, false},
     {"history_ms", MSY_OPTION_U64, offsetof(meshsync_options, history_ms), 0, 1000,
      36525 * OPTION_DAY_MS, true},
+    {"content_path", MSY_OPTION_TEXT, offsetof(meshsync_options, content_path), 0, 0, 0, false},
+    {"content_bytes_max", MSY_OPTION_BYTES, offsetof(meshsync_options, content_bytes_max), 0,
+     OPTION_MIB, 1024 * OPTION_TIB, true},
 };
 
 const struct msy_option *msy_options_table(size_t *count)

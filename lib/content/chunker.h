@@ -6,13 +6,7 @@
 
 #include "wire/value_content.h"
 
-enum {
-    MSY_CHUNK_BYTES_MIN = 32768, /* Every chunk but the last is longer than this. */
-    MSY_CHUNK_BYTES_MAX = 196608,
-    MSY_FINE_BYTES_MIN = 256,
-    MSY_FINE_BYTES_MAX = 4096,
-    MSY_FINE_HASH_BYTES = 6
-};
+enum { MSY_FINE_BYTES_MIN = 256, MSY_FINE_BYTES_MAX = 4096, MSY_FINE_HASH_BYTES = 6 };
 
 /* Returns the length of the chunk that starts `data`, or 0 if the chunk does not end within it. At
  * the end of a content, the remaining bytes are the last chunk. A run of one byte value is cut into

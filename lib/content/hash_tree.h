@@ -36,7 +36,6 @@ struct msy_tree_builder {
         struct msy_buf node;
         uint64_t size;
         uint32_t count;
-        bool has_emitted;
     } levels[MSY_CONTENT_LEVELS_MAX + 1];
     uint64_t size;
 };

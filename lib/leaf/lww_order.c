@@ -118,7 +118,7 @@ static int order_numbers(const meshsync_value *a, const meshsync_value *b)
     return a->type == MESHSYNC_VALUE_INT ? -1 : 1;
 }
 
-/* Compares two values by their stored bytes. Older releases do this for the types ARRAY and ROW,
+/* Compares two values by their stored bytes. Older releases do this for ARRAY, ROW and CONTENT,
  * which they do not know. This release must do the same, so that all nodes choose the same
  * winner. */
 static int order_stored(const meshsync_value *a, const meshsync_value *b)

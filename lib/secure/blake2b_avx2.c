@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Computes BLAKE2b for four short messages at once, one in each 64-bit lane of an AVX2 register.
- * Every node computes four short hashes for each op. Computing them one at a time would leave most
+/* Computes BLAKE2b for four messages at once, one in each 64-bit lane of an AVX2 register.
+ * Every node computes four short hashes for each op, and a long one for each chunk of a file. Computing them one at a time would leave most
  * of the processor idle. The results equal those of msy_hash(). */
 #include <string.h>
 
@@ -9,7 +9,8 @@
 #if defined(__x86_64__)
 #include <immintrin.h>
 
-enum { LANES_ROUNDS = 12, LANES_SIGMAS = 10, LANES_WORDS = 16 };
+enum { LANES_ROUNDS = 12, LANES_SIGMAS = 10, LANES_WORDS = 16, LANES_BLOCK_BYTES = 128 };
+enum { LANES_PARAMETERS = 0x01010000 ^ MSY_HASH_BYTES }; /* No key, and a 32-byte digest. */
 #define LANES_TARGET __attribute__((target("avx2")))
 
 /* The IV and the message schedule, from RFC 7693, sections 2.6 and 2.7. */
@@ -71,25 +72,32 @@ LANES_TARGET static inline void lanes_transpose(__m256i rows[4])
     rows[3] = _mm256_permute2x128_si256(high, high_2, 0x31);
 }
 
-LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS])
+/* The state of four hashes. Word i of lane k is at [i][k]. */
+struct lanes {
+    uint64_t state[8][MSY_SHORTS];
+    uint64_t hashed[MSY_SHORTS]; /* Bytes up to the end of the current block. */
+    uint64_t last[MSY_SHORTS];   /* All ones if the current block is the last. */
+    const uint8_t *block[MSY_SHORTS];
+};
+
+LANES_TARGET static inline __m256i lanes_load(const void *words)
+{
+    return _mm256_loadu_si256(words);
+}
+
+/* Loads one block of each lane, and runs the rounds on the work vector `v`. */
+LANES_TARGET __attribute__((always_inline)) static inline void
+lanes_rounds(__m256i v[16], const uint8_t *const block[MSY_SHORTS])
 {
     __m256i m[LANES_WORDS];
-    __m256i v[16];
+#pragma GCC unroll 4
     for (size_t i = 0; i < LANES_WORDS; i += 4) {
+#pragma GCC unroll 4
         for (size_t k = 0; k < MSY_SHORTS; k++) {
-            m[i + k] = _mm256_loadu_si256((const __m256i *)(const void *)(four[k].bytes + 8 * i));
+            m[i + k] = lanes_load(block[k] + 8 * i);
         }
         lanes_transpose(m + i);
     }
-    for (size_t i = 0; i < 8; i++) {
-        v[i] = _mm256_set1_epi64x((int64_t)lanes_iv[i]);
-        v[i + 8] = v[i];
-    }
-    /* Parameters: no key, a 32-byte digest, and a single, final block. */
-    v[0] = _mm256_xor_si256(v[0], _mm256_set1_epi64x(0x01010000 ^ MSY_HASH_BYTES));
-    v[12] = _mm256_xor_si256(v[12], _mm256_setr_epi64x((int64_t)four[0].len, (int64_t)four[1].len,
-                                                       (int64_t)four[2].len, (int64_t)four[3].len));
-    v[14] = _mm256_xor_si256(v[14], _mm256_set1_epi64x(-1));
     for (size_t round = 0; round < LANES_ROUNDS; round++) {
         const uint8_t *s = lanes_sigma[round % LANES_SIGMAS];
         lanes_mix(&v[0], &v[4], &v[8], &v[12], m[s[0]], m[s[1]]);
@@ -101,11 +109,107 @@ LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS])
         lanes_mix(&v[2], &v[7], &v[8], &v[13], m[s[12]], m[s[13]]);
         lanes_mix(&v[3], &v[4], &v[9], &v[14], m[s[14]], m[s[15]]);
     }
+}
+
+/* The compression function F of RFC 7693. */
+LANES_TARGET static void lanes_compress(struct lanes *lanes)
+{
+    __m256i v[16];
+#pragma GCC unroll 8
+    for (size_t i = 0; i < 8; i++) {
+        v[i] = lanes_load(lanes->state[i]);
+        v[i + 8] = _mm256_set1_epi64x((int64_t)lanes_iv[i]);
+    }
+    v[12] = _mm256_xor_si256(v[12], lanes_load(lanes->hashed));
+    v[14] = _mm256_xor_si256(v[14], lanes_load(lanes->last));
+    lanes_rounds(v, lanes->block);
+#pragma GCC unroll 8
+    for (size_t i = 0; i < 8; i++) {
+        _mm256_storeu_si256(
+            (void *)lanes->state[i],
+            _mm256_xor_si256(lanes_load(lanes->state[i]), _mm256_xor_si256(v[i], v[i + 8])));
+    }
+}
+
+static void lanes_start(struct lanes *lanes, size_t k)
+{
+    for (size_t i = 0; i < 8; i++) {
+        lanes->state[i][k] = lanes_iv[i];
+    }
+    lanes->state[0][k] ^= LANES_PARAMETERS;
+    lanes->hashed[k] = 0;
+    lanes->last[k] = 0;
+}
+
+/* Selects the next block of a lane's message. The last block is padded in `tail`. */
+static inline void lanes_advance(struct lanes *lanes, size_t k, meshsync_bytes message,
+                                 uint8_t *tail)
+{
+    const size_t left = message.len - lanes->hashed[k];
+    if (left > LANES_BLOCK_BYTES) {
+        lanes->block[k] = message.data + lanes->hashed[k];
+        lanes->hashed[k] += LANES_BLOCK_BYTES;
+        return;
+    }
+    memset(tail, 0, LANES_BLOCK_BYTES);
+    if (left > 0) {
+        memcpy(tail, message.data + lanes->hashed[k], left);
+    }
+    lanes->block[k] = tail;
+    lanes->hashed[k] = message.len;
+    lanes->last[k] = UINT64_MAX;
+}
+
+/* A lane takes the next message when its own ends, so unequal lengths waste little. */
+static void lanes_hash_many(const meshsync_bytes *messages, size_t count,
+                            uint8_t (*hashes)[MSY_HASH_BYTES])
+{
+    struct lanes lanes;
+    uint8_t tails[MSY_SHORTS][LANES_BLOCK_BYTES] = {{0}};
+    size_t current[MSY_SHORTS]; /* Index of each lane's message. From `count` on, it is idle. */
+    for (size_t k = 0; k < MSY_SHORTS; k++) {
+        lanes_start(&lanes, k);
+        lanes.block[k] = tails[k];
+        current[k] = k;
+    }
+    for (size_t done = 0; done < count;) {
+        for (size_t k = 0; k < MSY_SHORTS; k++) {
+            if (current[k] < count) {
+                lanes_advance(&lanes, k, messages[current[k]], tails[k]);
+            }
+        }
+        lanes_compress(&lanes);
+        for (size_t k = 0; k < MSY_SHORTS; k++) {
+            if (lanes.last[k] == 0) {
+                continue;
+            }
+            for (size_t i = 0; i < MSY_HASH_BYTES / 8; i++) {
+                memcpy(hashes[current[k]] + 8 * i, &lanes.state[i][k], 8);
+            }
+            lanes_start(&lanes, k);
+            current[k] = MSY_SHORTS + done++;
+        }
+    }
+}
+
+LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS])
+{
+    __m256i v[16];
+    for (size_t i = 0; i < 8; i++) {
+        v[i] = _mm256_set1_epi64x((int64_t)lanes_iv[i]);
+        v[i + 8] = v[i];
+    }
+    v[0] = _mm256_xor_si256(v[0], _mm256_set1_epi64x(LANES_PARAMETERS));
+    v[12] = _mm256_xor_si256(v[12], _mm256_setr_epi64x((int64_t)four[0].len, (int64_t)four[1].len,
+                                                       (int64_t)four[2].len, (int64_t)four[3].len));
+    v[14] = _mm256_xor_si256(v[14], _mm256_set1_epi64x(-1));
+    lanes_rounds(v,
+                 (const uint8_t *[]){four[0].bytes, four[1].bytes, four[2].bytes, four[3].bytes});
     for (size_t i = 0; i < 4; i++) {
         v[i] = _mm256_xor_si256(_mm256_xor_si256(v[i], v[i + 8]),
                                 _mm256_set1_epi64x((int64_t)lanes_iv[i]));
     }
-    v[0] = _mm256_xor_si256(v[0], _mm256_set1_epi64x(0x01010000 ^ MSY_HASH_BYTES));
+    v[0] = _mm256_xor_si256(v[0], _mm256_set1_epi64x(LANES_PARAMETERS));
     lanes_transpose(v);
     for (size_t k = 0; k < MSY_SHORTS; k++) {
         _mm256_storeu_si256((__m256i *)(void *)four[k].hash, v[k]);
@@ -127,5 +231,18 @@ void msy_hash_four(struct msy_short four[MSY_SHORTS])
     for (size_t k = 0; k < MSY_SHORTS; k++) {
         const meshsync_bytes part = {four[k].bytes, four[k].len};
         msy_hash(four[k].hash, sizeof four[k].hash, &part, 1);
+    }
+}
+
+void msy_hash_many(const meshsync_bytes *messages, size_t count, uint8_t (*hashes)[MSY_HASH_BYTES])
+{
+#if defined(__x86_64__)
+    if (count > 1 && __builtin_cpu_supports("avx2")) {
+        lanes_hash_many(messages, count, hashes);
+        return;
+    }
+#endif
+    for (size_t i = 0; i < count; i++) {
+        msy_hash(hashes[i], MSY_HASH_BYTES, &messages[i], 1);
     }
 }

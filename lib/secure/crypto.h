@@ -37,6 +37,8 @@ void msy_hash_keyed(uint8_t *out, size_t out_len, meshsync_bytes key, const mesh
                     size_t parts_count);
 /* Computes 32-byte hashes of four messages at once. Unused messages have len 0. */
 void msy_hash_four(struct msy_short four[MSY_SHORTS]);
+/* Computes the 32-byte hashes of messages of any lengths, four at a time if possible. */
+void msy_hash_many(const meshsync_bytes *messages, size_t count, uint8_t (*hashes)[MSY_HASH_BYTES]);
 /* SipHash-2-4 with a 16-byte key, for hash tables whose keys peers can choose. */
 uint64_t msy_hash_short(const uint8_t key[16], meshsync_bytes bytes);
 

@@ -6,9 +6,16 @@
 
 #include "base/error.h"
 #include "wire/value_array.h"
+#include "wire/value_content.h"
 #include "wire/value_ttl.h"
 
-enum { EXT_JSON = 1, EXT_MSGPACK = 2, EXT_ARRAY = 5, EXT_ROW = 6 };
+enum { EXT_JSON = 1, EXT_MSGPACK = 2, EXT_CONTENT = 3, EXT_ARRAY = 5, EXT_ROW = 6 };
+
+static bool value_is_content(meshsync_bytes bytes)
+{
+    struct msy_reference reference;
+    return msy_reference_decode(bytes, &reference);
+}
 
 static bool value_is_array(meshsync_bytes bytes)
 {
@@ -42,6 +49,11 @@ static meshsync_status value_encode_bytes(const meshsync_value *value, struct ms
                    ? msy_mp_put_ext(out, EXT_MSGPACK, value->bytes)
                    : msy_fail(error, MESHSYNC_E_INVALID,
                               "a MSGPACK value is not one canonical msgpack value");
+    case MESHSYNC_VALUE_CONTENT:
+        return value_is_content(value->bytes)
+                   ? msy_mp_put_ext(out, EXT_CONTENT, value->bytes)
+                   : msy_fail(error, MESHSYNC_E_INVALID,
+                              "malformed CONTENT value; create it with meshsync_content_add()");
     case MESHSYNC_VALUE_ARRAY:
         return value_is_array(value->bytes)
                    ? msy_mp_put_ext(out, EXT_ARRAY, value->bytes)
@@ -89,6 +101,9 @@ static void value_decode_ext(const struct msy_msgpack_head *head, meshsync_value
                msy_msgpack_check(head->data) == head->data.len) {
         value->type = MESHSYNC_VALUE_MSGPACK;
         value->bytes = head->data;
+    } else if (head->ext_type == EXT_CONTENT && value_is_content(head->data)) {
+        value->type = MESHSYNC_VALUE_CONTENT;
+        value->bytes = head->data;
     } else if ((head->ext_type == EXT_ARRAY && value_is_array(head->data)) ||
                (head->ext_type == EXT_ROW && value_is_row(head->data))) {
         value->type = head->ext_type == EXT_ARRAY ? MESHSYNC_VALUE_ARRAY : MESHSYNC_VALUE_ROW;
@@ -103,6 +118,8 @@ size_t msy_value_front(const meshsync_value *value, uint8_t front[MSY_VALUE_FRON
     size_t at = 0;
     if (value->type == MESHSYNC_VALUE_ARRAY || value->type == MESHSYNC_VALUE_ROW) {
         at = msy_mp_ext_head(front, value->type == MESHSYNC_VALUE_ARRAY ? EXT_ARRAY : EXT_ROW, len);
+    } else if (value->type == MESHSYNC_VALUE_CONTENT) {
+        at = msy_mp_ext_head(front, EXT_CONTENT, len);
     }
     size_t more = len < MSY_VALUE_FRONT_BYTES - at ? len : MSY_VALUE_FRONT_BYTES - at;
     if (more > 0) {

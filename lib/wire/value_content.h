@@ -12,6 +12,8 @@ enum {
     MSY_CONTENT_ID_BYTES = 32,
     MSY_CONTENT_INLINE_BYTES_MAX = 128, /* Contents up to this size are part of the reference. */
     MSY_CONTENT_LEVELS_MAX = 6,
+    MSY_CHUNK_BYTES_MIN = 32768, /* Every chunk but the last is longer than this. */
+    MSY_CHUNK_BYTES_MAX = 196608,
     MSY_CONTENT_PATH_BYTES_MAX = 4096, /* As PATH_MAX on Linux. */
     MSY_REFERENCE_BYTES_MAX = 256 + MSY_CONTENT_PATH_BYTES_MAX
 };

@@ -131,6 +131,7 @@ static json_t *table_typed(struct table *table, const struct text *field, int32_
     case MESHSYNC_VALUE_STRING:
     case MESHSYNC_VALUE_JSON:
     case MESHSYNC_VALUE_MSGPACK:
+    case MESHSYNC_VALUE_CONTENT:
     case MESHSYNC_VALUE_OPAQUE: break;
     }
     return table_cell(field);
