@@ -25,7 +25,7 @@ enum {
                          MSY_FEATURE_MEND | MSY_FEATURE_TERMS | MSY_FEATURE_EARLY |
                          MSY_FEATURE_BRIEF | MSY_FEATURE_SHARE | MSY_FEATURE_SHORT |
                          MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS | MSY_FEATURE_TRIMMED |
-                         MSY_FEATURE_SNAPSHOTS | MSY_FEATURE_REASONS
+                         MSY_FEATURE_SNAPSHOTS | MSY_FEATURE_REASONS | MSY_FEATURE_CONTENTS
 };
 
 /* The Noise prologue, which includes the plaintext preambles of both sides. It can be a constant,

@@ -264,6 +264,10 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
         session_send_deferred(mesh, link); /* The peer is gossiping about members, so the session is
                                               long-lived. */
     }
+    if (type >= MSY_CONTENT_GET && type <= MSY_CONTENT_READY &&
+        (link->features & MSY_FEATURE_CONTENTS) != 0) {
+        return msy_content_on_message(mesh, link, type, content);
+    }
     msy_on_message on = msy_subsystems_message(type);
     if (on != NULL) {
         return on(mesh, link, content);

@@ -528,6 +528,7 @@ void msy_spaces_event(struct msy_mesh *mesh, uint32_t number, uint32_t only)
     bool changed = false;
     struct msy_mesh_space *space = number == 0 ? NULL : msy_space_find(mesh, number);
     msy_presence_members(mesh);
+    msy_content_membership_changed(mesh);
     if (number != 0) {
         if (space != NULL) {
             msy_presence_recheck(mesh, true);

@@ -84,6 +84,12 @@ void msy_network_post(struct msy_network *net, const struct msy_mesh_event *even
     (void)pthread_mutex_unlock(&net->lock);
 }
 
+void msy_network_content(struct msy_network *net, const struct msy_content_link *content)
+{
+    const struct msy_mesh_event event = msy_mesh_transfer_event(content);
+    msy_network_post(net, &event);
+}
+
 void msy_network_wake(struct msy_network *net)
 {
     (void)pthread_mutex_lock(&net->lock);

@@ -344,6 +344,13 @@ void msy_link_send(struct msy_link *link, meshsync_bytes bytes)
     msy_link_mark(link);
 }
 
+void msy_link_limit_unsent(struct msy_link *link)
+{
+    const int bytes = 16 << 10;
+    /* This fails on Unix sockets, whose queues are short anyway. */
+    (void)setsockopt(link->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes);
+}
+
 void msy_link_close(struct msy_link *link)
 {
     link->closing = true;

@@ -103,6 +103,8 @@ void msy_link_mark(struct msy_link *link);
 uint64_t msy_link_deadlines(struct msy_network *net, uint64_t now_ms);
 /* Pauses or resumes reading on all links. */
 void msy_link_pause(struct msy_network *net, bool paused);
+/* Keeps the kernel's queue of unsent bytes short, so that a change does not wait behind files. */
+void msy_link_limit_unsent(struct msy_link *link);
 /* Creates a link for an accepted socket, and takes ownership of the socket. */
 void msy_link_accept(struct msy_network *net, int fd, const struct sockaddr_storage *from,
                      socklen_t from_len);

@@ -73,6 +73,10 @@ static void restart_full(struct msy_network *net)
 void msy_network_feed(struct msy_network *net)
 {
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
+    const struct msy_content_link reset = {.type = MSY_CONTENT_RESET};
+    if (net->port.content != NULL && net->port.content(net->port.node, &reset) != MESHSYNC_OK) {
+        msy_network_restart(net);
+    }
     for (uint32_t i = 0;
          net->listeners != NULL && msy_addrfile_listen_at(net->port.addrfile, i, text); i++) {
         struct msy_mesh_event event = {.type = MSY_MESH_LISTENING, .text = text};

@@ -45,6 +45,8 @@ struct msy_net_port {
     /* Returns true if reading from sockets must pause because the writer thread's queue is too full
      * (backpressure). The node calls msy_network_wake() when reading may resume. */
     bool (*busy)(void *node);
+    /* Passes an event to the content transfer. An error closes its session. May be NULL. */
+    meshsync_status (*content)(void *node, const struct msy_content_link *content);
     /* Called when there is new information about which changes a peer has. */
     void (*held)(void *node);
     /* Lets the node process the application's pending waits and watches. `committed` is true if
@@ -86,6 +88,8 @@ void msy_network_close_async(struct msy_network *net);
  * If there is no memory for the event, the node closes its sessions. No data is lost, because the
  * next sessions catch up. */
 void msy_network_post(struct msy_network *net, const struct msy_mesh_event *event);
+/* Like msy_network_post(), for a request of the content transfer. */
+void msy_network_content(struct msy_network *net, const struct msy_content_link *content);
 void msy_network_committed(struct msy_network *net);
 /* Wakes the event loop, which then resumes pending work and calls the node's `turn` callback. */
 void msy_network_wake(struct msy_network *net);

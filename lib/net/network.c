@@ -52,6 +52,28 @@ static void net_peer(struct msy_network *net, const struct msy_mesh_effect *effe
     }
 }
 
+static void net_content(struct msy_network *net, struct msy_link *link,
+                        const struct msy_content_link *content)
+{
+    if (link != NULL && content->type == MSY_CONTENT_PEER_UP) {
+        msy_link_limit_unsent(link);
+    }
+    const meshsync_status status =
+        net->port.content != NULL ? net->port.content(net->port.node, content) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        return;
+    }
+    if (link == NULL || content->type == MSY_CONTENT_PEER_DOWN) {
+        msy_network_restart(net); /* Closing a session would not make up for this event. */
+        return;
+    }
+    const struct msy_mesh_event close = {.type = MSY_MESH_TRANSFER,
+                                         .content = MSY_CONTENT_CLOSE,
+                                         .link = content->link,
+                                         .status = status};
+    msy_network_post(net, &close);
+}
+
 static void net_perform_one(struct msy_network *net, const struct msy_mesh_effect *effect)
 {
     const struct msy_net_port *port = &net->port;
@@ -82,6 +104,7 @@ static void net_perform_one(struct msy_network *net, const struct msy_mesh_effec
          * more data. */
         (void)port->submit(port->node, effect);
         return;
+    case MSY_MESH_CONTENT: net_content(net, link, &effect->content); return;
     case MSY_MESH_PEER: net_peer(net, effect); return;
     case MSY_MESH_SYNCED:
     case MSY_MESH_ALARM:

@@ -14,6 +14,7 @@
 #include "log/log.h"
 #include "secure/identity.h"
 #include "secure/signature_cache.h"
+#include "wire/content_link.h"
 
 struct msy_image_position;
 struct msy_mesh; /* Defined in peer/machine.h; opaque to the host. */
@@ -148,8 +149,9 @@ enum msy_mesh_event_type {
     /* The complete image whose certificate has the id tip.hash was not installed in `space`. See
      * `staged`, `device` and `lsn_last`. */
     MSY_MESH_STAGED = 24,
-    MSY_MESH_METER = 30, /* Set the metering mode to `id` (enum meshsync_metered). */
-    MSY_MESH_ROUND = 31  /* Start a sync round on metered links. `out_bytes` holds the byte budget
+    MSY_MESH_TRANSFER = 25, /* A request of the content transfer; see msy_mesh_transfer_event(). */
+    MSY_MESH_METER = 30,    /* Set the metering mode to `id` (enum meshsync_metered). */
+    MSY_MESH_ROUND = 31 /* Start a sync round on metered links. `out_bytes` holds the byte budget
                             for each direction, and `lsn_last` the time limit in ms. `id` must be
                             nonzero and unique. Ignored while another round is running. */
 };
@@ -184,7 +186,20 @@ struct msy_mesh_event {
     enum msy_mesh_answer answer;                              /* For RECEIVED of a certificate. */
     uint32_t staged;    /* For STAGED, and RECEIVED of rows: enum msy_staged_result. */
     uint8_t device[32]; /* For STAGED: the sender of the rows. */
+    enum msy_content_link_type content; /* For TRANSFER. */
 };
+
+static inline struct msy_mesh_event msy_mesh_transfer_event(const struct msy_content_link *content)
+{
+    return (struct msy_mesh_event){
+        .type = MSY_MESH_TRANSFER,
+        .content = content->type,
+        .link = content->link,
+        .space = content->space,
+        .bytes = content->bytes,
+        .status = content->type == MSY_CONTENT_CLOSE ? MESHSYNC_E_PROTOCOL : MESHSYNC_OK,
+        .id = content->type == MSY_CONTENT_SEND ? content->message : content->count};
+}
 
 enum msy_mesh_effect_type {
     MSY_MESH_DIAL = 1,   /* Connect to `text`. `link` is the odd number of the new link. */
@@ -202,9 +217,10 @@ enum msy_mesh_effect_type {
     MSY_MESH_BEACON = 10,    /* Send `bytes` as one datagram to the local network. */
     MSY_MESH_REMEMBER = 11,  /* Have the replica store the peer state in `bytes`. */
     MSY_MESH_SAVE_ADDRESS =
-        12,              /* Save the address `text` of `device` for the next run. If `status` is not
+        12, /* Save the address `text` of `device` for the next run. If `status` is not
                             OK, delete the saved address instead. */
-    MSY_MESH_MEMBER = 20 /* Notification: the state of `device` changed to `id` (enum
+    MSY_MESH_CONTENT = 13, /* Pass `content` to the content transfer. */
+    MSY_MESH_MEMBER = 20   /* Notification: the state of `device` changed to `id` (enum
                             meshsync_member_state). */
 };
 
@@ -230,6 +246,7 @@ struct msy_mesh_effect {
     uint8_t device[32];
     bool early;              /* For SUBMIT: true if a VERIFIED event is requested. */
     enum msy_mesh_load load; /* For SUBMIT and REMEMBER. */
+    struct msy_content_link content;
 };
 
 struct msy_mesh_block; /* Opaque. */

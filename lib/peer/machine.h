@@ -68,6 +68,7 @@ struct msy_channel {
     struct msy_vector sent;    /* The changes that we sent to the peer in this session. */
     bool fetching;             /* True if we sent a WANT message and have not received its END. */
     bool serving;              /* True if we received a WANT message and have not sent its END. */
+    bool transferring;         /* True while contents are being requested or sent. */
     /* Private state of the components; owned by the channel. */
     struct msy_compare_channel *compare;
     struct msy_fetch_channel *fetch;

@@ -61,7 +61,7 @@ static bool need_for_transfer(const struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i];
-        if (channel->fetching || channel->serving ||
+        if (channel->fetching || channel->serving || channel->transferring ||
             (channel->state == MSY_CHANNEL_OPEN && !channel->vector_known)) {
             return true;
         }

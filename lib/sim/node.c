@@ -378,6 +378,7 @@ static void node_perform(struct msy_sim_node *node, const struct msy_mesh_effect
     case MSY_MESH_PEER:
     case MSY_MESH_SYNCED:
     case MSY_MESH_SAVE_ADDRESS: /* Not needed: a restarted node dials its configured peers. */
+    case MSY_MESH_CONTENT:
     case MSY_MESH_MEMBER:
     case MSY_MESH_ACKED: return; /* msy_sim_app_notice() has handled these effects. */
     }

@@ -121,3 +121,30 @@ bool msy_pace_metered_allows(const struct msy_mesh *mesh, const struct msy_mesh_
      * metering limits and send everything. */
     return terms_supported(link) && terms_ranks(mesh) > 0;
 }
+
+void msy_pace_metered_content(struct msy_mesh *mesh, uint64_t in_bytes, uint64_t out_bytes)
+{
+    struct msy_pace_round *round = &mesh->pace->round;
+    if (round->id != 0 && !round->done) {
+        round->in_bytes += in_bytes;
+        round->out_bytes += out_bytes;
+        round->idle_ms = 0;
+    }
+}
+
+uint64_t msy_pace_metered_content_budget(struct msy_mesh *mesh, uint64_t *in_bytes,
+                                         uint64_t *out_bytes)
+{
+    const struct msy_pace_round *round = &mesh->pace->round;
+    const struct msy_mesh_link *link =
+        round->link != 0 ? msy_mesh_link_find(mesh, round->link) : NULL;
+    *in_bytes = *out_bytes = mesh->metered == MESHSYNC_METERED_NOT ? UINT64_MAX : 0;
+    if (mesh->metered == MESHSYNC_METERED_NOT || link == NULL || !round->contents) {
+        return 0;
+    }
+    const uint64_t got = round->in_bytes + link->pace->terms.got_bytes - round->in_before;
+    const uint64_t sent = round->out_bytes + link->pace->terms.sent_bytes - round->out_before;
+    *in_bytes = round->bytes_max - msy_min_u64(got, round->bytes_max);
+    *out_bytes = round->bytes_max - msy_min_u64(sent, round->bytes_max);
+    return round->id;
+}

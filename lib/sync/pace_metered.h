@@ -46,7 +46,8 @@ struct msy_pace_round {
     uint64_t in_before, out_before;
     uint64_t in_bytes, out_bytes; /* Bytes spent with the previous peers of this round. */
     uint32_t peers;
-    bool more; /* True if the round left some changes unsynced. */
+    bool contents; /* True once the changes of the current peer are synced. Contents follow. */
+    bool more;     /* True if the round left some changes unsynced. */
 };
 
 /* Call this when a session starts. */
@@ -82,5 +83,11 @@ bool msy_pace_metered_is_round(const struct msy_mesh *mesh, const struct msy_mes
 bool msy_pace_metered_allows(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
 /* The same for changes, whose requests may also be paused. */
 bool msy_pace_metered_may_request(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
+/* Counts bytes of contents, exchanged with any peer, against the running sync round. */
+void msy_pace_metered_content(struct msy_mesh *mesh, uint64_t in_bytes, uint64_t out_bytes);
+/* Gets how many bytes of contents metering still allows in each direction, or UINT64_MAX. Returns
+ * the id of the sync round that allows them, or 0. */
+uint64_t msy_pace_metered_content_budget(struct msy_mesh *mesh, uint64_t *in_bytes,
+                                         uint64_t *out_bytes);
 
 #endif

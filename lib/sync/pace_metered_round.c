@@ -18,6 +18,7 @@
 #include "sync/pace.h"
 #include "sync/pace_metered.h"
 #include "sync/pace_rate_limit.h"
+#include "sync/serve_content.h"
 #include "sync/serve_image.h"
 
 /* Maximum heartbeat interval that a peer may announce. */
@@ -27,12 +28,34 @@
 #define MSY_PACE_METERED_AGAIN_MS 50u
 /* A peer's turn in a sync round ends when nothing has been in flight for this long. */
 #define MSY_PACE_ROUND_IDLE_MS 20u
+/* The same if the peer transfers contents. Their requests come from another thread, which must first
+ * index the new references. */
+#define MSY_PACE_ROUND_CONTENT_IDLE_MS 500u
 
 static struct msy_mesh_link *round_link(struct msy_mesh *mesh)
 {
     struct msy_mesh_link *link =
         mesh->pace->round.link != 0 ? msy_mesh_link_find(mesh, mesh->pace->round.link) : NULL;
     return link != NULL && link->state == MSY_LINK_LIVE ? link : NULL;
+}
+
+static uint64_t round_idle_ms(struct msy_mesh *mesh)
+{
+    const struct msy_mesh_link *link = round_link(mesh);
+    return link != NULL && msy_content_link_is_up(link)
+               ? MSY_PACE_ROUND_CONTENT_IDLE_MS + 2 * link->rtt_us / 1000
+               : MSY_PACE_ROUND_IDLE_MS;
+}
+
+static bool round_is_transferring(const struct msy_mesh *mesh)
+{
+    bool busy = false;
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        for (uint32_t k = 0; k < mesh->links[i]->channels_count; k++) {
+            busy = busy || mesh->links[i]->channels[k]->transferring;
+        }
+    }
+    return busy;
 }
 
 static uint64_t round_left(uint64_t most, uint64_t spent)
@@ -47,7 +70,7 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
     round->in_bytes += link->pace->terms.got_bytes - round->in_before;
     round->out_bytes += link->pace->terms.sent_bytes - round->out_before;
     round->link = 0;
-    round->more = round->more || link->pace->terms.cut;
+    round->more = round->more || link->pace->terms.cut || round_is_transferring(mesh);
     for (uint32_t i = 0; i < link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i];
         const bool one_way = channel->state == MSY_CHANNEL_INBOUND ||      /* We cannot send. */
@@ -67,6 +90,7 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
     struct msy_pace_round *round = &mesh->pace->round;
     round->link = link->number;
     round->idle_ms = 0;
+    round->contents = false;
     round->peers += 1;
     round->in_before = link->pace->terms.got_bytes;
     round->out_before = link->pace->terms.sent_bytes;
@@ -151,12 +175,14 @@ static bool round_try_end_turn(struct msy_mesh *mesh, bool late)
         round->link = 0;
         return true;
     }
-    if (!round_turn_complete(mesh, link)) {
+    const bool complete = round_turn_complete(mesh, link);
+    round->contents = round->contents || complete;
+    if (!complete || round_is_transferring(mesh)) {
         round->idle_ms = 0;
     } else if (round->idle_ms == 0) {
         round->idle_ms = mesh->now_ms; /* The last changes may not be committed yet. */
     }
-    if (!late && (round->idle_ms == 0 || mesh->now_ms < round->idle_ms + MSY_PACE_ROUND_IDLE_MS)) {
+    if (!late && (round->idle_ms == 0 || mesh->now_ms < round->idle_ms + round_idle_ms(mesh))) {
         return false;
     }
     round_leave(mesh, link);
@@ -186,7 +212,7 @@ void msy_pace_round_advance(struct msy_mesh *mesh)
             return;
         }
     }
-    round->at_ms = round->idle_ms != 0 ? round->idle_ms + MSY_PACE_ROUND_IDLE_MS : round->ends_ms;
+    round->at_ms = round->idle_ms != 0 ? round->idle_ms + round_idle_ms(mesh) : round->ends_ms;
     round->at_ms = msy_min_u64(round->at_ms, round->ends_ms);
 }
 

@@ -7,6 +7,7 @@
 #include "sync/pace_daily_quota.h"
 #include "sync/pace_priority.h"
 #include "sync/pace_rate_limit.h"
+#include "sync/serve_content.h"
 #include "wire/compress.h"
 #include "wire/image_row.h"
 
@@ -32,6 +33,7 @@ struct msy_serve_image {
 
 struct msy_serve_channel {
     struct msy_serve_image image;
+    struct msy_content_channel content;
     bool introduced;                  /* True if we have sent the change by which this device
                                          joined. */
     bool revocation_sent;             /* True if we have sent the peer the change that revoked
@@ -74,14 +76,20 @@ struct msy_serve_link {
     uint64_t close_at_ms;       /* When to consider closing a session that we cannot serve, or 0. */
     uint32_t compressors_count;
     uint32_t decompressors_count;
+    uint32_t content_turn; /* Index of the channel whose contents go first. */
+    uint64_t content_bytes;
+    int64_t
+        content_mark; /* The other traffic of the link for which contents have had their share. */
 };
 
 struct msy_serve_space {
+    bool has_contents;
     bool held_stale;        /* True if the held snapshots could not be read. */
     struct msy_ranks ranks; /* Priorities of the space's collections. */
 };
 
 struct msy_serve {
+    struct msy_content_carrier content;
     struct msy_quota quota;
     bool ranked;                  /* True if some collection has a priority other than normal. */
     struct msy_rate rate;         /* Rate limit for changes sent to all peers together. */

@@ -81,6 +81,7 @@ static meshsync_status sync_open(struct msy_mesh *mesh, const struct msy_mesh_op
     msy_buf_init(&made->serve.packing, mesh->alloc, MSY_SESSION_OUT_BYTES_HARD);
     msy_rate_init(&made->serve.rate, options->rate_bytes_per_s, options->burst_bytes, mesh->now_ms);
     msy_quota_init(&made->serve.quota, options->day_bytes, options->hours);
+    made->serve.content.at_ms = MSY_NEVER;
     made->pace.round.at_ms = MSY_NEVER;
     return MESHSYNC_OK;
 }
@@ -190,6 +191,11 @@ meshsync_status msy_sync_open_channel(struct msy_mesh *mesh, struct msy_channel 
     msy_vector_init(&made->compare.pending, mesh->alloc);
     msy_vector_init(&made->serve.served, mesh->alloc);
     msy_stream_init(&made->serve.stream, mesh->alloc);
+    const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    made->serve.content.space = space != NULL ? space->first : channel->space;
+    made->serve.content.enabled = space != NULL && space->serve->has_contents;
+    /* The buffer also holds up to three times as many bytes that have been sent. */
+    msy_buf_init(&made->serve.content.queue, mesh->alloc, (size_t)4 * MSY_CONTENT_QUEUE_BYTES_MAX);
     return MESHSYNC_OK;
 }
 
@@ -200,6 +206,7 @@ void msy_sync_close_channel(struct msy_mesh *mesh, struct msy_mesh_link *link,
     if (made == NULL) {
         return;
     }
+    msy_content_channel_down(mesh, link, channel);
     msy_pack_free(link, channel);
     msy_serve_parallel_free(mesh, channel);
     msy_serve_order_free(mesh, channel);
@@ -306,13 +313,15 @@ static void sync_due(struct msy_mesh *mesh)
     if (msy_timer_expired(mesh, &mesh->fetch->repair_at_ms)) {
         msy_fetch_repair_due(mesh);
     }
+    msy_content_due(mesh);
     msy_pace_round_advance(mesh);
+    msy_content_report_budget(mesh);
 }
 
 static uint64_t sync_next_ms(const struct msy_mesh *mesh)
 {
     uint64_t next_ms = msy_min_u64(mesh->fetch->repair_at_ms, mesh->pace->round.at_ms);
-    return msy_min_u64(next_ms, mesh->spaces_at_ms);
+    return msy_min_u64(next_ms, msy_min_u64(mesh->spaces_at_ms, mesh->serve->content.at_ms));
 }
 
 /* --- messages -------------------------------------------------------------------------------- */
@@ -345,6 +354,7 @@ const struct msy_subsystem msy_sync_subsystem = {
             [MSY_MESH_LATER] = msy_want_later,
             [MSY_MESH_SNAPSHOTS] = msy_sync_snapshots,
             [MSY_MESH_STAGED] = msy_fetch_image_failed,
+            [MSY_MESH_TRANSFER] = msy_content_on_event,
             [MSY_MESH_METER] = msy_pace_round_on_meter,
             [MSY_MESH_ROUND] = msy_pace_round_start,
         },

@@ -20,6 +20,7 @@
 #include "sync/replication_lag.h"
 #include "sync/serve_catch_up.h"
 #include "sync/serve_compress.h"
+#include "sync/serve_content.h"
 #include "sync/serve_membership_notices.h"
 #include "sync/serve_snapshots.h"
 

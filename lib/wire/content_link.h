@@ -14,7 +14,8 @@ enum msy_content_message {
     MSY_CONTENT_CREDIT = 147,
     MSY_CONTENT_CANCEL = 148,
     MSY_CONTENT_CORRUPT = 149,
-    MSY_CONTENT_SUMMARY = 150
+    MSY_CONTENT_SUMMARY = 150,
+    MSY_CONTENT_READY = 151 /* Handled by the mesh itself. */
 };
 enum {
     MSY_CONTENT_MESSAGE_BYTES_MAX = 512 << 10, /* Fits a GET of 4,096 items. */
@@ -34,10 +35,11 @@ enum msy_content_link_type {
     MSY_CONTENT_BUDGET = 5,
     MSY_CONTENT_RESET = 6, /* The mesh has restarted, and all peers are down. */
     /* To the mesh. */
-    MSY_CONTENT_ENABLE = 7, /* Report the peers of `space`. A member's message does this too. */
-    MSY_CONTENT_SEND = 8,   /* PIECE and HAVE are paced and keep their order. Others go at once. */
-    MSY_CONTENT_CLOSE = 9,  /* End the session because the peer violated the protocol. */
-    MSY_CONTENT_BUSY = 10   /* `count` is 1 while requests to or from the peer are open, or 0. */
+    MSY_CONTENT_ENABLE =
+        7, /* Report the peers of `space`. Peers with contents are always reported. */
+    MSY_CONTENT_SEND = 8,  /* PIECE and HAVE are paced and keep their order. Others go at once. */
+    MSY_CONTENT_CLOSE = 9, /* End the session because the peer violated the protocol. */
+    MSY_CONTENT_BUSY = 10  /* `count` is 1 while requests to or from the peer are open, or 0. */
 };
 
 struct msy_content_link {
@@ -47,7 +49,8 @@ struct msy_content_link {
     uint8_t message;
     bool paused;
     uint64_t count;
-    uint64_t rtt_us; /* In PEER_UP, RECEIVED and SENT; 0 if unknown. */
+    uint64_t serve_bytes; /* In BUDGET: how many more bytes may be served, or UINT64_MAX. */
+    uint64_t rtt_us;      /* In PEER_UP, RECEIVED and SENT; 0 if unknown. */
     uint8_t device[32];
     meshsync_bytes bytes; /* Borrowed for the call. */
 };

@@ -72,6 +72,7 @@ enum msy_feature {
     MSY_FEATURE_SHORT = 8192, /* A shorter handshake payload, and pushed changes that omit the space
                                  id. */
     MSY_FEATURE_SPACE_V2 = 16384, /* Spaces of version 2. */
+    MSY_FEATURE_CONTENTS = 32768, /* The messages of wire/content_link.h. */
     MSY_FEATURE_TOTALS = 65536,   /* Spaces whose state digest hashes the total of each counter. */
     MSY_FEATURE_TRIMMED = 262144, /* Redacted changes, and trimmed ones in MENDED. */
     MSY_FEATURE_SNAPSHOTS = 524288, /* SNAPSHOT, GET_IMAGE, IMAGE and TAG. */

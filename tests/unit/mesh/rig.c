@@ -345,6 +345,7 @@ static void node_perform(struct rig_node *node, const struct msy_mesh_effect *ef
     case MSY_MESH_SYNCED: node->synced += 1; return;
     case MSY_MESH_ALARM: node->alarms += 1; return;
     case MSY_MESH_SAVE_ADDRESS:
+    case MSY_MESH_CONTENT:
     case MSY_MESH_MEMBER:
     case MSY_MESH_ACKED: return;
     case MSY_MESH_BEACON_DUE: node->beacons_due += 1; return;
