@@ -147,6 +147,8 @@ TESTS := \
     tests/unit/base/test_report.c \
     tests/unit/clock/test_clock.c \
     tests/unit/clock/test_sketch.c \
+    tests/unit/content/test_codec.c \
+    tests/unit/content/test_hash_tree.c \
     tests/unit/couple/test_couple.c \
     tests/unit/leaf/test_leaf.c \
     tests/unit/log/test_compact_watermark.c \
@@ -210,6 +212,7 @@ TESTS := \
     tests/unit/sync/test_pace_quota.c \
     tests/unit/sync/test_pace_rate.c \
     tests/unit/sync/test_serve_compress.c \
+    tests/unit/sync/test_serve_content.c \
     tests/unit/sync/test_snapshots.c \
     tests/unit/sync/test_trimmed.c \
     tests/unit/table/test_arrow.c \

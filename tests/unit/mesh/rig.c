@@ -344,8 +344,11 @@ static void node_perform(struct rig_node *node, const struct msy_mesh_effect *ef
         return;
     case MSY_MESH_SYNCED: node->synced += 1; return;
     case MSY_MESH_ALARM: node->alarms += 1; return;
-    case MSY_MESH_SAVE_ADDRESS:
     case MSY_MESH_CONTENT:
+        node->content[effect->content.type] = effect->content;
+        node->content_counts[effect->content.type] += 1;
+        return;
+    case MSY_MESH_SAVE_ADDRESS:
     case MSY_MESH_MEMBER:
     case MSY_MESH_ACKED: return;
     case MSY_MESH_BEACON_DUE: node->beacons_due += 1; return;

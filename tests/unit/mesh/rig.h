@@ -47,6 +47,8 @@ struct rig_node {
     uint32_t late_count;
     bool more; /* Its last COMPACT event left work. */
     uint32_t installs;
+    struct msy_content_link content[MSY_CONTENT_RESET]; /* The last of each type. */
+    uint32_t content_counts[MSY_CONTENT_RESET];
     /* Replaces msy_image_read(), from its next start on. */
     meshsync_status (*image_read)(struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t digest[32], struct msy_image_position *position,
