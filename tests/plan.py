@@ -350,6 +350,7 @@ def rules(context):
         Job("generated API description", [sys.executable, "bindings/generate.py", "--check"]),
         Job("independent reader of the change format",
             [sys.executable, "tests/docs/second_reader.py"]),
+        Job("independent content ids", [sys.executable, "tests/docs/content_ids.py"]),
     ]
 
 

@@ -73,8 +73,8 @@ static const uint64_t gear[256] = {
     0x781B9D0376CC6044, 0x05BD0115226C6AB6, 0xD302230207BDFDAB, 0xDB898ABD8E0D2933,
     0x9E79A397BA00B9CC, 0x89DF84A5F0003EE8, 0x011F04F2A75FB9BE, 0x5A5832BB47BCF19E};
 
-/* Returns the length up to the first byte, at index `first` or later, where the top bits of the hash
- * are zero. Returns `max` if there is none before it, and 0 if the data ends earlier. */
+/* Returns the length up to the first byte, at index `first` or later, where the top bits of the
+ * hash are zero. Returns `max` if there is none before it, and 0 if the data ends earlier. */
 static size_t gear_cut(meshsync_bytes data, size_t first, size_t max, unsigned zero_bits)
 {
     const uint64_t limit = UINT64_C(1) << (64 - zero_bits);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the header of a safetensors file: a little-endian 64-bit length, and a JSON object that maps
- * each tensor's name to its "dtype", "shape" and "data_offsets". */
+/* Reads the header of a safetensors file: a little-endian 64-bit length, and a JSON object that
+ * maps each tensor's name to its "dtype", "shape" and "data_offsets". */
 #include "content/tensor_map.h"
 
 #include <stdlib.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Computes BLAKE2b for four messages at once, one in each 64-bit lane of an AVX2 register.
- * Every node computes four short hashes for each op, and a long one for each chunk of a file. Computing them one at a time would leave most
- * of the processor idle. The results equal those of msy_hash(). */
+/* Computes BLAKE2b for four messages at once, one in each 64-bit lane of an AVX2 register. Every
+ * node computes four short hashes for each op, and a long one for each chunk of a file. Computing
+ * them one at a time would leave most of the processor idle. The results equal those of
+ * msy_hash(). */
 #include <string.h>
 
 #include "secure/crypto.h"

@@ -249,7 +249,7 @@ int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_pos
     return MDB_SUCCESS;
 }
 
-int msy_tree_find(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value)
+int msy_tree_seek(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value)
 {
     struct msy_lmdb_iter iter; /* Only iter.way is used. */
     MDB_val found = *key;

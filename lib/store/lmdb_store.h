@@ -240,7 +240,7 @@ meshsync_status msy_lmdb_copy(struct msy_store *store, int fd, meshsync_error *e
 
 /* lmdb_checked_btree.c: replacements for LMDB's read functions that do not trust the pages. */
 int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
-int msy_tree_find(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value);
+int msy_tree_seek(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value);
 /* Implements msy_store_look(). */
 meshsync_status msy_lmdb_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes *value, struct msy_store_neighbours *beside);

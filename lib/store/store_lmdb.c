@@ -454,7 +454,7 @@ static meshsync_status lmdb_get(struct msy_store_txn *base, enum msy_table table
     MDB_dbi place = lmdb_place(txn->store, table, key, bytes, &key_val);
     int result = MDB_SUCCESS;
     if (msy_lmdb_walks(txn)) {
-        result = msy_tree_find(txn, place == MSY_LMDB_MAIN ? MSY_TABLE_COUNT : (unsigned)table,
+        result = msy_tree_seek(txn, place == MSY_LMDB_MAIN ? MSY_TABLE_COUNT : (unsigned)table,
                                &key_val, &value_val);
     } else {
         result = base->mode == MSY_TXN_WRITE ? lmdb_validate(txn, table, &key_val, false) : result;

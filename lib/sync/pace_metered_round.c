@@ -28,8 +28,8 @@
 #define MSY_PACE_METERED_AGAIN_MS 50u
 /* A peer's turn in a sync round ends when nothing has been in flight for this long. */
 #define MSY_PACE_ROUND_IDLE_MS 20u
-/* The same if the peer transfers contents. Their requests come from another thread, which must first
- * index the new references. */
+/* The same if the peer transfers contents. Their requests come from another thread, which must
+ * first index the new references. */
 #define MSY_PACE_ROUND_CONTENT_IDLE_MS 500u
 
 static struct msy_mesh_link *round_link(struct msy_mesh *mesh)

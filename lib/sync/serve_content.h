@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Carries the messages of content transfers between sessions and the host. See wire/content_link.h. */
+/* Carries the messages of content transfers between sessions and the host. See
+ * wire/content_link.h. */
 #ifndef MSY_SYNC_SERVE_CONTENT_H
 #define MSY_SYNC_SERVE_CONTENT_H
 
 #include "peer/peer.h"
 
 /* Each side numbers the changes of its readiness, and an odd number means ready. A transfer runs
- * while both are ready and know each other's number, so neither gets the messages of an earlier one. */
+ * while both are ready and know each other's number, so neither gets the messages of an earlier
+ * one. */
 struct msy_content_channel {
     uint32_t space; /* The first number of the space. */
     uint32_t ours, theirs;

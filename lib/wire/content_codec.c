@@ -197,8 +197,10 @@ static struct msy_codec_choice codec_choose(struct msy_codec *codec,
     }
     /* Only differences depend on where the words start. */
     if (trial.best.kind == MSY_CODEC_DELTA && piece->word_bytes == 0) {
-        for (uint8_t phase = 1; phase < trial.best.word_bytes; phase++) {
-            codec_try(&trial, MSY_CODEC_DELTA, trial.best.word_bytes, phase);
+        for (uint8_t width = 2; width <= 8; width = (uint8_t)(2 * width)) {
+            for (uint8_t phase = 1; phase < width; phase++) {
+                codec_try(&trial, MSY_CODEC_DELTA, width, phase);
+            }
         }
     }
     return trial.best;

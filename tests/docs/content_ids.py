@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Computes content ids from docs/internals/content-format.md alone, and checks the test vectors that
-tests/unit/content/test_hash_tree.c checks against the library."""
+"""Computes content ids from docs/internals/content-format.md alone, and checks the test vectors
+that tests/unit/content/test_hash_tree.c checks against the library."""
 
 import hashlib
 import itertools
@@ -34,7 +34,8 @@ def cut(data, first=32768, bits=15, longest=196608):
     start = gear = 0
     for i, byte in enumerate(data):
         gear = (2 * gear + GEAR[byte]) & MASK
-        if (i - start >= first and gear >> (64 - bits) == 0) or i + 1 in (start + longest, len(data)):
+        boundary = i - start >= first and gear >> (64 - bits) == 0
+        if boundary or i + 1 in (start + longest, len(data)):
             yield data[start:i + 1]
             start = i + 1
 
