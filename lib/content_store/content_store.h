@@ -68,9 +68,10 @@ struct msy_cstore_totals {
     uint64_t cached_bytes;                   /* Stored without MSY_CSTORE_KEEP. */
     uint64_t unread_bytes;                   /* The part of the cache that was never read. */
     uint64_t disk_bytes, garbage_bytes;      /* All files, and the unused parts of packs. */
-    uint64_t bytes_max, free_bytes;          /* The budget, and how much more can be stored. */
-    uint64_t refused_bytes; /* The largest write refused since space was last freed. */
-    uint64_t queue_changes; /* Increases whenever a content enters the queue or moves in it. */
+    uint64_t bytes_max, free_bytes;          /* The budget, and what fits after eviction. */
+    uint64_t refused_bytes;  /* The largest write refused since space was last freed. */
+    uint64_t queue_changes;  /* Increases whenever a content enters the queue or moves in it. */
+    uint64_t replaced_bytes; /* Contents that lost their last live use since opening. */
     bool has_unsynced;
 };
 meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_totals *totals);
@@ -85,19 +86,21 @@ enum msy_cstore_flag {
     /* A user's file does not suffice, so the store does not give up its own copy for one. Adding a
      * copy sets it. Set it before promising a peer to retain the content. */
     MSY_CSTORE_OWN_COPY = 2,
-    MSY_CSTORE_RELEASING = 4 /* A hand-over is under way. The store only records this. */
+    MSY_CSTORE_RELEASING = 4, /* A hand-over is under way. The store only records this. */
+    /* Replaced, and kept only while space allows. Adding or using the content clears it. */
+    MSY_CSTORE_EXPENDABLE = 8
 };
 struct msy_cstore_info {
     struct msy_content_root root;
     uint64_t present_bytes; /* Readable here. */
     uint64_t disk_bytes;    /* In the store's own files, without holes. */
-    uint64_t sequence;      /* Larger for contents that were stored later. */
     uint64_t added_ms;      /* Unix time of the last local add, or 0 once a live use followed. */
-    uint64_t touched_ms;    /* Unix time when it was last stored or read, to within an hour. */
+    uint64_t touched_ms;    /* Unix time when it was last stored or read. */
     uint32_t flags;
     uint8_t priority; /* If queued. */
     bool is_complete; /* In the store, or in a user's file. */
     bool is_stored;   /* Complete in the store's own files. */
+    bool has_copies;  /* In users' files, even ones that have changed or gone. */
     bool is_used, is_live, is_queued, is_pinned, is_held, was_read;
 };
 /* Succeeds for an unknown content too, with zero in all but `root`. */
@@ -181,6 +184,7 @@ struct msy_cstore_source {
     int fd; /* A regular file is read from its start, anything else until it ends. */
     /* The file's absolute path, to register it as an in-place copy. NULL copies the bytes. */
     const char *in_place;
+    bool hash_only; /* Computes the root and stores nothing. */
     struct msy_cstore_progress progress;
 };
 /* Returns E_BUSY if the file changed while it was read. */
@@ -286,6 +290,25 @@ meshsync_status msy_cstore_dequeue(struct msy_cstore *store, const struct msy_co
 /* Gets the entry of one queue after queued->position. Start with 0. */
 meshsync_status msy_cstore_queue_next(struct msy_cstore *store, uint8_t priority, bool is_large,
                                       struct msy_cstore_queued *queued);
+
+/* Freeing space. The store evicts cache and expendable contents by itself when a write needs room.
+ * Everything else is decided by garbage collection (files/collect.h). */
+
+enum { MSY_CSTORE_ADDED_SAFE_MS = 24 * 3600 * 1000 };
+/* Marks a content as expendable, unless it is live or newly added. */
+meshsync_status msy_cstore_demote(struct msy_cstore *store, const struct msy_content_root *root);
+/* Drops a content's bytes, unless it is newly added, pinned, held, or live and kept. */
+meshsync_status msy_cstore_remove(struct msy_cstore *store, const struct msy_content_root *root);
+/* Drops a content in any case. Also deletes its copies in `.meshsync` directories, and for a pin
+ * named "checkouts/NAME" that directory of the store. Packed bytes remain until compaction. */
+meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_content_root *root);
+/* Rewrites one pack that is half garbage, or with `all` has any. Returns E_END if there is none. */
+meshsync_status msy_cstore_compact(struct msy_cstore *store, bool all);
+/* Evicts until the store is within its budget and the disk has its reserve. */
+meshsync_status msy_cstore_trim(struct msy_cstore *store);
+/* Compares the stamps of the in-place copies again, since a disk may have been remounted. */
+meshsync_status msy_cstore_check_copies(struct msy_cstore *store,
+                                        const struct msy_content_root *root);
 
 /* Ordered rows for upper layers, batched with all other updates. A key starts with its owner's
  * byte: 'w' for the worker, 'f' for folders, 't' for transfers and 'c' for garbage collection. The

@@ -37,7 +37,7 @@ MAY_INCLUDE = {
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "system", "node", "api"),
     "content": TOOLS,
-    "content_store": (*TOOLS, "store/store.h", "content/content.h", "system"),
+    "content_store": (*TOOLS, "store/store.h", "store/memtable.h", "content/content.h", "system"),
     "transfer": (*TOOLS, "content/content.h", "content_store/content_store.h"),
     "files": (*STATE, "system", "net/net.h", "node", "api", "content/content.h",
               "content_store/content_store.h", "transfer/transfer.h"),

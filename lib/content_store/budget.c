@@ -1,0 +1,278 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Frees disk space: evicts contents, and compacts packs by moving their live entries. */
+#include "content_store/budget.h"
+
+#include <errno.h>
+
+enum {
+    BUDGET_EVICTIONS_MAX = 2048, /* In one operation, to bound the batch. */
+    /* The latest reads are spared, because another process may be about to repeat them. */
+    BUDGET_RECENT_TICKS = 32,
+    /* Eviction goes on until this share of the store is garbage, which bounds the bytes that
+     * compaction copies for each byte that it frees. */
+    BUDGET_GARBAGE_ONE_IN = 8
+};
+
+/* Returns the bytes that can be stored now, which is negative if the store is too large. */
+static int64_t budget_free(const struct msy_cstore *store)
+{
+    const uint64_t used =
+        store->meta.used_bytes + store->meta.garbage_bytes + store->reserved_bytes;
+    const int64_t allowed = (int64_t)store->options.bytes_max - (int64_t)used;
+    const int64_t spare = msy_cs_disk_spare(&store->disk);
+    return allowed < spare ? allowed : spare;
+}
+
+static uint64_t budget_attainable(const struct msy_cstore *store)
+{
+    const int64_t bytes =
+        budget_free(store) + (int64_t)(store->meta.evictable_bytes + store->meta.garbage_bytes);
+    return bytes > 0 ? (uint64_t)bytes : 0;
+}
+
+meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_totals *totals)
+{
+    const struct msy_cs_meta *meta = &store->meta;
+    msy_cs_begin(store);
+    if (store->options.read_only) {
+        (void)msy_cs_load_meta(store);
+    }
+    *totals = (struct msy_cstore_totals){
+        .complete_count = meta->complete_count,
+        .complete_bytes = meta->complete_bytes,
+        .queued_count = meta->queued_count,
+        .queued_bytes = meta->queued_bytes,
+        .missing_count = meta->missing_count,
+        .missing_bytes = meta->missing_bytes,
+        .cached_bytes = meta->cached_bytes,
+        .unread_bytes = meta->unread_bytes,
+        .disk_bytes = meta->used_bytes + meta->garbage_bytes,
+        .garbage_bytes = meta->garbage_bytes,
+        .bytes_max = store->options.bytes_max,
+        .free_bytes = budget_attainable(store),
+        .refused_bytes = store->refused_bytes,
+        .queue_changes = meta->queue_changes,
+        .replaced_bytes = store->replaced_bytes,
+        .has_unsynced = store->has_updates,
+    };
+    return msy_cs_end(store);
+}
+
+/* ---- Compaction ---- */
+
+/* Returns the pack with the most garbage, among all or those that are half garbage, or 0. */
+static uint64_t compact_choose(struct msy_cstore *store, bool all)
+{
+    struct msy_cs_key prefix;
+    struct msy_store_row row = {0};
+    uint64_t best = 0;
+    uint64_t best_bytes = 0;
+    msy_cs_key_init(&prefix, MSY_CS_PACKS);
+    while (store->meta.garbage_bytes > 0 && msy_cs_next(store, msy_cs_bytes(&prefix), &row)) {
+        const uint64_t number = msy_get_be64(msy_cs_tail(store, row.key, 8));
+        struct msy_cs_pack pack;
+        if (msy_cs_pack_get(store, number, &pack) && pack.garbage_bytes > best_bytes &&
+            (all || 2 * pack.garbage_bytes >= pack.bytes)) {
+            best = number;
+            best_bytes = pack.garbage_bytes;
+        }
+    }
+    return best;
+}
+
+/* Copies the stored ranges of an entry to the current pack. */
+static void compact_move(struct msy_cstore *store, struct msy_cs_record *record,
+                         struct msy_buf *buffer)
+{
+    struct msy_cs_file from;
+    struct msy_cs_file to;
+    struct msy_cstore_range range = {0};
+    int result = msy_cs_file_open(&store->disk, record->is.file, MSY_CS_READ, &from);
+    (void)msy_cs_check(store, msy_buf_reserve(buffer, record->root.size));
+    msy_cs_detach(store, record);
+    (void)msy_cs_open_for_writing(store, record, &to);
+    while (result == 0 && msy_cs_ok(store) && msy_cs_range_find(store, record, range.end, &range)) {
+        const meshsync_bytes bytes = {buffer->data, range.end - range.first};
+        result = msy_cs_file_read(&from, record->was.offset + range.first, buffer->data, bytes.len);
+        if (result == 0) {
+            (void)msy_cs_check_errno(
+                store, msy_cs_file_write(&to, record->is.offset + range.first, bytes));
+        }
+    }
+    if (result == ENOENT || result == ENODATA || result == EIO) {
+        msy_cs_drop_bytes(store, record);
+        msy_cs_requeue(store, record);
+    } else {
+        (void)msy_cs_check_errno(store, result);
+    }
+    msy_cs_file_close(&from);
+    msy_cs_file_close(&to);
+    msy_cs_save(store, record);
+}
+
+/* Moves the entry after *offset. If there is none, releases the pack and sets *offset to 0. */
+static meshsync_status compact_step(struct msy_cstore *store, uint64_t number, uint64_t *offset,
+                                    struct msy_buf *buffer)
+{
+    struct msy_cs_key key;
+    struct msy_cs_pack pack;
+    msy_cs_key_numbered(&key, MSY_CS_ENTRIES, number);
+    msy_cs_key_add_number(&key, *offset);
+    struct msy_store_row row = {.key = msy_cs_bytes(&key)};
+    *offset = 0;
+    msy_cs_begin_update(store);
+    store->meta.pack = store->meta.pack == number ? 0 : store->meta.pack;
+    if (msy_cs_next(store, msy_bytes(key.data, key.len - 8), &row)) {
+        struct msy_content_root root;
+        struct msy_cs_record record;
+        *offset = msy_get_be64(msy_cs_tail(store, row.key, 8));
+        msy_cs_tail_root(store, row.value, &root);
+        msy_cs_load(store, &root, &record);
+        compact_move(store, &record, buffer);
+    } else if (msy_cs_pack_get(store, number, &pack)) {
+        store->meta.garbage_bytes -= pack.garbage_bytes;
+        msy_cs_key_numbered(&key, MSY_CS_PACKS, number);
+        msy_cs_delete(store, msy_cs_bytes(&key));
+        (void)msy_cs_check(store, msy_buf_append_be64(&store->obsolete, number));
+    }
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_compact(struct msy_cstore *store, bool all)
+{
+    struct msy_buf buffer;
+    uint64_t offset = 0;
+    msy_cs_begin_update(store);
+    if (all) {
+        msy_cs_pack_truncate(store);
+    }
+    const uint64_t number = compact_choose(store, all);
+    meshsync_status status = msy_cs_end(store);
+    if (status != MESHSYNC_OK || number == 0) {
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_END;
+    }
+    msy_buf_init(&buffer, store->options.alloc, MSY_CSTORE_PACKED_BYTES_MAX);
+    do {
+        status = compact_step(store, number, &offset, &buffer);
+    } while (status == MESHSYNC_OK && offset != 0);
+    msy_buf_fini(&buffer);
+    return status == MESHSYNC_OK ? msy_cstore_sync(store, NULL) : status;
+}
+
+/* ---- Eviction ---- */
+
+static void budget_drop(struct msy_cstore *store, struct msy_cs_record *record)
+{
+    msy_cs_drop_bytes(store, record);
+    msy_cs_dequeue(store, record);
+    if (record->is.copies + record->is.stale_copies == 0) {
+        msy_cs_drop_lists(store, record);
+        record->is.flags = 0;
+        record->is.adds = 0;
+    }
+    msy_cs_save(store, record);
+}
+
+/* Evicts about one pack's worth of a tier, oldest first. Returns false if it found nothing. */
+static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, uint64_t spared_ticks)
+{
+    struct msy_cs_key prefix;
+    struct msy_store_row row = {0};
+    uint64_t bytes = 0;
+    uint32_t count = 0;
+    msy_cs_key_init(&prefix, MSY_CS_EVICTION);
+    msy_cs_key_add(&prefix, &tier, 1);
+    while (bytes < msy_cs_pack_bytes(store) && count < BUDGET_EVICTIONS_MAX &&
+           msy_cs_next(store, msy_cs_bytes(&prefix), &row)) {
+        struct msy_content_root root;
+        struct msy_cs_record record;
+        msy_cs_tail_root(store, row.value, &root);
+        msy_cs_load(store, &root, &record);
+        if (record.is.recency + spared_ticks <= store->meta.counter &&
+            !msy_cs_is_held(store, &root)) {
+            bytes += record.is.disk_bytes;
+            count++;
+            budget_drop(store, &record);
+        }
+    }
+    return count > 0;
+}
+
+static bool budget_evict(struct msy_cstore *store)
+{
+    store->meta.admissions += store->meta.admissions == 0;
+    return budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, BUDGET_RECENT_TICKS) ||
+           budget_evict_tier(store, MSY_CS_TIER_CACHE, BUDGET_RECENT_TICKS) ||
+           budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, 0) ||
+           budget_evict_tier(store, MSY_CS_TIER_CACHE, 0) ||
+           budget_evict_tier(store, MSY_CS_TIER_REPLACED, 0);
+}
+
+bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes)
+{
+    bool unlocked = false;
+    while (msy_cs_ok(store) && budget_free(store) < (int64_t)bytes) {
+        const bool has_garbage =
+            store->meta.garbage_bytes > store->meta.used_bytes / BUDGET_GARBAGE_ONE_IN;
+        const bool is_cheap = compact_choose(store, false) != 0;
+        const bool is_hopeless = store->obsolete.len == 0 && budget_attainable(store) < bytes;
+        const bool compacts = store->obsolete.len == 0 && !is_hopeless &&
+                              (has_garbage || is_cheap || !budget_evict(store));
+        const bool unlinks = store->obsolete.len > 0;
+        meshsync_status status = msy_cs_end(store);
+        if (status == MESHSYNC_OK && compacts) {
+            status = msy_cstore_compact(store, !is_cheap);
+        } else if (status == MESHSYNC_OK && unlinks) {
+            status = msy_cstore_sync(store, NULL);
+        }
+        msy_cs_begin_update(store);
+        unlocked = true;
+        if (status != MESHSYNC_E_END && !is_hopeless) {
+            (void)msy_cs_check(store, status);
+        } else if (budget_free(store) < (int64_t)bytes && (is_hopeless || !is_cheap)) {
+            store->refused_bytes = msy_cs_max(store->refused_bytes, bytes);
+            (void)msy_cs_check(store, MESHSYNC_E_STORE_FULL);
+        }
+    }
+    return unlocked;
+}
+
+meshsync_status msy_cstore_trim(struct msy_cstore *store)
+{
+    msy_cs_begin_update(store);
+    if (budget_attainable(store) >= store->refused_bytes) {
+        store->refused_bytes = 0;
+    }
+    if (budget_free(store) > (int64_t)store->meta.used_bytes) {
+        store->meta.admissions = 0;
+    }
+    (void)msy_cs_make_room(store, 0);
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_demote(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    if (record.is.live_uses == 0 && !msy_cs_is_new(store, &record)) {
+        record.is.flags |= MSY_CSTORE_EXPENDABLE;
+        if (record.is.pins == 0 && record.is.priority == MSY_CSTORE_PRIORITIES - 1) {
+            msy_cs_dequeue(store, &record); /* Its tag was deleted. */
+        }
+        msy_cs_save(store, &record);
+    }
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_remove(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    if (record.is.pins == 0 && !msy_cs_is_new(store, &record) && !msy_cs_is_held(store, root) &&
+        (record.is.live_uses == 0 || (record.is.flags & MSY_CSTORE_KEEP) == 0)) {
+        budget_drop(store, &record);
+    }
+    return msy_cs_end(store);
+}

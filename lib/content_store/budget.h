@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The disk budget, and the eviction and compaction that keep the store within it. */
+#ifndef MSY_CONTENT_STORE_BUDGET_H
+#define MSY_CONTENT_STORE_BUDGET_H
+
+#include "content_store/placement.h"
+
+/* Called inside an operation that has not updated anything yet. Makes room for `bytes`, or fails
+ * the operation. Returns true if it released the lock, so that records must be loaded again. */
+bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes);
+
+#endif

@@ -1,0 +1,407 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Registers and checks in-place copies, moves files out of the store, and erases all copies. */
+#include "content_store/copies.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define COPIES_CHECKOUTS "checkouts/"
+enum {
+    COPIES_HEAD_BYTES = 17,               /* Of a row: the inode, mtime and state. */
+    COPIES_PATH_BYTES_MAX = 3 * PATH_MAX, /* A folder's path and a path inside it. */
+    COPIES_PATH_STEP_BYTES = 1024,
+    /* A file this large is indexed at its new path before it moves, so a crash cannot cost it. */
+    COPIES_SYNCED_MOVE_BYTES = 16 << 20
+};
+
+bool msy_cs_stamp(int fd, struct msy_cstore_stamp *stamp)
+{
+    struct stat file;
+    if (fstat(fd, &file) != 0 || !S_ISREG(file.st_mode)) {
+        return false;
+    }
+    stamp->size = (uint64_t)file.st_size;
+    stamp->inode = file.st_ino;
+    stamp->mtime_ns =
+        (int64_t)((uint64_t)file.st_mtim.tv_sec * 1000000000 + (uint64_t)file.st_mtim.tv_nsec);
+    return true;
+}
+
+void msy_cs_report_damage(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    if (store->options.on_damage != NULL) {
+        store->options.on_damage(store->options.user, root);
+    }
+}
+
+static void copies_close(int fd)
+{
+    const int saved = errno;
+    if (fd >= 0) {
+        (void)close(fd); /* Nothing was written. */
+    }
+    errno = saved;
+}
+
+/* Opens directories until the rest of *path is short enough for a system call. Returns the last
+ * one, AT_FDCWD, or -1 with errno set. */
+static int copies_approach(const char **path)
+{
+    int dir_fd = AT_FDCWD;
+    while (dir_fd != -1 && strlen(*path) >= PATH_MAX) {
+        char step[COPIES_PATH_STEP_BYTES + 1] = "";
+        const char *slash = memrchr(*path, '/', COPIES_PATH_STEP_BYTES);
+        const size_t len = slash != NULL ? (size_t)(slash - *path) + 1 : 0;
+        memcpy(step, *path, len);
+        const int next = openat(dir_fd, step, O_PATH | O_DIRECTORY | O_CLOEXEC);
+        copies_close(dir_fd);
+        dir_fd = next;
+        *path += len;
+    }
+    return dir_fd;
+}
+
+static void copies_encode(const struct msy_cstore_stamp *stamp, enum msy_cs_copy_state state,
+                          uint8_t head[COPIES_HEAD_BYTES])
+{
+    msy_put_be64(head, stamp->inode);
+    msy_put_be64(head + 8, (uint64_t)stamp->mtime_ns);
+    head[COPIES_HEAD_BYTES - 1] = (uint8_t)state;
+}
+
+void msy_cs_copy_set(struct msy_cstore *store, struct msy_cs_record *record, const char *path,
+                     const struct msy_cstore_stamp *stamp, enum msy_cs_copy_state state)
+{
+    const meshsync_bytes name = msy_key_name(path);
+    struct msy_cs_key key;
+    meshsync_bytes old;
+    (void)msy_cs_check(store, name.len < COPIES_PATH_BYTES_MAX ? MESHSYNC_OK : MESHSYNC_E_LIMIT);
+    msy_cs_key_content(&key, &record->root, MSY_CS_COPY);
+    msy_cs_key_add_hash(&key, name);
+    const bool exists = msy_cs_get(store, msy_cs_bytes(&key), &old) && old.len > COPIES_HEAD_BYTES;
+    if (exists) {
+        record->is.copies -= old.data[COPIES_HEAD_BYTES - 1] == MSY_CS_COPY_FRESH;
+        record->is.stale_copies -= old.data[COPIES_HEAD_BYTES - 1] == MSY_CS_COPY_STALE;
+    }
+    if (state != MSY_CS_COPY_FORGOTTEN) {
+        uint8_t *value = msy_cs_reserve(store, msy_cs_bytes(&key), COPIES_HEAD_BYTES + name.len);
+        if (value != NULL) {
+            copies_encode(stamp, state, value);
+            memcpy(value + COPIES_HEAD_BYTES, name.data, name.len);
+        }
+        record->is.copies += state == MSY_CS_COPY_FRESH;
+        record->is.stale_copies += state == MSY_CS_COPY_STALE;
+    } else if (exists) {
+        msy_cs_delete(store, msy_cs_bytes(&key));
+    }
+    if (record->is.copies < record->was.copies) {
+        msy_cs_requeue(store, record);
+    }
+}
+
+static meshsync_status copies_update(struct msy_cstore *store, const struct msy_content_root *root,
+                                     const char *path, const struct msy_cstore_stamp *stamp,
+                                     enum msy_cs_copy_state state)
+{
+    struct msy_cs_record record;
+    if (root->size <= MSY_CONTENT_INLINE_BYTES_MAX) {
+        return MESHSYNC_OK;
+    }
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    if (state == MSY_CS_COPY_FRESH && root->levels > 0 && !msy_cs_is_complete(&record) &&
+        record.is.stale_copies == 0) { /* Otherwise some list nodes may be missing. */
+        (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
+    }
+    msy_cs_copy_set(store, &record, path, stamp, state);
+    msy_cs_save(store, &record);
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_copy_add(struct msy_cstore *store, const struct msy_content_root *root,
+                                    const char *path, const struct msy_cstore_stamp *stamp)
+{
+    return copies_update(store, root, path, stamp, MSY_CS_COPY_FRESH);
+}
+
+meshsync_status msy_cstore_copy_forget(struct msy_cstore *store,
+                                       const struct msy_content_root *root, const char *path)
+{
+    const struct msy_cstore_stamp none = {0};
+    return copies_update(store, root, path, &none, MSY_CS_COPY_FORGOTTEN);
+}
+
+/* ---- Iterating ---- */
+
+void msy_cs_copy_init(struct msy_cs_copy *copy, struct msy_cstore *store,
+                      const struct msy_content_root *root)
+{
+    *copy = (struct msy_cs_copy){.store = store, .root = *root, .fd = -1};
+    msy_cs_key_content(&copy->key, root, MSY_CS_COPY);
+    msy_buf_init(&copy->path, store->options.alloc, COPIES_PATH_BYTES_MAX);
+}
+
+void msy_cs_copy_fini(struct msy_cs_copy *copy)
+{
+    copies_close(copy->fd);
+    msy_buf_fini(&copy->path);
+}
+
+static void copies_set_text(struct msy_cstore *store, meshsync_bytes text, struct msy_buf *out)
+{
+    msy_buf_reset(out);
+    (void)msy_cs_check(store, msy_buf_append(out, text.data, text.len));
+    (void)msy_cs_check(store, msy_buf_append_u8(out, 0));
+}
+
+static meshsync_status copies_next(struct msy_cs_copy *copy)
+{
+    struct msy_cstore *store = copy->store;
+    const meshsync_bytes prefix = {copy->key.data, 2 + MSY_CS_ROOT_BYTES};
+    struct msy_store_row row = {.key = msy_cs_bytes(&copy->key)};
+    copies_close(copy->fd);
+    copy->fd = -1;
+    msy_cs_begin(store);
+    if (msy_cs_next(store, prefix, &row) && row.value.len > COPIES_HEAD_BYTES) {
+        const uint8_t *head = row.value.data;
+        copy->key.len = prefix.len;
+        msy_cs_key_add(&copy->key, msy_cs_tail(store, row.key, MSY_CS_HASH_BYTES),
+                       MSY_CS_HASH_BYTES);
+        copy->stamp = (struct msy_cstore_stamp){copy->root.size, msy_get_be64(head),
+                                                (int64_t)msy_get_be64(head + 8)};
+        copy->state = (enum msy_cs_copy_state)head[COPIES_HEAD_BYTES - 1];
+        copies_set_text(store,
+                        msy_bytes(head + COPIES_HEAD_BYTES, row.value.len - COPIES_HEAD_BYTES),
+                        &copy->path);
+    } else {
+        (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
+    }
+    return msy_cs_end(store);
+}
+
+bool msy_cs_copy_matches(const struct msy_cs_copy *copy)
+{
+    struct msy_cstore_stamp now;
+    return copy->fd >= 0 && msy_cs_stamp(copy->fd, &now) &&
+           memcmp(&now, &copy->stamp, sizeof now) == 0;
+}
+
+meshsync_status msy_cs_copy_mark(const struct msy_cs_copy *copy, enum msy_cs_copy_state state)
+{
+    struct msy_cstore *store = copy->store;
+    struct msy_cs_record record;
+    uint8_t head[COPIES_HEAD_BYTES];
+    meshsync_bytes row;
+    copies_encode(&copy->stamp, copy->state, head);
+    msy_cs_begin_update(store);
+    msy_cs_load(store, &copy->root, &record);
+    const bool was_complete = msy_cs_is_complete(&record);
+    if (msy_cs_get(store, msy_cs_bytes(&copy->key), &row) && row.len > sizeof head &&
+        memcmp(row.data, head, sizeof head) == 0) {
+        msy_cs_copy_set(store, &record, (const char *)copy->path.data, &copy->stamp, state);
+        msy_cs_save(store, &record);
+    }
+    const meshsync_status status = msy_cs_end(store);
+    if (state != MSY_CS_COPY_FRESH &&
+        (store->options.read_only || was_complete != msy_cs_is_complete(&record))) {
+        msy_cs_report_damage(store, &copy->root);
+    }
+    return store->options.read_only ? MESHSYNC_OK : status;
+}
+
+static meshsync_status copies_open(struct msy_cs_copy *copy)
+{
+    const char *path = (const char *)copy->path.data;
+    const int dir_fd = copies_approach(&path);
+    /* The path may be a pipe by now, which must not block. */
+    copy->fd =
+        dir_fd == -1 ? -1 : openat(dir_fd, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    copies_close(dir_fd);
+    return copy->fd < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOMEM)
+               ? MESHSYNC_E_RESOURCE
+               : MESHSYNC_OK;
+}
+
+meshsync_status msy_cs_copy_open_next(struct msy_cs_copy *copy)
+{
+    meshsync_status status;
+    do {
+        status = copies_next(copy);
+        status = status == MESHSYNC_OK ? copies_open(copy) : status;
+        const enum msy_cs_copy_state state =
+            msy_cs_copy_matches(copy) ? MSY_CS_COPY_FRESH : MSY_CS_COPY_STALE;
+        if (status == MESHSYNC_OK && state != copy->state) {
+            status = msy_cs_copy_mark(copy, state);
+        }
+        copy->state = state;
+    } while (status == MESHSYNC_OK && copy->state != MSY_CS_COPY_FRESH);
+    return status;
+}
+
+meshsync_status msy_cstore_check_copies(struct msy_cstore *store,
+                                        const struct msy_content_root *root)
+{
+    struct msy_cs_copy copy;
+    msy_cs_copy_init(&copy, store, root);
+    const meshsync_status status = msy_cs_copy_open_next(&copy);
+    msy_cs_copy_fini(&copy);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* ---- Giving up the store's own copy ---- */
+
+/* True if a user's file may be the only copy. */
+static bool copies_suffice(struct msy_cstore *store, const struct msy_cs_record *record)
+{
+    return record->is.pins == 0 && (record->is.flags & MSY_CSTORE_OWN_COPY) == 0 &&
+           msy_cs_ok(store);
+}
+
+meshsync_status msy_cstore_drop_duplicate(struct msy_cstore *store,
+                                          const struct msy_content_root *root)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    if (record.is.copies > 0 && copies_suffice(store, &record)) {
+        msy_cs_drop_bytes(store, &record);
+        msy_cs_save(store, &record);
+    }
+    return msy_cs_end(store);
+}
+
+/* Registers `path` as a stale copy with the plain file's stamp, or moves the file there. */
+static meshsync_status copies_move(struct msy_cstore *store, const struct msy_content_root *root,
+                                   const char *path, bool moves, uint64_t *number)
+{
+    struct msy_cs_record record;
+    struct msy_cstore_stamp stamp = {0};
+    struct msy_cs_file file = {.fd = -1};
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    if (!msy_cs_is_stored(&record) || !copies_suffice(store, &record) ||
+        (moves && record.is.file != *number) ||
+        msy_cs_file_open(&store->disk, record.is.file, MSY_CS_READ, &file) != 0 ||
+        !msy_cs_stamp(file.fd, &stamp) || stamp.size != root->size) {
+        (void)msy_cs_check(store, MESHSYNC_E_UNSUPPORTED);
+    }
+    msy_cs_file_close(&file);
+    *number = record.is.file;
+    msy_cs_copy_set(store, &record, path, &stamp, moves ? MSY_CS_COPY_FRESH : MSY_CS_COPY_STALE);
+    if (moves) {
+        msy_cs_drop_bytes(store, &record);
+        store->unsynced_bytes += root->size < COPIES_SYNCED_MOVE_BYTES ? root->size : 0;
+    }
+    msy_cs_save(store, &record);
+    if (moves && msy_cs_ok(store)) {
+        const int dir_fd = copies_approach(&path);
+        if (dir_fd == -1 || msy_cs_disk_move(&store->disk, *number, dir_fd, path) != 0) {
+            (void)msy_cs_check(store, MESHSYNC_E_UNSUPPORTED);
+        }
+        copies_close(dir_fd);
+    }
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_move_out(struct msy_cstore *store, const struct msy_content_root *root,
+                                    const char *path)
+{
+    uint64_t number = 0;
+    if (root->size <= MSY_CSTORE_PACKED_BYTES_MAX || store->disk.memory != NULL) {
+        return MESHSYNC_E_UNSUPPORTED;
+    }
+    meshsync_status status = copies_move(store, root, path, false, &number);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = root->size >= COPIES_SYNCED_MOVE_BYTES ? msy_cstore_sync(store, NULL)
+                                                    : msy_cs_sync_data(store);
+    status = status == MESHSYNC_OK ? copies_move(store, root, path, true, &number) : status;
+    if (status != MESHSYNC_OK) {
+        (void)msy_cstore_copy_forget(store, root, path); /* A stale row is harmless. */
+    }
+    return status;
+}
+
+/* ---- Erasure ---- */
+
+/* Deletes the current copy if it is one of a folder's hidden files, and forgets it. */
+static meshsync_status erase_copy(struct msy_cs_copy *copy)
+{
+    const char *path = (const char *)copy->path.data;
+    meshsync_status status = copies_open(copy);
+    if (msy_cs_copy_matches(copy) &&
+        (strstr(path, "/.meshsync/old/") != NULL || strstr(path, "/.meshsync/new/") != NULL)) {
+        const char *rest = path;
+        const int dir_fd = copies_approach(&rest);
+        if ((dir_fd == -1 || unlinkat(dir_fd, rest, 0) != 0) && errno != ENOENT) {
+            status = msy_cs_status(errno);
+        }
+        copies_close(dir_fd);
+    }
+    return status == MESHSYNC_OK ? msy_cstore_copy_forget(copy->store, &copy->root, path) : status;
+}
+
+/* Removes one pin, and its checkout if it has one. Returns E_NOT_FOUND if there is no pin. */
+static meshsync_status erase_pin(struct msy_cstore *store, const struct msy_content_root *root,
+                                 struct msy_buf *owner)
+{
+    const size_t skip = sizeof COPIES_CHECKOUTS - 1;
+    struct msy_cs_key prefix;
+    struct msy_store_row row = {0};
+    msy_cs_key_content(&prefix, root, MSY_CS_PIN);
+    msy_cs_begin(store);
+    if (msy_cs_next(store, msy_cs_bytes(&prefix), &row)) {
+        copies_set_text(store, row.value, owner);
+    } else {
+        (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
+    }
+    meshsync_status status = msy_cs_end(store);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const char *name = (const char *)owner->data;
+    if (store->dir_fd >= 0 && strncmp(name, COPIES_CHECKOUTS, skip) == 0 &&
+        name[skip + strspn(name + skip, ".")] != '\0' && strchr(name + skip, '/') == NULL) {
+        status = msy_cs_status(msy_cs_remove_tree(store->dir_fd, name));
+        root = NULL;
+    }
+    return status == MESHSYNC_OK ? msy_cstore_unpin(store, root, msy_bytes(name, owner->len - 1))
+                                 : status;
+}
+
+meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    struct msy_cs_copy copy;
+    struct msy_cs_record record;
+    meshsync_status status = store->options.read_only ? MESHSYNC_E_READ_ONLY : MESHSYNC_OK;
+    msy_cs_copy_init(&copy, store, root);
+    while (status == MESHSYNC_OK) {
+        status = copies_next(&copy);
+        if (status == MESHSYNC_OK) {
+            status = erase_copy(&copy);
+        } else if (status == MESHSYNC_E_NOT_FOUND) {
+            status = erase_pin(store, root, &copy.path);
+        }
+    }
+    msy_cs_copy_fini(&copy);
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    const bool is_awaited = record.is.position != 0 || msy_cs_is_held(store, root);
+    record.is.flags = msy_cs_is_stored(&record) && !is_awaited ? 0 : MSY_CS_ERASED;
+    record.is.adds = 0;
+    msy_cs_drop_bytes(store, &record);
+    if (record.is.copies + record.is.stale_copies == 0) { /* Unless added again meanwhile. */
+        msy_cs_drop_lists(store, &record);
+    }
+    msy_cs_dequeue(store, &record);
+    msy_cs_refresh(store, &record);
+    msy_cs_save(store, &record);
+    return msy_cs_end(store);
+}

@@ -1,0 +1,272 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creates, opens and closes a content store. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/file_owner.h"
+#include "content_store/recover.h"
+#include "store/memtable.h"
+#include "system/thread.h"
+
+/* The file "format" versions the index and the data files together. */
+#define OPEN_FORMAT "meshsync contents 1\n"
+/* Address space of the index, beyond twice its size at opening: room for ten million files. */
+#define OPEN_MAP_BYTES (UINT64_C(8) << 30)
+enum {
+    OPEN_READERS_MAX = 16, /* The writer has one snapshot, and other processes need no slot. */
+    OPEN_DIRECT_COUNT = 8  /* A command that adds one file is faster without a journal. */
+};
+
+/* Opens a directory, and first creates it durably if needed. Returns -1 with errno on failure. */
+static int open_child(int parent_fd, const char *name, bool creates)
+{
+    if (creates && mkdirat(parent_fd, name, 0700) == 0) {
+        msy_owner_match_folder(parent_fd, name);
+        if (fsync(parent_fd) != 0 && errno != EINVAL) {
+            return -1;
+        }
+    } else if (creates && errno != EEXIST) {
+        return -1;
+    }
+    return openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+/* Opens an absolute path, and creates its missing directories. */
+static int open_path(char *path, bool creates)
+{
+    char *const end = path + strlen(path);
+    char *cut = end;
+    int fd = open_child(AT_FDCWD, path, false);
+    while (fd < 0 && errno == ENOENT && creates && cut > path) {
+        while (*--cut != '/') {
+        }
+        *cut = '\0';
+        fd = open_child(AT_FDCWD, cut > path ? path : "/", false);
+    }
+    for (; cut < end; cut += strlen(cut)) {
+        *cut = '/';
+        if (fd >= 0 && cut[1] != '\0') {
+            const int child = open_child(fd, cut + 1, true);
+            const int saved = errno;
+            (void)close(fd);
+            errno = saved;
+            fd = child;
+        }
+    }
+    return fd;
+}
+
+/* Checks the format file, or writes it if a crash or a new store left it incomplete. Returns EPROTO
+ * for another format. */
+static int open_format(const struct msy_cstore *store)
+{
+    const meshsync_bytes format = msy_key_name(OPEN_FORMAT);
+    const int flags = store->options.read_only ? O_RDONLY : O_RDWR | O_CREAT;
+    char text[sizeof OPEN_FORMAT] = "";
+    struct msy_cs_file file = {.fd = openat(store->dir_fd, "format", flags | O_CLOEXEC, 0600)};
+    int result = file.fd >= 0 && read(file.fd, text, format.len) >= 0 ? 0 : errno;
+    if (result == 0 && strncmp(text, OPEN_FORMAT, strlen(text)) != 0) {
+        result = EPROTO;
+    } else if (result == 0 && strlen(text) < format.len && !store->options.read_only) {
+        msy_owner_match_folder(store->dir_fd, "format");
+        result = msy_cs_file_write(&file, 0, format);
+        result = result == 0 && fdatasync(file.fd) != 0 ? errno : result;
+    }
+    msy_cs_file_close(&file);
+    return result;
+}
+
+/* Makes the path absolute, since other processes are given paths of files. */
+static int open_set_path(struct msy_cstore *store)
+{
+    struct msy_buf *path = &store->path;
+    const char *given = store->options.path;
+    if (msy_buf_reserve(path, PATH_MAX) != MESHSYNC_OK) {
+        return ENOMEM;
+    }
+    if (given[0] != '/') {
+        if (getcwd((char *)path->data, PATH_MAX) == NULL) {
+            return errno;
+        }
+        path->len = strlen((const char *)path->data);
+        path->data[path->len++] = '/';
+    }
+    if (msy_buf_append(path, given, strlen(given) + 1) != MESHSYNC_OK) {
+        return ENAMETOOLONG;
+    }
+    store->options.path = (const char *)path->data;
+    return 0;
+}
+
+static meshsync_status open_directories(struct msy_cstore *store, meshsync_error *error)
+{
+    const bool creates = !store->options.read_only;
+    int result = open_set_path(store);
+    if (result == 0) {
+        store->dir_fd = open_path((char *)store->path.data, creates);
+        result = store->dir_fd >= 0 ? open_format(store) : errno;
+    }
+    if (result == 0) {
+        store->disk.fd = open_child(store->dir_fd, "data", creates);
+        result = store->disk.fd >= 0 ? 0 : errno;
+    }
+    if (result == 0 && creates) {
+        struct msy_cs_file index = {.fd = open_child(store->dir_fd, "index", true)};
+        result = index.fd >= 0 ? 0 : errno;
+        msy_cs_file_close(&index);
+    }
+    if (result == EPROTO) {
+        return msy_fail(error, MESHSYNC_E_STORE_VERSION,
+                        "content store %.120s has the format of a later release; update meshsync",
+                        store->options.path);
+    }
+    const meshsync_status status = result == ENOENT ? MESHSYNC_E_NOT_FOUND : msy_cs_status(result);
+    return result == 0
+               ? MESHSYNC_OK
+               : msy_fail_errno(error, status, result, "cannot open the content store %.150s",
+                                store->options.path);
+}
+
+static meshsync_status open_lmdb(struct msy_cstore *store, meshsync_error *error)
+{
+    struct stat data = {0};
+    struct msy_buf path;
+    (void)fstatat(store->dir_fd, "index/data.mdb", &data, 0); /* Stays zero if it is missing. */
+    msy_buf_init(&path, store->options.alloc, SIZE_MAX / 2);
+    const size_t start = msy_buf_begin(&path);
+    (void)msy_buf_append(&path, store->options.path, strlen(store->options.path));
+    (void)msy_buf_append(&path, "/index", sizeof "/index");
+    meshsync_status status = msy_cs_explain(store, msy_buf_end(&path, start), error);
+    const struct msy_store_options options = {
+        .alloc = store->options.alloc,
+        .path = (const char *)path.data,
+        .map_bytes = OPEN_MAP_BYTES + ((uint64_t)data.st_size >> 20 << 21),
+        .readers_max = OPEN_READERS_MAX,
+        .direct_count = OPEN_DIRECT_COUNT,
+        .read_only = store->options.read_only,
+    };
+    status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &store->index, error) : status;
+    msy_buf_fini(&path);
+    if (status == MESHSYNC_OK && !options.read_only &&
+        faccessat(store->dir_fd, MSY_CS_REBUILD_NAME, F_OK, 0) == 0 && data.st_size > 0) {
+        return msy_cs_explain(store, MESHSYNC_E_STORE_CORRUPT, error);
+    }
+    return status;
+}
+
+static meshsync_status open_load(struct msy_cstore *store)
+{
+    const uint64_t given = msy_cs_min(store->options.bytes_max, INT64_MAX / 2);
+    store->batch = msy_memtable_new(store->options.alloc);
+    if (store->batch == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_cs_begin(store);
+    const bool is_new = !msy_cs_load_meta(store);
+    meshsync_status status = msy_cs_end(store);
+    if (status == MESHSYNC_OK && !store->options.read_only) {
+        status = msy_cs_recover(store, is_new);
+    }
+    /* The default only grows, so that a store created on a full disk does not stay tiny. */
+    const int64_t spare = msy_cs_disk_spare(&store->disk);
+    const uint64_t half = ((spare > 0 ? (uint64_t)spare : 0) + store->meta.used_bytes) / 2;
+    store->meta.default_bytes_max = msy_cs_max(store->meta.default_bytes_max, half);
+    store->options.bytes_max = given != 0 ? given : store->meta.default_bytes_max;
+    return status;
+}
+
+static meshsync_status open_store(const struct msy_cstore_options *options, bool discards_index,
+                                  struct msy_cstore **out, meshsync_error *error)
+{
+    struct msy_cstore *store = msy_new(options->alloc, sizeof *store);
+    if (store == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory to open the content store");
+    }
+    *store = (struct msy_cstore){.options = *options,
+                                 .dir_fd = -1,
+                                 .disk = {options->disk, -1},
+                                 .sync_lock = PTHREAD_MUTEX_INITIALIZER,
+                                 .lock = PTHREAD_MUTEX_INITIALIZER};
+    store->options.on_damage = NULL; /* The caller does not have the store yet. */
+    msy_buf_init(&store->path, options->alloc, PATH_MAX);
+    msy_buf_init(&store->dirty, options->alloc, SIZE_MAX / 2);
+    msy_buf_init(&store->obsolete, options->alloc, SIZE_MAX / 2);
+    meshsync_status status = MESHSYNC_OK;
+    if (options->disk != NULL) {
+        store->options.path = "in memory";
+        store->index = msy_cs_disk_index(options->disk);
+    } else {
+        status = open_directories(store, error);
+        if (status == MESHSYNC_OK && discards_index) {
+            const int result = msy_cs_remove_tree(store->dir_fd, "index");
+            status = msy_cs_explain(store, msy_cs_status(result), error);
+        }
+        status = status == MESHSYNC_OK ? open_lmdb(store, error) : status;
+    }
+    status = status == MESHSYNC_OK ? msy_cs_explain(store, open_load(store), error) : status;
+    if (status != MESHSYNC_OK) {
+        msy_cstore_abandon(store);
+        return status;
+    }
+    store->options.on_damage = options->on_damage;
+    *out = store;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_cstore_open(const struct msy_cstore_options *options, struct msy_cstore **store,
+                                meshsync_error *error)
+{
+    struct msy_thread_guard guard;
+    *store = NULL;
+    msy_thread_guard_files(&guard);
+    meshsync_status status = open_store(options, false, store, error);
+    if (status == MESHSYNC_E_STORE_CORRUPT && !options->read_only) {
+        status = open_store(options, true, store, error);
+    }
+    msy_thread_unguard(&guard);
+    return status;
+}
+
+void msy_cstore_abandon(struct msy_cstore *store)
+{
+    if (store == NULL) {
+        return;
+    }
+    msy_cs_end_reading(store);
+    if (store->disk.memory == NULL) {
+        msy_store_close(store->index);
+    }
+    if (store->disk.fd >= 0) {
+        (void)close(store->disk.fd);
+    }
+    if (store->dir_fd >= 0) {
+        (void)close(store->dir_fd);
+    }
+    msy_memtable_release(store->batch);
+    msy_buf_fini(&store->path);
+    msy_buf_fini(&store->dirty);
+    msy_buf_fini(&store->obsolete);
+    msy_free(store->options.alloc, store->holds, store->holds_cap * sizeof *store->holds);
+    (void)pthread_mutex_destroy(&store->lock);
+    (void)pthread_mutex_destroy(&store->sync_lock);
+    msy_free(store->options.alloc, store, sizeof *store);
+}
+
+void msy_cstore_close(struct msy_cstore *store)
+{
+    if (store != NULL) {
+        (void)msy_cstore_sync(store, NULL); /* A failure loses no more than a crash would. */
+        msy_cstore_abandon(store);
+    }
+}
+
+meshsync_status msy_cstore_destroy(const char *path, meshsync_error *error)
+{
+    const int result = msy_cs_remove_tree(AT_FDCWD, path);
+    return result == 0 ? MESHSYNC_OK
+                       : msy_fail_errno(error, msy_cs_status(result), result,
+                                        "cannot remove the content store %.150s", path);
+}

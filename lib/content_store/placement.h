@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Where the bytes of a content are: its plain file or pack entry, and its present ranges. These
+ * functions run inside an operation, and the caller saves the record. */
+#ifndef MSY_CONTENT_STORE_PLACEMENT_H
+#define MSY_CONTENT_STORE_PLACEMENT_H
+
+#include "content_store/record.h"
+
+/* Each entry of a pack starts with its root and the root's CRC32C. */
+enum { MSY_CS_ENTRY_HEAD_BYTES = MSY_CS_ROOT_BYTES + 4 };
+
+struct msy_cs_pack {
+    uint64_t bytes, garbage_bytes;
+};
+bool msy_cs_pack_get(struct msy_cstore *store, uint64_t number, struct msy_cs_pack *pack);
+void msy_cs_pack_put(struct msy_cstore *store, uint64_t number, const struct msy_cs_pack *pack);
+/* Returns the size at which a pack is full. */
+uint64_t msy_cs_pack_bytes(const struct msy_cstore *store);
+/* Cuts off what a crash or a failed write left after the last entry of the current pack. */
+void msy_cs_pack_truncate(struct msy_cstore *store);
+/* Returns false if `head` is not the start of an entry. */
+bool msy_cs_entry_decode(const uint8_t head[MSY_CS_ENTRY_HEAD_BYTES],
+                         struct msy_content_root *root);
+
+/* Opens a content's file for writing, and first allocates one if needed. Always close `file`. */
+bool msy_cs_open_for_writing(struct msy_cstore *store, struct msy_cs_record *record,
+                             struct msy_cs_file *file);
+void msy_cs_attach(struct msy_cstore *store, struct msy_cs_record *record, uint64_t file,
+                   uint64_t offset);
+/* Gives up the file or entry, but not the ranges. */
+void msy_cs_detach(struct msy_cstore *store, struct msy_cs_record *record);
+void msy_cs_drop_bytes(struct msy_cstore *store, struct msy_cs_record *record);
+void msy_cs_drop_lists(struct msy_cstore *store, struct msy_cs_record *record);
+
+/* Gets the first stored range that ends after `offset`. */
+bool msy_cs_range_find(struct msy_cstore *store, const struct msy_cs_record *record,
+                       uint64_t offset, struct msy_cstore_range *range);
+/* Marks a range as stored or absent, and returns how many bytes changed. */
+uint64_t msy_cs_range_set(struct msy_cstore *store, struct msy_cs_record *record,
+                          struct msy_cstore_range range, bool is_stored);
+
+#endif

@@ -1,0 +1,494 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads contents from the store's files or from in-place copies, and drops what proves damaged. No
+ * lock is held while bytes are read or hashed. */
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "content_store/copies.h"
+#include "system/thread.h"
+
+enum {
+    READ_CHUNKS_MAX = 16,  /* Hashed together, and still within the processor's cache. */
+    READ_LOOKUPS_MAX = 16, /* Another process repeats a lookup if compaction has moved the bytes. */
+    READ_WRITE_BACK_BYTES = 8 << 20
+};
+
+/* Adjacent bytes to read, with the chunks that they must consist of. */
+struct read_span {
+    uint64_t offset;
+    uint8_t *data;
+    size_t len;
+    size_t count; /* 0 to skip verification. */
+    size_t lengths[READ_CHUNKS_MAX];
+    uint8_t hashes[READ_CHUNKS_MAX][MSY_CONTENT_ID_BYTES];
+    bool is_damaged[READ_CHUNKS_MAX];
+    uint64_t damaged_bytes; /* Accumulates over reads. */
+};
+
+struct msy_cstore_reader {
+    struct msy_cstore *store;
+    struct msy_content_root root;
+    struct msy_cstore_tree tree;
+    struct read_span span;
+    struct msy_buf verified; /* The bytes of `span`, or empty. */
+    uint64_t repeats;        /* How often the span occurs in a row. */
+};
+
+/* Returns EBADMSG if a hash differs. */
+static int read_from(const struct msy_cs_file *file, uint64_t base, struct read_span *span)
+{
+    meshsync_bytes chunks[READ_CHUNKS_MAX];
+    uint8_t hashes[READ_CHUNKS_MAX][MSY_CONTENT_ID_BYTES];
+    int result = msy_cs_file_read(file, base + span->offset, span->data, span->len);
+    if (result != 0 || span->count == 0) {
+        return result == EBADMSG ? EIO : result;
+    }
+    for (size_t i = 0, at = 0; i < span->count; at += span->lengths[i++]) {
+        chunks[i] = msy_bytes(span->data + at, span->lengths[i]);
+    }
+    msy_chunks_hash(chunks, span->count, hashes);
+    for (size_t i = 0; i < span->count; i++) {
+        span->is_damaged[i] = memcmp(hashes[i], span->hashes[i], sizeof hashes[i]) != 0;
+        result = span->is_damaged[i] ? EBADMSG : result;
+    }
+    return result;
+}
+
+static void read_drop_chunks(struct msy_cstore *store, struct msy_cs_record *record,
+                             const struct read_span *span, int result)
+{
+    struct msy_cstore_range range = {.end = span->offset};
+    for (size_t i = 0; i < span->count; i++) {
+        range = (struct msy_cstore_range){range.end, range.end + span->lengths[i]};
+        if (result != EBADMSG || span->is_damaged[i]) {
+            const uint64_t lost = msy_cs_range_set(store, record, range, false);
+            const bool is_plain = !msy_cs_is_pack(record->is.file);
+            record->is.disk_bytes -= is_plain ? msy_cs_min(lost, record->is.disk_bytes) : 0;
+        }
+    }
+    record->is.flags |= MSY_CS_DAMAGED;
+}
+
+/* Drops what could not be read from the place that `seen` names. */
+static meshsync_status read_drop(struct msy_cstore *store, const struct msy_cs_record *seen,
+                                 struct read_span *span, int result)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, &seen->root, &record);
+    if (record.is.file == seen->is.file && record.is.offset == seen->is.offset) {
+        if (result == ENOENT) {
+            msy_cs_drop_bytes(store, &record);
+        } else {
+            read_drop_chunks(store, &record, span, result);
+        }
+        span->damaged_bytes += record.was.stored_bytes - record.is.stored_bytes;
+        msy_cs_requeue(store, &record);
+        msy_cs_save(store, &record);
+    }
+    const meshsync_status status = msy_cs_end(store);
+    span->damaged_bytes += store->options.read_only ? span->len : 0;
+    msy_cs_report_damage(store, &seen->root);
+    return status == MESHSYNC_OK || store->options.read_only ? MESHSYNC_E_NOT_FOUND : status;
+}
+
+/* Opens the store's file if it has the whole range, and sets *result to the errno value. */
+static meshsync_status read_open(struct msy_cstore *store, struct msy_cs_record *record,
+                                 struct msy_cstore_range wanted, struct msy_cs_file *file,
+                                 int *result)
+{
+    const struct msy_content_root root = record->root;
+    struct msy_cstore_range range;
+    meshsync_status status = MESHSYNC_OK;
+    *file = (struct msy_cs_file){.fd = -1};
+    *result = ENOENT;
+    for (int i = 0; i < READ_LOOKUPS_MAX && status == MESHSYNC_OK && *result == ENOENT; i++) {
+        msy_cs_begin(store);
+        msy_cs_load(store, &root, record);
+        if (msy_cs_range_find(store, record, wanted.first, &range) && range.first <= wanted.first &&
+            range.end >= wanted.end) {
+            *result = msy_cs_file_open(&store->disk, record->is.file, MSY_CS_READ, file);
+        } else {
+            (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
+        }
+        status = msy_cs_end(store);
+    }
+    return status;
+}
+
+static meshsync_status read_copies(struct msy_cstore *store, const struct msy_content_root *root,
+                                   struct read_span *span)
+{
+    struct msy_cs_copy copy;
+    msy_cs_copy_init(&copy, store, root);
+    meshsync_status status = msy_cs_copy_open_next(&copy);
+    while (status == MESHSYNC_OK) {
+        const struct msy_cs_file file = {.fd = copy.fd};
+        const int result = read_from(&file, 0, span);
+        const bool matches = msy_cs_copy_matches(&copy);
+        if (result == 0 && matches) {
+            break;
+        }
+        const bool is_damaged = matches && result == EBADMSG;
+        span->damaged_bytes += is_damaged ? span->len : 0;
+        status = msy_cs_copy_mark(&copy, is_damaged ? MSY_CS_COPY_FORGOTTEN : MSY_CS_COPY_STALE);
+        status = status == MESHSYNC_OK ? msy_cs_copy_open_next(&copy) : status;
+    }
+    msy_cs_copy_fini(&copy);
+    return status;
+}
+
+/* Reads a span from the first source that has it intact. */
+static meshsync_status read_span(struct msy_cstore *store, const struct msy_content_root *root,
+                                 struct read_span *span)
+{
+    const struct msy_cstore_range range = {span->offset, span->offset + span->len};
+    struct msy_cs_record record = {.root = *root};
+    struct msy_cs_file file;
+    int result;
+    meshsync_status status = read_open(store, &record, range, &file, &result);
+    if (status == MESHSYNC_OK) {
+        result = result == 0 ? read_from(&file, record.is.offset, span) : result;
+        const bool is_damage = result == EBADMSG || result == ENODATA || result == EIO;
+        status = result == ENOENT || (is_damage && span->count > 0)
+                     ? read_drop(store, &record, span, result)
+                     : msy_cs_status(result);
+    }
+    msy_cs_file_close(&file);
+    return status == MESHSYNC_E_NOT_FOUND && record.is.copies + record.is.stale_copies > 0
+               ? read_copies(store, root, span)
+               : status;
+}
+
+meshsync_status msy_cstore_read_raw(struct msy_cstore *store, const struct msy_content_root *root,
+                                    uint64_t offset, void *buffer, size_t len)
+{
+    struct read_span span = {.offset = offset, .data = buffer, .len = len};
+    if (offset > root->size || len > root->size - offset) {
+        return MESHSYNC_E_INVALID;
+    }
+    meshsync_status status = len > 0 ? read_span(store, root, &span) : MESHSYNC_OK;
+    if (status == MESHSYNC_E_IO) { /* Only verification knows which chunks to drop. */
+        const struct msy_cstore_range range = {offset, offset + len};
+        status = msy_cstore_verify(store, root, &range, NULL);
+        status = status == MESHSYNC_OK ? read_span(store, root, &span) : status;
+    }
+    return status;
+}
+
+/* ---- Verified reading ---- */
+
+meshsync_status msy_cstore_reader_new(struct msy_cstore *store, const struct msy_content_root *root,
+                                      struct msy_cstore_reader **out)
+{
+    struct msy_cstore_reader *reader = msy_new(store->options.alloc, sizeof *reader);
+    *out = NULL;
+    if (reader == NULL || msy_cstore_hold(store, root) != MESHSYNC_OK) {
+        msy_free(store->options.alloc, reader, sizeof *reader);
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    reader->store = store;
+    reader->root = *root;
+    msy_cstore_tree_init(&reader->tree, store, root);
+    msy_buf_init(&reader->verified, store->options.alloc,
+                 (size_t)READ_CHUNKS_MAX * MSY_CHUNK_BYTES_MAX);
+    *out = reader;
+    return MESHSYNC_OK;
+}
+
+void msy_cstore_reader_free(struct msy_cstore_reader *reader)
+{
+    if (reader != NULL) {
+        msy_cstore_release(reader->store, &reader->root);
+        msy_tree_cursor_fini(&reader->tree.cursor);
+        msy_buf_fini(&reader->verified);
+        msy_free(reader->store->options.alloc, reader, sizeof *reader);
+    }
+}
+
+/* Chooses the first chunks that overlap a range. A repeated chunk is a span of its own. */
+static meshsync_status read_plan(struct msy_cstore_reader *reader, uint64_t offset, uint64_t end)
+{
+    struct read_span *span = &reader->span;
+    msy_buf_reset(&reader->verified);
+    span->count = 0;
+    span->len = 0;
+    reader->repeats = 1;
+    while (offset < end && span->count < READ_CHUNKS_MAX && reader->repeats == 1) {
+        struct msy_tree_item item;
+        meshsync_status status = msy_tree_find(&reader->tree.cursor, offset, 0, &item);
+        if (status == MESHSYNC_OK && item.root.size > MSY_CHUNK_BYTES_MAX) {
+            status = MESHSYNC_E_NOT_FOUND; /* The reference is false. */
+        }
+        if (status != MESHSYNC_OK || (span->count > 0 && item.repeats > 1)) {
+            return span->count > 0 ? MESHSYNC_OK : status;
+        }
+        span->offset = span->count == 0 ? item.offset : span->offset;
+        memcpy(span->hashes[span->count], item.root.id, sizeof item.root.id);
+        span->lengths[span->count++] = item.root.size;
+        span->len += item.root.size;
+        reader->repeats = item.repeats;
+        offset = span->offset + span->len;
+    }
+    return MESHSYNC_OK;
+}
+
+/* Fills reader->verified with the first chunks that overlap a range. */
+static meshsync_status read_load(struct msy_cstore_reader *reader, uint64_t offset, uint64_t end)
+{
+    struct read_span *span = &reader->span;
+    meshsync_status status = read_plan(reader, offset, end);
+    status = status == MESHSYNC_OK ? msy_buf_reserve(&reader->verified, span->len) : status;
+    if (status == MESHSYNC_OK) {
+        span->data = reader->verified.data;
+        status = read_span(reader->store, &reader->root, span);
+    }
+    if (status == MESHSYNC_E_NOT_FOUND && span->count > 1) { /* The first chunk may be here. */
+        span->count = 1;
+        span->len = span->lengths[0];
+        status = read_span(reader->store, &reader->root, span);
+    }
+    reader->verified.len = status == MESHSYNC_OK ? span->len : 0;
+    return status;
+}
+
+meshsync_status msy_cstore_read(struct msy_cstore_reader *reader, uint64_t offset, void *buffer,
+                                size_t len, size_t *got)
+{
+    const uint64_t size = reader->root.size;
+    const uint64_t end = offset < size ? offset + msy_cs_min(len, size - offset) : 0;
+    const struct msy_buf *verified = &reader->verified;
+    *got = 0;
+    while (offset < end) {
+        const uint64_t distance = offset - reader->span.offset; /* Wraps if before the span. */
+        if (verified->len == 0 || distance >= verified->len * reader->repeats) {
+            /* A sequential reader gets enough chunks for vectorized hashing. */
+            const bool follows = verified->len > 0 && distance == verified->len;
+            const uint64_t ahead = follows ? offset + 2 * verified->len : 0;
+            const meshsync_status status = read_load(reader, offset, msy_cs_max(end, ahead));
+            if (status != MESHSYNC_OK) {
+                return status;
+            }
+            continue;
+        }
+        const size_t skip = distance % verified->len;
+        const size_t count = msy_cs_min(verified->len - skip, end - offset);
+        memcpy((uint8_t *)buffer + *got, verified->data + skip, count);
+        *got += count;
+        offset += count;
+    }
+    return MESHSYNC_OK;
+}
+
+/* Opens a file that holds `range` at its own offset, and returns its descriptor or -1. */
+static int read_open_whole(struct msy_cstore_reader *reader, struct msy_cstore_range range)
+{
+    struct msy_cs_record record = {.root = reader->root};
+    struct msy_cs_file file;
+    struct msy_cs_copy copy;
+    int result;
+    if (reader->root.size <= MSY_CSTORE_PACKED_BYTES_MAX) {
+        return -1;
+    }
+    if (read_open(reader->store, &record, range, &file, &result) == MESHSYNC_E_NOT_FOUND) {
+        msy_cs_copy_init(&copy, reader->store, &reader->root);
+        if (msy_cs_copy_open_next(&copy) == MESHSYNC_OK) {
+            file.fd = copy.fd;
+            copy.fd = -1;
+        }
+        msy_cs_copy_fini(&copy);
+    }
+    return file.fd;
+}
+
+/* Returns how many repetitions of the loaded span need no further check: itself, and those that are
+ * holes in the file. */
+static uint64_t read_checked_repeats(struct msy_cstore_reader *reader)
+{
+    const struct read_span *span = &reader->span;
+    struct msy_cstore_stamp stamp;
+    if (reader->repeats == 1 || !msy_cs_is_zero(msy_buf_bytes(&reader->verified))) {
+        return 1;
+    }
+    const uint64_t end = span->offset + span->len;
+    struct msy_cs_file file = {
+        .fd = read_open_whole(reader, (struct msy_cstore_range){span->offset, end})};
+    uint64_t data = end;
+    if (file.fd >= 0 && msy_cs_stamp(file.fd, &stamp)) {
+        const off_t found = lseek(file.fd, (off_t)end, SEEK_DATA);
+        data = found >= 0 ? (uint64_t)found : msy_cs_max(end, errno == ENXIO ? stamp.size : 0);
+    }
+    msy_cs_file_close(&file);
+    return msy_cs_min(reader->repeats, (data - span->offset) / span->len);
+}
+
+static meshsync_status read_verify(struct msy_cstore_reader *reader, struct msy_cstore_range range)
+{
+    struct read_span *span = &reader->span;
+    while (range.first < range.end) {
+        struct msy_cstore_range present;
+        meshsync_status status =
+            msy_cstore_present(reader->store, &reader->root, range.first, &present);
+        if (status != MESHSYNC_OK || present.first >= range.end) {
+            return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+        }
+        const uint64_t damaged = span->damaged_bytes;
+        status = read_load(reader, msy_cs_max(range.first, present.first),
+                           msy_cs_min(range.end, present.end));
+        if (status != MESHSYNC_OK && (status != MESHSYNC_E_NOT_FOUND || span->count == 0)) {
+            return status;
+        }
+        if (status != MESHSYNC_OK && damaged == span->damaged_bytes) { /* A user's file changed. */
+            span->damaged_bytes += span->len;
+        }
+        range.first =
+            span->offset + span->len * (status == MESHSYNC_OK ? read_checked_repeats(reader) : 1);
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_cstore_verify(struct msy_cstore *store, const struct msy_content_root *root,
+                                  const struct msy_cstore_range *range, uint64_t *damaged_bytes)
+{
+    struct msy_cstore_reader *reader;
+    const struct msy_cstore_range all = {0, root->size};
+    meshsync_status status = msy_cstore_reader_new(store, root, &reader);
+    status = status == MESHSYNC_OK ? read_verify(reader, range != NULL ? *range : all) : status;
+    if (damaged_bytes != NULL) {
+        *damaged_bytes = reader != NULL ? msy_cs_min(reader->span.damaged_bytes, root->size) : 0;
+    }
+    msy_cstore_reader_free(reader);
+    return status;
+}
+
+/* ---- Saving ---- */
+
+struct read_saving {
+    struct msy_cstore_reader *reader;
+    struct msy_cs_file out;
+    bool has_holes; /* The output is an empty regular file. */
+    bool is_clone;  /* It shares the blocks of the source, which only needs verifying. */
+    int result;     /* The errno value of a failed write. */
+};
+
+static int save_stream(int fd, meshsync_bytes bytes)
+{
+    for (size_t done = 0; done < bytes.len;) {
+        const ssize_t put = write(fd, bytes.data + done, bytes.len - done);
+        if (put < 0 && errno != EINTR) {
+            return errno;
+        }
+        done += put > 0 ? (size_t)put : 0;
+    }
+    return 0;
+}
+
+/* Saves the span at *offset, and advances. */
+static meshsync_status save_step(struct read_saving *saving, uint64_t *offset)
+{
+    struct msy_cstore_reader *reader = saving->reader;
+    const meshsync_status status = read_load(reader, *offset, reader->root.size);
+    const meshsync_bytes bytes = msy_buf_bytes(&reader->verified);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (saving->is_clone) {
+        *offset += bytes.len * read_checked_repeats(reader);
+    } else if (saving->has_holes && msy_cs_is_zero(bytes)) {
+        *offset += bytes.len * reader->repeats;
+        if (lseek(saving->out.fd, (off_t)*offset, SEEK_SET) < 0) {
+            saving->result = EFBIG;
+        } else {
+            saving->result = msy_cs_file_resize(&saving->out, *offset);
+        }
+    } else {
+        saving->result = save_stream(saving->out.fd, bytes);
+        *offset += bytes.len;
+        if (saving->has_holes && *offset % READ_WRITE_BACK_BYTES < bytes.len) {
+            msy_cs_file_write_back(&saving->out);
+        }
+    }
+    return msy_cs_status(saving->result);
+}
+
+static meshsync_status save_all(struct read_saving *saving,
+                                const struct msy_cstore_progress *progress)
+{
+    const uint64_t size = saving->reader->root.size;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint64_t offset = 0; offset < size && status == MESHSYNC_OK;) {
+        status = save_step(saving, &offset);
+        if (status == MESHSYNC_OK && progress != NULL && progress->report != NULL) {
+            status = progress->report(progress->user, offset, size);
+        }
+    }
+    return status;
+}
+
+static meshsync_status save_run(struct read_saving *saving,
+                                const struct msy_cstore_progress *progress)
+{
+    struct msy_cstore_reader *reader = saving->reader;
+    const struct msy_cstore_range all = {0, reader->root.size};
+    const int fd = saving->out.fd;
+    struct msy_cstore_stamp before = {0};
+    struct msy_cstore_stamp after = {0};
+    saving->has_holes =
+        all.end > MSY_CHUNK_BYTES_MAX && msy_cs_stamp(fd, &before) && before.size == 0;
+    struct msy_cs_file source = {.fd = saving->has_holes ? read_open_whole(reader, all) : -1};
+    saving->is_clone = source.fd >= 0 && msy_cs_stamp(source.fd, &before) &&
+                       before.size == all.end && msy_cs_reflink(source.fd, fd);
+    meshsync_status status = save_all(saving, progress);
+    if (status == MESHSYNC_OK && saving->is_clone) {
+        if (reader->span.damaged_bytes == 0 && msy_cs_stamp(source.fd, &after) &&
+            memcmp(&before, &after, sizeof after) == 0) {
+            (void)lseek(fd, 0, SEEK_END); /* As after writing. */
+        } else { /* Another copy than the cloned one passed verification. */
+            saving->is_clone = false;
+            saving->result = msy_cs_file_resize(&saving->out, 0);
+            status = saving->result == 0 ? save_all(saving, progress) : MESHSYNC_E_IO;
+        }
+    }
+    msy_cs_file_close(&source);
+    return status;
+}
+
+meshsync_status msy_cstore_save(struct msy_cstore *store, const struct msy_content_root *root,
+                                int fd, const struct msy_cstore_progress *progress,
+                                meshsync_error *error)
+{
+    struct read_saving saving = {.out = {.fd = fd}};
+    struct msy_thread_guard guard;
+    msy_thread_guard_files(&guard);
+    meshsync_status status = msy_cstore_reader_new(store, root, &saving.reader);
+    status = status == MESHSYNC_OK ? save_run(&saving, progress) : status;
+    msy_cstore_reader_free(saving.reader);
+    msy_thread_unguard(&guard);
+    if (saving.result != 0) {
+        return msy_fail_errno(error,
+                              status == MESHSYNC_E_STORE_FULL ? MESHSYNC_E_DISK_FULL : status,
+                              saving.result, "cannot write the file");
+    }
+    return msy_cs_explain(store, status, error);
+}
+
+meshsync_status msy_cstore_path(struct msy_cstore *store, const struct msy_content_root *root,
+                                struct msy_buf *path)
+{
+    struct msy_cs_record record;
+    char name[MSY_CS_NAME_BYTES];
+    msy_cs_begin(store);
+    msy_cs_load(store, root, &record);
+    if (msy_cs_is_stored(&record) && !msy_cs_is_pack(record.is.file) && store->dir_fd >= 0) {
+        msy_cs_file_name(record.is.file, name);
+        const size_t start = msy_buf_begin(path);
+        (void)msy_buf_append(path, store->options.path, strlen(store->options.path));
+        (void)msy_buf_append(path, "/data/", strlen("/data/"));
+        (void)msy_buf_append(path, name, strlen(name) + 1);
+        (void)msy_cs_check(store, msy_buf_end(path, start));
+    } else {
+        (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
+    }
+    return msy_cs_end(store);
+}

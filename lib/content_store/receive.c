@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Stores the list nodes and chunks that a transfer has verified. */
+#include "content_store/budget.h"
+
+/* The disk starts writing after this many bytes, while the transfer continues. */
+enum { RECEIVE_WRITE_BACK_BYTES = 4 << 20 };
+
+static meshsync_bytes receive_list_key(const struct msy_cs_record *record, const uint8_t *hash,
+                                       struct msy_cs_key *key)
+{
+    msy_cs_key_numbered(key, MSY_CS_LISTS, record->is.lists);
+    msy_cs_key_add(key, hash, MSY_CONTENT_ID_BYTES);
+    return msy_cs_bytes(key);
+}
+
+meshsync_status msy_cstore_list_get(struct msy_cstore *store, const struct msy_content_root *root,
+                                    const uint8_t hash[MSY_CONTENT_ID_BYTES], struct msy_buf *node)
+{
+    struct msy_cs_record record;
+    struct msy_cs_key key;
+    meshsync_bytes found;
+    msy_cs_begin(store);
+    msy_cs_load(store, root, &record);
+    (void)msy_cs_check(store, msy_cs_get(store, receive_list_key(&record, hash, &key), &found)
+                                  ? msy_buf_append(node, found.data, found.len)
+                                  : MESHSYNC_E_NOT_FOUND);
+    return msy_cs_end(store);
+}
+
+static meshsync_status receive_load_node(void *user, const uint8_t hash[MSY_CONTENT_ID_BYTES],
+                                         struct msy_buf *node)
+{
+    struct msy_cstore_tree *tree = user;
+    return msy_cstore_list_get(tree->store, &tree->cursor.root, hash, node);
+}
+
+void msy_cstore_tree_init(struct msy_cstore_tree *tree, struct msy_cstore *store,
+                          const struct msy_content_root *root)
+{
+    msy_tree_cursor_init(&tree->cursor, store->options.alloc, root);
+    tree->cursor.load = receive_load_node;
+    tree->cursor.user = tree;
+    tree->store = store;
+}
+
+/* Makes room for more of a content without evicting that content. */
+static void receive_make_room(struct msy_cstore *store, struct msy_cs_record *record,
+                              uint64_t bytes)
+{
+    const struct msy_content_root root = record->root;
+    if (bytes > 0) {
+        const bool is_held = msy_cs_hold(store, &root);
+        if (msy_cs_make_room(store, bytes)) {
+            msy_cs_load(store, &root, record);
+        }
+        if (is_held) {
+            msy_cs_release(store, &root);
+        }
+    }
+    if ((record->is.flags & MSY_CS_ERASED) != 0) {
+        (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
+    }
+}
+
+meshsync_status msy_cstore_list_put(struct msy_cstore *store, const struct msy_content_root *root,
+                                    const uint8_t hash[MSY_CONTENT_ID_BYTES], meshsync_bytes node)
+{
+    struct msy_cs_record record;
+    struct msy_cs_key key;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    receive_make_room(store, &record, node.len);
+    if (record.is.lists == 0) {
+        record.is.lists = ++store->meta.counter;
+        msy_cs_refresh(store, &record);
+    }
+    if (!msy_cs_get(store, receive_list_key(&record, hash, &key), NULL)) {
+        msy_cs_put(store, msy_cs_bytes(&key), node);
+        record.is.list_bytes += node.len;
+    }
+    msy_cs_save(store, &record);
+    return msy_cs_end(store);
+}
+
+/* Fills a range with repetitions of `chunks`, or with a hole if that is empty. */
+static void receive_fill(struct msy_cstore *store, struct msy_cs_record *record,
+                         struct msy_cstore_range range, meshsync_bytes chunks)
+{
+    struct msy_cs_file file;
+    const uint64_t unsynced = store->unsynced_bytes;
+    const bool is_plain =
+        msy_cs_open_for_writing(store, record, &file) && !msy_cs_is_pack(file.number);
+    if (is_plain && (record->is.flags & MSY_CS_DAMAGED) != 0 &&
+        msy_cs_check_errno(store, msy_cs_file_resize(&file, record->root.size)) &&
+        chunks.len == 0) {
+        (void)msy_cs_check_errno(store, msy_cs_file_zero(&file, range));
+    }
+    for (uint64_t at = range.first; chunks.len > 0 && at < range.end && msy_cs_ok(store);
+         at += chunks.len) {
+        (void)msy_cs_check_errno(store, msy_cs_file_write(&file, record->is.offset + at, chunks));
+        store->unsynced_bytes += chunks.len;
+    }
+    const uint64_t gained = msy_cs_range_set(store, record, range, true);
+    record->is.disk_bytes += is_plain && chunks.len > 0 ? gained : 0;
+    const bool seals = is_plain && msy_cs_ok(store) && msy_cs_is_stored(record);
+    if (seals) {
+        msy_cs_file_seal(&file);
+        msy_cs_refresh(store, record);
+    }
+    if (seals ||
+        unsynced / RECEIVE_WRITE_BACK_BYTES != store->unsynced_bytes / RECEIVE_WRITE_BACK_BYTES) {
+        msy_cs_file_write_back(&file);
+    }
+    msy_cs_file_close(&file);
+    msy_cs_save(store, record);
+}
+
+static meshsync_status receive_range(struct msy_cstore *store, const struct msy_content_root *root,
+                                     struct msy_cstore_range range, meshsync_bytes chunks,
+                                     bool *is_complete)
+{
+    struct msy_cs_record record;
+    struct msy_cstore_range stored;
+    uint64_t bytes = chunks.len > 0 ? range.end - range.first : 0;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    if (root->size <= MSY_CSTORE_PACKED_BYTES_MAX) {
+        bytes = record.is.file == 0 ? MSY_CS_ENTRY_HEAD_BYTES + root->size : 0;
+    }
+    if (record.is.copies == 0 && (!msy_cs_range_find(store, &record, range.first, &stored) ||
+                                  stored.first > range.first || stored.end < range.end)) {
+        receive_make_room(store, &record, bytes);
+        if (root->levels > 0 && record.is.lists == 0) { /* Evicted, so it could not be read. */
+            (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
+        }
+        receive_fill(store, &record, range, chunks);
+    }
+    if (is_complete != NULL) {
+        *is_complete = msy_cs_ok(store) && msy_cs_is_complete(&record);
+    }
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_write(struct msy_cstore *store, const struct msy_content_root *root,
+                                 uint64_t offset, meshsync_bytes chunks, uint64_t repeats,
+                                 bool *is_complete)
+{
+    if (root->size <= MSY_CONTENT_INLINE_BYTES_MAX || root->size > MSY_CONTENT_BYTES_MAX ||
+        chunks.len == 0 || offset > root->size || repeats == 0 ||
+        repeats > (root->size - offset) / chunks.len) {
+        return MESHSYNC_E_INVALID;
+    }
+    const uint64_t end = offset + repeats * chunks.len;
+    /* A long run is written in steps, so that the lock is released and the batch synced. */
+    uint64_t step = (RECEIVE_WRITE_BACK_BYTES / chunks.len + 1) * chunks.len;
+    if (root->size > MSY_CSTORE_PACKED_BYTES_MAX && msy_cs_is_zero(chunks)) {
+        chunks.len = 0;
+        step = end - offset;
+    }
+    meshsync_status status = MESHSYNC_OK;
+    for (; offset < end && status == MESHSYNC_OK; offset += step) {
+        const struct msy_cstore_range range = {offset, msy_cs_min(offset + step, end)};
+        status = receive_range(store, root, range, chunks, is_complete);
+    }
+    return status;
+}
+
+meshsync_status msy_cstore_present(struct msy_cstore *store, const struct msy_content_root *root,
+                                   uint64_t offset, struct msy_cstore_range *range)
+{
+    struct msy_cs_record record;
+    msy_cs_begin(store);
+    msy_cs_load(store, root, &record);
+    if (record.is.copies > 0 && offset < root->size) {
+        *range = (struct msy_cstore_range){0, root->size};
+    } else if (!msy_cs_range_find(store, &record, offset, range)) {
+        (void)msy_cs_check(store, MESHSYNC_E_END);
+    }
+    return msy_cs_end(store);
+}

@@ -1,0 +1,451 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Records of contents, with their flags, holds, pins and places in the fetch queue. */
+#include "content_store/record.h"
+
+#include "base/dynamic_array.h"
+
+enum { RECORD_REFETCH_PRIORITY = 2 };
+/* Reads that are further apart than this show that a cache entry is worth keeping. */
+enum { RECORD_REREAD_MS = 60 * 1000 };
+
+void msy_cs_load(struct msy_cstore *store, const struct msy_content_root *root,
+                 struct msy_cs_record *record)
+{
+    struct msy_cs_key key;
+    msy_cs_key_content(&key, root, MSY_CS_RECORD);
+    (void)msy_cs_get_numbers(store, msy_cs_bytes(&key), &record->is, sizeof record->is);
+    record->root = *root;
+    record->was = record->is;
+}
+
+static enum msy_cs_tier record_tier(const struct msy_cs_fields *fields)
+{
+    const uint64_t transient = MSY_CS_TRANSIENT | MSY_CS_WAS_READ;
+    if (fields->file == 0 || fields->pins > 0 || fields->position != 0) {
+        return MSY_CS_TIERS;
+    }
+    if ((fields->flags & MSY_CSTORE_KEEP) != 0) {
+        return (fields->flags & MSY_CSTORE_EXPENDABLE) != 0 ? MSY_CS_TIER_REPLACED : MSY_CS_TIERS;
+    }
+    return (fields->flags & transient) == transient ? MSY_CS_TIER_TRANSIENT : MSY_CS_TIER_CACHE;
+}
+
+/* Adds a record to the totals, or subtracts it if `sign` is -1 modulo 2^64. */
+static void record_count(struct msy_cs_meta *meta, const struct msy_cs_fields *fields,
+                         uint64_t size, uint64_t sign)
+{
+    const bool is_kept = (fields->flags & MSY_CSTORE_KEEP) != 0;
+    const uint64_t disk_bytes = sign * fields->disk_bytes;
+    if ((fields->file != 0 && fields->stored_bytes == size) || fields->copies > 0) {
+        meta->complete_count += sign;
+        meta->complete_bytes += sign * size;
+    }
+    if (fields->position != 0) {
+        const uint64_t lacking = sign * (size - fields->stored_bytes);
+        meta->queued_count += sign;
+        meta->queued_bytes += lacking;
+        meta->missing_count += is_kept ? sign : 0;
+        meta->missing_bytes += is_kept ? lacking : 0;
+    }
+    if (!is_kept && fields->pins == 0) {
+        meta->cached_bytes += disk_bytes;
+        meta->unread_bytes += (fields->flags & MSY_CS_WAS_READ) == 0 ? disk_bytes : 0;
+    }
+    meta->evictable_bytes += record_tier(fields) != MSY_CS_TIERS ? disk_bytes : 0;
+    meta->used_bytes += disk_bytes + sign * fields->list_bytes;
+}
+
+static bool record_eviction_key(const struct msy_cs_fields *fields, struct msy_cs_key *key)
+{
+    const uint8_t tier = (uint8_t)record_tier(fields);
+    msy_cs_key_init(key, MSY_CS_EVICTION);
+    msy_cs_key_add(key, &tier, 1);
+    msy_cs_key_add_number(key, fields->recency);
+    return tier != MSY_CS_TIERS;
+}
+
+void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
+{
+    const struct msy_cs_fields *is = &record->is;
+    struct msy_cs_key key;
+    if (msy_cs_is_complete(record)) {
+        msy_cs_dequeue(store, record);
+    }
+    if (memcmp(is, &record->was, sizeof *is) == 0) {
+        return;
+    }
+    if (record_tier(is) != record_tier(&record->was) || is->recency != record->was.recency) {
+        uint8_t root[MSY_CS_ROOT_BYTES];
+        msy_cs_root_encode(&record->root, root);
+        if (record_eviction_key(&record->was, &key)) {
+            msy_cs_delete(store, msy_cs_bytes(&key));
+        }
+        if (record_eviction_key(is, &key)) {
+            msy_cs_put(store, msy_cs_bytes(&key), msy_bytes(root, sizeof root));
+        }
+    }
+    record_count(&store->meta, &record->was, record->root.size, UINT64_MAX);
+    record_count(&store->meta, is, record->root.size, 1);
+    msy_cs_key_content(&key, &record->root, MSY_CS_RECORD);
+    if ((is->flags | is->file | is->lists | is->position | is->uses | is->pins | is->copies |
+         is->stale_copies) == 0) {
+        msy_cs_delete(store, msy_cs_bytes(&key));
+    } else {
+        msy_cs_put_numbers(store, msy_cs_bytes(&key), is, sizeof *is);
+    }
+    record->was = *is;
+}
+
+void msy_cs_refresh(struct msy_cstore *store, struct msy_cs_record *record)
+{
+    record->is.recency = ++store->meta.counter;
+    record->is.touched_ms = msy_cs_now(store);
+}
+
+bool msy_cs_is_new(const struct msy_cstore *store, const struct msy_cs_record *record)
+{
+    return record->is.adds > 0 &&
+           msy_cs_now(store) < record->is.added_ms + MSY_CSTORE_ADDED_SAFE_MS;
+}
+
+/* ---- Holds and pins ---- */
+
+static int record_order_holds(const void *item, const void *key)
+{
+    return memcmp(((const struct msy_cs_hold *)item)->root, key, MSY_CS_ROOT_BYTES);
+}
+
+static bool record_find_hold(const struct msy_cstore *store, const struct msy_content_root *root,
+                             uint32_t *at)
+{
+    uint8_t key[MSY_CS_ROOT_BYTES];
+    msy_cs_root_encode(root, key);
+    return msy_array_find(store->holds, store->holds_count, sizeof *store->holds, key,
+                          record_order_holds, at);
+}
+
+bool msy_cs_is_held(const struct msy_cstore *store, const struct msy_content_root *root)
+{
+    uint32_t at;
+    return record_find_hold(store, root, &at);
+}
+
+bool msy_cs_hold(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    uint32_t at;
+    if (record_find_hold(store, root, &at)) {
+        store->holds[at].count++;
+    } else if (msy_array_grow(store->options.alloc, &store->holds, &store->holds_cap,
+                              store->holds_count + 1, sizeof *store->holds)) {
+        msy_array_open_gap(store->holds, store->holds_count++, at, sizeof *store->holds);
+        msy_cs_root_encode(root, store->holds[at].root);
+        store->holds[at].count = 1;
+    } else {
+        return msy_cs_check(store, MESHSYNC_E_NO_MEMORY);
+    }
+    return true;
+}
+
+void msy_cs_release(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    uint32_t at;
+    if (record_find_hold(store, root, &at) && --store->holds[at].count == 0) {
+        msy_array_close_gap(store->holds, store->holds_count--, at, sizeof *store->holds);
+    }
+}
+
+meshsync_status msy_cstore_hold(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    msy_cs_begin(store);
+    (void)msy_cs_hold(store, root);
+    return msy_cs_end(store);
+}
+
+void msy_cstore_release(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    msy_cs_begin(store);
+    msy_cs_release(store, root);
+    (void)msy_cs_end(store);
+}
+
+static meshsync_status record_set_pin(struct msy_cstore *store, const struct msy_content_root *root,
+                                      meshsync_bytes owner, bool pins)
+{
+    struct msy_cs_record record;
+    struct msy_cs_key by_content;
+    struct msy_cs_key by_owner;
+    msy_cs_key_content(&by_content, root, MSY_CS_PIN);
+    msy_cs_key_add_hash(&by_content, owner);
+    msy_cs_key_init(&by_owner, MSY_CS_OWNERS);
+    msy_cs_key_add_hash(&by_owner, owner);
+    msy_cs_key_add_root(&by_owner, root);
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    const bool exists = msy_cs_get(store, msy_cs_bytes(&by_owner), NULL);
+    if (pins && !exists) {
+        msy_cs_put(store, msy_cs_bytes(&by_content), owner);
+        msy_cs_put(store, msy_cs_bytes(&by_owner), msy_bytes(NULL, 0));
+        record.is.pins++;
+    } else if (!pins && exists) {
+        msy_cs_delete(store, msy_cs_bytes(&by_content));
+        msy_cs_delete(store, msy_cs_bytes(&by_owner));
+        record.is.pins--;
+    }
+    msy_cs_save(store, &record);
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_pin(struct msy_cstore *store, const struct msy_content_root *root,
+                               meshsync_bytes owner)
+{
+    return record_set_pin(store, root, owner, true);
+}
+
+meshsync_status msy_cstore_unpin(struct msy_cstore *store, const struct msy_content_root *root,
+                                 meshsync_bytes owner)
+{
+    if (root != NULL) {
+        return record_set_pin(store, root, owner, false);
+    }
+    struct msy_content_root pinned = {0};
+    struct msy_cs_key prefix;
+    meshsync_status status = MESHSYNC_OK;
+    msy_cs_key_init(&prefix, MSY_CS_OWNERS);
+    msy_cs_key_add_hash(&prefix, owner);
+    while (status == MESHSYNC_OK) {
+        struct msy_cs_key after = prefix;
+        msy_cs_key_add_root(&after, &pinned);
+        struct msy_store_row row = {.key = msy_cs_bytes(&after)};
+        msy_cs_begin(store);
+        if (!msy_cs_next(store, msy_cs_bytes(&prefix), &row)) {
+            return msy_cs_end(store);
+        }
+        msy_cs_tail_root(store, row.key, &pinned);
+        status = msy_cs_end(store);
+        status = status == MESHSYNC_OK ? record_set_pin(store, &pinned, owner, false) : status;
+    }
+    return status;
+}
+
+/* ---- State ---- */
+
+static void record_describe(const struct msy_cstore *store, const struct msy_cs_record *record,
+                            struct msy_cstore_info *info)
+{
+    const struct msy_cs_fields *is = &record->is;
+    *info = (struct msy_cstore_info){
+        .root = record->root,
+        .present_bytes = is->copies > 0 ? record->root.size : is->stored_bytes,
+        .disk_bytes = is->disk_bytes,
+        .added_ms = is->adds > 0 ? is->added_ms : 0,
+        .touched_ms = is->touched_ms,
+        .flags = (uint32_t)is->flags & MSY_CS_PUBLIC_FLAGS,
+        .priority = (uint8_t)is->priority,
+        .is_complete = msy_cs_is_complete(record),
+        .is_stored = msy_cs_is_stored(record),
+        .has_copies = is->copies + is->stale_copies > 0,
+        .is_used = is->uses > 0,
+        .is_live = is->live_uses > 0,
+        .is_queued = is->position != 0,
+        .is_pinned = is->pins > 0,
+        .is_held = msy_cs_is_held(store, &record->root),
+        .was_read = (is->flags & MSY_CS_WAS_READ) != 0,
+    };
+}
+
+meshsync_status msy_cstore_info(struct msy_cstore *store, const struct msy_content_root *root,
+                                struct msy_cstore_info *info)
+{
+    struct msy_cs_record record;
+    msy_cs_begin(store);
+    msy_cs_load(store, root, &record);
+    record_describe(store, &record, info);
+    return msy_cs_end(store);
+}
+
+/* Loads the record after record->root, among those whose ids share its first `id_bytes`. */
+static bool record_next(struct msy_cstore *store, size_t id_bytes, struct msy_cs_record *record)
+{
+    struct msy_cs_key after;
+    struct msy_content_root root;
+    msy_cs_key_content(&after, &record->root, MSY_CS_LAST);
+    struct msy_store_row row = {.key = msy_cs_bytes(&after)};
+    if (!msy_cs_next(store, msy_bytes(after.data, 1 + id_bytes), &row) ||
+        !msy_cs_check(store, row.key.len == after.len ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT)) {
+        return false;
+    }
+    msy_cs_root_decode(row.key.data + 1, &root);
+    msy_cs_load(store, &root, record);
+    return msy_cs_ok(store);
+}
+
+meshsync_status msy_cstore_next(struct msy_cstore *store, struct msy_cstore_info *info)
+{
+    struct msy_cs_record record = {.root = info->root};
+    msy_cs_begin(store);
+    if (msy_cs_check(store, record_next(store, 0, &record) ? MESHSYNC_OK : MESHSYNC_E_END)) {
+        record_describe(store, &record, info);
+    }
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_find(struct msy_cstore *store, const uint8_t id[MSY_CONTENT_ID_BYTES],
+                                struct msy_cstore_info *info)
+{
+    struct msy_cs_record record = {0};
+    bool found = false;
+    bool confirmed = false;
+    memcpy(record.root.id, id, sizeof record.root.id);
+    msy_cs_begin(store);
+    while (!confirmed && record_next(store, MSY_CONTENT_ID_BYTES, &record)) {
+        if (record.is.uses > 0) {
+            record_describe(store, &record, info);
+            found = true;
+            confirmed = info->present_bytes > 0 || record.is.lists != 0;
+        }
+    }
+    (void)msy_cs_check(store, found ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND);
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_set_flags(struct msy_cstore *store, const struct msy_content_root *root,
+                                     uint32_t set, uint32_t clear)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    record.is.flags = (record.is.flags & ~(uint64_t)clear) | set;
+    record.is.adds = (record.is.flags & MSY_CSTORE_KEEP) != 0 ? record.is.adds : 0;
+    msy_cs_save(store, &record);
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_touch(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    /* Reading what cannot be evicted must not cost writes. */
+    if (record.is.file != 0 && (record.is.flags & MSY_CSTORE_KEEP) == 0) {
+        if ((record.is.flags & MSY_CS_WAS_READ) != 0 &&
+            msy_cs_now(store) > record.is.touched_ms + RECORD_REREAD_MS) {
+            record.is.flags &= ~(uint64_t)MSY_CS_TRANSIENT;
+        }
+        record.is.flags |= MSY_CS_WAS_READ;
+        msy_cs_refresh(store, &record);
+        msy_cs_save(store, &record);
+    }
+    return msy_cs_end(store);
+}
+
+/* ---- The fetch queue ---- */
+
+static void queue_key(struct msy_cs_key *key, uint64_t priority, bool is_large, uint64_t position)
+{
+    const uint8_t queue[] = {(uint8_t)priority, is_large};
+    msy_cs_key_init(key, MSY_CS_QUEUE);
+    msy_cs_key_add(key, queue, sizeof queue);
+    msy_cs_key_add_number(key, position);
+}
+
+static meshsync_bytes queue_key_of(const struct msy_cs_record *record, struct msy_cs_key *key)
+{
+    queue_key(key, record->is.priority, record->root.size > MSY_CSTORE_PACKED_BYTES_MAX,
+              record->is.position);
+    return msy_cs_bytes(key);
+}
+
+void msy_cs_dequeue(struct msy_cstore *store, struct msy_cs_record *record)
+{
+    struct msy_cs_key key;
+    if (record->is.position != 0) {
+        msy_cs_delete(store, queue_key_of(record, &key));
+        record->is.position = 0;
+        record->is.priority = 0;
+    }
+}
+
+static void queue_add(struct msy_cstore *store, struct msy_cs_record *record, uint8_t priority,
+                      const struct msy_content_root *base)
+{
+    struct msy_cs_key key;
+    struct msy_cs_key roots = {0};
+    meshsync_bytes old = {0};
+    if (msy_cs_is_complete(record)) {
+        return;
+    }
+    const bool is_queued =
+        record->is.position != 0 && msy_cs_get(store, queue_key_of(record, &key), &old);
+    const bool gains_base = base != NULL && base->size > 0 && old.len <= MSY_CS_ROOT_BYTES;
+    if (!is_queued || priority < record->is.priority) {
+        msy_cs_dequeue(store, record);
+        record->is.position = ++store->meta.counter;
+        record->is.priority = priority;
+        store->meta.queue_changes++;
+    } else if (!gains_base) {
+        return;
+    }
+    if (gains_base) {
+        msy_cs_key_add_root(&roots, base);
+    }
+    msy_cs_key_add_root(&roots, &record->root);
+    msy_cs_put(store, queue_key_of(record, &key), old.len > roots.len ? old : msy_cs_bytes(&roots));
+}
+
+void msy_cs_requeue(struct msy_cstore *store, struct msy_cs_record *record)
+{
+    const struct msy_cs_fields *is = &record->is;
+    if (is->position == 0 &&
+        (is->pins > 0 || (is->live_uses > 0 && (is->flags & MSY_CSTORE_KEEP) != 0))) {
+        queue_add(store, record, RECORD_REFETCH_PRIORITY, NULL);
+    }
+}
+
+meshsync_status msy_cstore_enqueue(struct msy_cstore *store, const struct msy_content_root *root,
+                                   uint8_t priority, const struct msy_content_root *base,
+                                   uint32_t flags)
+{
+    struct msy_cs_record record;
+    if (priority >= MSY_CSTORE_PRIORITIES || root->size <= MSY_CONTENT_INLINE_BYTES_MAX) {
+        return MESHSYNC_E_INVALID;
+    }
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    record.is.flags |= flags;
+    if ((flags & MSY_CSTORE_KEEP) != 0) {
+        record.is.flags &= ~(uint64_t)MSY_CSTORE_EXPENDABLE;
+    }
+    queue_add(store, &record, priority, base);
+    msy_cs_save(store, &record);
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_dequeue(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    msy_cs_dequeue(store, &record);
+    msy_cs_save(store, &record);
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_queue_next(struct msy_cstore *store, uint8_t priority, bool is_large,
+                                      struct msy_cstore_queued *queued)
+{
+    struct msy_cs_key after;
+    queue_key(&after, priority, is_large, queued->position);
+    struct msy_store_row row = {.key = msy_cs_bytes(&after)};
+    msy_cs_begin(store);
+    if (msy_cs_next(store, msy_bytes(after.data, after.len - 8), &row)) {
+        *queued = (struct msy_cstore_queued){
+            .priority = priority, .position = msy_get_be64(msy_cs_tail(store, row.key, 8))};
+        msy_cs_tail_root(store, row.value, &queued->root);
+        if (row.value.len > MSY_CS_ROOT_BYTES) {
+            msy_cs_root_decode(row.value.data, &queued->base);
+        }
+    } else {
+        (void)msy_cs_check(store, MESHSYNC_E_END);
+    }
+    return msy_cs_end(store);
+}

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The record of a content. Saving one keeps the totals, the fetch queue and the eviction order in
+ * step with it. These functions run inside an operation. */
+#ifndef MSY_CONTENT_STORE_RECORD_H
+#define MSY_CONTENT_STORE_RECORD_H
+
+#include "content_store/index.h"
+
+/* Flags beside those of enum msy_cstore_flag. */
+enum {
+    MSY_CS_PUBLIC_FLAGS = 0xff,
+    MSY_CS_WAS_READ = 1 << 8,
+    MSY_CS_TRANSIENT = 1 << 9, /* Entered a full cache, and leaves it first once read. */
+    MSY_CS_DAMAGED = 1 << 10,  /* Absent ranges of the file may hold other bytes than zeros. */
+    MSY_CS_ERASED = 1 << 11    /* Refuses the chunks of a transfer that is still running. */
+};
+/* The order of eviction. */
+enum msy_cs_tier { MSY_CS_TIER_TRANSIENT, MSY_CS_TIER_CACHE, MSY_CS_TIER_REPLACED, MSY_CS_TIERS };
+
+/* Stored as varints in this order. */
+struct msy_cs_fields {
+    uint64_t flags;
+    uint64_t file, offset; /* Where the bytes are. `file` is 0 if there are none. */
+    uint64_t stored_bytes, disk_bytes;
+    uint64_t lists, list_bytes; /* The number under which its list nodes are, or 0. */
+    uint64_t adds, added_ms;    /* Local adds that no live use has followed, and the latest one. */
+    uint64_t recency, touched_ms;
+    uint64_t position, priority; /* `position` is 0 unless queued. */
+    uint64_t uses, live_uses, pins, copies, stale_copies;
+};
+struct msy_cs_record {
+    struct msy_content_root root;
+    struct msy_cs_fields is, was;
+};
+
+/* The fields of an unknown content are zero. */
+void msy_cs_load(struct msy_cstore *store, const struct msy_content_root *root,
+                 struct msy_cs_record *record);
+void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record);
+void msy_cs_refresh(struct msy_cstore *store, struct msy_cs_record *record);
+void msy_cs_dequeue(struct msy_cstore *store, struct msy_cs_record *record);
+/* Queues a content that has lost bytes, if this node is responsible for it. */
+void msy_cs_requeue(struct msy_cstore *store, struct msy_cs_record *record);
+/* Holds are not rolled back. Returns false if it took none. */
+bool msy_cs_hold(struct msy_cstore *store, const struct msy_content_root *root);
+void msy_cs_release(struct msy_cstore *store, const struct msy_content_root *root);
+bool msy_cs_is_held(const struct msy_cstore *store, const struct msy_content_root *root);
+bool msy_cs_is_new(const struct msy_cstore *store, const struct msy_cs_record *record);
+
+static inline bool msy_cs_is_stored(const struct msy_cs_record *record)
+{
+    return record->is.file != 0 && record->is.stored_bytes == record->root.size;
+}
+static inline bool msy_cs_is_complete(const struct msy_cs_record *record)
+{
+    return msy_cs_is_stored(record) || record->is.copies > 0;
+}
+
+#endif

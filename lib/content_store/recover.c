@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Recovers from a crash, and rebuilds a lost index from the data files. */
+#include "content_store/recover.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "content_store/copies.h"
+#include "content_store/ingest.h"
+
+/* Any entry that starts in the first half of the window ends within it. */
+enum { RECOVER_WINDOW_BYTES = 2 * (MSY_CSTORE_PACKED_BYTES_MAX + MSY_CS_ENTRY_HEAD_BYTES) };
+
+/* Indexes the intact entries that start in the first half of a window at *offset, and advances.
+ * After a damaged header, it searches for the next one. */
+static meshsync_status rebuild_window(struct msy_cstore *store, uint64_t number,
+                                      meshsync_bytes window, uint64_t *offset,
+                                      struct msy_cs_pack *pack)
+{
+    size_t at = 0;
+    while (at < window.len && at < RECOVER_WINDOW_BYTES / 2) {
+        const size_t first = at + MSY_CS_ENTRY_HEAD_BYTES;
+        struct msy_content_root root;
+        if (first > window.len || !msy_cs_entry_decode(window.data + at, &root) ||
+            root.size > window.len - first) {
+            at++;
+            continue;
+        }
+        const meshsync_status status = msy_cs_adopt_entry(
+            store, &root, number, *offset + first, msy_bytes(window.data + first, root.size));
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_CONFLICT) {
+            return status;
+        }
+        pack->garbage_bytes -= status == MESHSYNC_OK ? MSY_CS_ENTRY_HEAD_BYTES + root.size : 0;
+        at = first + root.size;
+    }
+    *offset += at;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status rebuild_pack(struct msy_cstore *store, const struct msy_cs_file *file)
+{
+    struct msy_cstore_stamp stamp;
+    if (!msy_cs_stamp(file->fd, &stamp) || stamp.size == 0) {
+        return MESHSYNC_E_CONFLICT;
+    }
+    struct msy_cs_pack pack = {stamp.size, stamp.size};
+    uint8_t *window = msy_new(store->options.alloc, RECOVER_WINDOW_BYTES);
+    meshsync_status status = window != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    for (uint64_t offset = 0; offset < pack.bytes && status == MESHSYNC_OK;) {
+        const size_t len = msy_cs_min(RECOVER_WINDOW_BYTES, pack.bytes - offset);
+        status = msy_cs_status(msy_cs_file_read(file, offset, window, len));
+        if (status == MESHSYNC_OK) {
+            status = rebuild_window(store, file->number, msy_bytes(window, len), &offset, &pack);
+        }
+    }
+    msy_free(store->options.alloc, window, RECOVER_WINDOW_BYTES);
+    msy_cs_begin_update(store);
+    (void)msy_cs_check(store, status);
+    msy_cs_pack_put(store, file->number, &pack);
+    store->meta.garbage_bytes += pack.garbage_bytes;
+    return msy_cs_end(store);
+}
+
+static meshsync_status rebuild_file(struct msy_cstore *store, uint64_t number)
+{
+    struct msy_cs_file file;
+    meshsync_status status =
+        msy_cs_status(msy_cs_file_open(&store->disk, number, MSY_CS_READ, &file));
+    if (status == MESHSYNC_OK) {
+        status =
+            msy_cs_is_pack(number) ? rebuild_pack(store, &file) : msy_cs_adopt_file(store, &file);
+    }
+    msy_cs_file_close(&file);
+    return status == MESHSYNC_E_CONFLICT ? MESHSYNC_OK : status;
+}
+
+static meshsync_status recover_unindexed(struct msy_cstore *store, uint64_t number)
+{
+    struct msy_cs_key key;
+    struct msy_store_row row = {0};
+    msy_cs_key_numbered(&key, msy_cs_is_pack(number) ? MSY_CS_PACKS : MSY_CS_ENTRIES, number);
+    msy_cs_begin_update(store);
+    store->meta.counter = msy_cs_max(store->meta.counter, number / 2);
+    if (!msy_cs_next(store, msy_cs_bytes(&key), &row)) {
+        (void)msy_cs_check(store, msy_buf_append_be64(&store->obsolete, number));
+    }
+    return msy_cs_end(store);
+}
+
+static int recover_order(const void *a, const void *b)
+{
+    return memcmp(a, b, 8);
+}
+
+/* Checks the entry after `key`, and advances past it or its whole file. */
+static meshsync_status recover_entry(struct msy_cstore *store, meshsync_bytes files,
+                                     struct msy_cs_key *key)
+{
+    struct msy_store_row row = {.key = msy_cs_bytes(key)};
+    struct msy_content_root root;
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    if (!msy_cs_next(store, msy_bytes(key->data, 1), &row)) {
+        (void)msy_cs_check(store, MESHSYNC_E_END);
+        return msy_cs_end(store);
+    }
+    const uint8_t *place = msy_cs_tail(store, row.key, 16);
+    msy_cs_key_numbered(key, MSY_CS_ENTRIES, msy_get_be64(place));
+    if (files.len > 0 && bsearch(place, files.data, files.len / 8, 8, recover_order) != NULL) {
+        msy_cs_key_add_number(key, UINT64_MAX);
+        return msy_cs_end(store);
+    }
+    msy_cs_key_add(key, place + 8, 8);
+    msy_cs_tail_root(store, row.value, &root);
+    msy_cs_load(store, &root, &record);
+    msy_cs_drop_bytes(store, &record);
+    msy_cs_requeue(store, &record);
+    msy_cs_save(store, &record);
+    const meshsync_status status = msy_cs_end(store);
+    /* The file may have been moved out just before a crash. */
+    return status == MESHSYNC_OK ? msy_cstore_check_copies(store, &root) : status;
+}
+
+static meshsync_status recover_unfinished(struct msy_cstore *store)
+{
+    struct msy_cs_key prefix;
+    struct msy_cs_key lists;
+    msy_cs_key_init(&prefix, MSY_CS_UNFINISHED);
+    msy_cs_begin_update(store);
+    for (struct msy_store_row row = {0}; msy_cs_next(store, msy_cs_bytes(&prefix), &row);) {
+        msy_cs_key_numbered(&lists, MSY_CS_LISTS, msy_get_be64(msy_cs_tail(store, row.key, 8)));
+        msy_cs_delete_all(store, msy_cs_bytes(&lists));
+        msy_cs_delete(store, row.key);
+    }
+    msy_cs_pack_truncate(store);
+    return msy_cs_end(store);
+}
+
+static meshsync_status recover_files(struct msy_cstore *store, meshsync_bytes files, bool is_new)
+{
+    struct msy_cs_key key;
+    const bool rebuilds = is_new && files.len > 0 && store->dir_fd >= 0;
+    /* An interrupted rebuild starts again, or the remaining files would count as unindexed. */
+    meshsync_status status = msy_cs_status(rebuilds ? msy_cs_request_rebuild(store) : 0);
+    for (size_t at = 0; at < files.len && status == MESHSYNC_OK; at += 8) {
+        const uint64_t number = msy_get_be64(files.data + at);
+        status = rebuilds ? rebuild_file(store, number) : MESHSYNC_OK;
+        status = status == MESHSYNC_OK ? recover_unindexed(store, number) : status;
+    }
+    msy_cs_key_init(&key, MSY_CS_ENTRIES);
+    while (status == MESHSYNC_OK) {
+        status = recover_entry(store, files, &key);
+    }
+    return status == MESHSYNC_E_END ? recover_unfinished(store) : status;
+}
+
+meshsync_status msy_cs_recover(struct msy_cstore *store, bool is_new)
+{
+    struct msy_buf files;
+    msy_buf_init(&files, store->options.alloc, SIZE_MAX / 2);
+    meshsync_status status = msy_cs_status(msy_cs_disk_list(&store->disk, &files));
+    if (files.len > 0) {
+        qsort(files.data, files.len / 8, 8, recover_order);
+    }
+    status = status == MESHSYNC_OK ? recover_files(store, msy_buf_bytes(&files), is_new) : status;
+    msy_buf_fini(&files);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    store->has_updates |= is_new;
+    status = msy_cstore_sync(store, NULL);
+    if (status == MESHSYNC_OK && is_new && store->dir_fd >= 0 &&
+        (unlinkat(store->dir_fd, MSY_CS_REBUILD_NAME, 0) != 0 || fsync(store->dir_fd) != 0) &&
+        errno != ENOENT) {
+        status = msy_cs_status(errno);
+    }
+    /* A full disk must not keep the contents from being read. */
+    return status == MESHSYNC_E_STORE_FULL && !is_new ? MESHSYNC_OK : status;
+}
