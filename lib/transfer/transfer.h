@@ -78,7 +78,7 @@ struct msy_transfer_holders {
     uint64_t token;
     uint8_t id[MSY_CONTENT_ID_BYTES];
     uint32_t count;
-    uint32_t retaining; /* The first `retaining` devices answered yes to MSY_TRANSFER_RETAINS. */
+    uint32_t retaining; /* The first `retaining` devices retain their copies. */
     uint8_t devices[MSY_TRANSFER_HOLDERS_MAX][32];
 };
 
@@ -87,7 +87,9 @@ enum msy_transfer_question {
     MSY_TRANSFER_MAY_FORWARD,
     /* May a peer release its copy of this complete content? Say yes only if a rule retains it, it
      * is not being handed over, and a synced copy is in the content store itself. */
-    MSY_TRANSFER_RETAINS
+    MSY_TRANSFER_RETAINS,
+    /* The same for a hand-over. The peer deletes its copy on this answer, so it is worth a sync. */
+    MSY_TRANSFER_TAKES_OVER
 };
 
 /* All functions are required. They may use the content store, but must not call msy_transfer_*. */
@@ -102,7 +104,7 @@ struct msy_transfer_port {
     /*
      * A fetch has left memory. This includes fetches on behalf of peers, but not cancelled ones.
      *   OK           The content is complete and durable.
-     *   E_END        The requested ranges are stored, and the content is still partial.
+     *   E_END        Nothing more is wanted, but the content is partial or was erased.
      *   E_NOT_FOUND  It could not proceed, and made room for others. Add it again after `retry`.
      *                A fetch with MSY_TRANSFER_WAITED never ends this way.
      *   other        The error of the content store, such as a full disk, or E_NO_MEMORY.
@@ -116,7 +118,7 @@ struct msy_transfer_port {
     void (*holders)(void *user, uint32_t space, const struct msy_transfer_holders *holders);
 };
 
-struct msy_content_store;
+struct msy_cstore;
 struct msy_transfer;
 
 meshsync_status msy_transfer_new(struct msy_alloc *alloc, const struct msy_transfer_port *port,
@@ -126,7 +128,7 @@ void msy_transfer_free(struct msy_transfer *transfer);
 /* Borrows the store, and serves the contents that have a use in it. Events of other spaces are
  * ignored, so add a space before its first PEER_UP. The owner sends MSY_CONTENT_ENABLE. */
 meshsync_status msy_transfer_space_add(struct msy_transfer *transfer, uint32_t space,
-                                       struct msy_content_store *store);
+                                       struct msy_cstore *store);
 /* Drops the peers, fetches and queries of a space without reporting them. */
 void msy_transfer_space_remove(struct msy_transfer *transfer, uint32_t space);
 
@@ -148,7 +150,7 @@ uint32_t msy_transfer_room(const struct msy_transfer *transfer,
 /* Withdraws what was requested with MSY_TRANSFER_WAITED, because the last caller has given up. */
 void msy_transfer_cancel_waited(struct msy_transfer *transfer, uint32_t space,
                                 const uint8_t id[MSY_CONTENT_ID_BYTES]);
-/* Stops fetching and serving a content at once. Stored chunks remain. */
+/* Stops fetching a content, and stops serving it if it has no use. Stored chunks remain. */
 void msy_transfer_cancel(struct msy_transfer *transfer, uint32_t space,
                          const uint8_t id[MSY_CONTENT_ID_BYTES]);
 /* Describes the fetch of a content, and returns false if there is none. If `id` is NULL, describes
@@ -166,8 +168,9 @@ bool msy_transfer_peer(const struct msy_transfer *transfer, uint32_t space, uint
                        struct msy_transfer_peer *peer);
 /* Asks all connected peers whether they hold a content. Queries are batched. A later step calls
  * `holders` once, when all have answered or after 5 s. For a hand-over, answer no to
- * MSY_TRANSFER_RETAINS from before this call. Fails with E_LIMIT if too many are open. */
+ * MSY_TRANSFER_TAKES_OVER from before this call. Fails with E_LIMIT if too many are open. */
 meshsync_status msy_transfer_query(struct msy_transfer *transfer, uint32_t space,
-                                   const uint8_t id[MSY_CONTENT_ID_BYTES], uint64_t token);
+                                   const uint8_t id[MSY_CONTENT_ID_BYTES], uint64_t token,
+                                   bool is_handover);
 
 #endif

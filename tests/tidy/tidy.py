@@ -103,7 +103,8 @@ def public_includes(source, paths):
 @gate
 def owners(source, paths):
     del paths
-    if source.folder() is None:
+    # lib/transfer cannot include the mesh, and has fetches of its own.
+    if source.folder() in (None, "transfer"):
         return
     for number, line in enumerate(source.code, 1):
         for subject in re.findall(r"(?:->|\.)(\w+)->", line):

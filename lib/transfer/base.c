@@ -1,0 +1,252 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Takes list nodes, chunks and fine blocks from an earlier version instead of fetching them. The
+ * result is verified like fetched bytes, so a wrong match or a damaged base only costs time. */
+#include <stdlib.h>
+
+#include "base/dynamic_array.h"
+#include "transfer/machine.h"
+
+/* Chunks are looked for this far to either side, which bounds the index of a base to 8 MiB. */
+#define BASE_REACH_BYTES (UINT64_C(8) << 30)
+enum {
+    BASE_MARGIN_BYTES = 256 << 10, /* How far fine blocks are looked for without an anchor. */
+    BASE_FINE_BYTES_MIN = 2048,    /* A shorter range has too few blocks to save anything. */
+    BASE_MISSES_MAX = 8 /* After this many useless fine lists, only one part in as many tries. */
+};
+
+void msy_xfer_base_open(struct xfer_fetch *fetch)
+{
+    struct msy_cstore *store = fetch->space->store;
+    struct msy_cstore_info info;
+    if (fetch->has_base && fetch->base.size == 0 &&
+        msy_cstore_find(store, fetch->base.id, &info) == MESHSYNC_OK && info.is_complete &&
+        msy_cstore_hold(store, &info.root) == MESHSYNC_OK) {
+        fetch->base = info.root;
+    }
+}
+
+bool msy_xfer_base_list(struct xfer_fetch *fetch, const struct msy_content_root *node)
+{
+    struct msy_cstore *store = fetch->space->store;
+    struct msy_buf *list = &fetch->space->transfer->list;
+    msy_buf_reset(list);
+    return fetch->base.size > 0 &&
+           msy_cstore_list_get(store, &fetch->base, node->id, list) == MESHSYNC_OK &&
+           msy_list_verify(node, msy_buf_bytes(list)) &&
+           msy_xfer_check(fetch,
+                          msy_cstore_list_put(store, &fetch->root, node->id, msy_buf_bytes(list)));
+}
+
+static int base_order(const void *left, const void *right)
+{
+    const struct xfer_match *a = left;
+    const struct xfer_match *b = right;
+    if (a->hash != b->hash) {
+        return a->hash < b->hash ? -1 : 1;
+    }
+    return (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+static void base_sort(struct msy_buf *matches)
+{
+    if (matches->len > 0) {
+        qsort(matches->data, matches->len / sizeof(struct xfer_match), sizeof(struct xfer_match),
+              base_order);
+    }
+}
+
+/* Moves key->offset to the nearest occurrence of key->hash. */
+static bool base_look_up(const struct msy_buf *matches, struct xfer_match *key)
+{
+    const struct xfer_match *items = (const void *)matches->data;
+    uint32_t count = (uint32_t)(matches->len / sizeof *items);
+    uint32_t at = 0;
+    (void)msy_array_find(items, count, sizeof *items, key, base_order, &at);
+    bool is_after = at < count && items[at].hash == key->hash;
+    bool is_before = at > 0 && items[at - 1].hash == key->hash;
+    if (is_before &&
+        (!is_after || key->offset - items[at - 1].offset < items[at].offset - key->offset)) {
+        key->offset = items[at - 1].offset;
+    } else if (is_after) {
+        key->offset = items[at].offset;
+    }
+    return is_before || is_after;
+}
+
+/* Returns offset + shift, limited to the base. */
+static uint64_t base_offset(const struct xfer_fetch *fetch, uint64_t offset, int64_t shift)
+{
+    int64_t sum = (int64_t)offset + shift;
+    return sum < 0 ? 0 : xfer_min((uint64_t)sum, fetch->base.size);
+}
+
+static void base_index(struct xfer_fetch *fetch, uint64_t center)
+{
+    struct xfer_trees *trees = fetch->trees;
+    struct msy_cstore_tree tree;
+    struct msy_tree_item item;
+    uint64_t at = center - xfer_min(center, BASE_REACH_BYTES);
+    uint64_t end = at + 2 * BASE_REACH_BYTES;
+    trees->indexed = xfer_span(at, end > fetch->base.size ? end : end - BASE_REACH_BYTES / 2);
+    trees->reindex_bytes = fetch->stored_bytes + BASE_REACH_BYTES / 64;
+    msy_buf_reset(&trees->base_chunks);
+    msy_cstore_tree_init(&tree, fetch->space->store, &fetch->base);
+    while (at < end && msy_tree_find(&tree.cursor, at, 0, &item) == MESHSYNC_OK) {
+        struct xfer_match match = {msy_get_be64(item.root.id), item.offset};
+        if (msy_buf_append(&trees->base_chunks, &match, sizeof match) != MESHSYNC_OK) {
+            break;
+        }
+        at = item.offset + item.root.size * item.repeats;
+    }
+    msy_tree_cursor_fini(&tree.cursor);
+    base_sort(&trees->base_chunks);
+}
+
+bool msy_xfer_base_find(struct xfer_fetch *fetch, const struct msy_tree_item *chunk, int64_t *shift)
+{
+    if (fetch->base.size == 0) {
+        return false;
+    }
+    struct xfer_match key = {msy_get_be64(chunk->root.id),
+                             base_offset(fetch, chunk->offset, *shift)};
+    if (!xfer_contains(fetch->trees->indexed, key.offset) &&
+        fetch->stored_bytes >= fetch->trees->reindex_bytes) {
+        base_index(fetch, key.offset);
+    }
+    if (!base_look_up(&fetch->trees->base_chunks, &key)) {
+        return false;
+    }
+    *shift = (int64_t)key.offset - (int64_t)chunk->offset;
+    return true;
+}
+
+void msy_xfer_base_copy(struct xfer_fetch *fetch, const struct xfer_chunks *chunks)
+{
+    struct xfer_space *space = fetch->space;
+    uint64_t first = base_offset(fetch, chunks->range.first, fetch->shift);
+    struct msy_cstore_range range = {first, first + xfer_length(chunks->range)};
+    uint64_t damaged_bytes = 0;
+    if (msy_xfer_read(space, &fetch->base, xfer_span(range.first, range.end)) != MESHSYNC_OK) {
+        msy_xfer_base_drop(fetch);
+    } else if (!msy_xfer_chunks_store(fetch, chunks, space->transfer->bytes.data)) {
+        (void)msy_cstore_verify(space->store, &fetch->base, &range, &damaged_bytes);
+        msy_xfer_base_drop(fetch);
+    }
+}
+
+static bool base_has_chunk_at(struct xfer_fetch *fetch, uint64_t offset, int64_t *shift)
+{
+    struct msy_tree_item item;
+    return msy_tree_find(&fetch->trees->tree.cursor, offset, 0, &item) == MESHSYNC_OK &&
+           msy_xfer_base_find(fetch, &item, shift);
+}
+
+bool msy_xfer_base_anchor(struct xfer_request *request)
+{
+    struct xfer_fetch *fetch = request->source->fetch;
+    struct xfer_anchors *anchors = &request->anchors;
+    struct msy_byte_span range = request->range;
+    if (fetch->base.size == 0) {
+        return false;
+    }
+    bool is_last = range.end == fetch->root.size;
+    anchors->left_shift = range.first == 0 ? 0 : fetch->shift;
+    anchors->right_shift = is_last ? (int64_t)fetch->base.size - (int64_t)range.end : fetch->shift;
+    anchors->has_left =
+        range.first == 0 || base_has_chunk_at(fetch, range.first - 1, &anchors->left_shift);
+    anchors->has_right = is_last || base_has_chunk_at(fetch, range.end, &anchors->right_shift);
+    return xfer_length(range) >= BASE_FINE_BYTES_MIN &&
+           (anchors->has_left || anchors->has_right || fetch->fine_misses < BASE_MISSES_MAX ||
+            msy_prng_below(&fetch->space->transfer->prng, BASE_MISSES_MAX) == 0);
+}
+
+/* Reads a window of the base into transfer->bytes, and indexes its blocks in transfer->matches. */
+static bool base_index_blocks(struct xfer_fetch *fetch, struct msy_byte_span window)
+{
+    struct msy_transfer *transfer = fetch->space->transfer;
+    struct msy_cursor list;
+    struct xfer_match match = {0, window.first};
+    uint32_t length = 0;
+    msy_buf_reset(&transfer->list);
+    msy_buf_reset(&transfer->matches);
+    if (window.first >= window.end ||
+        msy_xfer_read(fetch->space, &fetch->base, window) != MESHSYNC_OK ||
+        msy_fine_list_append(msy_buf_bytes(&transfer->bytes), &transfer->list) != MESHSYNC_OK) {
+        return false;
+    }
+    msy_cursor_init(&list, msy_buf_bytes(&transfer->list));
+    for (; msy_fine_list_next(&list, &length, &match.hash); match.offset += length) {
+        match.hash = match.hash << 16 | length; /* A match then lies within the window. */
+        if (msy_buf_append(&transfer->matches, &match, sizeof match) != MESHSYNC_OK) {
+            return false;
+        }
+    }
+    base_sort(&transfer->matches);
+    return true;
+}
+
+static void base_copy_blocks(struct xfer_request *request, meshsync_bytes blocks,
+                             struct msy_byte_span window)
+{
+    struct xfer_fetch *fetch = request->source->fetch;
+    struct msy_transfer *transfer = fetch->space->transfer;
+    struct msy_cursor list;
+    uint32_t length = 0;
+    uint64_t hash = 0;
+    if (!base_index_blocks(fetch, window)) {
+        return;
+    }
+    msy_cursor_init(&list, blocks);
+    for (uint64_t at = request->range.first; msy_fine_list_next(&list, &length, &hash);
+         at += length) {
+        struct xfer_match key = {hash << 16 | length, base_offset(fetch, at, fetch->fine_shift)};
+        if (base_look_up(&transfer->matches, &key) && msy_xfer_part_allocate(request)) {
+            memcpy(request->data + (at - request->range.first),
+                   transfer->bytes.data + (key.offset - window.first), length);
+            msy_xfer_exclude(fetch, &request->awaited, xfer_span(at, at + length));
+            fetch->fine_shift = (int64_t)key.offset - (int64_t)at;
+            request->used_base = true;
+        }
+    }
+}
+
+static bool base_list_covers(meshsync_bytes blocks, uint64_t bytes)
+{
+    struct msy_cursor list;
+    uint32_t length = 0;
+    uint32_t count = 0;
+    uint64_t hash = 0;
+    uint64_t total = 0;
+    for (msy_cursor_init(&list, blocks); msy_fine_list_next(&list, &length, &hash); count++) {
+        list.failed |= length > MSY_FINE_BYTES_MAX;
+        total += length;
+    }
+    return !list.failed && total == bytes && count <= MSY_CONTENT_SPANS_MAX;
+}
+
+bool msy_xfer_base_refine(struct xfer_request *request, meshsync_bytes list)
+{
+    struct xfer_fetch *fetch = request->source->fetch;
+    struct xfer_anchors *anchors = &request->anchors;
+    if (!base_list_covers(list, xfer_length(request->range))) {
+        return false;
+    }
+    /* Where every chunk has changed, the blocks of the preceding part tell the shift. */
+    int64_t shift = anchors->has_left ? anchors->left_shift : fetch->fine_shift;
+    int64_t reach = (int64_t)xfer_length(request->range) + BASE_MARGIN_BYTES;
+    uint64_t first = base_offset(fetch, request->range.first,
+                                 anchors->has_left ? shift : shift - BASE_MARGIN_BYTES);
+    uint64_t end =
+        base_offset(fetch, request->range.end,
+                    anchors->has_right ? anchors->right_shift : shift + BASE_MARGIN_BYTES);
+    anchors->left_shift = fetch->fine_shift = shift;
+    if (first < end && end - first <= 2 * (uint64_t)reach) {
+        base_copy_blocks(request, list, xfer_span(first, end));
+    } else {
+        /* Much was deleted or moved here, so each edge has its own surroundings. */
+        base_copy_blocks(request, list, xfer_span(first, base_offset(fetch, first, reach)));
+        base_copy_blocks(request, list, xfer_span(base_offset(fetch, end, -reach), end));
+    }
+    fetch->fine_misses = request->used_base ? 0 : fetch->fine_misses + 1;
+    return true;
+}

@@ -1,0 +1,436 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The state of lib/transfer, and the functions that its files share.
+ *
+ * A fetch is the state of one content. Its wants are the ranges that this node or a peer needs, and
+ * its sources are the peers that were asked. A request is something that this node asked a peer,
+ * and a job is something that a peer asked this node.
+ *
+ *   IDLE --want--> QUEUED --admitted--> ACTIVE --stored--> SYNCING --durable--> IDLE
+ *                   ^  ^                 |  |
+ *                   |  +--search widens--+  | no source
+ *                   +------- STALLED <------+
+ *
+ * Any state returns to IDLE when the fetch is cancelled or fails. An IDLE fetch exists only while
+ * peers watch it. Handlers record what happened and mark a fetch as changed. Only the next step
+ * decides what follows, and only it frees fetches and failed peers.
+ */
+#ifndef MSY_TRANSFER_MACHINE_H
+#define MSY_TRANSFER_MACHINE_H
+
+#include "base/entropy.h"
+#include "content/content.h"
+#include "content_store/content_store.h"
+#include "transfer/containers.h"
+#include "transfer/transfer.h"
+
+enum {
+    XFER_LANES = 8, /* Each priority has a lane for small contents, then one for large ones. */
+    XFER_BUCKETS = 4096,
+    XFER_ENCODINGS = 8,       /* Contents whose tensor map and codec are remembered. */
+    XFER_WANTS_MAX = 1024,    /* Open ranges of one content, and as many again for peers. */
+    XFER_SOURCES_MAX = 32768, /* Beyond this, searches wait for others to end. */
+    XFER_PART_CHUNKS_MAX = MSY_CONTENT_PART_BYTES_MAX / MSY_CHUNK_BYTES_MIN,
+    XFER_SLOW_US = 2000000, /* After this long without an answer, other peers are asked too. */
+    XFER_SECOND_US = 1000000
+};
+
+enum xfer_state { XFER_IDLE, XFER_QUEUED, XFER_ACTIVE, XFER_STALLED, XFER_SYNCING };
+/* Which peers were asked to forward a range. */
+enum xfer_stage { XFER_ASKED_NONE, XFER_ASKED_BEST, XFER_ASKED_ALL, XFER_ASKED_IN_VAIN };
+enum xfer_offer {
+    XFER_UNKNOWN,
+    XFER_PARTIAL,
+    XFER_COMPLETE,
+    XFER_REFUSED, /* From here on, a source is not used until its peer sends RETRY. */
+    XFER_PAUSED,
+    XFER_DAMAGED
+};
+
+/* Bytes per second of the time in which there was something to do. */
+struct xfer_rate {
+    uint64_t bytes_per_s; /* 0 until the first sample is complete. */
+    uint64_t bytes, busy_us, since_us;
+};
+
+struct xfer_want {
+    struct xfer_link in_fetch;
+    struct msy_byte_span range;
+    struct xfer_job *job;       /* The FORWARD that it serves, or NULL for this node's own want. */
+    struct xfer_queue forwards; /* Open FORWARD requests. */
+    struct xfer_source *first_hub; /* The source that was asked first, or NULL. */
+    uint64_t asked_us;
+    enum xfer_stage stage;
+    uint8_t priority;
+    uint8_t hops;   /* Hubs that may still be put between this node and a source. */
+    bool has_news;  /* A hub may have become able since the search began. */
+    bool is_loaded; /* Its range is reflected in fetch->missing. */
+};
+
+struct xfer_source {
+    struct xfer_link in_fetch, in_peer, in_lane;
+    struct xfer_fetch *fetch;
+    struct xfer_peer *peer;
+    struct xfer_request *watch;
+    struct xfer_spans has; /* If PARTIAL. */
+    uint64_t position;     /* Where the next part is looked for. */
+    uint64_t asked_us, turn_bytes;
+    enum xfer_offer offer;
+    bool is_presumed;  /* Treated as complete while UNKNOWN, which saves a round trip. */
+    bool is_scattered; /* Its sequential run has ended, and parts are chosen at random. */
+};
+
+/* A hash prefix of a chunk or fine block, and where the base has it. */
+struct xfer_match {
+    uint64_t hash, offset;
+};
+/* What only a fetch by chunks needs. */
+struct xfer_trees {
+    struct msy_cstore_tree tree;
+    struct msy_buf base_chunks; /* Sorted struct xfer_match. */
+    struct msy_byte_span indexed;
+    uint64_t reindex_bytes; /* The stored_bytes from which the index may move. */
+};
+
+struct xfer_fetch {
+    struct xfer_link in_space, in_state, in_changed;
+    struct xfer_fetch *next_in_bucket;
+    struct xfer_space *space;
+    struct msy_content_root root, base; /* The size of the base is 0 unless it is held. */
+    uint8_t sender[32];
+    struct xfer_queue wants; /* Most urgent first. */
+    struct xfer_queue sources, watchers;
+    struct xfer_queue parts;   /* Requests for bytes, lists and fine lists. */
+    struct xfer_spans missing; /* Wanted, and not stored. */
+    struct xfer_spans claimed; /* Requested, or below a requested list node. */
+    struct xfer_spans rare;    /* Missing, never requested, and at no partial source. */
+    struct xfer_trees *trees;
+    int64_t shift, fine_shift; /* Of the latest chunk and fine block found in the base. */
+    uint64_t stored_bytes, received_bytes, tried_us;
+    uint32_t lists_open, fine_misses, attempts;
+    meshsync_status error;
+    enum xfer_state state;
+    enum msy_transfer_reason reason;
+    bool has_base, has_sender, is_held, is_complete;
+    bool is_forwarded; /* A peer started it, so it takes none of the owner's room. */
+    bool is_chunked;   /* Otherwise one request fetches everything, without lists. */
+    bool is_wide;      /* All peers are asked, not only the most promising one. */
+    bool is_shared;    /* Partial sources have reported bytes. */
+    bool has_news;     /* Asking again may succeed. */
+};
+
+/* How a changed range lies in the base. An edge is anchored if an identical chunk adjoins it. */
+struct xfer_anchors {
+    int64_t left_shift, right_shift;
+    bool has_left, has_right;
+};
+
+struct xfer_request {
+    struct xfer_link in_owner;
+    struct xfer_peer *peer;
+    struct xfer_source *source; /* NULL for HOLDS, and once cancelled. */
+    struct xfer_query *query;
+    struct msy_byte_span range, claim; /* The claim also covers the repeats of a chunk. */
+    struct msy_content_root node;      /* Of a LIST. */
+    struct xfer_anchors anchors;
+    struct xfer_spans awaited; /* Of a BYTES. */
+    uint8_t *data;             /* The bytes of `range`, allocated with the first of them. */
+    uint64_t sent_us;
+    uint64_t left_bytes;    /* Of a BYTES. */
+    uint64_t window_bytes;  /* Its share of peer->requested_bytes. */
+    uint64_t charged_bytes; /* Taken from the budget, and not yet received. */
+    uint32_t number;
+    enum msy_get_kind kind;
+    uint8_t lane;
+    uint8_t distance; /* Of a FORWARD that the peer has confirmed, or else 0. */
+    bool is_answered, is_guess, is_whole, names_base, used_base;
+    bool is_overtaken; /* It gave its claim to a request to another peer. */
+    bool is_duplicate; /* It took over such a claim. */
+};
+
+struct xfer_job {
+    struct xfer_link in_peer, in_fetch;
+    struct xfer_peer *peer;
+    struct xfer_fetch *fetch; /* Of a WATCH or FORWARD. */
+    struct xfer_want *want;
+    struct msy_get_record get; /* Without its spans. */
+    struct xfer_spans spans;   /* Bytes to send, or for a WATCH to report. */
+    uint64_t epoch;            /* Of the space when a FORWARD arrived. */
+    uint32_t span_count;       /* Its share of peer->job_spans. */
+    uint8_t distance;          /* The largest that was reported for a FORWARD. */
+    bool is_checked, is_cached;
+};
+
+/* Records of one type that will form a message. */
+struct xfer_output {
+    struct msy_buf body;
+    uint8_t message;
+};
+/* Requests or jobs by their number. */
+struct xfer_slots {
+    void **items;
+    uint32_t cap, end, count, free_from;
+};
+
+struct xfer_peer {
+    struct xfer_link in_space;
+    struct xfer_space *space;
+    struct msy_transfer_peer info;
+    struct xfer_output control, paced;
+    uint64_t rtt_us, heard_us, summary_us, serial;
+    uint32_t link;
+    bool has_failed, is_busy, needs_summary;
+
+    /* Fetching from the peer. */
+    struct xfer_slots requests;
+    struct msy_get_context sent_roots;
+    struct xfer_queue sources;
+    struct xfer_queue ready[XFER_LANES]; /* Sources that may have something to request. */
+    struct xfer_source *marked;          /* Scratch of a search. */
+    struct xfer_rate fetch_rate;
+    uint64_t requested_bytes[XFER_LANES], requested_total;
+    uint64_t piece_bytes_in, granted, granted_max;
+    uint64_t retry_us; /* When it last sent RETRY. */
+    uint64_t damaged_ids[2];
+    uint32_t damaged_count, unanswered;
+    bool is_silent;
+    int8_t record; /* 1 if it served the latest request, -1 if it refused it, or 0. */
+    bool has_forwarded;
+
+    /* Serving the peer. */
+    struct xfer_slots jobs;
+    struct msy_get_context received_roots;
+    struct xfer_queue serving[XFER_LANES];
+    struct xfer_queue reporting; /* Watches with unreported spans. */
+    struct xfer_rate send_rate;
+    struct msy_codec_choice small_choice;
+    int64_t small_lead_bytes; /* How far small contents are ahead of large ones. */
+    uint64_t queued_bytes, piece_bytes_out, credit, report_us;
+    uint32_t job_spans, compressed_samples, complaints_left;
+    uint8_t retry_level; /* 1 more than the value of the latest RETRY since a refusal, or 0. */
+    bool was_refused, was_refused_forward, is_fast;
+};
+
+struct xfer_query {
+    struct xfer_link in_space;
+    struct xfer_queue requests;
+    uint8_t id[MSY_CONTENT_ID_BYTES];
+    enum msy_get_kind kind;
+    uint64_t token, deadline_us;          /* The deadline is 0 until the peers are asked. */
+    struct xfer_spans holding, retaining; /* Serial numbers of peers. */
+};
+
+struct xfer_space {
+    struct xfer_link in_transfer;
+    struct msy_transfer *transfer;
+    struct msy_alloc *alloc;
+    struct msy_cstore *store;
+    uint32_t number;
+    struct xfer_queue peers, queries, fetches, changed;
+    struct xfer_queue queued[XFER_LANES], active[XFER_LANES], stalled, syncing;
+    struct msy_transfer_summary summary;
+    struct xfer_rate store_rate;
+    uint64_t stored_bytes, received_bytes, sent_bytes;
+    uint64_t sync_us, retry_us, tick_us; /* When these are due, or UINT64_MAX. */
+    uint64_t recheck_us, scan_us;        /* The earliest time for the next one. */
+    uint64_t evicted_us;
+    uint64_t epoch; /* Changes with every event that could make a failed search succeed. */
+    uint64_t news_epochs[MSY_CONTENT_HOPS_MAX + 1]; /* The latest such event, by its hops. */
+    uint32_t evicted, evicted_attempts;
+    bool has_summary, has_gained, needs_recheck, has_news, evicted_have_news;
+};
+
+struct xfer_encoding {
+    const struct xfer_space *space; /* NULL if unused. */
+    struct msy_content_root root, base;
+    struct msy_tensor_map tensors;
+    struct msy_codec_choice choice;
+};
+/* A recent search for a peer that found nothing. */
+struct xfer_failure {
+    uint64_t key, until_us;
+};
+
+struct msy_transfer {
+    struct msy_alloc *alloc;
+    struct msy_transfer_port port;
+    struct msy_prng prng;
+    struct msy_codec *codec;
+    struct xfer_queue spaces;
+    struct msy_buf bytes, list, matches, spans; /* Scratch. */
+    uint64_t now_us, due_us, salt, serial;
+    uint64_t budget_bytes, serve_bytes; /* What may still be fetched and served. */
+    int64_t work_bytes; /* What the current phase of a step may still read or hash. */
+    uint32_t own_fetches, forwarded_fetches, sources, queries, sending_peers, next_encoding;
+    bool has_refund; /* A request cost less of the budget than it reserved. */
+    uint8_t
+        starts[256]; /* Counts the watchers of complete contents, by the first byte of the id. */
+    struct xfer_encoding encodings[XFER_ENCODINGS];
+    struct xfer_fetch *buckets[XFER_BUCKETS];
+    struct xfer_failure failures[XFER_BUCKETS];
+};
+
+static inline uint8_t xfer_lane(unsigned priority, const struct msy_content_root *root)
+{
+    return (uint8_t)(2 * priority + (root->size > MSY_CONTENT_PART_BYTES_MAX ? 1u : 0u));
+}
+
+/* True if a caller on this node waits. A peer's caller has no claim to this node's budget. */
+static inline bool xfer_is_waited(const struct xfer_want *want)
+{
+    return want->priority == MSY_TRANSFER_WAITED && want->job == NULL;
+}
+
+/* Notes that a peer did not get all that it asked for, and should hear of the next gain. */
+static inline void xfer_owe_retry(struct xfer_peer *peer, bool for_forward)
+{
+    peer->was_refused = true;
+    peer->was_refused_forward |= for_forward;
+    peer->retry_level = 0;
+}
+
+/* output.c: messages, timers and rates. */
+
+/* True if `when_us` has come. Otherwise schedules a step for then. */
+bool msy_xfer_is_due(struct msy_transfer *transfer, uint64_t when_us);
+/* Counts bytes, and the time since rate->since_us. Returns true if that completed a sample. */
+bool msy_xfer_rate_add(struct xfer_rate *rate, uint64_t bytes, uint64_t now_us, uint64_t sample_us);
+/* Returns the buffer to which one record may be appended. A failed append fails the peer. */
+struct msy_buf *msy_xfer_record(struct xfer_peer *peer, enum msy_content_message message);
+void msy_xfer_have(struct xfer_peer *peer, uint32_t number, enum msy_have_state state,
+                   uint8_t value);
+/* Encodes spans for a record to `peer`. The result is valid until the next call. */
+meshsync_bytes msy_xfer_spans(struct xfer_peer *peer, const struct msy_byte_span *spans,
+                              uint32_t count);
+/* The most that may be in flight from one peer. */
+uint64_t msy_xfer_share(const struct msy_transfer *transfer);
+/* Sends buffered records, credit, and changes of BUSY. */
+void msy_xfer_flush(struct xfer_peer *peer);
+/* Sends RETRY to refused peers. Fewer hops than the maximum pass on the news of `origin`. */
+void msy_xfer_announce(struct xfer_space *space, uint8_t hops, const struct xfer_peer *origin);
+
+/* objects.c: creating and ending objects. A function that runs out of memory returns NULL. */
+
+void *msy_xfer_slot(const struct xfer_slots *slots, uint32_t number);
+/* Gets the first fetch with this id, or the one after `previous`. References may disagree about
+ * the size of an id, and each root has its own fetch. */
+struct xfer_fetch *msy_xfer_fetch_next(const struct xfer_space *space, const uint8_t *id,
+                                       const struct xfer_fetch *previous);
+struct xfer_fetch *msy_xfer_fetch_find(const struct xfer_space *space,
+                                       const struct msy_content_root *root);
+/* Finds a fetch, or creates an IDLE one. */
+struct xfer_fetch *msy_xfer_fetch_get(struct xfer_space *space,
+                                      const struct msy_content_root *root);
+void msy_xfer_fetch_enter(struct xfer_fetch *fetch, enum xfer_state state);
+void msy_xfer_fetch_changed(struct xfer_fetch *fetch);
+/* Returns true for OK. Any other status ends the fetch in the next step. */
+bool msy_xfer_check(struct xfer_fetch *fetch, meshsync_status status);
+/* Change a set of a fetch, which fails if memory runs out. */
+void msy_xfer_include(struct xfer_fetch *fetch, struct xfer_spans *set, struct msy_byte_span span);
+void msy_xfer_exclude(struct xfer_fetch *fetch, struct xfer_spans *set, struct msy_byte_span span);
+void msy_xfer_fetch_free(struct xfer_fetch *fetch);
+/* Stops using the base. */
+void msy_xfer_base_drop(struct xfer_fetch *fetch);
+/* `job` is NULL for this node's own want. */
+struct xfer_want *msy_xfer_want_new(struct xfer_fetch *fetch, struct msy_byte_span range,
+                                    uint8_t priority, struct xfer_job *job);
+/* Answers the want's job, if any, with `state`. */
+void msy_xfer_want_end(struct xfer_fetch *fetch, struct xfer_want *want, enum msy_have_state state);
+/* True if the budget lets this want make another request. */
+bool msy_xfer_want_is_allowed(const struct xfer_fetch *fetch, const struct xfer_want *want);
+struct xfer_source *msy_xfer_source_new(struct xfer_fetch *fetch, struct xfer_peer *peer);
+bool msy_xfer_source_is_usable(const struct xfer_source *source);
+/* The bytes that a usable source offers, or NULL for all. */
+const struct xfer_spans *msy_xfer_source_spans(const struct xfer_source *source);
+/* Cancels the watch and the parts of a source that is REFUSED, PAUSED or DAMAGED. */
+void msy_xfer_source_reject(struct xfer_source *source, enum xfer_offer offer);
+void msy_xfer_source_free(struct xfer_source *source);
+/* Fails the peer if it returns NULL. */
+struct xfer_request *msy_xfer_request_new(struct xfer_peer *peer, struct xfer_source *source,
+                                          enum msy_get_kind kind);
+/* Sends the GET record of a request that has a source. */
+void msy_xfer_request_send(struct xfer_request *request, uint8_t hops);
+/* Detaches a request from its owner. It keeps its number until the peer ends it. */
+void msy_xfer_request_cancel(struct xfer_request *request);
+void msy_xfer_request_free(struct xfer_request *request);
+struct xfer_job *msy_xfer_job_new(struct xfer_peer *peer, const struct msy_get_record *get);
+void msy_xfer_job_free(struct xfer_job *job);
+void msy_xfer_job_end(struct xfer_job *job, enum msy_have_state state);
+
+/* chunks.c: verifying and storing. */
+
+struct xfer_chunks {
+    struct msy_byte_span range;
+    uint64_t repeats; /* More than 1 only for a single chunk. */
+    uint32_t count;
+    struct msy_content_root roots[XFER_PART_CHUNKS_MAX];
+};
+/* Stores the chunks whose bytes in `data` match their hashes. Returns false if any does not. */
+bool msy_xfer_chunks_store(struct xfer_fetch *fetch, const struct xfer_chunks *chunks,
+                           const uint8_t *data);
+/* Does the same for the chunks of a request that have arrived completely. */
+bool msy_xfer_part_store(const struct xfer_request *request);
+/* Allocates request->data if necessary. */
+bool msy_xfer_part_allocate(struct xfer_request *request);
+/* Reads a range of at most a few parts into transfer->bytes. */
+meshsync_status msy_xfer_read(struct xfer_space *space, const struct msy_content_root *root,
+                              struct msy_byte_span range);
+
+/* base.c: reusing an earlier version. */
+
+void msy_xfer_base_open(struct xfer_fetch *fetch);
+/* Copies a list node from the base, if it has it. */
+bool msy_xfer_base_list(struct xfer_fetch *fetch, const struct msy_content_root *node);
+/* Finds an identical chunk in the base. `shift` gives the expected shift, and gets the true one. */
+bool msy_xfer_base_find(struct xfer_fetch *fetch, const struct msy_tree_item *chunk,
+                        int64_t *shift);
+/* Copies chunks that the base has at fetch->shift. */
+void msy_xfer_base_copy(struct xfer_fetch *fetch, const struct xfer_chunks *chunks);
+/* Sets the anchors of a new part, and returns true if its fine list is worth requesting. */
+bool msy_xfer_base_anchor(struct xfer_request *request);
+/* Copies the blocks of a fine list that the base has. Returns false if the list is malformed. */
+bool msy_xfer_base_refine(struct xfer_request *request, meshsync_bytes list);
+
+/* plan.c: what to request from a peer. */
+
+void msy_xfer_plan(struct xfer_peer *peer);
+
+/* receive.c: answers. Handlers read one record, and return false for a protocol violation. */
+
+bool msy_xfer_on_piece(struct xfer_peer *peer, struct msy_cursor *in);
+bool msy_xfer_on_have(struct xfer_peer *peer, struct msy_cursor *in);
+
+/* search.c: finding sources and hubs. */
+
+/* Asks peers as needed. Returns false if the fetch has nothing left to wait for. */
+bool msy_xfer_search(struct xfer_fetch *fetch);
+/* True if the search that a FORWARD asks for has just failed. */
+bool msy_xfer_search_is_futile(struct xfer_space *space, const struct msy_get_record *get);
+
+/* fetch.c: the life cycle of fetches. */
+
+void msy_xfer_fetches_step(struct xfer_space *space);
+void msy_xfer_fetches_sync(struct xfer_space *space);
+/* Makes all fetches search again without delay. */
+void msy_xfer_fetches_wake(struct xfer_space *space);
+
+/* serve.c and serve_pieces.c: jobs. */
+
+bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in);
+bool msy_xfer_on_cancel(struct xfer_peer *peer, struct msy_cursor *in);
+bool msy_xfer_on_corrupt(struct xfer_peer *peer, struct msy_cursor *in);
+void msy_xfer_on_sent(struct xfer_peer *peer, uint64_t bytes);
+/* True if the space uses a content, so that members may learn of it and read it. */
+bool msy_xfer_may_serve(struct xfer_space *space, const struct msy_content_root *root,
+                        struct msy_cstore_info *info);
+/* Sends the unreported spans of a watch. */
+void msy_xfer_report(struct xfer_job *watch);
+void msy_xfer_serve(struct xfer_peer *peer);
+void msy_xfer_encodings_drop(struct xfer_space *space);
+
+/* holders.c: holder queries. */
+
+void msy_xfer_queries_step(struct xfer_space *space);
+void msy_xfer_query_free(struct xfer_space *space, struct xfer_query *query);
+
+#endif
