@@ -19,6 +19,7 @@ TESTS := \
     tests/fault/test_alloc_api.c \
     tests/fault/test_alloc_replica.c \
     tests/fault/test_catch_up_crash.c \
+    tests/fault/test_content_crash.c \
     tests/fault/test_damage.c \
     tests/fault/test_join_power_loss.c \
     tests/fault/test_journal.c \
@@ -149,6 +150,7 @@ TESTS := \
     tests/unit/clock/test_sketch.c \
     tests/unit/content/test_codec.c \
     tests/unit/content/test_hash_tree.c \
+    tests/unit/content_store/test_content_store.c \
     tests/unit/couple/test_couple.c \
     tests/unit/leaf/test_leaf.c \
     tests/unit/log/test_compact_watermark.c \
@@ -275,6 +277,7 @@ TEST_SUPPORT := \
     tests/sim/world_check.c \
     tests/tries.c \
     tests/unit/api/api_kit.c \
+    tests/unit/content_store/store_kit.c \
     tests/unit/mesh/rig.c \
     tests/unit/replica/replica_kit.c \
     tests/unit/secure/secure_kit.c
@@ -285,6 +288,7 @@ TEST_INTERPOSE := tests/fault/disk.c tests/fault/interpose.c
 TESTS_INTERPOSED := \
     tests/conform/test_store_upgrade.c \
     tests/fault/test_catch_up_crash.c \
+    tests/fault/test_content_crash.c \
     tests/fault/test_join_power_loss.c \
     tests/fault/test_kill_syscalls.c \
     tests/fault/test_pages_per_commit.c \

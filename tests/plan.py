@@ -38,7 +38,7 @@ TRIES = {
 }
 # Programs that choose their fault injection points by the seed.
 STRIDED = ("fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",
-           "fault/test_power_loss", "fault/test_syscalls")
+           "fault/test_power_loss", "fault/test_syscalls", "fault/test_content_crash")
 # Revocation and compaction can lose data, so a campaign gives these programs many more tries.
 DEEP = ("laws/test_compact_revoke", "laws/test_compaction", "laws/test_revocation",
         "sim/test_snapshot_schedules")
@@ -75,7 +75,7 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
 
 # A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
 ANALYSED_SHARE = 40  # One file in this many goes through the static analysers.
-TSAN_SAMPLE = ("conform/test_store_threads", "unit/api/", "unit/node/")
+TSAN_SAMPLE = ("conform/test_store_threads", "unit/api/", "unit/node/", "unit/content_store/")
 # These spend their time on bulk data, in the same threads as the others.
 TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
              "unit/api/test_guard", "unit/api/test_undo")
@@ -100,7 +100,7 @@ SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", 
 TSAN_EXCLUDED = ("fault/test_power_loss", "fault/test_kill_syscalls", "fault/test_syscalls",
                  "fault/test_pages_per_commit", "conform/test_store_upgrade",
                  "fault/test_resource_limits", "fault/test_catch_up_crash", "fault/test_shrink",
-                 "unit/api/test_folder_check")
+                 "unit/api/test_folder_check", "fault/test_content_crash")
 # Valgrind refuses the default 64 GiB map of the manual's programs, and serializes the threads of
 # race tests (TSan covers those). Also excluded: tests whose children exit without freeing memory,
 # the test that uses ptrace, and the long simulations, which would take minutes each.

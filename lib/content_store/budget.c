@@ -52,7 +52,6 @@ meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_to
         .free_bytes = budget_attainable(store),
         .refused_bytes = store->refused_bytes,
         .queue_changes = meta->queue_changes,
-        .replaced_bytes = store->replaced_bytes,
         .has_unsynced = store->has_updates,
     };
     return msy_cs_end(store);
@@ -257,9 +256,6 @@ meshsync_status msy_cstore_demote(struct msy_cstore *store, const struct msy_con
     msy_cs_load(store, root, &record);
     if (record.is.live_uses == 0 && !msy_cs_is_new(store, &record)) {
         record.is.flags |= MSY_CSTORE_EXPENDABLE;
-        if (record.is.pins == 0 && record.is.priority == MSY_CSTORE_PRIORITIES - 1) {
-            msy_cs_dequeue(store, &record); /* Its tag was deleted. */
-        }
         msy_cs_save(store, &record);
     }
     return msy_cs_end(store);
@@ -272,6 +268,12 @@ meshsync_status msy_cstore_remove(struct msy_cstore *store, const struct msy_con
     msy_cs_load(store, root, &record);
     if (record.is.pins == 0 && !msy_cs_is_new(store, &record) && !msy_cs_is_held(store, root) &&
         (record.is.live_uses == 0 || (record.is.flags & MSY_CSTORE_KEEP) == 0)) {
+        if (record.is.live_uses == 0 && record.is.copies == 0 && record.is.stale_copies > 0) {
+            struct msy_cs_key copies;
+            msy_cs_key_content(&copies, root, MSY_CS_COPY);
+            msy_cs_delete_all(store, msy_cs_bytes(&copies));
+            record.is.stale_copies = 0;
+        }
         budget_drop(store, &record);
     }
     return msy_cs_end(store);

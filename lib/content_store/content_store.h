@@ -69,9 +69,8 @@ struct msy_cstore_totals {
     uint64_t unread_bytes;                   /* The part of the cache that was never read. */
     uint64_t disk_bytes, garbage_bytes;      /* All files, and the unused parts of packs. */
     uint64_t bytes_max, free_bytes;          /* The budget, and what fits after eviction. */
-    uint64_t refused_bytes;  /* The largest write refused since space was last freed. */
-    uint64_t queue_changes;  /* Increases whenever a content enters the queue or moves in it. */
-    uint64_t replaced_bytes; /* Contents that lost their last live use since opening. */
+    uint64_t refused_bytes; /* The largest write refused since space was last freed. */
+    uint64_t queue_changes; /* Increases whenever a content enters the queue or moves in it. */
     bool has_unsynced;
 };
 meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_totals *totals);

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "secure/crypto.h"
@@ -18,6 +19,13 @@ enum {
     INDEX_DIRTY_FILES_MAX = 256,          /* The list is searched at each write. */
     INDEX_NUMBERS_MAX = 24
 };
+/* Address space of the index, beyond twice its size at opening: room for ten million files. */
+#define INDEX_MAP_BYTES (UINT64_C(8) << 30)
+enum {
+    INDEX_READERS_MAX = 16, /* The writer has one snapshot, and other processes need no slot. */
+    INDEX_DIRECT_COUNT = 8  /* A command that adds one file is faster without a journal. */
+};
+
 static const uint8_t index_meta_key[] = {MSY_CS_META};
 
 bool msy_cs_check(struct msy_cstore *store, meshsync_status status)
@@ -127,9 +135,42 @@ void msy_cs_key_content(struct msy_cs_key *key, const struct msy_content_root *r
 
 /* ---- Rows ---- */
 
+meshsync_status msy_cs_open_index(struct msy_cstore *store, meshsync_error *error)
+{
+    struct stat data = {0};
+    struct msy_buf path;
+    (void)fstatat(store->dir_fd, "index/data.mdb", &data, 0); /* Stays zero if it is missing. */
+    msy_buf_init(&path, store->options.alloc, SIZE_MAX / 2);
+    const size_t start = msy_buf_begin(&path);
+    (void)msy_buf_append(&path, store->options.path, strlen(store->options.path));
+    (void)msy_buf_append(&path, "/index", sizeof "/index");
+    meshsync_status status = msy_cs_explain(store, msy_buf_end(&path, start), error);
+    const struct msy_store_options options = {
+        .alloc = store->options.alloc,
+        .path = (const char *)path.data,
+        .map_bytes = INDEX_MAP_BYTES + ((uint64_t)data.st_size >> 20 << 21),
+        .readers_max = INDEX_READERS_MAX,
+        .direct_count = INDEX_DIRECT_COUNT,
+        .read_only = store->options.read_only,
+    };
+    status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &store->index, error) : status;
+    msy_buf_fini(&path);
+    if (status == MESHSYNC_OK && !options.read_only &&
+        faccessat(store->dir_fd, MSY_CS_REBUILD_NAME, F_OK, 0) == 0 && data.st_size > 0) {
+        return msy_cs_explain(store, MESHSYNC_E_STORE_CORRUPT, error);
+    }
+    return status;
+}
+
+static bool index_is_open(struct msy_cstore *store)
+{
+    return msy_cs_ok(store) &&
+           (store->index != NULL || msy_cs_check(store, msy_cs_open_index(store, NULL)));
+}
+
 static bool index_can_read(struct msy_cstore *store)
 {
-    if (msy_cs_ok(store) && store->txn == NULL) {
+    if (index_is_open(store) && store->txn == NULL) {
         (void)msy_cs_check(store, msy_store_begin(store->index, MSY_TXN_READ, &store->txn));
     }
     return msy_cs_ok(store);
@@ -425,7 +466,13 @@ static void index_commit(struct msy_cstore *store)
     struct msy_store_txn *txn = NULL;
     struct msy_memtable *empty = msy_memtable_new(store->options.alloc);
     msy_cs_end_reading(store);
-    if (!msy_cs_check(store, empty != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY) ||
+    /* After an I/O error, the index refuses commits until it is reopened. The batch may or may not have reached it, and writing it twice is harmless. */
+    if (store->must_reopen && msy_cs_ok(store)) {
+        msy_store_close(store->index);
+        store->index = NULL;
+    }
+    if (!index_is_open(store) ||
+        !msy_cs_check(store, empty != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY) ||
         !msy_cs_check(store, msy_store_begin(store->index, MSY_TXN_WRITE, &txn)) ||
         !msy_cs_check(store, index_write_batch(store, txn))) {
         msy_store_abort(txn);
@@ -434,8 +481,9 @@ static void index_commit(struct msy_cstore *store)
         store->batch = empty;
         store->has_updates = false;
         store->unsynced_bytes = 0;
-        return;
+        empty = NULL;
     }
+    store->must_reopen = store->status == MESHSYNC_E_IO && store->disk.memory == NULL;
     msy_memtable_release(empty);
 }
 

@@ -62,10 +62,10 @@ struct msy_cstore {
     struct msy_buf path;
     int dir_fd;
     struct msy_cs_disk disk;
-    struct msy_store *index;
 
     pthread_mutex_t sync_lock; /* Taken before `lock`. */
     pthread_mutex_t lock;      /* Guards all that follows. */
+    struct msy_store *index;   /* NULL if reopening it has failed. */
     struct msy_store_txn *txn; /* Reads the synced rows, or is NULL. */
     struct msy_store_iter *iter;
     struct msy_memtable *batch;
@@ -74,8 +74,8 @@ struct msy_cstore {
     struct msy_buf obsolete; /* be64: files to unlink afterwards. */
     uint64_t unsynced_bytes;
     uint64_t reserved_bytes; /* Written by unfinished writers. */
-    uint64_t refused_bytes, replaced_bytes;
-    bool has_updates;
+    uint64_t refused_bytes;
+    bool has_updates, must_reopen;
     int sync_errno; /* After a failed sync the kernel may have dropped data, so updates stop. */
     struct msy_cs_hold *holds; /* Sorted. */
     uint32_t holds_count, holds_cap;
@@ -102,6 +102,8 @@ static inline bool msy_cs_ok(const struct msy_cstore *store)
 /* Describes a failure of the store to the user. Returns `status`, which may be OK. */
 meshsync_status msy_cs_explain(const struct msy_cstore *store, meshsync_status status,
                                meshsync_error *error);
+/* Returns E_STORE_CORRUPT if the index needs rebuilding. */
+meshsync_status msy_cs_open_index(struct msy_cstore *store, meshsync_error *error);
 void msy_cs_end_reading(struct msy_cstore *store);
 /* Returns false if the index is empty. */
 bool msy_cs_load_meta(struct msy_cstore *store);

@@ -13,12 +13,6 @@
 
 /* The file "format" versions the index and the data files together. */
 #define OPEN_FORMAT "meshsync contents 1\n"
-/* Address space of the index, beyond twice its size at opening: room for ten million files. */
-#define OPEN_MAP_BYTES (UINT64_C(8) << 30)
-enum {
-    OPEN_READERS_MAX = 16, /* The writer has one snapshot, and other processes need no slot. */
-    OPEN_DIRECT_COUNT = 8  /* A command that adds one file is faster without a journal. */
-};
 
 /* Opens a directory, and first creates it durably if needed. Returns -1 with errno on failure. */
 static int open_child(int parent_fd, const char *name, bool creates)
@@ -130,33 +124,6 @@ static meshsync_status open_directories(struct msy_cstore *store, meshsync_error
                                 store->options.path);
 }
 
-static meshsync_status open_lmdb(struct msy_cstore *store, meshsync_error *error)
-{
-    struct stat data = {0};
-    struct msy_buf path;
-    (void)fstatat(store->dir_fd, "index/data.mdb", &data, 0); /* Stays zero if it is missing. */
-    msy_buf_init(&path, store->options.alloc, SIZE_MAX / 2);
-    const size_t start = msy_buf_begin(&path);
-    (void)msy_buf_append(&path, store->options.path, strlen(store->options.path));
-    (void)msy_buf_append(&path, "/index", sizeof "/index");
-    meshsync_status status = msy_cs_explain(store, msy_buf_end(&path, start), error);
-    const struct msy_store_options options = {
-        .alloc = store->options.alloc,
-        .path = (const char *)path.data,
-        .map_bytes = OPEN_MAP_BYTES + ((uint64_t)data.st_size >> 20 << 21),
-        .readers_max = OPEN_READERS_MAX,
-        .direct_count = OPEN_DIRECT_COUNT,
-        .read_only = store->options.read_only,
-    };
-    status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &store->index, error) : status;
-    msy_buf_fini(&path);
-    if (status == MESHSYNC_OK && !options.read_only &&
-        faccessat(store->dir_fd, MSY_CS_REBUILD_NAME, F_OK, 0) == 0 && data.st_size > 0) {
-        return msy_cs_explain(store, MESHSYNC_E_STORE_CORRUPT, error);
-    }
-    return status;
-}
-
 static meshsync_status open_load(struct msy_cstore *store)
 {
     const uint64_t given = msy_cs_min(store->options.bytes_max, INT64_MAX / 2);
@@ -204,7 +171,7 @@ static meshsync_status open_store(const struct msy_cstore_options *options, bool
             const int result = msy_cs_remove_tree(store->dir_fd, "index");
             status = msy_cs_explain(store, msy_cs_status(result), error);
         }
-        status = status == MESHSYNC_OK ? open_lmdb(store, error) : status;
+        status = status == MESHSYNC_OK ? msy_cs_open_index(store, error) : status;
     }
     status = status == MESHSYNC_OK ? msy_cs_explain(store, open_load(store), error) : status;
     if (status != MESHSYNC_OK) {

@@ -113,11 +113,9 @@ static void uses_change(struct msy_cstore *store, const struct uses_place *at,
     if ((change == USES_LIVE || change == USES_NOTE) && record.is.adds > 0) {
         record.is.adds--;
     }
-    if (record.was.live_uses > 0 && record.is.live_uses == 0) {
-        store->replaced_bytes += root->size;
-        if (record.is.pins == 0 && !msy_cs_is_held(store, root)) {
-            msy_cs_dequeue(store, &record);
-        }
+    if (record.was.live_uses > 0 && record.is.live_uses == 0 && record.is.pins == 0 &&
+        !msy_cs_is_held(store, root)) {
+        msy_cs_dequeue(store, &record);
     }
     msy_cs_save(store, &record);
 }

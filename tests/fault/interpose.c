@@ -299,15 +299,20 @@ SEEN int openat(int dir_fd, const char *path, int flags, ...)
     return open_at(dir_fd, path, flags, mode);
 }
 
-SEEN int mkdir(const char *path, mode_t mode)
+SEEN int mkdirat(int dir_fd, const char *path, mode_t mode)
 {
     step(true);
-    int result = (int)syscall(SYS_mkdirat, AT_FDCWD, path, mode);
+    int result = (int)syscall(SYS_mkdirat, dir_fd, path, mode);
     if (result == 0) {
-        disk_made_folder(AT_FDCWD, path);
+        disk_made_folder(dir_fd, path);
     }
     step(true);
     return result;
+}
+
+SEEN int mkdir(const char *path, mode_t mode)
+{
+    return mkdirat(AT_FDCWD, path, mode);
 }
 
 SEEN int unlinkat(int dir_fd, const char *path, int flags)
