@@ -63,13 +63,16 @@ typedef enum meshsync_content_kind {
 /** Why a call or a transfer is not making progress. */
 typedef enum meshsync_stall {
     MESHSYNC_STALL_NONE = 0,      /**< It is making progress. */
-    MESHSYNC_STALL_OFFLINE = 1,   /**< The node was not started. */
+    MESHSYNC_STALL_OFFLINE = 1,   /**< The node was not started. A wait fails at once. */
     MESHSYNC_STALL_NO_PEER = 2,   /**< No member that supports contents is connected. */
     MESHSYNC_STALL_NO_SOURCE = 3, /**< No connected peer has the content. */
-    MESHSYNC_STALL_PAUSED = 4,    /**< Metering, a schedule or a quota, here or at the source. */
+    MESHSYNC_STALL_PAUSED = 4,    /**< Metering, a schedule or a quota stops the source. */
     MESHSYNC_STALL_NO_SPACE = 5,  /**< The disk is full, or content_bytes_max is reached. */
     MESHSYNC_STALL_VERSION = 6,   /**< The awaited version has not arrived. */
-    MESHSYNC_STALL_COPIES = 7     /**< Too few peers have the contents. */
+    MESHSYNC_STALL_COPIES = 7,    /**< Too few peers have the contents. */
+    MESHSYNC_STALL_METERED = 8,   /**< This node is metered, and has no budget for the contents. */
+    MESHSYNC_STALL_DAMAGED = 9,   /**< The copies of the connected peers fail verification. */
+    MESHSYNC_STALL_INDEXING = 10  /**< The node does not know yet what is missing. */
 } meshsync_stall;
 
 /** The progress of a long call. */
@@ -102,7 +105,7 @@ typedef enum meshsync_content_flag {
                                            one if possible. The file must never be modified. */
     MESHSYNC_CONTENT_LOCAL = 8,       /**< open, save: return MESHSYNC_E_NOT_FOUND for missing bytes
                                            instead of fetching them. */
-    MESHSYNC_CONTENT_HOLDERS = 16,    /**< get_info: ask the connected peers, for up to 3 s. */
+    MESHSYNC_CONTENT_HOLDERS = 16,    /**< get_info: ask the connected peers, for up to 5 s. */
     MESHSYNC_CONTENT_DROP_CACHE = 32, /**< clean: also remove all cached contents. */
     MESHSYNC_CONTENT_DROP_REPLACED = 64 /**< clean: also remove replaced contents that no tag, pin
                                              or history policy retains. */
@@ -332,7 +335,8 @@ typedef struct meshsync_content_rule {
     uint64_t bytes_max; /**< Match only contents of at most this length, or any if 0. */
     int32_t want;       /**< enum meshsync_want. */
     uint32_t until;     /**< ASK, NONE: a content that this node added or retained is kept until
-                             this many peers retain it (hand-over). 0 means 1. */
+                             this many peers retain it (hand-over), and then removed. With 0,
+                             one peer suffices, and under ASK the content stays cached. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];         /**< The collection, or "" for all. */
     char pattern[MESHSYNC_CONTENT_PATTERN_BYTES_MAX + 1]; /**< A pattern for the whole key, or ""
         for all keys. The wildcards `*`, `?`, `[]` and `**` are those of git. */

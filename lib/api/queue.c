@@ -139,6 +139,9 @@ static void queue_event(const meshsync_queue *queue, const struct msy_notice *no
         event->collection = notice->component;
         event->value.integer = notice->code;
     }
+    if (notice->type == MESHSYNC_EVENT_CONTENT) {
+        event->value.integer = notice->code;
+    }
     if (notice->type == MESHSYNC_EVENT_GUARD) {
         event->collection = notice->component;
         event->value.integer = (int64_t)notice->number;

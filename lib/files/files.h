@@ -36,6 +36,8 @@ meshsync_want msy_files_rule(meshsync_space *space, const char *collection, mesh
                              uint64_t size);
 /* Fetches a content in the background whatever the rules say, as after losing its only copy. */
 meshsync_status msy_files_request(meshsync_space *space, const struct msy_content_root *root);
+/* Reports a content that the caller has completed in the store, so that waits for it end. */
+void msy_files_gained(meshsync_space *space, const struct msy_content_root *root);
 /* Runs the `request` hook in the owner, and copies up to `result_size` bytes of its reply. */
 meshsync_status msy_files_folder_call(meshsync_space *space, meshsync_bytes request, void *result,
                                       size_t result_size, meshsync_error *error);

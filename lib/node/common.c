@@ -3,6 +3,8 @@
  * transactions, merge functions and notifications. */
 #include "node/common.h"
 
+#include "node/files_hooks.h"
+
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -217,6 +219,9 @@ bool msy_node_publish(meshsync_node *node, const struct msy_replica_effects *eff
     }
     if (committed) {
         msy_notices_committed(&node->notices);
+    }
+    if (committed || spaces) {
+        msy_files_hooks.committed(node);
     }
     return committed || spaces;
 }

@@ -5,6 +5,7 @@
 
 #include "couple/couple.h"
 #include "node/common.h"
+#include "node/files_hooks.h"
 
 static void port_notice(void *node, meshsync_event_type type, uint32_t space, const uint8_t *device,
                         const char *message)
@@ -42,6 +43,11 @@ static meshsync_status port_submit(void *user, const struct msy_mesh_effect *eff
 static bool port_busy(void *node)
 {
     return msy_writer_busy(&((meshsync_node *)node)->writer);
+}
+
+static meshsync_status port_content(void *node, const struct msy_content_link *content)
+{
+    return msy_files_hooks.link((meshsync_node *)node, content);
 }
 
 static void port_held(void *user)
@@ -91,6 +97,7 @@ struct msy_net_port msy_node_net_port(meshsync_node *node)
         .notice = port_notice,
         .submit = port_submit,
         .busy = port_busy,
+        .content = port_content,
         .held = port_held,
         .turn = port_turn,
         .stop = port_stop,

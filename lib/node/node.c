@@ -12,6 +12,7 @@
 #include "base/callback_wrappers.h"
 #include "base/close_on_fork.h"
 #include "base/interrupt.h"
+#include "node/files_hooks.h"
 #include "node/folder_check.h"
 #include "node/net_callbacks.h"
 #include "node/share_client.h"
@@ -212,7 +213,11 @@ meshsync_status msy_node_open_network(meshsync_node *node, meshsync_error *error
 {
     struct msy_net_port port = msy_node_net_port(node);
     port.ended = node_ended;
-    meshsync_status status = msy_network_new(&port, &node->network);
+    meshsync_status status = msy_files_hooks.init(node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_network_new(&port, &node->network);
     return status == MESHSYNC_OK ? MESHSYNC_OK
                                  : msy_fail(error, status, "cannot set up the network");
 }
@@ -330,6 +335,7 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
     if (status == MESHSYNC_OK && options->mode != MESHSYNC_MODE_READ) {
         status = msy_writer_start(&node->writer, error);
     }
+    status = status == MESHSYNC_OK ? msy_files_hooks.open(node, error) : status;
     if (status != MESHSYNC_OK) {
         msy_folder_explain_denied(options->path, error);
         msy_node_finish(node);
@@ -435,10 +441,12 @@ void msy_node_finish(meshsync_node *node)
     }
     msy_compact_join(node);
     msy_progress_drain(&node->progress);
+    msy_files_hooks.stop(node);
     msy_waits_end(node);
     msy_watches_end(node); /* Also ends the watches of a node that was never started. */
     node->finishing = true;
     node_free_owned(node);
+    msy_files_hooks.fini(node);
     struct msy_merge_entry *merge = atomic_load(&node->merges);
     while (merge != NULL) {
         struct msy_merge_entry *next = merge->next;

@@ -28,6 +28,8 @@ struct client_link {
     meshsync_node *node;
     uint64_t deadline_ms;
     bool commits; /* True for the writer's connection, on which calls cannot be interrupted. */
+    const struct msy_client_call *call; /* The call in progress if it polls, or NULL. */
+    meshsync_status polled;             /* The result of its last poll. */
 };
 
 struct msy_client {
@@ -48,6 +50,9 @@ static meshsync_status client_wait(struct msy_share_link *link, short events)
         const uint64_t now_ms = msy_clock_mono_ms();
         const bool closing = msy_progress_closing(&own->node->progress);
         if (!own->commits && (closing || msy_interrupt_poll(NULL) != MESHSYNC_OK)) {
+            return MESHSYNC_E_CANCELLED;
+        }
+        if (own->call != NULL && (own->polled = own->call->poll(own->call->user)) != MESHSYNC_OK) {
             return MESHSYNC_E_CANCELLED;
         }
         if (now_ms >= own->deadline_ms) {
@@ -189,7 +194,8 @@ static uint64_t client_answer_ms(int32_t op)
         op == MSY_SHARE_COMPACT) {
         return UINT64_MAX; /* These take as long as the data requires. */
     }
-    return client_changes(op) ? MSY_CLIENT_COMMIT_MS_MAX : MSY_CLIENT_QUERY_MS_MAX;
+    return client_changes(op) || op == MSY_SHARE_FILES ? MSY_CLIENT_COMMIT_MS_MAX
+                                                       : MSY_CLIENT_QUERY_MS_MAX;
 }
 
 /* Sends a request and receives its reply. The request is sent to a new owner only if the old one
@@ -208,7 +214,9 @@ static meshsync_status client_exchange(struct client_link *own,
         if (status != MESHSYNC_OK) {
             return status;
         }
-        own->deadline_ms = msy_clock_after(msy_clock_mono_ms(), client_answer_ms(request->code));
+        own->deadline_ms = own->call != NULL ? UINT64_MAX
+                                             : msy_clock_after(msy_clock_mono_ms(),
+                                                               client_answer_ms(request->code));
         status = msy_share_send(&own->link, request, fd);
         const bool sent = status == MESHSYNC_OK;
         status = sent ? client_wait(&own->link, POLLIN) : status;
@@ -245,8 +253,15 @@ meshsync_status msy_client_call(meshsync_node *node, struct msy_client_call *cal
     client_link_init(&extra, node);
     /* A request may block, so concurrent requests each need a connection. */
     struct client_link *own = atomic_exchange(&client->querying, true) ? &extra : &client->queries;
+    own->call = call->poll != NULL ? call : NULL;
+    own->polled = MESHSYNC_OK;
     meshsync_status status =
         client_exchange(own, &call->request, call->fd != NULL ? *call->fd : -1, &reply, error);
+    own->call = NULL;
+    if (own->polled == MESHSYNC_E_TIMEOUT) {
+        status =
+            msy_fail(error, own->polled, "timed out: a peer or the node's owner does not answer");
+    }
     status = status == MESHSYNC_OK ? client_status(&reply, error) : status;
     if (status == MESHSYNC_OK && reply.data.len > call->result_size) {
         status = msy_fail(error, MESHSYNC_E_PROTOCOL, "the owner's reply is malformed");

@@ -19,6 +19,10 @@ struct msy_client_call {
     void *result;       /* Receives the reply's data. The rest of it is left unchanged. */
     size_t result_size; /* The size of `result`. */
     uint32_t space;     /* Receives the reply's space. */
+    /* Optional. Is polled while the owner works, in place of a time limit. It ends the call by
+     * returning E_CANCELLED or E_TIMEOUT. */
+    meshsync_status (*poll)(const void *user);
+    const void *user;
 };
 /* Returns the owner's status. Returns E_UNREACHABLE if the request was not executed, and E_IO if
  * the connection ended and a change may or may not have been made. */

@@ -11,6 +11,7 @@
 #include "base/dynamic_array.h"
 #include "node/backup_restore.h"
 #include "node/compact_driver.h"
+#include "node/files_hooks.h"
 #include "node/node_stats.h"
 #include "node/node_status.h"
 #include "node/share_validate.h"
@@ -243,6 +244,22 @@ static meshsync_status call_compact(struct call *call)
     return call_return(call, status, &report, sizeof report);
 }
 
+static meshsync_status call_files(struct call *call)
+{
+    meshsync_space *space = NULL;
+    meshsync_status status = call_space(call, &space);
+    status = status == MESHSYNC_OK ? msy_progress_enter(&call->node->progress) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    meshsync_set_interrupt(call_abandoned, call);
+    status = msy_files_hooks.request(space, call->request, call->session->link.passed_fd,
+                                     &call->data, &call->error);
+    meshsync_set_interrupt(NULL, NULL);
+    msy_progress_leave(&call->node->progress);
+    return status;
+}
+
 /* ---- Waits ---- */
 
 static uint64_t call_deadline_ms(const struct call *call)
@@ -412,6 +429,7 @@ static meshsync_status call_dispatch(struct call *call)
     case MSY_SHARE_JOIN: return call_join(call);
     case MSY_SHARE_LEAVE: return call_leave(call);
     case MSY_SHARE_COMPACT: return call_compact(call);
+    case MSY_SHARE_FILES: return call_files(call);
     case MSY_SHARE_WAIT: return call_wait(call);
     case MSY_SHARE_WAIT_SYNCED: return call_wait_synced(call);
     case MSY_SHARE_OWNER:
@@ -438,7 +456,7 @@ meshsync_status msy_share_execute(struct msy_share_session *session,
     /* Closing the owner ended the request. The client can continue it with the next owner. */
     const bool ended = result == MESHSYNC_E_CANCELLED &&
                        (request->code == MSY_SHARE_WAIT || request->code == MSY_SHARE_WAIT_SYNCED ||
-                        request->code == MSY_SHARE_COMPACT);
+                        request->code == MSY_SHARE_COMPACT || request->code == MSY_SHARE_FILES);
     call.reply.code = ended ? (int32_t)MSY_SHARE_GOODBYE : (int32_t)result;
     if (result == MESHSYNC_OK) {
         call.reply.data = msy_buf_bytes(&call.data);

@@ -2,6 +2,7 @@
 /* Opens a node whose store, clock and writer are provided by the simulator. */
 #include "node/simulation.h"
 
+#include "node/files_hooks.h"
 #include "node/node.h"
 
 meshsync_status msy_simulation_open(const meshsync_options *options,
@@ -21,6 +22,9 @@ meshsync_status msy_simulation_open(const meshsync_options *options,
     node->entropy = simulation->entropy;
     memcpy(node->id, msy_identity_public(simulation->identity), sizeof node->id);
     status = msy_node_open_network(node, error);
+    if (status == MESHSYNC_OK && simulation->content_disk != NULL) {
+        status = msy_files_hooks.open(node, error);
+    }
     if (status != MESHSYNC_OK) {
         msy_node_finish(node);
         return status;

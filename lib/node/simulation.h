@@ -24,7 +24,7 @@ struct msy_simulation {
     void (*get_stats)(void *user, struct msy_replica_stats *stats);
     /* Called when the node closes. Must deliver a result for every queued work item. */
     void (*closing)(void *user);
-    /* Returns the disk for the contents of a space, or NULL if it has none and `create` is false. */
+    /* Returns the disk for a space's contents, or NULL if it has none and `create` is false. */
     struct msy_cstore_disk *(*content_disk)(void *user, const uint8_t *space_id, bool create);
     /* Passes a copy of an event of the content worker to the mesh. */
     meshsync_status (*content_send)(void *user, const struct msy_content_link *link);

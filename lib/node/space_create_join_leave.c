@@ -3,6 +3,7 @@
 #include "node/space_create_join_leave.h"
 
 #include "base/interrupt.h"
+#include "node/files_hooks.h"
 #include "node/maintenance_throttle.h"
 #include "node/share_client.h"
 #include "secure/recovery_key.h"
@@ -199,6 +200,9 @@ meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_erro
     struct msy_answer answer = {.space = 0};
     struct msy_client_call call = {
         .request = {.code = MSY_SHARE_LEAVE, .space = space->number, .a = erase ? 1 : 0}};
+    if (erase) {
+        msy_files_hooks.leaving(space);
+    }
     meshsync_status status = space->node->client != NULL
                                  ? msy_client_call(space->node, &call, error)
                                  : admin_call(space->node, &event, "", &answer, error);
@@ -206,5 +210,6 @@ meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_erro
         return status;
     }
     atomic_store(&space->erased, true);
-    return admin_sweep(space->node, &answer, error);
+    status = msy_files_hooks.left(space, error);
+    return status == MESHSYNC_OK ? admin_sweep(space->node, &answer, error) : status;
 }

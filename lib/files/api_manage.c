@@ -1,0 +1,429 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Public functions that fetch and wait for contents, set rules and pins, and report the status. */
+#include <meshsync/sync.h>
+
+#include <stdio.h>
+
+#include "files/api_call.h"
+#include "files/pins.h"
+#include "files/references.h"
+#include "files/rules.h"
+#include "files/spaces.h"
+#include "files/worker.h"
+
+/* A fetch holds its window of contents in the cache, so the window is bounded in bytes too. */
+enum { MANAGE_WINDOW_BYTES = 64 << 20, MANAGE_WINDOW_COUNT_MIN = 4 };
+
+/* ---- Lists of references ---- */
+
+struct batch {
+    const meshsync_value *values;
+    size_t count, next;
+    struct msy_buf roots; /* A window of the values, without those that are inline. */
+    uint64_t bytes;       /* Of the contents in the window. */
+    uint64_t done_bytes;  /* Of those before it. */
+};
+
+/* Validates all values before any takes effect, and counts them. Always free batch->roots. */
+static meshsync_status batch_init(struct msy_content_call *call, struct batch *batch)
+{
+    struct msy_reference reference;
+    meshsync_status status = batch->count > 0
+                                 ? msy_content_given(call, MESHSYNC_OK, batch->values, "values")
+                                 : MESHSYNC_OK;
+    msy_buf_init(&batch->roots, &call->space->node->alloc,
+                 (size_t)MSY_FILES_SLICE_ITEMS * MSY_ROOT_BYTES);
+    call->progress.total_count = batch->count;
+    for (size_t i = 0; i < batch->count && status == MESHSYNC_OK; i++) {
+        status = msy_content_decode(&batch->values[i], &reference, &call->error);
+        call->progress.total_bytes += reference.root.size;
+    }
+    return status == MESHSYNC_OK
+               ? msy_buf_reserve(&batch->roots,
+                                 (size_t)msy_files_min(batch->count, MSY_FILES_SLICE_ITEMS) *
+                                     MSY_ROOT_BYTES)
+               : status;
+}
+
+static void batch_append(struct batch *batch, const struct msy_content_root *root)
+{
+    batch->roots.len += msy_root_write(root, batch->roots.data + batch->roots.len).len;
+    batch->bytes += root->size;
+}
+
+/* Makes the request for all values, in slices. Only the last slice has the request's flags. */
+static meshsync_status batch_send(struct msy_content_call *call, struct batch *batch,
+                                  struct msy_files_request request)
+{
+    const uint64_t flags = request.flags;
+    struct msy_reference reference;
+    meshsync_status status = batch_init(call, batch);
+    for (bool is_last = false; status == MESHSYNC_OK && !is_last;) {
+        msy_buf_reset(&batch->roots);
+        for (; batch->next < batch->count && batch->roots.len < batch->roots.max; batch->next++) {
+            if (msy_references_decode(&batch->values[batch->next], &reference)) {
+                batch_append(batch, &reference.root);
+            }
+        }
+        is_last = batch->next == batch->count;
+        request.flags = is_last ? flags : 0;
+        request.data = msy_buf_bytes(&batch->roots);
+        /* An empty prefetch would cancel the others. */
+        if (request.data.len > 0 || batch->count == 0 || request.op == MSY_FILES_PIN) {
+            status = msy_requests_call(call->space, &request, NULL, 0, &call->error);
+        }
+        status = status == MESHSYNC_OK && !is_last ? msy_content_call_tick(call) : status;
+    }
+    msy_buf_fini(&batch->roots);
+    return status;
+}
+
+/* Fills the window with missing contents. Those that are here need no owner, and count as done. */
+static meshsync_status fetch_refill(struct msy_content_call *call, struct batch *batch)
+{
+    struct msy_files_space *own = NULL;
+    struct msy_reference reference;
+    struct msy_cstore_info info;
+    meshsync_status status = msy_files_acquire(call->space, false, &own, &call->error);
+    status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    while (status == MESHSYNC_OK && batch->next < batch->count &&
+           batch->roots.len < batch->roots.max &&
+           (batch->bytes < MANAGE_WINDOW_BYTES ||
+            batch->roots.len / MSY_ROOT_BYTES < MANAGE_WINDOW_COUNT_MIN)) {
+        status = msy_content_decode(&batch->values[batch->next++], &reference, &call->error);
+        info.is_complete = msy_reference_is_inline(&reference);
+        if (status == MESHSYNC_OK && !info.is_complete && own != NULL) {
+            status = msy_cstore_info(own->store, &reference.root, &info);
+        }
+        if (info.is_complete) {
+            call->progress.done_count += 1;
+            batch->done_bytes += reference.root.size;
+        } else {
+            batch_append(batch, &reference.root);
+        }
+    }
+    msy_files_release(own);
+    return status;
+}
+
+static meshsync_status fetch_all(struct msy_content_call *call, struct batch *batch)
+{
+    struct msy_files_request request = {.op = MSY_FILES_DEMAND};
+    struct msy_content_root root;
+    struct msy_cursor in;
+    meshsync_status status = batch_init(call, batch);
+    while (status == MESHSYNC_OK && (status = fetch_refill(call, batch)) == MESHSYNC_OK &&
+           batch->roots.len > 0) {
+        struct msy_files_state state = {.done_count = 0};
+        size_t done = 0;
+        request.data = msy_buf_bytes(&batch->roots);
+        status = msy_content_call_await(call, &request, &state, sizeof state);
+        call->progress.done_bytes = batch->done_bytes + state.done_bytes;
+        for (msy_cursor_init(&in, request.data);
+             done < state.done_count && msy_root_read(&in, &root); done++) {
+            batch->done_bytes += root.size;
+            batch->bytes -= root.size;
+        }
+        call->progress.done_count += done;
+        msy_buf_consume(&batch->roots, done * MSY_ROOT_BYTES);
+        if (status == MESHSYNC_OK && call->progress.done_count < batch->count) {
+            status = msy_content_call_waited(call, &state);
+        }
+    }
+    msy_buf_fini(&batch->roots);
+    return status == MESHSYNC_OK && request.data.len > 0 ? msy_content_call_flush(call) : status;
+}
+
+meshsync_status meshsync_content_fetch(meshsync_space *space, const meshsync_value *values,
+                                       size_t count, const meshsync_content_options *options,
+                                       meshsync_error *error)
+{
+    struct batch batch = {.values = values, .count = count};
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, options, 0);
+    status = status == MESHSYNC_OK ? fetch_all(&call, &batch) : status;
+    return msy_content_call_end(&call, status, "fetching", error);
+}
+
+meshsync_status meshsync_content_prefetch(meshsync_space *space, const meshsync_value *values,
+                                          size_t count, meshsync_error *error)
+{
+    struct batch batch = {.values = values, .count = count};
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
+    if (status == MESHSYNC_OK && (count > 0 || msy_files_space_exists(call.space))) {
+        status = batch_send(&call, &batch, (struct msy_files_request){.op = MSY_FILES_PREFETCH});
+    }
+    return msy_content_call_end(&call, status, "prefetching", error);
+}
+
+/* ---- Waiting ---- */
+
+static meshsync_status wait_version(struct msy_content_call *call, const meshsync_token *token)
+{
+    static const struct msy_files_state state = {.stall = MESHSYNC_STALL_VERSION};
+    meshsync_space *handle = (meshsync_space *)call->space->handle;
+    meshsync_status status = meshsync_wait(handle, token, 0, 0, &call->error);
+    while (status == MESHSYNC_E_TIMEOUT &&
+           (status = msy_content_call_waited(call, &state)) == MESHSYNC_OK) {
+        status = meshsync_wait(handle, token, 0, MSY_FILES_SLICE_MS, &call->error);
+    }
+    return status;
+}
+
+/* What is no longer missing counts as done, and what is newly missing raises the total. */
+static void wait_advance(uint64_t *done, uint64_t *total, uint64_t left)
+{
+    *total = *total - *done < left ? *done + left : *total;
+    *done = *total - left;
+}
+
+static meshsync_status wait_until_done(struct msy_content_call *call,
+                                       struct msy_files_request request)
+{
+    meshsync_content_progress *progress = &call->progress;
+    struct msy_files_state state = {.is_done = false};
+    uint8_t position[MSY_ROOT_BYTES];
+    uint64_t passed = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_content_call_await(call, &request, &state, sizeof state)) == MESHSYNC_OK &&
+           !state.is_done) {
+        if (state.left_count > 0) {
+            wait_advance(&progress->done_bytes, &progress->total_bytes, state.left_bytes);
+            wait_advance(&progress->done_count, &progress->total_count, state.left_count);
+        }
+        if (state.position.size != 0) {
+            request.data = msy_root_write(&state.position, position);
+        }
+        request.flags = state.stall == MESHSYNC_STALL_COPIES ? MSY_FILES_PROBE : 0;
+        passed += state.done_count;
+        state.activity += passed;
+        status = msy_content_call_waited(call, &state);
+    }
+    return status;
+}
+
+meshsync_status meshsync_content_wait(meshsync_space *space, const meshsync_token *token,
+                                      uint32_t k, const meshsync_content_options *options,
+                                      meshsync_error *error)
+{
+    struct msy_content_call call;
+    bool has_files = true;
+    meshsync_status status = msy_content_call_begin(&call, space, options, 0);
+    if (status == MESHSYNC_OK && k > 0) {
+        status = k <= MESHSYNC_CONTENT_HOLDERS_MAX
+                     ? msy_node_may_wait(call.space->node, true, &call.error)
+                     : msy_fail(&call.error, MESHSYNC_E_INVALID,
+                                "a wait can count at most %d peers", MESHSYNC_CONTENT_HOLDERS_MAX);
+    }
+    status = status == MESHSYNC_OK && token != NULL ? wait_version(&call, token) : status;
+    if (status == MESHSYNC_OK && !msy_files_space_exists(call.space)) {
+        status = msy_references_exist(call.space, &has_files);
+    }
+    if (status == MESHSYNC_OK && has_files) {
+        status = wait_until_done(&call, (struct msy_files_request){.op = MSY_FILES_WAIT});
+    }
+    if (status == MESHSYNC_OK && has_files && k > 0) {
+        status =
+            wait_until_done(&call, (struct msy_files_request){.op = MSY_FILES_COPIES, .number = k});
+    }
+    return msy_content_call_end(&call, status, "waiting for files", error);
+}
+
+/* ---- Rules and pins ---- */
+
+/* Makes a request whose result, of `size` bytes, goes into a struct of the application. */
+static meshsync_status manage_query(const meshsync_space *space,
+                                    const struct msy_files_request *request, void *result,
+                                    size_t size, meshsync_error *error)
+{
+    union {
+        meshsync_content_rule rule;
+        meshsync_content_pin_info pin;
+        meshsync_content_peer peer;
+    } full;
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
+    status = msy_content_given(&call, status, result, "the result");
+    status = status == MESHSYNC_OK ? msy_check_result(result, "the result", &call.error) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_requests_call(call.space, request, &full, size, &call.error)
+                 : status;
+    status = status == MESHSYNC_OK
+                 ? msy_check_write_sized(result, &full, size, "the result", &call.error)
+                 : status;
+    return msy_content_call_end(&call, status, "listing", error);
+}
+
+static meshsync_status manage_set_rules(struct msy_content_call *call,
+                                        const meshsync_content_rule *rules, size_t count)
+{
+    struct msy_buf encoded;
+    if (count > MESHSYNC_CONTENT_RULES_MAX) {
+        return msy_fail(&call->error, MESHSYNC_E_LIMIT, "a space can have at most %d rules",
+                        MESHSYNC_CONTENT_RULES_MAX);
+    }
+    meshsync_status status =
+        count > 0 ? msy_content_given(call, MESHSYNC_OK, rules, "rules") : MESHSYNC_OK;
+    msy_buf_init(&encoded, &call->space->node->alloc, MSY_RULES_BYTES_MAX);
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        meshsync_content_rule rule = {.size = sizeof rule};
+        status = msy_check_read_sized((const uint8_t *)rules + i * rules->size, &rule, sizeof rule,
+                                      "rule", &call->error);
+        status = status == MESHSYNC_OK ? msy_rules_append(&rule, &encoded, &call->error) : status;
+    }
+    if (status == MESHSYNC_OK) {
+        const struct msy_files_request request = {
+            .op = MSY_FILES_SET_RULES, .flags = MSY_FILES_DURABLE, .data = msy_buf_bytes(&encoded)};
+        status = msy_requests_call(call->space, &request, NULL, 0, &call->error);
+    }
+    msy_buf_fini(&encoded);
+    return status;
+}
+
+meshsync_status meshsync_content_set_rules(meshsync_space *space,
+                                           const meshsync_content_rule *rules, size_t count,
+                                           meshsync_error *error)
+{
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
+    status = status == MESHSYNC_OK ? manage_set_rules(&call, rules, count) : status;
+    return msy_content_call_end(&call, status, "setting the rules", error);
+}
+
+meshsync_status meshsync_content_rule_at(meshsync_space *space, uint32_t index,
+                                         meshsync_content_rule *rule, meshsync_error *error)
+{
+    const struct msy_files_request request = {.op = MSY_FILES_RULE_AT, .number = index};
+    return manage_query(space, &request, rule, sizeof *rule, error);
+}
+
+meshsync_status meshsync_content_pin(meshsync_space *space, const char *name,
+                                     const meshsync_value *values, size_t count,
+                                     meshsync_error *error)
+{
+    const struct msy_files_request request = {.op = MSY_FILES_PIN,
+                                              .flags = MSY_FILES_DURABLE,
+                                              .name = msy_key_name(name != NULL ? name : "")};
+    struct batch batch = {.values = values, .count = count};
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
+    status =
+        status == MESHSYNC_OK ? msy_content_pins_check_name(request.name, &call.error) : status;
+    status = status == MESHSYNC_OK ? batch_send(&call, &batch, request) : status;
+    return msy_content_call_end(&call, status, "pinning", error);
+}
+
+meshsync_status meshsync_content_unpin(meshsync_space *space, const char *name,
+                                       meshsync_error *error)
+{
+    struct msy_content_call call;
+    const struct msy_files_request request = {.op = MSY_FILES_UNPIN,
+                                              .flags = MSY_FILES_DURABLE,
+                                              .name = msy_key_name(name != NULL ? name : ""),
+                                              .progress = msy_content_call_work(&call)};
+    meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
+    status =
+        status == MESHSYNC_OK ? msy_content_pins_check_name(request.name, &call.error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_requests_call(call.space, &request, NULL, 0, &call.error);
+        if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_END) {
+            status = msy_fail(&call.error, MESHSYNC_E_NOT_FOUND, "there is no pin \"%s\"",
+                              (const char *)request.name.data);
+        }
+    }
+    return msy_content_call_end(&call, status, "unpinning", error);
+}
+
+meshsync_status meshsync_content_pin_next(meshsync_space *space, const char *after,
+                                          meshsync_content_pin_info *pin, meshsync_error *error)
+{
+    if (after == NULL || strlen(after) > MESHSYNC_NAME_BYTES_MAX) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "after must be the name of a pin, or \"\"");
+    }
+    const struct msy_files_request request = {.op = MSY_FILES_PIN_NEXT,
+                                              .name = msy_key_name(after)};
+    return manage_query(space, &request, pin, sizeof *pin, error);
+}
+
+/* ---- Maintenance and status ---- */
+
+static meshsync_status manage_maintain(struct msy_content_call *call, enum msy_files_op op,
+                                       meshsync_content_report *report)
+{
+    struct msy_files_request request = {
+        .op = op, .number = call->options.flags, .progress = msy_content_call_work(call)};
+    meshsync_content_report full = {.size = sizeof full};
+    struct msy_files_state state = {.is_done = false};
+    uint8_t position[MSY_ROOT_BYTES];
+    meshsync_status status = msy_content_given(call, MESHSYNC_OK, report, "report");
+    status = status == MESHSYNC_OK ? msy_check_result(report, "report", &call->error) : status;
+    while (status == MESHSYNC_OK && !state.is_done &&
+           (status = msy_content_call_tick(call)) == MESHSYNC_OK &&
+           (status = msy_requests_call(call->space, &request, &state, sizeof state,
+                                       &call->error)) == MESHSYNC_OK) {
+        call->progress.done_count = full.count += state.done_count;
+        call->progress.done_bytes = full.bytes += state.done_bytes;
+        call->progress.total_count = state.is_done ? full.count : state.left_count;
+        call->progress.total_bytes = state.is_done ? full.bytes : state.left_bytes;
+        full.damaged += state.damaged;
+        request.data = msy_root_write(&state.position, position);
+        request.number = state.resume;
+    }
+    return msy_files_ended(status) == MESHSYNC_OK
+               ? msy_check_write_sized(report, &full, sizeof full, "report", &call->error)
+               : status;
+}
+
+meshsync_status meshsync_content_verify(meshsync_space *space,
+                                        const meshsync_content_options *options,
+                                        meshsync_content_report *report, meshsync_error *error)
+{
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, options, 0);
+    status = status == MESHSYNC_OK ? manage_maintain(&call, MSY_FILES_VERIFY, report) : status;
+    return msy_content_call_end(&call, status, "verifying the files", error);
+}
+
+meshsync_status meshsync_content_clean(meshsync_space *space,
+                                       const meshsync_content_options *options,
+                                       meshsync_content_report *report, meshsync_error *error)
+{
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(
+        &call, space, options, MESHSYNC_CONTENT_DROP_CACHE | MESHSYNC_CONTENT_DROP_REPLACED);
+    status = status == MESHSYNC_OK ? manage_maintain(&call, MSY_FILES_CLEAN, report) : status;
+    return msy_content_call_end(&call, status, "removing unused files", error);
+}
+
+meshsync_status meshsync_content_get_status(meshsync_space *space, meshsync_content_status *status,
+                                            meshsync_error *error)
+{
+    static const struct msy_files_request request = {.op = MSY_FILES_STATUS,
+                                                     .wait_ms = MSY_FILES_SLICE_MS};
+    struct msy_content_call call;
+    meshsync_status result = msy_content_call_begin(&call, space, NULL, 0);
+    result = msy_content_given(&call, result, status, "status");
+    meshsync_content_status *full =
+        (meshsync_content_status *)msy_content_call_scratch(&call, sizeof *full, &result);
+    if (result == MESHSYNC_OK) {
+        result = msy_files_ended(
+            msy_requests_call(call.space, &request, full, sizeof *full, &call.error));
+    }
+    if (result == MESHSYNC_OK) {
+        full->size = sizeof *full;
+        (void)snprintf(full->reason, sizeof full->reason, "%s",
+                       msy_content_stall_text(full->stall));
+        msy_files_path(call.space, "", full->directory);
+        result = msy_check_write_sized(status, full, sizeof *full, "status", &call.error);
+    }
+    return msy_content_call_end(&call, result, "reading the status of files", error);
+}
+
+meshsync_status meshsync_content_peer_at(meshsync_space *space, uint32_t index,
+                                         meshsync_content_peer *peer, meshsync_error *error)
+{
+    const struct msy_files_request request = {.op = MSY_FILES_PEER_AT, .number = index};
+    return manage_query(space, &request, peer, sizeof *peer, error);
+}

@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The turn, the worker's rows in the index, and small helpers of lib/files. */
+#include "files/common.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+/* ---- Threads ---- */
+
+void msy_files_take_turn(struct msy_files *files)
+{
+    (void)pthread_mutex_lock(&files->lock);
+    const uint64_t ticket = files->tickets++;
+    while (files->serving != ticket) {
+        (void)pthread_cond_wait(&files->turn, &files->lock);
+    }
+    (void)pthread_mutex_unlock(&files->lock);
+    files->now_ms = msy_node_mono_ms(files->node);
+}
+
+static void common_pass_turn(struct msy_files *files)
+{
+    if (files->has_news) {
+        files->has_news = false;
+        files->news_count += 1;
+        (void)pthread_cond_broadcast(&files->news);
+    }
+    files->serving += 1;
+    (void)pthread_cond_broadcast(&files->turn);
+}
+
+void msy_files_end_turn(struct msy_files *files)
+{
+    (void)pthread_mutex_lock(&files->lock);
+    common_pass_turn(files);
+    (void)pthread_mutex_unlock(&files->lock);
+}
+
+meshsync_status msy_files_await(struct msy_files_space *own, uint64_t deadline_ms)
+{
+    struct msy_files *files = own->files;
+    if (files->node->simulation != NULL || files->now_ms >= deadline_ms) {
+        return MESHSYNC_E_TIMEOUT;
+    }
+    const struct timespec until = msy_clock_timespec(deadline_ms);
+    (void)pthread_mutex_lock(&files->lock);
+    common_pass_turn(files);
+    const uint64_t seen = files->news_count;
+    for (int result = 0; result == 0 && files->news_count == seen;) {
+        result = pthread_cond_timedwait(&files->news, &files->lock, &until);
+    }
+    (void)pthread_mutex_unlock(&files->lock);
+    msy_files_take_turn(files);
+    return own->is_attached && !msy_progress_closing(&files->node->progress) ? MESHSYNC_OK
+                                                                             : MESHSYNC_E_CANCELLED;
+}
+
+void msy_files_wake(struct msy_files *files)
+{
+    const struct msy_simulation *simulation = files->node->simulation;
+    if (simulation != NULL) {
+        simulation->content_wake(simulation->user);
+        return;
+    }
+    (void)pthread_mutex_lock(&files->lock);
+    files->is_woken = true;
+    (void)pthread_mutex_unlock(&files->lock);
+    (void)pthread_cond_signal(&files->wake);
+}
+
+/* ---- Helpers ---- */
+
+meshsync_status msy_files_report(const struct msy_cstore_progress *progress, uint64_t done_bytes,
+                                 uint64_t total_bytes)
+{
+    return progress->report != NULL ? progress->report(progress->user, done_bytes, total_bytes)
+                                    : MESHSYNC_OK;
+}
+
+meshsync_status msy_files_send(struct msy_files *files, const struct msy_content_link *link)
+{
+    const struct msy_simulation *simulation = files->node->simulation;
+    if (simulation != NULL) {
+        return simulation->content_send(simulation->user, link);
+    }
+    msy_network_content(files->node->network, link);
+    return MESHSYNC_OK;
+}
+
+uint64_t msy_files_now_us(const struct msy_files *files)
+{
+    return files->node->simulation != NULL ? files->now_ms * 1000 : msy_clock_mono_us();
+}
+
+struct msy_files_space *msy_files_find(const struct msy_files *files, uint32_t number)
+{
+    struct msy_files_space *own = files->spaces;
+    while (own != NULL && own->space->number != number) {
+        own = own->next;
+    }
+    return own;
+}
+
+void msy_files_path(const meshsync_space *space, const char *suffix,
+                    char path[MSY_FILES_PATH_BYTES_MAX])
+{
+    const struct msy_buf *parent = &space->node->files->path;
+    char id[2 * MESHSYNC_SPACE_ID_BYTES + 1];
+    msy_hex_encode(id, space->id, sizeof space->id);
+    /* A truncated path could name another directory, while an empty one names none. */
+    if (parent->len == 0 ||
+        snprintf(path, MSY_FILES_PATH_BYTES_MAX, "%s/%s%s", (const char *)parent->data, id,
+                 suffix) >= MSY_FILES_PATH_BYTES_MAX) {
+        path[0] = '\0';
+    }
+}
+
+meshsync_status msy_files_fail_errno(meshsync_error *error, const char *verb, const char *path)
+{
+    meshsync_status status = MESHSYNC_E_IO;
+    switch (errno) {
+    case ENOENT:
+    case ENOTDIR: status = MESHSYNC_E_NOT_FOUND; break;
+    case EACCES:
+    case EPERM:
+    case EROFS: status = MESHSYNC_E_PERMISSION; break;
+    case ENOSPC:
+    case EDQUOT:
+    case EFBIG: status = MESHSYNC_E_DISK_FULL; break;
+    case EMFILE:
+    case ENFILE: status = MESHSYNC_E_RESOURCE; break;
+    case ENAMETOOLONG: status = MESHSYNC_E_LIMIT; break;
+    default: break;
+    }
+    return msy_fail_errno(error, status, errno, "cannot %s %.160s", verb, path);
+}
+
+void msy_files_notice(meshsync_node *node, uint32_t space, meshsync_status status,
+                      const char *message)
+{
+    const struct msy_notice notice = {
+        .type = MESHSYNC_EVENT_CONTENT, .code = status, .space = space, .message = message};
+    msy_notices_post(&node->notices, &notice);
+    if (status != MESHSYNC_OK) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "files", "space %u: %s", (unsigned)notice.space,
+                      message);
+    }
+}
+
+meshsync_bytes msy_root_write(const struct msy_content_root *root, uint8_t out[MSY_ROOT_BYTES])
+{
+    memcpy(out, root->id, sizeof root->id);
+    msy_put_be64(out + sizeof root->id, root->size);
+    out[MSY_ROOT_BYTES - 1] = root->levels;
+    return msy_bytes(out, MSY_ROOT_BYTES);
+}
+
+bool msy_root_read(struct msy_cursor *in, struct msy_content_root *root)
+{
+    return msy_cursor_copy(in, root->id, sizeof root->id) && msy_cursor_be64(in, &root->size) &&
+           msy_cursor_u8(in, &root->levels) && root->size > MSY_CONTENT_INLINE_BYTES_MAX &&
+           root->size <= MSY_CONTENT_BYTES_MAX && root->levels <= MSY_CONTENT_LEVELS_MAX;
+}
+
+int msy_root_compare(const struct msy_content_root *a, const struct msy_content_root *b)
+{
+    const int order = memcmp(a->id, b->id, sizeof a->id);
+    if (order != 0) {
+        return order;
+    }
+    return a->size == b->size ? a->levels - b->levels : a->size < b->size ? -1 : 1;
+}
+
+/* ---- Rows ---- */
+
+enum { COMMON_PREFIX_BYTES = 2 };
+
+static meshsync_bytes common_key(enum msy_files_row kind, meshsync_bytes key, uint8_t *out)
+{
+    out[0] = 'w';
+    out[1] = (uint8_t)kind;
+    if (key.len > 0) {
+        memcpy(out + COMMON_PREFIX_BYTES, key.data, key.len);
+    }
+    return msy_bytes(out, COMMON_PREFIX_BYTES + key.len);
+}
+
+meshsync_status msy_files_row_get(struct msy_files_space *own, enum msy_files_row kind,
+                                  meshsync_bytes key)
+{
+    uint8_t full[MSY_CSTORE_KEY_BYTES_MAX];
+    msy_buf_reset(&own->row);
+    return msy_cstore_row_get(own->store, common_key(kind, key, full), &own->row);
+}
+
+meshsync_status msy_files_row_put(struct msy_files_space *own, enum msy_files_row kind,
+                                  meshsync_bytes key, meshsync_bytes value)
+{
+    uint8_t full[MSY_CSTORE_KEY_BYTES_MAX];
+    return msy_cstore_row_put(own->store, common_key(kind, key, full), value);
+}
+
+meshsync_status msy_files_row_delete(struct msy_files_space *own, enum msy_files_row kind,
+                                     meshsync_bytes key)
+{
+    uint8_t full[MSY_CSTORE_KEY_BYTES_MAX];
+    return msy_cstore_row_delete(own->store, common_key(kind, key, full));
+}
+
+meshsync_status msy_files_row_next(struct msy_files_space *own, enum msy_files_row kind,
+                                   struct msy_files_key *key)
+{
+    uint8_t full[MSY_CSTORE_KEY_BYTES_MAX];
+    struct msy_buf found;
+    const meshsync_bytes after = common_key(kind, msy_bytes(key->bytes, key->len), full);
+    msy_buf_init(&found, own->alloc, sizeof full);
+    meshsync_status status = msy_buf_append(&found, after.data, after.len);
+    if (status == MESHSYNC_OK) {
+        status = msy_cstore_row_next(own->store, msy_bytes(full, COMMON_PREFIX_BYTES), &found,
+                                     &own->row);
+    }
+    if (status == MESHSYNC_OK) {
+        key->len = found.len - COMMON_PREFIX_BYTES;
+        memcpy(key->bytes, found.data + COMMON_PREFIX_BYTES, key->len);
+    }
+    msy_buf_fini(&found);
+    return status;
+}
+
+meshsync_status msy_files_root_next(struct msy_files_space *own, enum msy_files_row kind,
+                                    struct msy_content_root *root)
+{
+    struct msy_files_key key;
+    struct msy_cursor in;
+    key.len = msy_root_write(root, key.bytes).len;
+    const meshsync_status status = msy_files_row_next(own, kind, &key);
+    msy_cursor_init(&in, msy_bytes(key.bytes, key.len));
+    return status != MESHSYNC_OK || msy_root_read(&in, root) ? status : MESHSYNC_E_STORE_CORRUPT;
+}

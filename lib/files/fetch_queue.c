@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Starts background fetches, and paces them when the disk or the cache is full. */
+#include "files/fetch_queue.h"
+
+#include "files/follower.h"
+#include "files/places.h"
+#include "files/policy.h"
+
+/* Maximum number of waiting prefetches. They take 41 bytes each. */
+#define MSY_PREFETCH_COUNT_MAX 65536u
+
+enum {
+    QUEUE_PREFETCHING = 256, /* Prefetches in flight: enough to hide a round trip. */
+    QUEUE_RETRY_FIRST_MS = 100,
+    QUEUE_RETRY_LAST_MS = 60000,
+    QUEUE_FULL_POLL_MS = 1000 /* How soon freed disk space is noticed. */
+};
+
+struct msy_fetch_queue {
+    uint64_t positions[MSY_CSTORE_PRIORITIES][2];
+    uint64_t seen_changes;
+    bool is_drained, has_fetched, has_warned;
+    /* After a failure, each pass starts only what fits, and one more content, which may be sparse
+     * or partly here. Otherwise the same bytes would be fetched and dropped over and over. */
+    meshsync_status failure;
+    bool may_probe;
+    uint64_t retry_ms, retry_at_ms, free_bytes, room_bytes;
+    struct msy_buf prefetches; /* Encoded roots. One of zeros is skipped. */
+    size_t prefetch_at;
+    struct msy_buf prefetching; /* struct msy_content_root. */
+};
+
+meshsync_status msy_fetch_queue_open(struct msy_files_space *own)
+{
+    struct msy_fetch_queue *queue = (struct msy_fetch_queue *)msy_new(own->alloc, sizeof *queue);
+    if (queue == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    own->queue = queue;
+    queue->retry_ms = QUEUE_RETRY_FIRST_MS;
+    msy_buf_init(&queue->prefetches, own->alloc, (size_t)MSY_PREFETCH_COUNT_MAX * MSY_ROOT_BYTES);
+    msy_buf_init(&queue->prefetching, own->alloc,
+                 QUEUE_PREFETCHING * sizeof(struct msy_content_root));
+    return MESHSYNC_OK;
+}
+
+void msy_fetch_queue_close(struct msy_files_space *own)
+{
+    if (own->queue != NULL) {
+        msy_buf_fini(&own->queue->prefetches);
+        msy_buf_fini(&own->queue->prefetching);
+        msy_free(own->alloc, own->queue, sizeof *own->queue);
+    }
+}
+
+/* ---- Prefetches ---- */
+
+meshsync_status msy_fetch_queue_prefetch(struct msy_files_space *own, meshsync_bytes roots,
+                                         meshsync_error *error)
+{
+    struct msy_fetch_queue *queue = own->queue;
+    msy_buf_consume(&queue->prefetches,
+                    roots.len == 0 ? queue->prefetches.len : queue->prefetch_at);
+    queue->prefetch_at = 0;
+    const meshsync_status status = msy_buf_append(&queue->prefetches, roots.data, roots.len);
+    return status != MESHSYNC_E_LIMIT
+               ? status
+               : msy_fail(error, MESHSYNC_E_BUSY,
+                          "too many prefetches are waiting: read some of the files first");
+}
+
+void msy_fetch_queue_overtaken(struct msy_files_space *own, const struct msy_content_root *root)
+{
+    const struct msy_fetch_queue *queue = own->queue;
+    for (size_t at = queue->prefetch_at; at < queue->prefetches.len; at += MSY_ROOT_BYTES) {
+        uint8_t *entry = queue->prefetches.data + at;
+        if (entry[0] == root->id[0] && memcmp(entry, root->id, sizeof root->id) == 0) {
+            memset(entry, 0, MSY_ROOT_BYTES);
+            return;
+        }
+    }
+}
+
+/* Forgets the prefetches that have ended or have no source. Returns the size of the others. */
+static uint64_t queue_prefetching_bytes(struct msy_files_space *own)
+{
+    struct msy_buf *list = &own->queue->prefetching;
+    struct msy_content_root *roots = (struct msy_content_root *)(void *)list->data;
+    struct msy_transfer_progress progress;
+    uint64_t bytes = 0;
+    size_t kept = 0;
+    for (size_t i = 0; i < list->len / sizeof *roots; i++) {
+        if (msy_transfer_progress(own->files->transfer, own->space->number, roots[i].id,
+                                  &progress) &&
+            progress.reason != MSY_TRANSFER_NO_SOURCE) {
+            bytes += roots[i].size;
+            roots[kept++] = roots[i];
+        }
+    }
+    list->len = kept * sizeof *roots;
+    return bytes;
+}
+
+static meshsync_status queue_feed_prefetches(struct msy_files_space *own,
+                                             const struct msy_cstore_totals *totals,
+                                             uint64_t *due_ms)
+{
+    struct msy_fetch_queue *queue = own->queue;
+    const uint64_t cache_bytes = totals->free_bytes;
+    uint64_t unread_bytes = totals->unread_bytes + queue_prefetching_bytes(own);
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK && queue->prefetch_at < queue->prefetches.len; i++) {
+        struct msy_transfer_fetch fetch = {.priority = MSY_TRANSFER_BULK};
+        struct msy_policy_verdict verdict;
+        struct msy_cursor in;
+        if (i == MSY_FILES_SLICE_ITEMS || unread_bytes >= cache_bytes / 4 ||
+            queue->prefetching.len == queue->prefetching.max ||
+            msy_transfer_room(own->files->transfer, fetch.priority) == 0) {
+            *due_ms = i == MSY_FILES_SLICE_ITEMS ? 0 : *due_ms;
+            break;
+        }
+        msy_cursor_init(&in,
+                        msy_bytes(queue->prefetches.data + queue->prefetch_at, MSY_ROOT_BYTES));
+        queue->prefetch_at += MSY_ROOT_BYTES;
+        if (!msy_root_read(&in, &fetch.root) ||
+            (status = msy_policy_judge(own, &fetch.root, &verdict)) != MESHSYNC_OK ||
+            verdict.info.is_complete || verdict.want == MESHSYNC_WANT_NONE) {
+            continue;
+        }
+        msy_places_hint(own, &fetch);
+        unread_bytes += fetch.root.size;
+        *due_ms = 0;
+        status = msy_transfer_fetch(own->files->transfer, own->space->number, &fetch);
+        status = status == MESHSYNC_OK
+                     ? msy_buf_append(&queue->prefetching, &fetch.root, sizeof fetch.root)
+                     : status;
+    }
+    return status;
+}
+
+/* ---- The persistent queue ---- */
+
+void msy_fetch_queue_rewind(struct msy_files_space *own)
+{
+    memset(own->queue->positions, 0, sizeof own->queue->positions);
+    own->queue->is_drained = false;
+}
+
+static void queue_plan_retry(struct msy_files_space *own)
+{
+    struct msy_fetch_queue *queue = own->queue;
+    if (queue->retry_at_ms == 0) {
+        queue->retry_at_ms = own->files->now_ms + queue->retry_ms;
+        queue->retry_ms = msy_files_min(2 * queue->retry_ms, QUEUE_RETRY_LAST_MS);
+    }
+}
+
+void msy_fetch_queue_finished(struct msy_files_space *own, const struct msy_content_root *root,
+                              meshsync_status status)
+{
+    struct msy_fetch_queue *queue = own->queue;
+    struct msy_cstore_info info;
+    if (status == MESHSYNC_OK) {
+        queue->retry_ms = QUEUE_RETRY_FIRST_MS;
+    } else if (status != MESHSYNC_E_END && status != MESHSYNC_E_NOT_FOUND &&
+               (msy_cstore_info(own->store, root, &info) != MESHSYNC_OK || info.is_queued)) {
+        queue->failure = status;
+        queue->room_bytes = 0;
+        queue_plan_retry(own);
+    }
+}
+
+meshsync_status msy_fetch_queue_failure(const struct msy_files_space *own)
+{
+    return own->queue->failure;
+}
+
+static bool queue_admits(struct msy_files_space *own, uint64_t bytes)
+{
+    struct msy_fetch_queue *queue = own->queue;
+    if (queue->failure == MESHSYNC_OK) {
+        return true;
+    }
+    if (bytes <= queue->room_bytes) {
+        queue->room_bytes -= bytes;
+        return true;
+    }
+    const bool is_probe = queue->may_probe;
+    queue->may_probe = false;
+    queue_plan_retry(own);
+    return is_probe;
+}
+
+/* Returns E_END if the transfer has been offered the whole of this queue. */
+static meshsync_status queue_feed(struct msy_files_space *own, uint8_t priority, bool is_large,
+                                  uint64_t *due_ms)
+{
+    struct msy_transfer *transfer = own->files->transfer;
+    const enum msy_transfer_priority sent =
+        (enum msy_transfer_priority)msy_files_min(priority, MSY_TRANSFER_BULK);
+    uint64_t *position = &own->queue->positions[priority][is_large ? 1 : 0];
+    struct msy_cstore_queued queued = {.position = *position};
+    meshsync_status status = MESHSYNC_OK;
+    /* Small contents leave half of the room to the large ones, and vice versa. */
+    for (uint32_t left = (msy_transfer_room(transfer, sent) + 1) / 2;
+         left > 0 && status == MESHSYNC_OK; left--) {
+        status = msy_cstore_queue_next(own->store, priority, is_large, &queued);
+        if (status == MESHSYNC_OK && queue_admits(own, queued.root.size)) {
+            struct msy_transfer_fetch fetch = {
+                .root = queued.root, .priority = sent, .has_base = queued.base.size != 0};
+            memcpy(fetch.base, queued.base.id, sizeof fetch.base);
+            msy_places_hint(own, &fetch);
+            status = msy_transfer_fetch(transfer, own->space->number, &fetch);
+        }
+        if (status == MESHSYNC_OK) {
+            *position = queued.position;
+            own->queue->has_fetched = true;
+            *due_ms = 0;
+        }
+    }
+    return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
+}
+
+static void queue_retry(struct msy_files_space *own, const struct msy_cstore_totals *totals)
+{
+    struct msy_fetch_queue *queue = own->queue;
+    const bool is_full = msy_files_is_full(queue->failure);
+    const bool has_grown =
+        is_full && totals->free_bytes > queue->free_bytes + MSY_CSTORE_PACKED_BYTES_MAX;
+    queue->free_bytes = totals->free_bytes;
+    if (queue->retry_at_ms == 0 || (own->files->now_ms < queue->retry_at_ms && !has_grown)) {
+        return;
+    }
+    if (!queue->has_warned && queue->retry_ms > 4 * QUEUE_RETRY_FIRST_MS) {
+        meshsync_error error;
+        queue->has_warned = true;
+        (void)msy_fail(&error, queue->failure, "%llu files (%llu bytes) cannot be stored: %s",
+                       (unsigned long long)totals->queued_count,
+                       (unsigned long long)totals->queued_bytes,
+                       is_full ? MSY_FILES_FULL_REMEDY : meshsync_strerror(queue->failure));
+        msy_files_notice(own->files->node, own->space->number,
+                         is_full ? MESHSYNC_E_DISK_FULL : error.status, error.message);
+    }
+    queue->retry_at_ms = 0;
+    queue->may_probe = true;
+    queue->room_bytes = totals->free_bytes;
+    queue->failure = totals->queued_bytes < totals->free_bytes ? MESHSYNC_OK : queue->failure;
+    msy_fetch_queue_rewind(own);
+}
+
+meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_ms)
+{
+    struct msy_fetch_queue *queue = own->queue;
+    struct msy_cstore_totals totals;
+    meshsync_status status = msy_cstore_totals(own->store, &totals);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    queue_retry(own, &totals);
+    if (!queue->is_drained || queue->seen_changes != totals.queue_changes) {
+        queue->seen_changes = totals.queue_changes;
+        queue->is_drained = true;
+        for (uint32_t i = 2 * MSY_TRANSFER_CRITICAL;
+             i < 2 * MSY_CSTORE_PRIORITIES && status == MESHSYNC_OK; i++) {
+            status = queue_feed(own, (uint8_t)(i / 2), i % 2 == 1, due_ms);
+            queue->is_drained = queue->is_drained && status == MESHSYNC_E_END;
+            status = msy_files_ended(status);
+        }
+    }
+    if (queue->retry_at_ms != 0) {
+        *due_ms = msy_files_min(
+            *due_ms, msy_files_min(queue->retry_at_ms, own->files->now_ms + QUEUE_FULL_POLL_MS));
+    }
+    if (totals.queued_count > 0 || msy_follower_is_idle(own)) {
+        const struct msy_transfer_summary summary = {
+            totals.queued_count, totals.queued_bytes,
+            msy_rules_want_all(msy_buf_bytes(&own->rules))};
+        msy_transfer_summarize(own->files->transfer, own->space->number, &summary);
+    }
+    if (status == MESHSYNC_OK && totals.queued_count == 0 && queue->has_fetched &&
+        msy_follower_is_idle(own) && (status = msy_cstore_sync(own->store, NULL)) == MESHSYNC_OK) {
+        queue->has_fetched = false;
+        queue->has_warned = false;
+        queue->failure = MESHSYNC_OK;
+        msy_files_notice(own->files->node, own->space->number, MESHSYNC_OK,
+                         "all wanted files have arrived");
+    }
+    return status == MESHSYNC_OK ? queue_feed_prefetches(own, &totals, due_ms) : status;
+}

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Feeds the persistent fetch queue and the list of prefetches to the transfer, which holds only a
+ * bounded number of fetches. */
+#ifndef MSY_FILES_FETCH_QUEUE_H
+#define MSY_FILES_FETCH_QUEUE_H
+
+#include "files/common.h"
+
+meshsync_status msy_fetch_queue_open(struct msy_files_space *own);
+void msy_fetch_queue_close(struct msy_files_space *own);
+/* Does a bounded amount of work, and lowers *due_ms to the time of the next step. */
+meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_ms);
+/* These two implement the `finished` and `retry` ports of the transfer. */
+void msy_fetch_queue_finished(struct msy_files_space *own, const struct msy_content_root *root,
+                              meshsync_status status);
+void msy_fetch_queue_rewind(struct msy_files_space *own);
+/* Returns the error with which storing fetched bytes keeps failing, or OK. */
+meshsync_status msy_fetch_queue_failure(const struct msy_files_space *own);
+/* Appends valid encoded roots to the prefetches, or drops those that wait if there are none. */
+meshsync_status msy_fetch_queue_prefetch(struct msy_files_space *own, meshsync_bytes roots,
+                                         meshsync_error *error);
+/* A reader has overtaken the prefetch of this content. */
+void msy_fetch_queue_overtaken(struct msy_files_space *own, const struct msy_content_root *root);
+
+#endif

@@ -1,0 +1,311 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the hooks through which a node opens and closes its contents, and the functions that
+ * lib/folder uses. */
+#include "files/files.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "files/requests.h"
+#include "files/rules.h"
+#include "files/spaces.h"
+#include "files/worker.h"
+#include "node/files_hooks.h"
+
+/* Marks the directory of a space that is being erased, so that a crash cannot leave it behind. */
+#define FILES_LEAVING ".leaving"
+
+/* ---- Opening and closing ---- */
+
+static bool files_init_locks(struct msy_files *files)
+{
+    pthread_cond_t *const conds[] = {&files->wake, &files->turn, &files->news};
+    size_t count = 0;
+    while (count < 3 && msy_cond_init(conds[count]) == MESHSYNC_OK) {
+        count += 1;
+    }
+    const bool is_ready = count == 3 && pthread_mutex_init(&files->lock, NULL) == 0;
+    while (!is_ready && count > 0) {
+        (void)pthread_cond_destroy(conds[--count]);
+    }
+    return is_ready;
+}
+
+/* Makes `content` a link to content_path, through which other processes find it too. */
+static meshsync_status files_link_directory(const char *link, const char *target,
+                                            char (*scratch)[PATH_MAX], meshsync_error *error)
+{
+    char *wanted = scratch[0];
+    char *present = scratch[1];
+    struct stat found;
+    const bool exists = lstat(link, &found) == 0;
+    if ((!exists && mkdir(target, 0700) != 0 && errno != EEXIST) ||
+        realpath(target, wanted) == NULL || stat(wanted, &found) != 0) {
+        return msy_files_fail_errno(error, "use the content_path", target);
+    }
+    if (!S_ISDIR(found.st_mode)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "the content_path %.160s is not a directory",
+                        target);
+    }
+    if (realpath(link, present) != NULL) {
+        return strcmp(present, wanted) == 0 ? MESHSYNC_OK
+                                            : msy_fail(error, MESHSYNC_E_STATE,
+                                                       "this node's files are in %.140s: move that "
+                                                       "directory to the content_path first",
+                                                       present);
+    }
+    if ((exists && (errno != ENOENT || unlink(link) != 0)) || symlink(wanted, link) != 0) {
+        return msy_files_fail_errno(error, "create", link);
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status files_init(meshsync_node *node, meshsync_error *error)
+{
+    const char *path = node->options.path;
+    const char *target = node->options.content_path;
+    char directory[MSY_FILES_PATH_BYTES_MAX];
+    node->options.content_path = NULL; /* It was only borrowed. */
+    struct msy_files *files = (struct msy_files *)msy_new(&node->alloc, sizeof *files);
+    if (files == NULL || !files_init_locks(files)) {
+        msy_free(&node->alloc, files, sizeof *files);
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    node->files = files;
+    files->node = node;
+    files->inbox_end = &files->inbox;
+    msy_buf_init(&files->path, &node->alloc, (size_t)2 * PATH_MAX);
+    if (node->simulation != NULL) {
+        return MESHSYNC_OK;
+    }
+    if (path[0] != '/' && getcwd(directory, sizeof directory) != NULL) { /* It may change later. */
+        (void)msy_buf_append(&files->path, directory, strlen(directory));
+        (void)msy_buf_append_u8(&files->path, '/');
+    }
+    (void)msy_buf_append(&files->path, path, strlen(path));
+    (void)msy_buf_append(&files->path, "/content", sizeof "/content");
+    if (msy_buf_end(&files->path, 0) != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    if (target == NULL || node->read_only) {
+        return MESHSYNC_OK;
+    }
+    char(*scratch)[PATH_MAX] = (char(*)[PATH_MAX])msy_new_array(&node->alloc, 2, sizeof *scratch);
+    const meshsync_status status =
+        scratch != NULL
+            ? files_link_directory((const char *)files->path.data, target, scratch, error)
+            : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    msy_free(&node->alloc, scratch, 2 * sizeof *scratch);
+    return status;
+}
+
+/* Removes the mark of a space, and before it the directory if the space was erased. */
+static meshsync_status files_settle(const meshsync_space *space, bool is_erased,
+                                    meshsync_error *error)
+{
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    msy_files_path(space, "", path);
+    if (path[0] == '\0' || space->node->read_only) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        is_erased && msy_files_space_exists(space) ? msy_cstore_destroy(path, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        msy_files_path(space, FILES_LEAVING, path);
+        (void)unlink(path); /* A leftover mark is settled again. */
+    }
+    return status;
+}
+
+/* Finishes the erasure of a space if `name` is its mark. */
+static void files_recover(meshsync_node *node, const char *name)
+{
+    char id[2 * MESHSYNC_SPACE_ID_BYTES + 1] = "";
+    meshsync_space marked = {.node = node};
+    meshsync_space *space = NULL;
+    meshsync_error error;
+    if (strlen(name) < sizeof id || strcmp(name + sizeof id - 1, FILES_LEAVING) != 0) {
+        return;
+    }
+    memcpy(id, name, sizeof id - 1);
+    meshsync_status status = meshsync_hex_parse(id, marked.id, sizeof marked.id, NULL);
+    for (uint32_t i = 0; status == MESHSYNC_OK &&
+                         (space == NULL || memcmp(space->id, marked.id, sizeof marked.id) != 0);
+         i++) {
+        status = msy_spaces_at(node, i, &space, NULL);
+    }
+    if (msy_files_ended(status) == MESHSYNC_OK &&
+        files_settle(&marked, status == MESHSYNC_E_END, &error) != MESHSYNC_OK) {
+        msy_files_notice(node, 0, error.status, error.message);
+    }
+}
+
+static void files_resume(meshsync_space *space)
+{
+    struct msy_files_space *own = NULL;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (!msy_files_space_exists(space)) {
+        return;
+    }
+    meshsync_status status = msy_files_acquire(space, false, &own, &error);
+    if (status == MESHSYNC_OK && msy_folder_hooks.open != NULL && space->node->simulation == NULL) {
+        status = msy_folder_hooks.open(space, &error);
+    }
+    /* The rest of the node still works, and calls that need the files repeat the error. */
+    if (status != MESHSYNC_OK) {
+        msy_files_notice(space->node, space->number, status,
+                         error.status == status ? error.message : meshsync_strerror(status));
+    }
+    msy_files_release(own);
+}
+
+static meshsync_status files_open(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    meshsync_error inner;
+    meshsync_status status = MESHSYNC_OK;
+    if (node->read_only) {
+        return MESHSYNC_OK;
+    }
+    if (node->simulation == NULL) {
+        DIR *directory = opendir((const char *)node->files->path.data);
+        if (directory == NULL && errno == ENOENT) {
+            return MESHSYNC_OK;
+        }
+        for (const struct dirent *entry = NULL;
+             directory != NULL && (entry = readdir(directory)) != NULL;) {
+            files_recover(node, entry->d_name);
+        }
+        if (directory != NULL) {
+            (void)closedir(directory);
+        }
+    }
+    for (uint32_t i = 0; (status = msy_spaces_at(node, i, &space, &inner)) == MESHSYNC_OK; i++) {
+        files_resume(space);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : msy_fail(error, status, "%s", inner.message);
+}
+
+static void files_stop(meshsync_node *node)
+{
+    if (node->files != NULL) {
+        msy_worker_stop(node->files); /* First, because the worker calls the folders. */
+        if (!node->read_only && msy_folder_hooks.close != NULL) {
+            msy_folder_hooks.close(node);
+        }
+    }
+}
+
+static void files_fini(meshsync_node *node)
+{
+    struct msy_files *files = node->files;
+    if (files == NULL) {
+        return;
+    }
+    msy_transfer_free(files->transfer);
+    while (files->spaces != NULL) {
+        struct msy_files_space *own = files->spaces;
+        files->spaces = own->next;
+        msy_files_release(own);
+    }
+    msy_free(&node->alloc, files->peers, files->peers_cap * sizeof *files->peers);
+    msy_buf_fini(&files->path);
+    (void)pthread_cond_destroy(&files->wake);
+    (void)pthread_cond_destroy(&files->turn);
+    (void)pthread_cond_destroy(&files->news);
+    (void)pthread_mutex_destroy(&files->lock);
+    msy_free(&node->alloc, files, sizeof *files);
+    node->files = NULL;
+}
+
+/* ---- Erasing a space ---- */
+
+static void files_leaving(meshsync_space *space)
+{
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    msy_files_path(space, FILES_LEAVING, path);
+    if (path[0] == '\0' || space->node->read_only || !msy_files_space_exists(space)) {
+        return;
+    }
+    /* Failure is ignored, because erasing a space is a way to free a full disk. */
+    const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    if (fd >= 0) {
+        (void)fsync(fd);
+        (void)close(fd);
+    }
+}
+
+static meshsync_status files_left(meshsync_space *space, meshsync_error *error)
+{
+    struct msy_files *files = space->node->files;
+    if (!space->node->read_only && msy_folder_hooks.leave != NULL) {
+        msy_folder_hooks.leave(space);
+    }
+    msy_files_take_turn(files);
+    struct msy_files_space *own = msy_files_find(files, space->number);
+    if (own != NULL) {
+        msy_files_space_detach(own);
+    }
+    msy_files_end_turn(files);
+    msy_files_release(own);
+    return files_settle(space, true, error);
+}
+
+const struct msy_files_hooks msy_files_hooks = {.init = files_init,
+                                                .open = files_open,
+                                                .stop = files_stop,
+                                                .fini = files_fini,
+                                                .committed = msy_worker_committed,
+                                                .link = msy_worker_post,
+                                                .leaving = files_leaving,
+                                                .left = files_left,
+                                                .request = msy_requests_serve};
+
+/* ---- For lib/folder ---- */
+
+meshsync_status msy_files_store(meshsync_space *space, bool create, struct msy_cstore **store,
+                                meshsync_error *error)
+{
+    struct msy_files_space *own = NULL;
+    const meshsync_status status = msy_files_acquire(space, create, &own, error);
+    *store = own != NULL ? own->store : NULL;
+    msy_files_release(own);
+    return status;
+}
+
+meshsync_want msy_files_rule(meshsync_space *space, const char *collection, meshsync_bytes key,
+                             uint64_t size)
+{
+    struct msy_files *files = space->node->files;
+    (void)pthread_mutex_lock(&files->lock);
+    const struct msy_files_space *own = msy_files_find(files, space->number);
+    const meshsync_want want =
+        own != NULL
+            ? msy_rules_match(msy_buf_bytes(&own->rules), msy_key_name(collection), key, size).want
+            : MESHSYNC_WANT_ALL;
+    (void)pthread_mutex_unlock(&files->lock);
+    return want;
+}
+
+meshsync_status msy_files_request(meshsync_space *space, const struct msy_content_root *root)
+{
+    struct msy_cstore *store = NULL;
+    meshsync_status status = msy_files_store(space, true, &store, NULL);
+    if (status == MESHSYNC_OK && root->size > MSY_CONTENT_INLINE_BYTES_MAX) {
+        status = msy_cstore_enqueue(store, root, MSY_TRANSFER_CRITICAL, NULL, 0);
+        msy_files_wake(space->node->files);
+    }
+    return status;
+}
+
+meshsync_status msy_files_folder_call(meshsync_space *space, meshsync_bytes request, void *result,
+                                      size_t result_size, meshsync_error *error)
+{
+    const struct msy_files_request call = {.op = MSY_FILES_FOLDER, .data = request};
+    return msy_requests_call(space, &call, result, result_size, error);
+}

@@ -1,0 +1,308 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Holder queries and hand-over. A node denies retaining a content from before it asks its peers
+ * until it has their answers. Of two nodes that hand over at once, at most one can thus count on
+ * the other, so the required number of copies remains. */
+#include "files/holders.h"
+
+#include "files/follower.h"
+#include "files/policy.h"
+
+enum { HOLDERS_BATCH = 256, HOLDERS_RETRY_FIRST_MS = 100, HOLDERS_RETRY_LAST_MS = 30000 };
+
+/* A batch of queries, whose tokens are consecutive. */
+struct survey {
+    struct survey *next;
+    uint64_t token;
+    uint32_t count, answered;
+    struct msy_content_root roots[HOLDERS_BATCH];
+    uint8_t copies[HOLDERS_BATCH];
+    struct msy_transfer_holders last;
+};
+
+struct msy_holders {
+    struct survey *surveys;
+    uint64_t token;
+    struct survey *handover;          /* One of the surveys, or NULL. */
+    struct msy_content_root position; /* In the list of hand-overs. Zeros between rounds. */
+    uint64_t retry_ms, round_at_ms;
+};
+
+meshsync_status msy_holders_count_handovers(struct msy_files_space *own, uint64_t *count)
+{
+    struct msy_content_root root = {.size = 0};
+    meshsync_status status = MESHSYNC_OK;
+    *count = 0;
+    while ((status = msy_files_root_next(own, MSY_ROW_HANDOVER, &root)) == MESHSYNC_OK) {
+        *count += 1;
+    }
+    return msy_files_ended(status);
+}
+
+meshsync_status msy_holders_open(struct msy_files_space *own)
+{
+    own->holders = (struct msy_holders *)msy_new(own->alloc, sizeof *own->holders);
+    own->handover_due = true;
+    return own->holders != NULL ? msy_holders_count_handovers(own, &own->handover_count)
+                                : MESHSYNC_E_NO_MEMORY;
+}
+
+void msy_holders_close(struct msy_files_space *own)
+{
+    if (own->holders != NULL) {
+        msy_free(own->alloc, own->holders->handover, sizeof(struct survey));
+        msy_free(own->alloc, own->holders, sizeof *own->holders);
+    }
+}
+
+/* ---- Surveys ---- */
+
+static struct survey *survey_new(struct msy_files_space *own)
+{
+    struct survey *survey = (struct survey *)msy_new(own->alloc, sizeof *survey);
+    if (survey != NULL) {
+        survey->next = own->holders->surveys;
+        survey->token = own->holders->token;
+        own->holders->surveys = survey;
+        own->holders->token += HOLDERS_BATCH;
+    }
+    return survey;
+}
+
+static void survey_free(struct msy_files_space *own, struct survey *survey)
+{
+    struct survey **link = &own->holders->surveys;
+    while (*link != survey) {
+        link = &(*link)->next;
+    }
+    *link = survey->next;
+    msy_free(own->alloc, survey, sizeof *survey);
+}
+
+/* Returns E_LIMIT if the survey or the transfer is full. */
+static meshsync_status survey_ask(struct msy_files_space *own, struct survey *survey,
+                                  const struct msy_content_root *root)
+{
+    const meshsync_status status =
+        survey->count == HOLDERS_BATCH
+            ? MESHSYNC_E_LIMIT
+            : msy_transfer_query(own->files->transfer, own->space->number, root->id,
+                                 survey->token + survey->count, survey == own->holders->handover);
+    if (status == MESHSYNC_OK) {
+        survey->roots[survey->count++] = *root;
+    }
+    return status;
+}
+
+void msy_holders_answered(struct msy_files_space *own, const struct msy_transfer_holders *answer)
+{
+    for (struct survey *survey = own->holders->surveys; survey != NULL; survey = survey->next) {
+        if (answer->token >= survey->token && answer->token - survey->token < survey->count) {
+            survey->copies[answer->token - survey->token] =
+                (uint8_t)(survey == own->holders->handover ? answer->retaining : answer->count);
+            survey->answered += 1;
+            survey->last = *answer;
+            own->files->has_news = true;
+        }
+    }
+}
+
+static meshsync_status survey_await(struct msy_files_space *own, const struct survey *survey,
+                                    const struct msy_cstore_progress *progress)
+{
+    meshsync_status status = MESHSYNC_OK;
+    msy_files_wake(own->files);
+    while (status == MESHSYNC_OK && survey->answered < survey->count) {
+        status = msy_files_await(own, own->files->now_ms + MSY_FILES_SLICE_MS);
+        if (status == MESHSYNC_OK && survey->answered < survey->count) {
+            msy_files_end_turn(own->files);
+            status = msy_files_report(progress, 0, 0);
+            msy_files_take_turn(own->files);
+        }
+    }
+    return own->is_attached ? status : MESHSYNC_E_CANCELLED;
+}
+
+meshsync_status msy_holders_list(struct msy_files_space *own, const struct msy_content_root *root,
+                                 const struct msy_cstore_progress *progress,
+                                 struct msy_transfer_holders *answer)
+{
+    struct survey *survey = survey_new(own);
+    if (survey == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    meshsync_status status = survey_ask(own, survey, root);
+    status = status == MESHSYNC_OK ? survey_await(own, survey, progress) : status;
+    *answer = survey->last;
+    survey_free(own, survey);
+    return status == MESHSYNC_E_LIMIT ? MESHSYNC_E_BUSY : status;
+}
+
+/* Asks about the current contents after *position, and advances it. Returns E_END at the end. */
+static meshsync_status holders_ask_current(struct msy_files_space *own, struct survey *survey,
+                                           bool only_one, struct msy_content_root *position)
+{
+    struct msy_cstore_info info = {.root = *position};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < MSY_FILES_SLICE_ITEMS && status == MESHSYNC_OK; i++) {
+        bool is_current = true;
+        status = msy_cstore_next(own->store, &info);
+        if (status == MESHSYNC_OK && !info.is_live) {
+            status = msy_policy_is_tagged(own, &info.root, &is_current);
+        }
+        if (status == MESHSYNC_OK && is_current && info.is_used) {
+            status = only_one && survey->count > 0 ? MESHSYNC_E_LIMIT
+                                                   : survey_ask(own, survey, &info.root);
+        }
+        *position = status == MESHSYNC_OK ? info.root : *position;
+    }
+    return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_holders_count(struct msy_files_space *own, uint64_t k, bool only_one,
+                                  const struct msy_cstore_progress *progress,
+                                  struct msy_files_state *state)
+{
+    struct msy_content_root end = state->position;
+    struct survey *survey = survey_new(own);
+    if (survey == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    const meshsync_status asked = holders_ask_current(own, survey, only_one, &end);
+    const meshsync_status status =
+        msy_files_ended(asked) == MESHSYNC_OK ? survey_await(own, survey, progress) : asked;
+    for (; state->done_count < survey->count && survey->copies[state->done_count] >= k;
+         state->done_count++) {
+        state->position = survey->roots[state->done_count];
+        state->done_bytes += state->position.size;
+    }
+    if (state->done_count == survey->count) {
+        state->position = end;
+        state->is_done = asked == MESHSYNC_E_END;
+    } else {
+        state->stall = MESHSYNC_STALL_COPIES;
+    }
+    survey_free(own, survey);
+    return status;
+}
+
+/* ---- Answering ---- */
+
+static bool holders_is_releasing(const struct msy_holders *holders,
+                                 const struct msy_content_root *root)
+{
+    for (uint32_t i = 0; holders->handover != NULL && i < holders->handover->count; i++) {
+        if (msy_root_compare(&holders->handover->roots[i], root) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_root *root,
+                        enum msy_transfer_question question)
+{
+    struct msy_policy_verdict verdict;
+    const struct msy_cstore_info *info = &verdict.info;
+    if (msy_policy_judge(own, root, &verdict) != MESHSYNC_OK) {
+        return false;
+    }
+    if (question == MSY_TRANSFER_MAY_FORWARD) {
+        return verdict.want != MESHSYNC_WANT_NONE;
+    }
+    if (!verdict.is_current || !info->is_complete || (info->flags & MSY_CSTORE_KEEP) == 0 ||
+        holders_is_releasing(own->holders, root)) {
+        return false;
+    }
+    if (question == MSY_TRANSFER_RETAINS) {
+        return info->is_stored;
+    }
+    /* The promise is made durable before the answer is sent. */
+    own->has_promised = true;
+    return msy_cstore_copy_in(own->store, root, NULL, NULL) == MESHSYNC_OK;
+}
+
+/* ---- Hand-over ---- */
+
+static meshsync_status holders_release(struct msy_files_space *own,
+                                       const struct msy_content_root *root, uint32_t copies)
+{
+    struct msy_policy_verdict verdict;
+    meshsync_status status = msy_policy_judge(own, root, &verdict);
+    if (status == MESHSYNC_OK && msy_policy_hands_over(&verdict) && copies > 0 &&
+        copies >= verdict.until) {
+        own->handover_due = true;
+        status = msy_cstore_set_flags(own->store, root, 0, MSY_CSTORE_KEEP | MSY_CSTORE_OWN_COPY);
+        status = status == MESHSYNC_OK ? msy_cstore_touch(own->store, root) : status;
+        if (status == MESHSYNC_OK && (verdict.until > 0 || verdict.want == MESHSYNC_WANT_NONE)) {
+            status = msy_cstore_remove(own->store, root);
+        }
+    }
+    return status == MESHSYNC_OK ? msy_policy_apply(own, root) : status;
+}
+
+static meshsync_status holders_conclude(struct msy_files_space *own)
+{
+    struct survey *survey = own->holders->handover;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < survey->count && status == MESHSYNC_OK; i++) {
+        status = holders_release(own, &survey->roots[i], survey->copies[i]);
+    }
+    own->holders->handover = NULL;
+    survey_free(own, survey);
+    return status;
+}
+
+static meshsync_status holders_offer(struct msy_files_space *own)
+{
+    struct msy_holders *holders = own->holders;
+    struct msy_content_root root = holders->position;
+    holders->handover = survey_new(own);
+    meshsync_status status = holders->handover != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    while (status == MESHSYNC_OK) {
+        holders->position = root;
+        status = msy_files_root_next(own, MSY_ROW_HANDOVER, &root);
+        status = status == MESHSYNC_OK ? survey_ask(own, holders->handover, &root) : status;
+    }
+    if (status == MESHSYNC_E_END) {
+        memset(&holders->position, 0, sizeof holders->position);
+    }
+    return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : msy_files_ended(status);
+}
+
+/* The delay is random, so that nodes that refused each other do not collide again. It grows with
+ * the list, so that rounds take a small part of the time and of the link. */
+static uint64_t holders_next_round_ms(struct msy_files_space *own)
+{
+    const uint64_t ms = own->holders->retry_ms;
+    return own->files->now_ms + ms / 2 + msy_prng_below(&own->files->prng, ms) +
+           own->handover_count;
+}
+
+meshsync_status msy_holders_step(struct msy_files_space *own, uint64_t *due_ms)
+{
+    struct msy_holders *holders = own->holders;
+    struct msy_transfer_peer peer;
+    meshsync_status status = MESHSYNC_OK;
+    if (!msy_follower_is_idle(own) ||
+        (holders->handover != NULL && holders->handover->answered < holders->handover->count)) {
+        return MESHSYNC_OK;
+    }
+    if (holders->handover != NULL) {
+        if (holders->position.size == 0 || holders->handover->count == 0) {
+            holders->round_at_ms = holders_next_round_ms(own);
+            holders->retry_ms = msy_files_min(2 * holders->retry_ms, HOLDERS_RETRY_LAST_MS);
+        }
+        status = holders_conclude(own);
+    }
+    if (status != MESHSYNC_OK || own->handover_count == 0 ||
+        !msy_transfer_peer(own->files->transfer, own->space->number, 0, &peer)) {
+        return status;
+    }
+    if (own->handover_due) {
+        own->handover_due = false;
+        holders->retry_ms = HOLDERS_RETRY_FIRST_MS;
+        holders->round_at_ms = msy_files_min(holders->round_at_ms, holders_next_round_ms(own));
+    }
+    *due_ms = msy_files_min(*due_ms, holders->round_at_ms);
+    return own->files->now_ms >= holders->round_at_ms ? holders_offer(own) : MESHSYNC_OK;
+}

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Asks peers which contents they hold: for callers, and to hand contents over. */
+#ifndef MSY_FILES_HOLDERS_H
+#define MSY_FILES_HOLDERS_H
+
+#include "files/common.h"
+
+meshsync_status msy_holders_open(struct msy_files_space *own);
+void msy_holders_close(struct msy_files_space *own);
+/* Also works in a read-only node. */
+meshsync_status msy_holders_count_handovers(struct msy_files_space *own, uint64_t *count);
+/* Advances hand-overs, and lowers *due_ms to the time of the next step. */
+meshsync_status msy_holders_step(struct msy_files_space *own, uint64_t *due_ms);
+/* These two implement the `holders` and `policy` ports of the transfer. */
+void msy_holders_answered(struct msy_files_space *own, const struct msy_transfer_holders *answer);
+bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_root *root,
+                        enum msy_transfer_question question);
+
+/* The next two wait for the answers, and report to `progress` without the turn meanwhile. */
+meshsync_status msy_holders_list(struct msy_files_space *own, const struct msy_content_root *root,
+                                 const struct msy_cstore_progress *progress,
+                                 struct msy_transfer_holders *answer);
+/* Advances state->position over some of the live and tagged contents, as long as each is on `k`
+ * peers, and counts them in `state`. */
+meshsync_status msy_holders_count(struct msy_files_space *own, uint64_t k, bool only_one,
+                                  const struct msy_cstore_progress *progress,
+                                  struct msy_files_state *state);
+
+#endif

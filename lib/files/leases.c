@@ -1,0 +1,282 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Starts urgent fetches for waiting callers, and says how far they have come. */
+#include "files/leases.h"
+
+#include "base/dynamic_array.h"
+#include "files/fetch_queue.h"
+#include "files/follower.h"
+#include "files/places.h"
+#include "files/policy.h"
+
+/* Maximum number of contents of a space for which callers wait. Further callers wait for room. */
+#define MSY_LEASES_MAX 8192u
+
+enum {
+    LEASE_MS = 2000,
+    LEASE_LINGER_MS = 3 * MSY_FILES_SLICE_MS, /* Lets another caller renew the lease. */
+    LEASE_RETRY_MS = 20                       /* After the disk was full. */
+};
+
+struct lease {
+    struct msy_content_root root;
+    uint64_t until_ms;
+    meshsync_status failure; /* Of the last attempt. */
+};
+
+struct msy_leases {
+    struct lease *items; /* Sorted by root. */
+    uint32_t count, cap;
+    uint64_t due_ms;
+    uint64_t failures; /* Counts the fetches that failed. */
+};
+
+meshsync_status msy_leases_open(struct msy_files_space *own)
+{
+    own->leases = (struct msy_leases *)msy_new(own->alloc, sizeof *own->leases);
+    return own->leases != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+}
+
+void msy_leases_close(struct msy_files_space *own)
+{
+    struct msy_leases *leases = own->leases;
+    if (leases != NULL) {
+        for (uint32_t i = 0; i < leases->count; i++) {
+            msy_cstore_release(own->store, &leases->items[i].root);
+        }
+        msy_free(own->alloc, leases->items, leases->cap * sizeof *leases->items);
+        msy_free(own->alloc, leases, sizeof *leases);
+    }
+}
+
+static int leases_order(const void *item, const void *key)
+{
+    return msy_root_compare(&((const struct lease *)item)->root,
+                            (const struct msy_content_root *)key);
+}
+
+static struct lease *leases_find(const struct msy_leases *leases,
+                                 const struct msy_content_root *root, uint32_t *at)
+{
+    return msy_array_find(leases->items, leases->count, sizeof *leases->items, root, leases_order,
+                          at)
+               ? &leases->items[*at]
+               : NULL;
+}
+
+static meshsync_status leases_renew(struct msy_files_space *own,
+                                    const struct msy_content_root *root)
+{
+    struct msy_leases *leases = own->leases;
+    uint32_t at = 0;
+    if (leases_find(leases, root, &at) == NULL) {
+        if (leases->count == MSY_LEASES_MAX) {
+            return MESHSYNC_E_LIMIT;
+        }
+        if (!msy_array_grow(own->alloc, &leases->items, &leases->cap, leases->count + 1,
+                            sizeof *leases->items) ||
+            msy_cstore_hold(own->store, root) != MESHSYNC_OK) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        msy_array_open_gap(leases->items, leases->count++, at, sizeof *leases->items);
+        leases->items[at] = (struct lease){.root = *root};
+        msy_fetch_queue_overtaken(own, root);
+    }
+    leases->items[at].until_ms = own->files->now_ms + LEASE_MS;
+    leases->due_ms = msy_files_min(leases->due_ms, leases->items[at].until_ms);
+    return MESHSYNC_OK;
+}
+
+void msy_leases_end(struct msy_files_space *own, const struct msy_content_root *root)
+{
+    struct msy_leases *leases = own->leases;
+    struct msy_cstore_info info;
+    uint32_t at = 0;
+    struct lease *lease = leases_find(leases, root, &at);
+    if (lease != NULL && msy_cstore_info(own->store, root, &info) == MESHSYNC_OK &&
+        info.is_complete) {
+        msy_cstore_release(own->store, root);
+        msy_array_close_gap(leases->items, leases->count--, at, sizeof *lease);
+    } else if (lease != NULL && own->files->node->simulation == NULL) {
+        lease->until_ms = own->files->now_ms + LEASE_LINGER_MS;
+        leases->due_ms = msy_files_min(leases->due_ms, lease->until_ms);
+    }
+}
+
+void msy_leases_step(struct msy_files_space *own, uint64_t *due_ms)
+{
+    struct msy_leases *leases = own->leases;
+    if (own->files->now_ms >= leases->due_ms) {
+        uint32_t kept = 0;
+        leases->due_ms = UINT64_MAX;
+        for (uint32_t i = 0; i < leases->count; i++) {
+            const struct lease lease = leases->items[i];
+            if (lease.until_ms > own->files->now_ms) {
+                leases->due_ms = msy_files_min(leases->due_ms, lease.until_ms);
+                leases->items[kept++] = lease;
+            } else {
+                msy_transfer_cancel_waited(own->files->transfer, own->space->number, lease.root.id);
+                msy_cstore_release(own->store, &lease.root);
+            }
+        }
+        leases->count = kept;
+    }
+    *due_ms = msy_files_min(*due_ms, leases->due_ms);
+}
+
+void msy_leases_update(struct msy_files_space *own, const struct msy_content_root *root,
+                       meshsync_status status)
+{
+    uint32_t at = 0;
+    struct lease *lease = leases_find(own->leases, root, &at);
+    if (lease != NULL) {
+        lease->failure = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : msy_files_ended(status);
+        own->leases->failures += lease->failure != MESHSYNC_OK ? 1 : 0;
+        own->files->has_news = true;
+    }
+}
+
+void msy_leases_explain(struct msy_files_space *own, const uint8_t *id,
+                        struct msy_files_state *state)
+{
+    const meshsync_node *node = own->files->node;
+    struct msy_transfer_progress progress = {.reason = MSY_TRANSFER_PROCEEDING};
+    (void)msy_transfer_progress(own->files->transfer, own->space->number, id, &progress);
+    state->sources = progress.sources;
+    state->activity = progress.stored_bytes + (id != NULL ? progress.received_bytes : 0);
+    switch (progress.reason) {
+    case MSY_TRANSFER_PROCEEDING: state->stall = MESHSYNC_STALL_NONE; break;
+    case MSY_TRANSFER_NO_PEER: state->stall = MESHSYNC_STALL_NO_PEER; break;
+    case MSY_TRANSFER_NO_SOURCE: state->stall = MESHSYNC_STALL_NO_SOURCE; break;
+    case MSY_TRANSFER_PEER_PAUSED: state->stall = MESHSYNC_STALL_PAUSED; break;
+    case MSY_TRANSFER_METERED: state->stall = MESHSYNC_STALL_METERED; break;
+    case MSY_TRANSFER_DAMAGED: state->stall = MESHSYNC_STALL_DAMAGED; break;
+    }
+    if (node->simulation == NULL && !msy_network_started(node->network)) {
+        state->stall = MESHSYNC_STALL_OFFLINE;
+    }
+}
+
+/* ---- Demands ---- */
+
+/* Gets how many of the demanded bytes of a content are here. Returns E_NOT_FOUND unless all are. */
+static meshsync_status leases_measure(struct msy_files_space *own, const struct msy_demand *demand,
+                                      const struct msy_content_root *root, uint64_t *bytes)
+{
+    const struct msy_cstore_range *wanted = &demand->range;
+    struct msy_cstore_range range = {.end = wanted->first};
+    struct msy_cstore_info info;
+    meshsync_status status = MESHSYNC_OK;
+    *bytes = 0;
+    if (wanted->end == 0) {
+        status = msy_cstore_info(own->store, root, &info);
+        *bytes = status == MESHSYNC_OK ? info.present_bytes : 0;
+        return status != MESHSYNC_OK || info.is_complete ? status : MESHSYNC_E_NOT_FOUND;
+    }
+    while (range.end < wanted->end &&
+           (status = msy_cstore_present(own->store, root, range.end, &range)) == MESHSYNC_OK &&
+           range.first < wanted->end) {
+        *bytes += msy_files_min(range.end, wanted->end) -
+                  (range.first > wanted->first ? range.first : wanted->first);
+    }
+    status = msy_files_ended(status);
+    return status != MESHSYNC_OK || *bytes == wanted->end - wanted->first ? status
+                                                                          : MESHSYNC_E_NOT_FOUND;
+}
+
+static meshsync_status leases_start(struct msy_files_space *own, const struct msy_demand *demand,
+                                    const struct msy_content_root *root, meshsync_error *error)
+{
+    struct msy_transfer_fetch fetch = {.root = *root,
+                                       .first = demand->range.first,
+                                       .count = demand->range.end - demand->range.first,
+                                       .priority = MSY_TRANSFER_WAITED};
+    struct msy_policy_verdict verdict;
+    uint64_t bytes = 0;
+    meshsync_status status = msy_policy_judge(own, root, &verdict);
+    if (status != MESHSYNC_OK || verdict.info.is_complete) {
+        return status == MESHSYNC_OK && demand->will_read ? leases_renew(own, root) : status;
+    }
+    if (verdict.want == MESHSYNC_WANT_NONE && !verdict.info.is_pinned && !verdict.info.is_queued) {
+        return msy_fail(
+            error, MESHSYNC_E_REFUSED,
+            "this node's rule for the file is \"none\": change the rule, or pin the file");
+    }
+    status = leases_renew(own, root);
+    msy_places_hint(own, &fetch);
+    if (status == MESHSYNC_OK && leases_measure(own, demand, root, &bytes) != MESHSYNC_OK) {
+        status = msy_transfer_fetch(own->files->transfer, own->space->number, &fetch);
+    }
+    fetch.first = demand->range.end;
+    fetch.count = msy_files_min(demand->ahead_bytes, root->size - fetch.first);
+    fetch.priority = MSY_TRANSFER_CRITICAL; /* So that a metered node does not read ahead. */
+    if (status == MESHSYNC_OK && fetch.count > 0) {
+        status = msy_transfer_fetch(own->files->transfer, own->space->number, &fetch);
+    }
+    return status;
+}
+
+/* Waits for one content. Returns E_TIMEOUT if it is not here by the deadline. */
+static meshsync_status leases_await(struct msy_files_space *own, const struct msy_demand *demand,
+                                    const struct msy_content_root *root, uint64_t deadline_ms,
+                                    struct msy_files_state *state)
+{
+    const uint64_t failures = own->leases->failures;
+    uint64_t bytes = 0;
+    uint32_t at = 0;
+    meshsync_status status = leases_measure(own, demand, root, &bytes);
+    while (status == MESHSYNC_E_NOT_FOUND) {
+        if (failures != own->leases->failures) {
+            deadline_ms = msy_files_min(deadline_ms, own->files->now_ms + LEASE_RETRY_MS);
+        }
+        status = msy_files_await(own, deadline_ms);
+        status = status == MESHSYNC_OK ? leases_measure(own, demand, root, &bytes) : status;
+    }
+    state->done_bytes += bytes;
+    if (status != MESHSYNC_E_TIMEOUT) {
+        return status;
+    }
+    msy_leases_explain(own, root->id, state);
+    struct lease *lease = leases_find(own->leases, root, &at);
+    if (lease != NULL && msy_files_is_full(lease->failure)) {
+        state->stall = MESHSYNC_STALL_NO_SPACE;
+    } else if (lease != NULL && lease->failure != MESHSYNC_OK) {
+        status = lease->failure;
+        lease->failure = MESHSYNC_OK;
+    }
+    return status;
+}
+
+meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_demand *demand,
+                                  uint64_t deadline_ms, struct msy_files_state *state,
+                                  meshsync_error *error)
+{
+    struct msy_content_root root;
+    struct msy_cursor in;
+    uint64_t bytes = 0;
+    struct msy_cstore_info info;
+    meshsync_status status = MESHSYNC_OK;
+    msy_cursor_init(&in, demand->roots);
+    /* The rule and the base are known only once the reference is indexed. */
+    if (msy_root_read(&in, &root) && msy_cstore_info(own->store, &root, &info) == MESHSYNC_OK &&
+        !info.is_used) {
+        status = msy_follower_catch_up(own, deadline_ms);
+        status = status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_OK;
+    }
+    for (msy_cursor_init(&in, demand->roots); status == MESHSYNC_OK && msy_root_read(&in, &root);) {
+        status = leases_start(own, demand, &root, error);
+    }
+    status = status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status; /* The next request tries again. */
+    msy_files_wake(own->files);
+    for (msy_cursor_init(&in, demand->roots); status == MESHSYNC_OK && msy_root_read(&in, &root);) {
+        status = leases_await(own, demand, &root, deadline_ms, state);
+        state->done_count += status == MESHSYNC_OK ? 1 : 0;
+        if (status == MESHSYNC_OK && !demand->will_read) {
+            msy_leases_end(own, &root);
+        }
+    }
+    while (status == MESHSYNC_E_TIMEOUT && msy_root_read(&in, &root)) {
+        (void)leases_measure(own, demand, &root, &bytes);
+        state->done_bytes += bytes;
+    }
+    return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
+}

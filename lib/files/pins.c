@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the list of pins and of their contents beside the pins of the content store. */
+#include "files/pins.h"
+
+#include <stdio.h>
+
+#include "files/policy.h"
+
+enum { PINS_ROW_BYTES = 16 };
+
+meshsync_status msy_content_pins_check_name(meshsync_bytes name, meshsync_error *error)
+{
+    if (name.len == 0 || name.len > MESHSYNC_NAME_BYTES_MAX || !msy_utf8_valid(name) ||
+        name.data[0] == '.' || memchr(name.data, '/', name.len) != NULL ||
+        memchr(name.data, 0, name.len) != NULL) {
+        return msy_fail(
+            error, MESHSYNC_E_INVALID,
+            "a pin's name must have 1 to %d bytes of UTF-8, and no slash or leading dot",
+            MESHSYNC_NAME_BYTES_MAX);
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_bytes pins_key(meshsync_bytes name, const struct msy_content_root *root,
+                               struct msy_files_key *key)
+{
+    memcpy(key->bytes, name.data, name.len);
+    key->bytes[name.len] = 0;
+    key->len = name.len + 1 + msy_root_write(root, key->bytes + name.len + 1).len;
+    return msy_bytes(key->bytes, key->len);
+}
+
+/* Adds to the totals of a pin, which this creates if necessary. */
+static meshsync_status pins_count(struct msy_files_space *own, meshsync_bytes name, int64_t count,
+                                  int64_t bytes)
+{
+    uint8_t value[PINS_ROW_BYTES] = {0};
+    const meshsync_status status = msy_files_row_get(own, MSY_ROW_PIN, name);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    if (own->row.len == sizeof value) {
+        memcpy(value, own->row.data, sizeof value);
+    }
+    msy_put_be64(value, msy_get_be64(value) + (uint64_t)count);
+    msy_put_be64(value + 8, msy_get_be64(value + 8) + (uint64_t)bytes);
+    return msy_files_row_put(own, MSY_ROW_PIN, name, msy_bytes(value, sizeof value));
+}
+
+meshsync_status msy_content_pins_add(struct msy_files_space *own, meshsync_bytes name,
+                                     meshsync_bytes roots)
+{
+    struct msy_content_root root;
+    struct msy_files_key bytes;
+    struct msy_cursor in;
+    meshsync_status status = pins_count(own, name, 0, 0);
+    for (msy_cursor_init(&in, roots); status == MESHSYNC_OK && msy_root_read(&in, &root);) {
+        const meshsync_bytes key = pins_key(name, &root, &bytes);
+        status = msy_files_row_get(own, MSY_ROW_PINNED, key);
+        if (status == MESHSYNC_E_NOT_FOUND &&
+            (status = pins_count(own, name, 1, (int64_t)root.size)) == MESHSYNC_OK) {
+            status = msy_files_row_put(own, MSY_ROW_PINNED, key, msy_bytes(NULL, 0));
+        }
+        status = status == MESHSYNC_OK ? msy_cstore_pin(own->store, &root, name) : status;
+        status = status == MESHSYNC_OK ? msy_policy_apply(own, &root) : status;
+    }
+    return status;
+}
+
+meshsync_status msy_content_pins_remove_checkout(const struct msy_files_space *own,
+                                                 meshsync_bytes name, meshsync_error *error)
+{
+    char suffix[sizeof "/checkouts/" + MESHSYNC_NAME_BYTES_MAX];
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    (void)snprintf(suffix, sizeof suffix, "/checkouts/%.*s", (int)name.len,
+                   (const char *)name.data);
+    msy_files_path(own->space, suffix, path);
+    return path[0] != '\0' ? msy_cstore_destroy(path, error) : MESHSYNC_OK;
+}
+
+static meshsync_status pins_drop(struct msy_files_space *own, meshsync_bytes name,
+                                 const struct msy_content_root *root)
+{
+    struct msy_files_key key;
+    meshsync_status status = msy_cstore_unpin(own->store, root, name);
+    status = status == MESHSYNC_OK ? msy_policy_apply(own, root) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_files_row_delete(own, MSY_ROW_PINNED, pins_key(name, root, &key))
+                 : status;
+    return status == MESHSYNC_OK ? pins_count(own, name, -1, -(int64_t)root->size) : status;
+}
+
+meshsync_status msy_content_pins_remove(struct msy_files_space *own, meshsync_bytes name)
+{
+    struct msy_content_root root = {.size = 0};
+    struct msy_files_key key;
+    struct msy_cursor in;
+    meshsync_status status = msy_files_row_get(own, MSY_ROW_PIN, name);
+    const size_t len = pins_key(name, &root, &key).len;
+    for (uint32_t i = 0; i < MSY_FILES_SLICE_ITEMS && status == MESHSYNC_OK; i++) {
+        status = msy_files_row_next(own, MSY_ROW_PINNED, &key);
+        msy_cursor_init(&in, msy_bytes(key.bytes + name.len + 1, MSY_ROOT_BYTES));
+        if (status == MESHSYNC_OK) {
+            status = key.len == len && memcmp(key.bytes, name.data, name.len) == 0 &&
+                             msy_root_read(&in, &root)
+                         ? pins_drop(own, name, &root)
+                         : MESHSYNC_E_END;
+        }
+    }
+    if (status != MESHSYNC_E_END) {
+        return status;
+    }
+    status = msy_files_row_delete(own, MSY_ROW_PIN, name);
+    return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
+}
+
+meshsync_status msy_content_pins_next(struct msy_files_space *own, meshsync_bytes after,
+                                      meshsync_content_pin_info *pin)
+{
+    struct msy_files_key key = {.len = after.len};
+    memcpy(key.bytes, after.data, after.len);
+    const meshsync_status status = msy_files_row_next(own, MSY_ROW_PIN, &key);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (own->row.len != PINS_ROW_BYTES ||
+        msy_content_pins_check_name(msy_bytes(key.bytes, key.len), NULL) != MESHSYNC_OK) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    *pin = (meshsync_content_pin_info){.size = sizeof *pin,
+                                       .count = msy_get_be64(own->row.data),
+                                       .bytes = msy_get_be64(own->row.data + 8)};
+    memcpy(pin->name, key.bytes, key.len);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_content_pins_erase(struct msy_files_space *own,
+                                       const struct msy_content_root *root)
+{
+    meshsync_content_pin_info pin = {.size = sizeof pin};
+    struct msy_files_key key;
+    meshsync_status status =
+        msy_files_row_delete(own, MSY_ROW_TAGGED, msy_root_write(root, key.bytes));
+    while (status == MESHSYNC_OK &&
+           (status = msy_content_pins_next(own, msy_key_name(pin.name), &pin)) == MESHSYNC_OK) {
+        const meshsync_bytes name = msy_key_name(pin.name);
+        status = msy_files_row_get(own, MSY_ROW_PINNED, pins_key(name, root, &key));
+        status = status == MESHSYNC_OK ? msy_content_pins_remove_checkout(own, name, NULL) : status;
+        status = status == MESHSYNC_OK ? pins_drop(own, name, root) : status;
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    return status == MESHSYNC_E_END ? msy_policy_apply(own, root) : status;
+}

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Named pins, and the checkout directories that belong to them. */
+#ifndef MSY_FILES_PINS_H
+#define MSY_FILES_PINS_H
+
+#include "files/common.h"
+
+/* Needs no turn. */
+meshsync_status msy_content_pins_check_name(meshsync_bytes name, meshsync_error *error);
+/* `roots` are valid encoded roots. */
+meshsync_status msy_content_pins_add(struct msy_files_space *own, meshsync_bytes name,
+                                     meshsync_bytes roots);
+/* Deletes the checkout directory of a pin. Needs no turn. */
+meshsync_status msy_content_pins_remove_checkout(const struct msy_files_space *own,
+                                                 meshsync_bytes name, meshsync_error *error);
+/* Unpins some contents, and returns E_END once the pin is gone. */
+meshsync_status msy_content_pins_remove(struct msy_files_space *own, meshsync_bytes name);
+/* Also works in a read-only node. */
+meshsync_status msy_content_pins_next(struct msy_files_space *own, meshsync_bytes after,
+                                      meshsync_content_pin_info *pin);
+/* Removes an erased content from all pins and from the worker's other rows, and deletes the
+ * checkout directories of those pins. */
+meshsync_status msy_content_pins_erase(struct msy_files_space *own,
+                                       const struct msy_content_root *root);
+
+#endif

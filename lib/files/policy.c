@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Applies the rules to all uses of a content, and records the outcome in the index. */
+#include "files/policy.h"
+
+#include "base/path_encoding.h"
+
+struct msy_rule msy_policy_rule(const struct msy_files_space *own,
+                                const struct msy_cstore_place *place, uint64_t size)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes path = place->path;
+    meshsync_bytes key = {NULL, 0};
+    if (own->rules.len > 0 && path.len <= sizeof scratch) {
+        (void)msy_path_next(&path, scratch, &key);
+    }
+    return msy_rules_match(msy_buf_bytes(&own->rules), place->collection, key, size);
+}
+
+uint8_t msy_policy_priority(int32_t collection_priority)
+{
+    switch (collection_priority) {
+    case MESHSYNC_PRIORITY_CRITICAL: return MSY_TRANSFER_CRITICAL;
+    case MESHSYNC_PRIORITY_BULK: return MSY_TRANSFER_BULK;
+    default: return MSY_TRANSFER_NORMAL;
+    }
+}
+
+/* A failed lookup affects only the order of fetching. */
+static uint8_t policy_priority_of(const struct msy_files_space *own, meshsync_bytes collection)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_schema schema;
+    meshsync_status status = msy_node_begin_read(own->files->node, &txn, NULL);
+    if (status == MESHSYNC_OK) {
+        status = msy_schema_find(txn, msy_space_in(txn, own->space->number), collection, &schema);
+        msy_node_end_read(txn);
+    }
+    return msy_policy_priority(status == MESHSYNC_OK ? schema.priority : MESHSYNC_PRIORITY_NORMAL);
+}
+
+meshsync_status msy_policy_is_tagged(struct msy_files_space *own,
+                                     const struct msy_content_root *root, bool *is_tagged)
+{
+    uint8_t key[MSY_ROOT_BYTES];
+    const meshsync_status status =
+        msy_files_row_get(own, MSY_ROW_TAGGED, msy_root_write(root, key));
+    *is_tagged = status == MESHSYNC_OK;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_policy_judge(struct msy_files_space *own, const struct msy_content_root *root,
+                                 struct msy_policy_verdict *verdict)
+{
+    const struct msy_cstore_info *info = &verdict->info;
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    bool is_tagged = false;
+    *verdict = (struct msy_policy_verdict){.want = MESHSYNC_WANT_ASK,
+                                           .priority = MSY_FILES_TAGGED_PRIORITY};
+    meshsync_status status = msy_cstore_info(own->store, root, &verdict->info);
+    if (status != MESHSYNC_OK || !info->is_used) {
+        return status;
+    }
+    status = msy_policy_is_tagged(own, root, &is_tagged);
+    verdict->is_current = info->is_live || is_tagged;
+    verdict->want =
+        own->rules.len == 0 && info->is_complete ? MESHSYNC_WANT_ALL : MESHSYNC_WANT_NONE;
+    while (status == MESHSYNC_OK && verdict->want != MESHSYNC_WANT_ALL &&
+           (status = msy_cstore_use_next(own->store, root, &use)) == MESHSYNC_OK) {
+        if (use.replaced_ms != 0 && info->is_live && !is_tagged) {
+            continue;
+        }
+        const struct msy_rule rule = msy_policy_rule(own, &use.place, root->size);
+        verdict->want = rule.want < verdict->want ? rule.want : verdict->want;
+        verdict->until = rule.until > verdict->until ? rule.until : verdict->until;
+        if (rule.want == MESHSYNC_WANT_ALL && info->is_live && !info->is_complete) {
+            verdict->priority = policy_priority_of(own, use.place.collection);
+        }
+    }
+    return msy_files_ended(status);
+}
+
+bool msy_policy_hands_over(const struct msy_policy_verdict *verdict)
+{
+    return verdict->is_current && verdict->want != MESHSYNC_WANT_ALL && verdict->info.is_complete &&
+           (verdict->info.flags & MSY_CSTORE_KEEP) != 0;
+}
+
+static meshsync_status policy_list_handover(struct msy_files_space *own,
+                                            const struct msy_content_root *root, bool is_listed)
+{
+    uint8_t bytes[MSY_ROOT_BYTES];
+    const meshsync_bytes key = msy_root_write(root, bytes);
+    meshsync_status status = own->handover_count > 0 ? msy_files_row_get(own, MSY_ROW_HANDOVER, key)
+                                                     : MESHSYNC_E_NOT_FOUND;
+    if (status == MESHSYNC_OK && !is_listed) {
+        status = msy_files_row_delete(own, MSY_ROW_HANDOVER, key);
+        own->handover_count -= status == MESHSYNC_OK ? 1 : 0;
+    } else if (status == MESHSYNC_E_NOT_FOUND && is_listed) {
+        status = msy_files_row_put(own, MSY_ROW_HANDOVER, key, msy_bytes(NULL, 0));
+        own->handover_count += status == MESHSYNC_OK ? 1 : 0;
+        own->handover_due = true;
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_policy_apply(struct msy_files_space *own, const struct msy_content_root *root)
+{
+    struct msy_policy_verdict verdict;
+    const struct msy_cstore_info *info = &verdict.info;
+    meshsync_status status = msy_policy_judge(own, root, &verdict);
+    if (status == MESHSYNC_OK) {
+        status = policy_list_handover(own, root, msy_policy_hands_over(&verdict));
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (verdict.is_current && verdict.want == MESHSYNC_WANT_ALL) {
+        return msy_cstore_enqueue(own->store, root, verdict.priority, NULL, MSY_CSTORE_KEEP);
+    }
+    if (info->is_complete) {
+        return MESHSYNC_OK;
+    }
+    if ((info->flags & MSY_CSTORE_KEEP) != 0) {
+        status = msy_cstore_set_flags(own->store, root, 0, MSY_CSTORE_KEEP);
+    } else if (!info->is_queued && !info->is_pinned) {
+        return MESHSYNC_OK;
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (info->is_pinned) {
+        return msy_cstore_enqueue(own->store, root, MSY_TRANSFER_NORMAL, NULL, 0);
+    }
+    msy_transfer_cancel(own->files->transfer, own->space->number, root->id);
+    return msy_cstore_dequeue(own->store, root);
+}

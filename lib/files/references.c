@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Scans the state or a tag for content references, in bounded slices. */
+#include "files/references.h"
+
+#include <meshsync/version.h>
+
+#include "base/interrupt.h"
+#include "base/path_encoding.h"
+
+/* Visiting a reference takes about as long as passing over this many other values. */
+enum { REFERENCES_VISIT_COST = 64 };
+
+meshsync_status msy_references_open(meshsync_space *space, const char *tag,
+                                    meshsync_snapshot **snapshot)
+{
+    meshsync_space *handle = (meshsync_space *)space->handle;
+    const meshsync_status status = tag != NULL
+                                       ? meshsync_snapshot_open_at(handle, tag, snapshot, NULL)
+                                       : meshsync_snapshot_open(handle, snapshot, NULL);
+    if (status == MESHSYNC_OK) {
+        *snapshot = (meshsync_snapshot *)msy_handle_object(*snapshot, MSY_HANDLE_SNAPSHOT);
+        (*snapshot)->view.now_ms = 0;
+        (*snapshot)->view.merge.find = NULL;
+        (*snapshot)->view.brief = true;
+    }
+    return status;
+}
+
+bool msy_references_decode(const meshsync_value *value, struct msy_reference *reference)
+{
+    return value->type == MESHSYNC_VALUE_CONTENT && msy_reference_decode(value->bytes, reference) &&
+           !msy_reference_is_inline(reference);
+}
+
+meshsync_status msy_references_next(struct msy_view *view, const meshsync_entry *entry,
+                                    uint32_t *index, struct msy_reference *reference)
+{
+    meshsync_sibling sibling = {.value = entry->value};
+    while (entry->kind == 0 && *index < entry->siblings_count) {
+        const meshsync_status status = entry->siblings_count > 1
+                                           ? msy_view_sibling(view, *index, &sibling, NULL)
+                                           : MESHSYNC_OK;
+        *index += 1;
+        if (status != MESHSYNC_OK || msy_references_decode(&sibling.value, reference)) {
+            return status;
+        }
+    }
+    return MESHSYNC_E_END;
+}
+
+/* Records the entry's key, and returns true if the scan can continue there without repeating more
+ * than that key. */
+static bool references_pause(struct msy_reference_scan *scan, meshsync_bytes path)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes key;
+    if (path.len > sizeof scratch || !msy_path_next(&path, scratch, &key) ||
+        msy_bytes_equal(key, msy_bytes(scan->key, scan->key_len))) {
+        return false;
+    }
+    memcpy(scan->key, key.data, key.len);
+    scan->key_len = key.len;
+    return true;
+}
+
+static meshsync_status references_scan_collection(struct msy_reference_scan *scan,
+                                                  struct msy_view *view,
+                                                  msy_reference_visit_fn visit, void *user,
+                                                  int64_t *budget)
+{
+    const meshsync_scan_options options = {
+        .size = sizeof options, .from = {scan->key, scan->key_len}, .deep = 1};
+    struct msy_cstore_place place = {.collection = msy_key_name(scan->collection)};
+    struct msy_scanner scanner;
+    meshsync_entry entry;
+    meshsync_status status = msy_scanner_open(&scanner, view, place.collection, &options, NULL);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    }
+    if (view->schema.type != MESHSYNC_REGISTER && view->schema.type != MESHSYNC_MAP) {
+        status = MESHSYNC_E_END;
+    }
+    while (status == MESHSYNC_OK &&
+           (status = msy_scanner_next(&scanner, &entry, NULL)) == MESHSYNC_OK) {
+        *budget -= 1;
+        if (*budget < 0 && references_pause(scan, entry.key)) {
+            break;
+        }
+        if (entry.value.type == MESHSYNC_VALUE_CONTENT || entry.siblings_count > 1) {
+            *budget -= REFERENCES_VISIT_COST;
+            place.path = entry.key;
+            status = visit(user, view, &place, &entry);
+        }
+    }
+    msy_scanner_close(&scanner);
+    return status;
+}
+
+meshsync_status msy_references_scan(struct msy_reference_scan *scan, struct msy_view *view,
+                                    msy_reference_visit_fn visit, void *user)
+{
+    struct msy_schema schema;
+    for (int64_t budget = (int64_t)MSY_FILES_SLICE_ITEMS * REFERENCES_VISIT_COST; budget > 0;
+         budget -= REFERENCES_VISIT_COST) {
+        meshsync_status status =
+            msy_schema_next(view->txn, view->space, msy_key_name(scan->finished), &schema);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (strcmp(schema.name, scan->collection) != 0) {
+            memcpy(scan->collection, schema.name, sizeof schema.name);
+            scan->key_len = 0;
+        }
+        status = references_scan_collection(scan, view, visit, user, &budget);
+        if (status != MESHSYNC_E_END) {
+            return status;
+        }
+        memcpy(scan->finished, schema.name, sizeof schema.name);
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status references_found(void *user, struct msy_view *view,
+                                        const struct msy_cstore_place *place,
+                                        const meshsync_entry *entry)
+{
+    struct msy_reference reference;
+    uint32_t index = 0;
+    (void)user;
+    (void)place;
+    const meshsync_status status = msy_references_next(view, entry, &index, &reference);
+    return status == MESHSYNC_OK ? MESHSYNC_E_EXISTS : msy_files_ended(status);
+}
+
+/* Returns E_EXISTS if the version has a reference. */
+static meshsync_status references_search(meshsync_space *space, const char *tag)
+{
+    struct msy_reference_scan scan = {.key_len = 0};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_status status = msy_references_open(space, tag, &snapshot);
+    if (status != MESHSYNC_OK) {
+        return tag != NULL && msy_references_unreadable(status) ? MESHSYNC_OK : status;
+    }
+    while (status == MESHSYNC_OK && (status = msy_interrupt_poll(NULL)) == MESHSYNC_OK) {
+        status = msy_references_scan(&scan, &snapshot->view, references_found, NULL);
+    }
+    msy_snapshot_free(snapshot);
+    return msy_files_ended(status);
+}
+
+meshsync_status msy_references_exist(meshsync_space *space, bool *exist)
+{
+    meshsync_tag tag = {.size = sizeof tag};
+    char after[sizeof tag.name] = "";
+    meshsync_status status = references_search(space, NULL);
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_tag_next((meshsync_space *)space->handle, after, &tag, NULL)) ==
+               MESHSYNC_OK) {
+        memcpy(after, tag.name, sizeof after);
+        status = tag.of[0] == '\0' ? references_search(space, tag.name) : MESHSYNC_OK;
+    }
+    *exist = status == MESHSYNC_E_EXISTS;
+    return *exist ? MESHSYNC_OK : msy_files_ended(status);
+}

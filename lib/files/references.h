@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the references in a version of a space. These functions need no turn. */
+#ifndef MSY_FILES_REFERENCES_H
+#define MSY_FILES_REFERENCES_H
+
+#include "files/common.h"
+
+/* Opens a snapshot, at a tag unless that is NULL, which shows expired values and calls no merge
+ * function. Free it with msy_snapshot_free(). */
+meshsync_status msy_references_open(meshsync_space *space, const char *tag,
+                                    meshsync_snapshot **snapshot);
+/* True for the statuses with which a tag cannot be opened, for now or permanently. */
+static inline bool msy_references_unreadable(meshsync_status status)
+{
+    return status == MESHSYNC_E_BUSY || status == MESHSYNC_E_NOT_FOUND ||
+           status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_CONFLICT;
+}
+/* Returns true if the value is a reference to a content that is not inline. */
+bool msy_references_decode(const meshsync_value *value, struct msy_reference *reference);
+/* Gets the next such reference among the siblings of the entry that the view returned last. Start
+ * with an index of 0. Returns E_END after the last. */
+meshsync_status msy_references_next(struct msy_view *view, const meshsync_entry *entry,
+                                    uint32_t *index, struct msy_reference *reference);
+
+/* A scan of all registers and maps, which can continue in another snapshot. Starts zeroed. */
+struct msy_reference_scan {
+    char finished[MESHSYNC_NAME_BYTES_MAX + 1]; /* The last collection that is done. */
+    char collection[MESHSYNC_NAME_BYTES_MAX + 1];
+    uint8_t key[MESHSYNC_PATH_BYTES_MAX]; /* Where to continue in `collection`. */
+    size_t key_len;
+};
+/* Receives an entry that may hold references, while it is the view's last entry. */
+typedef meshsync_status (*msy_reference_visit_fn)(void *user, struct msy_view *view,
+                                                  const struct msy_cstore_place *place,
+                                                  const meshsync_entry *entry);
+/* Scans a bounded number of keys. Returns E_END once the scan is complete. */
+meshsync_status msy_references_scan(struct msy_reference_scan *scan, struct msy_view *view,
+                                    msy_reference_visit_fn visit, void *user);
+/* Finds out whether the current state or a readable tag holds any reference. */
+meshsync_status msy_references_exist(meshsync_space *space, bool *exist);
+
+#endif

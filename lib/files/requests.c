@@ -1,0 +1,579 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Has one handler for each request, and carries requests over the commit socket. A client's request
+ * is foreign input. */
+#include "files/requests.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/interrupt.h"
+#include "files/fetch_queue.h"
+#include "files/follower.h"
+#include "files/holders.h"
+#include "files/leases.h"
+#include "files/pins.h"
+#include "files/rules.h"
+#include "files/spaces.h"
+#include "files/tag_scan.h"
+#include "files/worker.h"
+#include "node/share_client.h"
+
+enum {
+    REQUEST_VERIFY_BYTES = 64 << 20, /* About a tenth of a second of hashing. */
+    REQUEST_NUMBERS = 5
+};
+
+struct call {
+    meshsync_space *space;
+    struct msy_files_space *own;
+    const struct msy_files_request *request;
+    struct msy_content_root root; /* The first of the request, or zeros. */
+    uint64_t deadline_ms;
+    bool is_remote, must_sync;
+    union {
+        struct msy_files_state state;
+        struct msy_cstore_added added;
+        struct msy_transfer_holders holders;
+        meshsync_content_rule rule;
+        meshsync_content_pin_info pin;
+        meshsync_content_status status;
+        meshsync_content_peer peer;
+    } as;
+    meshsync_error *error;
+};
+
+static meshsync_status requests_malformed(meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_PROTOCOL, "the owner refused a malformed request");
+}
+
+/* Lets other threads have the turn, and the caller cancel. */
+static meshsync_status call_yield(struct call *call)
+{
+    msy_files_end_turn(call->own->files);
+    const meshsync_status status = msy_files_report(&call->request->progress, 0, 0);
+    msy_files_take_turn(call->own->files);
+    return call->own->is_attached ? status : MESHSYNC_E_CANCELLED;
+}
+
+/* ---- Adding and reading ---- */
+
+static meshsync_status call_add(struct call *call)
+{
+    const struct msy_files_request *request = call->request;
+    const struct msy_cstore_source source = {.fd = request->fd, .progress = request->progress};
+    struct stat file;
+    if (request->op == MSY_FILES_ADD_FILE &&
+        (fstat(request->fd, &file) != 0 || !S_ISREG(file.st_mode))) {
+        return requests_malformed(call->error);
+    }
+    const meshsync_status status =
+        request->op == MSY_FILES_ADD_FILE
+            ? msy_cstore_add_file(call->own->store, &source, &call->as.added, call->error)
+            : msy_cstore_add_bytes(call->own->store, request->data, &call->as.added, call->error);
+    if (status == MESHSYNC_OK) {
+        msy_files_gained(call->space, &call->as.added.root);
+    }
+    return status;
+}
+
+static meshsync_status call_flush(struct call *call)
+{
+    call->must_sync = true;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status call_demand(struct call *call)
+{
+    const struct msy_files_request *request = call->request;
+    const struct msy_cstore_range *range = &request->range;
+    const struct msy_demand demand = {request->data, *range, request->number,
+                                      (request->flags & MSY_FILES_LEASED) != 0};
+    struct msy_files_space *own = call->own;
+    meshsync_status status = MESHSYNC_OK;
+    uint64_t damaged = 0;
+    if (range->end == 0 ? range->first != 0
+                        : range->first >= range->end || range->end > call->root.size ||
+                              request->data.len != MSY_ROOT_BYTES) {
+        return requests_malformed(call->error);
+    }
+    if ((request->flags & MSY_FILES_SUSPECT) != 0) {
+        status =
+            msy_cstore_verify(own->store, &call->root, range->end != 0 ? range : NULL, &damaged);
+    }
+    msy_files_take_turn(own->files);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+        status = own->is_attached ? msy_leases_demand(own, &demand, call->deadline_ms,
+                                                      &call->as.state, call->error)
+                                  : MESHSYNC_E_CANCELLED;
+    }
+    msy_files_end_turn(own->files);
+    /* Another process sees only what is synced. */
+    call->must_sync = call->is_remote && demand.will_read && request->wait_ms > 0 &&
+                      call->as.state.done_count > 0;
+    return status;
+}
+
+static meshsync_status call_touch(struct call *call)
+{
+    const meshsync_status status = msy_cstore_touch(call->own->store, &call->root);
+    if ((call->request->flags & MSY_FILES_LEASED) != 0) {
+        msy_files_take_turn(call->own->files);
+        msy_leases_end(call->own, &call->root);
+        msy_files_end_turn(call->own->files);
+    }
+    return status;
+}
+
+static meshsync_status call_prefetch(struct call *call)
+{
+    return msy_fetch_queue_prefetch(call->own, call->request->data, call->error);
+}
+
+static meshsync_status call_holders(struct call *call)
+{
+    return msy_holders_list(call->own, &call->root, &call->request->progress, &call->as.holders);
+}
+
+/* ---- Waiting ---- */
+
+static void call_explain_queue(struct msy_files_space *own, struct msy_files_state *state)
+{
+    msy_leases_explain(own, NULL, state);
+    if (msy_files_is_full(msy_fetch_queue_failure(own))) {
+        state->stall = MESHSYNC_STALL_NO_SPACE;
+    }
+}
+
+static meshsync_status call_wait(struct call *call)
+{
+    struct msy_files_space *own = call->own;
+    struct msy_files_state *state = &call->as.state;
+    struct msy_cstore_totals totals;
+    meshsync_status status = msy_follower_catch_up(own, call->deadline_ms);
+    const bool is_indexed = status == MESHSYNC_OK;
+    while (
+        status == MESHSYNC_OK && (status = msy_cstore_totals(own->store, &totals)) == MESHSYNC_OK &&
+        (totals.queued_count > 0 || !msy_tag_scan_is_idle(own) || msy_tag_scan_is_waiting(own))) {
+        status = msy_files_await(own, call->deadline_ms);
+    }
+    state->is_done = call->must_sync = status == MESHSYNC_OK;
+    if (status != MESHSYNC_E_TIMEOUT ||
+        (status = msy_cstore_totals(own->store, &totals)) != MESHSYNC_OK) {
+        return status;
+    }
+    state->left_count = totals.queued_count;
+    state->left_bytes = totals.queued_bytes;
+    if (!is_indexed) {
+        state->activity = own->files->now_ms; /* Indexing is progress too. */
+    } else if (totals.queued_count == 0) {
+        state->stall = MESHSYNC_STALL_VERSION;
+    } else {
+        call_explain_queue(own, state);
+        status = msy_fetch_queue_failure(own);
+    }
+    return msy_files_is_full(status) ? MESHSYNC_OK : status;
+}
+
+/* Estimates what the k peers that are furthest along still lack, from their summaries. */
+static void call_estimate_copies(struct call *call)
+{
+    const struct msy_transfer *transfer = call->own->files->transfer;
+    struct msy_files_state *state = &call->as.state;
+    struct msy_transfer_peer peer;
+    struct msy_transfer_peer other;
+    for (uint32_t i = 0; msy_transfer_peer(transfer, call->space->number, i, &peer); i++) {
+        uint64_t ahead = 0;
+        for (uint32_t j = 0; msy_transfer_peer(transfer, call->space->number, j, &other); j++) {
+            ahead +=
+                other.summary.wants_all && other.summary.missing_bytes < peer.summary.missing_bytes
+                    ? 1
+                    : 0;
+        }
+        state->activity += peer.summary.missing_bytes;
+        if (ahead < call->request->number && peer.summary.missing_bytes > state->left_bytes) {
+            state->left_bytes = peer.summary.missing_bytes;
+            state->left_count = peer.summary.missing_contents;
+        }
+    }
+}
+
+static meshsync_status call_copies(struct call *call)
+{
+    struct msy_files_state *state = &call->as.state;
+    state->position = call->root;
+    meshsync_status status = msy_holders_count(call->own, call->request->number,
+                                               (call->request->flags & MSY_FILES_PROBE) != 0,
+                                               &call->request->progress, state);
+    while (status == MESHSYNC_OK && state->stall != MESHSYNC_STALL_NONE) {
+        status = msy_files_await(call->own, call->deadline_ms);
+        if (status == MESHSYNC_E_TIMEOUT) {
+            call_estimate_copies(call);
+            return MESHSYNC_OK;
+        }
+    }
+    return status;
+}
+
+/* ---- Rules and pins ---- */
+
+static meshsync_status call_set_rules(struct call *call)
+{
+    struct msy_files_space *own = call->own;
+    const meshsync_bytes rules = call->request->data;
+    meshsync_status status = msy_rules_valid(rules) ? msy_buf_reserve(&own->row, rules.len)
+                                                    : requests_malformed(call->error);
+    status = status == MESHSYNC_OK ? msy_follower_rejudge(own) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_files_row_put(own, MSY_ROW_RULES, msy_bytes(NULL, 0), rules)
+                 : status;
+    status = status == MESHSYNC_OK ? msy_files_load_rules(own) : status;
+    own->handover_due = true;
+    msy_transfer_gained(own->files->transfer, call->space->number); /* It may now forward more. */
+    if (status == MESHSYNC_OK && msy_folder_hooks.rules_changed != NULL) {
+        msy_folder_hooks.rules_changed(call->space);
+    }
+    return status;
+}
+
+static meshsync_status call_rule_at(struct call *call)
+{
+    const meshsync_status status = msy_files_load_rules(call->own);
+    return status != MESHSYNC_OK || msy_rules_at(msy_buf_bytes(&call->own->rules),
+                                                 call->request->number, &call->as.rule)
+               ? status
+               : MESHSYNC_E_END;
+}
+
+static meshsync_status call_pin(struct call *call)
+{
+    const meshsync_status status = msy_content_pins_check_name(call->request->name, call->error);
+    return status == MESHSYNC_OK
+               ? msy_content_pins_add(call->own, call->request->name, call->request->data)
+               : status;
+}
+
+static meshsync_status call_unpin(struct call *call)
+{
+    const meshsync_bytes name = call->request->name;
+    msy_files_end_turn(call->own->files);
+    meshsync_status status = msy_content_pins_check_name(name, call->error);
+    status = status == MESHSYNC_OK ? msy_content_pins_remove_checkout(call->own, name, call->error)
+                                   : status;
+    msy_files_take_turn(call->own->files);
+    while (status == MESHSYNC_OK && (status = call_yield(call)) == MESHSYNC_OK) {
+        status = msy_content_pins_remove(call->own, name);
+    }
+    return msy_files_ended(status);
+}
+
+static meshsync_status call_pin_next(struct call *call)
+{
+    return msy_content_pins_next(call->own, call->request->name, &call->as.pin);
+}
+
+/* ---- Maintenance and status ---- */
+
+/* Verifies the next range of state->position. `resume` is twice the offset at which to continue,
+ * plus 1 if the content has been counted as damaged. It is 0 at the end of the content. */
+static meshsync_status call_verify_range(struct msy_cstore *store, struct msy_files_state *state)
+{
+    const uint64_t offset = state->resume / 2;
+    struct msy_cstore_range range;
+    uint64_t damaged = 0;
+    meshsync_status status = msy_cstore_present(store, &state->position, offset, &range);
+    if (status != MESHSYNC_OK) {
+        state->done_count += offset > 0 ? 1 : 0;
+        state->resume = 0;
+        return msy_files_ended(status);
+    }
+    range.first = range.first > offset ? range.first : offset;
+    range.end = msy_files_min(range.end, range.first + REQUEST_VERIFY_BYTES);
+    status = msy_cstore_verify(store, &state->position, &range, &damaged);
+    const uint64_t is_new_damage = damaged > 0 && state->resume % 2 == 0 ? 1 : 0;
+    state->damaged += is_new_damage;
+    state->resume = 2 * range.end + state->resume % 2 + is_new_damage;
+    state->done_bytes += range.end - range.first;
+    return status;
+}
+
+static meshsync_status call_verify(struct call *call)
+{
+    struct msy_files_state *state = &call->as.state;
+    struct msy_cstore_info info = {.root = call->root};
+    struct msy_cstore_totals totals = {.complete_count = 0};
+    meshsync_status status = msy_cstore_totals(call->own->store, &totals);
+    state->left_count = totals.complete_count;
+    state->left_bytes = totals.complete_bytes;
+    state->resume = call->root.size != 0 ? call->request->number : 0;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < MSY_FILES_SLICE_ITEMS &&
+                         state->done_bytes < REQUEST_VERIFY_BYTES;
+         i++) {
+        status = state->resume == 0 ? msy_cstore_next(call->own->store, &info) : MESHSYNC_OK;
+        state->position = info.root;
+        status = status == MESHSYNC_OK ? call_verify_range(call->own->store, state) : status;
+    }
+    state->is_done = call->must_sync = status == MESHSYNC_E_END;
+    return msy_files_ended(status);
+}
+
+static meshsync_status call_clean(struct call *call)
+{
+    return msy_fail(call->error, MESHSYNC_E_UNSUPPORTED, "garbage collection is not connected");
+}
+
+static meshsync_status call_status(struct call *call)
+{
+    struct msy_files_space *own = call->own;
+    meshsync_content_status *out = &call->as.status;
+    struct msy_transfer_progress progress = {.fetches = 0};
+    struct msy_files_state state = {.stall = MESHSYNC_STALL_NONE};
+    struct msy_cstore_totals totals;
+    meshsync_status status =
+        own->is_attached ? msy_follower_catch_up(own, call->deadline_ms) : MESHSYNC_OK;
+    const bool is_indexed = status == MESHSYNC_OK;
+    status = status != MESHSYNC_E_CANCELLED ? msy_cstore_totals(own->store, &totals) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (own->is_attached) {
+        (void)msy_transfer_progress(own->files->transfer, call->space->number, NULL, &progress);
+        call_explain_queue(own, &state);
+    }
+    out->count = totals.complete_count;
+    out->stored_bytes = totals.disk_bytes;
+    out->bytes_max = totals.bytes_max;
+    out->missing_count = totals.queued_count;
+    out->missing_bytes = totals.queued_bytes;
+    out->handover_count = own->handover_count;
+    out->received_bytes = progress.received_bytes;
+    out->sent_bytes = progress.sent_bytes;
+    out->bytes_per_s = progress.bytes_per_s;
+    out->sources = progress.sources;
+    out->stall = totals.queued_count > 0 ? state.stall
+                 : is_indexed            ? MESHSYNC_STALL_NONE
+                                         : MESHSYNC_STALL_INDEXING;
+    return own->is_attached ? MESHSYNC_OK : msy_holders_count_handovers(own, &out->handover_count);
+}
+
+static meshsync_status call_peer_at(struct call *call)
+{
+    meshsync_content_peer *out = &call->as.peer;
+    struct msy_transfer_peer peer;
+    if (!call->own->is_attached ||
+        !msy_transfer_peer(call->own->files->transfer, call->space->number,
+                           (uint32_t)call->request->number, &peer)) {
+        return MESHSYNC_E_END;
+    }
+    out->size = sizeof *out;
+    out->missing_count = peer.summary.missing_contents;
+    out->missing_bytes = peer.summary.missing_bytes;
+    out->received_bytes = peer.received_bytes;
+    out->sent_bytes = peer.sent_bytes;
+    out->reported = peer.has_summary ? 1 : 0;
+    out->wants_all = peer.summary.wants_all ? 1 : 0;
+    memcpy(out->device, peer.device, sizeof out->device);
+    return MESHSYNC_OK;
+}
+
+/* ---- Dispatch ---- */
+
+enum request_trait {
+    CREATES = 1,   /* It creates the content store. Otherwise, the result may be E_END. */
+    TURN = 2,      /* The handler runs with the turn. */
+    ROOTS = 4,     /* The data is a list of roots, */
+    NOT_EMPTY = 8, /* of which there is at least one. */
+    QUERY = 16     /* A read-only node can answer it. */
+};
+
+static const struct request_type {
+    meshsync_status (*handle)(struct call *call);
+    uint16_t traits, result_size;
+} request_types[MSY_FILES_FOLDER] = {
+    [MSY_FILES_ADD_FILE] = {call_add, CREATES, sizeof(struct msy_cstore_added)},
+    [MSY_FILES_ADD_BYTES] = {call_add, CREATES, sizeof(struct msy_cstore_added)},
+    [MSY_FILES_FLUSH] = {call_flush, 0, 0},
+    [MSY_FILES_DEMAND] = {call_demand, CREATES | ROOTS | NOT_EMPTY, sizeof(struct msy_files_state)},
+    [MSY_FILES_TOUCH] = {call_touch, ROOTS | NOT_EMPTY, 0},
+    [MSY_FILES_PREFETCH] = {call_prefetch, CREATES | TURN | ROOTS, 0},
+    [MSY_FILES_HOLDERS] = {call_holders, TURN | ROOTS | NOT_EMPTY,
+                           sizeof(struct msy_transfer_holders)},
+    [MSY_FILES_WAIT] = {call_wait, CREATES | TURN, sizeof(struct msy_files_state)},
+    [MSY_FILES_COPIES] = {call_copies, CREATES | TURN | ROOTS, sizeof(struct msy_files_state)},
+    [MSY_FILES_SET_RULES] = {call_set_rules, CREATES | TURN, 0},
+    [MSY_FILES_RULE_AT] = {call_rule_at, TURN | QUERY, sizeof(meshsync_content_rule)},
+    [MSY_FILES_PIN] = {call_pin, CREATES | TURN | ROOTS, 0},
+    [MSY_FILES_UNPIN] = {call_unpin, TURN, 0},
+    [MSY_FILES_PIN_NEXT] = {call_pin_next, TURN | QUERY, sizeof(meshsync_content_pin_info)},
+    [MSY_FILES_VERIFY] = {call_verify, ROOTS, sizeof(struct msy_files_state)},
+    [MSY_FILES_CLEAN] = {call_clean, TURN, sizeof(struct msy_files_state)},
+    [MSY_FILES_STATUS] = {call_status, TURN | QUERY, offsetof(meshsync_content_status, reason)},
+    [MSY_FILES_PEER_AT] = {call_peer_at, TURN | QUERY, sizeof(meshsync_content_peer)},
+};
+
+static bool requests_read_roots(meshsync_bytes data, uint32_t traits,
+                                struct msy_content_root *first)
+{
+    struct msy_content_root root;
+    struct msy_cursor in;
+    uint32_t count = 0;
+    for (msy_cursor_init(&in, data); (traits & ROOTS) != 0 && msy_cursor_left(&in) > 0; count++) {
+        if (count == MSY_FILES_SLICE_ITEMS || !msy_root_read(&in, count == 0 ? first : &root)) {
+            return false;
+        }
+    }
+    return count > 0 || (traits & NOT_EMPTY) == 0;
+}
+
+static meshsync_status requests_dispatch(struct call *call, const struct request_type *type)
+{
+    struct msy_files_space *own = call->own;
+    meshsync_status status = MESHSYNC_OK;
+    if ((type->traits & TURN) != 0) {
+        msy_files_take_turn(own->files);
+        status = own->is_attached || (type->traits & QUERY) != 0 ? type->handle(call)
+                                                                 : MESHSYNC_E_CANCELLED;
+        msy_files_end_turn(own->files);
+    } else {
+        status = type->handle(call);
+    }
+    if ((type->traits & QUERY) == 0) {
+        msy_files_wake(own->files);
+    }
+    return status == MESHSYNC_OK && call->must_sync ? msy_cstore_sync(own->store, call->error)
+                                                    : status;
+}
+
+static meshsync_status requests_execute(meshsync_space *space,
+                                        const struct msy_files_request *request, bool is_remote,
+                                        struct msy_buf *reply, meshsync_error *error)
+{
+    if (request->op == MSY_FILES_FOLDER) {
+        return msy_folder_hooks.request != NULL
+                   ? msy_folder_hooks.request(space, request->data, reply, error)
+                   : requests_malformed(error);
+    }
+    const struct request_type *type = &request_types[request->op];
+    const bool creates = (type->traits & CREATES) != 0;
+    struct call *call = (struct call *)msy_new(&space->node->alloc, sizeof *call);
+    if (call == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    call->space = space;
+    call->request = request;
+    call->deadline_ms =
+        msy_node_mono_ms(space->node) + msy_files_min(request->wait_ms, MSY_FILES_SLICE_MS);
+    call->is_remote = is_remote;
+    call->must_sync = (request->flags & MSY_FILES_DURABLE) != 0;
+    call->error = error;
+    meshsync_status status = requests_read_roots(request->data, type->traits, &call->root)
+                                 ? msy_files_acquire(space, creates, &call->own, error)
+                                 : requests_malformed(error);
+    status = status == MESHSYNC_E_NOT_FOUND && !creates ? MESHSYNC_E_END : status;
+    status = call->own != NULL ? requests_dispatch(call, type) : status;
+    status = status == MESHSYNC_OK ? msy_buf_append(reply, &call->as, type->result_size) : status;
+    msy_files_release(call->own);
+    msy_free(&space->node->alloc, call, sizeof *call);
+    return status;
+}
+
+/* ---- The commit socket ---- */
+
+/* Both processes share the offset of the passed file, so it serves to report the progress. */
+static meshsync_status requests_report_remotely(void *user, uint64_t done_bytes,
+                                                uint64_t total_bytes)
+{
+    const struct msy_files_request *request = (const struct msy_files_request *)user;
+    (void)total_bytes;
+    if (request->op == MSY_FILES_ADD_FILE) {
+        (void)lseek(request->fd, (off_t)done_bytes, SEEK_SET);
+    }
+    return msy_interrupt_poll(NULL);
+}
+
+static meshsync_status requests_poll(const void *user)
+{
+    const struct msy_files_request *request = (const struct msy_files_request *)user;
+    const off_t done = request->op == MSY_FILES_ADD_FILE ? lseek(request->fd, 0, SEEK_CUR) : 0;
+    return msy_files_report(&request->progress, done > 0 ? (uint64_t)done : 0, 0);
+}
+
+meshsync_status msy_requests_serve(meshsync_space *space, const struct msy_share_message *message,
+                                   int fd, struct msy_buf *reply, meshsync_error *error)
+{
+    struct msy_files_request request = {.data = message->data, .fd = fd};
+    uint64_t *const numbers[REQUEST_NUMBERS] = {&request.flags, &request.number, &request.wait_ms,
+                                                &request.range.first, &request.range.end};
+    struct msy_cursor in;
+    msy_cursor_init(&in, message->text);
+    for (size_t i = 0; i < REQUEST_NUMBERS; i++) {
+        (void)msy_cursor_varint(&in, numbers[i]);
+    }
+    if (in.failed || msy_cursor_left(&in) > MESHSYNC_NAME_BYTES_MAX ||
+        message->a >= MSY_FILES_OPS) {
+        return requests_malformed(error);
+    }
+    request.op = (enum msy_files_op)message->a;
+    request.name = msy_bytes(in.at, msy_cursor_left(&in));
+    request.progress = (struct msy_cstore_progress){requests_report_remotely, &request};
+    return requests_execute(space, &request, true, reply, error);
+}
+
+static meshsync_status requests_send(meshsync_space *space, const struct msy_files_request *request,
+                                     void *result, size_t result_size, meshsync_error *error)
+{
+    const uint64_t numbers[REQUEST_NUMBERS] = {request->flags, request->number, request->wait_ms,
+                                               request->range.first, request->range.end};
+    uint8_t text[REQUEST_NUMBERS * MSY_VARINT_BYTES_MAX + MESHSYNC_NAME_BYTES_MAX];
+    size_t len = 0;
+    for (size_t i = 0; i < REQUEST_NUMBERS; i++) {
+        len += msy_put_varint(text + len, numbers[i]);
+    }
+    if (request->name.len > 0) {
+        memcpy(text + len, request->name.data, request->name.len);
+    }
+    struct msy_client_call call = {.request = {.code = MSY_SHARE_FILES,
+                                               .space = space->number,
+                                               .a = request->op,
+                                               .text = {text, len + request->name.len},
+                                               .data = request->data},
+                                   .fd = request->op == MSY_FILES_ADD_FILE ? &request->fd : NULL,
+                                   .result = result,
+                                   .result_size = result_size,
+                                   .poll = request->progress.report != NULL ? requests_poll : NULL,
+                                   .user = request};
+    return msy_client_call(space->node, &call, error);
+}
+
+bool msy_requests_have_owner(const meshsync_node *node)
+{
+    int32_t pid = 0;
+    return !node->read_only ||
+           (node->client != NULL && msy_store_find_writer(node->folder_fd, &pid));
+}
+
+meshsync_status msy_requests_call(meshsync_space *space, const struct msy_files_request *request,
+                                  void *result, size_t result_size, meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    const bool is_query =
+        request->op != MSY_FILES_FOLDER && (request_types[request->op].traits & QUERY) != 0;
+    struct msy_thread_guard guard;
+    struct msy_buf reply;
+    if (node->client != NULL && (!is_query || msy_requests_have_owner(node))) {
+        return requests_send(space, request, result, result_size, error);
+    }
+    meshsync_status status = is_query ? MESHSYNC_OK : msy_node_may_write(node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_buf_init(&reply, &node->alloc, MSY_SHARE_MESSAGE_BYTES_MAX);
+    msy_thread_guard_files(&guard);
+    status = requests_execute(space, request, false, &reply, error);
+    msy_thread_unguard(&guard);
+    if (status == MESHSYNC_OK && reply.len > 0 && result_size > 0) {
+        memcpy(result, reply.data, (size_t)msy_files_min(reply.len, result_size));
+    }
+    msy_buf_fini(&reply);
+    return status;
+}

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The operations that only the owning process can do. The public functions make the same requests
+ * in the owner and in a client. Each may be repeated, so a client can continue with a new owner.
+ * Call these functions without the turn. */
+#ifndef MSY_FILES_REQUESTS_H
+#define MSY_FILES_REQUESTS_H
+
+#include "files/common.h"
+#include "node/share_protocol.h"
+
+/* Each operation, with its arguments and then its result. Roots are encoded in `data`. */
+enum msy_files_op {
+    MSY_FILES_ADD_FILE,  /* fd, flags: struct msy_cstore_added. */
+    MSY_FILES_ADD_BYTES, /* data, flags: struct msy_cstore_added. */
+    MSY_FILES_FLUSH,
+    MSY_FILES_DEMAND,    /* Roots, range, number (bytes to read ahead), flags, wait_ms: state. */
+    MSY_FILES_TOUCH,     /* Root, flags. The caller has read the content. */
+    MSY_FILES_PREFETCH,  /* Roots. */
+    MSY_FILES_HOLDERS,   /* Root: struct msy_transfer_holders. */
+    MSY_FILES_WAIT,      /* wait_ms: state. */
+    MSY_FILES_COPIES,    /* The last position if any, number (k), wait_ms: state. */
+    MSY_FILES_SET_RULES, /* data. */
+    MSY_FILES_RULE_AT,   /* number: meshsync_content_rule. */
+    MSY_FILES_PIN,       /* name, roots, flags. */
+    MSY_FILES_UNPIN,     /* name. */
+    MSY_FILES_PIN_NEXT,  /* name: meshsync_content_pin_info. */
+    MSY_FILES_VERIFY,    /* The last position if any, number (its `resume`): state. */
+    MSY_FILES_CLEAN,     /* number (public flags): state. */
+    MSY_FILES_STATUS,    /* meshsync_content_status, without its texts. */
+    MSY_FILES_PEER_AT,   /* number: meshsync_content_peer. */
+    MSY_FILES_FOLDER,    /* data: as lib/folder defines. */
+    MSY_FILES_OPS
+};
+
+enum msy_files_request_flag {
+    MSY_FILES_DURABLE = 1, /* Sync the store afterwards. */
+    MSY_FILES_LEASED = 2,  /* DEMAND: the caller will read, and then send TOUCH with this flag. */
+    MSY_FILES_SUSPECT = 4, /* DEMAND: the caller could not read bytes that are said to be here. */
+    MSY_FILES_PROBE = 8    /* COPIES: ask only about the next content, which was short of copies. */
+};
+
+struct msy_files_request {
+    enum msy_files_op op;
+    uint64_t flags, number, wait_ms;
+    struct msy_cstore_range range;
+    meshsync_bytes name, data; /* At most MSY_FILES_SLICE_ITEMS roots. */
+    int fd;
+    /* Is told the bytes done by ADD_FILE, and can cancel any operation that takes long. */
+    struct msy_cstore_progress progress;
+};
+
+/* Executes a request here or in the owner. `result` must have the size of the operation's result.
+ * An operation that needs no content store returns E_END if there is none. */
+meshsync_status msy_requests_call(meshsync_space *space, const struct msy_files_request *request,
+                                  void *result, size_t result_size, meshsync_error *error);
+/* True in the owner, and in a client while an owner runs. */
+bool msy_requests_have_owner(const meshsync_node *node);
+/* Implements the `request` hook. */
+meshsync_status msy_requests_serve(meshsync_space *space, const struct msy_share_message *message,
+                                   int fd, struct msy_buf *reply, meshsync_error *error);
+
+#endif

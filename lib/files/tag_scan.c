@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Scans tags for references. A round goes through the phases CHECK, SCAN and SWEEP, in order. */
+#include "files/tag_scan.h"
+
+#include "files/policy.h"
+#include "files/references.h"
+
+/* When to look again at a tag that is being fetched, and at one that is unreadable otherwise. */
+enum { TAG_SCAN_BUSY_MS = 200, TAG_SCAN_RETRY_MS = 10000 };
+enum { TAG_SCAN_GENERATION_BYTES = 8 };
+
+enum tag_scan_phase { TAG_SCAN_IDLE, TAG_SCAN_CHECK, TAG_SCAN_SCAN, TAG_SCAN_SWEEP };
+
+struct msy_tag_scan {
+    enum tag_scan_phase phase;
+    bool has_changed, is_waiting, must_sweep;
+    uint64_t retry_at_ms;
+    uint8_t generation[TAG_SCAN_GENERATION_BYTES];
+    struct msy_files_key checked;
+    char finished[MESHSYNC_NAME_BYTES_MAX + 1]; /* The last tag that this round has passed. */
+    uint8_t id[MSY_TAG_ID_BYTES];               /* The tag to which `scan` belongs. */
+    struct msy_reference_scan scan;
+    struct msy_content_root swept;
+};
+
+meshsync_status msy_tag_scan_open(struct msy_files_space *own)
+{
+    struct msy_tag_scan *tags = (struct msy_tag_scan *)msy_new(own->alloc, sizeof *tags);
+    if (tags == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    own->tags = tags;
+    tags->has_changed = true;
+    const meshsync_status status = msy_files_row_get(own, MSY_ROW_GENERATION, msy_bytes(NULL, 0));
+    if (status == MESHSYNC_OK && own->row.len > sizeof tags->generation) {
+        memcpy(tags->generation, own->row.data, sizeof tags->generation);
+        tags->must_sweep = own->row.data[sizeof tags->generation] != 0;
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+void msy_tag_scan_close(struct msy_files_space *own)
+{
+    msy_free(own->alloc, own->tags, sizeof *own->tags);
+}
+
+static meshsync_status tag_scan_save(struct msy_files_space *own, bool must_sweep)
+{
+    uint8_t value[TAG_SCAN_GENERATION_BYTES + 1];
+    msy_put_be64(value, msy_get_be64(own->tags->generation) + (must_sweep ? 1 : 0));
+    value[TAG_SCAN_GENERATION_BYTES] = must_sweep ? 1 : 0;
+    const meshsync_status status = msy_files_row_put(own, MSY_ROW_GENERATION, msy_bytes(NULL, 0),
+                                                     msy_bytes(value, sizeof value));
+    if (status == MESHSYNC_OK) {
+        memcpy(own->tags->generation, value, TAG_SCAN_GENERATION_BYTES);
+        own->tags->must_sweep = must_sweep;
+    }
+    return status;
+}
+
+/* True if the row that was read last belongs to this generation. */
+static bool tag_scan_is_fresh(const struct msy_files_space *own)
+{
+    return msy_bytes_equal(msy_buf_bytes(&own->row),
+                           msy_bytes(own->tags->generation, TAG_SCAN_GENERATION_BYTES));
+}
+
+static meshsync_status tag_scan_mark(struct msy_files_space *own, enum msy_files_row kind,
+                                     meshsync_bytes key)
+{
+    return msy_files_row_put(own, kind, key,
+                             msy_bytes(own->tags->generation, TAG_SCAN_GENERATION_BYTES));
+}
+
+/* Starts a new generation if the next known tag no longer exists. Its key is its id and name. */
+static meshsync_status tag_scan_check(struct msy_files_space *own, struct msy_store_txn *txn)
+{
+    struct msy_files_key *key = &own->tags->checked;
+    uint8_t id[MSY_TAG_ID_BYTES];
+    struct msy_tag tag;
+    meshsync_status status = msy_files_row_next(own, MSY_ROW_TAG, key);
+    if (status != MESHSYNC_OK || key->len <= sizeof id) {
+        return status;
+    }
+    status = msy_tag_find(txn, msy_space_in(txn, own->space->number),
+                          msy_bytes(key->bytes + sizeof id, key->len - sizeof id), &tag);
+    if (status == MESHSYNC_OK && !tag.clash) {
+        msy_tag_id(&tag, id);
+        status = memcmp(id, key->bytes, sizeof id) == 0 ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
+    }
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    status = tag_scan_save(own, true);
+    return status == MESHSYNC_OK
+               ? msy_files_row_delete(own, MSY_ROW_TAG, msy_bytes(key->bytes, key->len))
+               : status;
+}
+
+static meshsync_status tag_scan_visit(void *user, struct msy_view *view,
+                                      const struct msy_cstore_place *place,
+                                      const meshsync_entry *entry)
+{
+    struct msy_files_space *own = (struct msy_files_space *)user;
+    struct msy_reference reference;
+    uint8_t bytes[MSY_ROOT_BYTES];
+    uint32_t index = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_references_next(view, entry, &index, &reference)) == MESHSYNC_OK) {
+        const meshsync_bytes key = msy_root_write(&reference.root, bytes);
+        if (msy_files_row_get(own, MSY_ROW_TAGGED, key) != MESHSYNC_OK || !tag_scan_is_fresh(own)) {
+            status = tag_scan_mark(own, MSY_ROW_TAGGED, key);
+        }
+        status =
+            status == MESHSYNC_OK ? msy_cstore_use_add(own->store, place, &reference.root) : status;
+        status = status == MESHSYNC_OK ? msy_policy_apply(own, &reference.root) : status;
+    }
+    return msy_files_ended(status);
+}
+
+/* Scans a slice of a tag. Returns E_END if this round has nothing more to do for the tag. */
+static meshsync_status tag_scan_slice(struct msy_files_space *own, const struct msy_tag *tag)
+{
+    struct msy_tag_scan *tags = own->tags;
+    meshsync_snapshot *snapshot = NULL;
+    uint8_t bytes[MSY_TAG_ID_BYTES + sizeof tag->name];
+    const meshsync_bytes key = {bytes, MSY_TAG_ID_BYTES + strlen(tag->name)};
+    msy_tag_id(tag, bytes);
+    memcpy(bytes + MSY_TAG_ID_BYTES, tag->name, sizeof tag->name);
+    meshsync_status status = msy_files_row_get(own, MSY_ROW_TAG, key);
+    if (status == MESHSYNC_OK && tag_scan_is_fresh(own)) {
+        return MESHSYNC_E_END;
+    }
+    if (status == MESHSYNC_E_NOT_FOUND) { /* So that a deletion during the scan is noticed. */
+        status = msy_files_row_put(own, MSY_ROW_TAG, key, msy_bytes(NULL, 0));
+    }
+    status = status == MESHSYNC_OK ? msy_references_open(own->space, tag->name, &snapshot) : status;
+    if (msy_references_unreadable(status)) {
+        tags->is_waiting = tags->is_waiting || status == MESHSYNC_E_BUSY;
+        tags->retry_at_ms =
+            own->files->now_ms + (tags->is_waiting ? TAG_SCAN_BUSY_MS : TAG_SCAN_RETRY_MS);
+        return MESHSYNC_E_END;
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (memcmp(tags->id, bytes, sizeof tags->id) != 0) {
+        memcpy(tags->id, bytes, sizeof tags->id);
+        memset(&tags->scan, 0, sizeof tags->scan);
+    }
+    status = msy_references_scan(&tags->scan, &snapshot->view, tag_scan_visit, own);
+    msy_snapshot_free(snapshot);
+    msy_transfer_gained(own->files->transfer, own->space->number);
+    return status == MESHSYNC_E_END ? tag_scan_mark(own, MSY_ROW_TAG, key) : status;
+}
+
+static meshsync_status tag_scan_next(struct msy_files_space *own, struct msy_store_txn *txn,
+                                     uint32_t *work)
+{
+    struct msy_tag_scan *tags = own->tags;
+    struct msy_tag tag;
+    meshsync_status status = msy_tag_next(txn, msy_space_in(txn, own->space->number),
+                                          msy_key_name(tags->finished), &tag);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = tag.of[0] == '\0' ? tag_scan_slice(own, &tag) : MESHSYNC_E_END;
+    if (status == MESHSYNC_E_END) {
+        memcpy(tags->finished, tag.name, sizeof tag.name);
+    } else {
+        *work = MSY_FILES_SLICE_ITEMS;
+    }
+    return msy_files_ended(status);
+}
+
+static meshsync_status tag_scan_sweep(struct msy_files_space *own)
+{
+    struct msy_tag_scan *tags = own->tags;
+    uint8_t key[MSY_ROOT_BYTES];
+    if (!tags->must_sweep || tags->is_waiting) {
+        return MESHSYNC_E_END;
+    }
+    meshsync_status status = msy_files_root_next(own, MSY_ROW_TAGGED, &tags->swept);
+    if (status == MESHSYNC_OK && !tag_scan_is_fresh(own)) {
+        status = msy_files_row_delete(own, MSY_ROW_TAGGED, msy_root_write(&tags->swept, key));
+        status = status == MESHSYNC_OK ? msy_policy_apply(own, &tags->swept) : status;
+    }
+    return status == MESHSYNC_E_END ? tag_scan_save(own, false) : status;
+}
+
+static meshsync_status tag_scan_advance(struct msy_files_space *own, struct msy_store_txn *txn)
+{
+    struct msy_tag_scan *tags = own->tags;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t work = 0;
+         status == MESHSYNC_OK && tags->phase != TAG_SCAN_IDLE && work < MSY_FILES_SLICE_ITEMS;
+         work++) {
+        status = tags->phase == TAG_SCAN_CHECK  ? tag_scan_check(own, txn)
+                 : tags->phase == TAG_SCAN_SCAN ? tag_scan_next(own, txn, &work)
+                                                : tag_scan_sweep(own);
+        if (status == MESHSYNC_E_END) {
+            tags->phase = tags->phase == TAG_SCAN_SWEEP ? TAG_SCAN_IDLE
+                                                        : (enum tag_scan_phase)(tags->phase + 1);
+            status = MESHSYNC_OK;
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_tag_scan_step(struct msy_files_space *own, uint64_t *due_ms)
+{
+    struct msy_tag_scan *tags = own->tags;
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    if (tags->phase == TAG_SCAN_IDLE &&
+        (tags->has_changed || own->files->now_ms >= tags->retry_at_ms)) {
+        struct msy_tag_scan fresh = {
+            .phase = TAG_SCAN_CHECK, .must_sweep = tags->must_sweep, .retry_at_ms = UINT64_MAX};
+        memcpy(fresh.generation, tags->generation, sizeof fresh.generation);
+        *tags = fresh;
+    }
+    if (tags->phase != TAG_SCAN_IDLE &&
+        (status = msy_node_begin_read(own->files->node, &txn, NULL)) == MESHSYNC_OK) {
+        status = tag_scan_advance(own, txn);
+        msy_node_end_read(txn);
+        tags->has_changed = tags->has_changed || status != MESHSYNC_OK;
+        own->files->has_news = true;
+    }
+    *due_ms = msy_tag_scan_is_idle(own) ? msy_files_min(*due_ms, tags->retry_at_ms) : 0;
+    return status;
+}
+
+void msy_tag_scan_changed(struct msy_files_space *own)
+{
+    own->tags->has_changed = true;
+}
+
+bool msy_tag_scan_is_idle(const struct msy_files_space *own)
+{
+    return own->tags->phase == TAG_SCAN_IDLE && !own->tags->has_changed;
+}
+
+bool msy_tag_scan_is_waiting(const struct msy_files_space *own)
+{
+    return own->tags->is_waiting;
+}

@@ -1,0 +1,482 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the parts of lib/files and the transfer, in steps. The thread only decides when to step. */
+#include "files/worker.h"
+
+#include "base/dynamic_array.h"
+#include "files/fetch_queue.h"
+#include "files/follower.h"
+#include "files/holders.h"
+#include "files/leases.h"
+#include "files/policy.h"
+#include "files/spaces.h"
+
+/* Maximum size of the messages that wait for the worker. Credit bounds the pieces among them, so
+ * only a peer that floods this node reaches the limit. Its session is then closed. */
+#define MSY_FILES_INBOX_BYTES_MAX (48u << 20)
+
+enum {
+    WORKER_STEP_BYTES = 2 << 20, /* Messages of one step, so that callers soon get their turn. */
+    WORKER_COMMITS_MS = 10,      /* A stream of commits wakes the worker only this often. */
+    WORKER_SYNC_MS = 1000,
+    WORKER_RETRY_MS = 1000,
+    WORKER_REOPEN_MS = 30000
+};
+
+/* ---- The ports of the transfer ---- */
+
+static struct msy_files_space *worker_space(void *user, uint32_t space)
+{
+    return msy_files_find((const struct msy_files *)user, space);
+}
+
+static meshsync_status worker_send(void *user, const struct msy_content_link *link)
+{
+    struct msy_files_space *own = worker_space(user, link->space);
+    meshsync_status status = MESHSYNC_OK;
+    if (own != NULL && own->has_promised && link->type == MSY_CONTENT_SEND) {
+        status = msy_cstore_sync(own->store, NULL);
+        own->has_promised = status != MESHSYNC_OK;
+    }
+    return status == MESHSYNC_OK ? msy_files_send((struct msy_files *)user, link) : status;
+}
+
+static bool worker_policy(void *user, uint32_t space, const struct msy_content_root *root,
+                          enum msy_transfer_question question)
+{
+    return msy_holders_decide(worker_space(user, space), root, question);
+}
+
+static void worker_readable(void *user, uint32_t space, const struct msy_content_root *root)
+{
+    msy_leases_update(worker_space(user, space), root, MESHSYNC_OK);
+}
+
+static void worker_finished(void *user, uint32_t space, const struct msy_content_root *root,
+                            meshsync_status status)
+{
+    struct msy_files_space *own = worker_space(user, space);
+    own->files->has_news = true;
+    own->files->must_repeat = true;
+    msy_leases_update(own, root, status);
+    msy_fetch_queue_finished(own, root, status);
+    if (status == MESHSYNC_OK && msy_folder_hooks.completed != NULL) {
+        msy_folder_hooks.completed(own->space, root);
+    }
+}
+
+static void worker_retry(void *user, uint32_t space)
+{
+    ((struct msy_files *)user)->must_repeat = true;
+    msy_fetch_queue_rewind(worker_space(user, space));
+}
+
+static void worker_damaged(void *user, uint32_t space, const struct msy_content_root *root)
+{
+    (void)root; /* The store has queued it again if it is wanted. */
+    ((struct msy_files *)user)->must_repeat = true;
+    atomic_store(&worker_space(user, space)->has_damage, true);
+}
+
+static void worker_holders(void *user, uint32_t space, const struct msy_transfer_holders *holders)
+{
+    ((struct msy_files *)user)->must_repeat = true;
+    msy_holders_answered(worker_space(user, space), holders);
+}
+
+static meshsync_status worker_prepare(struct msy_files *files)
+{
+    const struct msy_transfer_port port = {.user = files,
+                                           .send = worker_send,
+                                           .policy = worker_policy,
+                                           .readable = worker_readable,
+                                           .finished = worker_finished,
+                                           .retry = worker_retry,
+                                           .damaged = worker_damaged,
+                                           .holders = worker_holders};
+    uint64_t seed = 0;
+    if (files->transfer != NULL) {
+        return MESHSYNC_OK;
+    }
+    files->node->entropy.fill(files->node->entropy.user, &seed, sizeof seed);
+    msy_prng_init(&files->prng, seed);
+    const meshsync_status status =
+        msy_transfer_new(&files->node->alloc, &port, msy_prng_next(&files->prng), &files->transfer);
+    if (status == MESHSYNC_OK && files->budget.type == MSY_CONTENT_BUDGET) {
+        msy_transfer_handle(files->transfer, &files->budget, msy_files_now_us(files));
+    }
+    return status;
+}
+
+/* ---- Events of the mesh ---- */
+
+/* A peer has contents in a space that has none here. */
+static void worker_open_for_peer(struct msy_files *files, uint32_t number)
+{
+    struct msy_files_space *own = NULL;
+    meshsync_space *space = NULL;
+    meshsync_error error;
+    meshsync_status status = msy_spaces_by_number(files->node, number, &space, &error);
+    if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && atomic_load(&space->erased))) {
+        return;
+    }
+    status = status == MESHSYNC_OK ? msy_files_space_open(space, &own, &error) : status;
+    if (status != MESHSYNC_OK) {
+        msy_files_notice(files->node, number, status, error.message);
+        files->open_at_ms = files->now_ms + WORKER_REOPEN_MS;
+    }
+}
+
+static void worker_close_session(struct msy_files *files, struct msy_content_link peer)
+{
+    peer.type = MSY_CONTENT_CLOSE;
+    (void)msy_files_send(files, &peer); /* A failure closes all sessions. */
+}
+
+static void worker_track(struct msy_files *files, const struct msy_content_link *link)
+{
+    if (link->type == MSY_CONTENT_PEER_UP) {
+        if (msy_array_grow(&files->node->alloc, &files->peers, &files->peers_cap,
+                           files->peers_count + 1, sizeof *link)) {
+            files->peers[files->peers_count] = *link;
+            files->peers[files->peers_count++].bytes = msy_bytes(NULL, 0);
+        } else {
+            worker_close_session(files, *link);
+        }
+    }
+    for (uint32_t i = 0; link->type == MSY_CONTENT_PEER_DOWN && i < files->peers_count; i++) {
+        if (files->peers[i].link == link->link && files->peers[i].space == link->space) {
+            files->peers[i] = files->peers[--files->peers_count];
+        }
+    }
+    if (link->type == MSY_CONTENT_RESET) {
+        files->peers_count = 0;
+        for (const struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
+            const struct msy_content_link enable = {.type = MSY_CONTENT_ENABLE,
+                                                    .space = own->space->number};
+            (void)msy_files_send(files, &enable); /* A failure causes another reset. */
+        }
+    }
+}
+
+static void worker_handle(struct msy_files *files, const struct msy_content_link *link)
+{
+    struct msy_files_space *own = msy_files_find(files, link->space);
+    const bool is_up = link->type == MSY_CONTENT_PEER_UP;
+    if (is_up && own == NULL) {
+        worker_open_for_peer(files, link->space);
+    }
+    if (own != NULL &&
+        (is_up || (link->type == MSY_CONTENT_RECEIVED && link->message == MSY_CONTENT_SUMMARY))) {
+        own->handover_due = true;
+        files->has_news = true;
+    }
+    msy_transfer_handle(files->transfer, link, msy_files_now_us(files));
+    worker_track(files, link);
+}
+
+static struct msy_files_event *worker_take(struct msy_files *files)
+{
+    (void)pthread_mutex_lock(&files->lock);
+    struct msy_files_event *event = files->inbox;
+    if (event != NULL) {
+        files->inbox = event->next;
+        files->inbox_end = event->next != NULL ? files->inbox_end : &files->inbox;
+        files->inbox_bytes -= sizeof *event + event->link.bytes.len;
+    }
+    (void)pthread_mutex_unlock(&files->lock);
+    return event;
+}
+
+static void worker_drain(struct msy_files *files)
+{
+    static const struct msy_content_link reset = {.type = MSY_CONTENT_RESET};
+    struct msy_files_event *event = NULL;
+    for (size_t bytes = 0; bytes < WORKER_STEP_BYTES && (event = worker_take(files)) != NULL;) {
+        const size_t size = sizeof *event + event->link.bytes.len;
+        worker_handle(files, &event->link);
+        msy_free(&files->node->alloc, event, size);
+        bytes += size;
+    }
+    files->must_repeat = files->must_repeat || event != NULL;
+    if (event == NULL && atomic_exchange(&files->has_lost_event, false)) {
+        for (uint32_t i = 0; i < files->peers_count; i++) {
+            worker_close_session(files, files->peers[i]);
+        }
+        worker_handle(files, &reset);
+    }
+    if (files->now_ms >= files->open_at_ms) {
+        files->open_at_ms = UINT64_MAX;
+        for (uint32_t i = 0; i < files->peers_count; i++) {
+            worker_open_for_peer(files, files->peers[i].space);
+        }
+    }
+}
+
+/* ---- Steps ---- */
+
+static meshsync_status worker_sync(struct msy_files_space *own, uint64_t *due_ms)
+{
+    struct msy_cstore_totals totals;
+    const meshsync_status status = msy_cstore_totals(own->store, &totals);
+    if (status != MESHSYNC_OK || !totals.has_unsynced) {
+        own->sync_at_ms = 0;
+        return status;
+    }
+    own->sync_at_ms = own->sync_at_ms != 0 ? own->sync_at_ms : own->files->now_ms + WORKER_SYNC_MS;
+    if (own->files->now_ms < own->sync_at_ms) {
+        *due_ms = msy_files_min(*due_ms, own->sync_at_ms);
+        return MESHSYNC_OK;
+    }
+    own->sync_at_ms = 0;
+    return msy_cstore_sync(own->store, NULL);
+}
+
+/* Runs one part for all spaces. A part that has failed rests, so that the worker does not spin,
+ * while the others continue: one of them may free the disk. */
+static void worker_run(struct msy_files *files, enum msy_files_part part, uint64_t *due_ms)
+{
+    static meshsync_status (*const steps[MSY_FILES_PARTS])(struct msy_files_space *, uint64_t *) = {
+        msy_follower_step, msy_fetch_queue_step, msy_holders_step, worker_sync};
+    for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
+        struct msy_files_outcome *last = &own->outcomes[part];
+        if (files->now_ms >= last->resume_at_ms) {
+            const meshsync_status status = steps[part](own, due_ms);
+            if (status != MESHSYNC_OK && status != last->status &&
+                !atomic_load(&own->space->erased)) {
+                meshsync_error error;
+                (void)msy_fail(&error, status, "cannot update the stored files: %s",
+                               meshsync_strerror(status));
+                msy_files_notice(files->node, own->space->number, status, error.message);
+            }
+            last->status = status;
+            last->resume_at_ms = status != MESHSYNC_OK ? files->now_ms + WORKER_RETRY_MS : 0;
+        }
+        *due_ms =
+            last->status != MESHSYNC_OK ? msy_files_min(*due_ms, last->resume_at_ms) : *due_ms;
+    }
+}
+
+static uint64_t worker_step(struct msy_files *files)
+{
+    const bool has_commits = atomic_exchange(&files->has_commits, false);
+    uint64_t due_ms = UINT64_MAX;
+    files->must_repeat = false;
+    for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
+        if (has_commits) {
+            msy_follower_committed(own);
+        }
+        if (atomic_exchange(&own->has_damage, false)) {
+            msy_files_notice(
+                files->node, own->space->number, MESHSYNC_E_STORE_CORRUPT,
+                "a stored file was damaged or has gone, and is fetched again if it is wanted");
+            msy_fetch_queue_rewind(own);
+        }
+        msy_leases_step(own, &due_ms);
+    }
+    /* Index first, because a peer's request may follow the change at once. */
+    worker_run(files, MSY_FILES_FOLLOW, &due_ms);
+    worker_drain(files);
+    worker_run(files, MSY_FILES_FETCH, &due_ms);
+    worker_run(files, MSY_FILES_HAND_OVER, &due_ms);
+    const uint64_t now_us = msy_files_now_us(files);
+    const uint64_t due_us = msy_transfer_step(files->transfer, now_us);
+    worker_run(files, MSY_FILES_SYNC, &due_ms);
+    if (files->must_repeat || due_us <= now_us) {
+        return 0;
+    }
+    due_ms = msy_files_min(due_ms, files->open_at_ms);
+    return due_us == UINT64_MAX ? due_ms : msy_files_min(due_ms, (due_us + 999) / 1000);
+}
+
+uint64_t msy_files_step(meshsync_node *node, uint64_t now_ms)
+{
+    struct msy_files *files = node->files;
+    if (!atomic_load(&files->is_running)) {
+        return UINT64_MAX;
+    }
+    msy_files_take_turn(files);
+    const uint64_t due_ms =
+        worker_prepare(files) == MESHSYNC_OK ? worker_step(files) : now_ms + WORKER_RETRY_MS;
+    msy_files_end_turn(files);
+    return due_ms > now_ms ? due_ms : now_ms;
+}
+
+/* ---- The thread ---- */
+
+/* Returns false if the thread must end. */
+static bool worker_sleep(struct msy_files *files, uint64_t due_ms, uint64_t commits_at_ms)
+{
+    (void)pthread_mutex_lock(&files->lock);
+    while (!files->is_woken && !files->is_stopping) {
+        due_ms = atomic_load(&files->has_commits) ? msy_files_min(due_ms, commits_at_ms) : due_ms;
+        if (due_ms == UINT64_MAX) {
+            (void)pthread_cond_wait(&files->wake, &files->lock);
+        } else if (due_ms > msy_clock_mono_ms()) {
+            const struct timespec until = msy_clock_timespec(due_ms);
+            (void)pthread_cond_timedwait(&files->wake, &files->lock, &until);
+        } else {
+            break;
+        }
+    }
+    files->is_woken = false;
+    const bool is_stopping = files->is_stopping;
+    (void)pthread_mutex_unlock(&files->lock);
+    return !is_stopping;
+}
+
+static void *worker_main(void *user)
+{
+    struct msy_files *files = (struct msy_files *)user;
+    uint64_t commits_at_ms = 0;
+    uint64_t due_ms = 0;
+    while (worker_sleep(files, due_ms, commits_at_ms)) {
+        const uint64_t now_ms = msy_clock_mono_ms();
+        commits_at_ms =
+            atomic_load(&files->has_commits) ? now_ms + WORKER_COMMITS_MS : commits_at_ms;
+        due_ms = msy_files_step(files->node, now_ms);
+    }
+    return NULL;
+}
+
+static meshsync_status worker_start(struct msy_files *files, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    (void)pthread_mutex_lock(&files->lock);
+    if (files->is_stopping) {
+        status = msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
+    } else if (!atomic_load(&files->is_running)) {
+        if (files->node->simulation == NULL) {
+            status = msy_thread_start(&files->thread, "meshsync-files", false, worker_main, files,
+                                      error);
+        }
+        atomic_store(&files->is_running, status == MESHSYNC_OK);
+    }
+    (void)pthread_mutex_unlock(&files->lock);
+    return status;
+}
+
+void msy_worker_stop(struct msy_files *files)
+{
+    (void)pthread_mutex_lock(&files->lock);
+    files->is_stopping = true;
+    (void)pthread_mutex_unlock(&files->lock);
+    (void)pthread_cond_signal(&files->wake);
+    if (atomic_load(&files->is_running) && files->node->simulation == NULL) {
+        (void)pthread_join(files->thread, NULL);
+    }
+    for (struct msy_files_event *event = worker_take(files); event != NULL;
+         event = worker_take(files)) {
+        msy_free(&files->node->alloc, event, sizeof *event + event->link.bytes.len);
+    }
+}
+
+void msy_worker_committed(meshsync_node *node)
+{
+    struct msy_files *files = node->files;
+    if (files == NULL || !atomic_load(&files->is_running) ||
+        atomic_exchange(&files->has_commits, true)) {
+        return;
+    }
+    if (node->simulation != NULL) {
+        msy_files_wake(files);
+        return;
+    }
+    (void)pthread_mutex_lock(&files->lock);
+    (void)pthread_cond_signal(&files->wake);
+    (void)pthread_mutex_unlock(&files->lock);
+}
+
+meshsync_status msy_worker_post(meshsync_node *node, const struct msy_content_link *link)
+{
+    struct msy_files *files = node->files;
+    const size_t size = sizeof(struct msy_files_event) + link->bytes.len;
+    const meshsync_status status =
+        link->type == MSY_CONTENT_PEER_UP ? worker_start(files, NULL) : MESHSYNC_OK;
+    (void)pthread_mutex_lock(&files->lock);
+    const bool is_running = atomic_load(&files->is_running);
+    const bool is_full = files->inbox_bytes + size > MSY_FILES_INBOX_BYTES_MAX;
+    if (!is_running && (link->type == MSY_CONTENT_BUDGET || link->type == MSY_CONTENT_RESET)) {
+        files->budget = *link;
+    }
+    (void)pthread_mutex_unlock(&files->lock);
+    if (!is_running || status != MESHSYNC_OK) {
+        return status;
+    }
+    if (is_full && (link->type == MSY_CONTENT_RECEIVED || link->type == MSY_CONTENT_PEER_UP)) {
+        return MESHSYNC_E_BUSY;
+    }
+    struct msy_files_event *event =
+        (struct msy_files_event *)msy_resize(&node->alloc, NULL, 0, size);
+    if (event == NULL) {
+        atomic_store(&files->has_lost_event, true);
+        msy_files_wake(files);
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    event->next = NULL;
+    event->link = *link;
+    event->link.bytes.data = event->bytes;
+    if (link->bytes.len > 0) {
+        memcpy(event->bytes, link->bytes.data, link->bytes.len);
+    }
+    (void)pthread_mutex_lock(&files->lock);
+    *files->inbox_end = event;
+    files->inbox_end = &event->next;
+    files->inbox_bytes += size;
+    (void)pthread_mutex_unlock(&files->lock);
+    msy_files_wake(files);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_files_acquire(meshsync_space *space, bool create, struct msy_files_space **own,
+                                  meshsync_error *error)
+{
+    struct msy_files *files = space->node->files;
+    const bool owns = !space->node->read_only;
+    (void)pthread_mutex_lock(&files->lock);
+    *own = msy_files_find(files, space->number);
+    if (*own != NULL) {
+        (void)atomic_fetch_add(&(*own)->users, 1);
+    }
+    (void)pthread_mutex_unlock(&files->lock);
+    if (*own != NULL) {
+        return MESHSYNC_OK;
+    }
+    if (!(create && owns) && !msy_files_space_exists(space)) {
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "this node stores no files of the space");
+    }
+    meshsync_status status = owns ? worker_start(files, error) : MESHSYNC_OK;
+    msy_files_take_turn(files);
+    if (status == MESHSYNC_OK && owns && worker_prepare(files) != MESHSYNC_OK) {
+        status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    status = status == MESHSYNC_OK ? msy_files_space_open(space, own, error) : status;
+    if (*own != NULL) {
+        (void)atomic_fetch_add(&(*own)->users, 1);
+    }
+    msy_files_end_turn(files);
+    return status;
+}
+
+void msy_files_gained(meshsync_space *space, const struct msy_content_root *root)
+{
+    struct msy_files *files = space->node->files;
+    struct msy_files_space *own = NULL;
+    struct msy_cstore_info info;
+    if (root->size <= MSY_CONTENT_INLINE_BYTES_MAX ||
+        msy_files_acquire(space, false, &own, NULL) != MESHSYNC_OK) {
+        return;
+    }
+    /* Usually the reference follows, and the follower does the rest. */
+    if (msy_cstore_info(own->store, root, &info) == MESHSYNC_OK && info.is_used &&
+        info.is_complete) {
+        msy_files_take_turn(files);
+        if (own->is_attached) {
+            (void)msy_policy_apply(own, root); /* A failure only keeps the content longer. */
+            msy_transfer_gained(files->transfer, space->number);
+            worker_finished(files, space->number, root, MESHSYNC_OK);
+        }
+        msy_files_end_turn(files);
+    }
+    msy_files_wake(files);
+    msy_files_release(own);
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The only way in which a node calls lib/files, which lies above it. */
+#ifndef MSY_NODE_FILES_HOOKS_H
+#define MSY_NODE_FILES_HOOKS_H
+
+#include "node/share_protocol.h"
+#include "wire/content_link.h"
+
+struct msy_files_hooks {
+    /* Sets node->files, before any thread of the node runs. */
+    meshsync_status (*init)(meshsync_node *node, meshsync_error *error);
+    /* Resumes the spaces that have contents, as the last step of opening. */
+    meshsync_status (*open)(meshsync_node *node, meshsync_error *error);
+    /* `stop` ends the threads, and `fini` follows once all handles are closed. Both are also called
+     * if `init` has failed or was not reached. */
+    void (*stop)(meshsync_node *node);
+    void (*fini)(meshsync_node *node);
+    /* These two never block. */
+    void (*committed)(meshsync_node *node);
+    meshsync_status (*link)(meshsync_node *node, const struct msy_content_link *event);
+    /* Called before an attempt to erase a space, and after it has succeeded. */
+    void (*leaving)(meshsync_space *space);
+    meshsync_status (*left)(meshsync_space *space, meshsync_error *error);
+    /* Executes a client's MSY_SHARE_FILES request. `fd` arrived with it, or is -1. */
+    meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
+                               int fd, struct msy_buf *reply, meshsync_error *error);
+};
+extern const struct msy_files_hooks msy_files_hooks;
+
+#endif
