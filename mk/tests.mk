@@ -222,6 +222,10 @@ TESTS := \
     tests/unit/table/test_handles.c \
     tests/unit/table/test_old_rows.c \
     tests/unit/table/test_table_model.c \
+    tests/unit/transfer/test_delta.c \
+    tests/unit/transfer/test_faulty_peers.c \
+    tests/unit/transfer/test_fetch.c \
+    tests/unit/transfer/test_swarm.c \
     tests/unit/wire/test_compress.c \
     tests/unit/wire/test_msgpack.c \
     tests/unit/wire/test_trim.c \
@@ -238,6 +242,7 @@ TEST_SUPPORT := \
     tests/fault/fail_store.c \
     tests/fault/workload.c \
     tests/fault/workload_check.c \
+    tests/fuzz/transfer_net.c \
     tests/history/anomalies.c \
     tests/history/checker.c \
     tests/history/checker_rules.c \

@@ -34,7 +34,7 @@ TRIES = {
     "sim/test_sim": 3, "sim/test_ttl": 12, "sim/test_undo_model": 60, "sim/test_upgrade": 2,
     "unit/sync/test_compact_random": 7, "unit/sync/test_compare_since": 12,
     "unit/table/test_table_model": 2, "laws/test_image": 60, "sim/test_folded_counters": 6,
-    "sim/test_snapshot_schedules": 100,
+    "sim/test_snapshot_schedules": 100, "unit/transfer/test_swarm": 60,
 }
 # Programs that choose their fault injection points by the seed.
 STRIDED = ("fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",
@@ -92,6 +92,7 @@ ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",
              "unit/replica/test_supersede", "unit/sync/test_snapshots")
 # Single-threaded programs, which cannot have data races.
 SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", "unit/sync/",
+                   "unit/transfer/",
                    "unit/replica/", "unit/couple/", "fault/test_alloc_replica",
                    "fault/test_mesh_fails", "fault/test_store_fails", "fault/test_read_fails",
                    "conform/test_store_random")

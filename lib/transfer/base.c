@@ -10,7 +10,9 @@
 #define BASE_REACH_BYTES (UINT64_C(8) << 30)
 enum {
     BASE_MARGIN_BYTES = 256 << 10, /* How far fine blocks are looked for without an anchor. */
-    BASE_FINE_BYTES_MIN = 2048,    /* A shorter range has too few blocks to save anything. */
+    BASE_EDGE_BLOCK_BYTES = 128,   /* With 4 bytes of hash, an edge list costs 3%. */
+    BASE_EDGE_BYTES = 2 * MSY_FINE_BYTES_MAX, /* Fine blocks fall into step again within this. */
+    BASE_FINE_BYTES_MIN = 1024, /* A shorter range has too few blocks to save anything. */
     BASE_MISSES_MAX = 8 /* After this many useless fine lists, only one part in as many tries. */
 };
 
@@ -185,6 +187,13 @@ static bool base_index_blocks(struct xfer_fetch *fetch, struct msy_byte_span win
     return true;
 }
 
+/* Notes where a shift begins. Without memory, the edges there are merely not trimmed. */
+static void base_note_run(struct xfer_request *request, uint64_t offset, int64_t shift)
+{
+    struct xfer_match run = {offset, (uint64_t)shift};
+    (void)msy_buf_append(&request->runs, &run, sizeof run);
+}
+
 static void base_copy_blocks(struct xfer_request *request, meshsync_bytes blocks,
                              struct msy_byte_span window)
 {
@@ -204,7 +213,11 @@ static void base_copy_blocks(struct xfer_request *request, meshsync_bytes blocks
             memcpy(request->data + (at - request->range.first),
                    transfer->bytes.data + (key.offset - window.first), length);
             msy_xfer_exclude(fetch, &request->awaited, xfer_span(at, at + length));
-            fetch->fine_shift = (int64_t)key.offset - (int64_t)at;
+            int64_t shift = (int64_t)key.offset - (int64_t)at;
+            if (shift != fetch->fine_shift || !request->used_base) {
+                base_note_run(request, at, shift);
+            }
+            fetch->fine_shift = shift;
             request->used_base = true;
         }
     }
@@ -247,6 +260,97 @@ bool msy_xfer_base_refine(struct xfer_request *request, meshsync_bytes list)
         base_copy_blocks(request, list, xfer_span(first, base_offset(fetch, first, reach)));
         base_copy_blocks(request, list, xfer_span(base_offset(fetch, end, -reach), end));
     }
+    if (anchors->has_left || request->used_base) {
+        base_note_run(request, request->range.first, shift);
+    }
+    if (anchors->has_right) {
+        base_note_run(request, request->range.end, anchors->right_shift);
+    }
+    base_sort(&request->runs);
     fetch->fine_misses = request->used_base ? 0 : fetch->fine_misses + 1;
     return true;
+}
+
+/* An edit spoils a whole fine block or two. Edge lists recover most of these bytes, because a gap
+ * begins like the base after the match before it, and ends like the base before the next one. */
+
+/* Moves `block`, which starts zeroed, to the next block near either end of `gap`. */
+static bool base_edge_next(struct msy_byte_span gap, struct msy_byte_span *block)
+{
+    block->first = xfer_max(block->end, gap.first);
+    if (block->first == gap.first + BASE_EDGE_BYTES) {
+        block->first = xfer_max(block->first, gap.end - BASE_EDGE_BYTES);
+    }
+    block->end = xfer_min(block->first + BASE_EDGE_BLOCK_BYTES, gap.end);
+    return block->first < gap.end;
+}
+
+static uint32_t base_edge_hash(const uint8_t *data, struct msy_byte_span block)
+{
+    meshsync_bytes bytes = msy_bytes(data, (size_t)xfer_length(block));
+    uint8_t hash[MSY_CONTENT_ID_BYTES];
+    msy_chunks_hash(&bytes, 1, &hash);
+    return msy_get_be32(hash);
+}
+
+meshsync_status msy_xfer_edges_append(const struct xfer_spans *spans, const uint8_t *data,
+                                      struct msy_buf *list)
+{
+    size_t start = msy_buf_begin(list);
+    for (uint32_t i = 0; i < spans->count; i++) {
+        for (struct msy_byte_span block = {0, 0}; base_edge_next(spans->items[i], &block);) {
+            (void)msy_buf_append_be32(
+                list, base_edge_hash(data + (block.first - spans->items[0].first), block));
+        }
+    }
+    return msy_buf_end(list, start);
+}
+
+/* Copies the edge blocks of a gap that the base has at `shift`, and consumes their hashes. */
+static void base_trim_gap(struct xfer_request *request, struct msy_byte_span gap, int64_t shift,
+                          struct msy_cursor *list)
+{
+    struct xfer_fetch *fetch = request->source->fetch;
+    struct msy_byte_span window =
+        xfer_span(base_offset(fetch, gap.first, shift), base_offset(fetch, gap.end, shift));
+    bool is_read = window.first < window.end &&
+                   msy_xfer_read(fetch->space, &fetch->base, window) == MESHSYNC_OK;
+    uint32_t hash = 0;
+    for (struct msy_byte_span block = {0, 0};
+         base_edge_next(gap, &block) && msy_cursor_be32(list, &hash);) {
+        uint64_t first = block.first + (uint64_t)shift;
+        if (!is_read || !xfer_contains(window, first) || xfer_length(block) > window.end - first ||
+            request->awaited.count >= MSY_CONTENT_SPANS_MAX ||
+            !msy_spans_overlap(&request->awaited, block)) {
+            continue;
+        }
+        const uint8_t *data = fetch->space->transfer->bytes.data + (first - window.first);
+        if (base_edge_hash(data, block) == hash && msy_xfer_part_allocate(request)) {
+            memcpy(request->data + (block.first - request->range.first), data,
+                   (size_t)xfer_length(block));
+            msy_xfer_exclude(fetch, &request->awaited, block);
+            request->used_base = true;
+        }
+    }
+}
+
+bool msy_xfer_base_trim(struct xfer_request *request, meshsync_bytes list)
+{
+    const struct xfer_match *run = (const void *)request->runs.data;
+    const struct xfer_match *last = run + request->runs.len / sizeof *run - 1;
+    struct msy_cursor in;
+    msy_cursor_init(&in, list);
+    for (struct msy_byte_span gap = request->range;
+         msy_spans_find(&request->awaited, NULL, NULL, &gap);
+         gap = xfer_span(gap.end, request->range.end)) {
+        struct msy_cursor again = in;
+        while (run < last && run[1].hash <= gap.first) {
+            run++;
+        }
+        base_trim_gap(request, gap, (int64_t)run->offset, &in);
+        if (run < last && run[1].hash == gap.end) {
+            base_trim_gap(request, gap, (int64_t)run[1].offset, &again);
+        }
+    }
+    return !in.failed && msy_cursor_left(&in) == 0;
 }

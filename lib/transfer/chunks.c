@@ -49,7 +49,7 @@ static void chunks_write(struct xfer_fetch *fetch, uint64_t offset, meshsync_byt
     space->has_gained = true;
     space->sync_us = xfer_min(space->sync_us, transfer->now_us + CHUNKS_SYNC_US);
     (void)msy_xfer_rate_add(&space->store_rate, xfer_length(span), transfer->now_us,
-                            XFER_SECOND_US / 2);
+                            XFER_SECOND_US / 4);
     XFER_EACH (xfer_job, watcher, &fetch->watchers, in_fetch) {
         if (watcher->spans.count < MSY_CONTENT_SPANS_MAX &&
             msy_spans_add(space->alloc, &watcher->spans, span)) {
@@ -133,7 +133,12 @@ bool msy_xfer_part_store(const struct xfer_request *request)
 {
     struct xfer_fetch *fetch = request->source->fetch;
     struct xfer_chunks chunks = {.range = request->range, .repeats = 1};
-    if (request->data == NULL || (request->is_whole && request->awaited.count > 0)) {
+    if (request->data == NULL) {
+        return true;
+    }
+    if (request->is_whole && request->awaited.count > 0) {
+        /* Continue by chunks, so that even short sessions add up. */
+        fetch->is_chunked |= fetch->root.levels > 0;
         return true;
     }
     if (request->is_whole && fetch->root.levels > 0) {

@@ -76,6 +76,7 @@ struct xfer_source {
     uint64_t position;     /* Where the next part is looked for. */
     uint64_t asked_us, turn_bytes;
     enum xfer_offer offer;
+    bool has_lost;     /* It refused what it had offered, and has served nothing since. */
     bool is_presumed;  /* Treated as complete while UNKNOWN, which saves a round trip. */
     bool is_scattered; /* Its sequential run has ended, and parts are chosen at random. */
 };
@@ -134,7 +135,8 @@ struct xfer_request {
     struct msy_content_root node;      /* Of a LIST. */
     struct xfer_anchors anchors;
     struct xfer_spans awaited; /* Of a BYTES. */
-    uint8_t *data;             /* The bytes of `range`, allocated with the first of them. */
+    struct msy_buf runs; /* struct xfer_match, used as an offset and the shift from there on. */
+    uint8_t *data;       /* The bytes of `range`, allocated with the first of them. */
     uint64_t sent_us;
     uint64_t left_bytes;    /* Of a BYTES. */
     uint64_t window_bytes;  /* Its share of peer->requested_bytes. */
@@ -143,7 +145,7 @@ struct xfer_request {
     enum msy_get_kind kind;
     uint8_t lane;
     uint8_t distance; /* Of a FORWARD that the peer has confirmed, or else 0. */
-    bool is_answered, is_guess, is_whole, names_base, used_base;
+    bool is_answered, is_guess, is_whole, is_edges, names_base, used_base;
     bool is_overtaken; /* It gave its claim to a request to another peer. */
     bool is_duplicate; /* It took over such a claim. */
 };
@@ -390,6 +392,12 @@ void msy_xfer_base_copy(struct xfer_fetch *fetch, const struct xfer_chunks *chun
 bool msy_xfer_base_anchor(struct xfer_request *request);
 /* Copies the blocks of a fine list that the base has. Returns false if the list is malformed. */
 bool msy_xfer_base_refine(struct xfer_request *request, meshsync_bytes list);
+
+/* Appends the edge list of `spans`, whose bytes are in `data` from the first span on. */
+meshsync_status msy_xfer_edges_append(const struct xfer_spans *spans, const uint8_t *data,
+                                      struct msy_buf *list);
+/* As msy_xfer_base_refine(), for the edge list of request->awaited. */
+bool msy_xfer_base_trim(struct xfer_request *request, meshsync_bytes list);
 
 /* plan.c: what to request from a peer. */
 

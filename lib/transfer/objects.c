@@ -62,6 +62,8 @@ struct xfer_request *msy_xfer_request_new(struct xfer_peer *peer, struct xfer_so
     request->peer = peer;
     request->source = source;
     request->kind = kind;
+    msy_buf_init(&request->runs, peer->space->alloc,
+                 MSY_CONTENT_SPANS_MAX * sizeof(struct xfer_match));
     request->number = slots->free_from;
     request->sent_us = peer->space->transfer->now_us;
     if (peer->unanswered++ == 0) {
@@ -88,6 +90,9 @@ void msy_xfer_request_send(struct xfer_request *request, uint8_t hops)
         for (uint32_t i = 0; i < request->awaited.count; i++) {
             request->left_bytes += xfer_length(request->awaited.items[i]);
         }
+    } else if (request->is_edges) {
+        get.is_edges = true;
+        get.spans = msy_xfer_spans(peer, request->awaited.items, request->awaited.count);
     } else {
         get.has_base = request->kind == MSY_GET_FORWARD && fetch->has_base;
         get.spans = msy_xfer_spans(peer, &request->range, 1);
@@ -133,6 +138,7 @@ void msy_xfer_request_free(struct xfer_request *request)
     transfer->sending_peers -= request->window_bytes > 0 && peer->requested_total == 0;
     transfer->budget_bytes += request->charged_bytes;
     transfer->has_refund |= request->charged_bytes > 0;
+    msy_buf_fini(&request->runs);
     slot_free(transfer->alloc, &peer->requests, request->number, sizeof *request);
 }
 

@@ -44,6 +44,7 @@ static void receive_finish_part(struct xfer_request *request)
                             RECEIVE_SAMPLE_US + peer->rtt_us / 2);
     if (msy_xfer_part_store(request)) {
         peer->record = 1;
+        request->source->has_lost = false;
     } else if (request->used_base) {
         msy_xfer_base_drop(fetch); /* Either side's base may be at fault. */
     } else if (request->is_whole && fetch->root.levels > 0) {
@@ -75,13 +76,15 @@ static void receive_list(struct xfer_request *request, meshsync_bytes node)
 
 static bool receive_fine_list(struct xfer_request *request, meshsync_bytes list)
 {
-    if (!msy_xfer_base_refine(request, list)) {
+    if (!(request->is_edges ? msy_xfer_base_trim(request, list)
+                            : msy_xfer_base_refine(request, list))) {
         return false;
     }
     if (request->awaited.count == 0) {
         receive_finish_part(request);
     } else {
-        request->kind = MSY_GET_BYTES;
+        request->is_edges = !request->is_edges && request->runs.len > 0;
+        request->kind = request->is_edges ? MSY_GET_FINE : MSY_GET_BYTES;
         msy_xfer_request_send(request, 0);
     }
     return true;
@@ -222,9 +225,16 @@ static void receive_end(struct xfer_request *request, const struct msy_have_reco
         source->offer = XFER_PARTIAL;
         receive_span(source, request->range);
     }
+    /* A source that has lost some chunks may still have the others, so it is asked once more. */
+    bool asks_again = rejects && have->state == MSY_HAVE_NOTHING && fetch->is_chunked &&
+                      request->kind != MSY_GET_WATCH && !source->has_lost;
     msy_xfer_request_free(request);
     if (rejects) {
         msy_xfer_source_reject(source, have->state == MSY_HAVE_PAUSED ? XFER_PAUSED : XFER_REFUSED);
+    }
+    if (asks_again) {
+        source->offer = XFER_UNKNOWN;
+        source->has_lost = true;
     }
 }
 

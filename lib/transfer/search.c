@@ -42,6 +42,8 @@ static uint64_t search_delay_us(const struct xfer_fetch *fetch, const struct xfe
 
 static struct xfer_peer *search_best_peer(const struct xfer_fetch *fetch)
 {
+    const struct xfer_want *want = msy_xfer_first(&fetch->wants);
+    const struct xfer_peer *requester = want->job != NULL ? want->job->peer : NULL;
     struct xfer_peer *best = NULL;
     int best_score = -1;
     uint64_t best_us = 0;
@@ -50,7 +52,7 @@ static struct xfer_peer *search_best_peer(const struct xfer_fetch *fetch)
         uint64_t delay_us = search_delay_us(fetch, peer);
         /* An untried peer that claims everything gets a chance once the others are loaded. */
         score += score == 4 && fetch->space->transfer->sources > 64 && peer->sources.count < 16;
-        if (!peer->is_silent &&
+        if (!peer->is_silent && peer != requester &&
             (score > best_score || (score == best_score && delay_us < best_us))) {
             best = peer;
             best_score = score;

@@ -178,9 +178,11 @@ static meshsync_status pieces_send_list(struct xfer_job *job)
         status = msy_cstore_list_get(space->store, &job->get.root, job->get.node, list);
     } else {
         status = msy_xfer_read(space, &job->get.root, job->get.hull);
-        status = status == MESHSYNC_OK
-                     ? msy_fine_list_append(msy_buf_bytes(&space->transfer->bytes), list)
-                     : status;
+        meshsync_bytes bytes = msy_buf_bytes(&space->transfer->bytes);
+        if (status == MESHSYNC_OK) {
+            status = job->get.is_edges ? msy_xfer_edges_append(&job->spans, bytes.data, list)
+                                       : msy_fine_list_append(bytes, list);
+        }
     }
     if (status == MESHSYNC_OK) {
         struct msy_piece_record record = {.encoded = msy_buf_bytes(list)};
@@ -216,12 +218,7 @@ static void pieces_serve_job(struct xfer_job *job)
         status = job->get.kind == MSY_GET_BYTES ? pieces_send_bytes(job) : pieces_send_list(job);
     }
     if (status != MESHSYNC_OK) {
-        struct msy_cstore_info info;
-        /* The peer should ask again if the failure is brief, or if other bytes remain. */
-        space->has_gained |=
-            status == MESHSYNC_E_NO_MEMORY ||
-            (status == MESHSYNC_E_NOT_FOUND && job->is_checked && job->get.kind != MSY_GET_LIST &&
-             msy_xfer_may_serve(space, &job->get.root, &info) && !info.is_complete);
+        space->has_gained |= status == MESHSYNC_E_NO_MEMORY; /* The peer should ask again. */
         msy_xfer_job_end(job, MSY_HAVE_NOTHING);
     } else if (job->get.kind != MSY_GET_BYTES || job->spans.count == 0) {
         if (job->is_cached && job->get.kind == MSY_GET_BYTES) {

@@ -97,10 +97,7 @@ static void transfer_peer_down(struct xfer_peer *peer)
     for (uint32_t i = 0; i < peer->requests.end; i++) {
         const struct xfer_request *request = peer->requests.items[i];
         if (request != NULL && request->data != NULL) {
-            /* Keep the whole chunks, so that even the shortest sessions add up. */
-            struct xfer_fetch *fetch = request->source->fetch;
-            (void)msy_xfer_part_store(request);
-            fetch->is_chunked |= fetch->root.levels > 0;
+            (void)msy_xfer_part_store(request); /* Its whole chunks are not lost. */
         }
     }
     transfer_peer_free(peer);

@@ -112,6 +112,8 @@ void msy_get_record_encode(const struct msy_get_record *get, struct msy_get_cont
         (void)msy_buf_append(out, get->node, sizeof get->node);
     } else if (get->kind == MSY_GET_FORWARD) {
         (void)msy_buf_append_u8(out, get->hops);
+    } else if (get->kind == MSY_GET_FINE) {
+        (void)msy_buf_append_u8(out, get->is_edges);
     }
     if (record_has_spans(get->kind)) {
         record_put_bytes(get->spans, out);
@@ -142,11 +144,13 @@ bool msy_get_record_decode(struct msy_cursor *in, struct msy_get_context *contex
         (void)msy_cursor_copy(in, get->node, sizeof get->node);
     } else if (get->kind == MSY_GET_FORWARD) {
         get->hops = (uint8_t)record_number(in, MSY_CONTENT_HOPS_MAX - 1);
+    } else if (get->kind == MSY_GET_FINE) {
+        get->is_edges = record_number(in, 1) != 0;
     }
     if (!record_has_spans(get->kind)) {
         return !in->failed;
     }
-    uint32_t count_max = get->kind == MSY_GET_BYTES ? MSY_CONTENT_SPANS_MAX : 1;
+    uint32_t count_max = get->kind == MSY_GET_BYTES || get->is_edges ? MSY_CONTENT_SPANS_MAX : 1;
     return record_spans(in, count_max, &get->spans, &get->hull) && get->hull.end > 0 &&
            get->hull.end <= get->root.size &&
            (get->kind == MSY_GET_FORWARD ||

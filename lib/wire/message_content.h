@@ -33,6 +33,7 @@ struct msy_get_record {
     enum msy_get_kind kind;
     uint8_t priority, hops;
     bool has_base;
+    bool is_edges; /* A FINE that asks for an edge list of its spans instead of a fine list. */
     struct msy_content_root root, base;
     int64_t shift; /* Offset in the base minus offset in the content. */
     uint8_t node[MSY_CONTENT_ID_BYTES];
