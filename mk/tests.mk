@@ -152,6 +152,7 @@ TESTS := \
     tests/unit/content/test_hash_tree.c \
     tests/unit/content_store/test_content_store.c \
     tests/unit/couple/test_couple.c \
+    tests/unit/files/test_collect.c \
     tests/unit/leaf/test_leaf.c \
     tests/unit/log/test_compact_watermark.c \
     tests/unit/mesh/test_hostile.c \

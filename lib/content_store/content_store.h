@@ -298,9 +298,10 @@ enum { MSY_CSTORE_ADDED_SAFE_MS = 24 * 3600 * 1000 };
 meshsync_status msy_cstore_demote(struct msy_cstore *store, const struct msy_content_root *root);
 /* Drops a content's bytes, unless it is newly added, pinned, held, or live and kept. */
 meshsync_status msy_cstore_remove(struct msy_cstore *store, const struct msy_content_root *root);
-/* Drops a content in any case. Also deletes its copies in `.meshsync` directories, and for a pin
- * named "checkouts/NAME" that directory of the store. Packed bytes remain until compaction. */
-meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_content_root *root);
+/* Drops a content even if it is held, and forgets its in-place copies, unless it was added again
+ * after `replaced_ms` and awaits a commit. Packed bytes remain until compaction. */
+meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_content_root *root,
+                                 uint64_t replaced_ms);
 /* Rewrites one pack that is half garbage, or with `all` has any. Returns E_END if there is none. */
 meshsync_status msy_cstore_compact(struct msy_cstore *store, bool all);
 /* Evicts until the store is within its budget and the disk has its reserve. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Registers and checks in-place copies, moves files out of the store, and erases all copies. */
+/* Registers and checks in-place copies, and gives up the store's own. */
 #include "content_store/copies.h"
 
 #include <errno.h>
@@ -8,7 +8,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define COPIES_CHECKOUTS "checkouts/"
 enum {
     COPIES_HEAD_BYTES = 17,               /* Of a row: the inode, mtime and state. */
     COPIES_PATH_BYTES_MAX = 3 * PATH_MAX, /* A folder's path and a path inside it. */
@@ -326,82 +325,26 @@ meshsync_status msy_cstore_move_out(struct msy_cstore *store, const struct msy_c
     return status;
 }
 
-/* ---- Erasure ---- */
-
-/* Deletes the current copy if it is one of a folder's hidden files, and forgets it. */
-static meshsync_status erase_copy(struct msy_cs_copy *copy)
+meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_content_root *root,
+                                 uint64_t replaced_ms)
 {
-    const char *path = (const char *)copy->path.data;
-    meshsync_status status = copies_open(copy);
-    if (msy_cs_copy_matches(copy) &&
-        (strstr(path, "/.meshsync/old/") != NULL || strstr(path, "/.meshsync/new/") != NULL)) {
-        const char *rest = path;
-        const int dir_fd = copies_approach(&rest);
-        if ((dir_fd == -1 || unlinkat(dir_fd, rest, 0) != 0) && errno != ENOENT) {
-            status = msy_cs_status(errno);
-        }
-        copies_close(dir_fd);
-    }
-    return status == MESHSYNC_OK ? msy_cstore_copy_forget(copy->store, &copy->root, path) : status;
-}
-
-/* Removes one pin, and its checkout if it has one. Returns E_NOT_FOUND if there is no pin. */
-static meshsync_status erase_pin(struct msy_cstore *store, const struct msy_content_root *root,
-                                 struct msy_buf *owner)
-{
-    const size_t skip = sizeof COPIES_CHECKOUTS - 1;
-    struct msy_cs_key prefix;
-    struct msy_store_row row = {0};
-    msy_cs_key_content(&prefix, root, MSY_CS_PIN);
-    msy_cs_begin(store);
-    if (msy_cs_next(store, msy_cs_bytes(&prefix), &row)) {
-        copies_set_text(store, row.value, owner);
-    } else {
-        (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
-    }
-    meshsync_status status = msy_cs_end(store);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    const char *name = (const char *)owner->data;
-    if (store->dir_fd >= 0 && strncmp(name, COPIES_CHECKOUTS, skip) == 0 &&
-        name[skip + strspn(name + skip, ".")] != '\0' && strchr(name + skip, '/') == NULL) {
-        status = msy_cs_status(msy_cs_remove_tree(store->dir_fd, name));
-        root = NULL;
-    }
-    return status == MESHSYNC_OK ? msy_cstore_unpin(store, root, msy_bytes(name, owner->len - 1))
-                                 : status;
-}
-
-meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_content_root *root)
-{
-    struct msy_cs_copy copy;
     struct msy_cs_record record;
-    meshsync_status status = store->options.read_only ? MESHSYNC_E_READ_ONLY : MESHSYNC_OK;
-    msy_cs_copy_init(&copy, store, root);
-    while (status == MESHSYNC_OK) {
-        status = copies_next(&copy);
-        if (status == MESHSYNC_OK) {
-            status = erase_copy(&copy);
-        } else if (status == MESHSYNC_E_NOT_FOUND) {
-            status = erase_pin(store, root, &copy.path);
-        }
-    }
-    msy_cs_copy_fini(&copy);
-    if (status != MESHSYNC_E_NOT_FOUND) {
-        return status;
-    }
+    struct msy_cs_key copies;
+    msy_cs_key_content(&copies, root, MSY_CS_COPY);
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
-    const bool is_awaited = record.is.position != 0 || msy_cs_is_held(store, root);
-    record.is.flags = msy_cs_is_stored(&record) && !is_awaited ? 0 : MSY_CS_ERASED;
-    record.is.adds = 0;
-    msy_cs_drop_bytes(store, &record);
-    if (record.is.copies + record.is.stale_copies == 0) { /* Unless added again meanwhile. */
+    if (!msy_cs_is_new(store, &record) || record.is.added_ms <= replaced_ms) {
+        const bool is_awaited = !msy_cs_is_stored(&record) || msy_cs_is_held(store, root);
+        msy_cs_drop_bytes(store, &record);
         msy_cs_drop_lists(store, &record);
+        msy_cs_dequeue(store, &record);
+        msy_cs_delete_all(store, msy_cs_bytes(&copies));
+        record.is.copies = 0;
+        record.is.stale_copies = 0;
+        record.is.adds = 0;
+        record.is.flags = is_awaited ? MSY_CS_ERASED : 0;
+        msy_cs_refresh(store, &record);
+        msy_cs_save(store, &record);
     }
-    msy_cs_dequeue(store, &record);
-    msy_cs_refresh(store, &record);
-    msy_cs_save(store, &record);
     return msy_cs_end(store);
 }

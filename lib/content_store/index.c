@@ -466,7 +466,8 @@ static void index_commit(struct msy_cstore *store)
     struct msy_store_txn *txn = NULL;
     struct msy_memtable *empty = msy_memtable_new(store->options.alloc);
     msy_cs_end_reading(store);
-    /* After an I/O error, the index refuses commits until it is reopened. The batch may or may not have reached it, and writing it twice is harmless. */
+    /* After an I/O error, the index refuses commits until it is reopened. The batch may or may
+     * not have reached it, and writing it twice is harmless. */
     if (store->must_reopen && msy_cs_ok(store)) {
         msy_store_close(store->index);
         store->index = NULL;

@@ -94,10 +94,14 @@ static void uses_change(struct msy_cstore *store, const struct uses_place *at,
     const bool exists = msy_cs_get(store, msy_cs_bytes(&key), &old) && old.len >= USES_HEAD_BYTES;
     const uint64_t old_ms = exists ? msy_get_be64(old.data) : 0;
     if (root->size <= MSY_CONTENT_INLINE_BYTES_MAX ||
-        (exists && (change == USES_NOTE || (change == USES_LIVE && old_ms == 0)))) {
+        (exists && old_ms == 0 && (change == USES_NOTE || change == USES_LIVE))) {
         return;
     }
     msy_cs_load(store, root, &record);
+    /* A known use is renewed only if the content was added and committed again. */
+    if (exists && change == USES_NOTE && (record.is.adds == 0 || record.is.added_ms < old_ms)) {
+        return;
+    }
     if (exists) {
         msy_cs_delete(store, uses_place_key(at, old_ms, root, &by_place));
         record.is.uses--;

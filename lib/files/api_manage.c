@@ -369,6 +369,7 @@ static meshsync_status manage_maintain(struct msy_content_call *call, enum msy_f
         call->progress.total_bytes = state.is_done ? full.bytes : state.left_bytes;
         full.damaged += state.damaged;
         request.data = msy_root_write(&state.position, position);
+        request.data.len = state.position.size != 0 ? request.data.len : 0;
         request.number = state.resume;
     }
     return msy_files_ended(status) == MESHSYNC_OK

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "files/api_call.h"
+#include "files/collect.h"
 #include "files/spaces.h"
 #include "files/worker.h"
 
@@ -158,6 +159,13 @@ static meshsync_status writer_start(struct msy_content_call *call, meshsync_cont
     if (node->client == NULL) {
         const meshsync_status status =
             msy_files_acquire(call->space, true, &writer->common.own, &call->error);
+        struct msy_cstore_totals totals;
+        /* A stream cannot be repeated if it finds the store full. */
+        if (status == MESHSYNC_OK &&
+            msy_cstore_totals(writer->common.own->store, &totals) == MESHSYNC_OK &&
+            totals.free_bytes < totals.disk_bytes) {
+            msy_collect_settle(writer->common.own);
+        }
         return status == MESHSYNC_OK
                    ? msy_cstore_writer_new(writer->common.own->store, &writer->direct)
                    : status;

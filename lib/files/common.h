@@ -30,6 +30,10 @@ enum msy_files_row {
     MSY_ROW_TAG = 'T',        /* Id and name of a tag: generation, once scanned. */
     MSY_ROW_TAGGED = 't',     /* Root that a tag references: generation. */
     MSY_ROW_HANDOVER = 'h',   /* Root that is kept only until peers retain it. */
+    MSY_ROW_REVIEW = 'v',     /* Root that garbage collection must review. */
+    MSY_ROW_POLICIES = 'o',   /* Checksum of the history policies at its last pass. */
+    MSY_ROW_ERASURE = 'E',    /* Actor and sequence number of the last finished erasure. */
+    MSY_ROW_ERASED = 'e',     /* Hash of a place whose contents are being erased. */
     MSY_ROW_PIN = 'n',        /* Name: count and bytes. */
     MSY_ROW_PINNED = 'm'      /* Name, a zero and root. */
 };
@@ -39,6 +43,8 @@ enum msy_files_part {
     MSY_FILES_FOLLOW,
     MSY_FILES_FETCH,
     MSY_FILES_HAND_OVER,
+    MSY_FILES_ERASURE,
+    MSY_FILES_COLLECT,
     MSY_FILES_SYNC,
     MSY_FILES_PARTS
 };
@@ -75,11 +81,15 @@ struct msy_files_space {
     uint8_t sender[32]; /* The author of the latest reference from a peer. */
     uint64_t handover_count;
     bool handover_due; /* A hand-over is new, or peers may have more than at the last attempt. */
+    bool review_due, policies_due; /* Contents to review, or history policies, may be new. */
+    uint64_t erasure_at_ms;        /* When to look for erasures that the replica has finished. */
     struct msy_follower *follower;
     struct msy_tag_scan *tags;
     struct msy_fetch_queue *queue;
     struct msy_leases *leases;
     struct msy_holders *holders;
+    struct msy_collector *collector;
+    struct msy_eraser *eraser;
 };
 
 struct msy_files_event {

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/interrupt.h"
 #include "files/requests.h"
 #include "files/rules.h"
 #include "files/spaces.h"
@@ -256,6 +257,20 @@ static meshsync_status files_left(meshsync_space *space, meshsync_error *error)
     return files_settle(space, true, error);
 }
 
+static meshsync_status files_erase(meshsync_space *space, meshsync_error *error)
+{
+    struct msy_files_request request = {.op = MSY_FILES_ERASE};
+    struct msy_files_state state = {.is_done = !msy_files_space_exists(space)};
+    meshsync_status status = MESHSYNC_OK;
+    for (; status == MESHSYNC_OK && !state.is_done; request.number++) {
+        status = msy_interrupt_poll(error);
+        status = status == MESHSYNC_OK
+                     ? msy_requests_call(space, &request, &state, sizeof state, error)
+                     : status;
+    }
+    return msy_files_ended(status);
+}
+
 const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .open = files_open,
                                                 .stop = files_stop,
@@ -264,6 +279,7 @@ const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .link = msy_worker_post,
                                                 .leaving = files_leaving,
                                                 .left = files_left,
+                                                .erase = files_erase,
                                                 .request = msy_requests_serve};
 
 /* ---- For lib/folder ---- */

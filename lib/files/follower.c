@@ -153,6 +153,8 @@ static meshsync_status follower_control(struct msy_files_space *own, const meshs
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
     msy_tag_scan_changed(own);
+    own->policies_due = true;
+    own->erasure_at_ms = 0;
     if (meshsync_entry_part(event->key, 1, name, &len) != MESHSYNC_OK || len == 0 ||
         len > MESHSYNC_NAME_BYTES_MAX ||
         !msy_bytes_equal(event->key, msy_schema_path(path, msy_bytes(name, len)))) {
@@ -174,7 +176,10 @@ static meshsync_status follower_handle(struct msy_files_space *own, struct msy_v
     if (event->type == MESHSYNC_EVENT_OVERFLOW) {
         follower->next_rescan = RESCAN_STATE;
         msy_tag_scan_changed(own);
-        return MESHSYNC_OK;
+        own->policies_due = true;
+        own->erasure_at_ms = 0;
+        /* Installing a snapshot may have reordered the log, so all erasures are repeated. */
+        return msy_files_row_delete(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0));
     }
     if (place.collection.len == 0) {
         return follower_control(own, event);
@@ -196,7 +201,9 @@ static meshsync_status follower_handle(struct msy_files_space *own, struct msy_v
     }
     status = msy_places_read(own, view, &place);
     /* The value may already have been replaced. */
-    return status == MESHSYNC_OK ? msy_cstore_use_add(own->store, &place, &reference.root) : status;
+    status =
+        status == MESHSYNC_OK ? msy_cstore_use_add(own->store, &place, &reference.root) : status;
+    return status == MESHSYNC_OK ? msy_policy_note(own, &reference.root) : status;
 }
 
 static meshsync_status follower_read(struct msy_files_space *own, struct msy_view *view)

@@ -4,6 +4,7 @@
  * the other, so the required number of copies remains. */
 #include "files/holders.h"
 
+#include "files/collect.h"
 #include "files/follower.h"
 #include "files/policy.h"
 
@@ -218,7 +219,7 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
     }
     /* The promise is made durable before the answer is sent. */
     own->has_promised = true;
-    return msy_cstore_copy_in(own->store, root, NULL, NULL) == MESHSYNC_OK;
+    return msy_collect_secure(own, info);
 }
 
 /* ---- Hand-over ---- */

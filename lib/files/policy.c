@@ -103,7 +103,8 @@ static meshsync_status policy_list_handover(struct msy_files_space *own,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_policy_apply(struct msy_files_space *own, const struct msy_content_root *root)
+static meshsync_status policy_update(struct msy_files_space *own,
+                                     const struct msy_content_root *root)
 {
     struct msy_policy_verdict verdict;
     const struct msy_cstore_info *info = &verdict.info;
@@ -133,4 +134,39 @@ meshsync_status msy_policy_apply(struct msy_files_space *own, const struct msy_c
     }
     msy_transfer_cancel(own->files->transfer, own->space->number, root->id);
     return msy_cstore_dequeue(own->store, root);
+}
+
+meshsync_status msy_policy_list_review(struct msy_files_space *own,
+                                       const struct msy_content_root *root)
+{
+    uint8_t key[MSY_ROOT_BYTES];
+    own->review_due = true;
+    own->files->must_repeat = true;
+    return msy_files_row_put(own, MSY_ROW_REVIEW, msy_root_write(root, key), msy_bytes(NULL, 0));
+}
+
+meshsync_status msy_policy_note(struct msy_files_space *own, const struct msy_content_root *root)
+{
+    struct msy_cstore_info info;
+    bool is_tagged = false;
+    meshsync_status status = msy_cstore_info(own->store, root, &info);
+    if (status != MESHSYNC_OK || ((info.flags & MSY_CSTORE_KEEP) == 0 && !info.is_pinned)) {
+        return status;
+    }
+    status = msy_policy_is_tagged(own, root, &is_tagged);
+    if (status == MESHSYNC_OK && is_tagged) { /* Before eviction or a folder can take the copy. */
+        status = msy_cstore_set_flags(own->store, root, MSY_CSTORE_OWN_COPY, MSY_CSTORE_EXPENDABLE);
+    }
+    const bool needs_copy =
+        (is_tagged || info.is_pinned || (info.flags & MSY_CSTORE_OWN_COPY) != 0) &&
+        info.has_copies && !info.is_stored;
+    return status == MESHSYNC_OK && (needs_copy || (!info.is_live && !is_tagged))
+               ? msy_policy_list_review(own, root)
+               : status;
+}
+
+meshsync_status msy_policy_apply(struct msy_files_space *own, const struct msy_content_root *root)
+{
+    const meshsync_status status = policy_update(own, root);
+    return status == MESHSYNC_OK ? msy_policy_note(own, root) : status;
 }

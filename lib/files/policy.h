@@ -27,4 +27,10 @@ bool msy_policy_hands_over(const struct msy_policy_verdict *verdict);
 /* Brings the fetch queue, the flags and the list of hand-overs in line with the verdict. */
 meshsync_status msy_policy_apply(struct msy_files_space *own, const struct msy_content_root *root);
 
+/* Asks garbage collection to review a content soon. */
+meshsync_status msy_policy_list_review(struct msy_files_space *own,
+                                       const struct msy_content_root *root);
+/* The same if the content is replaced, or needs a copy in the store. Part of msy_policy_apply(). */
+meshsync_status msy_policy_note(struct msy_files_space *own, const struct msy_content_root *root);
+
 #endif

@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 #include "base/interrupt.h"
+#include "files/collect.h"
+#include "files/collect_erasure.h"
 #include "files/fetch_queue.h"
 #include "files/follower.h"
 #include "files/holders.h"
@@ -58,7 +60,7 @@ static meshsync_status call_yield(struct call *call)
 
 /* ---- Adding and reading ---- */
 
-static meshsync_status call_add(struct call *call)
+static meshsync_status call_add_once(struct call *call)
 {
     const struct msy_files_request *request = call->request;
     const struct msy_cstore_source source = {.fd = request->fd, .progress = request->progress};
@@ -75,6 +77,17 @@ static meshsync_status call_add(struct call *call)
         msy_files_gained(call->space, &call->as.added.root);
     }
     return status;
+}
+
+static meshsync_status call_add(struct call *call)
+{
+    const meshsync_status status = call_add_once(call);
+    if (status != MESHSYNC_E_STORE_FULL) {
+        return status;
+    }
+    msy_collect_settle(call->own);
+    msy_error_clear(call->error);
+    return call_add_once(call);
 }
 
 static meshsync_status call_flush(struct call *call)
@@ -152,9 +165,10 @@ static meshsync_status call_wait(struct call *call)
     struct msy_cstore_totals totals;
     meshsync_status status = msy_follower_catch_up(own, call->deadline_ms);
     const bool is_indexed = status == MESHSYNC_OK;
-    while (
-        status == MESHSYNC_OK && (status = msy_cstore_totals(own->store, &totals)) == MESHSYNC_OK &&
-        (totals.queued_count > 0 || !msy_tag_scan_is_idle(own) || msy_tag_scan_is_waiting(own))) {
+    while (status == MESHSYNC_OK &&
+           (status = msy_cstore_totals(own->store, &totals)) == MESHSYNC_OK &&
+           (totals.queued_count > 0 || !msy_tag_scan_is_idle(own) || msy_tag_scan_is_waiting(own) ||
+            !msy_collect_is_idle(own))) {
         status = msy_files_await(own, call->deadline_ms);
     }
     state->is_done = call->must_sync = status == MESHSYNC_OK;
@@ -164,7 +178,7 @@ static meshsync_status call_wait(struct call *call)
     }
     state->left_count = totals.queued_count;
     state->left_bytes = totals.queued_bytes;
-    if (!is_indexed) {
+    if (!is_indexed || !msy_collect_is_idle(own)) {
         state->activity = own->files->now_ms; /* Indexing is progress too. */
     } else if (totals.queued_count == 0) {
         state->stall = MESHSYNC_STALL_VERSION;
@@ -319,7 +333,32 @@ static meshsync_status call_verify(struct call *call)
 
 static meshsync_status call_clean(struct call *call)
 {
-    return msy_fail(call->error, MESHSYNC_E_UNSUPPORTED, "garbage collection is not connected");
+    struct msy_files_state *state = &call->as.state;
+    state->position = call->root;
+    state->resume = call->request->number;
+    meshsync_status status =
+        msy_follower_catch_up(call->own, call->own->files->now_ms + MSY_FILES_SLICE_MS);
+    status = status == MESHSYNC_OK ? msy_collect_clean(call->own, state->resume, state) : status;
+    call->must_sync = state->is_done;
+    return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
+}
+
+static meshsync_status call_erase(struct call *call)
+{
+    struct msy_files_space *own = call->own;
+    uint64_t due_ms = 0;
+    if (call->request->number == 0) {
+        own->erasure_at_ms = 0;
+    }
+    meshsync_status status = msy_follower_catch_up(own, own->files->now_ms + MSY_FILES_SLICE_MS);
+    status = status == MESHSYNC_OK ? msy_eraser_step(own, &due_ms) : status;
+    call->as.state.is_done = call->must_sync = status == MESHSYNC_OK && msy_eraser_is_idle(own);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_TIMEOUT) {
+        return MESHSYNC_OK;
+    }
+    return msy_fail(
+        call->error, status, "the bytes of erased files are still stored (%s); erase again later",
+        status == MESHSYNC_E_BUSY ? "a tag is still being fetched" : meshsync_strerror(status));
 }
 
 static meshsync_status call_status(struct call *call)
@@ -406,7 +445,8 @@ static const struct request_type {
     [MSY_FILES_UNPIN] = {call_unpin, TURN, 0},
     [MSY_FILES_PIN_NEXT] = {call_pin_next, TURN | QUERY, sizeof(meshsync_content_pin_info)},
     [MSY_FILES_VERIFY] = {call_verify, ROOTS, sizeof(struct msy_files_state)},
-    [MSY_FILES_CLEAN] = {call_clean, TURN, sizeof(struct msy_files_state)},
+    [MSY_FILES_CLEAN] = {call_clean, TURN | ROOTS, sizeof(struct msy_files_state)},
+    [MSY_FILES_ERASE] = {call_erase, TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_STATUS] = {call_status, TURN | QUERY, offsetof(meshsync_content_status, reason)},
     [MSY_FILES_PEER_AT] = {call_peer_at, TURN | QUERY, sizeof(meshsync_content_peer)},
 };

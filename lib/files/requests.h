@@ -25,9 +25,10 @@ enum msy_files_op {
     MSY_FILES_UNPIN,     /* name. */
     MSY_FILES_PIN_NEXT,  /* name: meshsync_content_pin_info. */
     MSY_FILES_VERIFY,    /* The last position if any, number (its `resume`): state. */
-    MSY_FILES_CLEAN,     /* number (public flags): state. */
+    MSY_FILES_CLEAN,     /* The last position if any, number (public flags): state. */
     MSY_FILES_STATUS,    /* meshsync_content_status, without its texts. */
     MSY_FILES_PEER_AT,   /* number: meshsync_content_peer. */
+    MSY_FILES_ERASE,     /* number (0 at first): state. */
     MSY_FILES_FOLDER,    /* data: as lib/folder defines. */
     MSY_FILES_OPS
 };

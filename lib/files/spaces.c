@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "files/collect.h"
+#include "files/collect_erasure.h"
 #include "files/fetch_queue.h"
 #include "files/follower.h"
 #include "files/holders.h"
@@ -85,8 +87,8 @@ meshsync_status msy_files_load_rules(struct msy_files_space *own)
 static meshsync_status spaces_attach(struct msy_files_space *own, meshsync_error *error)
 {
     static meshsync_status (*const parts[])(struct msy_files_space *) = {
-        msy_follower_open,    msy_files_load_rules, msy_tag_scan_open,
-        msy_fetch_queue_open, msy_leases_open,      msy_holders_open};
+        msy_follower_open, msy_files_load_rules, msy_tag_scan_open, msy_fetch_queue_open,
+        msy_leases_open,   msy_holders_open,     msy_collect_open,  msy_eraser_open};
     meshsync_status status = MESHSYNC_OK;
     for (size_t i = 0; i < sizeof parts / sizeof *parts && status == MESHSYNC_OK; i++) {
         status = parts[i](own);
@@ -176,6 +178,8 @@ void msy_files_release(struct msy_files_space *own)
     if (own == NULL || atomic_fetch_sub(&own->users, 1) > 1) {
         return;
     }
+    msy_eraser_close(own);
+    msy_collect_close(own);
     msy_holders_close(own);
     msy_leases_close(own);
     msy_fetch_queue_close(own);

@@ -236,6 +236,12 @@ void msy_tag_scan_changed(struct msy_files_space *own)
     own->tags->has_changed = true;
 }
 
+meshsync_status msy_tag_scan_repeat(struct msy_files_space *own)
+{
+    own->tags->has_changed = true;
+    return tag_scan_save(own, true);
+}
+
 bool msy_tag_scan_is_idle(const struct msy_files_space *own)
 {
     return own->tags->phase == TAG_SCAN_IDLE && !own->tags->has_changed;

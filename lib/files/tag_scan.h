@@ -11,6 +11,8 @@ meshsync_status msy_tag_scan_open(struct msy_files_space *own);
 void msy_tag_scan_close(struct msy_files_space *own);
 /* Tags may have been created or deleted. */
 void msy_tag_scan_changed(struct msy_files_space *own);
+/* Scans all tags again, because an erasure has changed them. */
+meshsync_status msy_tag_scan_repeat(struct msy_files_space *own);
 /* Does a bounded amount of work, and lowers *due_ms to the time of the next step. */
 meshsync_status msy_tag_scan_step(struct msy_files_space *own, uint64_t *due_ms);
 /* True if every readable tag has been scanned. */

@@ -3,6 +3,8 @@
 #include "files/worker.h"
 
 #include "base/dynamic_array.h"
+#include "files/collect.h"
+#include "files/collect_erasure.h"
 #include "files/fetch_queue.h"
 #include "files/follower.h"
 #include "files/holders.h"
@@ -236,7 +238,8 @@ static meshsync_status worker_sync(struct msy_files_space *own, uint64_t *due_ms
 static void worker_run(struct msy_files *files, enum msy_files_part part, uint64_t *due_ms)
 {
     static meshsync_status (*const steps[MSY_FILES_PARTS])(struct msy_files_space *, uint64_t *) = {
-        msy_follower_step, msy_fetch_queue_step, msy_holders_step, worker_sync};
+        msy_follower_step, msy_fetch_queue_step, msy_holders_step,
+        msy_eraser_step,   msy_collect_step,     worker_sync};
     for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
         struct msy_files_outcome *last = &own->outcomes[part];
         if (files->now_ms >= last->resume_at_ms) {
@@ -275,6 +278,8 @@ static uint64_t worker_step(struct msy_files *files)
     }
     /* Index first, because a peer's request may follow the change at once. */
     worker_run(files, MSY_FILES_FOLLOW, &due_ms);
+    worker_run(files, MSY_FILES_COLLECT, &due_ms);
+    worker_run(files, MSY_FILES_ERASURE, &due_ms);
     worker_drain(files);
     worker_run(files, MSY_FILES_FETCH, &due_ms);
     worker_run(files, MSY_FILES_HAND_OVER, &due_ms);

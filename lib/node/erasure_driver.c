@@ -5,6 +5,7 @@
 
 #include "base/interrupt.h"
 #include "node/compact_driver.h"
+#include "node/files_hooks.h"
 #include "node/maintenance_throttle.h"
 
 /* Maximum number of keys erased by one change. The limit is low because each key needs a large
@@ -139,6 +140,8 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
     /* Finish earlier erasures first. Ignore a failure, because a failed earlier erasure must not
      * prevent the new keys from being deleted. */
     meshsync_status status = erasure_steps(space, &answer, error);
+    /* This also indexes the references to files while they can still be read. */
+    status = status == MESHSYNC_E_CANCELLED ? status : msy_files_hooks.erase(space, error);
     status = status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_OK;
     const uint32_t before = answer.received.accepted;
     while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
@@ -152,6 +155,7 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
         again = status == MESHSYNC_OK && answer.received.pending != 0 &&
                 msy_compact_wait(space->node, &waited_ms);
     }
+    status = status == MESHSYNC_OK ? msy_files_hooks.erase(space, error) : status;
     report->values = answer.received.accepted - before;
     return status == MESHSYNC_OK && answer.received.pending != 0
                ? erasure_report_blocker(space, report, error)

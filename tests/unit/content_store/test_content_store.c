@@ -224,7 +224,7 @@ static void a_false_reference_does_not_harm_the_true_one(void **state)
         OK(msy_cstore_find(store, root.id, &info));
         assert_true(info.is_complete);
         ABSENT(store_read(store, lies[i], bytes));
-        OK(msy_cstore_erase(store, &lies[i]));
+        OK(msy_cstore_erase(store, &lies[i], UINT64_MAX));
         OK(store_read(store, root, bytes));
     }
     assert_int_equal(store_damage_count, 0);
@@ -489,22 +489,13 @@ static void erasure_leaves_no_bytes(void **state)
     struct msy_cstore *store = store_open("s", 0);
     const struct msy_content_root kept = store_add(store, store_sample(0, 5000));
     const struct msy_content_root root = store_add(store, secret);
-    static const char *const directories[] = {".meshsync", ".meshsync/old", "s/checkouts",
-                                              "s/checkouts/c"};
     (void)state;
-    for (size_t i = 0; i < 4; i++) {
-        OK(mkdir(store_path(directories[i]), 0700));
-    }
-    save(store, root, "s/checkouts/c/f");
-    OK(chmod(store_path("s/checkouts/c"), 0500));
-    save(store, root, ".meshsync/old/f");
+    OK(msy_cstore_erase(store, &kept, store_now_ms - 1)); /* Added again since. */
     save(store, root, "own");
-    (void)add_file(store, ".meshsync/old/f", true);
     (void)add_file(store, "own", true);
-    OK(msy_cstore_pin(store, &root, msy_key_name("checkouts/c")));
-    OK(msy_cstore_pin(store, &root, msy_key_name("checkouts/..")));
     OK(msy_cstore_hold(store, &root));
-    OK(msy_cstore_erase(store, &root));
+    OK(msy_cstore_erase(store, &root, UINT64_MAX));
+    ABSENT(store_read(store, root, secret));
     OK(unlink(store_path("own"))); /* Only its folder may delete a visible file. */
     assert_true(store_tree_has(store_path(""), secret));
     OK(msy_cstore_compact(store, true));
@@ -529,7 +520,7 @@ static void *churn(void *user)
         const meshsync_bytes bytes = store_sample(i, i % 15 == 0 ? 2200000 : 3000);
         const struct msy_content_root root = store_add(own->store, bytes);
         OK(store_read(own->store, root, bytes));
-        OK(msy_cstore_erase(own->store, &root));
+        OK(msy_cstore_erase(own->store, &root, UINT64_MAX));
         const meshsync_status status = msy_cstore_compact(own->store, true);
         assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_END);
     }

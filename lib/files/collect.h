@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Garbage collection: decides how long each content stays (docs/internals/content-store.md). It
+ * acts only while the index reflects the state and the tags. */
+#ifndef MSY_FILES_COLLECT_H
+#define MSY_FILES_COLLECT_H
+
+#include "files/common.h"
+
+meshsync_status msy_collect_open(struct msy_files_space *own);
+void msy_collect_close(struct msy_files_space *own);
+/* Gives a content a copy in the store. Returns false if that failed, or is still under way. */
+bool msy_collect_secure(struct msy_files_space *own, const struct msy_cstore_info *info);
+/* Does a bounded amount of work, and lowers *due_ms to the time of the next step. */
+meshsync_status msy_collect_step(struct msy_files_space *own, uint64_t *due_ms);
+/* False while noted contents are being reviewed, or copied into the store. */
+bool msy_collect_is_idle(const struct msy_files_space *own);
+/* Waits briefly until the contents that were replaced so far can be evicted. Takes the turn. */
+void msy_collect_settle(struct msy_files_space *own);
+/* Does a slice of meshsync_content_clean() after state->position. The follower must be idle. */
+meshsync_status msy_collect_clean(struct msy_files_space *own, uint64_t flags,
+                                  struct msy_files_state *state);
+
+#endif

@@ -1,0 +1,295 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Erases contents in rounds, each with the phases CHECK, SWEEP, COMPACT and UNMARK in order. A
+ * round is recorded only once its bytes are gone, so a crash repeats it. */
+#include "files/collect_erasure.h"
+
+#include "base/path_encoding.h"
+#include "files/collect_retention.h"
+#include "files/follower.h"
+#include "files/pins.h"
+#include "files/policy.h"
+#include "files/references.h"
+#include "files/tag_scan.h"
+#include "secure/crypto.h"
+
+enum {
+    ERASER_POLL_MS = 500,     /* No event tells when the replica finishes an erasure. */
+    ERASER_HISTORY_COST = 32, /* Reading a key's history, in reviews of one content. */
+    ERASER_HASH_BYTES = 16,
+    ERASER_ID_BYTES = MESHSYNC_ACTOR_ID_BYTES + 8
+};
+
+enum eraser_phase { ERASER_CHECK, ERASER_SWEEP, ERASER_COMPACT, ERASER_UNMARK };
+
+struct msy_eraser {
+    struct eraser_round {
+        enum eraser_phase phase;
+        uint8_t id[ERASER_ID_BYTES];
+        bool has_fresh_tags, is_deferred;
+        struct msy_content_root position;
+    } round;
+    uint32_t work;
+    struct msy_cstore_use use; /* These two are too large for the stack. */
+    struct msy_keylog keylog;
+};
+
+meshsync_status msy_eraser_open(struct msy_files_space *own)
+{
+    own->eraser = msy_new(own->alloc, sizeof *own->eraser);
+    return own->eraser != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+}
+
+void msy_eraser_close(struct msy_files_space *own)
+{
+    msy_free(own->alloc, own->eraser, sizeof *own->eraser);
+}
+
+bool msy_eraser_is_idle(const struct msy_files_space *own)
+{
+    return own->eraser->round.phase == ERASER_CHECK && own->erasure_at_ms != 0;
+}
+
+/* ---- Marking the erased places ---- */
+
+static meshsync_bytes eraser_key(meshsync_bytes collection, meshsync_bytes path,
+                                 uint8_t key[ERASER_HASH_BYTES])
+{
+    const meshsync_bytes parts[] = {collection, msy_bytes("", 1), path};
+    msy_hash(key, ERASER_HASH_BYTES, parts, 3);
+    return msy_bytes(key, ERASER_HASH_BYTES);
+}
+
+static meshsync_status eraser_mark(struct msy_files_space *own,
+                                   const struct msy_pathlog_change *change)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
+        struct msy_pathlog_decoded op;
+        uint8_t key[ERASER_HASH_BYTES];
+        msy_pathlog_read(change, &change->ops[i], &op);
+        status = msy_files_row_put(
+            own, MSY_ROW_ERASED,
+            eraser_key(change->collections[change->ops[i].collection], op.path, key),
+            msy_bytes(NULL, 0));
+    }
+    return status;
+}
+
+/* Starts a round if the replica has finished erasures since the last one. Compaction and snapshots
+ * keep erasures whole, so the log names every erased place. */
+static meshsync_status eraser_find(struct msy_files_space *own, struct msy_store_txn *txn)
+{
+    struct msy_eraser *eraser = own->eraser;
+    struct eraser_round round = {.phase = ERASER_CHECK};
+    struct msy_erased erased = {.done = false};
+    uint64_t check_at_ms = UINT64_MAX;
+    meshsync_status status = msy_files_row_get(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0));
+    if (status == MESHSYNC_E_NOT_FOUND) { /* The row must exist, so that its deletion is noticed. */
+        msy_buf_reset(&own->row);
+        status = msy_files_row_put(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0), msy_bytes(NULL, 0));
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_erased_init(&erased, own->alloc, txn, msy_space_in(txn, own->space->number));
+    while (status == MESHSYNC_OK && (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
+        uint8_t id[ERASER_ID_BYTES];
+        memcpy(id, erased.change->actor.id, MESHSYNC_ACTOR_ID_BYTES);
+        msy_put_be64(id + MESHSYNC_ACTOR_ID_BYTES, erased.change->seq);
+        if (msy_bytes_equal(msy_bytes(id, sizeof id), msy_buf_bytes(&own->row))) {
+            break;
+        }
+        if (round.phase == ERASER_CHECK && erased.done) {
+            round.phase = ERASER_SWEEP;
+            memcpy(round.id, id, sizeof id);
+        }
+        if (round.phase == ERASER_CHECK) {
+            check_at_ms = own->files->now_ms + ERASER_POLL_MS;
+        } else if (erased.change->authorized) {
+            status = eraser_mark(own, erased.change);
+        }
+    }
+    msy_erased_fini(&erased);
+    if (msy_files_ended(status) != MESHSYNC_OK) {
+        return status;
+    }
+    eraser->round = round;
+    own->erasure_at_ms = check_at_ms;
+    if (round.phase == ERASER_SWEEP) {
+        msy_follower_committed(own); /* The index must be at least as new as the erasure. */
+    }
+    return MESHSYNC_OK;
+}
+
+/* ---- Sweeping ---- */
+
+/* Finds out whether a use is at or below an erased place, and when the last one was replaced. */
+static meshsync_status eraser_is_marked(struct msy_files_space *own,
+                                        const struct msy_content_root *root, bool *is_marked,
+                                        uint64_t *replaced_ms)
+{
+    struct msy_cstore_use *use = memset(&own->eraser->use, 0, sizeof *use);
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_cstore_use_next(own->store, root, use)) == MESHSYNC_OK) {
+        const meshsync_bytes path = use->place.path;
+        *replaced_ms = use->replaced_ms > *replaced_ms ? use->replaced_ms : *replaced_ms;
+        for (size_t len = 0, part = 1; len < path.len && part > 0 && status == MESHSYNC_OK;) {
+            uint8_t key[ERASER_HASH_BYTES];
+            part = msy_path_first_bytes(msy_bytes(path.data + len, path.len - len));
+            len += part;
+            status = msy_files_row_get(
+                own, MSY_ROW_ERASED,
+                eraser_key(use->place.collection, msy_bytes(path.data, len), key));
+            *is_marked = *is_marked || status == MESHSYNC_OK;
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        }
+    }
+    return msy_files_ended(status);
+}
+
+/* Returns E_EXISTS if the history of the current use's place still has its reference. */
+static meshsync_status eraser_search_history(struct msy_files_space *own, struct msy_store_txn *txn)
+{
+    struct msy_eraser *eraser = own->eraser;
+    const struct msy_keylog_query query = {txn, msy_space_in(txn, own->space->number),
+                                           eraser->use.place.collection, eraser->use.place.path};
+    meshsync_history_change change;
+    meshsync_status status = msy_keylog_init(&eraser->keylog, own->alloc, &query, NULL);
+    status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    eraser->work += ERASER_HISTORY_COST;
+    while (status == MESHSYNC_OK &&
+           (status = msy_keylog_next(&eraser->keylog, txn, &change, NULL)) == MESHSYNC_OK) {
+        for (size_t i = 0; i < change.ops_count; i++) {
+            struct msy_reference reference;
+            if (msy_references_decode(&change.ops[i].value, &reference) &&
+                msy_root_compare(&reference.root, &eraser->use.root) == 0) {
+                status = MESHSYNC_E_EXISTS;
+            }
+        }
+    }
+    msy_keylog_fini(&eraser->keylog);
+    return status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : msy_files_ended(status);
+}
+
+/* Returns E_EXISTS if history or a tag still references the content, and E_BUSY if the tags must be
+ * scanned first. */
+static meshsync_status eraser_search(struct msy_files_space *own, struct msy_store_txn *txn,
+                                     const struct msy_content_root *root)
+{
+    struct eraser_round *round = &own->eraser->round;
+    struct msy_cstore_use *use = memset(&own->eraser->use, 0, sizeof *use);
+    meshsync_status status = MESHSYNC_OK;
+    bool is_tagged = false;
+    while (status == MESHSYNC_OK &&
+           (status = msy_cstore_use_next(own->store, root, use)) == MESHSYNC_OK) {
+        status = eraser_search_history(own, txn);
+    }
+    status = status == MESHSYNC_E_END ? msy_policy_is_tagged(own, root, &is_tagged) : status;
+    if (status != MESHSYNC_OK || !is_tagged) {
+        return status;
+    }
+    if (msy_tag_scan_is_waiting(own) || round->has_fresh_tags) {
+        round->is_deferred = round->is_deferred || msy_tag_scan_is_waiting(own);
+        return MESHSYNC_E_EXISTS;
+    }
+    status = msy_tag_scan_repeat(own);
+    round->has_fresh_tags = status == MESHSYNC_OK;
+    return status == MESHSYNC_OK ? MESHSYNC_E_BUSY : status;
+}
+
+static meshsync_status eraser_review(struct msy_files_space *own, struct msy_store_txn *txn,
+                                     const struct msy_cstore_info *info)
+{
+    const struct msy_content_root *root = &info->root;
+    uint64_t replaced_ms = 0;
+    bool is_marked = false;
+    if (!info->is_used) { /* Its reference may have been erased before it was indexed. */
+        return info->disk_bytes > 0 ? msy_cstore_remove(own->store, root) : MESHSYNC_OK;
+    }
+    meshsync_status status = eraser_is_marked(own, root, &is_marked, &replaced_ms);
+    /* Compaction also takes references from the history, so their absence alone proves nothing. */
+    if (status != MESHSYNC_OK || !is_marked) {
+        return status;
+    }
+    status = eraser_search(own, txn, root);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_EXISTS ? MESHSYNC_OK : status;
+    }
+    status = msy_content_pins_erase(own, root);
+    status = status == MESHSYNC_OK ? msy_cstore_erase(own->store, root, replaced_ms) : status;
+    return status == MESHSYNC_OK ? msy_retention_drop_uses(own, root) : status;
+}
+
+static meshsync_status eraser_sweep(struct msy_files_space *own, struct msy_store_txn *txn)
+{
+    struct msy_eraser *eraser = own->eraser;
+    struct msy_cstore_info info = {.root = eraser->round.position};
+    for (eraser->work = 0; eraser->work < MSY_FILES_SLICE_ITEMS; eraser->work++) {
+        meshsync_status status = msy_cstore_next(own->store, &info);
+        status = status == MESHSYNC_OK && !info.is_live ? eraser_review(own, txn, &info) : status;
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
+        }
+        eraser->round.position = info.root;
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status eraser_unmark(struct msy_files_space *own)
+{
+    struct msy_eraser *eraser = own->eraser;
+    struct msy_files_key key = {.len = 0};
+    meshsync_status status = msy_cstore_sync(own->store, NULL);
+    if (status == MESHSYNC_OK && eraser->round.is_deferred) {
+        eraser->round.phase = ERASER_CHECK;
+        own->erasure_at_ms = 0;
+        return MESHSYNC_E_BUSY;
+    }
+    while (status == MESHSYNC_OK &&
+           (status = msy_files_row_next(own, MSY_ROW_ERASED, &key)) == MESHSYNC_OK) {
+        status = msy_files_row_delete(own, MSY_ROW_ERASED, msy_bytes(key.bytes, key.len));
+    }
+    if (status != MESHSYNC_E_END) {
+        return status;
+    }
+    eraser->round.phase = ERASER_CHECK;
+    status = msy_files_row_get(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0));
+    if (status == MESHSYNC_OK) { /* Otherwise the feed overflowed during this round. */
+        status = msy_files_row_put(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0),
+                                   msy_bytes(eraser->round.id, sizeof eraser->round.id));
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status eraser_work(struct msy_files_space *own)
+{
+    const enum eraser_phase phase = own->eraser->round.phase;
+    struct msy_store_txn *txn = NULL;
+    if (phase >= ERASER_COMPACT) {
+        return phase == ERASER_COMPACT ? msy_cstore_compact(own->store, true) : eraser_unmark(own);
+    }
+    meshsync_status status = msy_node_begin_read(own->files->node, &txn, NULL);
+    if (status == MESHSYNC_OK) {
+        status = phase == ERASER_CHECK ? eraser_find(own, txn) : eraser_sweep(own, txn);
+        msy_node_end_read(txn);
+    }
+    return status;
+}
+
+meshsync_status msy_eraser_step(struct msy_files_space *own, uint64_t *due_ms)
+{
+    struct msy_eraser *eraser = own->eraser;
+    meshsync_status status = MESHSYNC_OK;
+    if (!msy_follower_is_idle(own)) {
+        return MESHSYNC_OK;
+    }
+    if (eraser->round.phase != ERASER_CHECK || own->files->now_ms >= own->erasure_at_ms) {
+        status = eraser_work(own);
+    }
+    if (status == MESHSYNC_E_END) {
+        eraser->round.phase = (enum eraser_phase)(eraser->round.phase + 1);
+    }
+    *due_ms = msy_eraser_is_idle(own) ? msy_files_min(*due_ms, own->erasure_at_ms) : 0;
+    return msy_files_ended(status);
+}

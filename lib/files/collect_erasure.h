@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Extends erasures to contents. Once the replica has redacted the values, this removes the bytes
+ * that no remaining reference needs. */
+#ifndef MSY_FILES_COLLECT_ERASURE_H
+#define MSY_FILES_COLLECT_ERASURE_H
+
+#include "files/common.h"
+
+meshsync_status msy_eraser_open(struct msy_files_space *own);
+void msy_eraser_close(struct msy_files_space *own);
+/* Does a bounded amount of work, and lowers *due_ms to the time of the next step. Returns E_BUSY if
+ * a content must stay until a tag has been fetched. */
+meshsync_status msy_eraser_step(struct msy_files_space *own, uint64_t *due_ms);
+/* True if the bytes of all erasures that were complete at the last check are durably gone. */
+bool msy_eraser_is_idle(const struct msy_files_space *own);
+
+#endif

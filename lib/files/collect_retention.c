@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The retention rules. Siblings, undo and TTL need none of their own: they only make uses live or
+ * replaced. */
+#include "files/collect_retention.h"
+
+#include "files/policy.h"
+
+/* How long replaced contents without a history policy, and unread cache, stay if there is room. */
+#define RETENTION_DEFAULT_MS (UINT64_C(30) * 24 * 3600 * 1000)
+/* Under any policy a replaced content stays this long if there is room, as a base for deltas. */
+enum { RETENTION_BASE_MS = 3600 * 1000 };
+
+uint64_t msy_retention_now(const struct msy_files_space *own)
+{
+    const struct msy_simulation *simulation = own->files->node->simulation;
+    return msy_clock_unix_of(simulation != NULL ? &simulation->clock : NULL);
+}
+
+/* A clock that was set back makes nothing older. */
+static uint64_t retention_age(const struct msy_files_space *own, uint64_t then_ms)
+{
+    const uint64_t now_ms = msy_retention_now(own);
+    return now_ms - msy_files_min(now_ms, then_ms);
+}
+
+/* The use that is retained longest decides. */
+static meshsync_status retention_of_history(struct msy_files_space *own, struct msy_store_txn *txn,
+                                            const struct msy_content_root *root,
+                                            enum msy_retention *retention)
+{
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    meshsync_status status;
+    *retention = MSY_RETAIN_NOT;
+    while ((status = msy_cstore_use_next(own->store, root, &use)) == MESHSYNC_OK) {
+        struct msy_policy policy;
+        uint64_t history_ms = own->files->node->options.history_ms;
+        const uint64_t age_ms = retention_age(own, use.replaced_ms);
+        status = msy_policy_find(txn, msy_space_in(txn, own->space->number), use.place.collection,
+                                 &policy);
+        if (status == MESHSYNC_OK && policy.history_ms > history_ms) {
+            history_ms = policy.history_ms;
+        } else if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+            return status;
+        }
+        if (history_ms > MESHSYNC_HISTORY_LIVE && age_ms < history_ms) {
+            *retention = MSY_RETAIN_COPY;
+            return MESHSYNC_OK;
+        }
+        if (age_ms < (history_ms == 0 ? RETENTION_DEFAULT_MS : RETENTION_BASE_MS)) {
+            *retention = MSY_RETAIN_IF_ROOM;
+        }
+    }
+    return msy_files_ended(status);
+}
+
+meshsync_status msy_retention_decide(struct msy_files_space *own, struct msy_store_txn *txn,
+                                     const struct msy_cstore_info *info, uint64_t flags,
+                                     enum msy_retention *retention)
+{
+    const bool is_kept = (info->flags & MSY_CSTORE_KEEP) != 0;
+    const uint64_t idle_ms = retention_age(own, info->touched_ms);
+    bool is_tagged = false;
+    meshsync_status status = msy_policy_is_tagged(own, &info->root, &is_tagged);
+    *retention = MSY_RETAIN_ANYWHERE;
+    if (status != MESHSYNC_OK || info->is_pinned || (is_kept && is_tagged)) {
+        *retention = MSY_RETAIN_COPY;
+    } else if (is_kept && info->is_live) {
+        *retention = (info->flags & MSY_CSTORE_OWN_COPY) != 0 ? MSY_RETAIN_COPY : *retention;
+    } else if (!is_kept &&
+               (info->disk_bytes > 0 || info->is_live || is_tagged || info->is_queued)) {
+        if (!info->is_queued &&
+            (idle_ms >= RETENTION_DEFAULT_MS || (flags & MESHSYNC_CONTENT_DROP_CACHE) != 0)) {
+            *retention = MSY_RETAIN_NOT;
+        }
+    } else if (!info->is_used) {
+        *retention = idle_ms >= MSY_CSTORE_ADDED_SAFE_MS ? MSY_RETAIN_NOT : *retention;
+    } else {
+        status = retention_of_history(own, txn, &info->root, retention);
+        if (!is_kept && *retention != MSY_RETAIN_NOT) {
+            *retention = MSY_RETAIN_ANYWHERE; /* Its uses let it be forwarded and erased. */
+        } else if (*retention == MSY_RETAIN_IF_ROOM &&
+                   (flags & MESHSYNC_CONTENT_DROP_REPLACED) != 0) {
+            *retention = MSY_RETAIN_NOT;
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_retention_drop_uses(struct msy_files_space *own,
+                                        const struct msy_content_root *root)
+{
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_cstore_use_next(own->store, root, &use)) == MESHSYNC_OK) {
+        status = msy_cstore_use_drop(own->store, &use.place, root);
+    }
+    return msy_files_ended(status);
+}
