@@ -197,15 +197,14 @@ meshsync_status msy_cs_copy_mark(const struct msy_cs_copy *copy, enum msy_cs_cop
     copies_encode(&copy->stamp, copy->state, head);
     msy_cs_begin_update(store);
     msy_cs_load(store, &copy->root, &record);
-    const bool was_complete = msy_cs_is_complete(&record);
     if (msy_cs_get(store, msy_cs_bytes(&copy->key), &row) && row.len > sizeof head &&
         memcmp(row.data, head, sizeof head) == 0) {
         msy_cs_copy_set(store, &record, (const char *)copy->path.data, &copy->stamp, state);
         msy_cs_save(store, &record);
     }
     const meshsync_status status = msy_cs_end(store);
-    if (state != MSY_CS_COPY_FRESH &&
-        (store->options.read_only || was_complete != msy_cs_is_complete(&record))) {
+    /* Users edit their files, so a stale copy is no damage. Only the writer can record it, though. */
+    if (store->options.read_only ? state != MSY_CS_COPY_FRESH : state == MSY_CS_COPY_FORGOTTEN) {
         msy_cs_report_damage(store, &copy->root);
     }
     return store->options.read_only ? MESHSYNC_OK : status;

@@ -138,6 +138,7 @@ meshsync_status msy_cs_status(int errno_value)
     case ENOSPC:
     case EDQUOT:
     case EFBIG: return MESHSYNC_E_STORE_FULL;
+    case ECANCELED: return MESHSYNC_E_CANCELLED;
     case ENOMEM: return MESHSYNC_E_NO_MEMORY;
     case EMFILE:
     case ENFILE: return MESHSYNC_E_RESOURCE;

@@ -17,9 +17,10 @@ enum {
     INDEX_BATCH_BYTES_MAX = 6 << 20,      /* Holds the rows of several thousand contents. */
     CSTORE_UNSYNCED_BYTES_MAX = 48 << 20, /* Bounds what is fetched again after a crash. */
     INDEX_DIRTY_FILES_MAX = 256,          /* The list is searched at each write. */
+    INDEX_DIRECT_BYTES = 1 << 20,         /* A larger batch is not copied into a second memtable. */
     INDEX_NUMBERS_MAX = 24
 };
-/* Address space of the index, beyond twice its size at opening: room for ten million files. */
+/* Address space of the index, beyond twice its size at opening: room for five million files. */
 #define INDEX_MAP_BYTES (UINT64_C(8) << 30)
 enum {
     INDEX_READERS_MAX = 16, /* The writer has one snapshot, and other processes need no slot. */
@@ -446,6 +447,9 @@ static meshsync_status index_write_batch(struct msy_cstore *store, struct msy_st
     uint8_t encoded[INDEX_NUMBERS_MAX * MSY_VARINT_BYTES_MAX];
     struct msy_memtable_row row;
     msy_store_use_reserve(txn);
+    if (msy_memtable_bytes(store->batch) >= INDEX_DIRECT_BYTES) {
+        msy_store_expect_many(txn);
+    }
     meshsync_status status =
         msy_store_put(txn, INDEX_TABLE, msy_bytes(index_meta_key, 1),
                       index_encode(&store->meta, sizeof store->meta, encoded), MSY_PUT_ANY);

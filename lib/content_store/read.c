@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "base/interrupt.h"
 #include "content_store/copies.h"
 #include "system/thread.h"
 
@@ -380,6 +381,9 @@ static int save_stream(int fd, meshsync_bytes bytes)
             return errno;
         }
         done += put > 0 ? (size_t)put : 0;
+        if (done < bytes.len && msy_interrupt_poll(NULL) != MESHSYNC_OK) {
+            return ECANCELED;
+        }
     }
     return 0;
 }

@@ -189,6 +189,9 @@ static meshsync_status collect_review(struct collect_slice *slice,
     if (status != MESHSYNC_OK || retention == MSY_RETAIN_ANYWHERE) {
         return status;
     }
+    if (retention == MSY_RETAIN_COPY && !info->is_complete && !info->is_queued) {
+        return msy_policy_apply(slice->own, &info->root); /* Fetches it again if it is tagged. */
+    }
     if (retention == MSY_RETAIN_COPY) {
         if ((info->flags & MSY_CSTORE_EXPENDABLE) != 0) {
             status = msy_cstore_set_flags(store, &info->root, 0, MSY_CSTORE_EXPENDABLE);

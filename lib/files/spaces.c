@@ -37,7 +37,9 @@ bool msy_files_space_exists(const meshsync_space *space)
 static void spaces_on_damage(void *user, const struct msy_content_root *root)
 {
     struct msy_files_space *own = (struct msy_files_space *)user;
-    (void)root;
+    uint8_t key[MSY_ROOT_BYTES];
+    /* The store does not know whether a tag needs it. If this fails, the hourly pass finds out. */
+    (void)msy_files_row_put(own, MSY_ROW_REVIEW, msy_root_write(root, key), msy_bytes(NULL, 0));
     atomic_store(&own->has_damage, true);
     msy_files_wake(own->files);
 }

@@ -269,6 +269,7 @@ static uint64_t worker_step(struct msy_files *files)
             msy_follower_committed(own);
         }
         if (atomic_exchange(&own->has_damage, false)) {
+            own->review_due = true;
             msy_files_notice(
                 files->node, own->space->number, MESHSYNC_E_STORE_CORRUPT,
                 "a stored file was damaged or has gone, and is fetched again if it is wanted");

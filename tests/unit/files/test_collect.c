@@ -322,6 +322,23 @@ static void siblings_and_tags_survive_compaction_and_reach_a_newcomer(void **sta
     assert_string_equal(on_disk("b/content"), "0234");
 }
 
+static void a_damaged_tagged_version_is_fetched_again(void **state)
+{
+    meshsync_content_info info = {.size = sizeof info};
+    meshsync_content_report report = {.size = sizeof report};
+    (void)state;
+    put(a, "k", LARGE);
+    API_OK(meshsync_tag_create(a.space, "v", NULL, NULL, NULL, &error));
+    put(a, "k", 0);
+    join();
+    API_OK(meshsync_content_get_info(b.space, &references[LARGE].value, NULL, &info, &error));
+    store_write_file(info.path, 0, msy_key_name("damage"));
+    API_OK(meshsync_content_verify(b.space, NULL, &report, &error));
+    assert_int_equal(report.damaged, 1);
+    follow(b, a);
+    assert_string_equal(on_disk("b/content"), "09");
+}
+
 static void a_lost_index_loses_no_content(void **state)
 {
     char path[MESHSYNC_FILE_PATH_BYTES_MAX];
@@ -420,6 +437,7 @@ int main(void)
         COLLECT_TEST(new_versions_evict_replaced_ones_but_not_tagged_ones),
         COLLECT_TEST(a_tagged_file_survives_an_overwrite_in_place),
         COLLECT_TEST(siblings_and_tags_survive_compaction_and_reach_a_newcomer),
+        COLLECT_TEST(a_damaged_tagged_version_is_fetched_again),
         COLLECT_TEST(a_lost_index_loses_no_content),
         COLLECT_TEST(erase_returns_when_the_bytes_are_gone),
         COLLECT_TEST(a_peer_erases_by_itself_even_after_a_snapshot),
