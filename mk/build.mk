@@ -152,9 +152,13 @@ $(BENCHES): $(O)/bench/%: $(O)/obj/bench/%.o $(O)/bench/libsupport.a $(SIM_STATI
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) -o $@ $^ $(BENCH_WRAPS) $(DEP_LIBS) -lm
 
+# The folder tests replace the calls that their shim lists in WRAP() lines.
+$(O)/tests/unit/folder/test_folder%: TEST_WRAPS = \
+    $(shell sed -n 's/^WRAP.[a-z]*, \([a-z_]*\),.*/-Wl,--wrap=\1/p' tests/unit/folder/folder_shim.c)
 $(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) $(LD_TESTS) -o $@ $^ $(CMOCKA_LIBS) $(JANSSON_LIBS) $(DEP_LIBS) -lm
+	$(call say,LD)$(LINK) $(LD_TESTS) $(TEST_WRAPS) -o $@ $^ \
+	    $(CMOCKA_LIBS) $(JANSSON_LIBS) $(DEP_LIBS) -lm
 
 $(TEST_PROGRAMS_CXX): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
 	@mkdir -p $(@D)

@@ -153,6 +153,8 @@ TESTS := \
     tests/unit/content_store/test_content_store.c \
     tests/unit/couple/test_couple.c \
     tests/unit/files/test_collect.c \
+    tests/unit/folder/test_folder_model.c \
+    tests/unit/folder/test_folders.c \
     tests/unit/leaf/test_leaf.c \
     tests/unit/log/test_compact_watermark.c \
     tests/unit/mesh/test_hostile.c \
@@ -284,6 +286,8 @@ TEST_SUPPORT := \
     tests/tries.c \
     tests/unit/api/api_kit.c \
     tests/unit/content_store/store_kit.c \
+    tests/unit/folder/folder_kit.c \
+    tests/unit/folder/folder_shim.c \
     tests/unit/mesh/rig.c \
     tests/unit/replica/replica_kit.c \
     tests/unit/secure/secure_kit.c

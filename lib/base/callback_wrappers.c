@@ -44,6 +44,12 @@ int32_t msy_call_content_progress(meshsync_content_progress_fn fn, void *user,
     return fn(user, progress);
 }
 
+int32_t msy_call_folder_item(meshsync_folder_item_fn fn, void *user,
+                             const meshsync_folder_item *item)
+{
+    return fn(user, item);
+}
+
 int32_t msy_call_rows(meshsync_rows_fn fn, void *user, uint64_t rows)
 {
     return fn(user, rows);

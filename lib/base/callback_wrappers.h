@@ -10,6 +10,7 @@
 
 #include <meshsync/arrow.h>
 #include <meshsync/content.h>
+#include <meshsync/folder.h>
 #include <meshsync/merge.h>
 #include <meshsync/node.h>
 #include <meshsync/space.h>
@@ -28,6 +29,8 @@ void msy_call_commit(meshsync_commit_fn fn, void *user, meshsync_status status,
 int32_t msy_call_progress(meshsync_progress_fn fn, void *user, uint32_t permille);
 int32_t msy_call_content_progress(meshsync_content_progress_fn fn, void *user,
                                   const meshsync_content_progress *progress);
+int32_t msy_call_folder_item(meshsync_folder_item_fn fn, void *user,
+                             const meshsync_folder_item *item);
 int32_t msy_call_rows(meshsync_rows_fn fn, void *user, uint64_t rows);
 meshsync_status msy_call_row(meshsync_row_fn fn, void *user, meshsync_table_row *row);
 void msy_call_close(meshsync_close_fn fn, void *user);

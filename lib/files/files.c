@@ -154,9 +154,6 @@ static void files_resume(meshsync_space *space)
         return;
     }
     meshsync_status status = msy_files_acquire(space, false, &own, &error);
-    if (status == MESHSYNC_OK && msy_folder_hooks.open != NULL && space->node->simulation == NULL) {
-        status = msy_folder_hooks.open(space, &error);
-    }
     /* The rest of the node still works, and calls that need the files repeat the error. */
     if (status != MESHSYNC_OK) {
         msy_files_notice(space->node, space->number, status,
@@ -165,7 +162,7 @@ static void files_resume(meshsync_space *space)
     msy_files_release(own);
 }
 
-static meshsync_status files_open(meshsync_node *node, meshsync_error *error)
+static meshsync_status files_resume_all(meshsync_node *node, meshsync_error *error)
 {
     meshsync_space *space = NULL;
     meshsync_error inner;
@@ -192,11 +189,19 @@ static meshsync_status files_open(meshsync_node *node, meshsync_error *error)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : msy_fail(error, status, "%s", inner.message);
 }
 
+static meshsync_status files_open(meshsync_node *node, meshsync_error *error)
+{
+    const meshsync_status status = files_resume_all(node, error);
+    return status == MESHSYNC_OK && !node->read_only && node->simulation == NULL
+               ? msy_folder_hooks.open(node, error)
+               : status;
+}
+
 static void files_stop(meshsync_node *node)
 {
     if (node->files != NULL) {
         msy_worker_stop(node->files); /* First, because the worker calls the folders. */
-        if (!node->read_only && msy_folder_hooks.close != NULL) {
+        if (!node->read_only) {
             msy_folder_hooks.close(node);
         }
     }
@@ -244,7 +249,7 @@ static void files_leaving(meshsync_space *space)
 static meshsync_status files_left(meshsync_space *space, meshsync_error *error)
 {
     struct msy_files *files = space->node->files;
-    if (!space->node->read_only && msy_folder_hooks.leave != NULL) {
+    if (!space->node->read_only) {
         msy_folder_hooks.leave(space);
     }
     msy_files_take_turn(files);
@@ -268,7 +273,11 @@ static meshsync_status files_erase(meshsync_space *space, meshsync_error *error)
                      ? msy_requests_call(space, &request, &state, sizeof state, error)
                      : status;
     }
-    return msy_files_ended(status);
+    if (msy_files_ended(status) != MESHSYNC_OK || !msy_files_space_exists(space)) {
+        return msy_files_ended(status);
+    }
+    request = (struct msy_files_request){.op = MSY_FILES_FOLDER};
+    return msy_requests_call(space, &request, NULL, 0, error);
 }
 
 const struct msy_files_hooks msy_files_hooks = {.init = files_init,
@@ -319,9 +328,7 @@ meshsync_status msy_files_request(meshsync_space *space, const struct msy_conten
     return status;
 }
 
-meshsync_status msy_files_folder_call(meshsync_space *space, meshsync_bytes request, void *result,
-                                      size_t result_size, meshsync_error *error)
+const char *msy_files_directory(const meshsync_node *node)
 {
-    const struct msy_files_request call = {.op = MSY_FILES_FOLDER, .data = request};
-    return msy_requests_call(space, &call, result, result_size, error);
+    return (const char *)node->files->path.data;
 }

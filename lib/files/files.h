@@ -10,10 +10,10 @@
 
 struct msy_cstore;
 
-/* How lib/files calls lib/folder, in the owning process only. Any member may be NULL. */
+/* How lib/files calls lib/folder, in the owning process only. */
 struct msy_folder_hooks {
-    /* The node is opening, and this space has a content store. The public API is usable. */
-    meshsync_status (*open)(meshsync_space *space, meshsync_error *error);
+    /* The node is opening. The public API is usable. */
+    meshsync_status (*open)(meshsync_node *node, meshsync_error *error);
     /* The node is closing, and its blocking calls have returned. Join threads and free memory. */
     void (*close)(meshsync_node *node);
     /* The space was erased. Its content store is deleted when this returns. */
@@ -21,9 +21,8 @@ struct msy_folder_hooks {
     /* The next two run on the worker, and must neither block nor call this module. */
     void (*completed)(meshsync_space *space, const struct msy_content_root *root);
     void (*rules_changed)(meshsync_space *space);
-    /* Executes the untrusted request of msy_files_folder_call(), within a second. */
-    meshsync_status (*request)(meshsync_space *space, meshsync_bytes request, struct msy_buf *reply,
-                               meshsync_error *error);
+    /* Removes the files of erased values, and waits for that. */
+    meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
 };
 extern const struct msy_folder_hooks msy_folder_hooks; /* Defined by lib/folder. */
 
@@ -38,9 +37,8 @@ meshsync_want msy_files_rule(meshsync_space *space, const char *collection, mesh
 meshsync_status msy_files_request(meshsync_space *space, const struct msy_content_root *root);
 /* Reports a content that the caller has completed in the store, so that waits for it end. */
 void msy_files_gained(meshsync_space *space, const struct msy_content_root *root);
-/* Runs the `request` hook in the owner, and copies up to `result_size` bytes of its reply. */
-meshsync_status msy_files_folder_call(meshsync_space *space, meshsync_bytes request, void *result,
-                                      size_t result_size, meshsync_error *error);
+/* Returns the absolute path of "content" in the directory of the node. */
+const char *msy_files_directory(const meshsync_node *node);
 
 /* Does a bounded amount of the worker's work, and returns the monotonic time at which more is due.
  * A simulated node has no worker thread, so the simulator calls this. */

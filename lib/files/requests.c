@@ -244,7 +244,7 @@ static meshsync_status call_set_rules(struct call *call)
     status = status == MESHSYNC_OK ? msy_files_load_rules(own) : status;
     own->handover_due = true;
     msy_transfer_gained(own->files->transfer, call->space->number); /* It may now forward more. */
-    if (status == MESHSYNC_OK && msy_folder_hooks.rules_changed != NULL) {
+    if (status == MESHSYNC_OK) {
         msy_folder_hooks.rules_changed(call->space);
     }
     return status;
@@ -489,9 +489,7 @@ static meshsync_status requests_execute(meshsync_space *space,
                                         struct msy_buf *reply, meshsync_error *error)
 {
     if (request->op == MSY_FILES_FOLDER) {
-        return msy_folder_hooks.request != NULL
-                   ? msy_folder_hooks.request(space, request->data, reply, error)
-                   : requests_malformed(error);
+        return msy_folder_hooks.erase(space, error);
     }
     const struct request_type *type = &request_types[request->op];
     const bool creates = (type->traits & CREATES) != 0;

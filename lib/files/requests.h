@@ -29,7 +29,7 @@ enum msy_files_op {
     MSY_FILES_STATUS,    /* meshsync_content_status, without its texts. */
     MSY_FILES_PEER_AT,   /* number: meshsync_content_peer. */
     MSY_FILES_ERASE,     /* number (0 at first): state. */
-    MSY_FILES_FOLDER,    /* data: as lib/folder defines. */
+    MSY_FILES_FOLDER,    /* Completes erasures in the folders. */
     MSY_FILES_OPS
 };
 

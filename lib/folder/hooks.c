@@ -1,5 +1,83 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The hooks through which lib/files reaches the synced folders. */
-#include "files/files.h"
+/* How the node and the content worker reach the folders, which lie above them. */
+#include "folder/commands.h"
+#include "folder/registry.h"
+#include "folder/step.h"
 
-const struct msy_folder_hooks msy_folder_hooks = {.open = NULL};
+static meshsync_status hooks_open(meshsync_node *node, meshsync_error *error)
+{
+    if (!msy_folders_exist(node)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_folders_start(node, error);
+    meshsync_error failure = {0};
+    /* The rest of the node still works, and calls that need the folders repeat the error. */
+    if (status == MESHSYNC_OK &&
+        msy_folders_run(msy_folders_of(node), msy_folders_load, NULL, &failure) != MESHSYNC_OK) {
+        msy_log_write(&node->log, MSY_LOG_ERROR, "folder", "%s", failure.message);
+    }
+    return status;
+}
+
+static void hooks_leave(meshsync_space *space)
+{
+    struct msy_folder_request request = {.space = space};
+    struct msy_folders *folders = msy_folders_of(space->node);
+    meshsync_error error = {0};
+    if (folders != NULL) {
+        /* After a failure, the next opening of the node completes this. */
+        (void)msy_folders_run(folders, msy_folders_remove, &request, &error);
+    }
+}
+
+static void hooks_completed(meshsync_space *space, const struct msy_content_root *root)
+{
+    (void)root;
+    struct msy_folders *folders = msy_folders_of(space->node);
+    if (folders != NULL && !atomic_exchange(&folders->has_new_contents, true)) {
+        msy_mailbox_wake(folders->mailbox);
+    }
+}
+
+static void hooks_rules_changed(meshsync_space *space)
+{
+    struct msy_folders *folders = msy_folders_of(space->node);
+    if (folders != NULL) {
+        atomic_store(&folders->has_new_rules, true);
+        msy_mailbox_wake(folders->mailbox);
+    }
+}
+
+static meshsync_status hooks_erase_job(struct msy_folders *folders, void *user,
+                                       meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < folders->count; i++) {
+        struct msy_folder *folder = folders->slots[i]->folder;
+        if (folder->space != user || !msy_folder_must_erase(folder)) {
+            continue;
+        }
+        if (msy_folder_drain(folder, &folders->entry) != MESHSYNC_OK &&
+            (folder->saved.totals.copies > 0 || folder->saved.totals.old_bytes > 0)) {
+            status =
+                msy_fail(error, folder->reason.status, "erased, except in the folder \"%s\": %s",
+                         folder->collection, folder->reason.message);
+        }
+        folders->slots[i]->due_ms = 0;
+        msy_folders_publish(folders, folders->slots[i]);
+    }
+    return status;
+}
+
+static meshsync_status hooks_erase(meshsync_space *space, meshsync_error *error)
+{
+    struct msy_folders *folders = msy_folders_of(space->node);
+    return folders != NULL ? msy_folders_run(folders, hooks_erase_job, space, error) : MESHSYNC_OK;
+}
+
+const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
+                                                  .close = msy_folders_stop,
+                                                  .leave = hooks_leave,
+                                                  .erase = hooks_erase,
+                                                  .completed = hooks_completed,
+                                                  .rules_changed = hooks_rules_changed};

@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Gets, releases and restores files, approves deletions, and lists notable paths. */
+#include "folder/commands.h"
+
+#include <stdio.h>
+
+#include "base/callback_wrappers.h"
+#include "folder/install.h"
+#include "folder/observe.h"
+#include "folder/old.h"
+#include "folder/step.h"
+
+enum {
+    COMMANDS_SETTLE_MS = 2500, /* How long to wait for files that were written a moment ago. */
+    COMMANDS_PAUSE_MS = 25,
+    COMMANDS_STEPS = 1 << 16 /* Ends a call even if changes never stop. */
+};
+
+meshsync_status msy_folder_drain(struct msy_folder *folder, struct msy_folder_entry *entry)
+{
+    uint64_t waited_ms = 0;
+    folder->is_hurried = true;
+    folder->hurried_ms = msy_clock_unix_ms();
+    for (int i = 0; i < COMMANDS_STEPS; i++) {
+        (void)msy_folder_step(folder, entry);
+        if (folder->state > MESHSYNC_FOLDER_SYNCING) {
+            return folder->reason.status;
+        }
+        if (!folder->has_queued) {
+            if (folder->later_ms == UINT64_MAX || waited_ms >= COMMANDS_SETTLE_MS) {
+                break;
+            }
+            (void)msy_progress_sleep(&folder->space->node->progress, COMMANDS_PAUSE_MS);
+            waited_ms += COMMANDS_PAUSE_MS;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+/* Returns false if the command does not apply to the record. */
+static bool commands_mark(struct msy_folder *folder, enum msy_folder_command command,
+                          struct msy_folder_record *record)
+{
+    switch (command) {
+    case MSY_FOLDER_GET: record->choice = MSY_CHOICE_GET; break;
+    case MSY_FOLDER_RELEASE:
+        if (record->choice == MSY_CHOICE_IGNORED || record->note == MESHSYNC_FOLDER_ABSENT ||
+            strcmp(record->path, MSY_FOLDER_IGNORE_FILE) == 0) {
+            return false;
+        }
+        record->choice = MSY_CHOICE_RELEASE;
+        break;
+    case MSY_FOLDER_RESTORE:
+        for (uint32_t i = record->copies_count; i-- > 0;) {
+            struct msy_disk_stamp stamp;
+            const struct msy_folder_copy *copy = &record->copies[i];
+            if (msy_folder_stat(folder, copy->local, &stamp) != 0 || S_ISDIR(stamp.mode)) {
+                msy_folder_unshare(folder, copy, copy->local);
+                msy_folder_copy_drop(record, copy->local);
+            }
+        }
+        record->choice = MSY_CHOICE_GET;
+        break;
+    case MSY_FOLDER_APPROVE: break;
+    }
+    msy_folder_record_put(&folder->rows, record, &folder->progress.totals);
+    msy_folder_enqueue(folder, MSY_ROW_CHANGED, record,
+                       command == MSY_FOLDER_APPROVE ? MSY_QUEUED_APPROVED : 0);
+    return true;
+}
+
+/* Adds a put of an old file, which supersedes the version that is now at its path. */
+static bool commands_put_old(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
+                             const struct msy_row *row)
+{
+    struct msy_folder *folder = batch->folder;
+    struct msy_folder_old old;
+    meshsync_bytes value;
+    if (!msy_rows_get(&folder->rows, MSY_ROW_OLD, row->value, &value)) {
+        return false;
+    }
+    msy_folder_old_decode(&folder->rows, row->value, value, &old);
+    struct msy_observation seen = {.found = old.copy};
+    seen.found.local = msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot);
+    if (msy_disk_stat(&folder->disk, seen.found.local, &seen.found.stamp) != 0 ||
+        msy_folder_ingest(folder, &seen) != MSY_SEEN_PRESENT) {
+        return false;
+    }
+    msy_folder_record_get(&folder->rows, row->key, &entry->record);
+    msy_folder_read_versions(folder, entry);
+    const struct msy_folder_copy *shown = msy_folder_copy_find(&entry->record, old.path);
+    const int32_t version =
+        shown != NULL ? msy_folder_version_find(&entry->facts, &shown->content) : -1;
+    if (version >= 0) {
+        entry->facts.versions[version].is_superseded = true;
+    }
+    entry->record.path = old.path;
+    entry->record.choice = MSY_CHOICE_GET;
+    msy_folder_record_put(&folder->rows, &entry->record, &folder->progress.totals);
+    const struct msy_folder_action action = {.type = MSY_DO_RESTORE,
+                                             .path = old.path,
+                                             .copy = seen.found,
+                                             .data = seen.data,
+                                             .context = msy_folder_context(folder, entry)};
+    return msy_batch_add(batch, &action) != NULL;
+}
+
+static uint64_t commands_restore_old(struct msy_folder *folder, struct msy_folder_entry *entry,
+                                     const char *pattern)
+{
+    struct msy_row row = {.kind = MSY_ROW_OLD};
+    uint64_t count = 0;
+    msy_folder_clear(folder, MSY_ROW_RESTORE);
+    while (msy_folder_next(folder, &row)) {
+        struct msy_folder_old old;
+        struct msy_file_key key;
+        msy_folder_old_decode(&folder->rows, row.key, row.value, &old);
+        if (msy_file_path_is_selected(pattern, old.path)) {
+            msy_rows_put(&folder->rows, MSY_ROW_RESTORE,
+                         msy_file_key_of(msy_key_name(old.path), &key), row.key);
+        }
+    }
+    row = (struct msy_row){.kind = MSY_ROW_RESTORE};
+    for (bool has_more = true; has_more;) {
+        struct msy_folder_batch batch;
+        msy_batch_init(&batch, folder);
+        while (!msy_batch_is_full(&batch) && msy_folder_next(folder, &row)) {
+            msy_rows_delete(&folder->rows, row.kind, row.key);
+            count += commands_put_old(&batch, entry, &row);
+        }
+        has_more = msy_batch_is_full(&batch);
+        msy_batch_run(&batch);
+        msy_batch_fini(&batch);
+    }
+    return count;
+}
+
+static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry *entry,
+                             enum msy_folder_command command, const char *pattern)
+{
+    struct msy_row row = {.kind = command == MSY_FOLDER_GET       ? MSY_ROW_ABSENT
+                                  : command == MSY_FOLDER_RELEASE ? MSY_ROW_RECORD
+                                                                  : MSY_ROW_HELD};
+    uint64_t count = 0;
+    if (command == MSY_FOLDER_APPROVE && !folder->may_delete) {
+        (void)msy_fail(&folder->reason, MESHSYNC_E_REFUSED,
+                       "this folder may not delete keys: restore the files instead");
+        return 0;
+    }
+    while (msy_folder_next(folder, &row)) {
+        msy_folder_record_get(&folder->rows, row.key, &entry->record);
+        count += msy_file_path_is_selected(pattern, entry->record.path) &&
+                 commands_mark(folder, command, &entry->record);
+    }
+    if (command != MSY_FOLDER_RESTORE || count > 0 || pattern == NULL) {
+        return count;
+    }
+    if (!folder->may_write) {
+        (void)msy_fail(&folder->reason, MESHSYNC_E_REFUSED,
+                       "the folder is receive-only: copy the file out of " MSY_FOLDER_OLD
+                       " instead");
+        return 0;
+    }
+    return commands_restore_old(folder, entry, pattern);
+}
+
+meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_entry *entry,
+                                   enum msy_folder_command command, const char *pattern,
+                                   uint64_t *count)
+{
+    meshsync_status status = msy_folder_drain(folder, entry);
+    const uint64_t released = folder->released;
+    if (status == MESHSYNC_OK) {
+        *count = msy_folder_begin(folder) ? commands_run(folder, entry, command, pattern) : 0;
+        status = msy_folder_end(folder);
+    }
+    status = status == MESHSYNC_OK ? msy_folder_drain(folder, entry) : status;
+    *count = command == MSY_FOLDER_RELEASE ? folder->released - released : *count;
+    return status;
+}
+
+/* Reports the items of one row. Returns false if the callback wants no more. */
+static bool commands_report(struct msy_rows *rows, const struct msy_row *row, int32_t kind,
+                            meshsync_folder_item_fn callback, void *user)
+{
+    meshsync_folder_item item = {.size = sizeof item, .kind = kind};
+    struct msy_folder_record record;
+    if (kind == MESHSYNC_FOLDER_OLD) {
+        struct msy_folder_old old;
+        char slot[sizeof MSY_FOLDER_OLD + 17];
+        msy_folder_old_decode(rows, row->key, row->value, &old);
+        (void)snprintf(slot, sizeof slot, MSY_FOLDER_OLD "/%016llx", (unsigned long long)old.slot);
+        item.path = old.path;
+        item.detail = slot;
+        item.bytes = old.copy.stamp.size;
+        return msy_rows_ok(rows) && msy_call_folder_item(callback, user, &item) == 0;
+    }
+    msy_folder_record_get(rows, row->key, &record);
+    item.path = record.path;
+    item.detail = record.detail;
+    item.bytes = record.subject.size;
+    bool goes_on = msy_rows_ok(rows) && (record.note != (uint32_t)kind ||
+                                         msy_call_folder_item(callback, user, &item) == 0);
+    for (uint32_t i = 0; i < record.copies_count && goes_on; i++) {
+        item.detail = record.copies[i].local;
+        item.bytes = record.copies[i].content.root.size;
+        goes_on = msy_folder_copy_kind(&record, &record.copies[i]) != (uint32_t)kind ||
+                  msy_call_folder_item(callback, user, &item) == 0;
+    }
+    return goes_on;
+}
+
+void msy_folder_list(struct msy_rows *rows, uint32_t kinds, meshsync_folder_item_fn callback,
+                     void *user)
+{
+    bool goes_on = true;
+    for (uint32_t bit = 0; 1u << bit <= MESHSYNC_FOLDER_OLD; bit++) {
+        const uint32_t kind = kinds & 1u << bit;
+        struct msy_row row = {.kind = kind == MESHSYNC_FOLDER_OLD
+                                          ? MSY_ROW_OLD
+                                          : (enum msy_row_kind)(MSY_ROW_CONFLICT + bit)};
+        while (kind != 0 && goes_on && msy_rows_next(rows, &row)) {
+            goes_on = commands_report(rows, &row, (int32_t)kind, callback, user);
+            msy_rows_reset(rows);
+        }
+    }
+}

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The object of one folder, its work queues, and helpers that the parts of the module share. Only
+ * the folder thread uses them. */
+#ifndef MSY_FOLDER_COMMON_H
+#define MSY_FOLDER_COMMON_H
+
+#include "content_store/content_store.h"
+#include "files/files.h"
+#include "folder/record.h"
+#include "node/node.h"
+#include "system/clock.h"
+
+enum {
+    MSY_FOLDER_CLOSED_MS = 200,       /* A closed file has settled after this time, */
+    MSY_FOLDER_IDLE_MS = 1000,        /* and any file after this time without a write. */
+    MSY_FOLDER_GROUP_FILES_MAX = 1000 /* Larger transactions are installed file by file. */
+};
+
+/* The stored part of a folder that can change while it runs. */
+struct msy_folder_progress {
+    struct msy_folder_totals totals;
+    uint64_t store_id;   /* Of the node's store, with whose state the records were synced. */
+    uint64_t erasure;    /* Identifies the last erasure that was carried out here. */
+    uint64_t next_slot;  /* Names the files in .meshsync. Its upper bits are a Unix time. */
+    uint32_t generation; /* Increases when the content store has forgotten the files. */
+    bool needs_setup;    /* The collection and its guard may not exist yet. */
+    bool awaits_peer;    /* The directory may be newer than the node's store. */
+};
+enum { MSY_FOLDER_SLOT_SHIFT = 20 };
+
+struct msy_folder {
+    /* Settings. */
+    meshsync_space *space;
+    uint8_t space_id[MESHSYNC_SPACE_ID_BYTES];
+    uint8_t id[16];
+    char collection[MESHSYNC_NAME_BYTES_MAX + 1];
+    char directory[MESHSYNC_FILE_PATH_BYTES_MAX];
+    struct msy_buf local_ignore; /* Zero-terminated text. */
+    bool all_links, all_modes, receive_only, no_guard;
+
+    struct msy_folder_progress progress, saved;
+    struct msy_alloc *alloc;
+    const _Atomic bool *is_stopping;
+    struct msy_rows rows;
+    struct msy_disk disk;
+    struct msy_cstore *contents;
+    meshsync_snapshot *snapshot; /* A handle, or NULL. Closed before anything slow. */
+    meshsync_feed *feed;         /* NULL until the collection has been scanned. */
+    struct msy_folder_watch *watch;
+    int inotify;
+    bool lacks_watches;
+
+    struct msy_buf ignore; /* Compiled patterns. */
+    struct msy_disk_stamp ignore_stamp;
+    bool has_ignore;   /* False if the patterns must be compiled again. */
+    bool lacks_ignore; /* .meshignore is unreadable or has not arrived, so no file may be added. */
+    bool is_recovered, may_write, may_delete, is_erasing;
+    bool has_leftovers; /* In .meshsync/new. */
+    bool has_removed;   /* A name may have become free. */
+    bool has_shared;    /* The content store has updates on which the rows depend. */
+    bool has_new_contents;
+    bool is_guard_known, guard_holds;
+    bool is_hurried;      /* A caller waits, so closed files need no time to settle, */
+    uint64_t hurried_ms;  /* if they were written before this Unix time. */
+    uint64_t watched_ms;  /* The Unix time up to which inotify events have been read. */
+    uint64_t released;    /* Number of files released so far. */
+    uint64_t directories; /* The next position for MSY_ROW_DIRECTORY. */
+
+    /* Monotonic times at which work is due. */
+    uint64_t scan_ms, later_ms, pending_ms, retry_ms, old_ms;
+    uint64_t scan_earliest_ms, pending_earliest_ms;
+
+    /* The outcome of the last step. */
+    int32_t state;
+    meshsync_error reason;
+    bool has_queued;
+    struct msy_folder_totals reported; /* By the last events. */
+};
+
+static inline bool msy_folder_ok(const struct msy_folder *folder)
+{
+    return msy_rows_ok(&folder->rows);
+}
+static inline void msy_folder_due(uint64_t *due_ms, uint64_t at_ms)
+{
+    *due_ms = at_ms < *due_ms ? at_ms : *due_ms;
+}
+
+/* Reads the settings of folder rows.number. Returns false if it has none. */
+bool msy_folder_load(struct msy_folder *folder);
+void msy_folder_put_settings(struct msy_folder *folder);
+/* Makes the content store and the rows durable. */
+bool msy_folder_save(struct msy_folder *folder);
+/* Call this between the items of a long loop. It resets the arena, saves a large transaction, and
+ * returns false if the work must end. */
+bool msy_folder_yield(struct msy_folder *folder);
+/* msy_folder_yield(), and then msy_rows_next(). */
+bool msy_folder_next(struct msy_folder *folder, struct msy_row *row);
+void msy_folder_clear(struct msy_folder *folder, enum msy_row_kind kind);
+void msy_folder_close_snapshot(struct msy_folder *folder);
+/* Prepares a call of the content store that reads `size` bytes. */
+struct msy_cstore_progress msy_folder_long_call(struct msy_folder *folder, uint64_t size);
+
+enum { MSY_FOLDER_MARKER_BYTES = 80 };
+#define MSY_FOLDER_MARKER MSY_FOLDER_META "/id"
+/* Gets the text of .meshsync/id. The part up to its last space depends only on the space. */
+void msy_folder_marker(const struct msy_folder *folder, char text[MSY_FOLDER_MARKER_BYTES]);
+/* Opens the directory again, and returns true if it has the folder's marker. */
+bool msy_folder_attach(struct msy_folder *folder);
+
+/* Like msy_disk_stat(), but a file whose name is spelled differently does not count. */
+int msy_folder_stat(struct msy_folder *folder, const char *local, struct msy_disk_stamp *stamp);
+/* Returns the path under which the disk knows, or would know, a file. */
+const char *msy_folder_spell(struct msy_folder *folder, const char *local, int *result);
+/* True if a file with this stamp still holds the content of `copy`, which may be NULL. */
+bool msy_folder_is_unchanged(const struct msy_folder *folder, const struct msy_folder_copy *copy,
+                             const struct msy_disk_stamp *stamp);
+bool msy_folder_is_ignored(const struct msy_folder *folder, const char *path, bool is_directory);
+/* Returns "" at the top. */
+const char *msy_folder_parent(struct msy_folder *folder, const char *path);
+const char *msy_folder_labelled(struct msy_folder *folder, const char *path, const char *label);
+const char *msy_folder_slot(struct msy_folder *folder, const char *directory, uint64_t slot);
+const char *msy_folder_errno_text(struct msy_folder *folder, const char *what, int errno_value);
+/* Formats a time for a file name, as in "2026-12-21 14.03". */
+const char *msy_folder_time_text(struct msy_folder *folder, uint64_t unix_ms);
+/* Raises MESHSYNC_EVENT_FOLDER. */
+void msy_folder_notify(struct msy_folder *folder, const char *message);
+
+/* True if the content store may use the file as a copy of its content. */
+bool msy_folder_is_shared(const struct msy_folder_copy *copy);
+/* Tells the content store that the file is at `local`. Returns false if it must be hashed first. */
+bool msy_folder_share(struct msy_folder *folder, const struct msy_folder_copy *copy,
+                      const char *local);
+void msy_folder_unshare(struct msy_folder *folder, const struct msy_folder_copy *copy,
+                        const char *local);
+struct msy_cstore_info msy_folder_content_info(struct msy_folder *folder,
+                                               const struct msy_content_root *root);
+/* Returns true if the content is here, and otherwise makes sure that it is being fetched. */
+bool msy_folder_fetch(struct msy_folder *folder, const struct msy_content_root *root);
+
+enum msy_queued_flag {
+    MSY_QUEUED_CLOSED = 1,   /* The file's writer has closed it. */
+    MSY_QUEUED_MISSING = 2,  /* The file was deleted here. */
+    MSY_QUEUED_APPROVED = 4, /* The delete guard does not apply. */
+    MSY_QUEUED_RETRY = 8     /* An update of the disk has just failed. */
+};
+/* Queues a key for examination. A queued row holds u8 flags and the path. A key is in at most one
+ * of the queues other than MSY_ROW_LATER, so a batch examines it only once. */
+void msy_folder_enqueue(struct msy_folder *folder, enum msy_row_kind queue,
+                        const struct msy_folder_record *record, uint32_t flags);
+/* Queues a key again once the queues are empty and `delay_ms` have passed. */
+void msy_folder_postpone(struct msy_folder *folder, const struct msy_folder_record *record,
+                         uint32_t flags, uint64_t delay_ms);
+/* Reads the record of a queued row, and returns the row's flags. */
+uint32_t msy_folder_queued(struct msy_folder *folder, meshsync_bytes key, meshsync_bytes value,
+                           struct msy_folder_record *record);
+/* Queues the keys of an index, or only those with record.is_retried. */
+void msy_folder_enqueue_index(struct msy_folder *folder, enum msy_row_kind index,
+                              bool only_retried);
+/* Postpones the keys above `path` that have files, which may have to give way to it or return. */
+void msy_folder_postpone_parents(struct msy_folder *folder, const char *path);
+
+enum { MSY_FOLDER_HINT_BYTES = 16 };
+/* Computes the prefix of the hints for a content. */
+meshsync_bytes msy_folder_hint(const struct msy_folder_content *content,
+                               uint8_t hint[MSY_FOLDER_HINT_BYTES]);
+
+#endif

@@ -1,0 +1,563 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* File system calls that stay inside a folder, with fallbacks for older kernels and for file
+ * systems that lack atomic exchange. */
+#include "folder/disk.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fs.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/ioctl.h>
+#include <sys/statvfs.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "base/dynamic_array.h"
+#include "secure/crypto.h"
+
+enum {
+    /* The kernel's values, which the headers of older systems lack. */
+    DISK_SYS_OPENAT2 = 437,
+    DISK_RESOLVE_NO_XDEV = 1,
+    DISK_RESOLVE_NO_SYMLINKS = 4,
+    DISK_RESOLVE_BENEATH = 8,
+    DISK_CASEFOLD_FLAG = 0x40000000,
+
+    DISK_LISTING_NAMES = 1 << 20, /* Further names are found by reading the directory again. */
+    DISK_TICK_MS = 20,            /* Twice the longest tick of the kernel's file clock. */
+    DISK_COARSE_TICK_MS = 2020    /* FAT stores even seconds. */
+};
+
+static int disk_errno(void)
+{
+    const int value = errno;
+    return value != 0 ? value : EIO;
+}
+
+static int disk_result(long result)
+{
+    return result >= 0 ? 0 : disk_errno();
+}
+
+bool msy_disk_same(const struct msy_disk_stamp *a, const struct msy_disk_stamp *b)
+{
+    return (a->mode & S_IFMT) == (b->mode & S_IFMT) &&
+           (S_ISDIR(a->mode) ||
+            (a->inode == b->inode && a->size == b->size && a->mtime_ns == b->mtime_ns));
+}
+
+bool msy_disk_is_racy(const struct msy_disk_stamp *stamp, uint64_t unix_ms)
+{
+    const int64_t tick_ms = stamp->mtime_ns % 1000000000 == 0 ? DISK_COARSE_TICK_MS : DISK_TICK_MS;
+    return S_ISREG(stamp->mode) && llabs((int64_t)unix_ms - stamp->mtime_ns / 1000000) <= tick_ms;
+}
+
+bool msy_disk_is_absent(int errno_value)
+{
+    return errno_value == ENOENT || errno_value == ENOTDIR || errno_value == ELOOP;
+}
+
+/* ---- Resolving paths ---- */
+
+static void disk_close(const struct msy_disk *disk, int fd)
+{
+    if (fd >= 0 && fd != disk->root) {
+        (void)close(fd);
+    }
+}
+
+/* Replaces *fd with one of its subdirectories, or with -1 on failure. */
+static int disk_descend(const struct msy_disk *disk, int *fd, const char *name, bool creates)
+{
+    const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
+    struct stat found;
+    int next = openat(*fd, name, flags);
+    if (next < 0 && errno == ENOENT && creates &&
+        (mkdirat(*fd, name, 0777) == 0 || errno == EEXIST)) {
+        next = openat(*fd, name, flags);
+    }
+    int result = next < 0 ? disk_errno() : disk_result(fstat(next, &found));
+    if (result == 0 && found.st_dev != disk->device) {
+        result = EXDEV;
+    }
+    disk_close(disk, *fd);
+    disk_close(disk, result == 0 ? -1 : next);
+    *fd = result == 0 ? next : -1;
+    return result;
+}
+
+/* Opens the directory whose path is the first `len` bytes. Close it with disk_close(). */
+static int disk_directory(struct msy_disk *disk, const char *path, size_t len, bool creates,
+                          int *fd)
+{
+    *fd = disk->root;
+    if (len == 0 || len >= sizeof disk->scratch) {
+        return len == 0 ? 0 : ENAMETOOLONG;
+    }
+    memcpy(disk->scratch, path, len);
+    disk->scratch[len] = 0;
+    if (!disk->lacks_openat2) {
+        const uint64_t how[3] = {O_PATH | O_DIRECTORY | O_CLOEXEC, 0,
+                                 DISK_RESOLVE_BENEATH | DISK_RESOLVE_NO_SYMLINKS |
+                                     DISK_RESOLVE_NO_XDEV};
+        *fd = (int)syscall(DISK_SYS_OPENAT2, disk->root, disk->scratch, how, sizeof how);
+        const int result = disk_result(*fd);
+        disk->lacks_openat2 = result == ENOSYS || result == EPERM;
+        if (!disk->lacks_openat2 && (result != ENOENT || !creates)) {
+            return result;
+        }
+        *fd = disk->root;
+    }
+    int result = 0;
+    for (size_t at = 0; at < len && result == 0; at += strlen(disk->scratch + at) + 1) {
+        disk->scratch[at + strcspn(disk->scratch + at, "/")] = 0;
+        result = disk_descend(disk, fd, disk->scratch + at, creates);
+    }
+    return result;
+}
+
+static int disk_parent(struct msy_disk *disk, const char *path, bool creates, int *fd)
+{
+    const size_t len = (size_t)(msy_file_name(path) - path);
+    return disk_directory(disk, path, len - (len > 0), creates, fd);
+}
+
+int msy_disk_attach(struct msy_disk *disk, const char *directory)
+{
+    struct stat found;
+    disk->root = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (disk->root < 0 || fstat(disk->root, &found) != 0) {
+        return disk_errno();
+    }
+    disk->device = found.st_dev;
+    disk->inode = found.st_ino;
+    return 0;
+}
+
+void msy_disk_detach(struct msy_disk *disk)
+{
+    for (size_t i = 0; i < MSY_DISK_LISTINGS; i++) {
+        struct msy_disk_listing *listing = &disk->listings[i];
+        msy_free(disk->alloc, listing->hashes, listing->cap * sizeof *listing->hashes);
+        *listing = (struct msy_disk_listing){0};
+    }
+    if (disk->root >= 0) {
+        (void)close(disk->root);
+    }
+    disk->root = -1;
+}
+
+/* ---- Reading ---- */
+
+int msy_disk_open(struct msy_disk *disk, const char *path, int flags, int *fd)
+{
+    int parent = -1;
+    int result = disk_parent(disk, path, false, &parent);
+    *fd = -1;
+    if (result == 0) {
+        /* The file may have been replaced by a pipe, on which opening would block. */
+        *fd = openat(parent, msy_file_name(path),
+                     flags | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, 0600);
+        result = disk_result(*fd);
+    }
+    disk_close(disk, parent);
+    return result;
+}
+
+static int disk_list_at(int directory, DIR **listing)
+{
+    const int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    *listing = fd >= 0 ? fdopendir(fd) : NULL;
+    const int result = *listing != NULL ? 0 : disk_errno();
+    if (result != 0 && fd >= 0) {
+        (void)close(fd);
+    }
+    return result;
+}
+
+int msy_disk_list(struct msy_disk *disk, const char *path, DIR **listing)
+{
+    int fd = -1;
+    int flags[2] = {0, 0};
+    int result = disk_directory(disk, path, strlen(path), false, &fd);
+    result = result == 0 ? disk_list_at(fd, listing) : result;
+    disk_close(disk, fd);
+    /* On ext4 and f2fs, a single directory can fold case. */
+    if (result == 0 && ioctl(dirfd(*listing), FS_IOC_GETFLAGS, flags) == 0) {
+        disk->folds |= (flags[0] & DISK_CASEFOLD_FLAG) != 0;
+    }
+    return result;
+}
+
+const char *msy_disk_next(DIR *listing, int *result)
+{
+    for (;;) {
+        errno = 0;
+        /* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread has this stream. */
+        const struct dirent *entry = readdir(listing);
+        *result = entry == NULL ? errno : 0;
+        if (entry == NULL ||
+            (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)) {
+            return entry != NULL ? entry->d_name : NULL;
+        }
+    }
+}
+
+static int64_t disk_nanoseconds(struct timespec time)
+{
+    return (int64_t)((uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec);
+}
+
+int msy_disk_stat_at(int fd, const char *name, struct msy_disk_stamp *stamp)
+{
+    struct stat found;
+    *stamp = (struct msy_disk_stamp){0};
+    if (fstatat(fd, name, &found, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) != 0) {
+        return disk_errno();
+    }
+    *stamp = S_ISDIR(found.st_mode)
+                 ? (struct msy_disk_stamp){.inode = found.st_ino, .mode = S_IFDIR}
+                 : (struct msy_disk_stamp){(uint64_t)found.st_size, found.st_ino,
+                                           disk_nanoseconds(found.st_mtim),
+                                           disk_nanoseconds(found.st_ctim), found.st_mode};
+    return 0;
+}
+
+int msy_disk_stat(struct msy_disk *disk, const char *path, struct msy_disk_stamp *stamp)
+{
+    int parent = -1;
+    int result = disk_parent(disk, path, false, &parent);
+    *stamp = (struct msy_disk_stamp){0};
+    result = result == 0 ? msy_disk_stat_at(parent, msy_file_name(path), stamp) : result;
+    disk_close(disk, parent);
+    return result;
+}
+
+int msy_disk_is_empty(struct msy_disk *disk, const char *path, bool *is_empty)
+{
+    DIR *listing = NULL;
+    int result = msy_disk_list(disk, path, &listing);
+    *is_empty = false;
+    if (result == 0) {
+        *is_empty = msy_disk_next(listing, &result) == NULL;
+        (void)closedir(listing);
+    }
+    return result;
+}
+
+int msy_disk_read(struct msy_disk *disk, const char *path, char *out, size_t size, size_t *len)
+{
+    int fd = -1;
+    int result = msy_disk_open(disk, path, O_RDONLY, &fd);
+    *len = 0;
+    for (ssize_t got = 1; result == 0 && got > 0 && *len < size;) {
+        got = read(fd, out + *len, size - *len);
+        result = disk_result(got);
+        *len += got > 0 ? (size_t)got : 0;
+    }
+    disk_close(disk, fd);
+    return result;
+}
+
+int msy_disk_read_link(struct msy_disk *disk, const char *path, char *out, size_t size, size_t *len)
+{
+    int parent = -1;
+    int result = disk_parent(disk, path, false, &parent);
+    if (result == 0) {
+        const ssize_t got = readlinkat(parent, msy_file_name(path), out, size);
+        result = disk_result(got);
+        *len = got > 0 ? (size_t)got : 0;
+    }
+    disk_close(disk, parent);
+    return result;
+}
+
+/* ---- File systems that fold or alter names ---- */
+
+static uint64_t disk_name_hash(const char *name)
+{
+    const uint8_t key[16] = {0};
+    return msy_hash_short(key, msy_key_name(name));
+}
+
+static int disk_hash_order(const void *a, const void *b)
+{
+    const uint64_t left = *(const uint64_t *)a;
+    const uint64_t right = *(const uint64_t *)b;
+    return left < right ? -1 : left > right;
+}
+
+/* Reads a directory into `cache`. Unless it lists `name`, sets that to the name of `inode`. */
+static int disk_find_name(struct msy_disk *disk, int fd, struct msy_disk_listing *cache,
+                          uint64_t inode, char name[MSY_FILE_NAME_BYTES + 1])
+{
+    DIR *listing = NULL;
+    const char *entry = NULL;
+    bool is_found = false;
+    int result = disk_list_at(fd, &listing);
+    cache->count = 0;
+    if (result != 0) {
+        return result;
+    }
+    while ((entry = msy_disk_next(listing, &result)) != NULL) {
+        is_found |= strcmp(entry, name) == 0;
+        if (cache->count < DISK_LISTING_NAMES &&
+            msy_array_grow(disk->alloc, &cache->hashes, &cache->cap, cache->count + 1,
+                           sizeof *cache->hashes)) {
+            cache->hashes[cache->count++] = disk_name_hash(entry);
+        }
+    }
+    if (cache->count > 0) {
+        qsort(cache->hashes, cache->count, sizeof *cache->hashes, disk_hash_order);
+    }
+    rewinddir(listing);
+    while (result == 0 && !is_found && (entry = msy_disk_next(listing, &result)) != NULL) {
+        struct msy_disk_stamp stamp;
+        is_found = msy_disk_stat_at(fd, entry, &stamp) == 0 && stamp.inode == inode;
+        if (is_found) {
+            (void)snprintf(name, MSY_FILE_NAME_BYTES + 1, "%s", entry);
+        }
+    }
+    (void)closedir(listing);
+    return result == 0 && !is_found ? ESTALE : result;
+}
+
+static int disk_spell_name(struct msy_disk *disk, int fd, size_t depth,
+                           char name[MSY_FILE_NAME_BYTES + 1])
+{
+    struct msy_disk_listing *cache = &disk->listings[depth % MSY_DISK_LISTINGS];
+    struct msy_disk_stamp file;
+    struct msy_disk_stamp directory;
+    const uint64_t hash = disk_name_hash(name);
+    uint32_t at = 0;
+    int result = msy_disk_stat_at(fd, name, &file);
+    result = result == 0 ? msy_disk_stat_at(fd, "", &directory) : result;
+    if (result != 0 ||
+        (cache->inode == directory.inode &&
+         msy_array_find(cache->hashes, cache->count, sizeof hash, &hash, disk_hash_order, &at))) {
+        return result;
+    }
+    cache->inode = directory.inode;
+    return disk_find_name(disk, fd, cache, file.inode, name);
+}
+
+int msy_disk_spell(struct msy_disk *disk, const char *path, char *out)
+{
+    char name[MSY_FILE_NAME_BYTES + 1];
+    int fd = disk->root;
+    int result = 0;
+    size_t used = 0;
+    out[0] = 0;
+    for (size_t depth = 0; *path != 0; depth++) {
+        const size_t len = strcspn(path, "/");
+        const bool has_more = path[len] == '/';
+        (void)snprintf(name, sizeof name, "%.*s", (int)len, path);
+        result = result == 0 ? disk_spell_name(disk, fd, depth, name) : result;
+        result = result == 0 && has_more ? disk_descend(disk, &fd, name, false) : result;
+        used += (size_t)snprintf(out + used, MESHSYNC_FILE_PATH_BYTES_MAX - used, "%s%s", name,
+                                 has_more ? "/" : "");
+        if (len >= sizeof name || used >= MESHSYNC_FILE_PATH_BYTES_MAX) {
+            result = ENAMETOOLONG;
+            break;
+        }
+        path += len + has_more;
+    }
+    disk_close(disk, fd);
+    return msy_disk_is_absent(result) ? 0 : result;
+}
+
+/* Creates a file, and looks for it in another case and another Unicode form. */
+static int disk_probe(struct msy_disk *disk, int directory)
+{
+    char name[MSY_FILE_NAME_BYTES + 1] = "Probe\xC3\xA9";
+    struct msy_disk_stamp stamp;
+    int fd = openat(directory, name, O_CREAT | O_WRONLY | O_NOFOLLOW | O_CLOEXEC, 0777);
+    const bool is_ascii = fd < 0 && (errno == EINVAL || errno == EILSEQ);
+    if (is_ascii) {
+        name[5] = 0;
+        fd = openat(directory, name, O_CREAT | O_WRONLY | O_NOFOLLOW | O_CLOEXEC, 0777);
+    }
+    if (fd < 0) {
+        return disk_errno();
+    }
+    int result = msy_disk_stat_at(fd, "", &stamp);
+    (void)close(fd);
+    disk->default_mode = stamp.mode & 0777;
+    disk->folds = msy_disk_stat_at(directory, is_ascii ? "probe" : "probe\xC3\xA9", &stamp) == 0 ||
+                  msy_disk_stat_at(directory, "Probee\xCC\x81", &stamp) == 0;
+    const uint64_t created = disk_name_hash(name);
+    result = result == 0 && disk->folds ? disk_spell_name(disk, directory, 0, name) : result;
+    disk->alters = disk_name_hash(name) != created;
+    (void)unlinkat(directory, name, 0);
+    return result;
+}
+
+int msy_disk_prepare(struct msy_disk *disk)
+{
+    int fd = -1;
+    /* Replaced files leave the directories that protected them. */
+    int result = disk_result(mkdirat(disk->root, MSY_FOLDER_META, 0700));
+    result =
+        result == 0 || result == EEXIST ? msy_disk_make_directory(disk, MSY_FOLDER_OLD) : result;
+    result = result == 0 ? disk_parent(disk, MSY_FOLDER_NEW "/", true, &fd) : result;
+    result = result == 0 ? disk_probe(disk, fd) : result;
+    disk_close(disk, fd);
+    return result;
+}
+
+/* ---- Writing ---- */
+
+int msy_disk_write_all(int fd, meshsync_bytes bytes)
+{
+    for (size_t done = 0; done < bytes.len;) {
+        const ssize_t written = write(fd, bytes.data + done, bytes.len - done);
+        if (written <= 0) {
+            return disk_errno();
+        }
+        done += (size_t)written;
+    }
+    return 0;
+}
+
+int msy_disk_write(struct msy_disk *disk, const char *path, const char *text)
+{
+    int fd = -1;
+    int result = msy_disk_open(disk, path, O_WRONLY | O_CREAT | O_TRUNC, &fd);
+    result = result == 0 ? msy_disk_write_all(fd, msy_key_name(text)) : result;
+    result = result == 0 ? disk_result(fsync(fd)) : result;
+    disk_close(disk, fd);
+    return result == 0 ? msy_disk_sync_parents(disk, path) : result;
+}
+
+int msy_disk_make_link(struct msy_disk *disk, const char *path, const char *target)
+{
+    int parent = -1;
+    int result = disk_parent(disk, path, false, &parent);
+    result = result == 0 ? disk_result(symlinkat(target, parent, msy_file_name(path))) : result;
+    disk_close(disk, parent);
+    return result;
+}
+
+int msy_disk_make_directory(struct msy_disk *disk, const char *path)
+{
+    int fd = -1;
+    const int result = disk_directory(disk, path, strlen(path), true, &fd);
+    disk_close(disk, fd);
+    return result;
+}
+
+/* Renames without RENAME_NOREPLACE. A hard link refuses an existing name just as atomically, but
+ * only a file of .meshsync may be unlinked afterwards: a user could have replaced any other. */
+static int disk_rename_plain(int source, const char *from, int target, const char *to)
+{
+    struct msy_disk_stamp stamp;
+    const char *name = msy_file_name(from);
+    if (!msy_file_path_is_safe(from) && linkat(source, name, target, to, 0) == 0) {
+        return disk_result(unlinkat(source, name, 0));
+    }
+    const int result = msy_disk_stat_at(target, to, &stamp);
+    return result == ENOENT ? disk_result(renameat(source, name, target, to))
+           : result == 0    ? EEXIST
+                            : result;
+}
+
+static int disk_rename(struct msy_disk *disk, const char *from, const char *to, unsigned flags)
+{
+    int source = -1;
+    int target = -1;
+    int result = disk_parent(disk, from, false, &source);
+    result = result == 0 ? disk_parent(disk, to, flags == RENAME_NOREPLACE, &target) : result;
+    if (result == 0) {
+        result = disk_result(
+            syscall(SYS_renameat2, source, msy_file_name(from), target, msy_file_name(to), flags));
+        if (result == EINVAL || result == ENOSYS || result == ENOTSUP) {
+            result = flags == RENAME_NOREPLACE
+                         ? disk_rename_plain(source, from, target, msy_file_name(to))
+                         : ENOTSUP;
+        }
+    }
+    disk_close(disk, source);
+    disk_close(disk, target);
+    return result;
+}
+
+int msy_disk_rename(struct msy_disk *disk, const char *from, const char *to)
+{
+    return disk_rename(disk, from, to, RENAME_NOREPLACE);
+}
+
+int msy_disk_exchange(struct msy_disk *disk, const char *a, const char *b)
+{
+    return disk_rename(disk, a, b, RENAME_EXCHANGE);
+}
+
+int msy_disk_remove(struct msy_disk *disk, const char *path, bool is_directory)
+{
+    int parent = -1;
+    int result = disk_parent(disk, path, false, &parent);
+    if (result == 0) {
+        result =
+            disk_result(unlinkat(parent, msy_file_name(path), is_directory ? AT_REMOVEDIR : 0));
+    }
+    disk_close(disk, parent);
+    return result;
+}
+
+int msy_disk_clear(struct msy_disk *disk, const char *path)
+{
+    DIR *listing = NULL;
+    const char *name = NULL;
+    int result = msy_disk_list(disk, path, &listing);
+    if (result != 0) {
+        return result == ENOENT ? 0 : result;
+    }
+    while (result == 0 && (name = msy_disk_next(listing, &result)) != NULL) {
+        result = disk_result(unlinkat(dirfd(listing), name, 0));
+        result = result == EISDIR || result == ENOENT ? 0 : result;
+    }
+    (void)closedir(listing);
+    return result;
+}
+
+int msy_disk_sync_parents(struct msy_disk *disk, const char *path)
+{
+    int result = 0;
+    for (size_t at = 0; path[at] != 0 && result == 0; at++) {
+        int parent = -1;
+        if (at > 0 && path[at] != '/') {
+            continue;
+        }
+        result = disk_directory(disk, path, at, false, &parent);
+        if (result == 0) {
+            const int fd = openat(parent, ".", O_RDONLY | O_CLOEXEC);
+            result = fd < 0 ? disk_errno() : disk_result(fsync(fd));
+            disk_close(disk, fd);
+        }
+        disk_close(disk, parent);
+    }
+    /* Some network file systems cannot sync a directory, and have no need to. */
+    return result == EACCES                                 ? msy_disk_sync_all(disk)
+           : result == EINVAL || msy_disk_is_absent(result) ? 0
+                                                            : result;
+}
+
+int msy_disk_sync_file(struct msy_disk *disk, const char *path)
+{
+    int fd = -1;
+    int result = msy_disk_open(disk, path, O_RDONLY, &fd);
+    result = result == 0 ? disk_result(fsync(fd)) : msy_disk_sync_all(disk);
+    disk_close(disk, fd);
+    return result;
+}
+
+int msy_disk_sync_all(struct msy_disk *disk)
+{
+    return disk_result(syncfs(disk->root));
+}
+
+uint64_t msy_disk_free_bytes(struct msy_disk *disk)
+{
+    struct statvfs found;
+    return fstatvfs(disk->root, &found) == 0 ? found.f_bavail * found.f_frsize : UINT64_MAX;
+}

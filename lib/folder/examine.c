@@ -1,0 +1,563 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Compares each key with its files, chooses their names, and pairs the halves of renames. */
+#include "folder/examine.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "folder/observe.h"
+#include "folder/stage.h"
+
+enum {
+    EXAMINE_NAMES = 2 * MSY_FOLDER_VERSIONS_MAX, /* Names to try for one version. */
+    EXAMINE_RACY_MS = 25
+};
+
+struct examine {
+    struct msy_folder_batch *batch;
+    struct msy_folder *folder;
+    struct msy_folder_entry *entry;
+    struct msy_folder_record *record;
+    struct msy_folder_facts *facts;
+    uint32_t flags;
+    bool was_held;
+    bool is_postponed;
+    int32_t owner; /* The version that gets the key's own path, or -1. */
+};
+
+static void examine_problem(struct examine *at, const char *detail, bool is_retried)
+{
+    at->record->note = MESHSYNC_FOLDER_PROBLEM;
+    at->record->detail = detail;
+    at->record->is_retried = is_retried;
+}
+
+/* ---- The files of the key ---- */
+
+static int32_t examine_directory_version(const struct examine *at)
+{
+    for (int32_t i = 0; i < at->facts->versions_count; i++) {
+        if (at->facts->versions[i].content.kind == MSY_CONTENT_DIRECTORY) {
+            return i;
+        }
+    }
+    return -1;
+}
+
+static void examine_add_file(struct examine *at, const struct msy_observation *seen,
+                             bool is_present)
+{
+    const int32_t index = at->facts->files_count++;
+    struct msy_folder_file *file = &at->facts->files[index];
+    *file = (struct msy_folder_file){.local = seen->found.local,
+                                     .now = seen->found.content,
+                                     .mode = seen->found.mode,
+                                     .is_present = is_present};
+    if (seen->known != NULL) {
+        file->has_base = true;
+        file->base = seen->known->content;
+        file->base_mode = seen->known->mode;
+    }
+    file->is_erased = at->folder->is_erasing && is_present &&
+                      msy_folder_version_find(at->facts, &file->now) < 0 &&
+                      !msy_folder_is_in_history(at->folder, at->record->path, &seen->found, 0);
+    at->entry->found[index] = seen->found;
+    at->entry->data[index] = seen->data;
+}
+
+/* Returns false if nothing can be decided about the key now. */
+static bool examine_file(struct examine *at, const char *local)
+{
+    struct msy_folder_copy *known = msy_folder_copy_find(at->record, local);
+    struct msy_observation seen = {.known = known, .flags = at->flags, .found.local = local};
+    /* A version can move to another name only through the content store. */
+    if (known != NULL && msy_folder_is_shared(known) &&
+        msy_folder_version_find(at->facts, &known->content) >= 0 &&
+        !msy_folder_content_info(at->folder, &known->content.root).is_complete) {
+        known->generation = 0;
+    }
+    const enum msy_observed result = msy_folder_observe(at->folder, &seen);
+    if (result == MSY_SEEN_UNSETTLED) {
+        msy_folder_postpone(at->folder, at->record, at->flags, MSY_FOLDER_CLOSED_MS);
+        at->is_postponed = true;
+        return false;
+    }
+    if (result == MSY_SEEN_PROBLEM || at->facts->files_count == MSY_FOLDER_KEY_FILES) {
+        examine_problem(at, seen.problem != NULL ? seen.problem : "the key has too many files",
+                        true);
+        return false;
+    }
+    /* A directory gets a key only while it is empty, but then keeps it. */
+    const bool is_present = result == MSY_SEEN_PRESENT &&
+                            (!seen.has_entries || examine_directory_version(at) >= 0 ||
+                             (known != NULL && known->content.kind == MSY_CONTENT_DIRECTORY));
+    if (is_present || known != NULL) {
+        examine_add_file(at, &seen, is_present);
+    }
+    return true;
+}
+
+static bool examine_files(struct examine *at)
+{
+    struct msy_folder_record *record = at->record;
+    bool is_known = msy_rows_get(&at->folder->rows, MSY_ROW_ALIAS, record->key, NULL) ||
+                    examine_file(at, record->path);
+    for (uint32_t i = 0; i < record->copies_count && is_known; i++) {
+        is_known = strcmp(record->copies[i].local, record->path) == 0 ||
+                   examine_file(at, record->copies[i].local);
+    }
+    return is_known && msy_folder_ok(at->folder);
+}
+
+/* Records the files that need no commit. */
+static void examine_accept(struct examine *at)
+{
+    for (int32_t i = 0; i < at->facts->files_count; i++) {
+        const struct msy_folder_file *file = &at->facts->files[i];
+        const struct msy_folder_copy *known = msy_folder_copy_find(at->record, file->local);
+        if (file->verdict != MSY_FILE_SYNCED && file->verdict != MSY_FILE_FORGET) {
+            continue;
+        }
+        if (known != NULL &&
+            !(file->is_present && msy_folder_content_equal(&file->base, &file->now))) {
+            msy_folder_unshare(at->folder, known, file->local);
+        }
+        if (file->is_present) {
+            msy_folder_copy_set(&at->folder->rows, at->record, &at->entry->found[i]);
+        } else {
+            msy_folder_copy_drop(at->record, file->local);
+        }
+    }
+}
+
+/* ---- Local changes ---- */
+
+static void examine_commit(struct examine *at)
+{
+    const struct msy_folder_facts *facts = at->facts;
+    const bool is_approved = (at->flags & MSY_QUEUED_APPROVED) != 0;
+    int32_t writer = -1;
+    for (int32_t i = 0; i < facts->files_count; i++) {
+        const enum msy_folder_verdict verdict = facts->files[i].verdict;
+        writer = verdict == MSY_FILE_PUT || (verdict == MSY_FILE_DELETE && writer < 0) ? i : writer;
+    }
+    const bool deletes = writer >= 0 && facts->files[writer].verdict == MSY_FILE_DELETE;
+    bool deletes_key = deletes;
+    for (int32_t i = 0; i < facts->versions_count; i++) {
+        deletes_key &= facts->versions[i].is_superseded;
+    }
+    if (deletes && (!at->folder->may_delete || (at->was_held && !is_approved))) {
+        at->record->note = MESHSYNC_FOLDER_HELD;
+        at->record->subject = facts->files[writer].base.root;
+        return;
+    }
+    at->record->choice = MSY_CHOICE_RULES;
+    for (int32_t i = 0; i < facts->files_count; i++) {
+        const struct msy_folder_file *file = &facts->files[i];
+        const struct msy_folder_copy *known = msy_folder_copy_find(at->record, file->local);
+        struct msy_folder_action action = {.type = MSY_DO_DELETE,
+                                           .path = at->record->path,
+                                           .copy.local = file->local,
+                                           .has_previous = known != NULL,
+                                           .is_guarded = deletes_key && !is_approved};
+        if (file->verdict == MSY_FILE_PUT) {
+            action.type = MSY_DO_PUT;
+            action.copy = at->entry->found[i];
+            action.data = at->entry->data[i];
+        } else if (file->verdict == MSY_FILE_DEFER) {
+            msy_folder_postpone(at->folder, at->record, at->flags, 0);
+        }
+        if (file->verdict == MSY_FILE_PUT || file->verdict == MSY_FILE_DELETE) {
+            action.previous = known != NULL ? *known : action.previous;
+            action.context =
+                i == writer ? msy_folder_context(at->folder, at->entry) : action.context;
+            (void)msy_batch_add(at->batch, &action);
+        }
+    }
+}
+
+static void examine_local_change(struct examine *at)
+{
+    if (!msy_file_path_is_valid(msy_key_name(at->record->path))) {
+        examine_problem(at, "the path is too long: shorten it", false);
+    } else if (at->folder->may_write) {
+        if (!at->folder->lacks_ignore || at->facts->versions_count > 0) {
+            examine_commit(at);
+        }
+    } else if (at->facts->versions_count > 0 ||
+               at->facts->files[0].now.kind != MSY_CONTENT_DIRECTORY) {
+        examine_problem(at, "changed in a receive-only folder: move or delete the file", false);
+    }
+}
+
+/* ---- Names ---- */
+
+static const char *examine_candidate(struct examine *at, int32_t index, int attempt)
+{
+    const struct msy_folder_version *version = &at->facts->versions[index];
+    char device[MESHSYNC_NAME_BYTES_MAX + 1] = "";
+    char number[16] = "";
+    char label[128];
+    if (index == at->owner) {
+        (void)snprintf(label, sizeof label, "name clash %d", attempt);
+        return attempt == 0 ? at->record->path
+                            : msy_folder_labelled(at->folder, at->record->path, label);
+    }
+    const struct msy_view *view = msy_folder_view(at->folder);
+    if (view != NULL) {
+        (void)msy_rows_check(&at->folder->rows,
+                             msy_device_name(view->txn, view->space, version->device, device),
+                             NULL);
+    }
+    if (device[0] == 0) {
+        msy_hex_encode(device, version->device, 4);
+    }
+    for (char *bad = device; (bad = strpbrk(bad, "/\\:*?\"<>|")) != NULL;) {
+        *bad = '_';
+    }
+    if (attempt > 0) {
+        (void)snprintf(number, sizeof number, " %d", attempt + 1);
+    }
+    (void)snprintf(label, sizeof label, "conflict %s %s%s",
+                   msy_folder_time_text(at->folder, version->hlc >> 16), device, number);
+    return msy_folder_labelled(at->folder, at->record->path, label);
+}
+
+/* Takes over a file that already holds the version, as in a copy of a synced directory. Otherwise a
+ * conflict copy would become a key. */
+static bool examine_adopt(struct examine *at, int32_t index, const char *local)
+{
+    struct msy_observation seen = {.flags = MSY_QUEUED_CLOSED, .found.local = local};
+    if (at->facts->files_count == MSY_FOLDER_KEY_FILES ||
+        msy_folder_observe(at->folder, &seen) != MSY_SEEN_PRESENT ||
+        !msy_folder_content_equal(&seen.found.content, &at->facts->versions[index].content)) {
+        return false;
+    }
+    seen.found.is_conflict = index != at->owner;
+    examine_add_file(at, &seen, true);
+    msy_folder_copy_set(&at->folder->rows, at->record, &seen.found);
+    return true;
+}
+
+static bool examine_is_free(struct examine *at, int32_t index, const char *local)
+{
+    struct msy_folder *folder = at->folder;
+    struct msy_folder_record other;
+    struct msy_disk_stamp stamp;
+    for (int32_t i = index + 1; i < at->facts->versions_count; i++) {
+        const char *taken = at->facts->versions[i].local;
+        if (taken != NULL && strcmp(taken, local) == 0) {
+            return false;
+        }
+    }
+    if (strcmp(local, at->record->path) == 0) {
+        return !msy_rows_get(&folder->rows, MSY_ROW_ALIAS, at->record->key, NULL);
+    }
+    if (msy_folder_copy_find(at->record, local) != NULL) {
+        return true;
+    }
+    if ((msy_folder_record_at(&folder->rows, local, &other) != NULL &&
+         !msy_bytes_equal(other.key, at->record->key)) ||
+        msy_folder_is_live(folder, local, NULL)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < at->batch->count; i++) {
+        if (strcmp(at->batch->actions[i].copy.local, local) == 0) {
+            return false;
+        }
+    }
+    return msy_disk_stat(&folder->disk, local, &stamp) != 0 || examine_adopt(at, index, local);
+}
+
+/* Returns the path for a version, or NULL after noting a problem. */
+static const char *examine_name(struct examine *at, int32_t index)
+{
+    int result = 0;
+    for (int attempt = 0; attempt < EXAMINE_NAMES && result == 0; attempt++) {
+        const char *local =
+            msy_folder_spell(at->folder, examine_candidate(at, index, attempt), &result);
+        if (result == 0 && !msy_file_path_is_safe(local)) {
+            result = EACCES;
+        } else if (result == 0 && examine_is_free(at, index, local)) {
+            return local;
+        }
+    }
+    examine_problem(
+        at, msy_folder_errno_text(at->folder, "name the file", result != 0 ? result : EEXIST),
+        true);
+    return NULL;
+}
+
+/* ---- Changes from peers ---- */
+
+static void examine_read_target(struct examine *at, struct msy_folder_version *version)
+{
+    const struct msy_content_root *root = &version->content.root;
+    char *target = msy_rows_take(&at->folder->rows, root->size + 1);
+    struct msy_cstore_reader *reader = NULL;
+    size_t got = 0;
+    meshsync_status status = target != NULL
+                                 ? msy_cstore_reader_new(at->folder->contents, root, &reader)
+                                 : MESHSYNC_E_NO_MEMORY;
+    if (status == MESHSYNC_OK) {
+        target[root->size] = 0;
+        status = msy_cstore_read(reader, 0, target, root->size, &got);
+        msy_cstore_reader_free(reader);
+    }
+    version->is_available =
+        status != MESHSYNC_E_NOT_FOUND && msy_rows_check(&at->folder->rows, status, NULL);
+    version->data = version->is_available ? target : NULL;
+}
+
+/* Returns why a link must not be created, or NULL. */
+static const char *examine_link(struct examine *at, struct msy_folder_version *version)
+{
+    const uint64_t size = version->content.root.size;
+    if (version->data == NULL && version->is_available && size < MESHSYNC_FILE_PATH_BYTES_MAX) {
+        examine_read_target(at, version);
+    }
+    if (size == 0 || size >= MESHSYNC_FILE_PATH_BYTES_MAX ||
+        (version->data != NULL && strlen(version->data) != size)) {
+        return "the target of the link is not a path";
+    }
+    for (int32_t i = 0; i < at->facts->files_count; i++) {
+        const struct msy_folder_file *file = &at->facts->files[i];
+        if (file->is_present && msy_folder_content_equal(&file->now, &version->content)) {
+            return NULL; /* The user has made it here. */
+        }
+    }
+    return version->data == NULL || at->folder->all_links ||
+                   msy_file_link_is_inside(at->record->path, version->data)
+               ? NULL
+               : "the link may lead out of the folder: allow all links to create it";
+}
+
+static void examine_place_versions(struct examine *at)
+{
+    struct msy_folder_facts *facts = at->facts;
+    /* A directory keeps its name, and a file with the same name becomes a conflict copy. */
+    at->owner = examine_directory_version(at);
+    if (at->owner < 0 && facts->versions_count > 0 &&
+        !msy_folder_has_children(at->folder, at->record->path)) {
+        at->owner = 0;
+    }
+    for (int32_t i = facts->versions_count - 1; i >= 0; i--) {
+        struct msy_folder_version *version = &facts->versions[i];
+        version->is_available =
+            version->data != NULL || msy_folder_fetch(at->folder, &version->content.root);
+        const char *problem =
+            version->content.kind == MSY_CONTENT_SYMLINK ? examine_link(at, version) : NULL;
+        if (problem != NULL) {
+            examine_problem(at, problem, false);
+        } else {
+            version->local = examine_name(at, i);
+        }
+    }
+}
+
+static void examine_change_mode(struct examine *at, struct msy_folder_copy *found, uint32_t mode)
+{
+    struct msy_disk_stamp stamp;
+    int fd = -1;
+    if (msy_disk_open(&at->folder->disk, found->local, O_RDONLY, &fd) != 0) {
+        return; /* The file has just changed, so it will be examined again. */
+    }
+    (void)fchmod(fd, msy_folder_local_mode(at->folder, mode, found)); /* As when staging. */
+    if (fsync(fd) == 0 && msy_disk_stat_at(fd, "", &stamp) == 0 &&
+        msy_disk_same(&stamp, &found->stamp)) {
+        found->stamp = stamp;
+        found->mode = mode;
+        msy_folder_copy_set(&at->folder->rows, at->record, found);
+    }
+    (void)close(fd);
+}
+
+static void examine_update(struct examine *at, const struct msy_folder_update *update, bool depends)
+{
+    const struct msy_folder_version *version =
+        update->version >= 0 ? &at->facts->versions[update->version] : NULL;
+    struct msy_folder_action action = {.type = version != NULL ? MSY_DO_INSTALL : MSY_DO_REMOVE,
+                                       .path = at->record->path,
+                                       .flags = at->flags,
+                                       .has_previous = update->file >= 0,
+                                       .is_release = !at->facts->is_wanted && update->keeps_content,
+                                       .keeps_content = update->keeps_content,
+                                       .depends = depends,
+                                       .is_late = at->facts->versions_count == 0};
+    if (action.has_previous) {
+        action.previous = at->entry->found[update->file];
+        action.copy.local = action.previous.local;
+        const int32_t held = msy_folder_version_find(at->facts, &action.previous.content);
+        action.keeps_content &= held >= 0 && at->facts->versions[held].data == NULL;
+        if (version != NULL && held == update->version) {
+            examine_change_mode(at, &at->entry->found[update->file], version->mode);
+            return;
+        }
+    }
+    if (version != NULL) {
+        action.copy = (struct msy_folder_copy){.local = version->local,
+                                               .content = version->content,
+                                               .stamp.mtime_ns = version->mtime_ns,
+                                               .mode = version->mode,
+                                               .is_conflict = update->version != at->owner};
+    }
+    struct msy_folder_action *added = msy_batch_add(at->batch, &action);
+    if (added != NULL && version != NULL && version->data != NULL) {
+        msy_batch_stage_one(at->batch, added, version->data);
+    }
+}
+
+static void examine_updates(struct examine *at)
+{
+    struct msy_folder_facts *facts = at->facts;
+    struct msy_folder_record *record = at->record;
+    facts->is_wanted = msy_folder_is_wanted(at->folder, at->entry);
+    if (facts->is_wanted) {
+        examine_place_versions(at);
+    } else {
+        record->note = MESHSYNC_FOLDER_ABSENT;
+    }
+    const int32_t missing = msy_folder_decide_updates(facts);
+    const bool is_grouped = facts->updates_count > 0 && facts->is_wanted &&
+                            msy_rows_get(&at->folder->rows, MSY_ROW_GROUPED, record->key, NULL);
+    if (missing >= 0 || is_grouped) {
+        record->note = MESHSYNC_FOLDER_PENDING;
+        record->is_retried = missing >= 0;
+        record->subject = missing >= 0 ? facts->versions[missing].content.root : record->subject;
+    }
+    /* While a save might not change the mtime, it could not be told from the synced file. */
+    for (int32_t i = 0; i < facts->updates_count && !is_grouped; i++) {
+        const int32_t file = facts->updates[i].file;
+        if (file >= 0 && at->entry->found[file].generation == 0 && !facts->files[file].is_erased) {
+            msy_folder_postpone(at->folder, record, at->flags, EXAMINE_RACY_MS);
+            return;
+        }
+    }
+    const uint32_t first = at->batch->count;
+    for (int32_t i = 0; i < facts->updates_count && !is_grouped && msy_folder_ok(at->folder); i++) {
+        examine_update(at, &facts->updates[i], at->batch->count > first);
+    }
+}
+
+/* ---- One key, and a batch of them ---- */
+
+static bool examine_is_ignored(struct examine *at)
+{
+    struct msy_disk_stamp stamp;
+    return at->folder->ignore.len > 0 &&
+           msy_folder_is_ignored(at->folder, at->record->path,
+                                 msy_disk_stat(&at->folder->disk, at->record->path, &stamp) == 0
+                                     ? S_ISDIR(stamp.mode)
+                                     : examine_directory_version(at) >= 0);
+}
+
+static void examine_compare(struct examine *at)
+{
+    struct msy_folder_record *record = at->record;
+    if (examine_is_ignored(at)) {
+        record->note = 0;
+        record->choice = record->copies_count > 0 ? MSY_CHOICE_IGNORED : record->choice;
+        return;
+    }
+    at->facts->ignores_deletions = !at->folder->may_write || record->choice == MSY_CHOICE_IGNORED ||
+                                   record->choice == MSY_CHOICE_RELEASE;
+    if (!examine_files(at)) {
+        return;
+    }
+    if (record->choice == MSY_CHOICE_IGNORED || at->facts->versions_count == 0) {
+        record->choice = MSY_CHOICE_RULES;
+    }
+    const bool has_change = msy_folder_decide_local(at->facts);
+    examine_accept(at);
+    if (has_change) {
+        examine_local_change(at);
+    } else {
+        examine_updates(at);
+    }
+}
+
+static void examine_key(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
+                        const struct msy_row *row, uint32_t flags)
+{
+    struct msy_folder *folder = batch->folder;
+    struct msy_folder_record *record = &entry->record;
+    struct examine at = {batch, folder, entry, record, &entry->facts, flags, false, false, -1};
+    at.flags |= msy_folder_queued(folder, row->key, row->value, record);
+    at.was_held = record->note == MESHSYNC_FOLDER_HELD;
+    msy_rows_delete(&folder->rows, row->kind, row->key);
+    msy_folder_read_versions(folder, entry);
+    record->note = 0;
+    record->detail = "";
+    record->is_retried = false;
+    record->subject = entry->facts.versions_count > 0 ? entry->facts.versions[0].content.root
+                                                      : (struct msy_content_root){.size = 0};
+    if (entry->problem != NULL) {
+        examine_problem(&at, entry->problem, false);
+    }
+    if (msy_folder_ok(folder) && !entry->is_incomplete && msy_folder_record_has_path(record)) {
+        examine_compare(&at);
+    }
+    if (!at.is_postponed) {
+        msy_folder_record_put(&folder->rows, record, &folder->progress.totals);
+    }
+}
+
+/* Looks for a queued removal of the content that the last action adds, and takes it into the batch.
+ * A deletion then bypasses the guard, and an install moves the file. `hint` keeps its position. */
+static void examine_pair(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
+                         struct msy_row *hint)
+{
+    struct msy_rows *rows = &batch->folder->rows;
+    const uint32_t index = batch->count - 1;
+    const bool is_put = batch->actions[index].type == MSY_DO_PUT;
+    struct msy_row removal = {.kind = MSY_ROW_REMOVED};
+    uint8_t prefix[MSY_FOLDER_HINT_BYTES];
+    hint->prefix = msy_folder_hint(&batch->actions[index].copy.content, prefix);
+    hint->key.data = memcmp(hint->bytes, prefix, sizeof prefix) == 0 ? hint->bytes : NULL;
+    while (removal.value.data == NULL && msy_rows_next(rows, hint)) {
+        msy_rows_delete(rows, hint->kind, hint->key);
+        removal.key = msy_bytes(hint->bytes + sizeof prefix, hint->key.len - sizeof prefix);
+        (void)msy_rows_get(rows, removal.kind, removal.key, &removal.value);
+    }
+    hint->prefix = msy_bytes(NULL, 0);
+    if (removal.value.data != NULL) {
+        examine_key(batch, entry, &removal, is_put ? MSY_QUEUED_APPROVED : 0);
+    }
+    struct msy_folder_action *action = &batch->actions[index];
+    const struct msy_folder_action *source = &batch->actions[batch->count - 1];
+    if (!is_put && source->type == MSY_DO_REMOVE && source->is_late &&
+        source->previous.mode == action->copy.mode &&
+        msy_folder_content_equal(&source->previous.content, &action->copy.content)) {
+        action->from = source->previous.local;
+        action->copy.stamp = source->previous.stamp;
+    }
+}
+
+bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *entry)
+{
+    struct msy_folder *folder = batch->folder;
+    const bool has_hints = msy_rows_any(&folder->rows, MSY_ROW_HINT);
+    struct msy_row hint = {.kind = MSY_ROW_HINT};
+    uint32_t count = 0;
+    for (enum msy_row_kind queue = MSY_ROW_FIRST; queue <= MSY_ROW_REMOVED; queue++) {
+        struct msy_row row = {.kind = queue};
+        while (count < MSY_FOLDER_BATCH_FILES_MAX && !msy_batch_is_full(batch) &&
+               msy_folder_next(folder, &row)) {
+            const uint32_t before = batch->count;
+            examine_key(batch, entry, &row, 0);
+            count++;
+            const struct msy_folder_action *last =
+                batch->count > before ? &batch->actions[batch->count - 1] : NULL;
+            if (has_hints && last != NULL && !last->has_previous && !last->is_staged) {
+                examine_pair(batch, entry, &hint);
+            }
+            /* New patterns apply to the other keys. */
+            if (msy_bytes_equal(row.key, msy_key_name(MSY_FOLDER_IGNORE_FILE))) {
+                return true;
+            }
+        }
+    }
+    return count > 0;
+}

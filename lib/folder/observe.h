@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds out what a path holds now, and hashes the file if its record does not tell. */
+#ifndef MSY_FOLDER_OBSERVE_H
+#define MSY_FOLDER_OBSERVE_H
+
+#include "folder/common.h"
+
+enum msy_observed { MSY_SEEN_ABSENT, MSY_SEEN_PRESENT, MSY_SEEN_UNSETTLED, MSY_SEEN_PROBLEM };
+
+struct msy_observation {
+    const struct msy_folder_copy *known; /* In: the file as last synced, or NULL. */
+    uint32_t flags;                      /* In: enum msy_queued_flag. */
+    struct msy_folder_copy found;        /* In: `local`. Out: the rest, if the file is present. */
+    const char *data;                    /* The bytes of an inline content that was read. */
+    const char *problem;
+    bool has_entries; /* True for a directory that is not empty. */
+};
+enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_observation *seen);
+/* Reads the file that seen->found describes, whether or not it has settled. */
+enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observation *seen);
+
+#endif

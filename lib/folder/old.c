@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps replaced files for a while, and rescues the writes that reach them too late. */
+#include "folder/old.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/date.h"
+#include "folder/versions.h"
+
+enum {
+    MSY_FOLDER_OLD_DAYS_MAX = 7, /* Long enough to notice a mistake after a weekend. */
+    OLD_FREE_SPACE_DIVISOR = 10,
+    OLD_RESCUE_NAMES = 1000
+};
+
+static void old_code(struct msy_row_codec *codec, struct msy_folder_old *old)
+{
+    old->path = msy_row_text(codec, old->path);
+    msy_folder_copy_code(codec, &old->copy, old->path);
+}
+
+void msy_folder_old_decode(struct msy_rows *rows, meshsync_bytes key, meshsync_bytes value,
+                           struct msy_folder_old *old)
+{
+    struct msy_row_codec codec = msy_row_decoder(rows, value);
+    *old = (struct msy_folder_old){.slot = key.len == 8 ? msy_get_be64(key.data) : 0, .path = ""};
+    old_code(&codec, old);
+}
+
+void msy_folder_old_add(struct msy_folder *folder, struct msy_folder_old *old)
+{
+    uint8_t key[8];
+    struct msy_row_codec codec = msy_row_encoder(&folder->rows);
+    old_code(&codec, old);
+    msy_put_be64(key, old->slot);
+    msy_rows_put(&folder->rows, MSY_ROW_OLD, msy_bytes(key, sizeof key),
+                 msy_buf_bytes(&folder->rows.value));
+    folder->progress.totals.old_bytes += old->copy.stamp.size;
+    (void)msy_folder_share(folder, &old->copy, msy_folder_slot(folder, MSY_FOLDER_OLD, old->slot));
+}
+
+static bool old_is_expired(uint64_t slot)
+{
+    return (slot >> MSY_FOLDER_SLOT_SHIFT) + (uint64_t)MSY_FOLDER_OLD_DAYS_MAX * MSY_DAY_MS <
+           msy_clock_unix_ms();
+}
+
+static int old_rescue(struct msy_folder *folder, const struct msy_folder_old *old, const char *file)
+{
+    const char *time = msy_folder_time_text(folder, old->slot >> MSY_FOLDER_SLOT_SHIFT);
+    const char *path = old->path;
+    int result = EEXIST;
+    for (int i = 1; i <= OLD_RESCUE_NAMES && result != 0 && msy_folder_ok(folder); i++) {
+        char label[64];
+        (void)snprintf(label, sizeof label, "recovered %s %d", time, i);
+        path = result == EEXIST ? path : msy_file_name(path); /* Its directory is unusable. */
+        result = msy_disk_rename(&folder->disk, file, msy_folder_labelled(folder, path, label));
+    }
+    if (result == 0) {
+        msy_folder_notify(folder,
+                          "a program wrote to a file that a peer had replaced; that version "
+                          "now has \"recovered\" in its name");
+        folder->scan_ms = 0;
+    }
+    return result;
+}
+
+/* Copies a file into the content store if another key needs it and this node has no other copy.
+ * Returns false if the file must stay. */
+static bool old_hand_over(struct msy_folder *folder, const struct msy_folder_old *old,
+                          const char *file)
+{
+    struct msy_cstore_source source = {.fd = -1};
+    struct msy_cstore_added added;
+    if (!msy_folder_is_shared(&old->copy)) {
+        return true;
+    }
+    msy_folder_unshare(folder, &old->copy, file);
+    const struct msy_cstore_info info = msy_folder_content_info(folder, &old->copy.content.root);
+    if (info.is_complete || !info.is_live || (info.flags & MSY_CSTORE_KEEP) == 0 ||
+        msy_disk_open(&folder->disk, file, O_RDONLY, &source.fd) != 0) {
+        return msy_folder_ok(folder);
+    }
+    source.progress = msy_folder_long_call(folder, info.root.size);
+    const bool is_copied =
+        msy_cstore_add_file(folder->contents, &source, &added, NULL) == MESHSYNC_OK &&
+        msy_cstore_sync(folder->contents, NULL) == MESHSYNC_OK;
+    (void)close(source.fd);
+    if (!is_copied) {
+        (void)msy_folder_share(folder, &old->copy, file);
+    }
+    return is_copied;
+}
+
+static void old_visit(struct msy_folder *folder, const struct msy_row *row, bool removes)
+{
+    struct msy_folder_old old;
+    struct msy_disk_stamp stamp;
+    msy_folder_old_decode(&folder->rows, row->key, row->value, &old);
+    const char *file = msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot);
+    removes |= folder->is_erasing && !msy_folder_is_in_history(folder, old.path, &old.copy, 0);
+    if (!msy_folder_ok(folder)) {
+        return;
+    }
+    /* The inode is not compared, because some file systems do not keep it when mounted again. */
+    int result = msy_disk_stat(&folder->disk, file, &stamp);
+    stamp.inode = old.copy.stamp.inode;
+    if (result == 0 && !msy_disk_same(&stamp, &old.copy.stamp)) {
+        result = old_rescue(folder, &old, file);
+    } else if (result == 0 && removes && old_hand_over(folder, &old, file)) {
+        result = msy_disk_remove(&folder->disk, file, false);
+    } else if (result == 0) {
+        return;
+    }
+    if (result == ENOENT || msy_rows_check_errno(&folder->rows, result, "clean " MSY_FOLDER_OLD)) {
+        msy_folder_unshare(folder, &old.copy, file);
+        msy_rows_delete(&folder->rows, MSY_ROW_OLD, row->key);
+        folder->progress.totals.old_bytes -= old.copy.stamp.size;
+    }
+}
+
+void msy_folder_old_expire(struct msy_folder *folder)
+{
+    struct msy_row row = {.kind = MSY_ROW_OLD};
+    while (msy_folder_next(folder, &row) &&
+           (old_is_expired(msy_get_be64(row.bytes)) ||
+            folder->progress.totals.old_bytes >
+                msy_disk_free_bytes(&folder->disk) / OLD_FREE_SPACE_DIVISOR)) {
+        old_visit(folder, &row, true);
+    }
+}
+
+/* A directory that was copied, or added again, has files that no row describes. */
+static void old_remove_unknown(struct msy_folder *folder)
+{
+    DIR *listing = NULL;
+    const char *name = NULL;
+    int result = msy_disk_list(&folder->disk, MSY_FOLDER_OLD, &listing);
+    while (result == 0 && msy_folder_yield(folder) &&
+           (name = msy_disk_next(listing, &result)) != NULL) {
+        uint8_t key[8];
+        if (meshsync_hex_parse(name, key, sizeof key, NULL) == MESHSYNC_OK &&
+            (folder->is_erasing || old_is_expired(msy_get_be64(key))) &&
+            !msy_rows_get(&folder->rows, MSY_ROW_OLD, msy_bytes(key, sizeof key), NULL) &&
+            msy_folder_ok(folder)) {
+            result = msy_disk_remove(&folder->disk,
+                                     msy_rows_join(&folder->rows, MSY_FOLDER_OLD, name), false);
+        }
+    }
+    if (listing != NULL) {
+        (void)closedir(listing);
+    }
+    (void)msy_rows_check_errno(&folder->rows, result == ENOENT ? 0 : result,
+                               "clean " MSY_FOLDER_OLD);
+}
+
+void msy_folder_old_review(struct msy_folder *folder)
+{
+    for (struct msy_row row = {.kind = MSY_ROW_OLD}; msy_folder_next(folder, &row);) {
+        old_visit(folder, &row, false);
+    }
+    old_remove_unknown(folder);
+}
+
+void msy_folder_old_discard(struct msy_folder *folder)
+{
+    for (struct msy_row row = {.kind = MSY_ROW_OLD}; msy_folder_next(folder, &row);) {
+        old_visit(folder, &row, true);
+    }
+}

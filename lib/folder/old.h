@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The files in .meshsync/old, which peers have replaced or deleted. */
+#ifndef MSY_FOLDER_OLD_H
+#define MSY_FOLDER_OLD_H
+
+#include "folder/common.h"
+
+struct msy_folder_old {
+    uint64_t slot;
+    const char *path;
+    struct msy_folder_copy copy; /* As it was in the folder. */
+};
+void msy_folder_old_decode(struct msy_rows *rows, meshsync_bytes key, meshsync_bytes value,
+                           struct msy_folder_old *old);
+/* Records a file that has been moved to its slot. */
+void msy_folder_old_add(struct msy_folder *folder, struct msy_folder_old *old);
+/* Removes the oldest files while they are too old or too many. */
+void msy_folder_old_expire(struct msy_folder *folder);
+/* Looks at every file. One that a program has written to since it was synced returns to the folder
+ * under a new name. During an erasure, those that have left the history are removed. */
+void msy_folder_old_review(struct msy_folder *folder);
+/* Removes all files, because the folder is being removed. */
+void msy_folder_old_discard(struct msy_folder *folder);
+
+#endif

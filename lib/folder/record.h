@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The last synced state of a key, and the indexes and totals that are derived from it. */
+#ifndef MSY_FOLDER_RECORD_H
+#define MSY_FOLDER_RECORD_H
+
+#include "folder/decide.h"
+#include "folder/disk.h"
+#include "folder/rows.h"
+
+/* A file as it was when it last held a version of the key. */
+struct msy_folder_copy {
+    const char *local;
+    struct msy_folder_content content;
+    struct msy_disk_stamp stamp;
+    uint32_t mode;       /* As in the reference. The file system may not support it. */
+    uint32_t generation; /* The stamp is trusted only if this is the folder's generation. */
+    bool is_conflict;
+};
+
+enum msy_folder_choice {
+    MSY_CHOICE_RULES = 0,
+    MSY_CHOICE_GET = 1,
+    MSY_CHOICE_RELEASE = 2,
+    MSY_CHOICE_IGNORED = 3 /* Was ignored when last examined, so a missing file deletes nothing. */
+};
+
+struct msy_folder_record {
+    meshsync_bytes key;
+    const char *path; /* Only for display, unless it is safe and `key` is its key. */
+    struct msy_folder_copy *copies;
+    uint32_t copies_count;
+    enum msy_folder_choice choice;
+    uint32_t note;                   /* 0, or MESHSYNC_FOLDER_PROBLEM, HELD, PENDING or ABSENT. */
+    const char *detail;              /* The reason for a problem. */
+    struct msy_content_root subject; /* The content that the note is about. */
+    bool is_retried;                 /* The note may end without a change to the file or key. */
+    meshsync_bytes stored;           /* The row as it was read, or empty. */
+};
+
+struct msy_folder_totals {
+    uint64_t records, copies, files, bytes, conflicts, renamed;
+    uint64_t problems, held, pending, pending_bytes, absent, old_bytes;
+};
+
+void msy_folder_copy_code(struct msy_row_codec *codec, struct msy_folder_copy *copy,
+                          const char *path);
+/* A key without a row gets an empty record. `key` is borrowed. */
+void msy_folder_record_get(struct msy_rows *rows, meshsync_bytes key,
+                           struct msy_folder_record *record);
+/* Gets the record to which a local path belongs, and returns its copy there, if any. */
+struct msy_folder_copy *msy_folder_record_at(struct msy_rows *rows, const char *local,
+                                             struct msy_folder_record *record);
+/* Stores a record, whose row must not have changed since it was read. */
+void msy_folder_record_put(struct msy_rows *rows, struct msy_folder_record *record,
+                           struct msy_folder_totals *totals);
+bool msy_folder_record_has_path(const struct msy_folder_record *record);
+struct msy_folder_copy *msy_folder_copy_find(const struct msy_folder_record *record,
+                                             const char *local);
+void msy_folder_copy_set(struct msy_rows *rows, struct msy_folder_record *record,
+                         const struct msy_folder_copy *copy);
+void msy_folder_copy_drop(struct msy_folder_record *record, const char *local);
+/* Returns MESHSYNC_FOLDER_CONFLICT or MESHSYNC_FOLDER_RENAMED, or 0 for an ordinary file. */
+uint32_t msy_folder_copy_kind(const struct msy_folder_record *record,
+                              const struct msy_folder_copy *copy);
+
+#endif

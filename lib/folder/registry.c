@@ -1,0 +1,361 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The list of a node's folders, which is stored in the directory "folders" of the node. */
+#include "folder/registry.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "folder/install.h"
+#include "folder/old.h"
+#include "folder/step.h"
+
+#define REGISTRY_DIRECTORY "folders"
+#define REGISTRY_GITIGNORE MSY_FOLDER_META "/.gitignore"
+#define REGISTRY_MAP_BYTES (UINT64_C(64) << 30) /* Enough for a hundred million files. */
+
+enum { REGISTRY_READERS = 126, REGISTRY_DIRECT_COMMITS = 16 };
+
+bool msy_folders_exist(meshsync_node *node)
+{
+    const int fd = open(node->options.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    const bool exists = fd >= 0 && faccessat(fd, REGISTRY_DIRECTORY, F_OK, 0) == 0;
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return exists;
+}
+
+/* Returns the node's directory, whose path in the options may be relative. */
+static const char *registry_home(struct msy_rows *rows, const meshsync_node *node)
+{
+    const char *contents = msy_files_directory(node);
+    return msy_rows_text(rows, msy_bytes(contents, (size_t)(msy_file_name(contents) - contents)));
+}
+
+/* Ends a use of rows, and returns its result. */
+static meshsync_status registry_result(struct msy_rows *rows, meshsync_error *error)
+{
+    (void)msy_rows_commit(rows);
+    *error = rows->error;
+    msy_error_clear(&rows->error);
+    return error->status;
+}
+
+/* Returns a folder that is not listed yet, or NULL. */
+static struct msy_folder_slot *registry_new(struct msy_folders *folders, uint32_t number,
+                                            meshsync_error *error)
+{
+    struct msy_alloc *alloc = &folders->node->alloc;
+    if (folders->count == MSY_FOLDERS_MAX) {
+        (void)msy_fail(error, MESHSYNC_E_LIMIT, "a node can have at most %d folders",
+                       MSY_FOLDERS_MAX);
+        return NULL;
+    }
+    struct msy_folder_slot *slot = msy_new(alloc, sizeof *slot);
+    struct msy_folder *folder =
+        slot != NULL ? msy_folder_new(alloc, folders->store, &folders->is_stopping) : NULL;
+    if (folder == NULL) {
+        msy_free(alloc, slot, sizeof *slot);
+        (void)msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        return NULL;
+    }
+    folder->rows.number = number;
+    slot->folder = folder;
+    return slot;
+}
+
+static void registry_free(struct msy_folders *folders, struct msy_folder_slot *slot)
+{
+    msy_folder_free(slot->folder);
+    msy_free(&folders->node->alloc, slot, sizeof *slot);
+}
+
+static void registry_insert(struct msy_folders *folders, struct msy_folder_slot *slot)
+{
+    msy_folders_publish(folders, slot);
+    (void)pthread_mutex_lock(&folders->lock);
+    folders->slots[folders->count++] = slot;
+    (void)pthread_mutex_unlock(&folders->lock);
+}
+
+/* ---- Removing ---- */
+
+/* Deletes .meshsync and the rows. `has_space` is false if the space was erased. */
+static void registry_destroy(struct msy_folder *folder, bool has_space)
+{
+    static const char *const paths[] = {MSY_FOLDER_MARKER, REGISTRY_GITIGNORE, MSY_FOLDER_NEW,
+                                        MSY_FOLDER_OLD, MSY_FOLDER_META};
+    const bool is_mounted = msy_folder_attach(folder);
+    msy_error_clear(&folder->rows.error); /* A folder on a broken disk can be removed too. */
+    msy_folder_restart(folder);
+    if (is_mounted && has_space &&
+        msy_rows_check(&folder->rows, msy_files_store(folder->space, true, &folder->contents, NULL),
+                       NULL)) {
+        msy_folder_recover(folder);
+        msy_folder_old_discard(folder);
+    }
+    if (is_mounted && msy_folder_ok(folder)) {
+        (void)msy_disk_clear(&folder->disk, MSY_FOLDER_NEW);
+        (void)msy_disk_clear(&folder->disk, MSY_FOLDER_OLD);
+        for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+            (void)msy_disk_remove(&folder->disk, paths[i], i >= 2);
+        }
+    }
+    folder->progress.store_id = 0; /* If this is interrupted, the remaining records are void. */
+    for (enum msy_row_kind kind = MSY_ROW_JOURNAL; kind < MSY_ROW_KINDS; kind++) {
+        msy_folder_clear(folder, kind);
+    }
+    msy_rows_delete(&folder->rows, MSY_ROW_SETTINGS, msy_key_name(""));
+    folder->progress = folder->saved;
+    msy_folder_close_snapshot(folder);
+    msy_disk_detach(&folder->disk);
+}
+
+meshsync_status msy_folders_remove(struct msy_folders *folders, void *user, meshsync_error *error)
+{
+    const struct msy_folder_request *request = user;
+    const bool has_space = request->collection != NULL;
+    const struct msy_folder_slot *named =
+        has_space ? msy_folders_find(folders, request->space, request->collection, error) : NULL;
+    for (uint32_t i = folders->count; i-- > 0;) {
+        struct msy_folder_slot *slot = folders->slots[i];
+        if (has_space ? slot != named : slot->folder->space != request->space) {
+            continue;
+        }
+        registry_destroy(slot->folder, has_space);
+        if (registry_result(&slot->folder->rows, error) == MESHSYNC_OK || !has_space) {
+            (void)pthread_mutex_lock(&folders->lock);
+            folders->count--;
+            for (uint32_t k = i; k < folders->count; k++) {
+                folders->slots[k] = folders->slots[k + 1];
+            }
+            (void)pthread_mutex_unlock(&folders->lock);
+            registry_free(folders, slot);
+        }
+    }
+    return error->status;
+}
+
+/* ---- Loading ---- */
+
+static meshsync_status registry_load_one(struct msy_folders *folders, uint32_t number,
+                                         meshsync_error *error)
+{
+    struct msy_folder_slot *slot = registry_new(folders, number, error);
+    if (slot == NULL) {
+        return error->status;
+    }
+    struct msy_folder *folder = slot->folder;
+    meshsync_status status = msy_folder_load(folder) ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
+    for (uint32_t i = 0; status == MESHSYNC_OK && folder->space == NULL; i++) {
+        meshsync_space *space = NULL;
+        status = msy_spaces_at(folders->node, i, &space, NULL);
+        if (status == MESHSYNC_OK && memcmp(space->id, folder->space_id, sizeof space->id) == 0) {
+            folder->space = space;
+        }
+    }
+    if (status == MESHSYNC_E_END) {
+        registry_destroy(folder, false);
+    } else {
+        (void)msy_rows_check(&folder->rows, status, NULL);
+    }
+    if (registry_result(&folder->rows, error) == MESHSYNC_OK && folder->space != NULL) {
+        registry_insert(folders, slot);
+    } else {
+        registry_free(folders, slot);
+    }
+    return error->status;
+}
+
+meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsync_error *error)
+{
+    meshsync_node *node = folders->node;
+    struct msy_store_options options = {.alloc = &node->alloc,
+                                        .map_bytes = REGISTRY_MAP_BYTES,
+                                        .readers_max = REGISTRY_READERS,
+                                        .direct_count = REGISTRY_DIRECT_COMMITS};
+    struct msy_rows rows;
+    (void)user;
+    msy_folder_due(&options.map_bytes, node->options.store_map_bytes);
+    options.bytes_max = options.map_bytes;
+    msy_rows_init(&rows, &node->alloc, NULL, MSY_TXN_READ);
+    options.path = msy_rows_join(&rows, registry_home(&rows, node), REGISTRY_DIRECTORY);
+    if (folders->store == NULL && msy_rows_ok(&rows)) {
+        (void)msy_rows_check(&rows, msy_store_open_lmdb(&options, &folders->store, error), error);
+    }
+    rows.store = folders->store;
+    rows.number = folders->last_number;
+    while (msy_rows_next_folder(&rows) && msy_rows_commit(&rows) &&
+           msy_rows_check(&rows, registry_load_one(folders, rows.number, error), error)) {
+        folders->last_number = rows.number;
+    }
+    (void)registry_result(&rows, error);
+    msy_rows_fini(&rows);
+    (void)pthread_mutex_lock(&folders->lock);
+    folders->failure = *error;
+    (void)pthread_mutex_unlock(&folders->lock);
+    return error->status;
+}
+
+/* ---- Adding ---- */
+
+/* Gets the canonical form of a path that need not exist. `*existing` is the length of the part that
+ * does. The result is in the arena. */
+static const char *registry_resolve(struct msy_folder *folder, const char *path, size_t *existing)
+{
+    struct msy_rows *rows = &folder->rows;
+    char *resolved = msy_rows_take(rows, MESHSYNC_FILE_PATH_BYTES_MAX);
+    const char *rest = "";
+    path = msy_rows_join(rows, path[0] == '/' ? "/." : ".", path);
+    while (msy_rows_ok(rows) && realpath(path, resolved) == NULL) {
+        const int result = errno;
+        const char *name = msy_file_name(path);
+        if (result != ENOENT || name == path || strcmp(name, "..") == 0) {
+            (void)msy_rows_check_errno(rows, result, "find the directory");
+        } else if (name[0] != 0 && strcmp(name, ".") != 0) {
+            rest = rest[0] != 0 ? msy_rows_join(rows, name, rest) : name;
+        }
+        path = msy_folder_parent(folder, path);
+    }
+    *existing = msy_rows_ok(rows) ? strlen(resolved) : 0;
+    const char *whole = *existing == 0 ? ""
+                        : rest[0] == 0 ? resolved
+                                       : msy_rows_join(rows, resolved, rest);
+    return whole + (strncmp(whole, "//", 2) == 0);
+}
+
+static bool registry_overlaps(const char *a, const char *b)
+{
+    const size_t len = strlen(a) < strlen(b) ? strlen(a) : strlen(b);
+    return len == 1 || (strncmp(a, b, len) == 0 && (a[len] == 0 || a[len] == '/') &&
+                        (b[len] == 0 || b[len] == '/'));
+}
+
+static void registry_check_overlap(struct msy_folders *folders, struct msy_folder *folder)
+{
+    const char *const own[] = {registry_home(&folder->rows, folders->node),
+                               msy_files_directory(folders->node)};
+    for (uint32_t i = 0; i < folders->count + 2; i++) {
+        size_t existing = 0;
+        const char *other = i < 2 ? registry_resolve(folder, own[i], &existing)
+                                  : folders->slots[i - 2]->folder->directory;
+        if (msy_folder_ok(folder) && registry_overlaps(folder->directory, other)) {
+            (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
+                           "the directory overlaps %s %.140s: choose a directory beside it",
+                           i < 2 ? "the node's data in" : "the synced folder", other);
+        }
+    }
+}
+
+static void registry_set_options(struct msy_folder *folder, const meshsync_folder_options *options)
+{
+    const char *ignore = options->ignore != NULL ? options->ignore : "";
+    msy_buf_reset(&folder->local_ignore);
+    if (msy_rows_check(&folder->rows,
+                       msy_buf_append(&folder->local_ignore, ignore, strlen(ignore) + 1), NULL)) {
+        folder->all_links = options->all_links != 0;
+        folder->all_modes = options->all_modes != 0;
+        folder->receive_only = options->receive_only != 0;
+        folder->no_guard = options->no_guard != 0;
+    }
+}
+
+/* Creates the directory, whose first `existing` bytes exist, and its marker. */
+static int registry_mark(struct msy_folder *folder, size_t existing)
+{
+    struct msy_disk *disk = &folder->disk;
+    const char *rest = folder->directory + existing + (folder->directory[existing] == '/');
+    char marker[MSY_FOLDER_MARKER_BYTES];
+    char found[MSY_FOLDER_MARKER_BYTES] = "";
+    size_t len = 0;
+    int result =
+        msy_disk_attach(disk, msy_rows_text(&folder->rows, msy_bytes(folder->directory, existing)));
+    result = result == 0 ? msy_disk_make_directory(disk, rest) : result;
+    result = result == 0 ? msy_disk_sync_parents(disk, rest) : result;
+    msy_disk_detach(disk);
+    result = result == 0 ? msy_disk_attach(disk, folder->directory) : result;
+    result = result == 0 ? msy_disk_prepare(disk) : result;
+    msy_folder_marker(folder, marker);
+    /* The directory was synced before, as with a node that was restored from a backup. */
+    folder->progress.awaits_peer =
+        result == 0 && msy_disk_read(disk, MSY_FOLDER_MARKER, found, sizeof found, &len) == 0 &&
+        memcmp(found, marker, (size_t)(strrchr(marker, ' ') - marker)) == 0;
+    result = result == 0 ? msy_disk_write(disk, REGISTRY_GITIGNORE, "*\n") : result;
+    result = result == 0 ? msy_disk_write(disk, MSY_FOLDER_MARKER, marker) : result;
+    msy_disk_detach(disk);
+    return result;
+}
+
+static void registry_create(struct msy_folders *folders, struct msy_folder *folder,
+                            const struct msy_folder_request *request)
+{
+    size_t existing = 0;
+    const char *directory = registry_resolve(folder, request->directory, &existing);
+    if (strlen(directory) >= sizeof folder->directory) {
+        (void)msy_rows_check_errno(&folder->rows, ENAMETOOLONG, "use the directory");
+    }
+    folder->space = request->space;
+    folder->progress.needs_setup = true;
+    memcpy(folder->space_id, request->space->id, sizeof folder->space_id);
+    folders->node->entropy.fill(folders->node->entropy.user, folder->id, sizeof folder->id);
+    (void)snprintf(folder->collection, sizeof folder->collection, "%s", request->collection);
+    (void)snprintf(folder->directory, sizeof folder->directory, "%s", directory);
+    registry_set_options(folder, &request->options);
+    registry_check_overlap(folders, folder);
+    if (msy_folder_ok(folder) &&
+        msy_rows_check_errno(&folder->rows, registry_mark(folder, existing),
+                             "write to the directory") &&
+        atomic_load(&request->space->synced) && !folder->progress.awaits_peer &&
+        !folder->receive_only) {
+        msy_folder_set_up(folder);
+    }
+}
+
+static void registry_update(struct msy_folder *folder, const struct msy_folder_request *request)
+{
+    size_t existing = 0;
+    const char *directory = registry_resolve(folder, request->directory, &existing);
+    if (strcmp(directory, folder->directory) == 0) {
+        registry_set_options(folder, &request->options);
+        msy_folder_restart(folder);
+    } else if (msy_folder_ok(folder)) {
+        (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
+                       "the collection is already synced with %.140s: remove that folder first",
+                       folder->directory);
+    }
+}
+
+meshsync_status msy_folders_add(struct msy_folders *folders, void *user, meshsync_error *error)
+{
+    const struct msy_folder_request *request = user;
+    if (msy_folders_load(folders, NULL, error) != MESHSYNC_OK) {
+        return error->status;
+    }
+    struct msy_folder_slot *slot =
+        msy_folders_find(folders, request->space, request->collection, error);
+    const bool is_new = slot == NULL;
+    if (is_new && (slot = registry_new(folders, folders->last_number + 1, error)) == NULL) {
+        return error->status;
+    }
+    struct msy_folder *folder = slot->folder;
+    if (is_new) {
+        registry_create(folders, folder, request);
+    } else {
+        registry_update(folder, request);
+    }
+    msy_folder_put_settings(folder);
+    (void)msy_folder_save(folder);
+    slot->due_ms = 0;
+    if (registry_result(&folder->rows, error) == MESHSYNC_OK && is_new) {
+        folders->last_number++;
+        registry_insert(folders, slot);
+    } else if (is_new) {
+        registry_free(folders, slot);
+    } else {
+        msy_folders_publish(folders, slot);
+    }
+    return error->status;
+}

@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Writes complete, durable files into their slots, with their final mode and mtime. */
+#include "folder/stage.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+uint32_t msy_folder_local_mode(const struct msy_folder *folder, uint32_t mode,
+                               const struct msy_folder_copy *previous)
+{
+    if (folder->all_modes) {
+        return mode | 0400; /* The node must be able to serve the file. */
+    }
+    const bool inherits = previous != NULL && S_ISREG(previous->stamp.mode);
+    const uint32_t plain = (inherits ? previous->stamp.mode : folder->disk.default_mode) & 0666;
+    return (mode & 0100) != 0 ? plain | (plain & 0444) >> 2 : plain;
+}
+
+/* Handles the result of a call of the content store. */
+static void stage_check(struct msy_folder_batch *batch, struct msy_folder_action *action,
+                        meshsync_status status, const meshsync_error *error)
+{
+    if (status == MESHSYNC_E_CANCELLED || status == MESHSYNC_E_NO_MEMORY) {
+        (void)msy_rows_check(&batch->folder->rows, status, error);
+    }
+    if (status != MESHSYNC_OK) {
+        msy_batch_fail(batch, action,
+                       error->status == status ? error->message : meshsync_strerror(status));
+    }
+}
+
+static int stage_finish(struct msy_folder *folder, struct msy_folder_action *action, int fd)
+{
+    const int64_t second = 1000000000;
+    const int64_t mtime_ns = action->copy.stamp.mtime_ns;
+    const struct timespec times[2] = {
+        {.tv_nsec = UTIME_OMIT},
+        {mtime_ns / second - (mtime_ns % second < 0), (mtime_ns % second + second) % second}};
+    /* Some file systems support neither. The stamp records what they made of it. */
+    (void)fchmod(fd, msy_folder_local_mode(folder, action->copy.mode,
+                                           action->has_previous ? &action->previous : NULL));
+    (void)futimens(fd, times);
+    return msy_disk_stat_at(fd, "", &action->copy.stamp);
+}
+
+static int stage_file(struct msy_folder_batch *batch, struct msy_folder_action *action,
+                      const char *slot, const char *data)
+{
+    struct msy_folder *folder = batch->folder;
+    const struct msy_content_root *root = &action->copy.content.root;
+    const char *absolute = msy_rows_join(&folder->rows, folder->directory, slot);
+    int fd = -1;
+    action->is_moved_out = data == NULL && root->size > MSY_CSTORE_PACKED_BYTES_MAX &&
+                           msy_folder_ok(folder) &&
+                           msy_cstore_move_out(folder->contents, root, absolute) == MESHSYNC_OK;
+    int result = msy_disk_open(&folder->disk, slot,
+                               action->is_moved_out ? O_RDONLY : O_WRONLY | O_CREAT | O_EXCL, &fd);
+    if (result != 0) {
+        return result;
+    }
+    if (data != NULL) {
+        result = msy_disk_write_all(fd, msy_bytes(data, root->size));
+    } else if (!action->is_moved_out) {
+        const struct msy_cstore_progress progress = msy_folder_long_call(folder, root->size);
+        meshsync_error error = {0};
+        stage_check(batch, action, msy_cstore_save(folder->contents, root, fd, &progress, &error),
+                    &error);
+    }
+    result = result == 0 ? stage_finish(folder, action, fd) : result;
+    if (close(fd) != 0 && result == 0) {
+        result = errno;
+    }
+    if (action->is_moved_out) {
+        (void)msy_folder_share(folder, &action->copy, slot);
+    } else if (result != 0 || action->problem != NULL) {
+        (void)msy_disk_remove(&folder->disk, slot, false); /* The disk may be full. */
+    }
+    return result;
+}
+
+void msy_batch_stage_one(struct msy_folder_batch *batch, struct msy_folder_action *action,
+                         const char *data)
+{
+    struct msy_folder *folder = batch->folder;
+    const char *slot = msy_folder_slot(folder, MSY_FOLDER_NEW, action->slot);
+    int result = 0;
+    action->is_staged = true;
+    if (!folder->has_leftovers) { /* The user may have deleted it. */
+        (void)msy_disk_make_directory(&folder->disk, MSY_FOLDER_NEW);
+        folder->has_leftovers = true;
+    }
+    if (action->copy.content.kind == MSY_CONTENT_DIRECTORY) {
+        action->copy.stamp = (struct msy_disk_stamp){.mode = S_IFDIR};
+    } else if (action->copy.content.kind == MSY_CONTENT_SYMLINK) {
+        result = msy_disk_make_link(&folder->disk, slot, data);
+        result = result == 0 ? msy_disk_stat(&folder->disk, slot, &action->copy.stamp) : result;
+    } else {
+        result = stage_file(batch, action, slot, data);
+    }
+    if (result != 0) {
+        msy_batch_fail(batch, action, msy_folder_errno_text(folder, "write the file", result));
+    }
+}
+
+static void stage_keep(struct msy_folder_batch *batch, struct msy_folder_action *action)
+{
+    struct msy_folder *folder = batch->folder;
+    const struct msy_content_root *root = &action->previous.content.root;
+    const struct msy_cstore_info info = msy_folder_content_info(folder, root);
+    const struct msy_cstore_progress progress = msy_folder_long_call(folder, root->size);
+    meshsync_error error = {0};
+    /* Without this flag, the content came from a peer or was handed over to one. */
+    if ((info.flags & MSY_CSTORE_KEEP) != 0) {
+        stage_check(batch, action, msy_cstore_copy_in(folder->contents, root, &progress, &error),
+                    &error);
+    }
+}
+
+void msy_batch_stage(struct msy_folder_batch *batch)
+{
+    struct msy_folder *folder = batch->folder;
+    bool has_staged = false;
+    int result = 0;
+    for (uint32_t i = 0; i < batch->count && result == 0 && msy_folder_yield(folder); i++) {
+        struct msy_folder_action *action = &batch->actions[i];
+        if (action->keeps_content && msy_folder_is_shared(&action->previous)) {
+            stage_keep(batch, action);
+        }
+        if (action->type != MSY_DO_INSTALL || action->from[0] != 0 || action->problem != NULL) {
+            continue;
+        }
+        if (!action->is_staged) {
+            msy_batch_stage_one(batch, action, NULL);
+        }
+        has_staged = true;
+        if (batch->count <= MSY_BATCH_FEW_FILES && action->problem == NULL &&
+            action->copy.content.kind == MSY_CONTENT_FILE) {
+            result = msy_disk_sync_file(&folder->disk,
+                                        msy_folder_slot(folder, MSY_FOLDER_NEW, action->slot));
+        }
+    }
+    if (has_staged && result == 0 && msy_folder_ok(folder)) {
+        result = batch->count <= MSY_BATCH_FEW_FILES
+                     ? msy_disk_sync_parents(&folder->disk, MSY_FOLDER_NEW "/")
+                     : msy_disk_sync_all(&folder->disk);
+    }
+    (void)msy_rows_check_errno(&folder->rows, result, "sync the new files");
+}

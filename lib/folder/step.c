@@ -1,0 +1,475 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides whether a folder may work, orders its work, and reports what it waits for. */
+#include "folder/step.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#include <meshsync/access.h>
+#include <meshsync/erase.h>
+#include <meshsync/sync.h>
+
+#include "folder/examine.h"
+#include "folder/follow.h"
+#include "folder/ignore.h"
+#include "folder/install.h"
+#include "folder/old.h"
+#include "folder/watch.h"
+#include "secure/crypto.h"
+
+enum {
+    STEP_GUARD_KEYS = 100,
+    STEP_GUARD_PERCENT = 50,
+    STEP_TICK_MS = 2000, /* Nothing reports that a disk was mounted. */
+    STEP_FAILED_MS = 5000,
+    STEP_PENDING_MS = 500,
+    STEP_PENDING_REST = 8, /* A poll is followed by a pause of this many times its time. */
+    STEP_RETRY_MS = 60 * 1000,
+    STEP_OLD_MS = 3600 * 1000
+};
+
+struct msy_folder *msy_folder_new(struct msy_alloc *alloc, struct msy_store *store,
+                                  const _Atomic bool *is_stopping)
+{
+    struct msy_folder *folder = msy_new(alloc, sizeof *folder);
+    if (folder != NULL) {
+        folder->alloc = alloc;
+        folder->is_stopping = is_stopping;
+        folder->disk.alloc = alloc;
+        folder->disk.root = -1;
+        folder->inotify = -1;
+        folder->state = MESHSYNC_FOLDER_SYNCING;
+        folder->may_write = true;
+        msy_rows_init(&folder->rows, alloc, store, MSY_TXN_WRITE);
+        msy_buf_init(&folder->local_ignore, alloc, MSY_IGNORE_BYTES_MAX + 1);
+        msy_buf_init(&folder->ignore, alloc, (size_t)4 * MSY_IGNORE_BYTES_MAX);
+    }
+    return folder;
+}
+
+void msy_folder_restart(struct msy_folder *folder)
+{
+    msy_folder_unfollow(folder);
+    msy_folder_watch_close(folder);
+    folder->is_recovered = false;
+    folder->has_ignore = false;
+    folder->is_erasing = false;
+    folder->is_guard_known = false;
+}
+
+void msy_folder_free(struct msy_folder *folder)
+{
+    if (folder != NULL) {
+        msy_folder_restart(folder);
+        msy_folder_close_snapshot(folder);
+        msy_disk_detach(&folder->disk);
+        msy_rows_fini(&folder->rows);
+        msy_buf_fini(&folder->local_ignore);
+        msy_buf_fini(&folder->ignore);
+        msy_free(folder->alloc, folder, sizeof *folder);
+    }
+}
+
+/* ---- Preconditions ---- */
+
+static bool step_pause(struct msy_folder *folder, int32_t state, const char *reason)
+{
+    folder->state = state;
+    (void)msy_fail(&folder->reason, MESHSYNC_E_STATE, "%s", reason);
+    msy_folder_restart(folder);
+    return false;
+}
+
+void msy_folder_set_up(struct msy_folder *folder)
+{
+    meshsync_policy policy = {.size = sizeof policy};
+    meshsync_error error = {0};
+    void *space = folder->space->handle;
+    meshsync_status status = meshsync_collection_ensure(
+        space, folder->collection, MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL, 0, &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_collection_get_policy(space, folder->collection, &policy, &error);
+    }
+    if (status == MESHSYNC_OK && policy.guard_keys == 0 && !folder->no_guard) {
+        policy.guard_keys = STEP_GUARD_KEYS;
+        policy.guard_percent = STEP_GUARD_PERCENT;
+        status = meshsync_collection_set_policy(space, folder->collection, &policy, &error);
+    }
+    if (status == MESHSYNC_E_REFUSED || msy_rows_check(&folder->rows, status, &error)) {
+        folder->progress.needs_setup = false;
+    }
+}
+
+/* True if this node has caught up with a peer, or has none. */
+static bool step_has_met_peer(struct msy_folder *folder)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_peer_info peer = {.size = sizeof peer};
+    meshsync_token version;
+    void *space = folder->space->handle;
+    if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.members <= 1) {
+        return true;
+    }
+    for (uint32_t i = 0; meshsync_peer_at(folder->space->node->handle, i, &peer) == MESHSYNC_OK;
+         i++) {
+        if (peer.state == MESHSYNC_PEER_LIVE && peer.behind_changes == 0 &&
+            meshsync_space_version(space, &version, NULL) == MESHSYNC_OK &&
+            meshsync_wait_peer(space, &version, peer.id, 0, NULL) == MESHSYNC_OK) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* If the node's store was replaced, what it lacks must not count as deleted by peers. */
+static void step_check_store(struct msy_folder *folder, uint64_t store_id)
+{
+    struct msy_folder_progress *progress = &folder->progress;
+    if (progress->store_id == store_id) {
+        return;
+    }
+    for (enum msy_row_kind kind = MSY_ROW_RECORD; kind < MSY_ROW_KINDS; kind++) {
+        msy_folder_clear(folder, kind);
+    }
+    progress->totals = (struct msy_folder_totals){.old_bytes = progress->totals.old_bytes};
+    progress->awaits_peer |= progress->store_id != 0;
+    progress->store_id = store_id;
+    msy_folder_put_settings(folder);
+}
+
+static bool step_check_space(struct msy_folder *folder)
+{
+    meshsync_node *node = folder->space->node;
+    meshsync_collection_info info = {.size = sizeof info};
+    struct msy_access access = {.member = false};
+    bool is_unreconciled = false;
+    const struct msy_view *view = msy_folder_view(folder);
+    if (view == NULL ||
+        !msy_rows_check(&folder->rows,
+                        msy_spaces_may(node, view->txn, view->space, node->id, &access), NULL) ||
+        !msy_rows_check(&folder->rows,
+                        msy_history_unreconciled(view->txn, view->space, &is_unreconciled), NULL)) {
+        return false;
+    }
+    step_check_store(folder, msy_get_be64(view->store_id) | 1);
+    if (is_unreconciled || !atomic_load(&folder->space->synced) ||
+        (folder->progress.awaits_peer && !step_has_met_peer(folder))) {
+        return step_pause(folder, MESHSYNC_FOLDER_WAITING,
+                          "waiting for the first sync with a peer: start the node and connect one");
+    }
+    const bool may_write = !folder->receive_only && (access.actions & MESHSYNC_ACTION_WRITE) != 0;
+    folder->scan_ms = may_write == folder->may_write ? folder->scan_ms : 0;
+    folder->may_write = may_write;
+    folder->may_delete = may_write && (access.actions & MESHSYNC_ACTION_DELETE) != 0;
+    if (folder->progress.awaits_peer || (folder->progress.needs_setup && may_write)) {
+        folder->progress.awaits_peer = false;
+        if (folder->progress.needs_setup && may_write) {
+            msy_folder_set_up(folder);
+        }
+        msy_folder_put_settings(folder);
+    }
+    const meshsync_status status =
+        meshsync_collection_find(folder->space->handle, folder->collection, &info, NULL);
+    if (status == MESHSYNC_E_NOT_FOUND ||
+        (status == MESHSYNC_OK && info.type != MESHSYNC_REGISTER)) {
+        return step_pause(folder, MESHSYNC_FOLDER_WAITING,
+                          "waiting for a device to create the collection as a register");
+    }
+    return msy_rows_check(&folder->rows, status, NULL);
+}
+
+/* A content store that has rebuilt its index no longer knows the files, so hash them again. */
+static void step_check_contents(struct msy_folder *folder)
+{
+    uint8_t name[1 + sizeof folder->id] = {'f'};
+    const meshsync_bytes key = msy_bytes(name, sizeof name);
+    memcpy(name + 1, folder->id, sizeof folder->id);
+    meshsync_status status = msy_cstore_row_get(folder->contents, key, &folder->rows.value);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        folder->progress.generation++;
+        msy_folder_put_settings(folder);
+        status = msy_folder_save(folder) ? msy_cstore_row_put(folder->contents, key, key) : status;
+        folder->has_shared = true;
+    }
+    (void)msy_rows_check(&folder->rows, status, NULL);
+}
+
+static void step_recover(struct msy_folder *folder)
+{
+    meshsync_error error = {0};
+    if (!msy_rows_check(&folder->rows,
+                        msy_files_store(folder->space, true, &folder->contents, &error), &error) ||
+        !msy_rows_check_errno(&folder->rows, msy_disk_prepare(&folder->disk),
+                              "write to " MSY_FOLDER_META)) {
+        return;
+    }
+    step_check_contents(folder);
+    msy_folder_recover(folder);
+    msy_folder_clear(folder, MSY_ROW_DIRECTORY);
+    msy_folder_watch_open(folder);
+    folder->is_recovered = true;
+    folder->has_leftovers = true;
+    folder->later_ms = 0;
+    folder->pending_ms = 0;
+    folder->old_ms = 0;
+}
+
+static void step_load_ignore(struct msy_folder *folder)
+{
+    struct msy_disk_stamp stamp;
+    struct msy_folder_record record;
+    size_t len = 0;
+    int result = msy_disk_stat(&folder->disk, MSY_FOLDER_IGNORE_FILE, &stamp);
+    (void)msy_folder_record_at(&folder->rows, MSY_FOLDER_IGNORE_FILE, &record);
+    /* An editor may be replacing the file. Its absence counts once that has been committed. */
+    if (result == ENOENT && (record.note == MESHSYNC_FOLDER_PENDING || record.copies_count > 0)) {
+        folder->lacks_ignore = true;
+        folder->ignore_stamp.ctime_ns = -1;
+        if (folder->has_ignore) {
+            return;
+        }
+    } else if (folder->has_ignore && msy_disk_same(&stamp, &folder->ignore_stamp) &&
+               stamp.ctime_ns == folder->ignore_stamp.ctime_ns) {
+        return;
+    } else {
+        folder->lacks_ignore = false;
+        folder->ignore_stamp = stamp;
+    }
+    char *text = msy_rows_take(&folder->rows, MSY_IGNORE_BYTES_MAX + 1);
+    if (text != NULL && S_ISREG(stamp.mode)) {
+        result = msy_disk_read(&folder->disk, MSY_FOLDER_IGNORE_FILE, text,
+                               MSY_IGNORE_BYTES_MAX + 1, &len);
+    }
+    if (result == EACCES || len > MSY_IGNORE_BYTES_MAX) {
+        folder->lacks_ignore = true;
+        len = 0;
+    } else if (result != ENOENT) {
+        (void)msy_rows_check_errno(&folder->rows, result, "read " MSY_FOLDER_IGNORE_FILE);
+    }
+    const meshsync_bytes texts[] = {msy_bytes(text, len),
+                                    msy_key_name((const char *)folder->local_ignore.data)};
+    msy_buf_reset(&folder->ignore);
+    for (size_t i = 0; i < 2; i++) {
+        (void)msy_rows_check(&folder->rows, msy_ignore_parse(texts[i], &folder->ignore), NULL);
+    }
+    folder->has_ignore = true;
+    folder->scan_ms = 0;
+    msy_folder_unfollow(folder);
+}
+
+bool msy_folder_begin(struct msy_folder *folder)
+{
+    const uint64_t device = folder->disk.device;
+    const uint64_t inode = folder->disk.inode;
+    folder->state = MESHSYNC_FOLDER_SYNCING;
+    folder->has_queued = false;
+    msy_error_clear(&folder->reason);
+    if (!msy_folder_attach(folder)) {
+        return step_pause(folder, MESHSYNC_FOLDER_UNMOUNTED,
+                          "the directory does not have this folder's " MSY_FOLDER_MARKER
+                          ": mount its disk, or remove the folder and add it again");
+    }
+    if (device != folder->disk.device || inode != folder->disk.inode) {
+        msy_folder_restart(folder);
+    }
+    if (!step_check_space(folder)) {
+        return false;
+    }
+    if (!folder->is_recovered) {
+        step_recover(folder);
+    }
+    step_load_ignore(folder);
+    return msy_folder_ok(folder);
+}
+
+meshsync_status msy_folder_end(struct msy_folder *folder)
+{
+    msy_folder_close_snapshot(folder);
+    if (!msy_folder_save(folder)) {
+        folder->state = MESHSYNC_FOLDER_FAILED;
+        folder->reason = folder->rows.error;
+        folder->has_queued = false;
+        msy_error_clear(&folder->rows.error);
+        msy_folder_restart(folder);
+    }
+    msy_disk_detach(&folder->disk);
+    msy_rows_reset(&folder->rows);
+    return folder->reason.status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : folder->reason.status;
+}
+
+/* ---- The work ---- */
+
+/* Returns a number that identifies the node's last erasure, or 0. */
+static uint64_t step_last_erasure(struct msy_folder *folder)
+{
+    const uint8_t key[16] = {0};
+    meshsync_token version = {0};
+    if (msy_folder_view(folder) != NULL) {
+        (void)msy_rows_check(&folder->rows,
+                             meshsync_snapshot_erased(folder->snapshot, &version, NULL), NULL);
+    }
+    return version.len > 0 ? msy_hash_short(key, msy_bytes(version.bytes, version.len)) : 0;
+}
+
+bool msy_folder_must_erase(struct msy_folder *folder)
+{
+    const uint64_t erasure = step_last_erasure(folder);
+    msy_folder_close_snapshot(folder);
+    return erasure != folder->progress.erasure || !msy_folder_ok(folder);
+}
+
+static uint64_t step_pending_ms(const struct msy_folder *folder)
+{
+    return folder->has_new_contents ? folder->pending_earliest_ms : folder->pending_ms;
+}
+
+static void step_poll_pending(struct msy_folder *folder, struct msy_folder_entry *entry)
+{
+    const uint64_t now_ms = msy_clock_mono_ms();
+    const bool is_few = folder->progress.totals.pending <= MSY_FOLDER_GROUP_FILES_MAX;
+    /* Many pending keys are polled only between bursts of work, and at a bounded cost. */
+    if (folder->is_erasing || (is_few && folder->has_new_contents) ||
+        (now_ms >= step_pending_ms(folder) && !msy_rows_any(&folder->rows, MSY_ROW_CHANGED))) {
+        folder->has_new_contents = false;
+        msy_folder_poll_pending(folder, entry);
+        const uint64_t end_ms = msy_clock_mono_ms();
+        folder->pending_earliest_ms = end_ms + (end_ms - now_ms);
+        folder->pending_ms = end_ms + STEP_PENDING_REST * (end_ms - now_ms) + STEP_PENDING_MS;
+    }
+}
+
+/* Queues the keys that had to wait for empty queues. Returns true if there may be any. */
+static bool step_requeue(struct msy_folder *folder)
+{
+    const uint64_t now_ms = msy_clock_mono_ms();
+    const bool is_due =
+        folder->has_removed || now_ms >= folder->later_ms || now_ms >= folder->retry_ms;
+    msy_folder_clear(folder, MSY_ROW_HINT);
+    folder->is_guard_known = false;
+    if (folder->has_removed) {
+        folder->has_removed = false;
+        msy_folder_enqueue_index(folder, MSY_ROW_RENAMED, false);
+    }
+    if (now_ms >= folder->retry_ms) {
+        folder->retry_ms = now_ms + STEP_RETRY_MS;
+        msy_folder_enqueue_index(folder, MSY_ROW_PROBLEM, true);
+    }
+    if (now_ms >= folder->later_ms) {
+        folder->later_ms = UINT64_MAX;
+        for (struct msy_row row = {.kind = MSY_ROW_LATER}; msy_folder_next(folder, &row);) {
+            struct msy_folder_record record;
+            const uint32_t flags = msy_folder_queued(folder, row.key, row.value, &record);
+            msy_rows_delete(&folder->rows, row.kind, row.key);
+            msy_folder_enqueue(
+                folder, (flags & MSY_QUEUED_MISSING) != 0 ? MSY_ROW_REMOVED : MSY_ROW_CHANGED,
+                &record, flags);
+        }
+    }
+    return is_due;
+}
+
+static void step_clean(struct msy_folder *folder, uint64_t erasure)
+{
+    /* After a crash, staged files were still of use as copies until now. */
+    if (folder->has_leftovers && msy_folder_save(folder)) {
+        folder->has_leftovers = false;
+        (void)msy_rows_check_errno(&folder->rows, msy_disk_clear(&folder->disk, MSY_FOLDER_NEW),
+                                   "clean " MSY_FOLDER_NEW);
+    }
+    if (folder->is_erasing || msy_clock_mono_ms() >= folder->old_ms) {
+        folder->old_ms = msy_clock_mono_ms() + STEP_OLD_MS;
+        msy_folder_old_review(folder);
+    }
+    msy_folder_old_expire(folder);
+    if (folder->is_erasing) {
+        (void)msy_rows_check_errno(&folder->rows,
+                                   msy_disk_sync_parents(&folder->disk, MSY_FOLDER_OLD "/"),
+                                   "sync " MSY_FOLDER_OLD);
+        folder->is_erasing = false;
+        folder->progress.erasure = erasure;
+        msy_folder_put_settings(folder);
+    }
+}
+
+static void step_explain(struct msy_folder *folder, bool is_settling)
+{
+    const struct msy_folder_totals *totals = &folder->progress.totals;
+    if (totals->pending > 0) {
+        (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT,
+                       "%llu files (%llu bytes) wait for contents from a peer",
+                       (unsigned long long)totals->pending,
+                       (unsigned long long)totals->pending_bytes);
+    } else if (is_settling) {
+        (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT, "files are still being written");
+    } else if (folder->lacks_ignore && !folder->has_queued && totals->held == 0) {
+        (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT,
+                       "no files are added while " MSY_FOLDER_IGNORE_FILE
+                       " is unreadable or longer than %d bytes",
+                       MSY_IGNORE_BYTES_MAX);
+    } else if (!folder->has_queued) {
+        folder->state = MESHSYNC_FOLDER_IDLE;
+    }
+}
+
+static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *entry)
+{
+    struct msy_folder_batch batch;
+    const uint64_t erasure = step_last_erasure(folder);
+    if (erasure != folder->progress.erasure && !folder->is_erasing) {
+        folder->is_erasing = true;
+        msy_folder_enqueue_index(folder, MSY_ROW_PENDING, false);
+    }
+    uint64_t due_ms = msy_folder_watch_step(folder);
+    folder->has_queued = msy_folder_follow(folder, entry);
+    step_poll_pending(folder, entry);
+    msy_batch_init(&batch, folder);
+    folder->has_queued |= folder->feed != NULL && msy_batch_plan(&batch, entry);
+    msy_batch_run(&batch);
+    msy_batch_fini(&batch);
+    folder->has_queued = folder->has_queued || step_requeue(folder);
+    if (!folder->has_queued) {
+        step_clean(folder, erasure);
+        folder->has_queued = folder->scan_ms == 0;
+    }
+    msy_folder_due(&due_ms, folder->later_ms);
+    step_explain(folder, due_ms != UINT64_MAX && !folder->has_queued);
+    if (folder->progress.totals.pending > 0) {
+        msy_folder_due(&due_ms, step_pending_ms(folder));
+    }
+    return folder->has_queued ? 0 : due_ms;
+}
+
+static void step_notify(struct msy_folder *folder, uint64_t *told, uint64_t count, const char *what)
+{
+    char message[160];
+    if (count > *told) {
+        (void)snprintf(message, sizeof message, "%s: %llu", what, (unsigned long long)count);
+        msy_folder_notify(folder, message);
+    }
+    *told = count;
+}
+
+uint64_t msy_folder_step(struct msy_folder *folder, struct msy_folder_entry *entry)
+{
+    const struct msy_folder_totals *totals = &folder->progress.totals;
+    const int32_t before = folder->state;
+    uint64_t due_ms = msy_folder_begin(folder) ? step_work(folder, entry) : UINT64_MAX;
+    if (msy_folder_end(folder) != MESHSYNC_E_CANCELLED && folder->state != before &&
+        folder->state >= MESHSYNC_FOLDER_UNMOUNTED) {
+        msy_folder_notify(folder, folder->reason.message);
+    }
+    if (folder->state == MESHSYNC_FOLDER_FAILED) {
+        return msy_clock_mono_ms() + STEP_FAILED_MS;
+    }
+    if (!folder->has_queued) {
+        step_notify(folder, &folder->reported.conflicts, totals->conflicts, "conflict copies");
+        step_notify(folder, &folder->reported.held, totals->held,
+                    "deletions that are held until they are approved or restored");
+        step_notify(folder, &folder->reported.problems, totals->problems,
+                    "paths that cannot be synced");
+    }
+    msy_folder_due(&due_ms, msy_clock_mono_ms() + (folder->state == MESHSYNC_FOLDER_WAITING
+                                                       ? MSY_FOLDER_CLOSED_MS
+                                                       : STEP_TICK_MS));
+    return due_ms;
+}

@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Debounces inotify events in a table of bounded size. If the table or the kernel's queue
+ * overflows, a scan of the whole folder replaces the lost events. */
+#include "folder/watch.h"
+
+#include <sys/inotify.h>
+#include <unistd.h>
+
+#include "base/close_on_fork.h"
+#include "folder/scan.h"
+
+enum {
+    MSY_FOLDER_UNSETTLED_MAX = 2048, /* With more paths, scanning is not much slower. */
+    WATCH_READS = 256,               /* Per step, so that a busy writer cannot stall the folder. */
+    WATCH_PATIENCE_MS = 5000,        /* After this, a path need not pause between its saves. */
+    WATCH_SCAN_MS = 3600 * 1000,     /* Finds writes through mmap() and over the network. */
+    WATCH_POLL_MS = 5000,            /* Replaces that interval if a directory has no watch. */
+    WATCH_SCAN_REST = 5 /* A scan is followed by a pause of this many times its time. */
+};
+
+struct watch_path {
+    char *local;
+    uint64_t first_ms, last_ms;
+    bool is_open, is_directory;
+};
+
+struct msy_folder_watch {
+    uint32_t count;
+    uint32_t hashes[MSY_FOLDER_UNSETTLED_MAX];
+    struct watch_path paths[MSY_FOLDER_UNSETTLED_MAX];
+    bool has_overflowed;
+    struct watch_path overflow; /* The times of the lost events. */
+    char events[16384];
+};
+
+void msy_folder_watch_open(struct msy_folder *folder)
+{
+    folder->watch = msy_new(folder->alloc, sizeof *folder->watch);
+    if (msy_rows_check(&folder->rows, folder->watch != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY,
+                       NULL)) {
+        folder->inotify = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+        msy_inherit_register(folder->inotify);
+    }
+    folder->scan_ms = 0;
+}
+
+static void watch_drop(struct msy_folder *folder, uint32_t index)
+{
+    struct msy_folder_watch *watch = folder->watch;
+    msy_free(folder->alloc, watch->paths[index].local, strlen(watch->paths[index].local) + 1);
+    watch->count--;
+    watch->paths[index] = watch->paths[watch->count];
+    watch->hashes[index] = watch->hashes[watch->count];
+}
+
+void msy_folder_watch_close(struct msy_folder *folder)
+{
+    while (folder->watch != NULL && folder->watch->count > 0) {
+        watch_drop(folder, 0);
+    }
+    msy_free(folder->alloc, folder->watch, sizeof *folder->watch);
+    msy_inherit_close(folder->inotify);
+    folder->watch = NULL;
+    folder->inotify = -1;
+}
+
+static struct watch_path *watch_find(struct msy_folder_watch *watch, const char *local)
+{
+    const uint32_t hash = msy_crc32c(0, local, strlen(local));
+    for (uint32_t i = watch->count; i-- > 0;) {
+        if (watch->hashes[i] == hash && strcmp(watch->paths[i].local, local) == 0) {
+            return &watch->paths[i];
+        }
+    }
+    return NULL;
+}
+
+bool msy_folder_is_unsettled(const struct msy_folder *folder, const char *local)
+{
+    return watch_find(folder->watch, local) != NULL;
+}
+
+static void watch_overflow(struct msy_folder_watch *watch, uint64_t now_ms)
+{
+    watch->overflow.first_ms = watch->has_overflowed ? watch->overflow.first_ms : now_ms;
+    watch->overflow.last_ms = now_ms;
+    watch->has_overflowed = true;
+}
+
+static void watch_note(struct msy_folder *folder, const char *local, uint32_t mask, uint64_t now_ms)
+{
+    struct msy_folder_watch *watch = folder->watch;
+    struct watch_path *path = watch_find(watch, local);
+    struct msy_disk_stamp stamp;
+    if (path == NULL) {
+        /* Most renames are the folder's own. */
+        if ((mask & IN_MOVE) != 0 && (mask & IN_ISDIR) == 0 && !watch->has_overflowed &&
+            msy_folder_is_as_recorded(folder, local)) {
+            return;
+        }
+        const size_t len = strlen(local);
+        char *copy =
+            watch->count < MSY_FOLDER_UNSETTLED_MAX ? msy_new(folder->alloc, len + 1) : NULL;
+        if (copy == NULL) {
+            watch_overflow(watch, now_ms);
+            return;
+        }
+        watch->hashes[watch->count] = msy_crc32c(0, local, len);
+        path = &watch->paths[watch->count++];
+        *path = (struct watch_path){.local = memcpy(copy, local, len + 1), .first_ms = now_ms};
+    }
+    path->last_ms = now_ms;
+    path->is_directory |= (mask & IN_ISDIR) != 0;
+    if ((mask & (IN_CREATE | IN_MODIFY)) != 0) {
+        path->is_open = path->is_open ||
+                        (msy_disk_stat(&folder->disk, local, &stamp) == 0 && S_ISREG(stamp.mode));
+    } else if ((mask & IN_ATTRIB) == 0) {
+        path->is_open = false;
+    }
+}
+
+static void watch_event(struct msy_folder *folder, const struct inotify_event *event,
+                        const char *name, uint64_t now_ms)
+{
+    uint8_t number[4];
+    meshsync_bytes directory;
+    msy_put_be32(number, (uint32_t)event->wd);
+    const meshsync_bytes key = msy_bytes(number, sizeof number);
+    if ((event->mask & (IN_Q_OVERFLOW | IN_UNMOUNT)) != 0) {
+        watch_overflow(folder->watch, now_ms);
+        folder->old_ms = 0;
+    } else if ((event->mask & IN_IGNORED) != 0) {
+        msy_rows_delete(&folder->rows, MSY_ROW_WATCH, key);
+    } else if (event->len > 0 && msy_rows_get(&folder->rows, MSY_ROW_WATCH, key, &directory)) {
+        const char *local = msy_rows_join(&folder->rows, (const char *)directory.data, name);
+        if (!msy_file_path_is_safe(local)) {
+            folder->old_ms = 0;
+        } else if (!msy_folder_is_ignored(folder, local, (event->mask & IN_ISDIR) != 0)) {
+            watch_note(folder, local, event->mask, now_ms);
+        }
+    }
+}
+
+static void watch_read(struct msy_folder *folder)
+{
+    char *events = folder->watch->events;
+    const uint64_t now_ms = msy_clock_mono_ms();
+    ssize_t len = folder->inotify >= 0;
+    folder->watched_ms = msy_clock_unix_ms();
+    for (int i = 0; i < WATCH_READS && len > 0; i++) {
+        len = read(folder->inotify, events, sizeof folder->watch->events);
+        for (size_t at = 0; (ssize_t)at < len && msy_folder_yield(folder);) {
+            struct inotify_event event;
+            memcpy(&event, events + at, sizeof event);
+            watch_event(folder, &event, events + at + sizeof event, now_ms);
+            at += sizeof event + event.len;
+        }
+    }
+}
+
+static uint64_t watch_settled_ms(const struct msy_folder *folder, const struct watch_path *path)
+{
+    uint64_t due_ms = path->last_ms + (folder->is_hurried ? 0 : MSY_FOLDER_CLOSED_MS);
+    msy_folder_due(&due_ms, path->first_ms + WATCH_PATIENCE_MS);
+    return path->is_open ? path->last_ms + MSY_FOLDER_IDLE_MS : due_ms;
+}
+
+/* Returns when to queue the settled paths. The first waits up to a second for the others, so that
+ * related changes form one transaction. */
+static uint64_t watch_due_ms(const struct msy_folder *folder)
+{
+    const struct msy_folder_watch *watch = folder->watch;
+    uint64_t first_ms = UINT64_MAX;
+    uint64_t last_ms = 0;
+    if (watch->has_overflowed) {
+        first_ms = watch_settled_ms(folder, &watch->overflow);
+        return folder->is_hurried || first_ms > folder->scan_earliest_ms ? first_ms
+                                                                         : folder->scan_earliest_ms;
+    }
+    for (uint32_t i = 0; i < watch->count; i++) {
+        const uint64_t due_ms = watch_settled_ms(folder, &watch->paths[i]);
+        msy_folder_due(&first_ms, due_ms);
+        last_ms = due_ms > last_ms ? due_ms : last_ms;
+    }
+    if (watch->count == 0 || folder->is_hurried) {
+        return first_ms;
+    }
+    msy_folder_due(&last_ms, first_ms + MSY_FOLDER_IDLE_MS);
+    return last_ms;
+}
+
+static void watch_scan(struct msy_folder *folder, uint64_t now_ms)
+{
+    folder->watch->has_overflowed = false;
+    folder->lacks_watches = false;
+    msy_folder_scan(folder, "");
+    const uint64_t end_ms = msy_clock_mono_ms();
+    folder->scan_earliest_ms = end_ms + WATCH_SCAN_REST * (end_ms - now_ms);
+    folder->scan_ms = folder->scan_earliest_ms + WATCH_SCAN_MS;
+}
+
+uint64_t msy_folder_watch_step(struct msy_folder *folder)
+{
+    struct msy_folder_watch *watch = folder->watch;
+    watch_read(folder);
+    const uint64_t now_ms = msy_clock_mono_ms();
+    const bool is_due = now_ms >= watch_due_ms(folder);
+    const bool scans = now_ms >= folder->scan_ms || (is_due && watch->has_overflowed);
+    if (scans) {
+        watch_scan(folder, now_ms);
+    }
+    for (uint32_t i = watch->count; (is_due || scans) && i-- > 0 && msy_folder_yield(folder);) {
+        const struct watch_path *path = &watch->paths[i];
+        if (now_ms >= watch_settled_ms(folder, path)) {
+            if (path->is_directory && !scans) {
+                msy_folder_scan(folder, path->local);
+            }
+            msy_folder_check(folder, path->local, MSY_QUEUED_CLOSED);
+            watch_drop(folder, i);
+        }
+    }
+    if (folder->lacks_watches) {
+        msy_folder_due(&folder->scan_ms, folder->scan_earliest_ms + WATCH_POLL_MS);
+    }
+    return watch_due_ms(folder);
+}
