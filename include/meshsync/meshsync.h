@@ -39,6 +39,7 @@
 #include <meshsync/diff.h>
 #include <meshsync/erase.h>
 #include <meshsync/export.h>
+#include <meshsync/folder.h>
 #include <meshsync/interrupt.h>
 #include <meshsync/merge.h>
 #include <meshsync/node.h>
