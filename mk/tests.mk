@@ -152,7 +152,10 @@ TESTS := \
     tests/unit/content/test_hash_tree.c \
     tests/unit/content_store/test_content_store.c \
     tests/unit/couple/test_couple.c \
+    tests/unit/files/test_clients.c \
     tests/unit/files/test_collect.c \
+    tests/unit/files/test_one_node.c \
+    tests/unit/files/test_peers.c \
     tests/unit/folder/test_folder_model.c \
     tests/unit/folder/test_folders.c \
     tests/unit/leaf/test_leaf.c \
@@ -235,6 +238,7 @@ TESTS := \
     tests/unit/wire/test_vectors.c
 TEST_SUPPORT := \
     tests/fault/api_cases.c \
+    tests/fault/api_cases_content.c \
     tests/fault/api_cases_history.c \
     tests/fault/api_cases_space.c \
     tests/fault/api_cases_values.c \
@@ -286,6 +290,7 @@ TEST_SUPPORT := \
     tests/tries.c \
     tests/unit/api/api_kit.c \
     tests/unit/content_store/store_kit.c \
+    tests/unit/files/sites.c \
     tests/unit/folder/folder_kit.c \
     tests/unit/folder/folder_shim.c \
     tests/unit/mesh/rig.c \

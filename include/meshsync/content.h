@@ -239,7 +239,7 @@ meshsync_content_save(meshsync_space *space, const meshsync_value *value, const 
 
 /** How much of a content a peer has. */
 typedef enum meshsync_holding {
-    MESHSYNC_HOLDING_PART = 1,     /**< Some of the bytes. */
+    MESHSYNC_HOLDING_PART = 1,     /**< Some of the bytes. This release omits such peers. */
     MESHSYNC_HOLDING_RETAINED = 2, /**< All bytes, which its rules keep. */
     MESHSYNC_HOLDING_CACHED = 3    /**< All bytes, in its cache or in a synced folder. */
 } meshsync_holding;
@@ -366,7 +366,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_content_rule_at(
  * its rules say, until they are unpinned or erased.
  *
  * The caller may create `checkouts/NAME` in meshsync_content_status.directory for copies and links
- * of the contents. Removing the pin, or erasing one of its contents, deletes that directory.
+ * of the contents. Name each file there by its key, with or without the leading directories.
+ * Removing the pin, or erasing one of its contents or keys, deletes that directory.
  *
  * @param[in] name  1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8, with no slash or leading dot.
  *
@@ -443,7 +444,7 @@ typedef struct meshsync_content_status {
     uint64_t stored_bytes;   /**< Bytes in the content store. */
     uint64_t bytes_max;      /**< The limit for stored_bytes, or 0 if nothing was ever stored. */
     uint64_t missing_count;  /**< Number of wanted contents that are not complete. */
-    uint64_t missing_bytes;  /**< Their total length. */
+    uint64_t missing_bytes;  /**< The bytes that they lack. */
     uint64_t handover_count; /**< Contents that are kept only until peers retain them. */
     uint64_t received_bytes; /**< Bytes of content messages received since the owner opened. */
     uint64_t sent_bytes;     /**< Bytes of content messages sent since then. */

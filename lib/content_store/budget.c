@@ -261,6 +261,19 @@ meshsync_status msy_cstore_demote(struct msy_cstore *store, const struct msy_con
     return msy_cs_end(store);
 }
 
+meshsync_status msy_cstore_drop_partial(struct msy_cstore *store,
+                                        const struct msy_content_root *root)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    if (!msy_cs_is_complete(&record)) {
+        msy_cs_drop_bytes(store, &record);
+        msy_cs_save(store, &record);
+    }
+    return msy_cs_end(store);
+}
+
 meshsync_status msy_cstore_remove(struct msy_cstore *store, const struct msy_content_root *root)
 {
     struct msy_cs_record record;

@@ -298,6 +298,9 @@ enum { MSY_CSTORE_ADDED_SAFE_MS = 24 * 3600 * 1000 };
 meshsync_status msy_cstore_demote(struct msy_cstore *store, const struct msy_content_root *root);
 /* Drops a content's bytes, unless it is newly added, pinned, held, or live and kept. */
 meshsync_status msy_cstore_remove(struct msy_cstore *store, const struct msy_content_root *root);
+/* Drops the chunks of an incomplete content, even if it is held. It stays in the fetch queue. */
+meshsync_status msy_cstore_drop_partial(struct msy_cstore *store,
+                                        const struct msy_content_root *root);
 /* Drops a content even if it is held, and forgets its in-place copies, unless it was added again
  * after `replaced_ms` and awaits a commit. Packed bytes remain until compaction. */
 meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_content_root *root,

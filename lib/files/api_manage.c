@@ -309,6 +309,7 @@ meshsync_status meshsync_content_pin(meshsync_space *space, const char *name,
     struct batch batch = {.values = values, .count = count};
     struct msy_content_call call;
     meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
+    status = msy_content_given(&call, status, name, "name");
     status =
         status == MESHSYNC_OK ? msy_content_pins_check_name(request.name, &call.error) : status;
     status = status == MESHSYNC_OK ? batch_send(&call, &batch, request) : status;
@@ -324,6 +325,7 @@ meshsync_status meshsync_content_unpin(meshsync_space *space, const char *name,
                                               .name = msy_key_name(name != NULL ? name : ""),
                                               .progress = msy_content_call_work(&call)};
     meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
+    status = msy_content_given(&call, status, name, "name");
     status =
         status == MESHSYNC_OK ? msy_content_pins_check_name(request.name, &call.error) : status;
     if (status == MESHSYNC_OK) {
@@ -340,7 +342,8 @@ meshsync_status meshsync_content_pin_next(meshsync_space *space, const char *aft
                                           meshsync_content_pin_info *pin, meshsync_error *error)
 {
     if (after == NULL || strlen(after) > MESHSYNC_NAME_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "after must be the name of a pin, or \"\"");
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "after is NULL or too long: pass the name of a pin, or \"\"");
     }
     const struct msy_files_request request = {.op = MSY_FILES_PIN_NEXT,
                                               .name = msy_key_name(after)};

@@ -71,6 +71,7 @@ static meshsync_status eraser_mark(struct msy_files_space *own,
             own, MSY_ROW_ERASED,
             eraser_key(change->collections[change->ops[i].collection], op.path, key),
             msy_bytes(NULL, 0));
+        status = status == MESHSYNC_OK ? msy_content_pins_erase_path(own, op.path) : status;
     }
     return status;
 }

@@ -106,6 +106,7 @@ struct msy_files {
     struct msy_prng prng;
     uint64_t now_ms;                /* When the turn began. */
     bool has_news;                  /* Waiting callers should look again. */
+    bool is_resting;                /* The node is metered and outside a sync round. */
     bool must_repeat;               /* The step has made more work for itself. */
     struct msy_content_link *peers; /* The PEER_UP events of the connected peers. */
     uint32_t peers_count, peers_cap;

@@ -13,18 +13,24 @@ enum {
     QUEUE_PREFETCHING = 256, /* Prefetches in flight: enough to hide a round trip. */
     QUEUE_RETRY_FIRST_MS = 100,
     QUEUE_RETRY_LAST_MS = 60000,
-    QUEUE_FULL_POLL_MS = 1000 /* How soon freed disk space is noticed. */
+    QUEUE_FREED_BYTES = 16 << 20, /* Freeing this much at once causes a new pass. */
+    QUEUE_FULL_POLL_MS = 1000     /* How soon freed disk space is noticed. */
 };
 
 struct msy_fetch_queue {
     uint64_t positions[MSY_CSTORE_PRIORITIES][2];
     uint64_t seen_changes;
     bool is_drained, has_fetched, has_warned;
-    /* After a failure, each pass starts only what fits, and one more content, which may be sparse
-     * or partly here. Otherwise the same bytes would be fetched and dropped over and over. */
-    meshsync_status failure;
-    bool may_probe;
-    uint64_t retry_ms, retry_at_ms, free_bytes, room_bytes;
+    /* While the queue exceeds the free space, a pass over it starts only what fits. Otherwise
+     * partial contents would fill the disk, and none would complete. */
+    bool is_tight;
+    uint64_t free_bytes, room_bytes;
+    /* One content that seems not to fit is tried anyway, because it may be sparse. No other is
+     * tried unless that succeeds. */
+    struct msy_content_root probe;
+    uint32_t overflows;      /* Writes that found no room since a content last completed. */
+    meshsync_status failure; /* Why this pass has left something out. */
+    uint64_t retry_ms, retry_at_ms;
     struct msy_buf prefetches; /* Encoded roots. One of zeros is skipped. */
     size_t prefetch_at;
     struct msy_buf prefetching; /* struct msy_content_root. */
@@ -144,11 +150,13 @@ void msy_fetch_queue_rewind(struct msy_files_space *own)
 {
     memset(own->queue->positions, 0, sizeof own->queue->positions);
     own->queue->is_drained = false;
+    own->queue->is_tight = false;
 }
 
-static void queue_plan_retry(struct msy_files_space *own)
+static void queue_plan_retry(struct msy_files_space *own, meshsync_status failure)
 {
     struct msy_fetch_queue *queue = own->queue;
+    queue->failure = failure;
     if (queue->retry_at_ms == 0) {
         queue->retry_at_ms = own->files->now_ms + queue->retry_ms;
         queue->retry_ms = msy_files_min(2 * queue->retry_ms, QUEUE_RETRY_LAST_MS);
@@ -159,36 +167,56 @@ void msy_fetch_queue_finished(struct msy_files_space *own, const struct msy_cont
                               meshsync_status status)
 {
     struct msy_fetch_queue *queue = own->queue;
+    const bool is_probe = msy_root_compare(root, &queue->probe) == 0;
     struct msy_cstore_info info;
     if (status == MESHSYNC_OK) {
         queue->retry_ms = QUEUE_RETRY_FIRST_MS;
-    } else if (status != MESHSYNC_E_END && status != MESHSYNC_E_NOT_FOUND &&
-               (msy_cstore_info(own->store, root, &info) != MESHSYNC_OK || info.is_queued)) {
-        queue->failure = status;
-        queue->room_bytes = 0;
-        queue_plan_retry(own);
+        queue->overflows = 0;
+    }
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND) {
+        queue->probe.size = is_probe ? 0 : queue->probe.size;
+    } else if (msy_cstore_info(own->store, root, &info) != MESHSYNC_OK || info.is_queued) {
+        if (is_probe && msy_files_is_full(status)) {
+            (void)msy_cstore_drop_partial(own->store, root); /* To make room for the others. */
+        }
+        queue->overflows += msy_files_is_full(status) && !is_probe ? 1 : 0;
+        queue_plan_retry(own, status);
     }
 }
 
 meshsync_status msy_fetch_queue_failure(const struct msy_files_space *own)
 {
-    return own->queue->failure;
+    struct msy_transfer_progress progress = {.fetches = 0};
+    (void)msy_transfer_progress(own->files->transfer, own->space->number, NULL, &progress);
+    return own->queue->has_warned &&
+                   (progress.fetches == 0 || progress.reason != MSY_TRANSFER_PROCEEDING)
+               ? own->queue->failure
+               : MESHSYNC_OK;
 }
 
-static bool queue_admits(struct msy_files_space *own, uint64_t bytes)
+static bool queue_admits(struct msy_files_space *own, const struct msy_content_root *root)
 {
     struct msy_fetch_queue *queue = own->queue;
-    if (queue->failure == MESHSYNC_OK) {
+    struct msy_transfer_progress progress;
+    struct msy_cstore_info info;
+    if (!queue->is_tight || msy_cstore_info(own->store, root, &info) != MESHSYNC_OK) {
         return true;
     }
+    const bool is_started =
+        msy_transfer_progress(own->files->transfer, own->space->number, root->id, &progress);
+    const uint64_t bytes = root->size - info.present_bytes;
     if (bytes <= queue->room_bytes) {
-        queue->room_bytes -= bytes;
+        queue->room_bytes -= is_started && progress.reason == MSY_TRANSFER_NO_SOURCE ? 0 : bytes;
         return true;
     }
-    const bool is_probe = queue->may_probe;
-    queue->may_probe = false;
-    queue_plan_retry(own);
-    return is_probe;
+    if (queue->probe.size == 0 && bytes > queue->free_bytes &&
+        root->size > MSY_CSTORE_PACKED_BYTES_MAX &&
+        (info.disk_bytes == 0 || info.disk_bytes < info.present_bytes)) {
+        queue->probe = *root;
+        return true;
+    }
+    queue_plan_retry(own, MESHSYNC_E_STORE_FULL);
+    return false;
 }
 
 /* Returns E_END if the transfer has been offered the whole of this queue. */
@@ -205,11 +233,13 @@ static meshsync_status queue_feed(struct msy_files_space *own, uint8_t priority,
     for (uint32_t left = (msy_transfer_room(transfer, sent) + 1) / 2;
          left > 0 && status == MESHSYNC_OK; left--) {
         status = msy_cstore_queue_next(own->store, priority, is_large, &queued);
-        if (status == MESHSYNC_OK && queue_admits(own, queued.root.size)) {
+        if (status == MESHSYNC_OK && queue_admits(own, &queued.root)) {
             struct msy_transfer_fetch fetch = {
                 .root = queued.root, .priority = sent, .has_base = queued.base.size != 0};
             memcpy(fetch.base, queued.base.id, sizeof fetch.base);
             msy_places_hint(own, &fetch);
+            /* A base is held during the fetch, and there may be no room for both. */
+            fetch.has_base = fetch.has_base && own->queue->overflows == 0;
             status = msy_transfer_fetch(transfer, own->space->number, &fetch);
         }
         if (status == MESHSYNC_OK) {
@@ -226,7 +256,8 @@ static void queue_retry(struct msy_files_space *own, const struct msy_cstore_tot
     struct msy_fetch_queue *queue = own->queue;
     const bool is_full = msy_files_is_full(queue->failure);
     const bool has_grown =
-        is_full && totals->free_bytes > queue->free_bytes + MSY_CSTORE_PACKED_BYTES_MAX;
+        is_full && totals->free_bytes >
+                       queue->free_bytes + msy_files_min(totals->bytes_max / 16, QUEUE_FREED_BYTES);
     queue->free_bytes = totals->free_bytes;
     if (queue->retry_at_ms == 0 || (own->files->now_ms < queue->retry_at_ms && !has_grown)) {
         return;
@@ -242,9 +273,7 @@ static void queue_retry(struct msy_files_space *own, const struct msy_cstore_tot
                          is_full ? MESHSYNC_E_DISK_FULL : error.status, error.message);
     }
     queue->retry_at_ms = 0;
-    queue->may_probe = true;
-    queue->room_bytes = totals->free_bytes;
-    queue->failure = totals->queued_bytes < totals->free_bytes ? MESHSYNC_OK : queue->failure;
+    queue->failure = is_full ? MESHSYNC_OK : queue->failure;
     msy_fetch_queue_rewind(own);
 }
 
@@ -257,6 +286,11 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
         return status;
     }
     queue_retry(own, &totals);
+    if (queue->is_tight != (totals.queued_bytes > totals.free_bytes)) {
+        msy_fetch_queue_rewind(own);
+        queue->is_tight = totals.queued_bytes > totals.free_bytes;
+        queue->room_bytes = totals.free_bytes;
+    }
     if (!queue->is_drained || queue->seen_changes != totals.queue_changes) {
         queue->seen_changes = totals.queue_changes;
         queue->is_drained = true;
@@ -281,6 +315,9 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
         msy_follower_is_idle(own) && (status = msy_cstore_sync(own->store, NULL)) == MESHSYNC_OK) {
         queue->has_fetched = false;
         queue->has_warned = false;
+        queue->probe.size = 0;
+        queue->retry_at_ms = 0;
+        queue->retry_ms = QUEUE_RETRY_FIRST_MS;
         queue->failure = MESHSYNC_OK;
         msy_files_notice(own->files->node, own->space->number, MESHSYNC_OK,
                          "all wanted files have arrived");

@@ -229,6 +229,29 @@ static void files_fini(meshsync_node *node)
     node->files = NULL;
 }
 
+/* With budget to spare, missing contents lack a source or room, and another round would not
+ * help. */
+static bool files_remain(meshsync_node *node, uint64_t in_bytes, uint64_t out_bytes)
+{
+    struct msy_files *files = node->files;
+    struct msy_cstore_totals totals;
+    struct msy_transfer_peer peer;
+    bool remain = false;
+    msy_files_take_turn(files);
+    for (const struct msy_files_space *own = files->spaces; own != NULL && !remain;
+         own = own->next) {
+        remain = in_bytes < MSY_CHUNK_BYTES_MAX &&
+                 msy_cstore_totals(own->store, &totals) == MESHSYNC_OK && totals.queued_count > 0;
+        for (uint32_t i = 0; out_bytes < MSY_CHUNK_BYTES_MAX &&
+                             msy_transfer_peer(files->transfer, own->space->number, i, &peer);
+             i++) {
+            remain = remain || peer.summary.missing_contents > 0;
+        }
+    }
+    msy_files_end_turn(files);
+    return remain;
+}
+
 /* ---- Erasing a space ---- */
 
 static void files_leaving(meshsync_space *space)
@@ -286,6 +309,7 @@ const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .fini = files_fini,
                                                 .committed = msy_worker_committed,
                                                 .link = msy_worker_post,
+                                                .remain = files_remain,
                                                 .leaving = files_leaving,
                                                 .left = files_left,
                                                 .erase = files_erase,

@@ -338,8 +338,11 @@ meshsync_status msy_follower_catch_up(struct msy_files_space *own, uint64_t dead
     meshsync_status status = MESHSYNC_OK;
     meshsync_cursor end;
     uint64_t due_ms = 0;
+    struct msy_files_outcome *last = &own->outcomes[MSY_FILES_FOLLOW];
+    last->resume_at_ms = 0; /* Only a failure that happens again is reported. */
     /* A commit can be read before it is reported, so only the log can tell whether there is one. */
-    if (meshsync_space_cursor((meshsync_space *)own->space->handle, &end, NULL) != MESHSYNC_OK ||
+    if (last->status != MESHSYNC_OK ||
+        meshsync_space_cursor((meshsync_space *)own->space->handle, &end, NULL) != MESHSYNC_OK ||
         memcmp(&end, &own->follower->end, sizeof end) != 0) {
         own->follower->has_events = true;
         msy_files_wake(own->files);
@@ -350,6 +353,5 @@ meshsync_status msy_follower_catch_up(struct msy_files_space *own, uint64_t dead
         status = own->files->node->simulation != NULL ? msy_follower_step(own, &due_ms)
                                                       : msy_files_await(own, deadline_ms);
     }
-    const meshsync_status failure = own->outcomes[MSY_FILES_FOLLOW].status;
-    return status == MESHSYNC_E_TIMEOUT && failure != MESHSYNC_OK ? failure : status;
+    return status == MESHSYNC_E_TIMEOUT && last->resume_at_ms != 0 ? last->status : status;
 }

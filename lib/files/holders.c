@@ -295,7 +295,7 @@ meshsync_status msy_holders_step(struct msy_files_space *own, uint64_t *due_ms)
         }
         status = holders_conclude(own);
     }
-    if (status != MESHSYNC_OK || own->handover_count == 0 ||
+    if (status != MESHSYNC_OK || own->handover_count == 0 || own->files->is_resting ||
         !msy_transfer_peer(own->files->transfer, own->space->number, 0, &peer)) {
         return status;
     }

@@ -9,7 +9,7 @@
 #include "files/policy.h"
 
 /* Maximum number of contents of a space for which callers wait. Further callers wait for room. */
-#define MSY_LEASES_MAX 8192u
+#define MSY_FILES_LEASES_MAX 8192u
 
 enum {
     LEASE_MS = 2000,
@@ -21,6 +21,7 @@ struct lease {
     struct msy_content_root root;
     uint64_t until_ms;
     meshsync_status failure; /* Of the last attempt. */
+    uint64_t emptied_end;    /* The end of the range for which its chunks were last dropped. */
 };
 
 struct msy_leases {
@@ -28,6 +29,7 @@ struct msy_leases {
     uint32_t count, cap;
     uint64_t due_ms;
     uint64_t failures; /* Counts the fetches that failed. */
+    bool has_made_room;
 };
 
 meshsync_status msy_leases_open(struct msy_files_space *own)
@@ -69,7 +71,7 @@ static meshsync_status leases_renew(struct msy_files_space *own,
     struct msy_leases *leases = own->leases;
     uint32_t at = 0;
     if (leases_find(leases, root, &at) == NULL) {
-        if (leases->count == MSY_LEASES_MAX) {
+        if (leases->count == MSY_FILES_LEASES_MAX) {
             return MESHSYNC_E_LIMIT;
         }
         if (!msy_array_grow(own->alloc, &leases->items, &leases->cap, leases->count + 1,
@@ -105,6 +107,10 @@ void msy_leases_end(struct msy_files_space *own, const struct msy_content_root *
 void msy_leases_step(struct msy_files_space *own, uint64_t *due_ms)
 {
     struct msy_leases *leases = own->leases;
+    if (leases->has_made_room) {
+        leases->has_made_room = false;
+        msy_transfer_gained(own->files->transfer, own->space->number);
+    }
     if (own->files->now_ms >= leases->due_ms) {
         uint32_t kept = 0;
         leases->due_ms = UINT64_MAX;
@@ -126,12 +132,18 @@ void msy_leases_step(struct msy_files_space *own, uint64_t *due_ms)
 void msy_leases_update(struct msy_files_space *own, const struct msy_content_root *root,
                        meshsync_status status)
 {
+    struct msy_cstore_info info;
     uint32_t at = 0;
     struct lease *lease = leases_find(own->leases, root, &at);
     if (lease != NULL) {
         lease->failure = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : msy_files_ended(status);
         own->leases->failures += lease->failure != MESHSYNC_OK ? 1 : 0;
         own->files->has_news = true;
+    } else if (msy_files_is_full(status) &&
+               msy_cstore_info(own->store, root, &info) == MESHSYNC_OK && !info.is_queued &&
+               info.present_bytes > 0) {
+        /* A content that is forwarded may be larger than the cache too. The peer asks again. */
+        own->leases->has_made_room = msy_cstore_drop_partial(own->store, root) == MESHSYNC_OK;
     }
 }
 
@@ -183,6 +195,22 @@ static meshsync_status leases_measure(struct msy_files_space *own, const struct 
                                                                           : MESHSYNC_E_NOT_FOUND;
 }
 
+/* Handles a content that found no room. If it is only cached, its other chunks make way, so a file
+ * larger than the cache can be read. Returns false if another attempt would be in vain. */
+static bool leases_make_room(struct msy_files_space *own, const struct msy_demand *demand,
+                             const struct msy_cstore_info *info, struct lease *lease)
+{
+    const struct msy_cstore_range *range = &demand->range;
+    struct msy_cstore_totals totals;
+    if (range->end != 0 && !info->is_queued && lease->emptied_end != range->end) {
+        lease->emptied_end = range->end;
+        msy_transfer_cancel(own->files->transfer, own->space->number, info->root.id);
+        return msy_cstore_drop_partial(own->store, &info->root) == MESHSYNC_OK;
+    }
+    return msy_cstore_totals(own->store, &totals) == MESHSYNC_OK &&
+           totals.free_bytes >= (range->end != 0 ? range->end - range->first : info->root.size);
+}
+
 static meshsync_status leases_start(struct msy_files_space *own, const struct msy_demand *demand,
                                     const struct msy_content_root *root, meshsync_error *error)
 {
@@ -191,6 +219,7 @@ static meshsync_status leases_start(struct msy_files_space *own, const struct ms
                                        .count = demand->range.end - demand->range.first,
                                        .priority = MSY_TRANSFER_WAITED};
     struct msy_policy_verdict verdict;
+    uint32_t at = 0;
     uint64_t bytes = 0;
     meshsync_status status = msy_policy_judge(own, root, &verdict);
     if (status != MESHSYNC_OK || verdict.info.is_complete) {
@@ -202,8 +231,19 @@ static meshsync_status leases_start(struct msy_files_space *own, const struct ms
             "this node's rule for the file is \"none\": change the rule, or pin the file");
     }
     status = leases_renew(own, root);
+    struct lease *lease = leases_find(own->leases, root, &at);
+    if (lease == NULL) {
+        return status;
+    }
+    const bool is_missing = leases_measure(own, demand, root, &bytes) != MESHSYNC_OK;
+    if (msy_files_is_full(lease->failure)) { /* So neither hold a base nor read ahead. */
+        return is_missing && leases_make_room(own, demand, &verdict.info, lease)
+                   ? msy_transfer_fetch(own->files->transfer, own->space->number, &fetch)
+                   : MESHSYNC_OK;
+    }
+    lease->failure = MESHSYNC_OK;
     msy_places_hint(own, &fetch);
-    if (status == MESHSYNC_OK && leases_measure(own, demand, root, &bytes) != MESHSYNC_OK) {
+    if (is_missing) {
         status = msy_transfer_fetch(own->files->transfer, own->space->number, &fetch);
     }
     fetch.first = demand->range.end;
@@ -241,15 +281,28 @@ static meshsync_status leases_await(struct msy_files_space *own, const struct ms
         state->stall = MESHSYNC_STALL_NO_SPACE;
     } else if (lease != NULL && lease->failure != MESHSYNC_OK) {
         status = lease->failure;
-        lease->failure = MESHSYNC_OK;
     }
     return status;
 }
 
-meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_demand *demand,
+/* Shortens a range and its read-ahead to a part of the cache. The reader then asks for the rest. */
+static struct msy_demand leases_fit(struct msy_files_space *own, struct msy_demand demand)
+{
+    struct msy_cstore_totals totals;
+    if (demand.range.end != 0 && msy_cstore_totals(own->store, &totals) == MESHSYNC_OK) {
+        demand.range.end =
+            msy_files_min(demand.range.end, demand.range.first + 1 + totals.bytes_max / 4);
+        demand.ahead_bytes = msy_files_min(demand.ahead_bytes, totals.free_bytes / 8);
+    }
+    return demand;
+}
+
+meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_demand *asked,
                                   uint64_t deadline_ms, struct msy_files_state *state,
                                   meshsync_error *error)
 {
+    const struct msy_demand fitted = leases_fit(own, *asked);
+    const struct msy_demand *demand = &fitted;
     struct msy_content_root root;
     struct msy_cursor in;
     uint64_t bytes = 0;

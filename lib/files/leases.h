@@ -20,7 +20,7 @@ void msy_leases_close(struct msy_files_space *own);
 void msy_leases_step(struct msy_files_space *own, uint64_t *due_ms);
 /* Fetches, and waits until the deadline. state->done_count is the number of leading roots that are
  * here. Running out of time is no error. */
-meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_demand *demand,
+meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_demand *asked,
                                   uint64_t deadline_ms, struct msy_files_state *state,
                                   meshsync_error *error);
 void msy_leases_end(struct msy_files_space *own, const struct msy_content_root *root);

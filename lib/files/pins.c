@@ -2,11 +2,14 @@
 /* Keeps the list of pins and of their contents beside the pins of the content store. */
 #include "files/pins.h"
 
+#include <errno.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
+#include "base/path_encoding.h"
 #include "files/policy.h"
 
-enum { PINS_ROW_BYTES = 16 };
+enum { PINS_ROW_BYTES = 16, PINS_LONG_KEY_BYTES = 440 };
 
 meshsync_status msy_content_pins_check_name(meshsync_bytes name, meshsync_error *error)
 {
@@ -150,4 +153,46 @@ meshsync_status msy_content_pins_erase(struct msy_files_space *own,
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     return status == MESHSYNC_E_END ? msy_policy_apply(own, root) : status;
+}
+
+/* True unless the checkout certainly lacks the key, with and without its leading directories. */
+static bool pins_may_have(const struct msy_files_space *own, const char *name, meshsync_bytes key)
+{
+    char suffix[sizeof "/checkouts//" + MESHSYNC_NAME_BYTES_MAX + MESHSYNC_PATH_BYTES_MAX];
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    struct stat found;
+    if (key.len > PINS_LONG_KEY_BYTES) {
+        return true; /* The key may be a shortened path. */
+    }
+    for (size_t at = 0; at < key.len && memchr(key.data, 0, key.len) == NULL; at++) {
+        if (at > 0 && key.data[at - 1] != '/') {
+            continue;
+        }
+        (void)snprintf(suffix, sizeof suffix, "/checkouts/%s/%.*s", name, (int)(key.len - at),
+                       (const char *)key.data + at);
+        msy_files_path(own->space, suffix, path);
+        if (path[0] == '\0' || lstat(path, &found) == 0 ||
+            (errno != ENOENT && errno != ENOTDIR && errno != ENAMETOOLONG)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+meshsync_status msy_content_pins_erase_path(struct msy_files_space *own, meshsync_bytes path)
+{
+    meshsync_content_pin_info pin = {.size = sizeof pin};
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes key;
+    meshsync_status status = MESHSYNC_OK;
+    if (path.len > sizeof scratch || !msy_path_next(&path, scratch, &key)) {
+        return MESHSYNC_OK;
+    }
+    while (status == MESHSYNC_OK &&
+           (status = msy_content_pins_next(own, msy_key_name(pin.name), &pin)) == MESHSYNC_OK) {
+        if (pins_may_have(own, pin.name, key)) {
+            status = msy_content_pins_remove_checkout(own, msy_key_name(pin.name), NULL);
+        }
+    }
+    return msy_files_ended(status);
 }

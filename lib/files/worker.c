@@ -85,6 +85,14 @@ static void worker_holders(void *user, uint32_t space, const struct msy_transfer
     msy_holders_answered(worker_space(user, space), holders);
 }
 
+static void worker_note_budget(struct msy_files *files, const struct msy_content_link *budget)
+{
+    files->is_resting = budget->count == 0 && budget->paused;
+    for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
+        own->handover_due = true;
+    }
+}
+
 static meshsync_status worker_prepare(struct msy_files *files)
 {
     const struct msy_transfer_port port = {.user = files,
@@ -149,6 +157,9 @@ static void worker_track(struct msy_files *files, const struct msy_content_link 
         if (files->peers[i].link == link->link && files->peers[i].space == link->space) {
             files->peers[i] = files->peers[--files->peers_count];
         }
+    }
+    if (link->type == MSY_CONTENT_BUDGET) {
+        worker_note_budget(files, link);
     }
     if (link->type == MSY_CONTENT_RESET) {
         files->peers_count = 0;

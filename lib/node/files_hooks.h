@@ -18,6 +18,8 @@ struct msy_files_hooks {
     /* These two never block. */
     void (*committed)(meshsync_node *node);
     meshsync_status (*link)(meshsync_node *node, const struct msy_content_link *event);
+    /* True if a sync round that ended with these budgets has left contents for the next one. */
+    bool (*remain)(meshsync_node *node, uint64_t in_bytes, uint64_t out_bytes);
     /* Called before an attempt to erase a space, and after it has succeeded. */
     void (*leaving)(meshsync_space *space);
     meshsync_status (*left)(meshsync_space *space, meshsync_error *error);

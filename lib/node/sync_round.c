@@ -2,6 +2,7 @@
 /* Requests a sync round from the mesh state machine and waits for it to finish. */
 #include "node/sync_round.h"
 
+#include "node/files_hooks.h"
 #include "node/share_client.h"
 #include "node/wait_replication.h"
 #include "system/clock.h"
@@ -83,6 +84,11 @@ static void round_explain(meshsync_node *node, meshsync_error *error)
     }
 }
 
+static uint64_t round_unspent(const struct msy_pace_round *round, uint64_t spent)
+{
+    return spent < round->bytes_max ? round->bytes_max - spent : 0;
+}
+
 meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint64_t timeout_ms,
                                    meshsync_sync_report *report, meshsync_error *error)
 {
@@ -113,6 +119,9 @@ meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint
     meshsync_status status = msy_progress_enter(&node->progress);
     if (status == MESHSYNC_OK) {
         status = round_wait(node, &event, &round, error);
+        round.more =
+            round.more || msy_files_hooks.remain(node, round_unspent(&round, round.in_bytes),
+                                                 round_unspent(&round, round.out_bytes));
         msy_progress_leave(&node->progress);
     } else {
         (void)msy_fail(error, status, "the node is closing");

@@ -21,7 +21,7 @@ BUILD = os.environ.get("MESHSYNC_BUILD", os.path.join(support.ROOT, "build"))
 INVALID, CANCELLED = -1, -12
 KIND_NULL, KIND_I8, KIND_F4 = 0, 5, 11
 HANDLES = ("node", "space", "txn", "snapshot", "scan", "feed", "watch", "queue",
-           "history", "diff", "table")
+           "history", "diff", "table", "content", "content_writer")
 
 # What may be NULL, as the headers say.
 MAY_BE_NULL = """
@@ -43,6 +43,9 @@ space_create_with:plan space_create_with:key access_recover:instead
 space_compact:options space_compact:report
 table_open:options table_close:table table_decode:snapshot table_drop:options table_drop:token
 table_to_arrow:options table_load:options table_load:report set_interrupt:handler
+content_add:options content_create:options content_discard:writer content_open:options
+content_close:content content_save:options content_get_info:options content_fetch:options
+content_wait:token content_wait:options content_verify:options content_clean:options
 """.split()
 
 
@@ -200,6 +203,12 @@ class Guest:
             return self.make("diff_open", self.space, None, None, None)
         if kind == "table":
             return self.make("table_open", self.space, b"rows", None)
+        if kind == "content_writer":
+            return self.make("content_create", self.space, None)
+        if kind == "content":
+            reference = ctypes.create_string_buffer(512)
+            self.done("content_finish", self.handle("content_writer"), reference, None)
+            return self.make("content_open", self.space, reference, None)
         return self.make("queue_open", self.node, self.space, None)
 
     def path(self):

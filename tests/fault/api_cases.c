@@ -932,5 +932,18 @@ const struct api_case api_cases[] = {
     {"meshsync_wait_agreed", case_wait_agreed},
     {"meshsync_wait_queued", case_wait_queued},
     {"meshsync_wait_peer_queued", case_wait_peer_queued},
+    /* These come last, because they start the content worker. */
+    {"meshsync_content_create meshsync_content_write meshsync_content_finish "
+     "meshsync_content_discard meshsync_content_sync meshsync_content_describe "
+     "meshsync_content_open meshsync_content_read meshsync_content_close meshsync_content_save"
+     " meshsync_content_add meshsync_content_get_info",
+     api_case_content_local},
+    {"meshsync_content_set_rules meshsync_content_rule_at meshsync_content_pin "
+     "meshsync_content_pin_next meshsync_content_unpin meshsync_content_verify "
+     "meshsync_content_clean meshsync_content_get_status meshsync_content_peer_at",
+     api_case_content_manage},
+    {"meshsync_content_prefetch meshsync_content_fetch meshsync_content_wait "
+     "meshsync_content_ready",
+     api_case_content_fetch},
 };
 const uint32_t api_cases_count = sizeof api_cases / sizeof api_cases[0];

@@ -50,6 +50,11 @@ struct api_case {
     meshsync_status (*run)(struct api_world *world);
 };
 
+/* api_cases_content.c */
+meshsync_status api_case_content_local(struct api_world *world);
+meshsync_status api_case_content_manage(struct api_world *world);
+meshsync_status api_case_content_fetch(struct api_world *world);
+
 /* api_cases_values.c */
 meshsync_status api_case_forms(struct api_world *world);
 meshsync_status api_case_array(struct api_world *world);

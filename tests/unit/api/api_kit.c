@@ -2,7 +2,7 @@
 /* Shared helpers for the public API tests. */
 #include "unit/api/api_kit.h"
 
-#include <dirent.h>
+#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -55,35 +55,17 @@ void api_join(char *path, const char *folder, const char *name)
     (void)snprintf(path, API_PATH_BYTES_MAX, "%.300s/%.180s", folder, name);
 }
 
-static void api_remove_files(const char *path)
+static int api_remove_one(const char *path, const struct stat *found, int kind, struct FTW *walk)
 {
-    char file[API_PATH_BYTES_MAX];
-    DIR *entries = opendir(path);
-    if (entries == NULL) {
-        return;
-    }
-    for (const struct dirent *entry = readdir(entries); entry != NULL; entry = readdir(entries)) {
-        api_join(file, path, entry->d_name);
-        (void)unlink(file);
-    }
-    (void)closedir(entries);
+    (void)found;
+    (void)kind;
+    (void)walk;
+    return remove(path);
 }
 
 void api_remove(const char *path)
 {
-    char folder[API_PATH_BYTES_MAX];
-    DIR *entries = opendir(path);
-    assert_non_null(entries);
-    for (const struct dirent *entry = readdir(entries); entry != NULL; entry = readdir(entries)) {
-        if (entry->d_name[0] != '.') {
-            api_join(folder, path, entry->d_name);
-            api_remove_files(folder);
-            (void)rmdir(folder);
-        }
-    }
-    (void)closedir(entries);
-    api_remove_files(path);
-    assert_int_equal(rmdir(path), 0);
+    assert_int_equal(nftw(path, api_remove_one, 16, FTW_DEPTH | FTW_PHYS), 0);
 }
 
 meshsync_options api_options(const char *path)

@@ -31,7 +31,7 @@ void api_check_fails(meshsync_status expected, meshsync_status status, meshsync_
 
 /* A new folder under $TMPDIR; path has API_PATH_BYTES_MAX bytes. */
 void api_folder(char *path);
-/* Removes it with the files in it and in folders directly in it. */
+/* Removes it with everything in it. */
 void api_remove(const char *path);
 /* Lets the other threads on, for loops that wait for them: without it, one that asks again at once
  * may take all turns and locks, as it does under valgrind, which runs one thread at a time. */

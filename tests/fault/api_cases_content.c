@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The cases of the public functions for contents. */
+#include "fault/api_fixture.h"
+
+#include <string.h>
+
+#define THEN(call) (status = status == MESHSYNC_OK ? (call) : status)
+
+static uint8_t written[3000];
+
+static meshsync_status content_new(struct api_world *world, meshsync_reference *reference)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .flags = MESHSYNC_CONTENT_NO_SYNC};
+    meshsync_content_writer *writer = NULL;
+    world->number += 1;
+    memcpy(written, &world->number, sizeof world->number);
+    meshsync_status status =
+        meshsync_content_create(world->spaces[0], &options, &writer, &world->error);
+    THEN(meshsync_content_write(writer, (meshsync_bytes){written, sizeof written}, &world->error));
+    if (status != MESHSYNC_OK) {
+        meshsync_content_discard(writer);
+    }
+    THEN(meshsync_content_finish(writer, reference, &world->error));
+    return THEN(meshsync_content_sync(world->spaces[0], &world->error));
+}
+
+static meshsync_status content_check(struct api_world *world, int at, const meshsync_value *value)
+{
+    static uint8_t found[sizeof written + 1];
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .timeout_ms = world->patience_ms};
+    meshsync_content *content = NULL;
+    size_t got = 0;
+    meshsync_status status =
+        meshsync_content_open(world->spaces[at], value, &options, &content, &world->error);
+    THEN(meshsync_content_read(content, 0, found, sizeof found, &got, &world->error));
+    meshsync_content_close(content);
+    assert_true(status != MESHSYNC_OK ||
+                (got == sizeof written && memcmp(found, written, got) == 0));
+    return status;
+}
+
+meshsync_status api_case_content_local(struct api_world *world)
+{
+    static meshsync_content_info info = {.size = sizeof info};
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .timeout_ms = world->patience_ms};
+    meshsync_content_description description = {.size = sizeof description};
+    meshsync_space *space = world->spaces[0];
+    meshsync_error *error = &world->error;
+    meshsync_reference reference;
+    char path[API_PATH_BYTES_MAX];
+    api_join(path, world->folder, "saved");
+    meshsync_status status = content_new(world, &reference);
+    THEN(meshsync_content_save(space, &reference.value, path, &options, error));
+    THEN(meshsync_content_add(space, path, NULL, &reference, error));
+    THEN(meshsync_content_describe(&reference.value, &description, error));
+    THEN(meshsync_content_get_info(space, &reference.value, NULL, &info, error));
+    assert_true(status != MESHSYNC_OK || info.local_bytes == description.bytes);
+    return THEN(content_check(world, 0, &reference.value));
+}
+
+meshsync_status api_case_content_manage(struct api_world *world)
+{
+    static meshsync_content_status totals = {.size = sizeof totals};
+    meshsync_content_rule rule = {.size = sizeof rule, .pattern = "**"};
+    meshsync_content_pin_info pin = {.size = sizeof pin};
+    meshsync_content_report report = {.size = sizeof report};
+    meshsync_content_peer peer = {.size = sizeof peer};
+    meshsync_space *space = world->spaces[1];
+    meshsync_error *error = &world->error;
+    meshsync_reference reference;
+    meshsync_status status = content_new(world, &reference);
+    THEN(meshsync_content_set_rules(space, &rule, 1, error));
+    THEN(meshsync_content_rule_at(space, 0, &rule, error));
+    THEN(meshsync_content_pin(space, "pin", &reference.value, 1, error));
+    THEN(meshsync_content_pin_next(space, "", &pin, error));
+    THEN(meshsync_content_unpin(space, pin.name, error));
+    THEN(meshsync_content_verify(space, NULL, &report, error));
+    THEN(meshsync_content_clean(space, NULL, &report, error));
+    THEN(meshsync_content_get_status(space, &totals, error));
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    assert_int_equal(totals.missing_count, 0);
+    status = meshsync_content_peer_at(space, 0, &peer, error);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status; /* A fault may end the session. */
+}
+
+meshsync_status api_case_content_fetch(struct api_world *world)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .timeout_ms = world->patience_ms};
+    const meshsync_bytes key = meshsync_bytes_of("file");
+    meshsync_space *space = world->spaces[1];
+    meshsync_error *error = &world->error;
+    meshsync_reference reference;
+    meshsync_token token;
+    meshsync_status status = content_new(world, &reference);
+    THEN(meshsync_put(world->spaces[0], "r", key, &reference.value, &token, error));
+    THEN(meshsync_content_prefetch(space, &reference.value, 1, error));
+    THEN(meshsync_content_wait(space, &token, 0, &options, error));
+    THEN(meshsync_content_fetch(space, &reference.value, 1, &options, error));
+    THEN(meshsync_content_ready(space, "r", &(meshsync_path){&key, 1}, &reference, error));
+    return THEN(content_check(world, 1, &reference.value));
+}

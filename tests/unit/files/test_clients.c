@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tests contents in a client process. A child process owns site 1, and this one is its client. */
+#include "unit/files/sites.h"
+
+#include <fcntl.h>
+#include <pthread.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdatomic.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+static meshsync_error error;
+static meshsync_reference a, b, c;
+static char *program;
+static pid_t owner;
+
+static int own(const char *path)
+{
+    meshsync_node *node = api_open(path);
+    assert_int_equal(prctl(PR_SET_PDEATHSIG, SIGKILL), 0);
+    API_OK(meshsync_node_start(node, &error));
+    API_OK(meshsync_node_share(node, 0, &error));
+    return pause();
+}
+
+static void owner_start(void)
+{
+    char *arguments[] = {program, sites[1].path, NULL};
+    assert_int_equal(posix_spawn(&owner, program, NULL, NULL, arguments, environ), 0);
+}
+
+static void owner_kill(void)
+{
+    if (owner != 0) {
+        (void)kill(owner, SIGKILL);
+        (void)waitpid(owner, NULL, 0);
+        owner = 0;
+    }
+}
+
+static int setup(void **state)
+{
+    (void)sites_setup(state);
+    site_open(0);
+    site_join(1, 0, MESHSYNC_WANT_ASK);
+    site_close(1);
+    owner_start();
+    sites[1].options.mode = MESHSYNC_MODE_CLIENT;
+    EVENTUALLY(meshsync_node_open(&sites[1].options, &sites[1].node, NULL) == MESHSYNC_OK);
+    API_OK(meshsync_space_find(sites[1].node, "s", &sites[1].space, &error));
+    site_connect(1, 0);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    owner_kill();
+    return sites_teardown(state);
+}
+
+static void a_client_reads_fetches_and_writes(void **state)
+{
+    meshsync_content_report report = {.size = sizeof report};
+    (void)state;
+    site_put_random(0, "large", 1, 3 * MIB, &a);
+    site_put_random(0, "small", 2, 5000, &b);
+    site_settle(0, 1);
+    site_check(1, &a, 1, 3 * MIB);
+    site_damage(1, &a);
+    site_check(1, &a, 1, 3 * MIB);
+    API_OK(meshsync_content_save(sites[1].space, &b.value, sites_scratch("f"), &patient, &error));
+    sites_check_file(sites_scratch("f"), 2, 5000);
+    assert_int_equal(site_info(1, &b, MESHSYNC_CONTENT_HOLDERS)->holders_count, 1);
+    site_put_random(1, "streamed", 3, 2 * MIB, &a);
+    site_put_random(1, "buffered", 4, 5000, &b);
+    sites_write_file(sites_scratch("f"), 5, LARGE);
+    API_OK(meshsync_content_add(sites[1].space, sites_scratch("f"), NULL, &c, &error));
+    API_OK(meshsync_put(sites[1].space, "r", meshsync_bytes_of("added"), &c.value, NULL, &error));
+    API_OK(meshsync_content_wait(sites[1].space, NULL, 1, &patient, &error));
+    API_OK(meshsync_content_verify(sites[1].space, NULL, &report, &error));
+    assert_true(report.count == 5 && report.damaged == 0);
+    owner_kill();
+    for (int i = 0; i < 2; i++) {
+        site_check(i, &a, 3, 2 * MIB);
+        site_check(i, &b, 4, 5000);
+        site_check(i, &c, 5, LARGE);
+        assert_int_equal(site_status(i)->count, 5);
+    }
+}
+
+static int32_t kill_while_waiting(void *user, const meshsync_content_progress *progress)
+{
+    (void)user;
+    (void)progress;
+    owner_kill();
+    return 0;
+}
+
+static void a_waiting_client_notices_that_the_owner_has_died(void **state)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .progress = kill_while_waiting};
+    meshsync_content *content = NULL;
+    size_t got = 0;
+    (void)state;
+    site_put_random(0, "f", 1, LARGE, &a);
+    site_put_random(0, "g", 2, 5000, &b);
+    site_bring(0, 1);
+    site_close(0);
+    assert_int_equal(kill(owner, SIGSTOP), 0);
+    assert_int_equal(waitpid(owner, NULL, WUNTRACED), owner);
+    SAYS(MESHSYNC_E_TIMEOUT, "does not answer",
+         meshsync_content_fetch(sites[1].space, &a.value, 1, &hasty, &error));
+    assert_int_equal(kill(owner, SIGCONT), 0);
+    API_OK(meshsync_content_open(sites[1].space, &a.value, &options, &content, &error));
+    SAYS(MESHSYNC_E_UNREACHABLE, "no process owns",
+         meshsync_content_read(content, 0, c.bytes, 1, &got, &error));
+    owner_start();
+    site_open(0);
+    EVENTUALLY(meshsync_peer_add(sites[1].node, sites[0].address, NULL) == MESHSYNC_OK);
+    site_check(1, &a, 1, LARGE);
+    site_close(1);
+    sites[1].options.mode = MESHSYNC_MODE_READ;
+    site_open(1);
+    site_check(1, &a, 1, LARGE);
+    SAYS(MESHSYNC_E_READ_ONLY, "as a client",
+         meshsync_content_save(sites[1].space, &b.value, sites_scratch("g"), NULL, &error));
+}
+
+struct waiter {
+    int site;
+    atomic_bool is_waiting;
+    meshsync_status status;
+};
+
+static int32_t note_waiting(void *user, const meshsync_content_progress *progress)
+{
+    (void)progress;
+    atomic_store(&((struct waiter *)user)->is_waiting, true);
+    return 0;
+}
+
+static void *wait_for_a(void *user)
+{
+    struct waiter *waiter = (struct waiter *)user;
+    const meshsync_content_options options = {
+        .size = sizeof options, .progress = note_waiting, .user = user};
+    waiter->status = meshsync_content_fetch(sites[waiter->site].space, &a.value, 1, &options, NULL);
+    return NULL;
+}
+
+static void closing_a_node_ends_its_waits(void **state)
+{
+    (void)state;
+    site_open(2);
+    site_put_random(2, NULL, 1, 5000, &a);
+    for (int i = 0; i < 2; i++) {
+        struct waiter waiter = {.site = i};
+        pthread_t thread;
+        assert_int_equal(pthread_create(&thread, NULL, wait_for_a, &waiter), 0);
+        EVENTUALLY(atomic_load(&waiter.is_waiting));
+        site_close(i);
+        assert_int_equal(pthread_join(thread, NULL), 0);
+        assert_int_equal(waiter.status, MESHSYNC_E_CANCELLED);
+    }
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_client_reads_fetches_and_writes, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_waiting_client_notices_that_the_owner_has_died, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(closing_a_node_ends_its_waits, setup, teardown),
+    };
+    program = argv[0];
+    return argc > 1 ? own(argv[1]) : cmocka_run_group_tests(tests, NULL, NULL);
+}
