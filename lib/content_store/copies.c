@@ -203,7 +203,7 @@ meshsync_status msy_cs_copy_mark(const struct msy_cs_copy *copy, enum msy_cs_cop
         msy_cs_save(store, &record);
     }
     const meshsync_status status = msy_cs_end(store);
-    /* Users edit their files, so a stale copy is no damage. Only the writer can record it, though. */
+    /* Users edit their files, so a stale copy is no damage. Only the writer can record it. */
     if (store->options.read_only ? state != MSY_CS_COPY_FRESH : state == MSY_CS_COPY_FORGOTTEN) {
         msy_cs_report_damage(store, &copy->root);
     }
