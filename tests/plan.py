@@ -75,7 +75,8 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
 
 # A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
 ANALYSED_SHARE = 40  # One file in this many goes through the static analysers.
-TSAN_SAMPLE = ("conform/test_store_threads", "unit/api/", "unit/node/", "unit/content_store/")
+TSAN_SAMPLE = ("conform/test_store_threads", "unit/files/",
+               "unit/api/", "unit/node/", "unit/content_store/")
 # These spend their time on bulk data, in the same threads as the others.
 TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
              "unit/api/test_guard", "unit/api/test_undo")

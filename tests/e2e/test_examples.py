@@ -66,6 +66,12 @@ def test(checks):
         folders = (place.path("one"), place.path("two"))
         checks.equal(run(checks, place, "two_nodes", *folders),
                      "the second node reads: good morning\n", "two_nodes")
+        model = os.urandom(5 << 20)
+        with open(place.path("from"), "wb") as file:
+            file.write(model)
+        run(checks, place, "files", *map(place.path, ("here", "there", "from", "to")))
+        with open(place.path("to"), "rb") as file:
+            checks.that(file.read() == model, "files")
         conflict(checks, place)
         first_application(checks, place)
         for folder, space in (("hello-data", "home"), ("counter-data", "shop"), ("one", "shared"),
