@@ -229,7 +229,7 @@ static const char *examine_candidate(struct examine *at, int32_t index, int atte
  * conflict copy would become a key. */
 static bool examine_adopt(struct examine *at, int32_t index, const char *local)
 {
-    struct msy_observation seen = {.flags = MSY_QUEUED_CLOSED, .found.local = local};
+    struct msy_observation seen = {.is_comparison = true, .found.local = local};
     if (at->facts->files_count == MSY_FOLDER_KEY_FILES ||
         msy_folder_observe(at->folder, &seen) != MSY_SEEN_PRESENT ||
         !msy_folder_content_equal(&seen.found.content, &at->facts->versions[index].content)) {
@@ -253,11 +253,12 @@ static bool examine_is_free(struct examine *at, int32_t index, const char *local
         }
     }
     if (strcmp(local, at->record->path) == 0) {
-        return !msy_rows_get(&folder->rows, MSY_ROW_ALIAS, at->record->key, NULL);
-    }
-    if (msy_folder_copy_find(at->record, local) != NULL) {
-        return true;
-    }
+        if (!msy_rows_get(&folder->rows, MSY_ROW_ALIAS, at->record->key, NULL)) { return true; }
+ /* A conflict copy gives way to a key of the same name. */
+ const struct msy_folder_copy *copy = msy_folder_record_at(&folder->rows, local, &other);
+ if (copy != NULL && copy->is_conflict) { msy_folder_postpone(folder, &other, 0, 0); }
+ return false; }
+ if (msy_folder_copy_find(at->record, local) != NULL) { return index == at->owner || !msy_folder_is_live(folder, local, NULL); }
     if ((msy_folder_record_at(&folder->rows, local, &other) != NULL &&
          !msy_bytes_equal(other.key, at->record->key)) ||
         msy_folder_is_live(folder, local, NULL)) {

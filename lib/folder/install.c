@@ -108,7 +108,8 @@ static int install_archive(const struct install *at)
         result = install_expect(at, at->staged, &action->copy);
         result = result == ESTALE ? msy_disk_rename(at->disk, at->staged, at->old) : result;
     }
-    if (result == 0 || result == ENOENT) {
+    /* If both slots are in use, there was no exchange. */
+if (result == 0 || result == ENOENT || result == EEXIST) {
         result = install_expect(at, at->old, &action->previous);
     }
     if (result == 0 && action->is_release) {
@@ -126,7 +127,7 @@ static int install_archive(const struct install *at)
     return result;
 }
 
-/* Removes the directories that a removal has emptied, unless they have keys of their own. */
+/* Removes the empty directories that a removal or failed install leaves, unless they are keys. */
 static void install_prune(const struct install *at)
 {
     struct msy_folder *folder = at->folder;
@@ -139,11 +140,11 @@ static void install_prune(const struct install *at)
         if (result != 0 && result != ENOENT) {
             break;
         }
-        if (record.stored.len > 0) {
+        if (record.stored.len > 0 && at->action->is_done) {
             msy_folder_postpone(folder, &record, 0, 0);
         }
     }
-    folder->has_removed = true;
+folder->has_removed |= at->action->is_done;
 }
 
 static void install_record_copy(const struct install *at, struct msy_folder_record *record)
@@ -197,7 +198,7 @@ static void install_record(const struct install *at, int displaced)
         }
     }
     msy_folder_record_put(&folder->rows, &record, &folder->progress.totals);
-    if (action->is_done && action->type == MSY_DO_REMOVE) {
+    if (action->is_done == (action->type == MSY_DO_REMOVE)) {
         install_prune(at);
     }
 }
@@ -226,22 +227,26 @@ static void install_one(struct msy_folder_batch *batch, struct msy_folder_action
     install_record(&at, displaced);
 }
 
-static void install_sync(struct msy_folder_batch *batch)
+/* Makes the files of the commits, or of the other actions, durable under their names. A recorded
+ * file that a power failure takes away would count as deleted by the user. */
+static void install_sync(struct msy_folder_batch *batch, bool commits)
 {
     struct msy_folder *folder = batch->folder;
-    bool has_updates = false;
+    const bool is_few = batch->count <= MSY_BATCH_FEW_FILES;
+    bool has_any = false;
     int result = 0;
-    for (uint32_t i = 0; i < batch->count && result == 0; i++) {
+    for (uint32_t i = 0; i < batch->count && result == 0 && msy_folder_ok(folder); i++) {
         const struct msy_folder_action *action = &batch->actions[i];
-        has_updates |= !msy_action_is_commit(action);
-        /* A committed file that lost its name in a power failure would count as deleted. */
-        if (batch->count <= MSY_BATCH_FEW_FILES && action->is_done) {
-            result = msy_disk_sync_parents(&folder->disk, action->copy.local);
+        if (msy_action_is_commit(action) != commits || (!commits && !action->is_done)) { continue; }
+        has_any = true;
+        if (is_few && action->data != NULL && action->copy.content.kind == MSY_CONTENT_FILE) {
+            result = msy_disk_sync_file(&folder->disk, action->copy.local);
         }
+        if (is_few && result == 0) { result = msy_disk_sync_parents(&folder->disk, action->copy.local); }
     }
-    if (result == 0 && batch->count > MSY_BATCH_FEW_FILES) {
+    if (result == 0 && has_any && !is_few) {
         result = msy_disk_sync_all(&folder->disk);
-    } else if (result == 0 && has_updates) {
+    } else if (result == 0 && has_any && !commits) {
         result = msy_disk_sync_parents(&folder->disk, MSY_FOLDER_OLD "/");
     }
     (void)msy_rows_check_errno(&folder->rows, result, "sync the directory");
@@ -251,7 +256,7 @@ static void install_sync(struct msy_folder_batch *batch)
 static void install_finish(struct msy_folder_batch *batch)
 {
     struct msy_folder *folder = batch->folder;
-    install_sync(batch);
+    install_sync(batch, false);
     msy_rows_delete(&folder->rows, MSY_ROW_JOURNAL, msy_key_name(""));
     (void)msy_folder_save(folder);
     for (uint32_t i = 0; i < batch->count && msy_folder_yield(folder); i++) {
@@ -276,6 +281,7 @@ void msy_batch_run(struct msy_folder_batch *batch)
     }
     msy_folder_close_snapshot(folder);
     msy_batch_stage(batch);
+install_sync(batch, true);
     /* Files also go missing while the whole directory is being deleted or detached. */
     if (!msy_folder_attach(folder)) {
         (void)msy_rows_check(&folder->rows, MESHSYNC_E_STATE, NULL);

@@ -205,6 +205,7 @@ static void step_recover(struct msy_folder *folder)
     }
     step_check_contents(folder);
     msy_folder_recover(folder);
+msy_folder_old_expire(folder); /* A full disk may be why the folder has restarted. */
     msy_folder_clear(folder, MSY_ROW_DIRECTORY);
     msy_folder_watch_open(folder);
     folder->is_recovered = true;
@@ -408,6 +409,7 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
                        MSY_IGNORE_BYTES_MAX);
     } else if (!folder->has_queued) {
         folder->state = MESHSYNC_FOLDER_IDLE;
+if (folder->lacks_ignore) { (void)msy_fail(&folder->reason, MESHSYNC_OK, "no files are added while the deletion of " MSY_FOLDER_IGNORE_FILE " is held"); }
     }
 }
 

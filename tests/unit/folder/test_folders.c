@@ -171,6 +171,32 @@ static void test_a_full_copy_joins_without_a_commit(void **state)
     assert_int_equal(site_info(B).conflicts, 1);
 }
 
+static void test_a_key_named_like_a_conflict_copy(void **state)
+{
+    (void)state;
+    kit_begin(2);
+    make_conflict("x");
+    char *name = strdup(site_item(A, MESHSYNC_FOLDER_CONFLICT));
+    put(name, meshsync_value_string("key\n#"));
+    expect_trees(NULL);
+    assert_string_equal(user_read(B, name), "key");
+    assert_string_equal(user_read(B, site_item(B, MESHSYNC_FOLDER_CONFLICT)), "from A");
+    free(name);
+}
+
+static void test_a_sparse_terabyte(void **state)
+{
+    const off_t size = (off_t)1 << 40;
+    (void)state;
+    kit_begin(2);
+    const int fd = openat(sites[A].fd, "sparse", O_WRONLY | O_CREAT | O_CLOEXEC, 0666);
+    assert_int_equal(pwrite(fd, "end", 3, size - 3), 3);
+    assert_int_equal(close(fd), 0);
+    kit_settle();
+    assert_int_equal(stat_of(B, "sparse").st_size, size);
+    assert_true(stat_of(B, "sparse").st_blocks < 8192);
+}
+
 static void test_a_lost_content_store(void **state)
 {
     (void)state;
@@ -672,7 +698,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_every_kind_of_change, kit_end),
         cmocka_unit_test_teardown(test_conflicts, kit_end),
         cmocka_unit_test_teardown(test_a_full_copy_joins_without_a_commit, kit_end),
-        cmocka_unit_test_teardown(test_a_lost_content_store, kit_end),
+        cmocka_unit_test_teardown(test_a_key_named_like_a_conflict_copy, kit_end),cmocka_unit_test_teardown(test_a_sparse_terabyte, kit_end),cmocka_unit_test_teardown(test_a_lost_content_store, kit_end),
         cmocka_unit_test_teardown(test_saving_during_every_exchange, kit_end),
         cmocka_unit_test_teardown(test_a_write_to_a_replaced_file_is_rescued, kit_end),
         cmocka_unit_test_teardown(test_a_transaction_appears_together, kit_end),
