@@ -57,7 +57,7 @@ static const char *shim_fold(int fd, const char *name, char found[NAME_BYTES])
     }
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     const char *root =
-        readlink(link, path, sizeof path - 1) > 0 ? strstr(path, strrchr(kit_root, '/')) : NULL;
+        readlink(link, path, sizeof path - 1) > 0 ? strstr(path, strrchr(hosts_root, '/')) : NULL;
     DIR *listing = root != NULL && strncmp(root + strcspn(root + 1, "/") + 1, "/b", 2) == 0
                        ? opendir(path)
                        : NULL;

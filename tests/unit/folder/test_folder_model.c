@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests that folders converge and keep every version that no user knowingly replaced, whatever the
- * users do, however the sites are partitioned, and wherever a process is killed or a disk is full.
+ * users do, however the hosts are partitioned, and wherever a process is killed or a disk is full.
  * The nodes run in a child process, and the users work between its runs.
  */
 #include "unit/folder/folder_kit.h"
@@ -24,8 +24,8 @@ static bool run_child(void (*work)(int), int argument, int kill_at)
         (void)setenv("CMOCKA_TEST_ABORT", "1", 1);
         shim.kill_at = kill_at;
         work(argument);
-        for (int i = 0; i < SITES; i++) {
-            site_close(i);
+        for (int i = 0; i < HOSTS; i++) {
+            host_close(i);
         }
         (void)raise(SIGTERM);
     }
@@ -35,20 +35,20 @@ static bool run_child(void (*work)(int), int argument, int kill_at)
     return WTERMSIG(status) == SIGTERM;
 }
 
-/* Connects a subset of the sites. A content may be out of their reach. */
+/* Connects a subset of the hosts. A content may be out of their reach. */
 static void meet(int members)
 {
-    for (int i = 0; i < SITES; i++) {
+    for (int i = 0; i < HOSTS; i++) {
         if ((members >> i & 1) != 0) {
-            site_connect(i);
+            host_connect(i);
         }
     }
-    for (int i = 0; i < 2 * SITES; i++) {
-        if (sites[i % SITES].node != NULL) {
+    for (int i = 0; i < 2 * HOSTS; i++) {
+        if (hosts[i % HOSTS].node != NULL) {
             const meshsync_status status =
-                meshsync_folder_sync(sites[i % SITES].space, "f", 400, NULL);
+                meshsync_folder_sync(hosts[i % HOSTS].space, "f", 400, NULL);
             assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_TIMEOUT);
-            kit_exchange();
+            hosts_exchange();
         }
     }
 }
@@ -65,10 +65,10 @@ static int draw(struct model *model, int bound)
 }
 
 /* Deletes what is at, below or in the way of a path. A file at the path itself stays. */
-static void make_room(struct model *model, int site, const char *path)
+static void make_room(struct model *model, int host, const char *path)
 {
     struct stat found;
-    for (const char *line = user_tree(site); *line != 0; line += strcspn(line, "\n") + 1) {
+    for (const char *line = user_tree(host); *line != 0; line += strcspn(line, "\n") + 1) {
         const size_t len = strcspn(line, "=\n");
         const size_t shared = len < strlen(path) ? len : strlen(path);
         if (line[len] == '=' && memcmp(line, path, shared) == 0 &&
@@ -77,21 +77,21 @@ static void make_room(struct model *model, int site, const char *path)
             (void)snprintf(name, sizeof name, "%.*s", (int)len, line);
             model->is_replaced[strtol(line + len + 1, NULL, 10)] = true;
             if (strcmp(name, path) != 0) {
-                user_remove(site, name);
+                user_remove(host, name);
             }
         }
     }
-    if (fstatat(sites[site].fd, path, &found, 0) == 0 && S_ISDIR(found.st_mode)) {
-        user_remove(site, path);
+    if (fstatat(hosts[host].fd, path, &found, 0) == 0 && S_ISDIR(found.st_mode)) {
+        user_remove(host, path);
     }
 }
 
-/* Picks one of the site's files, which may be a conflict copy. Returns its version, or 0. */
-static int pick_file(struct model *model, int site, char name[NAME_BYTES])
+/* Picks one of the host's files, which may be a conflict copy. Returns its version, or 0. */
+static int pick_file(struct model *model, int host, char name[NAME_BYTES])
 {
     int version = 0;
     int seen = 0;
-    for (const char *line = user_tree(site); *line != 0; line += strcspn(line, "\n") + 1) {
+    for (const char *line = user_tree(host); *line != 0; line += strcspn(line, "\n") + 1) {
         const size_t len = strcspn(line, "=\n");
         if (line[len] == '=' && draw(model, ++seen) == 0) {
             (void)snprintf(name, NAME_BYTES, "%.*s", (int)len, line);
@@ -101,28 +101,28 @@ static int pick_file(struct model *model, int site, char name[NAME_BYTES])
     return version;
 }
 
-static void act(struct model *model, int site)
+static void act(struct model *model, int host)
 {
     static const char *const names[] = {"a", "b.txt", "d", "d/a", "d/b", "e/f/a"};
     static const size_t sizes[] = {0, 0, 300, 300, 300, 70000};
     const char *path = names[draw(model, 6)];
     char file[NAME_BYTES] = "";
     char text[16];
-    const int version = pick_file(model, site, file);
+    const int version = pick_file(model, host, file);
     const int choice = version == 0 ? 0 : draw(model, 6);
     if (choice < 4) {
         path = choice == 3 ? file : path;
-        make_room(model, site, path);
+        make_room(model, host, path);
         (void)snprintf(text, sizeof text, "%d", ++model->count);
-        user_write_sized(site, path, text, draw(model, 40) == 0 ? 1100000 : sizes[draw(model, 6)]);
+        user_write_sized(host, path, text, draw(model, 40) == 0 ? 1100000 : sizes[draw(model, 6)]);
     } else if (choice == 4) {
         model->is_replaced[version] = true;
-        user_remove(site, file);
+        user_remove(host, file);
     } else {
         model->is_renamed[version] = true;
-        user_rename(site, file, "../moving");
-        make_room(model, site, path);
-        user_rename(site, "../moving", path);
+        user_rename(host, file, "../moving");
+        make_room(model, host, path);
+        user_rename(host, "../moving", path);
     }
 }
 
@@ -132,23 +132,23 @@ static void run_schedule(uint64_t seed)
     const bool kills = seed % 3 != 0;
     msy_prng_init(&model.prng, seed);
     shim.is_basic = seed % 4 == 1;
-    kit_begin(SITES);
-    for (int i = 0; i < SITES; i++) {
-        site_close(i);
+    hosts_begin(HOSTS);
+    for (int i = 0; i < HOSTS; i++) {
+        host_close(i);
     }
     for (int round = 0; round < ROUNDS; round++) {
         for (int i = draw(&model, 6); i > 0; i--) {
-            act(&model, draw(&model, SITES));
+            act(&model, draw(&model, HOSTS));
         }
         const int members = 1 + draw(&model, 7);
         (void)run_child(meet, members, kills ? draw(&model, 120) : 0);
     }
-    for (int i = 0; i < SITES; i++) {
-        site_connect(i);
+    for (int i = 0; i < HOSTS; i++) {
+        host_connect(i);
     }
-    kit_settle();
-    for (int i = 0; i < SITES; i++) {
-        assert_string_equal(site_item(i, MESHSYNC_FOLDER_PROBLEM), "");
+    hosts_settle();
+    for (int i = 0; i < HOSTS; i++) {
+        assert_string_equal(host_item(i, MESHSYNC_FOLDER_PROBLEM), "");
         assert_string_equal(user_tree(i), user_tree(A));
     }
     const char *tree = user_tree(A);
@@ -171,14 +171,14 @@ static void test_three_users(void **state)
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
         print_message("seed %llu\n", (unsigned long long)(first + i));
         run_schedule(first + i);
-        (void)kit_end(state);
+        (void)hosts_end(state);
     }
 }
 
-static void sync_alone(int site)
+static void sync_alone(int host)
 {
-    site_open(site);
-    site_sync(site);
+    host_open(host);
+    host_sync(host);
 }
 
 static void put_text(const char *key, const char *text)
@@ -187,7 +187,7 @@ static void put_text(const char *key, const char *text)
     char data[32];
     (void)snprintf(data, sizeof data, "%s\n#", text);
     const meshsync_value value = meshsync_value_string(data);
-    API_OK(meshsync_put(sites[A].space, "f", meshsync_bytes_of(key), &value, NULL, &error));
+    API_OK(meshsync_put(hosts[A].space, "f", meshsync_bytes_of(key), &value, NULL, &error));
 }
 
 /* Interrupts a batch with every kind of action. Returns false if it ended before effect `at`. */
@@ -198,19 +198,19 @@ static bool interrupt_batch(int at, bool kills)
     user_write(A, "gone/x", "0");
     user_write(A, "theirs", "0");
     user_write(A, "deleted", "0");
-    site_sync(A);
-    API_OK(meshsync_delete(sites[A].space, "f", meshsync_bytes_of("gone/x"), NULL, &error));
+    host_sync(A);
+    API_OK(meshsync_delete(hosts[A].space, "f", meshsync_bytes_of("gone/x"), NULL, &error));
     put_text("theirs", "1");
     put_text("new/x", "1");
     user_write(A, "mine", "1");
     user_remove(A, "deleted");
     if (kills) {
-        site_close(A);
+        host_close(A);
         is_interrupted = !run_child(sync_alone, A, at);
-        site_open(A);
+        host_open(A);
     } else {
         shim.fail_at = at;
-        const meshsync_status status = meshsync_folder_sync(sites[A].space, "f", API_WAIT_MS, NULL);
+        const meshsync_status status = meshsync_folder_sync(hosts[A].space, "f", API_WAIT_MS, NULL);
         assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_DISK_FULL ||
                     status == MESHSYNC_E_STORE_FULL);
         is_interrupted = atomic_exchange(&shim.fail_at, 0) <= 0;
@@ -218,11 +218,11 @@ static bool interrupt_batch(int at, bool kills)
     (void)user_tree(A); /* Every file is whole. */
     /* Both sides move on, so equal bytes cannot tell what happened. */
     put_text("theirs", "2");
-    API_OK(meshsync_delete(sites[A].space, "f", meshsync_bytes_of("new/x"), NULL, &error));
+    API_OK(meshsync_delete(hosts[A].space, "f", meshsync_bytes_of("new/x"), NULL, &error));
     user_write(A, "mine", "2");
-    site_sync(A);
+    host_sync(A);
     assert_string_equal(user_tree(A), "mine=2\ntheirs=2\n");
-    assert_int_equal(site_info(A).problems, 0);
+    assert_int_equal(host_info(A).problems, 0);
     return is_interrupted;
 }
 
@@ -231,22 +231,25 @@ static void test_a_fault_at_every_effect(void **state)
     for (int variant = 0; variant < 4; variant++) {
         int at = 1;
         shim.is_basic = variant >= 2;
-        kit_begin(1);
-        site_close(A);
-        site_open(A);
+        const meshsync_policy no_guard = {.size = sizeof no_guard};
+        hosts_begin(1);
+        assert_int_equal(meshsync_collection_set_policy(hosts[A].space, "f", &no_guard, NULL),
+                         MESHSYNC_OK);
+        host_close(A);
+        host_open(A);
         while (interrupt_batch(at, variant % 2 == 0)) {
             at++;
         }
         assert_true(at > 10);
-        (void)kit_end(state);
+        (void)hosts_end(state);
     }
 }
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_three_users, kit_end),
-        cmocka_unit_test_teardown(test_a_fault_at_every_effect, kit_end),
+        cmocka_unit_test_teardown(test_three_users, hosts_end),
+        cmocka_unit_test_teardown(test_a_fault_at_every_effect, hosts_end),
     };
     cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
     return cmocka_run_group_tests(tests, NULL, NULL);

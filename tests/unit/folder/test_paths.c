@@ -25,15 +25,48 @@ static void append(char *text, const char *more)
 
 static void draw_patterns(struct msy_prng *prng, char *text)
 {
-    static const char *const starts[] = {"", "", "", "", "!", "!", "/", "!/", "#", "\\#", "\\!", " "};
-    static const char *const parts[] = {"a", "b", "a", "*", "*", "**", "**", "***", "?", "??", "a*", "*b", "*a*b",
-        "**b", "*.o", "[ab]", "[!a]", "[^a-b]*", "[]]", "[a-]", "[--b]", "[b-a]", "[a\\]]", "[a", "[a/b]", "[[:a]",
-        "[[:upper:][:punct:]]", "[[:nope:]]", "*[[:space:]]", "\\*", "a\\ ", "a\\", "", "\xC3\xA9"};
+    static const char *const starts[] = {"",  "",   "",  "",    "!",   "!",
+                                         "/", "!/", "#", "\\#", "\\!", " "};
+    static const char *const parts[] = {"a",
+                                        "b",
+                                        "a",
+                                        "*",
+                                        "*",
+                                        "**",
+                                        "**",
+                                        "***",
+                                        "?",
+                                        "??",
+                                        "a*",
+                                        "*b",
+                                        "*a*b",
+                                        "**b",
+                                        "*.o",
+                                        "[ab]",
+                                        "[!a]",
+                                        "[^a-b]*",
+                                        "[]]",
+                                        "[a-]",
+                                        "[--b]",
+                                        "[b-a]",
+                                        "[a\\]]",
+                                        "[a",
+                                        "[a/b]",
+                                        "[[:a]",
+                                        "[[:upper:][:punct:]]",
+                                        "[[:nope:]]",
+                                        "*[[:space:]]",
+                                        "\\*",
+                                        "a\\ ",
+                                        "a\\",
+                                        "",
+                                        "\xC3\xA9"};
     static const char *const ends[] = {"\n", "\n", "\n", "/\n", "  \n", "/ \r\n", "\r\n", "\t\n"};
     append(text, msy_prng_below(prng, 20) == 0 ? "\xEF\xBB\xBF" : "");
     for (uint64_t lines = 1 + msy_prng_below(prng, 5); lines > 0; lines--) {
         append(text, PICK(prng, starts));
-        for (uint64_t count = 1 + msy_prng_below(prng, 1 + msy_prng_below(prng, 4)); count > 0; count--) {
+        for (uint64_t count = 1 + msy_prng_below(prng, 1 + msy_prng_below(prng, 4)); count > 0;
+             count--) {
             append(text, PICK(prng, parts));
             append(text, count > 1 ? "/" : PICK(prng, ends));
         }
@@ -52,7 +85,8 @@ static FILE *open_in(const char *directory, const char *name)
 /* Writes one directory's .gitignore, paths below it, and those of them that we ignore. */
 static int write_case(struct msy_prng *prng, const char *root, int number, FILE *asked, FILE *ours)
 {
-    static const char *const names[] = {"a", "a", "a", "b", "b", "ab", "aab", "x.o", "A", "]", "-", "*", "a ", "#a", "!a", " a", "\xC3\xA9"};
+    static const char *const names[] = {"a", "a", "a", "b",  "b",  "ab", "aab", "x.o",     "A",
+                                        "]", "-", "*", "a ", "#a", "!a", " a",  "\xC3\xA9"};
     char text[TEXT_BYTES] = "";
     char directory[API_PATH_BYTES_MAX + 16];
     struct msy_alloc alloc;
@@ -101,9 +135,11 @@ static void test_patterns_agree_with_git(void **state)
     }
     assert_int_equal(fclose(asked) | fclose(ours), 0);
     assert_in_range(ignored, FILES * PATHS / 10, FILES * PATHS / 2);
-    (void)snprintf(command, sizeof command,
-                   "cd '%s' && env -i PATH=\"$PATH\" sh -c 'git init -q && git -c core.quotePath=false "
-                   "check-ignore --no-index --stdin <asked' | diff ours -", root);
+    (void)snprintf(
+        command, sizeof command,
+        "cd '%s' && env -i PATH=\"$PATH\" sh -c 'git init -q && git -c core.quotePath=false "
+        "check-ignore --no-index --stdin <asked' | diff ours -",
+        root);
     assert_int_equal(system(command), 0);
     api_remove(root);
 }
@@ -141,7 +177,8 @@ static void test_keys(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++) {
         API_FAILS(MESHSYNC_E_INVALID, meshsync_file_key(invalid[i], key, &len, &error));
-        API_FAILS(MESHSYNC_E_INVALID, meshsync_file_path(msy_key_name(invalid[i]), &value, back, &error));
+        API_FAILS(MESHSYNC_E_INVALID,
+                  meshsync_file_path(msy_key_name(invalid[i]), &value, back, &error));
     }
     memset(path, 'p', 478);
     API_OK(meshsync_file_key(path, key, &len, &error));
