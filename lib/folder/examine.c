@@ -253,12 +253,19 @@ static bool examine_is_free(struct examine *at, int32_t index, const char *local
         }
     }
     if (strcmp(local, at->record->path) == 0) {
-        if (!msy_rows_get(&folder->rows, MSY_ROW_ALIAS, at->record->key, NULL)) { return true; }
- /* A conflict copy gives way to a key of the same name. */
- const struct msy_folder_copy *copy = msy_folder_record_at(&folder->rows, local, &other);
- if (copy != NULL && copy->is_conflict) { msy_folder_postpone(folder, &other, 0, 0); }
- return false; }
- if (msy_folder_copy_find(at->record, local) != NULL) { return index == at->owner || !msy_folder_is_live(folder, local, NULL); }
+        if (!msy_rows_get(&folder->rows, MSY_ROW_ALIAS, at->record->key, NULL)) {
+            return true;
+        }
+        /* A conflict copy gives way to a key of the same name. */
+        const struct msy_folder_copy *copy = msy_folder_record_at(&folder->rows, local, &other);
+        if (copy != NULL && copy->is_conflict) {
+            msy_folder_postpone(folder, &other, 0, 0);
+        }
+        return false;
+    }
+    if (msy_folder_copy_find(at->record, local) != NULL) {
+        return index == at->owner || !msy_folder_is_live(folder, local, NULL);
+    }
     if ((msy_folder_record_at(&folder->rows, local, &other) != NULL &&
          !msy_bytes_equal(other.key, at->record->key)) ||
         msy_folder_is_live(folder, local, NULL)) {
@@ -464,6 +471,11 @@ static void examine_compare(struct examine *at)
     }
     at->facts->ignores_deletions = !at->folder->may_write || record->choice == MSY_CHOICE_IGNORED ||
                                    record->choice == MSY_CHOICE_RELEASE;
+    /* Adopt conflict copies even if the original has changed, or has not settled. */
+    for (int32_t i = 1; i < at->facts->versions_count && record->stored.len == 0; i++) {
+        (void)examine_name(at, i);
+        at->facts->files_count = 0;
+    }
     if (!examine_files(at)) {
         return;
     }
@@ -500,7 +512,7 @@ static void examine_key(struct msy_folder_batch *batch, struct msy_folder_entry 
     if (msy_folder_ok(folder) && !entry->is_incomplete && msy_folder_record_has_path(record)) {
         examine_compare(&at);
     }
-    if (!at.is_postponed) {
+    if (!at.is_postponed || record->stored.len == 0) {
         msy_folder_record_put(&folder->rows, record, &folder->progress.totals);
     }
 }

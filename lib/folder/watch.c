@@ -112,8 +112,10 @@ static void watch_note(struct msy_folder *folder, const char *local, uint32_t ma
     path->last_ms = now_ms;
     path->is_directory |= (mask & IN_ISDIR) != 0;
     if ((mask & (IN_CREATE | IN_MODIFY)) != 0) {
-        path->is_open = path->is_open ||
-                        (msy_disk_stat(&folder->disk, local, &stamp) == 0 && S_ISREG(stamp.mode));
+        /* A new file that already has data is a hard link, or its IN_MODIFY follows. */
+        path->is_open =
+            path->is_open || (msy_disk_stat(&folder->disk, local, &stamp) == 0 &&
+                              S_ISREG(stamp.mode) && (stamp.size == 0 || (mask & IN_MODIFY) != 0));
     } else if ((mask & IN_ATTRIB) == 0) {
         path->is_open = false;
     }

@@ -622,7 +622,6 @@ static void test_a_removal_reverts_without_a_conflict(void **state)
 
 static void test_a_snapshot_install_adds_no_conflict(void **state)
 {
-    const meshsync_compact_options all = {.size = sizeof all};
     meshsync_compact_report report = {.size = sizeof report};
     (void)state;
     hosts_begin(2);
@@ -634,9 +633,16 @@ static void test_a_snapshot_install_adds_no_conflict(void **state)
         user_write(A, "d/1", i % 2 == 0 ? "draft" : "final");
         host_sync(A);
     }
-    while (report.changes == 0) {
-        API_OK(meshsync_space_compact(hosts[A].space, &all, &report, &error));
+    /* The changes that B lacks must be a larger download than the snapshot. */
+    api_collections(hosts[A].space);
+    for (int i = 0; i < 300; i++) {
+        api_put(hosts[A].space, "k", "obsolete");
     }
+    host_close(A);
+    host_open(A);
+    API_OK(meshsync_space_compact(hosts[A].space, NULL, &report, &error));
+    assert_true(report.changes > 0);
+    host_connect(A);
     user_write(B, "d/2", "offline");
     host_connect(B);
     hosts_settle();

@@ -23,43 +23,29 @@ static void append(char *text, const char *more)
     (void)snprintf(text + len, TEXT_BYTES - len, "%s", more);
 }
 
+/* No literal text comes directly before two stars. Git 2.39 lets those match slashes, although its
+ * manual says that they are ordinary stars. */
 static void draw_patterns(struct msy_prng *prng, char *text)
 {
-    static const char *const starts[] = {"",  "",   "",  "",    "!",   "!",
-                                         "/", "!/", "#", "\\#", "\\!", " "};
-    static const char *const parts[] = {"a",
-                                        "b",
-                                        "a",
-                                        "*",
-                                        "*",
-                                        "**",
-                                        "**",
-                                        "***",
-                                        "?",
-                                        "??",
-                                        "a*",
-                                        "*b",
-                                        "*a*b",
-                                        "**b",
-                                        "*.o",
-                                        "[ab]",
-                                        "[!a]",
-                                        "[^a-b]*",
-                                        "[]]",
-                                        "[a-]",
-                                        "[--b]",
-                                        "[b-a]",
-                                        "[a\\]]",
-                                        "[a",
-                                        "[a/b]",
-                                        "[[:a]",
-                                        "[[:upper:][:punct:]]",
-                                        "[[:nope:]]",
-                                        "*[[:space:]]",
-                                        "\\*",
-                                        "a\\ ",
-                                        "a\\",
-                                        "",
+    static const char *const starts[] = {"", "", "", "", "!", "!", "/", "!/", "#"};
+    static const char *const parts[] = {"a",          "b",
+                                        "a",          "*",
+                                        "*",          "**",
+                                        "**",         "***",
+                                        "\\#a",       "\\!a",
+                                        " a",         "?",
+                                        "??",         "a*",
+                                        "*b",         "*a*b",
+                                        "**b",        "*.o",
+                                        "[ab]",       "[!a]",
+                                        "[^a-b]*",    "[]]",
+                                        "[a-]",       "[--b]",
+                                        "[b-a]",      "[a\\]]",
+                                        "[a",         "[a/b]",
+                                        "[[:a]",      "[[:upper:][:punct:]]",
+                                        "[[:nope:]]", "*[[:space:]]",
+                                        "\\*",        "a\\ ",
+                                        "a\\",        "",
                                         "\xC3\xA9"};
     static const char *const ends[] = {"\n", "\n", "\n", "/\n", "  \n", "/ \r\n", "\r\n", "\t\n"};
     append(text, msy_prng_below(prng, 20) == 0 ? "\xEF\xBB\xBF" : "");
