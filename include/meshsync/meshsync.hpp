@@ -25,6 +25,7 @@
 #include <vector>
 
 #include <meshsync/array.hpp>
+#include <meshsync/files.hpp>
 #include <meshsync/read.hpp>
 #include <meshsync/table.hpp>
 #include <meshsync/value.hpp>
@@ -35,19 +36,6 @@ namespace meshsync
 {
 inline namespace MESHSYNC_CPP
 {
-
-namespace detail
-{
-/* Detects an embedded null character, at which the C library would truncate the string. */
-inline bool has_null(std::string_view text) noexcept
-{
-    return text.find('\0') != std::string_view::npos;
-}
-inline words null_in_text() noexcept
-{
-    return {MESHSYNC_E_INVALID, "a folder, address or version contains a null character"};
-}
-} // namespace detail
 
 #ifdef __cpp_exceptions
 /** Wraps a callback so that its exceptions are passed to @p handler as a std::exception_ptr. */
@@ -97,6 +85,22 @@ class space
                 return meshsync_collection_at(raw_, i, out, error);
             });
         });
+    }
+
+    meshsync::contents contents() const noexcept { return meshsync::contents(raw_); }
+    meshsync::folder folder(std::string_view collection) const noexcept
+    {
+        return {raw_, collection};
+    }
+    /** Returns the content reference at a path. */
+    result<reference> file(std::string_view collection, const path &where) const
+    {
+        result<snapshot> now = pin();
+        if (!now) {
+            return now.error();
+        }
+        const result<entry> found = now->get(collection, where);
+        return found ? reference::from(found->value()) : found.error();
     }
 
     result<transaction> begin()

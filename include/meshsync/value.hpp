@@ -66,6 +66,16 @@ inline std::string_view view(const meshsync_bytes &bytes) noexcept
                           : std::string_view(reinterpret_cast<const char *>(bytes.data), bytes.len);
 }
 
+/* Detects an embedded null character, at which the C library would truncate the string. */
+inline bool has_null(std::string_view text) noexcept
+{
+    return text.find('\0') != std::string_view::npos;
+}
+inline words null_in_text() noexcept
+{
+    return {MESHSYNC_E_INVALID, "a path, address or version contains a null character"};
+}
+
 /* A zero-terminated copy of a name. If the name is too long or contains a zero byte, the copy is
  * made invalid too. The library then rejects it instead of seeing a truncated name. */
 class name
@@ -279,6 +289,10 @@ class value_view
         } else {
             static_assert(std::is_constructible_v<T, std::string_view>,
                           "a value cannot convert to T");
+            if (raw_.type == MESHSYNC_VALUE_CONTENT) {
+                return detail::words(MESHSYNC_E_TYPE,
+                                     "the value is a file; read it with contents::open()");
+            }
             if (raw_.type == MESHSYNC_VALUE_STRING || raw_.type == MESHSYNC_VALUE_BYTES ||
                 raw_.type >= MESHSYNC_VALUE_JSON) {
                 return T(detail::view(raw_.bytes));
