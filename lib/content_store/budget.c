@@ -5,7 +5,8 @@
 #include <errno.h>
 
 enum {
-    BUDGET_EVICTIONS_MAX = 2048, /* In one operation, to bound the batch. */
+    BUDGET_UNCHECKED_BYTES = 256 << 10, /* Negligible beside the reserve of the disk. */
+    BUDGET_EVICTIONS_MAX = 2048,        /* In one operation, to bound the batch. */
     /* The latest reads are spared, because another process may be about to repeat them. */
     BUDGET_RECENT_TICKS = 32,
     /* Eviction goes on until this share of the store is garbage, which bounds the bytes that
@@ -13,12 +14,17 @@ enum {
     BUDGET_GARBAGE_ONE_IN = 8
 };
 
-/* Returns the bytes that can be stored now, which is negative if the store is too large. */
-static int64_t budget_free(const struct msy_cstore *store)
+static int64_t budget_allowed(const struct msy_cstore *store)
 {
     const uint64_t used =
         store->meta.used_bytes + store->meta.garbage_bytes + store->reserved_bytes;
-    const int64_t allowed = (int64_t)store->options.bytes_max - (int64_t)used;
+    return (int64_t)store->options.bytes_max - (int64_t)used;
+}
+
+/* Returns the bytes that can be stored now, which is negative if the store is too large. */
+static int64_t budget_free(const struct msy_cstore *store)
+{
+    const int64_t allowed = budget_allowed(store);
     const int64_t spare = msy_cs_disk_spare(&store->disk);
     return allowed < spare ? allowed : spare;
 }
@@ -210,6 +216,10 @@ static bool budget_evict(struct msy_cstore *store)
 bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes)
 {
     bool unlocked = false;
+    if (bytes > 0 && bytes <= store->unchecked_bytes && (int64_t)bytes <= budget_allowed(store)) {
+        store->unchecked_bytes -= bytes;
+        return false;
+    }
     while (msy_cs_ok(store) && budget_free(store) < (int64_t)bytes) {
         const bool has_garbage =
             store->meta.garbage_bytes > store->meta.used_bytes / BUDGET_GARBAGE_ONE_IN;
@@ -233,6 +243,7 @@ bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes)
             (void)msy_cs_check(store, MESHSYNC_E_STORE_FULL);
         }
     }
+    store->unchecked_bytes = msy_cs_ok(store) ? BUDGET_UNCHECKED_BYTES : 0;
     return unlocked;
 }
 

@@ -52,6 +52,7 @@ struct msy_cs_meta {
     uint64_t used_bytes, garbage_bytes, queue_changes;
 };
 
+enum { MSY_CS_HOLD_BUCKETS = 64 }; /* Transfers hold thousands of contents at a time. */
 struct msy_cs_hold {
     uint8_t root[MSY_CS_ROOT_BYTES];
     uint32_t count;
@@ -77,8 +78,11 @@ struct msy_cstore {
     uint64_t refused_bytes;
     bool has_updates, must_reopen;
     int sync_errno; /* After a failed sync the kernel may have dropped data, so updates stop. */
-    struct msy_cs_hold *holds; /* Sorted. */
-    uint32_t holds_count, holds_cap;
+    uint64_t unchecked_bytes; /* May be stored before the disk's free space is queried again. */
+    struct msy_cs_holds {
+        struct msy_cs_hold *items; /* Sorted. */
+        uint32_t count, cap;
+    } holds[MSY_CS_HOLD_BUCKETS];
 
     /* The current operation. */
     meshsync_status status;

@@ -216,7 +216,10 @@ void msy_cstore_abandon(struct msy_cstore *store)
     msy_buf_fini(&store->path);
     msy_buf_fini(&store->dirty);
     msy_buf_fini(&store->obsolete);
-    msy_free(store->options.alloc, store->holds, store->holds_cap * sizeof *store->holds);
+    for (size_t i = 0; i < MSY_CS_HOLD_BUCKETS; i++) {
+        msy_free(store->options.alloc, store->holds[i].items,
+                 store->holds[i].cap * sizeof(struct msy_cs_hold));
+    }
     (void)pthread_mutex_destroy(&store->lock);
     (void)pthread_mutex_destroy(&store->sync_lock);
     msy_free(store->options.alloc, store, sizeof *store);

@@ -118,10 +118,11 @@ static int record_order_holds(const void *item, const void *key)
 static bool record_find_hold(const struct msy_cstore *store, const struct msy_content_root *root,
                              uint32_t *at)
 {
+    const struct msy_cs_holds *holds = &store->holds[root->id[0] % MSY_CS_HOLD_BUCKETS];
     uint8_t key[MSY_CS_ROOT_BYTES];
     msy_cs_root_encode(root, key);
-    return msy_array_find(store->holds, store->holds_count, sizeof *store->holds, key,
-                          record_order_holds, at);
+    return msy_array_find(holds->items, holds->count, sizeof *holds->items, key, record_order_holds,
+                          at);
 }
 
 bool msy_cs_is_held(const struct msy_cstore *store, const struct msy_content_root *root)
@@ -132,14 +133,15 @@ bool msy_cs_is_held(const struct msy_cstore *store, const struct msy_content_roo
 
 bool msy_cs_hold(struct msy_cstore *store, const struct msy_content_root *root)
 {
+    struct msy_cs_holds *holds = &store->holds[root->id[0] % MSY_CS_HOLD_BUCKETS];
     uint32_t at;
     if (record_find_hold(store, root, &at)) {
-        store->holds[at].count++;
-    } else if (msy_array_grow(store->options.alloc, &store->holds, &store->holds_cap,
-                              store->holds_count + 1, sizeof *store->holds)) {
-        msy_array_open_gap(store->holds, store->holds_count++, at, sizeof *store->holds);
-        msy_cs_root_encode(root, store->holds[at].root);
-        store->holds[at].count = 1;
+        holds->items[at].count++;
+    } else if (msy_array_grow(store->options.alloc, &holds->items, &holds->cap, holds->count + 1,
+                              sizeof *holds->items)) {
+        msy_array_open_gap(holds->items, holds->count++, at, sizeof *holds->items);
+        msy_cs_root_encode(root, holds->items[at].root);
+        holds->items[at].count = 1;
     } else {
         return msy_cs_check(store, MESHSYNC_E_NO_MEMORY);
     }
@@ -148,9 +150,10 @@ bool msy_cs_hold(struct msy_cstore *store, const struct msy_content_root *root)
 
 void msy_cs_release(struct msy_cstore *store, const struct msy_content_root *root)
 {
+    struct msy_cs_holds *holds = &store->holds[root->id[0] % MSY_CS_HOLD_BUCKETS];
     uint32_t at;
-    if (record_find_hold(store, root, &at) && --store->holds[at].count == 0) {
-        msy_array_close_gap(store->holds, store->holds_count--, at, sizeof *store->holds);
+    if (record_find_hold(store, root, &at) && --holds->items[at].count == 0) {
+        msy_array_close_gap(holds->items, holds->count--, at, sizeof *holds->items);
     }
 }
 
