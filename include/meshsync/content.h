@@ -171,6 +171,8 @@ MESHSYNC_API void meshsync_content_discard(meshsync_content_writer *writer);
 /**
  * Make the contents durable that were added with MESHSYNC_CONTENT_NO_SYNC.
  *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_STATE  This is a client, and the owner has restarted. Add the contents again.
  * @threads Any. Blocks on the disk.
  * @since 0.3
  */
@@ -457,7 +459,9 @@ typedef struct meshsync_content_status {
 } meshsync_content_status;
 
 /**
- * Get the status of a space's contents. This creates no directory and starts no thread.
+ * Get the status of a space's contents. This creates no directory and starts no thread. Until this
+ * node or a peer has used files, all counts are 0, even if references came by way of a bundle or an
+ * earlier release. meshsync_content_wait() finds those.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.3

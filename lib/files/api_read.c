@@ -146,6 +146,8 @@ static meshsync_status read_fetch(struct msy_content_call *call, meshsync_conten
             msy_files_min(before + state.done_bytes, call->progress.total_bytes);
         status = msy_content_call_waited(call, &state);
     }
+    call->progress.done_bytes =
+        msy_files_min(before + state.done_bytes, call->progress.total_bytes);
     call->progress.stall = MESHSYNC_STALL_NONE;
     return status;
 }

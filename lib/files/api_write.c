@@ -51,9 +51,20 @@ static meshsync_status write_request(struct msy_content_call *call,
                                      struct msy_files_request request,
                                      struct msy_cstore_added *added)
 {
+    struct msy_files_added result = {.opening = 0};
+    struct msy_files_space *own = NULL;
+    uint64_t none = 0;
     request.flags = (call->options.flags & MESHSYNC_CONTENT_NO_SYNC) != 0 ? 0 : MSY_FILES_DURABLE;
     request.progress = msy_content_call_work(call);
-    return msy_requests_call(call->space, &request, added, sizeof *added, &call->error);
+    meshsync_status status =
+        msy_requests_call(call->space, &request, &result, sizeof result, &call->error);
+    *added = result.content;
+    if (status == MESHSYNC_OK && request.flags == 0 && call->space->node->client != NULL &&
+        (status = msy_files_acquire(call->space, false, &own, &call->error)) == MESHSYNC_OK) {
+        (void)atomic_compare_exchange_strong(&own->opening, &none, result.opening);
+        msy_files_release(own);
+    }
+    return status;
 }
 
 static meshsync_status write_add(struct msy_content_call *call, int fd, const char *path,
@@ -103,11 +114,29 @@ meshsync_status meshsync_content_add(meshsync_space *space, const char *path,
     return msy_content_call_end(&call, status, "adding the file", error);
 }
 
+/* A new owner cannot vouch for what a client gave to its predecessor. */
+static meshsync_status write_sync(struct msy_content_call *call)
+{
+    struct msy_files_request request = {.op = MSY_FILES_FLUSH,
+                                        .progress = msy_content_call_work(call)};
+    struct msy_files_space *own = NULL;
+    if (call->space->node->client != NULL &&
+        msy_files_acquire(call->space, false, &own, NULL) == MESHSYNC_OK) {
+        request.number = atomic_exchange(&own->opening, 0);
+    }
+    const meshsync_status status = msy_requests_call(call->space, &request, NULL, 0, &call->error);
+    if (own != NULL && request.number != 0 && status != MESHSYNC_OK && status != MESHSYNC_E_STATE) {
+        atomic_store(&own->opening, request.number);
+    }
+    msy_files_release(own);
+    return msy_files_ended(status);
+}
+
 meshsync_status meshsync_content_sync(meshsync_space *space, meshsync_error *error)
 {
     struct msy_content_call call;
     meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
-    status = status == MESHSYNC_OK ? msy_content_call_flush(&call) : status;
+    status = status == MESHSYNC_OK ? write_sync(&call) : status;
     return msy_content_call_end(&call, status, "syncing the files", error);
 }
 

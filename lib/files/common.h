@@ -71,6 +71,9 @@ struct msy_files_space {
     struct msy_buf rules;     /* Changed with both the turn and the lock. */
     struct msy_buf row;       /* The value of the row that was read last. */
     atomic_bool has_damage;
+    /* In the owner, a random number for this opening. In a client, the number of the owner that
+     * took its oldest unsynced content, or 0. */
+    _Atomic uint64_t opening;
     uint64_t sync_at_ms;
     struct msy_files_outcome {
         meshsync_status status;

@@ -33,6 +33,9 @@ struct msy_fetch_queue {
     uint64_t retry_ms, retry_at_ms;
     struct msy_buf prefetches; /* Encoded roots. One of zeros is skipped. */
     size_t prefetch_at;
+    /* Unread bytes in the cache that no reader is heading for. They must not block prefetching. */
+    uint64_t abandoned_bytes;
+    bool is_paused;             /* By unread bytes. */
     struct msy_buf prefetching; /* struct msy_content_root. */
 };
 
@@ -68,6 +71,7 @@ meshsync_status msy_fetch_queue_prefetch(struct msy_files_space *own, meshsync_b
     msy_buf_consume(&queue->prefetches,
                     roots.len == 0 ? queue->prefetches.len : queue->prefetch_at);
     queue->prefetch_at = 0;
+    queue->abandoned_bytes = roots.len == 0 ? UINT64_MAX : queue->abandoned_bytes;
     const meshsync_status status = msy_buf_append(&queue->prefetches, roots.data, roots.len);
     return status != MESHSYNC_E_LIMIT
                ? status
@@ -77,11 +81,12 @@ meshsync_status msy_fetch_queue_prefetch(struct msy_files_space *own, meshsync_b
 
 void msy_fetch_queue_overtaken(struct msy_files_space *own, const struct msy_content_root *root)
 {
-    const struct msy_fetch_queue *queue = own->queue;
+    struct msy_fetch_queue *queue = own->queue;
     for (size_t at = queue->prefetch_at; at < queue->prefetches.len; at += MSY_ROOT_BYTES) {
         uint8_t *entry = queue->prefetches.data + at;
         if (entry[0] == root->id[0] && memcmp(entry, root->id, sizeof root->id) == 0) {
             memset(entry, 0, MSY_ROOT_BYTES);
+            queue->abandoned_bytes = queue->is_paused ? UINT64_MAX : queue->abandoned_bytes;
             return;
         }
     }
@@ -113,7 +118,10 @@ static meshsync_status queue_feed_prefetches(struct msy_files_space *own,
 {
     struct msy_fetch_queue *queue = own->queue;
     const uint64_t cache_bytes = totals->free_bytes;
-    uint64_t unread_bytes = totals->unread_bytes + queue_prefetching_bytes(own);
+    queue->abandoned_bytes = msy_files_min(queue->abandoned_bytes, totals->unread_bytes);
+    uint64_t unread_bytes = totals->unread_bytes - queue->abandoned_bytes;
+    queue->is_paused = unread_bytes >= cache_bytes / 4;
+    unread_bytes += queue_prefetching_bytes(own);
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; status == MESHSYNC_OK && queue->prefetch_at < queue->prefetches.len; i++) {
         struct msy_transfer_fetch fetch = {.priority = MSY_TRANSFER_BULK};

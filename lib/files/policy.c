@@ -103,6 +103,18 @@ static meshsync_status policy_list_handover(struct msy_files_space *own,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
+/* For an incomplete content. Adding needs no turn, so it may be completed at this very moment, and
+ * may then be the only copy. */
+static meshsync_status policy_stop_keeping(struct msy_cstore *store,
+                                           const struct msy_content_root *root)
+{
+    struct msy_cstore_info info;
+    const meshsync_status status = msy_cstore_set_flags(store, root, 0, MSY_CSTORE_KEEP);
+    return msy_cstore_info(store, root, &info) == MESHSYNC_OK && !info.is_complete
+               ? status
+               : msy_cstore_set_flags(store, root, MSY_CSTORE_KEEP, 0);
+}
+
 static meshsync_status policy_update(struct msy_files_space *own,
                                      const struct msy_content_root *root)
 {
@@ -122,7 +134,7 @@ static meshsync_status policy_update(struct msy_files_space *own,
         return MESHSYNC_OK;
     }
     if ((info->flags & MSY_CSTORE_KEEP) != 0) {
-        status = msy_cstore_set_flags(own->store, root, 0, MSY_CSTORE_KEEP);
+        status = policy_stop_keeping(own->store, root);
     } else if (!info->is_queued && !info->is_pinned) {
         return MESHSYNC_OK;
     }

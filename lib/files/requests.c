@@ -34,7 +34,7 @@ struct call {
     bool is_remote, must_sync;
     union {
         struct msy_files_state state;
-        struct msy_cstore_added added;
+        struct msy_files_added added;
         struct msy_transfer_holders holders;
         meshsync_content_rule rule;
         meshsync_content_pin_info pin;
@@ -71,10 +71,12 @@ static meshsync_status call_add_once(struct call *call)
     }
     const meshsync_status status =
         request->op == MSY_FILES_ADD_FILE
-            ? msy_cstore_add_file(call->own->store, &source, &call->as.added, call->error)
-            : msy_cstore_add_bytes(call->own->store, request->data, &call->as.added, call->error);
+            ? msy_cstore_add_file(call->own->store, &source, &call->as.added.content, call->error)
+            : msy_cstore_add_bytes(call->own->store, request->data, &call->as.added.content,
+                                   call->error);
     if (status == MESHSYNC_OK) {
-        msy_files_gained(call->space, &call->as.added.root);
+        call->as.added.opening = call->own->opening;
+        msy_files_gained(call->space, &call->as.added.content.root);
     }
     return status;
 }
@@ -93,7 +95,11 @@ static meshsync_status call_add(struct call *call)
 static meshsync_status call_flush(struct call *call)
 {
     call->must_sync = true;
-    return MESHSYNC_OK;
+    return call->request->number == 0 || call->request->number == call->own->opening
+               ? MESHSYNC_OK
+               : msy_fail(
+                     call->error, MESHSYNC_E_STATE,
+                     "the node's owner restarted, so unsynced files may be lost: add them again");
 }
 
 static meshsync_status call_demand(struct call *call)
@@ -429,8 +435,8 @@ static const struct request_type {
     meshsync_status (*handle)(struct call *call);
     uint16_t traits, result_size;
 } request_types[MSY_FILES_FOLDER] = {
-    [MSY_FILES_ADD_FILE] = {call_add, CREATES, sizeof(struct msy_cstore_added)},
-    [MSY_FILES_ADD_BYTES] = {call_add, CREATES, sizeof(struct msy_cstore_added)},
+    [MSY_FILES_ADD_FILE] = {call_add, CREATES, sizeof(struct msy_files_added)},
+    [MSY_FILES_ADD_BYTES] = {call_add, CREATES, sizeof(struct msy_files_added)},
     [MSY_FILES_FLUSH] = {call_flush, 0, 0},
     [MSY_FILES_DEMAND] = {call_demand, CREATES | ROOTS | NOT_EMPTY, sizeof(struct msy_files_state)},
     [MSY_FILES_TOUCH] = {call_touch, ROOTS | NOT_EMPTY, 0},

@@ -10,9 +10,9 @@
 
 /* Each operation, with its arguments and then its result. Roots are encoded in `data`. */
 enum msy_files_op {
-    MSY_FILES_ADD_FILE,  /* fd, flags: struct msy_cstore_added. */
-    MSY_FILES_ADD_BYTES, /* data, flags: struct msy_cstore_added. */
-    MSY_FILES_FLUSH,
+    MSY_FILES_ADD_FILE,  /* fd, flags: struct msy_files_added. */
+    MSY_FILES_ADD_BYTES, /* data, flags: struct msy_files_added. */
+    MSY_FILES_FLUSH,     /* number: the `opening` that the owner must have, or 0. */
     MSY_FILES_DEMAND,    /* Roots, range, number (bytes to read ahead), flags, wait_ms: state. */
     MSY_FILES_TOUCH,     /* Root, flags. The caller has read the content. */
     MSY_FILES_PREFETCH,  /* Roots. */
@@ -38,6 +38,11 @@ enum msy_files_request_flag {
     MSY_FILES_LEASED = 2,  /* DEMAND: the caller will read, and then send TOUCH with this flag. */
     MSY_FILES_SUSPECT = 4, /* DEMAND: the caller could not read bytes that are said to be here. */
     MSY_FILES_PROBE = 8    /* COPIES: ask only about the next content, which was short of copies. */
+};
+
+struct msy_files_added {
+    struct msy_cstore_added content;
+    uint64_t opening;
 };
 
 struct msy_files_request {

@@ -98,6 +98,7 @@ static meshsync_status spaces_attach(struct msy_files_space *own, meshsync_error
     if (status == MESHSYNC_OK) {
         status = msy_transfer_space_add(own->files->transfer, own->space->number, own->store);
     }
+    own->opening = msy_prng_next(&own->files->prng) | 1;
     own->is_attached = status == MESHSYNC_OK;
     return own->is_attached ? status
                             : msy_fail(error, status, "cannot open the index of files: %s",

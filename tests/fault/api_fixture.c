@@ -188,6 +188,8 @@ static bool world_writes(struct api_world *world)
     for (uint32_t i = 0; i < API_WORLD_NODES; i++) {
         meshsync_status status = meshsync_put(world->spaces[i], "r", meshsync_bytes_of("probe"),
                                               &value, NULL, &world->error);
+        status =
+            status == MESHSYNC_OK ? meshsync_content_sync(world->spaces[i], &world->error) : status;
         if (status == MESHSYNC_E_IO) {
             return false;
         }

@@ -11,6 +11,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/entropy.h"
+
 static meshsync_error error;
 static meshsync_reference a, b, c;
 static char *program;
@@ -18,7 +20,10 @@ static pid_t owner;
 
 static int own(const char *path)
 {
-    meshsync_node *node = api_open(path);
+    meshsync_options options = api_options(path);
+    meshsync_node *node = NULL;
+    options.content_bytes_max = 8 * MIB;
+    API_OK(meshsync_node_open(&options, &node, &error));
     assert_int_equal(prctl(PR_SET_PDEATHSIG, SIGKILL), 0);
     API_OK(meshsync_node_start(node, &error));
     API_OK(meshsync_node_share(node, 0, &error));
@@ -129,6 +134,85 @@ static void a_waiting_client_notices_that_the_owner_has_died(void **state)
          meshsync_content_save(sites[1].space, &b.value, sites_scratch("g"), NULL, &error));
 }
 
+static void a_sync_fails_if_the_owner_lost_the_files(void **state)
+{
+    meshsync_status status = MESHSYNC_OK;
+    (void)state;
+    API_OK(meshsync_space_create(sites[1].node, "fresh", &sites[1].space, &error));
+    site_put_random(1, NULL, 1, 5000, &a);
+    owner_kill();
+    API_FAILS(MESHSYNC_E_UNREACHABLE, meshsync_content_sync(sites[1].space, &error));
+    owner_start();
+    EVENTUALLY((status = meshsync_content_sync(sites[1].space, &error)) != MESHSYNC_E_UNREACHABLE);
+    SAYS(MESHSYNC_E_STATE, "add them again", status);
+    site_put_random(1, NULL, 1, 5000, &a);
+    API_OK(meshsync_content_sync(sites[1].space, &error));
+    owner_kill();
+    site_check(1, &a, 1, 5000);
+}
+
+enum { READERS = 8, SHARDS = 28, READ_BYTES = 50000 };
+static meshsync_reference shards[SHARDS];
+static uint8_t *shard_bytes; /* Each shard is a prefix of these. */
+
+struct reader {
+    pthread_t thread;
+    struct msy_prng prng;
+    meshsync_error error;
+    uint8_t bytes[READ_BYTES];
+};
+
+static size_t shard_len(size_t shard)
+{
+    return shard % 7 == 0 ? 2 * MIB + shard : 400 * KIB + shard;
+}
+
+static void *read_shards(void *user)
+{
+    struct reader *reader = (struct reader *)user;
+    bool is_ok = true;
+    for (int i = 0; i < 30 && is_ok; i++) {
+        const size_t shard = (size_t)msy_prng_below(&reader->prng, SHARDS);
+        size_t at = (size_t)msy_prng_below(&reader->prng, shard_len(shard) - 4 * READ_BYTES);
+        meshsync_content *content = NULL;
+        is_ok = meshsync_content_open(sites[1].space, &shards[shard].value, &patient, &content,
+                                      &reader->error) == MESHSYNC_OK;
+        for (size_t k = 0, got = 0; k < 4 && is_ok; k++, at += got) {
+            is_ok = meshsync_content_read(content, at, reader->bytes, READ_BYTES, &got,
+                                          &reader->error) == MESHSYNC_OK &&
+                    memcmp(reader->bytes, shard_bytes + at, READ_BYTES) == 0;
+        }
+        meshsync_content_close(content);
+    }
+    return is_ok ? NULL : reader;
+}
+
+static void eight_readers_share_a_cache_of_half_the_data(void **state)
+{
+    static struct reader readers[READERS];
+    void *failed[READERS];
+    (void)state;
+    shard_bytes = sites_bytes(1, 3 * MIB);
+    for (size_t i = 0; i < SHARDS; i++) {
+        const char key[] = {(char)('A' + i), '\0'};
+        site_put(0, key, shard_bytes, shard_len(i), &shards[i]);
+    }
+    site_bring(0, 1);
+    for (size_t i = 0; i < READERS; i++) {
+        msy_prng_init(&readers[i].prng, i);
+        assert_int_equal(pthread_create(&readers[i].thread, NULL, read_shards, &readers[i]), 0);
+    }
+    for (size_t i = 0; i < READERS; i++) {
+        assert_int_equal(pthread_join(readers[i].thread, &failed[i]), 0);
+    }
+    for (size_t i = 0; i < READERS; i++) {
+        assert_string_equal(readers[i].error.message, "");
+        assert_null(failed[i]);
+    }
+    assert_true(site_status(1)->stored_bytes <= 8 * MIB &&
+                site_status(1)->received_bytes > 12 * MIB);
+}
+
 struct waiter {
     int site;
     atomic_bool is_waiting;
@@ -172,6 +256,9 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_client_reads_fetches_and_writes, setup, teardown),
         cmocka_unit_test_setup_teardown(a_waiting_client_notices_that_the_owner_has_died, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_sync_fails_if_the_owner_lost_the_files, setup, teardown),
+        cmocka_unit_test_setup_teardown(eight_readers_share_a_cache_of_half_the_data, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(closing_a_node_ends_its_waits, setup, teardown),
     };

@@ -405,6 +405,43 @@ static void a_dataset_twice_the_cache_can_be_read(void **state)
     assert_int_equal(site_status(2)->count, FILES);
 }
 
+static void files_that_nobody_reads_do_not_block_prefetching(void **state)
+{
+    (void)state;
+    sites[1].options.content_bytes_max = 2 * MIB;
+    site_open(0);
+    site_join(1, 0, MESHSYNC_WANT_ASK);
+    site_put_random(0, "unread", 1, 800 * KIB, &a);
+    site_put_random(0, "first", 2, 5000, &b);
+    site_put_random(0, "second", 3, 5000, &c);
+    site_settle(0, 1);
+    API_OK(meshsync_content_fetch(sites[1].space, &a.value, 1, &patient, &error));
+    site_settle(0, 1);
+    API_OK(
+        meshsync_content_prefetch(sites[1].space, (meshsync_value[]){b.value, c.value}, 2, &error));
+    sites_pause();
+    site_check(1, &b, 2, 5000);
+    EVENTUALLY(site_has(1, &c));
+}
+
+static void a_node_that_lost_its_files_fetches_them_again(void **state)
+{
+    (void)state;
+    site_open(0);
+    site_join(1, 0, MESHSYNC_WANT_ALL);
+    site_put_random(0, "f", 1, 5000, &a);
+    API_OK(meshsync_tag_create(sites[0].space, "v1", NULL, NULL, NULL, &error));
+    site_put_random(0, "f", 2, 5000, &b);
+    site_settle(0, 1);
+    site_close(1);
+    api_remove(sites_scratch("1/content"));
+    site_open(1);
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_content_wait(sites[1].space, NULL, 0, &hasty, &error));
+    site_connect(1, 0);
+    site_settle(0, 1);
+    assert_true(site_has(1, &a) && site_has(1, &b));
+}
+
 static void a_full_store_says_so_and_recovers(void **state)
 {
     (void)state;
@@ -479,6 +516,8 @@ int main(int argc, char **argv)
         SITE_TEST(a_limited_transfer_reports_progress_and_resumes),
         SITE_TEST(a_metered_node_fetches_in_rounds),
         SITE_TEST(a_dataset_twice_the_cache_can_be_read),
+        SITE_TEST(files_that_nobody_reads_do_not_block_prefetching),
+        SITE_TEST(a_node_that_lost_its_files_fetches_them_again),
         SITE_TEST(a_full_store_says_so_and_recovers),
         SITE_TEST(a_file_larger_than_the_cache_can_be_streamed),
         SITE_TEST(damage_is_repaired_from_a_peer),
