@@ -11,8 +11,9 @@ enum {
     FETCH_STALLED_MAX = 2048, /* Beyond this, fetches that cannot proceed make room for others. */
     FETCH_FINE_WHOLE_BYTES_MAX = 128 << 10, /* Above this, a list is shorter than a fine list. */
     FETCH_TICK_US = 250000,                 /* How often active fetches look for slow peers. */
-    FETCH_SILENT_US = 30000000, /* A peer that owes an answer this long is not waited for. */
-    FETCH_SYNC_US = 250000,     /* Contents that complete within this time share a sync. */
+    FETCH_SILENT_US = 30000000,  /* A peer that owes an answer this long is not waited for. */
+    FETCH_SYNC_US = 250000,      /* Contents that complete within this time share a sync. */
+    FETCH_EARLY_SYNC_US = 50000, /* The same, when a caller waits or nothing else is coming. */
     FETCH_SYNC_COUNT = 4096,
     FETCH_RETRY_US = 2000,     /* The first delay after news. It doubles with each failure. */
     FETCH_QUESTION_US = 2000,  /* Repeated failures cost at most one question per this time. */
@@ -129,7 +130,7 @@ static void fetch_settle(struct xfer_fetch *fetch)
         }
         fetch->is_complete |= xfer_length(want->range) == fetch->root.size;
         if (fetch->is_complete && xfer_is_waited(want)) {
-            space->sync_us = space->transfer->now_us;
+            space->sync_us = xfer_min(space->sync_us, space->early_sync_us);
         }
         msy_xfer_want_end(fetch, want, fetch->is_complete ? MSY_HAVE_ALL : MSY_HAVE_FORWARDED);
     }
@@ -166,7 +167,9 @@ static void fetch_stall(struct xfer_fetch *fetch)
     fetch->is_wide &= space->peers.count > 0;
     msy_xfer_fetch_enter(fetch, XFER_STALLED);
     space->retry_us = xfer_min(space->retry_us, fetch_retry_us(fetch));
-    if (space->stalled.count > FETCH_STALLED_MAX && !fetch_is_waited(fetch)) {
+    if (space->stalled.count >
+            1 + xfer_room(space->transfer, FETCH_STALLED_MAX) / space->transfer->spaces.count &&
+        !fetch_is_waited(fetch)) {
         space->evicted_us = space->evicted++ == 0 ? space->transfer->now_us : space->evicted_us;
         space->evicted_have_news |= fetch->has_news;
         fetch_finish(fetch, MESHSYNC_E_NOT_FOUND);
@@ -383,13 +386,16 @@ void msy_xfer_fetches_step(struct xfer_space *space)
 
 void msy_xfer_fetches_sync(struct xfer_space *space)
 {
-    bool is_batch_over = space->syncing.count >= FETCH_SYNC_COUNT ||
-                         (space->syncing.count > 0 && fetch_active_count(space) == 0);
-    if (!is_batch_over && !msy_xfer_is_due(space->transfer, space->sync_us)) {
+    if (space->syncing.count > 0 && fetch_active_count(space) == 0) {
+        space->sync_us = xfer_min(space->sync_us, space->early_sync_us);
+    }
+    if (space->syncing.count < FETCH_SYNC_COUNT &&
+        !msy_xfer_is_due(space->transfer, space->sync_us)) {
         return;
     }
     meshsync_status status = msy_cstore_sync(space->store, NULL);
     space->sync_us = UINT64_MAX;
+    space->early_sync_us = space->transfer->now_us + FETCH_EARLY_SYNC_US;
     if (space->syncing.count > FETCH_STALLED_MAX / 16) {
         space->evicted_attempts = (uint32_t)xfer_min(space->evicted_attempts, 1);
     }

@@ -27,9 +27,10 @@
 enum {
     XFER_LANES = 8, /* Each priority has a lane for small contents, then one for large ones. */
     XFER_BUCKETS = 4096,
-    XFER_ENCODINGS = 8,       /* Contents whose tensor map and codec are remembered. */
-    XFER_WANTS_MAX = 1024,    /* Open ranges of one content, and as many again for peers. */
-    XFER_SOURCES_MAX = 32768, /* Beyond this, searches wait for others to end. */
+    XFER_AMPLE_BYTES = 128 << 20, /* A node with less memory gets a part of each limit. */
+    XFER_ENCODINGS = 8,           /* Contents whose tensor map and codec are remembered. */
+    XFER_WANTS_MAX = 1024,        /* Open ranges of one content, and as many again for peers. */
+    XFER_SOURCES_MAX = 32768,     /* Beyond this, searches wait for others to end. */
     XFER_PART_CHUNKS_MAX = MSY_CONTENT_PART_BYTES_MAX / MSY_CHUNK_BYTES_MIN,
     XFER_SLOW_US = 2000000, /* After this long without an answer, other peers are asked too. */
     XFER_SECOND_US = 1000000
@@ -233,8 +234,8 @@ struct xfer_space {
     struct msy_transfer_summary summary;
     struct xfer_rate store_rate;
     uint64_t stored_bytes, received_bytes, sent_bytes;
-    uint64_t sync_us, retry_us, tick_us; /* When these are due, or UINT64_MAX. */
-    uint64_t recheck_us, scan_us;        /* The earliest time for the next one. */
+    uint64_t sync_us, retry_us, tick_us;         /* When these are due, or UINT64_MAX. */
+    uint64_t recheck_us, scan_us, early_sync_us; /* The earliest time for the next one. */
     uint64_t evicted_us;
     uint64_t epoch; /* Changes with every event that could make a failed search succeed. */
     uint64_t news_epochs[MSY_CONTENT_HOPS_MAX + 1]; /* The latest such event, by its hops. */
@@ -275,6 +276,15 @@ struct msy_transfer {
 static inline uint8_t xfer_lane(unsigned priority, const struct msy_content_root *root)
 {
     return (uint8_t)(2 * priority + (root->size > MSY_CONTENT_PART_BYTES_MAX ? 1u : 0u));
+}
+
+/* Scales a limit, so that transfers leave most of a small memory to the replica. */
+static inline uint32_t xfer_room(const struct msy_transfer *transfer, uint32_t limit)
+{
+    uint64_t memory = transfer->alloc->bytes_max;
+    return memory == 0 || memory >= XFER_AMPLE_BYTES
+               ? limit
+               : (uint32_t)(limit * memory / XFER_AMPLE_BYTES);
 }
 
 /* True if a caller on this node waits. A peer's caller has no claim to this node's budget. */

@@ -95,9 +95,9 @@ meshsync_bytes msy_xfer_spans(struct xfer_peer *peer, const struct msy_byte_span
 
 uint64_t msy_xfer_share(const struct msy_transfer *transfer)
 {
+    uint64_t total = xfer_room(transfer, MSY_TRANSFER_CREDIT_BYTES_MAX);
     /* One share stays free, because a reduction takes a round trip to have an effect. */
-    return xfer_max(MSY_TRANSFER_CREDIT_BYTES_MAX / (xfer_max(transfer->sending_peers, 1) + 1),
-                    OUTPUT_SHARE_BYTES_MIN);
+    return xfer_max(total / (xfer_max(transfer->sending_peers, 1) + 1), OUTPUT_SHARE_BYTES_MIN);
 }
 
 static void output_grant(struct xfer_peer *peer)

@@ -64,7 +64,8 @@ static bool serve_forward(struct xfer_job *job)
         return false;
     }
     /* Each forwarded fetch may come to ask every peer. */
-    uint64_t room = xfer_min(SERVE_FORWARDED_MAX, 2 * XFER_SOURCES_MAX / space->peers.count);
+    uint64_t room = xfer_min(xfer_room(transfer, SERVE_FORWARDED_MAX),
+                             2 * XFER_SOURCES_MAX / space->peers.count);
     if (fetch->wants.count >= XFER_WANTS_MAX ||
         (fetch->state == XFER_IDLE && transfer->forwarded_fetches >= room) ||
         (fetch->state != XFER_ACTIVE && transfer->sources >= 2 * XFER_SOURCES_MAX)) {

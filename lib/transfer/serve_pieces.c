@@ -263,7 +263,7 @@ void msy_xfer_serve(struct xfer_peer *peer)
     struct msy_transfer *transfer = peer->space->transfer;
     uint64_t queue_max =
         xfer_min(xfer_max(peer->send_rate.bytes_per_s / PIECES_QUEUE_PER_S, PIECES_QUEUE_BYTES_MIN),
-                 PIECES_QUEUE_BYTES_MAX);
+                 xfer_room(transfer, PIECES_QUEUE_BYTES_MAX));
     for (uint32_t i = 0; transfer->serve_bytes == 0 && i < peer->jobs.end; i++) {
         if (peer->jobs.items[i] != NULL) {
             msy_xfer_job_end(peer->jobs.items[i], MSY_HAVE_PAUSED);

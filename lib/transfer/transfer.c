@@ -421,6 +421,7 @@ uint32_t msy_transfer_room(const struct msy_transfer *transfer, enum msy_transfe
 {
     uint32_t limit =
         MSY_TRANSFER_FETCHES_MAX + TRANSFER_ROOM_STEP - (uint32_t)priority * TRANSFER_ROOM_STEP;
+    limit = xfer_room(transfer, limit);
     return limit - (uint32_t)xfer_min(limit, transfer->own_fetches);
 }
 

@@ -28,6 +28,7 @@ static void contents_of_every_shape_arrive_with_little_overhead(void **state)
     for (uint32_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
         struct msy_content_root root = tnet_add(0, data, sizes[i]);
         uint64_t before = tnet_bytes();
+        tnet_run(100);
         tnet_fetch(1, &root, NULL);
         assert_in_range(tnet_until(&tnet.nodes[1].completed, i + 1, 9000), 1,
                         (sizes[i] <= MIB ? 15 : 50) + sizes[i] / TNET_BYTES_PER_MS);
@@ -49,6 +50,21 @@ static void thousands_of_small_contents_take_one_round_trip(void **state)
     }
     assert_in_range(tnet_until(&tnet.nodes[1].completed, 4096, 9000), 1000, 1300);
     assert_int_equal(tnet.nodes[1].to[0].messages[0], 1);
+    tnet_stop();
+}
+
+static void a_node_with_little_memory_fetches_less_at_once(void **state)
+{
+    (void)state;
+    start(2, 8 * KIB);
+    uint32_t count = 0;
+    tnet.nodes[1].alloc.bytes_max = 4 * MIB;
+    for (; msy_transfer_room(tnet.nodes[1].transfer, MSY_TRANSFER_NORMAL) > 0; count++) {
+        struct msy_content_root root = tnet_add(0, data + count, 500);
+        tnet_fetch(1, &root, NULL);
+    }
+    tnet_run(1000);
+    assert_true(count > 100 && tnet.nodes[1].completed == count);
     tnet_stop();
 }
 
@@ -349,6 +365,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(contents_of_every_shape_arrive_with_little_overhead),
         cmocka_unit_test(thousands_of_small_contents_take_one_round_trip),
+        cmocka_unit_test(a_node_with_little_memory_fetches_less_at_once),
         cmocka_unit_test(a_repeated_chunk_is_sent_once),
         cmocka_unit_test(a_range_fetches_only_its_chunks_and_is_served_to_others),
         cmocka_unit_test(a_reader_overtakes_requests_that_are_already_open),
