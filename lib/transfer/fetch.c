@@ -97,7 +97,10 @@ static bool fetch_may_admit(const struct xfer_space *space, unsigned lane)
     if (space->transfer->sources >= XFER_SOURCES_MAX) {
         return false;
     }
-    if (lane % 2 == 0 || lane / 2 == MSY_TRANSFER_WAITED) {
+    if (lane % 2 == 0) {
+        return !msy_xfer_search_should_wait(msy_xfer_first(&space->queued[lane]));
+    }
+    if (lane / 2 == MSY_TRANSFER_WAITED) {
         return true;
     }
     XFER_EACH (xfer_fetch, fetch, active, in_state) {

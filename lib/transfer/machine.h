@@ -117,6 +117,7 @@ struct xfer_fetch {
     bool is_forwarded; /* A peer started it, so it takes none of the owner's room. */
     bool is_chunked;   /* Otherwise one request fetches everything, without lists. */
     bool is_wide;      /* All peers are asked, not only the most promising one. */
+    bool has_rivals;   /* A partial source says that it is fetching too. */
     bool is_shared;    /* Partial sources have reported bytes. */
     bool has_news;     /* Asking again may succeed. */
 };
@@ -209,7 +210,7 @@ struct xfer_peer {
     struct msy_codec_choice small_choice;
     int64_t small_lead_bytes; /* How far small contents are ahead of large ones. */
     uint64_t queued_bytes, piece_bytes_out, credit, report_us;
-    uint32_t job_spans, compressed_samples, complaints_left;
+    uint32_t job_spans, compressed_samples, raw_streak, complaints_left;
     uint8_t retry_level; /* 1 more than the value of the latest RETRY since a refusal, or 0. */
     bool was_refused, was_refused_forward, is_fast;
 };
@@ -422,6 +423,8 @@ bool msy_xfer_on_have(struct xfer_peer *peer, struct msy_cursor *in);
 
 /* Asks peers as needed. Returns false if the fetch has nothing left to wait for. */
 bool msy_xfer_search(struct xfer_fetch *fetch);
+/* True if a queued fetch would only wait for its peer, so that a later choice would be better. */
+bool msy_xfer_search_should_wait(const struct xfer_fetch *fetch);
 /* True if the search that a FORWARD asks for has just failed. */
 bool msy_xfer_search_is_futile(struct xfer_space *space, const struct msy_get_record *get);
 

@@ -12,6 +12,7 @@ enum {
     PLAN_FRAGMENTS_MAX = 1024,  /* Random choice splits a content into this many gaps. */
     PLAN_OVERDUE_US = 500000,   /* The least age of a request that is sent again. */
     PLAN_ASSUMED_BYTES_PER_S = 1 << 20, /* For a peer that has sent nothing yet. */
+    PLAN_SKIPS = 16, /* A content without rare bytes gets one turn in this many. */
     PLAN_INDEX_BYTES_MAX = 8 << 20,
     PLAN_REQUEST_WORK_BYTES = 512 /* What a request counts towards the work of a step. */
 };
@@ -276,6 +277,19 @@ static bool plan_start(const struct plan *plan)
     return true;
 }
 
+/* While other nodes fetch the same contents, a complete source moves on after each part, and mostly
+ * skips the contents that can be had elsewhere. */
+static bool plan_ends_turn(const struct xfer_source *source)
+{
+    const struct xfer_fetch *fetch = source->fetch;
+    if (!fetch->has_rivals || source->offer != XFER_COMPLETE) {
+        return source->turn_bytes >= PLAN_TURN_BYTES;
+    }
+    return source->turn_bytes > 0 ||
+           (fetch->rare.count == 0 && source->in_lane.queue->count > 1 &&
+            msy_prng_below(&fetch->space->transfer->prng, PLAN_SKIPS) != 0);
+}
+
 /* Starts one part of a source, or moves the source out of the lane. */
 static void plan_source(struct xfer_source *source, unsigned lane)
 {
@@ -286,7 +300,7 @@ static void plan_source(struct xfer_source *source, unsigned lane)
         if (fetch->error != MESHSYNC_OK || !msy_xfer_source_is_usable(source)) {
             break;
         }
-        if (want_lane > lane || source->turn_bytes >= PLAN_TURN_BYTES) {
+        if (want_lane > lane || plan_ends_turn(source)) {
             source->turn_bytes = 0;
             msy_xfer_append(&source->peer->ready[xfer_max(lane, want_lane)], &source->in_lane,
                             source);

@@ -182,6 +182,8 @@ static bool receive_spans(struct xfer_source *source, meshsync_bytes spans)
     struct msy_cursor in;
     struct msy_byte_span span = {0, 0};
     source->offer = source->offer == XFER_UNKNOWN ? XFER_PARTIAL : source->offer;
+    source->fetch->has_rivals |=
+        source->fetch->is_chunked && source->peer->info.summary.missing_contents > 0;
     for (msy_cursor_init(&in, spans); msy_span_decode(&in, &span);) {
         if (span.end > source->fetch->root.size) {
             return false;

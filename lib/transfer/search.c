@@ -9,12 +9,22 @@
 #include "transfer/machine.h"
 
 enum {
-    SEARCH_DISTANCE_MAX = 16,   /* Nodes that want a content themselves use up no hops. */
-    SEARCH_FAILURE_US = 2000000 /* A failed search is remembered while it floods the mesh. */
+    SEARCH_LOADED_BYTES = 1 << 20, /* A backlog from which other peers are worth trying. */
+    SEARCH_DISTANCE_MAX = 16,      /* Nodes that want a content themselves use up no hops. */
+    SEARCH_FAILURE_US = 2000000    /* A failed search is remembered while it floods the mesh. */
 };
 
 /* The outcome for one want. A smaller value than these is the distance to a source. */
 enum { SEARCH_PENDING = 1000, SEARCH_FAILED = 1001 };
+
+/* Estimates the bytes of the contents like this one that are assigned to a peer. */
+static uint64_t search_backlog_bytes(const struct xfer_fetch *fetch, const struct xfer_peer *peer)
+{
+    const struct xfer_want *want = msy_xfer_first(&fetch->wants);
+    uint8_t lane = xfer_lane(want->priority, &fetch->root);
+    return peer->requested_bytes[lane] +
+           peer->ready[lane].count * xfer_min(fetch->root.size, MSY_CONTENT_PART_BYTES_MAX);
+}
 
 static int search_score(const struct xfer_fetch *fetch, const struct xfer_peer *peer)
 {
@@ -26,16 +36,17 @@ static int search_score(const struct xfer_fetch *fetch, const struct xfer_peer *
     if (peer->record < 0) {
         return is_sender ? 3 : has_all;
     }
+    /* An untried peer that claims everything gets a chance once the others are loaded. */
     if (is_sender || peer->record > 0) {
-        return 5;
+        return search_backlog_bytes(fetch, peer) < SEARCH_LOADED_BYTES ? 5 : 4;
     }
-    return has_all ? 4 : 2;
+    return has_all && search_backlog_bytes(fetch, peer) < SEARCH_LOADED_BYTES ? 4 : 2;
 }
 
 /* Estimates when a peer would deliver, which spreads small contents over equal peers. */
 static uint64_t search_delay_us(const struct xfer_fetch *fetch, const struct xfer_peer *peer)
 {
-    uint64_t bytes = xfer_min(fetch->root.size, MSY_CONTENT_PART_BYTES_MAX) * peer->sources.count;
+    uint64_t bytes = search_backlog_bytes(fetch, peer);
     uint64_t rate = peer->fetch_rate.bytes_per_s > 0 ? peer->fetch_rate.bytes_per_s : 1 << 20;
     return peer->rtt_us + bytes * XFER_SECOND_US / rate;
 }
@@ -50,8 +61,7 @@ static struct xfer_peer *search_best_peer(const struct xfer_fetch *fetch)
     XFER_EACH (xfer_peer, peer, &fetch->space->peers, in_space) {
         int score = search_score(fetch, peer);
         uint64_t delay_us = search_delay_us(fetch, peer);
-        /* An untried peer that claims everything gets a chance once the others are loaded. */
-        score += score == 4 && fetch->space->transfer->sources > 64 && peer->sources.count < 16;
+
         if (!peer->is_silent && peer != requester &&
             (score > best_score || (score == best_score && delay_us < best_us))) {
             best = peer;
@@ -60,6 +70,14 @@ static struct xfer_peer *search_best_peer(const struct xfer_fetch *fetch)
         }
     }
     return best;
+}
+
+bool msy_xfer_search_should_wait(const struct xfer_fetch *fetch)
+{
+    const struct msy_transfer *transfer = fetch->space->transfer;
+    const struct xfer_peer *best = fetch->space->peers.count > 1 ? search_best_peer(fetch) : NULL;
+    return best != NULL && search_backlog_bytes(fetch, best) > msy_xfer_share(transfer) &&
+           (best->unanswered == 0 || transfer->now_us - best->heard_us < XFER_SLOW_US);
 }
 
 static void search_watch(struct xfer_source *source)
@@ -99,8 +117,17 @@ static bool search_should_widen(const struct xfer_fetch *fetch)
     }
     uint64_t since_us =
         part != NULL ? part->sent_us : xfer_max(source->peer->heard_us, source->asked_us);
-    return fetch->space->peers.count > 1 && transfer->sources < XFER_SOURCES_MAX / 2 &&
-           transfer->now_us - since_us > XFER_SLOW_US;
+    if (transfer->sources >= XFER_SOURCES_MAX / 2 || transfer->now_us - since_us <= XFER_SLOW_US) {
+        return false;
+    }
+    /* While the peer delivers, others that are waiting for contents themselves are no better. */
+    bool is_delivering = transfer->now_us - source->peer->heard_us <= XFER_SLOW_US;
+    XFER_EACH (xfer_peer, peer, &fetch->space->peers, in_space) {
+        if (peer != source->peer && (!is_delivering || peer->info.summary.missing_contents == 0)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void search_sources(struct xfer_fetch *fetch)

@@ -6,9 +6,12 @@
 enum {
     /* The mesh's queue ignores priorities, so it holds only what the link sends in 20 ms. */
     PIECES_QUEUE_PER_S = 50,
-    PIECES_QUEUE_BYTES_MIN = 256 << 10,
+    PIECES_QUEUE_BYTES = 256 << 10, /* Up to this size it holds 250 ms, to outlast a busy disk. */
+    PIECES_QUEUE_BYTES_MIN = 16 << 10,
     PIECES_QUEUE_BYTES_MAX = MSY_CONTENT_QUEUE_BYTES_MAX / 2,
     PIECES_SAMPLE_US = 20000,
+    PIECES_RAW_STREAK =
+        8, /* After this many incompressible small pieces, one in as many is tried. */
     PIECES_FAST_BYTES_PER_S = 150000000, /* On a faster link, compression loses time. */
     PIECES_PROBE_SAMPLES = 16, /* Compression may itself limit the rate, so it pauses this often. */
     PIECES_REPORT_US = 20000,  /* The least time between reports of new spans to a peer. */
@@ -33,6 +36,24 @@ void msy_xfer_on_sent(struct xfer_peer *peer, uint64_t bytes)
                         (rate > PIECES_FAST_BYTES_PER_S / 4 &&
                          peer->compressed_samples++ % PIECES_PROBE_SAMPLES == 0);
     }
+}
+
+static uint64_t pieces_queue_bytes(const struct xfer_peer *peer)
+{
+    uint64_t rate = peer->send_rate.bytes_per_s;
+    uint64_t bytes =
+        xfer_max(rate / PIECES_QUEUE_PER_S,
+                 rate > 0 ? xfer_min(rate / 4, PIECES_QUEUE_BYTES) : PIECES_QUEUE_BYTES / 2);
+    return xfer_max(xfer_min(bytes, xfer_room(peer->space->transfer, PIECES_QUEUE_BYTES_MAX)),
+                    PIECES_QUEUE_BYTES_MIN);
+}
+
+static bool pieces_should_compress(const struct xfer_job *job)
+{
+    const struct xfer_peer *peer = job->peer;
+    bool is_futile = job->get.root.levels == 0 && peer->raw_streak > PIECES_RAW_STREAK &&
+                     peer->raw_streak % PIECES_RAW_STREAK != 0;
+    return job->get.has_base || (!peer->is_fast && !is_futile);
 }
 
 static void pieces_load_tensors(struct xfer_space *space, const struct msy_content_root *root,
@@ -136,7 +157,9 @@ static meshsync_status pieces_send_bytes(struct xfer_job *job)
     struct msy_codec_piece piece = {.offset = span.first};
     struct msy_codec_choice *choice = &job->peer->small_choice;
     int64_t shift = get->shift;
-    bool compresses = get->has_base || !job->peer->is_fast;
+    bool compresses = pieces_should_compress(job);
+    /* On a slow link, short pieces let changes and urgent requests pass. */
+    span.end = xfer_min(span.end, span.first + pieces_queue_bytes(job->peer) / 2);
     span.end =
         xfer_min(span.end, span.first + xfer_min(transfer->serve_bytes, MSY_CODEC_PLAIN_BYTES_MAX));
     if (compresses && (get->has_base || get->root.size > MSY_CONTENT_PART_BYTES_MAX / 4)) {
@@ -162,6 +185,9 @@ static meshsync_status pieces_send_bytes(struct xfer_job *job)
     }
     if (compresses) {
         record.encoded = msy_codec_encode(transfer->codec, choice, &piece, &record.coding);
+    }
+    if (get->root.levels == 0) {
+        job->peer->raw_streak = record.coding.kind == MSY_CODEC_RAW ? job->peer->raw_streak + 1 : 0;
     }
     pieces_send(job, &record);
     (void)msy_spans_remove(space->alloc, &job->spans, span); /* A prefix needs no memory. */
@@ -261,9 +287,7 @@ void msy_xfer_report(struct xfer_job *watch)
 void msy_xfer_serve(struct xfer_peer *peer)
 {
     struct msy_transfer *transfer = peer->space->transfer;
-    uint64_t queue_max =
-        xfer_min(xfer_max(peer->send_rate.bytes_per_s / PIECES_QUEUE_PER_S, PIECES_QUEUE_BYTES_MIN),
-                 xfer_room(transfer, PIECES_QUEUE_BYTES_MAX));
+    uint64_t queue_max = pieces_queue_bytes(peer);
     for (uint32_t i = 0; transfer->serve_bytes == 0 && i < peer->jobs.end; i++) {
         if (peer->jobs.items[i] != NULL) {
             msy_xfer_job_end(peer->jobs.items[i], MSY_HAVE_PAUSED);

@@ -132,6 +132,19 @@ static void urgent_and_small_contents_do_not_wait_for_large_ones(void **state)
     tnet_stop();
 }
 
+static void a_slow_link_has_a_short_queue(void **state)
+{
+    (void)state;
+    struct msy_content_root large = start(2, 2 * MIB);
+    struct msy_content_root small = tnet_add(0, data, 1000);
+    tnet.nodes[0].bytes_per_ms = 20;
+    tnet_fetch(1, &large, NULL);
+    tnet_run(20000);
+    tnet_request(1, (struct msy_transfer_fetch){.root = small});
+    assert_in_range(tnet_until(&tnet.nodes[1].completed, 1, 90000), 1, 2000);
+    tnet_stop();
+}
+
 static void short_sessions_add_up(void **state)
 {
     (void)state;
@@ -179,6 +192,24 @@ static void several_sources_add_their_bandwidth(void **state)
     assert_in_range(progress.bytes_per_s, 20000000, 30000000);
     assert_in_range(tnet_until(&tnet.nodes[3].completed, 1, 9000), 1, 150);
     assert_in_range(tnet_bytes(), root.size, root.size + 64 * KIB);
+    tnet_stop();
+}
+
+static void small_contents_are_spread_over_the_peers_that_have_everything(void **state)
+{
+    (void)state;
+    start(3, 100000);
+    for (unsigned i = 0; i < 2; i++) {
+        msy_transfer_summarize(tnet.nodes[i].transfer, TNET_SPACE,
+                               &(struct msy_transfer_summary){.wants_all = true});
+    }
+    tnet_run(10);
+    for (size_t i = 0; i < 400; i++) {
+        struct msy_content_root root = tnet_add(0, data + i, 90000);
+        tnet_add(1, data + i, 90000);
+        tnet_fetch(2, &root, NULL);
+    }
+    assert_in_range(tnet_until(&tnet.nodes[2].completed, 400, 9000), 1800, 2000);
     tnet_stop();
 }
 
@@ -370,9 +401,11 @@ int main(void)
         cmocka_unit_test(a_range_fetches_only_its_chunks_and_is_served_to_others),
         cmocka_unit_test(a_reader_overtakes_requests_that_are_already_open),
         cmocka_unit_test(urgent_and_small_contents_do_not_wait_for_large_ones),
+        cmocka_unit_test(a_slow_link_has_a_short_queue),
         cmocka_unit_test(short_sessions_add_up),
         cmocka_unit_test(a_fetch_resumes_after_a_crash),
         cmocka_unit_test(several_sources_add_their_bandwidth),
+        cmocka_unit_test(small_contents_are_spread_over_the_peers_that_have_everything),
         cmocka_unit_test(a_slow_or_silent_source_does_not_hold_up_a_fetch),
         cmocka_unit_test(a_stalled_fetch_says_why_and_resumes_at_once),
         cmocka_unit_test(unavailable_contents_make_room_and_are_recalled),

@@ -32,6 +32,27 @@ static void twenty_nodes_share_the_work_of_one_seed(void **state)
     tnet_stop();
 }
 
+static void nodes_also_share_the_work_of_many_contents(void **state)
+{
+    (void)state;
+    const struct msy_transfer_summary summary = {8, 16 * MIB, true};
+    uint64_t ms = 0;
+    tnet_start(7, 1);
+    tnet_connect_all();
+    for (unsigned content = 0; content < 8; content++) {
+        struct msy_content_root root = tnet_add(0, tnet_random(2 * MIB), 2 * MIB);
+        for (unsigned i = 1; i < 7; i++) {
+            msy_transfer_summarize(tnet.nodes[i].transfer, TNET_SPACE, &summary);
+            tnet_fetch(i, &root, NULL);
+        }
+    }
+    for (unsigned i = 1; i < 7; i++) {
+        ms += tnet_until(&tnet.nodes[i].completed, 8, 60000);
+    }
+    assert_in_range(ms, 1, 16 * MIB / TNET_BYTES_PER_MS * 15 / 10);
+    tnet_stop();
+}
+
 static void chain(unsigned count)
 {
     tnet_start(count, 1);
@@ -239,6 +260,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(twenty_nodes_share_the_work_of_one_seed),
+        cmocka_unit_test(nodes_also_share_the_work_of_many_contents),
         cmocka_unit_test(three_hubs_pass_chunks_on_as_they_arrive),
         cmocka_unit_test(a_hub_fetches_a_range_once_for_all_requesters),
         cmocka_unit_test(a_hub_forwards_small_contents_in_batches_if_it_may),
