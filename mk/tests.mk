@@ -240,6 +240,7 @@ TESTS := \
 TEST_SUPPORT := \
     tests/fault/api_cases.c \
     tests/fault/api_cases_content.c \
+    tests/fault/api_cases_folder.c \
     tests/fault/api_cases_history.c \
     tests/fault/api_cases_space.c \
     tests/fault/api_cases_values.c \

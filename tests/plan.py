@@ -99,7 +99,8 @@ SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", 
                    "conform/test_store_random")
 # TSan cannot follow programs that fork and kill, or that interpose system calls. Other programs
 # exercise the same threads.
-TSAN_EXCLUDED = ("fault/test_power_loss", "fault/test_kill_syscalls", "fault/test_syscalls",
+TSAN_EXCLUDED = ("unit/folder/test_folder_model",
+                 "fault/test_power_loss", "fault/test_kill_syscalls", "fault/test_syscalls",
                  "fault/test_pages_per_commit", "conform/test_store_upgrade",
                  "fault/test_resource_limits", "fault/test_catch_up_crash", "fault/test_shrink",
                  "unit/api/test_folder_check", "fault/test_content_crash")
@@ -108,6 +109,7 @@ TSAN_EXCLUDED = ("fault/test_power_loss", "fault/test_kill_syscalls", "fault/tes
 # the test that uses ptrace, and the long simulations, which would take minutes each.
 VALGRIND_EXCLUDED = ("unit/api/test_embedding", "conform/test_store_threads",
                      "conform/test_store_lmdb", "conform/test_store_lmdb_readers",
+                     "unit/folder/test_folder_model",  # Its children are killed.
                      "unit/node/test_steady_state", *SIM_LONG)
 
 

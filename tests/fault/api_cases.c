@@ -945,5 +945,9 @@ const struct api_case api_cases[] = {
     {"meshsync_content_prefetch meshsync_content_fetch meshsync_content_wait "
      "meshsync_content_ready",
      api_case_content_fetch},
+    {"meshsync_folder_add meshsync_folder_remove meshsync_folder_sync meshsync_folder_list "
+     "meshsync_folder_get meshsync_folder_release meshsync_folder_restore meshsync_folder_approve "
+     "meshsync_folder_at meshsync_folder_get_info meshsync_file_key meshsync_file_path",
+     case_folder},
 };
 const uint32_t api_cases_count = sizeof api_cases / sizeof api_cases[0];

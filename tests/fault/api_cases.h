@@ -5,6 +5,9 @@
 
 #include "fault/api_fixture.h"
 
+/* api_cases_folder.c */
+meshsync_status case_folder(struct api_world *world);
+
 /* api_cases_space.c */
 meshsync_status case_space(struct api_world *world);
 meshsync_status case_space_join(struct api_world *world);
