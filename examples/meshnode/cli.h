@@ -131,6 +131,20 @@ enum cli_option {
     CLI_OPT_RETENTION,
     CLI_OPT_TRUST,
     CLI_OPT_FIELD,
+    CLI_OPT_IGNORE,
+    CLI_OPT_LINKS,
+    CLI_OPT_MODES,
+    CLI_OPT_RECEIVE_ONLY,
+    CLI_OPT_NO_GUARD,
+    CLI_OPT_CONTENT,
+    CLI_OPT_BASE,
+    CLI_OPT_MATCH,
+    CLI_OPT_MIN_SIZE,
+    CLI_OPT_MAX_SIZE,
+    CLI_OPT_CACHE,
+    CLI_OPT_REPLACED,
+    CLI_OPT_CONTENT_PATH,
+    CLI_OPT_CONTENT_MAX,
     CLI_OPT_COUNT
 };
 
@@ -305,6 +319,10 @@ const char *show_bytes(uint64_t bytes, char out[32]);
 void cli_find_owner(struct cli_context *ctx);
 /* Formats ctx->owner as "process 7 (python3)". Returns out. */
 const char *cli_owner_name(const struct cli_context *ctx, char out[64]);
+
+/* Reopens a read-only node as a client, if another program shares the folder. All handles of the
+ * node become invalid. Returns an exit code. */
+int cli_reach_owner(struct cli_context *ctx);
 
 /* Runs the command in this process, once ctx->node has been set up. Returns the exit code. */
 int cli_run(struct cli_context *ctx);

@@ -15,6 +15,8 @@
      CLI_BIT(CLI_OPT_VALUE_TYPE) | CLI_BIT(CLI_OPT_TTL))
 #define CONDITION_OPTIONS                                                                          \
     (CLI_BIT(CLI_OPT_CONTEXT) | CLI_BIT(CLI_OPT_IF_ABSENT) | CLI_BIT(CLI_OPT_IF_CONTEXT))
+/* Options of the commands that may wait for files. */
+#define FETCH_OPTIONS (CLI_BIT(CLI_OPT_TIMEOUT) | CLI_BIT(CLI_OPT_VERBOSE))
 
 static const char value_details[] =
     "VALUE is stored as text if it is valid UTF-8, otherwise as bytes. With\n"
@@ -151,6 +153,27 @@ static const char undo_details[] =
     "are kept. Times have the form 2026-07-01T12:00Z. A large undo is split into\n"
     "several commits; if it is interrupted, run it again.\n";
 
+static const char folder_add_details[] =
+    "Run this on each node, with the same collection. The directory and the\n"
+    "collection are created if needed, and both may already hold files. A running\n"
+    "node syncs its folders in the background. Repeat the command to replace the\n"
+    "options. See docs/guides/folders.md.\n";
+
+static const char folder_sync_details[] =
+    "Commits the directory's changes, and waits for the files that this node knows\n"
+    "of. Fetching needs a running node, and continues if the command is interrupted.\n";
+
+#define PATTERN_DETAILS                                                                            \
+    "A PATTERN is a path relative to the folder's directory, and may contain the\n"                \
+    "wildcards of .gitignore files. Quote it, as in 'images/**'.\n"
+
+static const char pattern_details[] = PATTERN_DETAILS "The default is all paths.\n";
+
+static const char folder_restore_details[] =
+    PATTERN_DETAILS "Deletions that the delete guard holds back are cancelled: by default, all of\n"
+                    "them. If a PATTERN matches none, its files return to the last version that a\n"
+                    "peer replaced or deleted ('folder status --list old').\n";
+
 static const struct cli_command commands[] = {
     {"demo", "", "Run a three-node demo with a partition and a crash", NULL, CLI_BIT(CLI_OPT_KEEP),
      CLI_LOCAL, 0, 0, cmd_demo},
@@ -281,6 +304,32 @@ static const struct cli_command commands[] = {
      CLI_BIT(CLI_OPT_FORMAT_OUT) | CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_SEPARATOR) |
          CLI_BIT(CLI_OPT_DECIMAL) | CLI_BIT(CLI_OPT_AT),
      CLI_LONG_RUNNING | CLI_PRINTS, 2, 2, cmd_export},
+    {"folder add", "SPACE DIRECTORY", "Keep a directory the same on several nodes",
+     folder_add_details,
+     CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_IGNORE) | CLI_BIT(CLI_OPT_LINKS) |
+         CLI_BIT(CLI_OPT_MODES) | CLI_BIT(CLI_OPT_RECEIVE_ONLY) | CLI_BIT(CLI_OPT_NO_GUARD),
+     CLI_WRITES, 2, 2, cmd_folder_add},
+    {"folder remove", "SPACE [DIRECTORY]", "Stop syncing a folder, but keep its files", NULL,
+     CLI_BIT(CLI_OPT_COLLECTION), CLI_WRITES, 1, 2, cmd_folder_remove},
+    {"folder status", "SPACE [DIRECTORY]", "Show folders with their conflicts and problems", NULL,
+     CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_LIST), CLI_WRITES | CLI_PRINTS, 1, 2,
+     cmd_folder_status},
+    {"folder sync", "SPACE [DIRECTORY]", "Scan folders now, and wait until they are synced",
+     folder_sync_details, CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PEERS) | FETCH_OPTIONS,
+     CLI_WRITES | CLI_LONG_RUNNING, 1, 2, cmd_folder_sync},
+    {"folder get", "SPACE [PATTERN...]", "Fetch absent files into a folder", pattern_details,
+     CLI_BIT(CLI_OPT_COLLECTION) | FETCH_OPTIONS, CLI_WRITES | CLI_LONG_RUNNING | CLI_ANY_ARGS, 1,
+     1, cmd_folder_get},
+    {"folder release", "SPACE [PATTERN...]", "Remove files from this node's folder only",
+     pattern_details, CLI_BIT(CLI_OPT_COLLECTION), CLI_WRITES | CLI_LONG_RUNNING | CLI_ANY_ARGS, 1,
+     1, cmd_folder_release},
+    {"folder restore", "SPACE [PATTERN...]", "Bring back deleted or replaced files",
+     folder_restore_details, CLI_BIT(CLI_OPT_COLLECTION) | FETCH_OPTIONS,
+     CLI_WRITES | CLI_LONG_RUNNING | CLI_ANY_ARGS, 1, 1, cmd_folder_restore},
+    {"folder approve", "SPACE [PATTERN...]",
+     "Commit the deletions that the delete guard holds back", pattern_details,
+     CLI_BIT(CLI_OPT_COLLECTION), CLI_WRITES | CLI_LONG_RUNNING | CLI_ANY_ARGS, 1, 1,
+     cmd_folder_approve},
     {"watch", "SPACE", "Print local and remote writes as they are applied", watch_details,
      CLI_BIT(CLI_OPT_FROM_CURSOR) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_LIMIT) |
          CLI_BIT(CLI_OPT_TIMEOUT),

@@ -77,6 +77,24 @@ int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv);
 int cmd_bundle_request(struct cli_context *ctx, int argc, char **argv);
 int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv);
 
+/* Synced folders. */
+int cmd_folder_add(struct cli_context *ctx, int argc, char **argv);
+int cmd_folder_remove(struct cli_context *ctx, int argc, char **argv);
+int cmd_folder_status(struct cli_context *ctx, int argc, char **argv);
+int cmd_folder_sync(struct cli_context *ctx, int argc, char **argv);
+int cmd_folder_get(struct cli_context *ctx, int argc, char **argv);
+int cmd_folder_release(struct cli_context *ctx, int argc, char **argv);
+int cmd_folder_restore(struct cli_context *ctx, int argc, char **argv);
+int cmd_folder_approve(struct cli_context *ctx, int argc, char **argv);
+
+/* Contents. */
+int cmd_content_want(struct cli_context *ctx, int argc, char **argv);
+int cmd_content_info(struct cli_context *ctx, int argc, char **argv);
+int cmd_content_verify(struct cli_context *ctx, int argc, char **argv);
+int cmd_content_pin(struct cli_context *ctx, int argc, char **argv);
+int cmd_content_unpin(struct cli_context *ctx, int argc, char **argv);
+int cmd_content_clean(struct cli_context *ctx, int argc, char **argv);
+
 /* Tags. */
 int cmd_tag(struct cli_context *ctx, int argc, char **argv);
 /* Returns true if the command does not write to the store with these arguments. */

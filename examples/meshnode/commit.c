@@ -17,6 +17,22 @@ int read_timeout(struct cli_context *ctx, uint64_t default_ms, uint64_t *timeout
     return text != NULL ? read_seconds(ctx, "--timeout", text, timeout_ms) : CLI_EXIT_DONE;
 }
 
+int read_peers(struct cli_context *ctx, uint32_t *peers)
+{
+    const char *text = cli_text(&ctx->args, CLI_OPT_PEERS);
+    uint64_t number = *peers;
+    if (text != NULL && !parse_u64(text, 1000000, &number)) {
+        return cli_usage(ctx, "--peers takes a number, not '%s'", text);
+    }
+    *peers = (uint32_t)number;
+    if (number > 0 && !ctx->running) {
+        return cli_fail(
+            ctx, MESHSYNC_E_UNREACHABLE,
+            "no node is running, so no peer can confirm; start one with 'meshnode run'");
+    }
+    return CLI_EXIT_DONE;
+}
+
 int read_ack(struct cli_context *ctx, struct write_ack *ack)
 {
     const char *text = cli_text(&ctx->args, CLI_OPT_ACK);

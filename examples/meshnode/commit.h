@@ -17,6 +17,8 @@ struct write_ack {
     uint64_t timeout_ms;
 };
 int read_ack(struct cli_context *ctx, struct write_ack *ack);
+/* Parses --peers into *peers, which holds the default. Peers require a running node. */
+int read_peers(struct cli_context *ctx, uint32_t *peers);
 /* Parses --timeout. If it was not given, *timeout_ms is set to default_ms. */
 int read_timeout(struct cli_context *ctx, uint64_t default_ms, uint64_t *timeout_ms);
 

@@ -230,11 +230,30 @@ static int files_write(struct cli_context *ctx, struct files *files, const char 
 
 /* ---- All files of a command ---- */
 
+/* Makes the DIRECTORY argument of a folder command absolute. */
+static int files_directory(struct cli_context *ctx, struct files *files)
+{
+    struct home_buffer expanded;
+    const char *name = ctx->args.argv[1];
+    if (name[0] == '\0') {
+        return cli_usage(ctx, "the directory name is empty; give a path, such as '.'");
+    }
+    const int code = files_rename(ctx, files, false, home_path(name, &expanded), &name);
+    if (code == CLI_EXIT_DONE) {
+        ctx->args.argv[1] = files->names[files->names_count - 1];
+    }
+    return code;
+}
+
 static int files_argument(struct cli_context *ctx, struct files *files)
 {
     const cli_handler handler = ctx->command->handler;
     const bool reads = handler == cmd_restore || handler == cmd_bundle_apply;
     const uint32_t flags = ctx->command->flags;
+    if (ctx->args.argc > 1 && (handler == cmd_folder_add || handler == cmd_folder_remove ||
+                               handler == cmd_folder_status || handler == cmd_folder_sync)) {
+        return files_directory(ctx, files);
+    }
     if (!reads && (flags & (CLI_FILE_0 | CLI_FILE_1)) == 0) {
         return CLI_EXIT_DONE;
     }

@@ -157,9 +157,9 @@ bool cli_same_value(enum cli_option option, const char *a, const char *b)
 {
     const cli_options bit = CLI_BIT(option);
     const cli_options numbers = OPT(LIMIT) | OPT(ACK) | OPT(PEERS) | OPT(SKIP_LINES) | OPT(GUARD) |
-                                OPT(SPACE_VERSION) | OPT(LEVEL) | OPT(USES);
-    const cli_options sizes =
-        OPT(RATE) | OPT(PEER_RATE) | OPT(BURST) | OPT(DAY_BYTES) | OPT(BUDGET);
+                                OPT(SPACE_VERSION) | OPT(LEVEL) | OPT(USES) | OPT(UNTIL);
+    const cli_options sizes = OPT(RATE) | OPT(PEER_RATE) | OPT(BURST) | OPT(DAY_BYTES) |
+                              OPT(BUDGET) | OPT(MIN_SIZE) | OPT(MAX_SIZE) | OPT(CONTENT_MAX);
     const cli_options spans = OPT(TTL) | OPT(KEEP_SPAN) | OPT(HISTORY) | OPT(RETENTION);
     const cli_options times = OPT(AT) | OPT(TO) | OPT(SINCE_TIME) | OPT(UNTIL) | OPT(EXPIRES);
     return strcmp(a, b) == 0 || ((bit & numbers) != 0 && same_number(a, b)) ||
@@ -170,7 +170,7 @@ bool cli_same_value(enum cli_option option, const char *a, const char *b)
            ((bit & (OPT(BY) | OPT(WITHDRAW))) != 0 && same_id(a, b)) ||
            ((bit & (OPT(KEY) | OPT(LAN_GROUP))) != 0 && strcasecmp(a, b) == 0) ||
            ((bit & (OPT(FILE) | OPT(SINCE))) != 0 && same_path(input_path(a), input_path(b))) ||
-           (option == CLI_OPT_DIR && same_path(a, b)) ||
+           ((bit & (OPT(DIR) | OPT(CONTENT_PATH))) != 0 && same_path(a, b)) ||
            (option == CLI_OPT_HOURS && same_hours(a, b)) ||
            (option == CLI_OPT_SEPARATOR && is_tab(a) && is_tab(b)) ||
            (option == CLI_OPT_ENCODING && same_encoding(a, b));

@@ -18,7 +18,7 @@ enum { PARSE_NUMBER_MARK = '\001' };
 
 /* Repeatable options. PARSE_EVERY_USE keeps every occurrence, and PARSE_EVERY_VALUE keeps every
  * distinct value. All other options take at most one value. */
-#define PARSE_EVERY_USE (CLI_BIT(CLI_OPT_LISTEN) | CLI_BIT(CLI_OPT_INPUT))
+#define PARSE_EVERY_USE (CLI_BIT(CLI_OPT_LISTEN) | CLI_BIT(CLI_OPT_INPUT) | CLI_BIT(CLI_OPT_IGNORE))
 #define PARSE_EVERY_VALUE                                                                          \
     (CLI_BIT(CLI_OPT_PEER) | CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_FIELD) |                    \
      CLI_BIT(CLI_OPT_COMMENT) | CLI_BIT(CLI_OPT_MISSING))
@@ -215,6 +215,57 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
          "'off' (each node decides)",
          0},
     [CLI_OPT_KEEP] = {"keep", NULL, "keep the data directories afterwards", 0},
+    [CLI_OPT_IGNORE] = {"ignore", "PATTERN",
+                        "on this node, skip the paths that match this .gitignore line", 0},
+    [CLI_OPT_LINKS] = {"links", "WHICH",
+                       "symbolic links to create: those that stay 'inside' (default), or 'all'", 0},
+    [CLI_OPT_MODES] = {"modes", NULL, "sync all permission bits, not only the execute bit", 0},
+    [CLI_OPT_RECEIVE_ONLY] = {"receive-only", NULL, "do not send local changes", 0},
+    [CLI_OPT_NO_GUARD] = {"no-guard", NULL, "do not give the collection a delete guard", 0},
+    [CLI_OPT_CONTENT] = {"content", NULL, "include the bytes of files", 0},
+    [CLI_OPT_BASE] = {"base", "KEY",
+                      "let peers fetch only the differences from the file under this key", 0},
+    [CLI_OPT_MATCH] = {"match", "PATTERN", "only keys that match, e.g. 'labels/**'", 0},
+    [CLI_OPT_MIN_SIZE] = {"min-size", "BYTES", "only files of at least this size, e.g. 100MB", 0},
+    [CLI_OPT_MAX_SIZE] = {"max-size", "BYTES", "only files of at most this size", 0},
+    [CLI_OPT_CACHE] = {"cache", NULL, "also remove all cached files", 0},
+    [CLI_OPT_REPLACED] = {"replaced", NULL,
+                          "also remove replaced versions that no tag, pin or policy retains", 0},
+    [CLI_OPT_CONTENT_PATH] = {"content-path", "DIR", "store files in this directory from now on",
+                              0},
+    [CLI_OPT_CONTENT_MAX] = {"content-bytes-max", "BYTES",
+                             "disk space for each space's files (default: half of the free space)",
+                             0},
+};
+
+/* Help for options whose meaning depends on the command. */
+static const struct {
+    enum cli_option option;
+    const char *commands; /* Command names, each enclosed in commas. */
+    const char *argument;
+    const char *help;
+} parse_variants[] = {
+    {CLI_OPT_TIMEOUT, ",watch,", "S", "seconds, or a duration such as 1h30min (default: no limit)"},
+    {CLI_OPT_TIMEOUT, ",get,mget,content pin,folder sync,folder get,folder restore,", "S",
+     "seconds, or a duration such as 1h30min (default: 30 s without progress)"},
+    {CLI_OPT_VERBOSE,
+     ",put,mset,get,mget,wait,content pin,content verify,folder sync,folder get,folder restore,",
+     NULL, "report progress even if standard error is not a terminal"},
+    {CLI_OPT_COLLECTION, ",folder add,", "C", "the collection (default: the name of DIRECTORY)"},
+    {CLI_OPT_COLLECTION,
+     ",folder remove,folder status,folder sync,folder get,folder release,folder restore,folder "
+     "approve,",
+     "C", "select the folder of this collection"},
+    {CLI_OPT_LIST, ",folder status,", "KIND",
+     "list all paths of one kind: conflict, problem, held, pending, absent, renamed or old"},
+    {CLI_OPT_PEERS, ",folder sync,", "K", "also wait until K peers have the space's files"},
+    {CLI_OPT_FILE, ",get,mget,", "FILE", "write the exact bytes to FILE ('-' for standard output)"},
+    {CLI_OPT_CONTENT, ",put,mset,", NULL,
+     "store the --file input as a content even if it is small"},
+    {CLI_OPT_CONTENT, ",wait,", NULL,
+     "also wait for files; without --timeout, for as long as they make progress"},
+    {CLI_OPT_UNTIL, ",content want,", "K", "free this node's copy once K peers retain one"},
+    {CLI_OPT_DELETE, ",content want,", NULL, "delete the rule"},
 };
 
 /* Option abbreviations that were valid in a past release. They are listed explicitly because newer
@@ -237,6 +288,14 @@ static const struct {
     {"j", CLI_OPT_JSON, ",del,incr,add,remove,mdel,txn,import,"},
     {"i", CLI_OPT_IF_CONTEXT, ",del,"},
     {"d", CLI_OPT_DIR, ",import,export,"},
+    {"c", CLI_OPT_CONTEXT, ",put,mset,"},
+    {"co", CLI_OPT_CONTEXT, ",put,mset,"},
+    {"con", CLI_OPT_CONTEXT, ",put,mset,"},
+    {"cont", CLI_OPT_CONTEXT, ",put,mset,"},
+    {"conte", CLI_OPT_CONTEXT, ",put,mset,"},
+    {"v", CLI_OPT_VERSION, ",wait,"},
+    {"ve", CLI_OPT_VERSION, ",wait,"},
+    {"ver", CLI_OPT_VERSION, ",wait,"},
 };
 enum { PARSE_LONGS_MAX = CLI_OPT_COUNT + sizeof parse_aliases / sizeof parse_aliases[0] + 1 };
 
@@ -530,11 +589,19 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
     return true;
 }
 
-static const char *option_help(const struct cli_command *command, enum cli_option option)
+static struct parse_option option_help(const struct cli_command *command, enum cli_option option)
 {
-    return option == CLI_OPT_TIMEOUT && strcmp(command->name, "watch") == 0
-               ? "seconds, or a duration such as 1h30min (default: no limit)"
-               : parse_options[option].help;
+    struct parse_option described = parse_options[option];
+    char name[32];
+    (void)snprintf(name, sizeof name, ",%s,", command->name);
+    for (size_t i = 0; i < sizeof parse_variants / sizeof parse_variants[0]; i++) {
+        if (parse_variants[i].option == option &&
+            strstr(parse_variants[i].commands, name) != NULL) {
+            described.argument = parse_variants[i].argument;
+            described.help = parse_variants[i].help;
+        }
+    }
+    return described;
 }
 
 void cli_help(const struct cli_command *command, struct io *io)
@@ -552,17 +619,18 @@ void cli_help(const struct cli_command *command, struct io *io)
     io_text(io, "\noptions:\n");
     const cli_options options = parse_options_of(command);
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
-        const struct parse_option *option = &parse_options[i];
         if ((options & CLI_BIT(i)) == 0) {
             continue;
         }
+        const struct parse_option described = option_help(command, (enum cli_option)i);
+        const struct parse_option *option = &described;
         char name[64];
         (void)snprintf(name, sizeof name, "--%s%s%s", option->name,
                        option->argument != NULL ? " " : "",
                        option->argument != NULL ? option->argument : "");
         io_printf(io, "  %c%c%s %-20s %s%s\n", option->letter != 0 ? '-' : ' ',
                   option->letter != 0 ? option->letter : ' ', option->letter != 0 ? "," : " ", name,
-                  option_help(command, (enum cli_option)i),
+                  option->help,
                   (CLI_BIT(i) & (PARSE_EVERY_USE | PARSE_EVERY_VALUE)) != 0 ? "; may be repeated"
                                                                             : "");
     }

@@ -1,0 +1,436 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The 'folder' commands that add, remove, sync and change folders. */
+#include "files/folder.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands.h"
+#include "commit.h"
+#include "files/progress.h"
+#include "lookup.h"
+#include "values/values.h"
+
+/* ---- Selection ---- */
+
+static int folder_find_space(struct cli_context *ctx, const char *name)
+{
+    char owner[64];
+    meshsync_space *space = NULL;
+    return ctx->beside ? cli_fail(ctx, MESHSYNC_E_READ_ONLY,
+                                  "%s owns the node and its folders; manage them there, or end it "
+                                  "and use 'meshnode run'",
+                                  cli_owner_name(ctx, owner))
+                       : find_space(ctx, name, &space);
+}
+
+/* Compares paths that need not exist, since a folder's disk may be missing. */
+static bool folder_is_at(const meshsync_folder_info *info, const char *directory)
+{
+    return cli_same_value(CLI_OPT_DIR, info->directory, directory);
+}
+
+int folders_select(struct cli_context *ctx, const char *space, const char *directory,
+                   struct folders *folders)
+{
+    const char *collection = cli_text(&ctx->args, CLI_OPT_COLLECTION);
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_folder_info info = {.size = sizeof info};
+    meshsync_status status = MESHSYNC_OK;
+    *folders = (struct folders){.count = 0};
+    const int code = folder_find_space(ctx, space);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    for (uint32_t i = 0; (status = meshsync_folder_at(ctx->space, i, &info, &error)) == MESHSYNC_OK;
+         i++) {
+        if ((collection != NULL && strcmp(collection, info.collection) != 0) ||
+            (directory != NULL && !folder_is_at(&info, directory))) {
+            continue;
+        }
+        meshsync_folder_info *infos = reallocarray(folders->infos, folders->count + 1, sizeof info);
+        if (infos == NULL) {
+            return no_memory(ctx);
+        }
+        folders->infos = infos;
+        infos[folders->count++] = info;
+    }
+    if (status != MESHSYNC_E_END) {
+        return cli_error(ctx, status, &error);
+    }
+    if (folders->count == 0 && (directory != NULL || collection != NULL)) {
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                        "no folder matches '%s'; 'meshnode folder status %s' lists the folders",
+                        directory != NULL ? directory : collection, space);
+    }
+    if (folders->count == 0 && ctx->command->handler != cmd_folder_status) {
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                        "this node has no folder in '%s'; add one with 'meshnode folder add'",
+                        space);
+    }
+    return CLI_EXIT_DONE;
+}
+
+static int folder_select_one(struct cli_context *ctx, const char *space, const char *directory,
+                             meshsync_folder_info *info)
+{
+    struct folders folders;
+    int code = folders_select(ctx, space, directory, &folders);
+    if (code == CLI_EXIT_DONE && folders.count > 1) {
+        code = cli_usage(ctx, "the space has several folders; select one, as in --collection %s",
+                         folders.infos[0].collection);
+    } else if (folders.count == 1) {
+        *info = folders.infos[0];
+    }
+    free(folders.infos);
+    return code;
+}
+
+/* ---- Adding and removing ---- */
+
+/* Returns the type of a collection's first value, or -1 if there is none. */
+static int32_t folder_first_type(meshsync_snapshot *snapshot, const char *collection)
+{
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    const bool found = meshsync_scan_open(snapshot, collection, NULL, &scan, NULL) == MESHSYNC_OK &&
+                       meshsync_scan_next(scan, &entry, NULL) == MESHSYNC_OK;
+    meshsync_scan_close(scan);
+    return found ? entry.value.type : -1;
+}
+
+void folder_warn_of_name(struct cli_context *ctx, const char *collection)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_collection_info other = {.size = sizeof other};
+    meshsync_folder_info info = {.size = sizeof info};
+    if (cli_given(&ctx->args, CLI_OPT_COLLECTION) ||
+        meshsync_snapshot_open(ctx->space, &snapshot, NULL) != MESHSYNC_OK) {
+        return;
+    }
+    const bool empty = folder_first_type(snapshot, collection) < 0;
+    for (uint32_t i = 0;
+         empty && meshsync_collection_at(ctx->space, i, &other, NULL) == MESHSYNC_OK; i++) {
+        if (other.type == MESHSYNC_REGISTER &&
+            folder_first_type(snapshot, other.name) == MESHSYNC_VALUE_CONTENT &&
+            meshsync_folder_get_info(ctx->space, other.name, &info, NULL) == MESHSYNC_E_NOT_FOUND) {
+            cli_warn(ctx,
+                     "collection '%s' has no files yet; if you meant those in '%s', remove the "
+                     "folder and add it with --collection %s",
+                     collection, other.name, other.name);
+            break;
+        }
+    }
+    meshsync_snapshot_close(snapshot);
+}
+
+/* Sets info->collection to the directory's current collection, or else to its name. */
+static int folder_default_collection(struct cli_context *ctx, const char *directory,
+                                     meshsync_folder_info *info)
+{
+    char resolved[PATH_MAX];
+    for (uint32_t i = 0; meshsync_folder_at(ctx->space, i, info, NULL) == MESHSYNC_OK; i++) {
+        if (folder_is_at(info, directory)) {
+            return CLI_EXIT_DONE;
+        }
+    }
+    size_t end = strlen(directory);
+    while (end > 0 && directory[end - 1] == '/') {
+        end--;
+    }
+    if (end > 0 && directory[end - 1] == '.' && realpath(directory, resolved) != NULL) {
+        directory = resolved;
+        end = strlen(resolved);
+    }
+    const char *slash = memrchr(directory, '/', end);
+    const char *name = slash != NULL ? slash + 1 : directory;
+    const int len = (int)(directory + end - name);
+    meshsync_collection_info found = {.size = sizeof found};
+    (void)snprintf(info->collection, sizeof info->collection, "%.*s", len, name);
+    if (len > MESHSYNC_NAME_BYTES_MAX ||
+        meshsync_collection_find(ctx->space, info->collection, &found, NULL) ==
+            MESHSYNC_E_INVALID) {
+        return cli_usage(ctx, "'%.*s' is not a valid collection name; give one with --collection",
+                         len, name);
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* Returns the --ignore patterns as lines, which the caller frees, or NULL if out of memory. */
+static char *folder_ignore_lines(const struct cli_args *args)
+{
+    const char *pattern = NULL;
+    size_t bytes = 1;
+    for (int i = 0; (pattern = cli_text_at(args, CLI_OPT_IGNORE, i)) != NULL; i++) {
+        bytes += strlen(pattern) + 1;
+    }
+    char *lines = calloc(bytes, 1);
+    char *at = lines;
+    for (int i = 0; at != NULL && (pattern = cli_text_at(args, CLI_OPT_IGNORE, i)) != NULL; i++) {
+        at = stpcpy(stpcpy(at, pattern), "\n");
+    }
+    return lines;
+}
+
+static int folder_print_identity(struct cli_context *ctx, const meshsync_folder_info *info)
+{
+    json_t *line = json_pack("{s:s,s:o}", "collection", info->collection, "directory",
+                             json_of_bytes(meshsync_bytes_of(info->directory)));
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    const char *collection = cli_text(&ctx->args, CLI_OPT_COLLECTION);
+    const char *links = cli_text(&ctx->args, CLI_OPT_LINKS);
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_folder_info info = {.size = sizeof info};
+    if (links != NULL && strcmp(links, "all") != 0 && strcmp(links, "inside") != 0) {
+        return cli_usage(ctx, "--links takes inside or all, not '%s'", links);
+    }
+    int code = folder_find_space(ctx, argv[0]);
+    if (code == CLI_EXIT_DONE && collection == NULL) {
+        code = folder_default_collection(ctx, argv[1], &info);
+        collection = info.collection;
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    char *ignore = folder_ignore_lines(&ctx->args);
+    const meshsync_folder_options options = {
+        .size = sizeof options,
+        .ignore = ignore,
+        .all_links = links != NULL && strcmp(links, "all") == 0,
+        .all_modes = cli_given(&ctx->args, CLI_OPT_MODES),
+        .receive_only = cli_given(&ctx->args, CLI_OPT_RECEIVE_ONLY),
+        .no_guard = cli_given(&ctx->args, CLI_OPT_NO_GUARD)};
+    meshsync_status status =
+        ignore != NULL ? meshsync_folder_add(ctx->space, collection, argv[1], &options, &error)
+                       : MESHSYNC_E_NO_MEMORY;
+    free(ignore);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_folder_get_info(ctx->space, collection, &info, &error);
+    }
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    folder_warn_of_name(ctx, collection);
+    if (ctx->json) {
+        return folder_print_identity(ctx, &info);
+    }
+    io_printf(&ctx->io, "added %s as collection '%s'; use the same collection on other nodes\n",
+              info.directory, collection);
+    io_printf(&ctx->io,
+              ctx->running
+                  ? "it syncs in the background; 'meshnode folder sync %s' waits for it\n"
+                  : "it syncs while 'meshnode run' runs; 'meshnode folder sync %s' scans it now\n",
+              argv[0]);
+    return CLI_EXIT_DONE;
+}
+
+int cmd_folder_remove(struct cli_context *ctx, int argc, char **argv)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_folder_info info = {.size = sizeof info};
+    const int code = folder_select_one(ctx, argv[0], argc > 1 ? argv[1] : NULL, &info);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    const meshsync_status status = meshsync_folder_remove(ctx->space, info.collection, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (ctx->json) {
+        return folder_print_identity(ctx, &info);
+    }
+    io_printf(&ctx->io, "stopped syncing %s; its files were kept\n", info.directory);
+    return CLI_EXIT_DONE;
+}
+
+/* ---- Waiting ---- */
+
+/* Combines the folder's totals, which count whole files, with the transfer's bytes. */
+static meshsync_content_progress folder_progress(const meshsync_folder_info *info,
+                                                 const meshsync_content_status *content)
+{
+    const uint64_t missing =
+        content->missing_bytes < info->pending_bytes ? content->missing_bytes : info->pending_bytes;
+    meshsync_content_progress now = {.done_bytes = info->bytes + info->pending_bytes - missing,
+                                     .left_ms = UINT64_MAX,
+                                     .reason = info->reason};
+    if (info->pending_files > 0) {
+        now.total_bytes = info->bytes + info->pending_bytes;
+        now.bytes_per_s = content->bytes_per_s;
+        now.left_ms = now.bytes_per_s > 0 ? missing * 1000 / now.bytes_per_s : UINT64_MAX;
+        now.sources = content->sources;
+        now.reason = content->reason;
+    }
+    return now;
+}
+
+/* Waits until the folder is synced, and updates *info. */
+static int folder_wait(struct progress *progress, meshsync_folder_info *info)
+{
+    struct cli_context *ctx = progress->ctx;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_content_status content = {.size = sizeof content};
+    uint64_t moved_ms = monotonic_ms();
+    for (uint64_t done_bytes = 0;;) {
+        const meshsync_status synced =
+            meshsync_folder_sync(ctx->space, info->collection, WAIT_SLICE_MS, &error);
+        meshsync_status status =
+            synced == MESHSYNC_OK || synced == MESHSYNC_E_TIMEOUT
+                ? meshsync_folder_get_info(ctx->space, info->collection, info, &error)
+                : synced;
+        if (status == MESHSYNC_OK) {
+            status = meshsync_content_get_status(ctx->space, &content, &error);
+        }
+        if (status != MESHSYNC_OK || synced == MESHSYNC_OK) {
+            return progress_end(progress, status, &error);
+        }
+        const meshsync_content_progress now = folder_progress(info, &content);
+        const uint64_t now_ms = monotonic_ms();
+        const bool needs_peer =
+            info->state == MESHSYNC_FOLDER_WAITING ||
+            (info->reason[0] != '\0' && info->pending_files > 0 && content.missing_count > 0);
+        if (!ctx->running && needs_peer) {
+            return progress_end(progress, MESHSYNC_E_TIMEOUT, NULL);
+        }
+        if (!progress_report(progress, &now)) {
+            return progress_end(progress, MESHSYNC_E_CANCELLED, NULL);
+        }
+        moved_ms = now.reason[0] == '\0' || now.done_bytes != done_bytes ? now_ms : moved_ms;
+        done_bytes = now.done_bytes;
+        if (now_ms >= (progress->deadline_ms != UINT64_MAX ? progress->deadline_ms
+                                                           : moved_ms + PROGRESS_STALL_MS)) {
+            progress_clear(progress);
+            return cli_fail(ctx, MESHSYNC_E_TIMEOUT,
+                            "%s is not synced yet: %s; repeat the command to keep waiting",
+                            info->directory,
+                            now.reason[0] != '\0' ? now.reason : "the time ran out");
+        }
+    }
+}
+
+int cmd_folder_sync(struct cli_context *ctx, int argc, char **argv)
+{
+    struct folders folders = {.count = 0};
+    struct progress progress;
+    uint32_t peers = 0;
+    int code = progress_begin(&progress, ctx, "syncing");
+    code = code == CLI_EXIT_DONE ? read_peers(ctx, &peers) : code;
+    if (code == CLI_EXIT_DONE) {
+        code = folders_select(ctx, argv[0], argc > 1 ? argv[1] : NULL, &folders);
+    }
+    for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders.count; i++) {
+        code = folder_wait(&progress, &folders.infos[i]);
+    }
+    if (code == CLI_EXIT_DONE && peers > 0) {
+        meshsync_error error = {.status = MESHSYNC_OK};
+        progress.action = "sending";
+        const meshsync_status status =
+            meshsync_content_wait(ctx->space, NULL, peers, progress_options(&progress), &error);
+        code = progress_end(&progress, status, &error);
+    }
+    code = code == CLI_EXIT_DONE ? folders_print(ctx, &folders) : code;
+    free(folders.infos);
+    return code;
+}
+
+/* ---- Commands that take patterns ---- */
+
+struct folder_action {
+    meshsync_status (*call)(meshsync_space *space, const char *collection, const char *pattern,
+                            uint64_t *count, meshsync_error *error);
+    const char *verb; /* `verb` and `noun` describe the result. */
+    const char *noun;
+    const char *candidate; /* What a pattern can match. */
+    bool waits;
+};
+
+static int folder_apply(struct cli_context *ctx, const struct folder_action *action,
+                        const meshsync_folder_info *info, const char *pattern, uint64_t *total)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const size_t len = strlen(info->directory);
+    uint64_t count = 0;
+    if (pattern != NULL && strncmp(pattern, info->directory, len) == 0 && pattern[len] == '/') {
+        pattern += len + 1;
+    } else if (pattern != NULL && strncmp(pattern, "./", 2) == 0) {
+        pattern += 2;
+    }
+    const meshsync_status status =
+        action->call(ctx->space, info->collection, pattern, &count, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (count == 0 && pattern != NULL) {
+        cli_warn(ctx, "no %s matches '%s' in %s", action->candidate, pattern, info->directory);
+    }
+    *total += count;
+    return CLI_EXIT_DONE;
+}
+
+static int folder_act(struct cli_context *ctx, int argc, char **argv,
+                      const struct folder_action *action)
+{
+    meshsync_folder_info info = {.size = sizeof info};
+    struct progress progress;
+    uint64_t count = 0;
+    char digits[32];
+    for (int i = 1; i < argc; i++) {
+        if (argv[i][0] == '\0') {
+            return cli_usage(ctx, "a PATTERN is empty; use '**' for all paths");
+        }
+    }
+    int code = progress_begin(&progress, ctx, "fetching");
+    code = code == CLI_EXIT_DONE ? folder_select_one(ctx, argv[0], NULL, &info) : code;
+    for (int i = 1; code == CLI_EXIT_DONE && (i < argc || i == 1); i++) {
+        code = folder_apply(ctx, action, &info, i < argc ? argv[i] : NULL, &count);
+    }
+    if (code == CLI_EXIT_DONE && action->waits) {
+        code = folder_wait(&progress, &info);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if (ctx->json) {
+        json_t *line =
+            json_pack("{s:s,s:o}", "collection", info.collection, "count", json_of_u64(count));
+        return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+    }
+    io_printf(&ctx->io, "%s %s %s%s\n", action->verb, group_digits(count, digits), action->noun,
+              plural_s(count));
+    return CLI_EXIT_DONE;
+}
+
+int cmd_folder_get(struct cli_context *ctx, int argc, char **argv)
+{
+    static const struct folder_action action = {meshsync_folder_get, "fetched", "file",
+                                                "absent file", true};
+    return folder_act(ctx, argc, argv, &action);
+}
+
+int cmd_folder_release(struct cli_context *ctx, int argc, char **argv)
+{
+    static const struct folder_action action = {meshsync_folder_release, "released", "file",
+                                                "synced file", false};
+    return folder_act(ctx, argc, argv, &action);
+}
+
+int cmd_folder_restore(struct cli_context *ctx, int argc, char **argv)
+{
+    static const struct folder_action action = {meshsync_folder_restore, "restored", "file",
+                                                "held deletion or earlier version", true};
+    return folder_act(ctx, argc, argv, &action);
+}
+
+int cmd_folder_approve(struct cli_context *ctx, int argc, char **argv)
+{
+    static const struct folder_action action = {meshsync_folder_approve, "approved", "deletion",
+                                                "held deletion", false};
+    return folder_act(ctx, argc, argv, &action);
+}

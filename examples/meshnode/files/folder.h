@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shared by the 'folder' commands. Functions that return int return an exit code. */
+#ifndef MESHNODE_FILES_FOLDER_H
+#define MESHNODE_FILES_FOLDER_H
+
+#include <jansson.h>
+
+#include "cli.h"
+
+struct folders {
+    meshsync_folder_info *infos; /* The caller frees this, even after a failure. */
+    uint32_t count;
+};
+
+/* Sets ctx->space, and selects its folders by --collection and by `directory`, which may be NULL.
+ * It is an error if either is given and no folder matches. */
+int folders_select(struct cli_context *ctx, const char *space, const char *directory,
+                   struct folders *folders);
+/* Warns if a folder's collection is empty while another one holds files. The usual cause is that
+ * the directory has a different name on each node. */
+void folder_warn_of_name(struct cli_context *ctx, const char *collection);
+/* Prints the folders of ctx->space with their notable paths. */
+int folders_print(struct cli_context *ctx, const struct folders *folders);
+/* Prints a folder's state and totals on one line. */
+void folder_print_summary(struct cli_context *ctx, const meshsync_folder_info *info);
+/* Returns the same as a new JSON object, or NULL. */
+json_t *json_of_folder(const struct cli_context *ctx, const meshsync_folder_info *info);
+
+#endif
