@@ -477,7 +477,11 @@ static meshsync_status ingest_file(struct msy_cstore_writer *writer, int fd,
 {
     struct msy_cstore_stamp after;
     memset(added, 0, sizeof *added);
+    errno = 0;
     const bool is_regular = msy_cs_stamp(fd, &added->stamp);
+    if (!is_regular && errno != 0) { /* Reading it as a stream would skip its beginning. */
+        return msy_cs_status(errno);
+    }
     const uint64_t size = added->stamp.size;
     if (!is_regular && writer->purpose == INGEST_IN_PLACE) {
         return MESHSYNC_E_INVALID;
@@ -486,8 +490,9 @@ static meshsync_status ingest_file(struct msy_cstore_writer *writer, int fd,
         writer->is_clone = msy_cs_reflink(fd, writer->file.fd);
     }
     ingest_read(writer, writer->is_clone ? writer->file.fd : fd, size, progress);
-    if (is_regular &&
-        (!msy_cs_stamp(fd, &after) || memcmp(&after, &added->stamp, sizeof after) != 0)) {
+    if (is_regular && !msy_cs_stamp(fd, &after)) {
+        (void)ingest_check(writer, MESHSYNC_E_IO);
+    } else if (is_regular && memcmp(&after, &added->stamp, sizeof after) != 0) {
         (void)ingest_check(writer, MESHSYNC_E_BUSY);
     }
     return ingest_finish(writer, added);

@@ -70,7 +70,8 @@ static meshsync_status leases_renew(struct msy_files_space *own,
 {
     struct msy_leases *leases = own->leases;
     uint32_t at = 0;
-    if (leases_find(leases, root, &at) == NULL) {
+    if (!msy_array_find(leases->items, leases->count, sizeof *leases->items, root, leases_order,
+                        &at)) {
         if (leases->count == MSY_FILES_LEASES_MAX) {
             return MESHSYNC_E_LIMIT;
         }

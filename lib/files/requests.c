@@ -65,8 +65,10 @@ static meshsync_status call_add_once(struct call *call)
     const struct msy_files_request *request = call->request;
     const struct msy_cstore_source source = {.fd = request->fd, .progress = request->progress};
     struct stat file;
-    if (request->op == MSY_FILES_ADD_FILE &&
-        (fstat(request->fd, &file) != 0 || !S_ISREG(file.st_mode))) {
+    if (request->op == MSY_FILES_ADD_FILE && fstat(request->fd, &file) != 0) {
+        return msy_files_fail_errno(call->error, "read", "the file");
+    }
+    if (request->op == MSY_FILES_ADD_FILE && !S_ISREG(file.st_mode)) {
         return requests_malformed(call->error);
     }
     const meshsync_status status =
