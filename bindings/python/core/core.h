@@ -148,7 +148,7 @@ enum core_mp {
     CORE_MP_MAP
 };
 /* msgpack extension types that map to a library value type (docs/internals/format.md). */
-enum { CORE_EXT_ARRAY = 5 };
+enum { CORE_EXT_CONTENT = 3, CORE_EXT_ARRAY = 5 };
 struct core_head {
     enum core_mp type;
     int64_t number; /* Value of an INT or BOOL, or length of an ARRAY or MAP. */
@@ -429,5 +429,7 @@ int core_add_undo(PyObject *module);
 int core_add_load(PyObject *module);
 int core_add_compact(PyObject *module);
 int core_add_erase(PyObject *module);
+int core_add_content(PyObject *module);
+int core_add_folder(PyObject *module);
 
 #endif

@@ -35,7 +35,7 @@ static int node_options_from(PyObject *args, meshsync_options *options)
     meshsync_options_init(options, sizeof *options);
     const int failed =
         PyArg_ParseTuple(args, "O!", &PyDict_Type, &given) ? node_options(given, options) : -1;
-    options->path = NULL;
+    options->path = options->content_path = NULL;
     return failed;
 }
 

@@ -32,10 +32,12 @@ PyObject *core_raise(meshsync_status status, const meshsync_error *error)
         PyErr_SetString(PyExc_RuntimeError, meshsync_strerror(status));
         return NULL;
     }
-    PyObject *exception =
-        PyObject_CallFunction(core.raise, "isis", (int)status, meshsync_status_name(status),
-                              detailed ? (int)error->system_errno : 0,
-                              detailed ? error->message : meshsync_strerror(status));
+    /* A message may contain a file name that is not UTF-8, or is cut within a character. */
+    const char *message = detailed ? error->message : meshsync_strerror(status);
+    PyObject *exception = PyObject_CallFunction(
+        core.raise, "isiN", (int)status, meshsync_status_name(status),
+        detailed ? (int)error->system_errno : 0,
+        PyUnicode_DecodeUTF8(message, (Py_ssize_t)strlen(message), "replace"));
     if (exception != NULL) {
         PyErr_SetObject((PyObject *)Py_TYPE(exception), exception);
         Py_DECREF(exception);

@@ -204,6 +204,10 @@ static int pack_other(struct core_buf *out, PyObject *object, int depth)
     PyObject *data = kind == NULL ? NULL : PyTuple_GetItem(plain, 1);
     if (data != NULL) {
         const long ext = kind == Py_None ? 0 : PyLong_AsLong(kind);
+        if (ext == CORE_EXT_CONTENT && depth > 0) { /* Nodes would neither fetch nor keep it. */
+            PyErr_SetString(PyExc_TypeError, "a Content cannot be stored inside another value: "
+                                             "give it its own key, or store the file's path");
+        }
         failed = PyErr_Occurred()  ? -1
                  : kind == Py_None ? core_pack(out, data, depth + 1)
                                    : pack_bytes(out, data, (int)ext);
@@ -294,11 +298,13 @@ int core_value_from(PyObject *object, struct core_value *out)
     }
     out->value.type = MESHSYNC_VALUE_MSGPACK;
     out->value.bytes = (meshsync_bytes){out->buf.data, out->buf.len};
-    /* Store a top-level array as an ARRAY value, which C programs can read directly. */
+    /* A top-level array or reference has its own type, which C programs can read directly. */
     struct core_head head;
     meshsync_bytes left = out->value.bytes;
-    if (core_mp_read(&left, &head) && head.type == CORE_MP_EXT && head.ext == CORE_EXT_ARRAY) {
-        out->value.type = MESHSYNC_VALUE_ARRAY;
+    if (core_mp_read(&left, &head) && head.type == CORE_MP_EXT &&
+        (head.ext == CORE_EXT_ARRAY || head.ext == CORE_EXT_CONTENT)) {
+        out->value.type =
+            head.ext == CORE_EXT_ARRAY ? MESHSYNC_VALUE_ARRAY : MESHSYNC_VALUE_CONTENT;
         out->value.bytes = head.data;
     }
     return 0;
@@ -432,6 +438,7 @@ PyObject *core_value_to(const meshsync_value *value)
     case MESHSYNC_VALUE_MSGPACK: return core_unpack(value->bytes);
     case MESHSYNC_VALUE_JSON: return other_to(PyUnicode_FromString("json"), value->bytes);
     case MESHSYNC_VALUE_ARRAY: return array_to(value->bytes);
+    case MESHSYNC_VALUE_CONTENT: return other_to(PyUnicode_FromString("content"), value->bytes);
     case MESHSYNC_VALUE_ROW: return other_to(PyUnicode_FromString("row"), value->bytes);
     default: return other_to(PyUnicode_FromString("opaque"), value->bytes);
     }

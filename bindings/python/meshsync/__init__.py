@@ -15,24 +15,30 @@ from ._arguments import ArgumentWarning
 from ._columns import Columns
 from ._compaction import Compacted
 from ._conflicts import Contested, Written
+from ._contents import (Availability, ContentPeer, ContentReport, Contents, ContentStatus, Pin,
+                        Rule)
 from ._counters_sets_maps import Elements, Fields
 from ._diff import Difference
 from ._erasure import Erased
-from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Error,
-                      Exists, Expired, Forgotten, Forked, Invalid, Limit, Locked, MergeMissing,
+from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Error, Exists, Expired,
+                      FileNotFound, Forgotten, Forked, Invalid, Limit, Locked, MergeMissing,
                       NotFound, ReadOnly, Refused, Timeout, Unsupported, WrongState, WrongType)
+from ._file_paths import File
+from ._files import Files
+from ._folders import Folder, FolderItem, FolderStatus
 from ._frozen import Frozen
 from ._frozen_folders import clean
 from ._history import Change, Op
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket
 from ._open import open, restore, shrink
 from ._policy import Policy
+from ._progress import Progress
 from ._table import Entry
 from ._table_load import LoadResult
 from ._tags import Tag
 from ._txn import Txn
 from ._undo import Undone
-from ._values import Extension
+from ._values import Content, Extension
 from ._watch import Event, Watch
 
 _core.setup(_errors.of_status, _values.encode, _values.decode, _cells)
@@ -40,12 +46,14 @@ _core.setup(_errors.of_status, _values.encode, _values.decode, _cells)
 __version__ = _core.version
 
 __all__ = [
-    "Access", "ArgumentWarning", "Busy", "ByColumn", "Change", "ClockWrong", "Closed", "Columns",
-    "Compacted", "Conflict", "Contested", "Corrupt", "Counters", "Decision", "Difference",
+    "Access", "ArgumentWarning", "Availability", "Busy", "ByColumn", "Change", "ClockWrong",
+    "Closed", "Columns", "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport",
+    "ContentStatus", "Contents", "Contested", "Corrupt", "Counters", "Decision", "Difference",
     "DiskFull", "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension",
-    "Fields", "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "LoadResult",
-    "Locked", "Maps", "MergeMissing", "Node", "NotFound", "Op", "Policy", "ReadOnly", "RecoveryKey",
-    "Refused", "Revoked", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn",
-    "Undone", "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "open",
-    "restore", "shrink",
+    "Fields", "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten",
+    "Forked", "Frozen", "Invalid", "Invitation", "Limit", "LoadResult", "Locked", "Maps",
+    "MergeMissing", "Node", "NotFound", "Op", "Pin", "Policy", "Progress", "ReadOnly",
+    "RecoveryKey", "Refused", "Revoked", "Rule", "Sets", "Snapshot", "Space", "Table", "Tag",
+    "Ticket", "Timeout", "Txn", "Undone", "Unsupported", "Watch", "Written", "WrongState",
+    "WrongType", "clean", "open", "restore", "shrink",
 ]

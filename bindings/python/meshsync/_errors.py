@@ -38,6 +38,10 @@ class NotFound(Error, KeyError):
     """The key, table, space or file does not exist."""
 
 
+class FileNotFound(NotFound, FileNotFoundError):
+    """The file does not exist."""
+
+
 class Exists(Error, ValueError):
     """The name is already in use."""
 
@@ -97,7 +101,7 @@ class ReadOnly(Error, PermissionError):
 
 
 class DiskFull(Error, OSError):
-    """The disk is full, or the store has reached `store_bytes_max`. Deletes may still succeed."""
+    """The disk is full, or `store_bytes_max` or `content_bytes_max` is reached."""
 
 
 class Corrupt(Error, OSError):

@@ -6,9 +6,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from . import _files
+from . import _file_batch
 from ._errors import WrongType
-from ._files import Batch, Content, Path
+from ._file_batch import Batch, Path, Source
 from ._node import Table
 from ._values import from_us
 
@@ -26,25 +26,27 @@ def key_fits(key: str) -> bool:
 class Folder:
     """One table in a snapshot, with the changes of the current transaction applied to it."""
 
-    def __init__(self, table: Table | None, pending: Batch | None) -> None:
-        self.table, self._pending = table, pending
+    def __init__(self, table: Table | None, pending: Batch | None, timeout: float | None) -> None:
+        self.table, self._pending, self._timeout = table, pending, timeout
 
-    def _change(self, path: Path) -> _files.Change | None:
+    def _change(self, path: Path) -> _file_batch.Change | None:
         return None if self._pending is None else self._pending.changes.get(path)
 
-    def content(self, path: Path) -> Content | None:
+    def content(self, path: Path) -> Source | None:
         change = self._change(path)
         if change is not None and change.mode != "a":
-            return None if change.mode == "d" else _files.joined(change.pieces)
-        found = None if self.table is None else _files.stored(self.table, path)
+            return None if change.mode == "d" else _file_batch.joined(change.pieces)
+        found = None if self.table is None else _file_batch.stored(self.table, path, self._timeout)
         if change is None:
             return found
-        return _files.joined(change.pieces if found is None else (found.loaded(), *change.pieces))
+        return _file_batch.joined([*([found.loaded()] if found else []), *change.pieces])
 
     def file(self, path: Path) -> dict[str, Any] | None:
         """Return the details of a file, or None if it does not exist."""
         try:
             content = self.content(path)
+        except _file_batch.EmptyDirectory:
+            return {"name": name_of(path), "size": 0, "type": "directory"}
         except WrongType:
             return {"name": name_of(path), "size": None, "type": "other"}
         if content is None:

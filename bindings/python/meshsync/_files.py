@@ -1,368 +1,479 @@
 # SPDX-License-Identifier: Apache-2.0
-"""How files are stored in tables, and how a batch of changes to files is committed atomically.
-
-A file is normally one bytes value. A file that does not fit a value, or the rest of its commit, is
-stored as parts under hidden keys of the same table, and the file's key holds a manifest. The parts
-are committed first, so causal consistency guarantees that a node with the manifest has them all.
-"""
+"""Files of any size, stored in a table whose keys are their paths."""
 
 from __future__ import annotations
 
-import bisect
+import builtins
 import contextlib
-import heapq
-import tempfile
-import threading
-from collections.abc import Callable, Iterable, Iterator
-from datetime import UTC, datetime
-from errno import EEXIST, EIO
-from typing import Any, NamedTuple
+import io
+import itertools
+import os
+import posixpath
+import re
+import shutil
+from collections.abc import Callable, Container, Iterable, Iterator
+from errno import EEXIST, EISDIR, ELOOP, ENOTDIR
+from typing import IO, Any, cast
 
-from ._errors import Conflict, Error, Forgotten, Limit, NotFound, Unsupported, WrongType
-from ._file_uploads import PARTS_PREFIX, Upload, discard_stale, unreferenced_parts, visible_parts
-from ._node import Space, Table
+from . import _checkout, _core, _file_parts, _tags
+from ._arguments import flag, text
+from ._contents import Contents, LocalPath, checked, local_path
+from ._errors import Conflict, FileNotFound, Invalid, NotFound, ReadOnly, WrongType
+from ._file_io import COPY_BYTES, NO_SYNC, Reader, Spool, Text, Writer
+from ._file_paths import (File, Patterns, Selection, checked_path, encoded, key_of, key_prefix,
+                          relative, size_of, value_for, walk)
+from ._progress import Meter, Reporter
+from ._space_base import SnapshotBase
+from ._table import TableBase
+from ._txn import TxnMixin
+from ._values import Content
 
-VALUE_BYTES_MAX = 4 << 20
-PART_BYTES = 1 << 20
-# A commit has at most 8 MiB and 65,536 ops. The rest is left for deleting the replaced parts.
+_LINKS_MAX = 40  # As in Linux.
+# A commit has at most 65,536 ops and 8 MiB.
+_COMMIT_FILES_MAX = 60_000
 _COMMIT_BYTES_MAX = 7 << 20
-_COMMIT_FILES_MAX = 16384
-_OP_BYTES = 48  # An upper estimate of what an op takes in addition to its key and value.
-_MANIFEST_BYTES = 96
-_MANIFEST = {"meshsync.parts", "size"}
+_OP_BYTES = 48
 
 
-class Path(NamedTuple):
-    """The location of a file or folder. The trailing members are empty for a table or a space."""
-
-    space: str
-    table: str
-    key: str
-
-    def __str__(self) -> str:
-        return "meshsync://" + "/".join(filter(None, self))
-
-
-class Content(NamedTuple):
-    """The bytes of a file. `read` takes a start and an end, with 0 <= start <= end <= size."""
-
-    size: int
-    read: Callable[[int, int], bytes]
-    parts: str | None = None
-    """The unique ID of the stored parts, if there are any."""
-
-    def chunks(self) -> Iterator[bytes]:
-        for start in range(0, self.size, PART_BYTES):
-            yield self.read(start, min(start + PART_BYTES, self.size))
-
-    def loaded(self) -> Content:
-        """Return content that stays readable after its snapshot is closed."""
-        return self if self.parts or self.size > VALUE_BYTES_MAX else of_bytes(
-            self.read(0, self.size))
+def _file(key: str, value: Any) -> File | None:
+    """Return the file that a value represents, or None for another kind of value."""
+    if isinstance(value, Content):
+        is_long = value._path and _core.file_key(encoded(value._path)) == key
+        return File(value._path if is_long else key, value.size, value)
+    if isinstance(value, (bytes, str)):
+        return File(key, len(value if isinstance(value, bytes) else encoded(value)), None)
+    return File(key, value["size"], None) if _file_parts.is_manifest(value) else None
 
 
-def of_bytes(data: bytes) -> Content:
-    return Content(len(data), lambda start, end: data[start:end])
+def _key(file: File) -> str:
+    return _core.file_key(encoded(file.path)) or file.path
 
 
-def joined(contents: Iterable[Content]) -> Content:
-    """Concatenate contents without reading them."""
-    pieces = list(contents)
-    starts = [0]
-    for piece in pieces:
-        starts.append(starts[-1] + piece.size)
+class _Plain(io.BytesIO):
+    """A plain value that is open for reading."""
 
-    def read(start: int, end: int) -> bytes:
-        return b"".join(
-            pieces[at].read(max(start - starts[at], 0), min(end, starts[at + 1]) - starts[at])
-            for at in range(bisect.bisect_right(starts, start) - 1,
-                            bisect.bisect_left(starts, end)))
-    return Content(starts[-1], read)
+    def writable(self) -> bool:
+        return False
+
+    def write(self, data: object) -> int:
+        raise io.UnsupportedOperation("the file is open for reading")
 
 
-def _is_manifest(value: Any) -> bool:
-    return (isinstance(value, dict) and value.keys() == _MANIFEST
-            and isinstance(value["meshsync.parts"], str)
-            and isinstance(value["size"], int) and value["size"] >= 0)
+class Files:
+    """The files of a table. Get them from Space.files() or, at a tag, from Snapshot.files().
 
+    Iterating yields their paths. A path is relative, with "/" between its names. Where a method
+    accepts a directory, "" is the whole table. Inside `with space.txn()`, all changes belong to
+    that transaction. These arguments are common to several methods:
 
-def _of_parts(table: Table, path: Path, parts: str, size: int) -> Content:
-    space, version = table.space, table._snapshot and table._snapshot.version
-
-    def part(index: int) -> bytes:
-        # If the file was replaced after it was opened, its parts are still in the history.
-        for snapshot in (space.snapshot, lambda: space.at(version or space.version)):
-            with (contextlib.suppress(NotFound, Forgotten, WrongType), snapshot() as source,
-                  source[path.table].view(f"{PARTS_PREFIX}{parts}/{index}") as data):
-                if data.nbytes == min(PART_BYTES, size - index * PART_BYTES):
-                    return bytes(data)
-        raise OSError(EIO, f"part {index} of the file was deleted or damaged: open the file again, "
-                      "or restore it with undo", str(path))
-
-    def read(start: int, end: int) -> bytes:
-        return b"".join(part(index)[max(start - index * PART_BYTES, 0):end - index * PART_BYTES]
-                        for index in range(start // PART_BYTES, -(-end // PART_BYTES)))
-    return Content(size, read, parts)
-
-
-def stored(table: Table, path: Path) -> Content | None:
-    """Return the file at a key of a snapshot's table, or None if the key is absent."""
-    def read(start: int, end: int) -> bytes:
-        with table.view(path.key) as data:
-            return data[start:end].tobytes()
-
-    try:
-        with table.view(path.key) as data:
-            return Content(data.nbytes, read)
-    except (NotFound, Limit):
-        return None
-    except WrongType:
-        value: Any = None
-        with contextlib.suppress(WrongType, Unsupported):
-            value = table.entry(path.key).value
-        if isinstance(value, list) and value:  # The table has merge="all".
-            value = value[0]
-    if not _is_manifest(value):
-        raise WrongType(f"{path} is not a file, because it is neither bytes nor str: read it with "
-                        "table[key]")
-    return _of_parts(table, path, value["meshsync.parts"], value["size"])
-
-
-def _tagged(table: Table) -> Iterator[Table]:
-    """Yield the table at each tag that this node can read."""
-    for tag in table.space.tags():
-        if not tag.of and not tag.clash:
-            with contextlib.suppress(Forgotten, NotFound), table.space.at(tag.name) as snapshot:
-                yield snapshot[table.name]
-
-
-def parts_ever(table: Table, key: str) -> list[str] | None:
-    """Return the keys of the parts of all versions of a file, whether they are deleted or not.
-
-    Returns None if this node has no trace of the file.
+    Args:
+        include: Use only the files that match one of these patterns. As in a .gitignore file, a
+            pattern without a slash matches at any depth, and a directory stands for its files.
+        exclude: Leave out the files that match one of these patterns.
+        timeout: The longest wait for peers, in seconds. By default, Timeout is raised after 30
+            seconds without progress. Repeating the call resumes the transfer.
+        progress: True to print the progress, or a function that receives each Progress.
     """
-    found = set(unreferenced_parts(table, key))
-    known = False
-    for tagged in _tagged(table):  # A pinned tag keeps values whose history is discarded.
-        found.update(visible_parts(tagged, key))
-        known = known or key in tagged
-    for change in table.history(key):
-        known = True
-        for manifest in filter(_is_manifest, (op.value for op in change.ops)):
-            found.update(f"{PARTS_PREFIX}{manifest['meshsync.parts']}/{index}"
-                         for index in range(-(-manifest["size"] // PART_BYTES)))
-    return sorted(found) if found or known else None
 
+    def __init__(self, space: TxnMixin, name: str, snapshot: SnapshotBase | None) -> None:
+        self.name = name
+        self._space, self._snapshot = space, snapshot
+        self._table = TableBase._make(space, name, snapshot, None)
+        described, is_map = self._table._describe()
+        if described.names or described.key or is_map:
+            raise WrongType(f"table {name!r} has columns or a typed key, and cannot hold files: "
+                            "use another name")
 
-def exists_error(path: Path) -> FileExistsError:
-    return FileExistsError(EEXIST, "file exists", str(path))
+    def __repr__(self) -> str:
+        return f"<meshsync files of {self._place()}>"
 
+    def _place(self) -> str:
+        tag = self._snapshot and self._snapshot.tag
+        return f"table {self.name!r}" + (f" at {tag!r}" if tag else "")
 
-class Change(NamedTuple):
-    """A change to one file."""
+    def _version(self) -> str | None:
+        return None if self._snapshot is None else self._snapshot._name()
 
-    mode: str
-    """"w" to write, "x" to create, "a" to append or "d" to delete."""
-    pieces: tuple[Content, ...] = ()
-    at: datetime | None = None
+    def __reduce__(self) -> tuple[Callable[..., Files], tuple[Any, ...]]:
+        node = self._space.node
+        return node._reopen_files, (node.path, self._space.name, self.name, self._version())
 
-    @property
-    def size(self) -> int:
-        return sum(piece.size for piece in self.pieces)
+    def _at(self, version: str | None) -> Files:
+        """Return the files at a version, or as they are committed now."""
+        snapshot = SnapshotBase(self._space, version, True)
+        snapshot._opened_at = version
+        return Files(self._space, self.name, snapshot)
 
+    def _fixed(self) -> Files:
+        """Return files that other writers cannot change during a long call."""
+        return self if self._snapshot is not None or self._space._in_txn() else self._at(None)
 
-def _cost(path: Path, size: int) -> int:
-    return len(path.key.encode(errors="replace")) + _OP_BYTES + size
+    # Listing.
 
+    def _find(self, path: str) -> File | None:
+        key = _core.file_key(encoded(path))
+        return None if key is None else _file(key, self._table.get(key))
 
-class _Commit:
-    """The changes to one space, with the parts that were written for them."""
+    def _below(self, path: str) -> Iterator[File]:
+        prefix = f"{path}/" if path else ""
+        for key, value in self._table.items(prefix=key_prefix(path)):
+            file = _file(key, value)
+            if file is not None and file.path.startswith(prefix) and not key.startswith("/"):
+                yield file
 
-    def __init__(self, space: Space, changes: dict[Path, Change]) -> None:
-        self.space, self._changes = space, changes
-        self._tables = {name: space.table(name) for name in {path.table for path in changes}}
-        self._uploads: dict[str, Upload] = {}
-        self._writes: list[tuple[Path, Any, dict[str, Any]]] = []
+    def _list(self, path: str, selection: Selection) -> builtins.list[File]:
+        itself = self._find(path)
+        return [file for file in itertools.chain([itself] if itself else [], self._below(path))
+                if relative(file.path, path) in selection]
 
-    def prepare(self) -> None:
-        """Work out the writes of the final commit, and store the parts that they refer to."""
-        contents: dict[Path, Content] = {}
-        conditions: dict[Path, dict[str, Any]] = {}
-        with self.space.snapshot() as now:
-            tables = {name: now[name] for name in self._tables}
-            with_parts = {name for name, table in tables.items()
-                          if list(table.keys(prefix=PARTS_PREFIX, limit=1))}
-            for path, change in self._changes.items():
-                table, pieces = tables[path.table], change.pieces
-                if change.mode == "x":
-                    if path.key in table:
-                        raise exists_error(path)
-                    conditions[path] = {"if_absent": True}
-                elif change.mode == "a":
-                    conditions[path] = {"if_seen": table.entry(path.key)._replace(
-                        value=None, values=[])}
-                    if (old := stored(table, path)) is not None:
-                        pieces = (old.loaded(), *pieces)
-                if change.mode == "d":
-                    self._writes.append((path, None, {}))
-                else:
-                    contents[path] = joined(pieces)
-                if path.table in with_parts:
-                    for manifest in filter(_is_manifest, table.entry(path.key).values):
-                        prefix = f"{PARTS_PREFIX}{manifest['meshsync.parts']}/"
-                        self._writes += [(path._replace(key=key), None, {})
-                                         for key in table.keys(prefix=prefix)]
-        for name in with_parts:
-            discard_stale(self._tables[name])
-        split: dict[str, list[tuple[str, Iterable[bytes]]]] = {}
-        total = (sum(_cost(path, 0) for path, _, _ in self._writes)
-                 + sum(_cost(path, content.size) for path, content in contents.items()))
-        for path, content in sorted(contents.items(), key=lambda item: -item[1].size):
-            value: Any
-            if content.size > VALUE_BYTES_MAX or (total > _COMMIT_BYTES_MAX
-                                                  and content.size > _MANIFEST_BYTES):
-                if path.table not in self._uploads:
-                    self._uploads[path.table] = Upload(self._tables[path.table])
-                split.setdefault(path.table, []).append((path.key, content.chunks()))
-                value = {"meshsync.parts": self._uploads[path.table].parts_id(path.key),
-                         "size": content.size}
-                total -= content.size - _MANIFEST_BYTES
-            else:
-                value = content.read(0, content.size)
-            self._writes.append((path, value, conditions.get(path, {})))
-        for name, files in split.items():
-            self._uploads[name].write(files)
+    def _select(self, path: LocalPath, include: Patterns, exclude: Patterns) -> dict[str, File]:
+        """Return files by relative path. An empty result is an error, as it suggests a typo."""
+        path = checked_path(path)
+        found = [file for file in self._list(path, Selection(include, exclude))
+                 if file.path != path or file.kind != "directory"]
+        if not found:
+            raise FileNotFound(f"{self._place()} has no file{f' at {path!r}' if path else ''}"
+                               + ("" if include is exclude is None else " that fits the patterns"))
+        if len(found) > 1 and found[0].path == path:
+            raise Invalid(f"{path!r} is both a file and a directory: delete one")
+        return {relative(file.path, path): file for file in found}
 
-    def write(self) -> None:
-        """Add the writes to the current transaction."""
-        for upload in self._uploads.values():
-            upload.finish()
-        for path, value, condition in self._writes:
-            table = self._tables[path.table]
-            try:
-                if value is not None:
-                    table.put(path.key, value, **condition)
-                else:
-                    with contextlib.suppress(NotFound):
-                        del table[path.key]
-            except Limit as error:
-                raise Limit(f"no file was changed, because one commit cannot hold the changes to "
-                            f"{len(self._changes)} files: use smaller transactions ({error})"
-                            ) from None
+    def _contents(self, path: LocalPath, include: Patterns,
+                  exclude: Patterns) -> builtins.list[Content]:
+        return [file.content for file in self._select(path, include, exclude).values()
+                if file.content is not None]
 
-    def abandon(self) -> None:
-        """Delete the parts unless they were committed. The original error is the one to report."""
-        with contextlib.suppress(Error):
-            for upload in self._uploads.values():
-                upload.discard()
+    def list(self, path: LocalPath = "", *, include: Patterns = None,
+             exclude: Patterns = None) -> builtins.list[File]:
+        """Return all files in and below a directory, in key order. Nothing is fetched."""
+        return self._list(checked_path(path), Selection(include, exclude))
 
+    def info(self, path: LocalPath) -> File:
+        """Return the size and the reference of a file, or raise FileNotFound."""
+        path = checked_path(path)
+        if (file := self._find(path)) is not None:
+            return file
+        if not path or next(self._below(path), None) is not None:
+            raise IsADirectoryError(EISDIR, "is a directory: use list()", path)
+        if key_of(path) in self._table:
+            raise WrongType(f"the value at {path!r} is not a file: read it with table[key]")
+        raise FileNotFound(f"{self._place()} has no file {path!r}")
 
-def _commit(space_of: Callable[[str], Space], changes: dict[Path, Change]) -> None:
-    """Commit the changes of each space atomically, after all spaces have accepted the writes."""
-    left: dict[str, dict[Path, Change]] = {}
-    for path, change in changes.items():
-        left.setdefault(path.space, {})[path] = change
-    while left:
-        # The first space commits last. It is one that only deletes, so a move loses nothing.
-        names = sorted(left, key=lambda name: any(one.mode != "d" for one in left[name].values()))
-        commits = [_Commit(space_of(name), left[name]) for name in names]
-        txns = [commit.space.txn() for commit in commits]
-        try:
-            for commit in commits:
-                commit.prepare()
-            with contextlib.ExitStack() as stack:
-                for commit, txn in zip(commits, txns):
-                    stack.enter_context(txn)
-                    commit.write()
-            return
-        except BaseException as error:
-            for name, commit, txn in zip(names, commits, txns):
-                if txn.version is not None:
-                    del left[name]
-                else:
-                    commit.abandon()
-            if not isinstance(error, Conflict) or any(one.space._in_txn() for one in commits):
-                raise
+    def __iter__(self) -> Iterator[str]:
+        return (file.path for file in self._below(""))
 
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
 
-class Batch:
-    """Changes that are not committed yet. Their data is kept in memory or in a temporary file."""
+    def __contains__(self, path: LocalPath) -> bool:
+        return self._find(os.fspath(path)) is not None
 
-    def __init__(self) -> None:
-        self.changes: dict[Path, Change] = {}
-        self.tables: set[Path] = set()
-        """The tables that the batch creates if they are missing."""
-        self._written: list[Path] = []  # Sorted. It includes files that were deleted again.
-        self._spool = tempfile.SpooledTemporaryFile(2 * VALUE_BYTES_MAX)
-        self._lock = threading.RLock()
+    # Reading.
 
-    def close(self) -> None:
-        self._spool.close()
+    def _reader(self, file: File, meter: Meter) -> io.BufferedIOBase:
+        value = file.content or self._table[file.path]
+        if isinstance(value, Content):
+            return Reader(self._space, value, meter)
+        if _file_parts.is_manifest(value):
+            value = _file_parts.reader(self._table, file.path, value)(0, value["size"])
+        return _Plain(encoded(value) if isinstance(value, str) else value)
 
-    def _keep(self, content: Content) -> Content:
-        offset = self._spool.seek(0, 2)
-        for index, data in enumerate(content.chunks()):
-            self._spool.seek(offset + index * PART_BYTES)  # The content may be in this spool too.
-            self._spool.write(data)
+    def _read(self, file: File) -> bytes:
+        with self._reader(file, Meter()) as reader:
+            return reader.read()
 
-        def read(start: int, end: int) -> bytes:
-            with self._lock:
-                self._spool.seek(offset + start)
-                return self._spool.read(end - start)
-        return Content(content.size, read)
+    def _resolve(self, path: LocalPath) -> File:
+        """Return the regular file at a path, following symbolic links to files."""
+        for _ in range(_LINKS_MAX):
+            file = self.info(path)
+            if file.kind == "file":
+                return file
+            if file.kind == "directory":
+                raise IsADirectoryError(EISDIR, "is a directory", file.path)
+            target = self._read(file) if file.size <= _checkout.LINK_BYTES_MAX else b"/"
+            path = posixpath.normpath(posixpath.join(file.path, "..", os.fsdecode(target)))
+            if _core.file_key(encoded(path)) is None:
+                raise FileNotFound(f"{file.path!r} is a symbolic link to no file of the table")
+        raise OSError(ELOOP, os.strerror(ELOOP), path)
 
-    def add(self, changes: Iterable[tuple[Path, str, Content | None]]) -> None:
-        """Add all changes, given as (path, mode, content), or none if reading one fails."""
-        with self._lock:
-            kept: list[tuple[Path, str, tuple[Content, ...]]] = [
-                (path, mode, () if content is None else (self._keep(content),))
-                for path, mode, content in changes]
-            for path, mode, pieces in kept:
-                before = self.changes.get(path)
-                if mode != "d":
-                    self.tables.add(path._replace(key=""))
-                    at = bisect.bisect_left(self._written, path)
-                    if self._written[at:at + 1] != [path]:
-                        self._written.insert(at, path)
-                if before is not None and mode == "x" and before.mode != "d":
-                    raise exists_error(path)
-                if before is not None and mode == "a":
-                    pieces = before.pieces + pieces
-                    mode = "w" if before.mode == "d" else before.mode
-                elif before is not None and mode != "d":
-                    mode = "x" if before.mode == "x" else "w"
-                self.changes[path] = Change(mode, pieces, datetime.now(UTC))
+    def open(self, path: LocalPath, mode: str = "rb", *, encoding: str | None = None,
+             errors: str | None = None, newline: str | None = None,
+             base: Content | str | None = None, timeout: float | None = None,
+             progress: Reporter = False) -> IO[Any]:
+        """Open a seekable file, with the modes of the built-in open(). Text is UTF-8 by default.
 
-    def keys(self, folder: Path, start: str, others: Iterable[str]) -> Iterator[str]:
-        """Apply the batch to the sorted stored keys from `start` that have `folder.key` as prefix.
+        A reader fetches only what it reads, and `timeout` applies to each read. Closing a writer
+        commits the file, and an exception in its `with` block discards it. See add() for `base`.
 
-        A key may be repeated.
+        Raises:
+            Conflict: On closing in mode "a" or "r+", if the file has changed since it was opened.
         """
-        def written() -> Iterator[str]:
-            at = bisect.bisect_left(self._written, folder._replace(key=start))
-            while at < len(self._written):
-                path = self._written[at]
-                if path[:2] != folder[:2] or not path.key.startswith(folder.key):
-                    return
-                yield path.key
-                at += 1
+        if not re.fullmatch(r"[rwxa](\+?[bt]?|[bt]\+)", text("mode", mode)):
+            raise Invalid(f"invalid mode={mode!r}: expected r, w, x or a, optionally with b and +")
+        if "b" not in mode:
+            encoding = "utf-8" if encoding is None else encoding
+            io.TextIOWrapper(io.BytesIO(), encoding, errors, newline)  # Validates them.
+        elif (encoding, errors, newline) != (None, None, None):
+            raise Invalid(f"mode={mode!r} is binary, and takes no encoding, errors or newline")
+        meter = Meter(timeout, progress)
+        if mode[0] != "r" or "+" in mode:
+            file: Any = self._writer(os.fspath(path), mode[0] + "b" + "+" * ("+" in mode), base,
+                                     timeout, meter)
+        elif base is not None:
+            raise Invalid("base applies only to writing: remove it")
+        else:
+            file = self._reader(self._resolve(path), meter)
+        return cast(IO[Any], file if "b" in mode else Text(file, encoding, errors, newline))
 
-        for key in heapq.merge(others, written()):
-            change = self.changes.get(folder._replace(key=key))
-            if change is None or change.mode != "d":
-                yield key
+    def read(self, path: LocalPath, *, timeout: float | None = None,
+             progress: Reporter = False) -> bytes:
+        """Return all bytes of a file."""
+        with self._reader(self._resolve(path), Meter(timeout, progress)) as reader:
+            return reader.read()
 
-    def commit(self, space_of: Callable[[str], Space], atomic: bool) -> None:
-        """Commit the changes. Unless `atomic`, use as many commits as needed, deleting last."""
-        for path in self.tables:
-            space_of(path.space).table(path.table)
-        group: dict[Path, Change] = {}
-        size = 0
-        for path, change in sorted(self.changes.items(), key=lambda item: item[1].mode == "d"):
-            cost = _cost(path, change.size if change.size <= VALUE_BYTES_MAX else _MANIFEST_BYTES)
-            if not atomic and (size + cost > _COMMIT_BYTES_MAX or len(group) == _COMMIT_FILES_MAX):
-                _commit(space_of, group)
-                group, size = {}, 0
-            group[path] = change
-            size += cost
-        _commit(space_of, group)
+    def ready(self, path: LocalPath) -> Content:
+        """Return the newest version of a file that is completely on this node, or raise NotFound.
+
+        A server can thus use the previous model while the next arrives. See Contents.open().
+        """
+        if self._snapshot is not None:
+            raise Invalid("a snapshot has one version of each file: call ready() on space.files()")
+        return Content(_core.content_ready(self._space, self.name, key_of(checked_path(path))))
+
+    def save(self, path: LocalPath, target: LocalPath, *, include: Patterns = None,
+             exclude: Patterns = None, timeout: float | None = None,
+             progress: Reporter = False) -> None:
+        """Copy a file to the local file `target`, or a directory's files into that directory.
+
+        Each file appears atomically, and replaces any file of that name. Other files stay.
+        """
+        path, root, fixed = checked_path(path), local_path(target), self._fixed()
+        with Meter(timeout, progress) as meter:
+            files = fixed._select(path, include, exclude)
+            name, first = next(iter(files.items()))
+            if first.path == path:
+                if not os.path.isdir(root) and not os.fsdecode(target).endswith("/"):
+                    root, name = os.path.split(root)
+                files = {name: fixed._resolve(path)}
+            _checkout.write_tree(self._space, files, fixed._read, root, meter)
+
+    def checkout(self, path: LocalPath = "", *, include: Patterns = None, exclude: Patterns = None,
+                 timeout: float | None = None, progress: Reporter = False) -> str:
+        """Return a local directory that has read-only copies of the files of a directory.
+
+        The checkout appears atomically and never changes. Large files take no further disk space.
+        The same files give the same checkout again, even offline, until it is passed to
+        `space.contents.unpin()` or one of its files is erased.
+        """
+        fixed = self._fixed()
+        with Meter(timeout, progress) as meter:
+            return _checkout.checkout(self._space, self.name, fixed._select(path, include, exclude),
+                                      fixed._read, meter)
+
+    def fetch(self, path: LocalPath = "", *, include: Patterns = None, exclude: Patterns = None,
+              timeout: float | None = None, progress: Reporter = False) -> None:
+        """Fetch a file or directory ahead of all background transfers, and wait for it."""
+        Contents(self._space).fetch(self._contents(path, include, exclude), timeout=timeout,
+                                    progress=progress)
+
+    def prefetch(self, path: LocalPath = "", *, include: Patterns = None,
+                 exclude: Patterns = None) -> None:
+        """Fetch a file or directory into the cache in the background, in key order."""
+        Contents(self._space).prefetch(self._contents(path, include, exclude))
+
+    def pin(self, name: str, path: LocalPath = "", *, include: Patterns = None,
+            exclude: Patterns = None) -> None:
+        """Fetch these versions in the background, and keep them until `contents.unpin(name)`."""
+        Contents(self._space).pin(name, self._contents(path, include, exclude))
+
+    # Writing.
+
+    def _check_writable(self) -> None:
+        if self._snapshot is not None:
+            raise ReadOnly(f"the files of a snapshot cannot change: use space.files({self.name!r})")
+        if self._space.node.read_only:
+            raise ReadOnly("the node is open for reading only: open it without read_only=True")
+
+    def _check_paths(self, paths: Iterable[str], deleted: Container[str] = ()) -> None:
+        """Refuse to make a path both a file and a directory, which no checkout could show."""
+        # Reading in a transaction would prevent it from creating further tables. One that has
+        # deleted a file has already read.
+        txn = self._space._txn()
+        files = self if txn is not None and txn.has_read else self._at(None)
+        parents: set[str] = set()
+        for path in paths:
+            if any(_key(file) not in deleted for file in files._below(path)):
+                raise IsADirectoryError(EISDIR, "is a directory: name a file in it", path)
+            while (path := path.rpartition("/")[0]) and path not in parents:
+                parents.add(path)
+                if (file := files._find(path)) and file.kind != "directory" and (
+                        _key(file) not in deleted):
+                    raise NotADirectoryError(ENOTDIR, "is a file: delete it first", path)
+
+    def _bases(self, base: Content | str | None, path: str) -> Callable[[str], Content | None]:
+        """Return a function that gives the base for each file at or below `path`."""
+        if not isinstance(base, str):
+            content = None if base is None else checked("base", base)
+            return lambda name: content
+        files = self if self._space._in_txn() else self._at(None)
+        start = base.removesuffix("/")
+        if files._find(start) is None and next(files._below(start), None) is None:
+            if _tags.resolve(self._space, base) is None:
+                raise FileNotFound(f"base={base!r} is neither a path in {self._place()} nor a tag")
+            files, start = self._at(base), path
+
+        def base_of(name: str) -> Content | None:
+            file = files._find(start if name == path
+                               else posixpath.join(start, relative(name, path)))
+            return None if file is None else file.content
+        return base_of
+
+    def _commit(self, changes: dict[str, Content | None], mass: bool = False,
+                **condition: Any) -> str | None:
+        """Write references and delete keys, in as few commits as possible."""
+        changes = changes | dict.fromkeys(_file_parts.replaced(self._at(None)._table, changes))
+        rest = [*reversed(changes.items())]
+        while True:
+            with self._space.txn(mass=mass) as txn:
+                count = size = 0
+                while rest and (not txn._outermost or (count < _COMMIT_FILES_MAX
+                                                       and size < _COMMIT_BYTES_MAX)):
+                    key, content = rest.pop()
+                    if content is not None:
+                        self._table.put(key, content, **condition)
+                    else:
+                        with contextlib.suppress(NotFound):
+                            del self._table[key]
+                    count += 1
+                    size += _OP_BYTES + len(encoded(key)) + (len(content._data) if content else 0)
+            if not rest:
+                return txn.version
+
+    def _writer(self, path: str, mode: str, base: Content | str | None, timeout: float | None,
+                meter: Meter) -> Writer:
+        self._check_writable()
+        key, similar = key_of(text("path", path)), self._bases(base, path)(path)
+        self._check_paths([path])
+        condition: dict[str, Any] = {}
+        old = None
+        if mode[0] == "x":
+            if key in self._table:
+                raise FileExistsError(EEXIST, "file exists", path)
+            condition["if_absent"] = True
+        elif mode[0] != "w":
+            condition["if_seen"] = seen = self._table.entry(key)
+            old = self._resolve(path) if seen.values or mode[0] == "r" else None
+
+        def commit(spool: Spool) -> None:
+            with meter:
+                content = spool.store(self._space, meter, similar)
+            try:
+                self._commit({key: value_for(path, content)}, **condition)
+            except Conflict:
+                raise (FileExistsError(EEXIST, "file exists", path) if mode[0] == "x" else Conflict(
+                    f"{path!r} changed while it was open: open and write it again")) from None
+
+        with contextlib.ExitStack() as on_failure:
+            writer = on_failure.enter_context(Writer(self._space.node.path, path, mode, commit))
+            if old is not None:
+                with self._reader(old, Meter(timeout)) as reader:
+                    shutil.copyfileobj(reader, writer, COPY_BYTES)
+                writer.seek(0, os.SEEK_END if mode[0] == "a" else os.SEEK_SET)
+            on_failure.pop_all()
+        return writer
+
+    def write(self, path: LocalPath, data: bytes | str | Content, *,
+              base: Content | str | None = None) -> str | None:
+        """Create or replace a file, and return the version, or None in a transaction.
+
+        Text is stored as UTF-8. Passing a Content of this space copies or restores a file without
+        reading it. See add() for `base`.
+        """
+        self._check_writable()
+        path = text("path", os.fspath(path))
+        key, txn = key_of(path), self._space._txn()
+        self._check_paths([path])
+        if not isinstance(data, Content):
+            piece = memoryview(data.encode() if isinstance(data, str) else data)
+            options = Meter().options(0 if txn is None else NO_SYNC, self._bases(base, path)(path))
+            data = Content(_core.content_store(self._space, [piece], options))
+            if txn is not None:
+                cast(Any, txn).has_contents = True
+        elif base is not None:
+            raise Invalid("base does not apply to a Content, which is already stored: remove it")
+        return self._commit({key: value_for(path, data)})
+
+    def _is_unchanged(self, key: str, content: Content) -> bool:
+        values = self._table.entry(key).values
+        return (len(values) == 1 and isinstance(old := values[0], Content)
+                and (old.id, old.kind, old.mode) == (content.id, content.kind, content.mode)
+                and self._table.due(key) is None)
+
+    def add(self, source: LocalPath, path: LocalPath = "", *, include: Patterns = None,
+            exclude: Patterns = None, delete: bool = False, base: Content | str | None = None,
+            progress: Reporter = False) -> str | None:
+        """Store a copy of a local file, or of all files in and below a local directory.
+
+        The files appear atomically if they fit one commit, which holds about 50,000. Symbolic
+        links are followed.
+
+        Args:
+            source: The local file or directory.
+            path: Its path in the table. If this is "" or ends with "/", a file keeps its name.
+            include: See Files.
+            exclude: See Files.
+            delete: Also delete the selected files below `path` that the directory lacks.
+            base: What peers should fetch a delta against: another path of this table, a tag or a
+                Content. The default is the previous version of each file.
+            progress: See Files.
+
+        Returns:
+            The version that has the files, or None inside a transaction.
+        """
+        self._check_writable()
+        root, start, selection = local_path(source), checked_path(path), Selection(include, exclude)
+        delete, meter = flag("delete", delete), Meter(None, progress)
+        if os.path.isdir(root):
+            found = {posixpath.join(start, name): (os.path.join(root, name), size)
+                     for name, size in walk(root, selection, self._space.node.path)}
+        else:
+            name, size = os.path.basename(root), size_of(root)
+            if delete:
+                raise Invalid(f"delete=True needs a directory, but {root} is a file")
+            start = start if start and start == os.fspath(path) else posixpath.join(start, name)
+            found = {start: (root, size)} if name in selection else {}
+        if not found:  # With delete=True, an unmounted disk would otherwise delete everything.
+            raise FileNotFound(f"{root} has no file to add: check the path and the patterns")
+        keys, base_of = [key_of(name) for name in found], self._bases(base, start)
+        deleted = {_key(file): None for file in (self._list(start, selection) if delete else ())
+                   if file.path not in found}
+        self._check_paths(found, deleted)
+        changes: dict[str, Content | None] = {}
+        compares = not self._space._in_txn()  # A transaction may give the files a TTL or a reason.
+        with meter:
+            meter.expect(sum(size for _, size in found.values()), len(found))
+            for key, (name, (local, size)) in zip(keys, found.items()):
+                content = Content(_core.content_add(self._space, os.fsencode(local),
+                                                    meter.options(NO_SYNC, base_of(name))))
+                if not compares or not self._is_unchanged(key, content):
+                    changes[key] = value_for(name, content)
+                meter.advance(size)
+            _core.content_sync(self._space)
+        return self._commit(changes | deleted)
+
+    def delete(self, path: LocalPath, *, recursive: bool = False, mass: bool = False) -> str | None:
+        """Delete a file, and return the version. Tags keep it; to destroy it, use Space.erase().
+
+        Args:
+            path: The file or directory.
+            recursive: Allow deleting all files of a directory.
+            mass: Allow deleting more files than the table's delete guard permits.
+        """
+        self._check_writable()
+        path, mass = checked_path(path), flag("mass", mass)
+        found = self.list(path) if flag("recursive", recursive) else []
+        try:
+            found = found if found or (recursive and not path) else [self.info(path)]
+        except IsADirectoryError:
+            raise IsADirectoryError(EISDIR, "is a directory: pass recursive=True", path) from None
+        return self._commit(dict.fromkeys(map(_key, found)), mass)

@@ -22,11 +22,14 @@ from . import _access, _arguments, _core, _diff, _schema, _tags
 from ._arguments import DEFAULT, flag, integer, warn
 from ._compaction import CompactionMixin
 from ._conflicts import Contested, Written
+from ._contents import Contents
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
 from ._erasure import ErasureMixin
 from ._errors import (Exists, Invalid, MergeMissing, NotFound, ReadOnly, Refused, WrongState,
                       WrongType)
 from ._escape import escaped
+from ._files import Files
+from ._folders import FoldersMixin
 from ._freeze import freeze
 from ._frozen import Frozen
 from ._history import converter, version_of
@@ -192,7 +195,7 @@ class Node(NodeBase):
 
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
-            _access.AccessMixin):
+            FoldersMixin, _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node
@@ -379,6 +382,18 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         return {info["name"]: _TYPES.get(info["type"], "other")
                 for info in self._collections() if info["name"] != _schema.TABLE}
 
+    # Files.
+
+    def files(self, name: str) -> Files:
+        """Open a table as a tree of files of any size, creating it if necessary."""
+        self.table(name)
+        return Files(self, name, None)
+
+    @property
+    def contents(self) -> Contents:
+        """The bytes of the space's files on this node, and the rules for fetching them."""
+        return Contents(self)
+
     # Snapshots and changes.
 
     def snapshot(self) -> Snapshot:
@@ -400,8 +415,9 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             Forgotten: This node has compacted that version.
         """
         tag = _tags.resolve(self, version) if isinstance(version, str) else None
-        snapshot = Snapshot(self, tag.name if tag is not None else version_of(version))
-        snapshot.space, snapshot.version = self, str(version)
+        name = tag.name if tag is not None else version_of(version)
+        snapshot = Snapshot(self, name)
+        snapshot.space, snapshot.version, snapshot._opened_at = self, str(version), name
         snapshot.digest, snapshot.tag = ("", "") if tag is None else (tag.digest, tag.name)
         return snapshot
 
@@ -567,6 +583,12 @@ class Snapshot(SnapshotBase):
             yield Contested(self.space, name, key,
                             [Written(value, device, from_us((hlc >> 16) * 1000))
                              for value, device, hlc in siblings], seen)
+
+    def files(self, name: str) -> Files:
+        """Return the files of a table, for reading."""
+        if not isinstance(found := self[name], Table):
+            raise WrongType(f"{name!r} cannot hold files: it is {found!r}")
+        return Files(self.space, name, self)
 
     def freeze(self, table: str, folder: str | os.PathLike[str] | None = None) -> Frozen:
         """Export a table to memory-mapped files for model training.

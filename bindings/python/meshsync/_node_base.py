@@ -31,6 +31,8 @@ class NodeBase(_core.Node):
 
     path: str
     read_only: bool
+    _reopen_files: Callable[..., Any]
+    """Unpickles files. open() sets it, because this module cannot import open()."""
 
     def __init__(self, path: str, options: dict[str, str]) -> None:
         del path  # Already consumed by _core.Node.__new__().

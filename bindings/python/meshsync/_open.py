@@ -16,6 +16,7 @@ from typing import Any, Literal, NamedTuple
 from . import _arguments, _core, _log, _options, _takeover
 from ._arguments import DEFAULT, flag, warn
 from ._errors import Error, Locked, NotFound, ReadOnly, Refused, WrongState, mark_exiting
+from ._files import Files
 from ._node import Node, Table
 from ._node_base import NodeBase
 
@@ -144,7 +145,7 @@ def _new_node(folder: str, options: dict[str, str], read_only: bool) -> Node:
     _log.start()
     node = Node(folder, options)
     node.path, node.read_only = folder, read_only
-    node._reopen_table = _reopen_table
+    node._reopen_table, node._reopen_files = _reopen_table, _reopen_files
     return node
 
 
@@ -232,6 +233,19 @@ def _open_auto(wanted: _Settings) -> Node:
 def _reopen_table(path: str, space: str, name: str, *args: Any) -> Table:
     """Unpickle a table. The node is opened read-only, because another process may be writing."""
     return open(path, read_only=True).space(space).table(name, *args)
+
+
+def _reopen_files(path: str, name: str, table: str, version: str | None) -> Files:
+    """Unpickle files. Fetching needs the owner, and without one the stored files can be read."""
+    node = _find(path, "owner", "auto", "client")
+    if node is None:
+        try:
+            _core.Node(path, {"mode": "2", "log_level": "1"}).close()  # This does not wait.
+            node = open(path, client=True)
+        except Refused:
+            node = open(path, read_only=True)
+    space = node.space(name, create=False)
+    return Files(space, table, None if version is None else space.at(version))
 
 
 def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str]) -> None:

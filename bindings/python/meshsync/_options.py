@@ -16,8 +16,10 @@ _SWITCHES = ("create", "metered", "mode", "remember")
 _NEED_NETWORK = ("compression", "exchange", "history_ms", "keepalive_ms", "metered", "retry_ms_max",
                  "send_burst_bytes", "send_bytes_per_s", "send_day_bytes", "send_hours",
                  "send_peer_bytes_per_s")
-_NEED_WRITER = (*_NEED_NETWORK, "busy_wait_ms", "clock_ahead_ms_max", "remember", "store_bytes_max")
-_NEED_OWNER = (*_NEED_NETWORK, "clock_ahead_ms_max", "create", "remember", "store_bytes_max")
+_NEED_STORE = (*_NEED_NETWORK, "clock_ahead_ms_max", "content_bytes_max", "content_path",
+               "remember", "store_bytes_max")
+_NEED_WRITER = (*_NEED_STORE, "busy_wait_ms")
+_NEED_OWNER = (*_NEED_STORE, "create")
 # A client's default for busy_wait_ms, which is long enough for a restart or a takeover.
 _OWNER_WAIT_MS = 10_000
 _ONLY_FOR_OPENING = ("busy_wait_ms", "create", "mode")
@@ -39,6 +41,10 @@ def exists(name: str) -> bool:
 
 
 def _text(name: str, value: object) -> str:
+    if name == "content_path":
+        if not isinstance(value, (str, os.PathLike)) or not os.fspath(value):
+            raise TypeError(f"content_path must be the path of a directory, not {value!r}")
+        return os.path.realpath(os.path.expanduser(_arguments.text(name, os.fspath(value))))
     if isinstance(value, timedelta) and "_ms" in name:
         if value < timedelta(0):
             raise Invalid(f"{name}={value!r} is negative: pass a positive duration")
@@ -69,7 +75,8 @@ def checked(options: Mapping[str, object]) -> dict[str, str]:
 def _differing(wanted: Mapping[str, str], have: Mapping[str, str]) -> list[str]:
     """Return the options whose parsed values differ, so that "1KiB" equals 1024."""
     return [name for name, text in wanted.items()
-            if _core.options({**have, name: text}) != _core.options(dict(have))]
+            if _core.options({**have, name: text}) != _core.options(dict(have))
+            or (name == "content_path" and text != have.get(name))]
 
 
 def for_new_node(texts: Mapping[str, str], read_only: bool, network: bool) -> dict[str, str]:

@@ -64,6 +64,12 @@ class SnapshotBase(_core.Snapshot):
     tag, and None for a snapshot of the current data.
     """
 
+    _opened_at: str | None = None
+
+    def _name(self) -> str:
+        """Return the tag or version with which the same data can be opened again."""
+        return self._opened_at or self._info()[0]
+
     @property
     def cursor(self) -> str:
         """Pass this as `since` to watch() to receive exactly the changes after the snapshot."""

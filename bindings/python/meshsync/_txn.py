@@ -48,6 +48,8 @@ class _Outermost(_core.Txn):
     """The library's transaction, with the state that nested blocks share."""
 
     peers = 0
+    has_contents = False
+    """Whether it refers to contents that must be made durable before the commit."""
     poisoned = False
     """Whether a nested block failed after writing. The writes of one block cannot be rolled back
     separately, so the whole transaction must then be aborted.
@@ -180,6 +182,12 @@ class Txn:
             core._abort()
             raise Refused(f"nothing was committed: peers={self._peers} needs the network, and this "
                           "node has network=False")
+        if core.has_contents:
+            try:
+                _core.content_sync(self._space)
+            except BaseException:
+                core._abort()
+                raise
         version = core._commit(self._mass)
         self.version = version or self._space.version
         if self._peers > 0 and version:

@@ -16,6 +16,7 @@ from ._errors import Error
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _TIME = -1  # msgpack's standard timestamp extension.
+_CONTENT = 3
 _ARRAY = 5
 # Element types, indexed by the first byte of an encoded array (meshsync/array.h).
 ARRAY_DTYPES = ("", "?", "i1", "i2", "i4", "i8", "u1", "u2", "u4", "u8", "f2", "f4", "f8")
@@ -30,6 +31,42 @@ class Extension(NamedTuple):
 
     code: int | str
     data: bytes
+
+
+class Content:
+    """A reference to bytes of any size. This is the value that a table holds for a file.
+
+    Read the bytes with `space.contents.open()`. Assigning a Content to another key of its space
+    copies the file without moving any bytes.
+    """
+
+    __slots__ = ("_data", "_path", "id", "kind", "mode", "mtime_ns", "size")
+    id: str
+    """A hash that depends only on the bytes."""
+    size: int
+    kind: str
+    """"file", "link" (the bytes are its target) or "directory" (an empty one)."""
+    mode: int | None
+    mtime_ns: int | None
+
+    def __init__(self, data: bytes) -> None:
+        self._data = data
+        self.id, self.size, kind, mode, mtime_ns, self._path = _core.content_describe(data)
+        self.kind = ("file", "file", "directory", "link")[kind]
+        self.mode = None if mode < 0 else mode
+        self.mtime_ns = None if mtime_ns == -2**63 else mtime_ns
+
+    def __reduce__(self) -> tuple[type[Content], tuple[bytes]]:
+        return Content, (self._data,)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Content) and self._data == other._data
+
+    def __hash__(self) -> int:
+        return hash(self._data)
+
+    def __repr__(self) -> str:
+        return f"<meshsync content {self.id[:12]}, {self.size} bytes>"
 
 
 def to_us(value: Any) -> int:
@@ -95,6 +132,8 @@ def _array_of(data: bytes) -> Any:
 
 def encode(value: Any) -> tuple[int | None, Any]:
     """Return (extension type, bytes), or (None, an equivalent value that the extension handles)."""
+    if isinstance(value, Content):
+        return _CONTENT, value._data
     if isinstance(value, datetime):
         if value != value:
             raise ValueError("NaT cannot be stored: pass None")
@@ -133,7 +172,9 @@ def encode(value: Any) -> tuple[int | None, Any]:
 
 
 def decode(code: int | str, data: bytes) -> Any:
-    """Decode a msgpack extension type, or a "json", "row" or "opaque" library value."""
+    """Decode a msgpack extension type, or a "content", "json", "row" or "opaque" value."""
+    if code == "content":
+        return Content(data)
     if code == "json":
         return json.loads(data)
     if code == _TIME and len(data) in (4, 8, 12):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An fsspec file system that exposes values as files at meshsync://space/table/key."""
+"""An fsspec file system that exposes files at meshsync://space[@tag]/table/key."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ import hashlib
 import io
 import math
 import os
-import tempfile
 import threading
 import time
 from collections.abc import Iterable, Iterator
@@ -20,14 +19,17 @@ from fsspec.callbacks import DEFAULT_CALLBACK
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 from fsspec.transaction import Transaction
 
-from . import _files, _open, _options
+from . import _arguments, _file_batch, _file_parts, _open, _options
 from ._arguments import DEFAULT, flag, integer, warn
 from ._erasure import Erased
-from ._errors import Forked, Invalid, Limit, NotFound, ReadOnly, WrongState, WrongType
+from ._errors import (Forgotten, Forked, Invalid, Limit, NotFound, ReadOnly, WrongState,
+                      WrongType)
+from ._file_batch import VALUE_BYTES_MAX, Batch, Path, Source
+from ._file_io import COPY_BYTES, SpooledFile
 from ._file_listing import KEY_BYTES_MAX, Folder, key_fits, name_of
-from ._file_uploads import PARTS_PREFIX
-from ._files import Batch, Content, Path
+from ._file_parts import PARTS_PREFIX
 from ._node import Node, Snapshot, Space, Table
+from ._progress import Meter
 
 _NAME_BYTES_MAX = 64
 # A call that reads many files renews its snapshot after this time, before the snapshot expires.
@@ -38,7 +40,7 @@ _FSSPEC_OPTIONS = {
     "listings_expiry_time", "loop", "max_paths", "maxdepth", "on_error", "refresh", "size",
     "skip_instance_cache", "use_listings_cache", "withdirs"}
 _WRITE_OPTIONS = {"if_absent", "if_seen", "ttl"}
-_Changes = Iterable[tuple[Path, str, Content | None]]
+_Changes = Iterable[tuple[Path, str, Source | None]]
 # The process, thread and node folder of each open transaction, by the id of its file system.
 _in_transaction: dict[int, tuple[int, int, str]] = {}
 
@@ -76,15 +78,25 @@ def _check_table_name(name: str) -> None:
         raise Invalid(f"{name!r} is not a table name: use at most {_NAME_BYTES_MAX} bytes")
 
 
+def _tagged(table: Table) -> Iterator[Table]:
+    """Yield the table at each tag that this node can read."""
+    for tag in table.space.tags():
+        if not tag.of and not tag.clash:
+            with contextlib.suppress(Forgotten, NotFound), table.space.at(tag.name) as snapshot:
+                yield snapshot[table.name]
+
+
 class _Reader(AbstractBufferedFile):
     """A file as it was when it was opened."""
 
-    def __init__(self, fs: MeshFileSystem, path: str, content: Content,
+    def __init__(self, fs: MeshFileSystem, path: str, content: Source,
                  options: dict[str, Any]) -> None:
         self._content = content
-        super().__init__(fs, path, "rb", options.get("block_size") or _files.PART_BYTES,
+        # A content needs no cache: the node has one, and reads ahead only for sequential reads.
+        has_parts = content.lasting and content.content is None
+        super().__init__(fs, path, "rb", options.get("block_size") or COPY_BYTES,
                          cache_type=options.get("cache_type")
-                         or ("readahead" if content.parts else "none"),
+                         or ("readahead" if has_parts else "none"),
                          cache_options=options.get("cache_options"), size=content.size)
 
     def _fetch_range(self, start: int, end: int) -> bytes:
@@ -108,90 +120,43 @@ class _Reader(AbstractBufferedFile):
     def getvalue(self) -> bytes:
         return self._content.read(0, self._content.size)
 
+    def close(self) -> None:
+        super().close()
+        self._content = _file_batch.of_bytes(b"")  # Lets the node evict the content.
 
-class _Writer(io.BufferedIOBase):
+
+class _Writer(SpooledFile):
     """A writable file that is buffered locally, and stored atomically when it is closed."""
 
     def __init__(self, fs: MeshFileSystem, path: Path, mode: str, offset: int,
                  autocommit: bool) -> None:
         """`offset` is the size of the file that is appended to. The buffer has a hole there."""
-        self.fs, self.path, self.mode = fs, name_of(path), mode
+        super().__init__(fs._real_folder(), mode)
+        self.fs, self.path = fs, name_of(path)
         self._path, self._offset, self._autocommit = path, offset, autocommit
         self._pending = None if autocommit else fs._pending()
-        self._buffer = tempfile.SpooledTemporaryFile(_files.VALUE_BYTES_MAX)
-        if offset > _files.VALUE_BYTES_MAX:
-            self._buffer.rollover()
-        self.size = self._buffer.seek(offset)
-
-    def _open_buffer(self) -> Any:
-        if self.closed:
-            raise ValueError("I/O operation on closed file")
-        return self._buffer
-
-    def writable(self) -> bool:
-        return True
-
-    def seekable(self) -> bool:
-        return True
-
-    def readable(self) -> bool:
-        return self.mode != "ab"
-
-    def tell(self) -> int:
-        return int(self._open_buffer().tell())
-
-    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
-        if whence == os.SEEK_END:
-            offset, whence = self.size + offset, os.SEEK_SET
-        return int(self._open_buffer().seek(offset, whence))
-
-    def read(self, size: int | None = -1) -> bytes:
-        if not self.readable():
-            raise io.UnsupportedOperation("the file is open for appending: open it with 'rb'")
-        return bytes(self._open_buffer().read(size))
-
-    read1 = read
-
-    def write(self, data: Any) -> int:
-        if self.mode == "ab":
-            self.seek(self.size)
-        try:
-            count = int(self._open_buffer().write(data))
-        except OSError:
-            self.discard()  # Never store a file with a gap.
-            raise
-        self.size = max(self.size, self.tell()) if count else self.size
-        return count
+        self.seek(self.truncate(offset))
 
     def truncate(self, size: int | None = None) -> int:
-        size = self.tell() if size is None else size
-        if size < self._offset:
+        if (self.tell() if size is None else size) < self._offset:
             raise io.UnsupportedOperation("the file is open for appending: open it with 'wb'")
-        self._open_buffer().truncate(size)
-        self.size = min(self.size, size)
-        return size
+        return super().truncate(size)
 
     def _read(self, start: int, end: int) -> bytes:
-        self._buffer.seek(self._offset + start)
-        return self._buffer.read(end - start)
+        return self._spool.read(self._offset + start, self._offset + end)
 
     def getvalue(self) -> bytes:
-        at = self.tell()
-        data = self._read(0, self.size - self._offset)
-        self.seek(at)
-        return data
+        return self._read(0, self.size - self._offset)
 
     def commit(self) -> None:
         """Store the file, or add it to the transaction in which it was opened."""
-        if not self._buffer.closed:
-            with self._buffer:
-                content = Content(self.size - self._offset, self._read)
-                self.fs._change([(self._path, self.mode[0], content)], self._pending)
-        super().close()
-
-    def discard(self) -> None:
-        """Drop the buffered data, leaving the stored file unchanged."""
-        self._buffer.close()
+        if not self._spool.closed:
+            with contextlib.closing(self._spool):
+                source = Source(self.size - self._offset, self._read)
+                if source.size > VALUE_BYTES_MAX and self.mode != "ab":
+                    space = self.fs._space(self._path.space)
+                    source = _file_batch.of_content(space, self._spool.store(space, Meter(), None))
+                self.fs._change([(self._path, self.mode[0], source)], self._pending)
         super().close()
 
     def close(self) -> None:
@@ -202,18 +167,13 @@ class _Writer(io.BufferedIOBase):
         finally:
             super().close()
 
-    def __exit__(self, kind: Any, *args: Any) -> None:
-        if kind is not None:
-            self.discard()
-        self.close()
-
 
 class _FileTransaction(Transaction):
     """Implements `with fs.transaction:`. The changes to a space appear atomically on all nodes."""
 
     def __init__(self, fs: MeshFileSystem, **options: Any) -> None:
         super().__init__(fs, **options)
-        self.batch = Batch()
+        self.batch = Batch(fs._real_folder())
         self._depth = 0
         self._failed = False
 
@@ -244,7 +204,7 @@ class _FileTransaction(Transaction):
             while self.files:
                 self.files.pop().discard()
             self.batch.close()
-            self.batch, self._failed = Batch(), False
+            self.batch, self._failed = Batch(self.fs._real_folder()), False
             self.fs._intrans, self.fs._transaction = False, None
             _in_transaction.pop(id(self.fs), None)
 
@@ -265,7 +225,9 @@ class _Pairs:
 
 
 class MeshFileSystem(AbstractFileSystem):
-    """Exposes spaces and tables as folders, and bytes or str values as files.
+    """Exposes spaces and tables as folders, and contents, bytes and str values as files.
+
+    "lab@v7" is the space "lab" at the tag or alias "v7". Reads fetch only the ranges they need.
 
     Create a space with mkdir() or through the node. A table is created with its first file. If
     another process has the node open for writing, the file system writes through that process.
@@ -274,6 +236,7 @@ class MeshFileSystem(AbstractFileSystem):
         node: The node's folder.
         read_only: Open for reading only.
         network: Pass False to stay offline.
+        timeout: The longest wait for peers in one read. The default is 30 s without progress.
         **options: Further arguments for meshsync.open().
     """
 
@@ -282,12 +245,13 @@ class MeshFileSystem(AbstractFileSystem):
     transaction_type = _FileTransaction
 
     def __init__(self, node: str | os.PathLike[str] | None = None, read_only: bool = False,
-                 network: bool = DEFAULT, **options: Any) -> None:
+                 network: bool = DEFAULT, timeout: float | None = None, **options: Any) -> None:
         super().__init__(**options)
         if node is None:
             raise Invalid('no node given: pass its folder, as in fsspec.open(url, node="~/mesh") '
                           'or storage_options={"node": "~/mesh"}, or set FSSPEC_MESHSYNC_NODE')
         self._folder = os.fspath(node)
+        self._timeout = None if timeout is None else _arguments.timeout("timeout", timeout)
         self._read_only = flag("read_only", read_only)
         self._settings = {name: value for name, value in options.items()
                           if name in ("client", "listen", "peers", "lan") or _options.exists(name)}
@@ -346,13 +310,27 @@ class MeshFileSystem(AbstractFileSystem):
             self._node = _open.open(self._folder, read_only=self._read_only, **self._settings)
         return self._node
 
+    def _split(self, name: str) -> tuple[str, str | None]:
+        """Split "space@tag". The name of a space may itself contain "@"."""
+        spaces = self._opened().spaces() if "@" in name and self._has_node() else []
+        space = max((one for one in spaces if f"{name}@".startswith(f"{one}@")), key=len,
+                    default=name)
+        return space, None if space == name else name[len(space) + 1:]
+
+    def _snapshot(self, name: str) -> Snapshot:
+        space, tag = self._space(name), self._split(name)[1]
+        try:
+            return space.snapshot() if tag is None else space.at(tag)
+        except (NotFound, Invalid) as error:
+            raise _missing(Path(name, "", ""), str(error)) from None
+
     def _space(self, name: str) -> Space:
         if not self._has_node():
             raise _missing(Path(name, "", ""), "no such space, because there is no node in "
                            f"{self._folder}: correct the node option, or create both with mkdir()")
         node = self._opened()
         try:
-            return node.space(name, create=False)
+            return node.space(self._split(name)[0], create=False)
         except (NotFound, Invalid):
             raise _missing(Path(name, "", ""), "no such space: create it with mkdir() or join it "
                            "with node.join()") from None
@@ -384,7 +362,7 @@ class MeshFileSystem(AbstractFileSystem):
         with self._consistently() as snapshots:
             if time.monotonic() > snapshots.get(path.space, (-math.inf,))[0]:
                 snapshots[path.space] = (time.monotonic() + _SNAPSHOT_S_MAX,
-                                         self._space(path.space).snapshot())
+                                         self._snapshot(path.space))
             pending = self._pending()
             try:
                 table = snapshots[path.space][1][path.table]
@@ -396,10 +374,10 @@ class MeshFileSystem(AbstractFileSystem):
                                       or getattr(table, "key_kinds", None)):
                 raise WrongType(f"{path._replace(key='')} is not a table with text keys and cannot "
                                 f"hold files: {table!r}")
-            yield Folder(table, pending)
+            yield Folder(table, pending, self._timeout)
 
     @contextlib.contextmanager
-    def _content(self, path: Path) -> Iterator[Content]:
+    def _content(self, path: Path) -> Iterator[Source]:
         if path.table:
             with self._reading(path) as folder:
                 if path.key and (content := folder.content(path)) is not None:
@@ -418,7 +396,7 @@ class MeshFileSystem(AbstractFileSystem):
         at = self._path(path)
         if not at.table:
             if at.space:
-                self._space(at.space)
+                self._snapshot(at.space).close()
             return _folder(at)
         with self._reading(at) as folder:
             if at.key and (found := folder.file(at)) is not None:
@@ -457,6 +435,7 @@ class MeshFileSystem(AbstractFileSystem):
             spaces = self._opened().spaces() if self._has_node() else []
             found = [_folder(Path(name, "", "")) for name in spaces]
         elif not at.table:
+            self.info(path)
             pending = self._pending()
             tables = {at._replace(table=name)
                       for name, kind in self._space(at.space).tables().items() if kind == "table"}
@@ -520,10 +499,12 @@ class MeshFileSystem(AbstractFileSystem):
         return found
 
     def ukey(self, path: str) -> str:
-        """Return a hash that changes with a file's content, so that caches can detect changes."""
+        """Return a hash of a file's bytes. For a content this is its ID, and fetches nothing."""
         with self._content(self._path(path)) as content:
+            if content.content is not None:
+                return content.content.id
             found = hashlib.sha256()
-            for data in [content.parts.encode()] if content.parts else content.chunks():
+            for data in content.chunks():
                 found.update(data)
         return found.hexdigest()
 
@@ -559,7 +540,7 @@ class MeshFileSystem(AbstractFileSystem):
         self._check_target(at)
         offset = 0
         if mode == "xb" and self._type(path) not in (None, "directory"):
-            raise _files.exists_error(at)
+            raise _file_batch.exists_error(at)
         if mode == "ab":
             with contextlib.suppress(FileNotFoundError), self._content(at) as content:
                 offset = content.size
@@ -570,6 +551,8 @@ class MeshFileSystem(AbstractFileSystem):
     def _check_writable(self, path: Path) -> None:
         if self._read_only:
             raise ReadOnly(f"{path}: the node is open for reading only")
+        if self._split(path.space)[1] is not None:
+            raise ReadOnly(f'{path}: the files at a tag cannot change: remove the "@" and the tag')
 
     def _check_target(self, path: Path) -> None:
         """Raise if a file cannot be written at a path."""
@@ -602,7 +585,7 @@ class MeshFileSystem(AbstractFileSystem):
             return
         if not self._intrans:
             self._warn_beside_transaction()
-        with contextlib.closing(Batch()) as batch:
+        with contextlib.closing(Batch(self._real_folder())) as batch:
             batch.add(changes)
             batch.commit(self._space, atomic=False)
 
@@ -624,6 +607,14 @@ class MeshFileSystem(AbstractFileSystem):
             callback.set_size(os.fstat(source.fileno()).st_size)
             self._check_writable(at)
             self.mkdir(at.space)
+            if os.fstat(source.fileno()).st_size > VALUE_BYTES_MAX:
+                self._check_target(at)
+                space = self._space(at.space)
+                content = space.contents.add(
+                    lpath, progress=lambda now: callback.absolute_update(now.done_bytes))
+                self._change([(at, writes[0], _file_batch.of_content(space, content))],
+                             self._pending())
+                return
             with self.open(rpath, writes) as file:
                 while data := source.read(self.blocksize):
                     callback.relative_update(file.write(data))
@@ -641,6 +632,8 @@ class MeshFileSystem(AbstractFileSystem):
         at, pending = self._path(path), self._pending()
         parents = flag("create_parents", create_parents)
         _check_table_name(at.table)
+        if self._split(at.space)[1] is not None:
+            self._check_writable(at)
         space = (self._opened().space(at.space) if parents or not at.table
                  else self._space(at.space))
         if at.table and pending is not None:
@@ -663,7 +656,7 @@ class MeshFileSystem(AbstractFileSystem):
             raise OSError(ENOTEMPTY, "the folder is not empty: use rm(recursive=True)",
                           str(self._path(path)))
 
-    def _copies(self, pairs: list[tuple[Path, Path]]) -> Iterator[tuple[Path, str, Content | None]]:
+    def _copies(self, pairs: list[tuple[Path, Path]]) -> Iterator[tuple[Path, str, Source | None]]:
         for source, target in pairs:
             self._check_target(target)
             with self._content(source) as content:
@@ -696,6 +689,8 @@ class MeshFileSystem(AbstractFileSystem):
             self._files_of(path1, False, maxdepth)
         pairs = _Pairs(self)
         AbstractFileSystem.copy(pairs, path1, path2, recursive, maxdepth, on_error="raise")
+        for source, _ in pairs.found:
+            self._check_writable(source)
         targets = {target for _, target in pairs.found}
         if len(targets) < len(set(pairs.found)):
             raise Invalid("several files would be moved to the same path: move them separately")
@@ -715,6 +710,9 @@ class MeshFileSystem(AbstractFileSystem):
                 elif not recursive:
                     raise IsADirectoryError(EISDIR, "is a folder: use recursive=True",
                                             str(self._path(one)))
+                elif (at := self._path(one)).key:
+                    with self._reading(at) as folder:  # A synced folder stores empty directories.
+                        found += [at] if folder.file(at) is not None else []
         return found
 
     def _delete(self, files: list[Path]) -> None:
@@ -732,7 +730,7 @@ class MeshFileSystem(AbstractFileSystem):
         self._delete(self._files_of(path, recursive, maxdepth))
 
     def erase(self, path: str, why: str | None = None) -> Erased:
-        """Delete a file and irreversibly destroy all its versions and their parts, on all nodes.
+        """Delete a file and irreversibly destroy all its versions, on all nodes.
 
         The file may already be deleted. See Space.erase() for `why` and the result.
         """
@@ -747,7 +745,7 @@ class MeshFileSystem(AbstractFileSystem):
         with self._reading(at):
             space = self._space(at.space)
         table = space.table(at.table)
-        parts = _files.parts_ever(table, at.key)
+        parts = _file_parts.ever(table, _tagged(table), at.key)
         if parts is None:
             raise _missing(at)
         # The manifests go last, because repeating an interrupted call needs them.

@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A PyTorch dataset that reads batches from a frozen table in a reproducible, resumable order."""
+"""PyTorch datasets that read a frozen table or files in a reproducible, resumable order."""
 
 from __future__ import annotations
 
-import hashlib
 import math
 import os
 import pickle
@@ -20,6 +19,9 @@ from ._buffers import DTYPES, split_kind
 from ._errors import Invalid, NotFound
 from ._frozen import Frozen, is_float, is_numeric
 from ._messages import counted
+from ._torch_files import Files, FileSampler, permutation
+
+__all__ = ["Batches", "FileSampler", "Files"]
 
 _SHARED_BYTES = 4096  # One page, which holds any reasonable seed.
 _STARTED, _FINISHED = range(2)
@@ -281,9 +283,7 @@ class Batches(IterableDataset):
     def _order(self, position: _Position) -> np.ndarray[Any, Any]:
         if not self.shuffle:
             return np.arange(self.frozen.rows)
-        text = f"{position.digest} {position.seed} {position.epoch}"
-        words = np.frombuffer(hashlib.sha256(text.encode()).digest()[:16], "<u8")
-        return np.random.Generator(np.random.Philox(key=words)).permutation(self.frozen.rows)
+        return permutation(position.digest, position.seed, position.epoch, self.frozen.rows)
 
     def _matrix_kind(self) -> str | None:
         """Return the type of all columns if a batch is a single tensor."""

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Files follow fsspec's contract, their transactions are atomic, and other libraries use them."""
 
+import hashlib
 import os
 import pickle
 import random
 import threading
-import time
 import zipfile
 from datetime import UTC, datetime, timedelta
 
@@ -209,16 +209,45 @@ def test_a_large_file(files, space, merge):
         assert reader.read() == data  # An open file does not change.
     files.mv("lab/t/big", "lab/t/moved")
     assert files.cat("lab/t/moved") == data + b"end"
-    table = space.table("t")
-    assert len(table) == 11
-    del table[next(iter(table))]
+    assert list(space.table("t")) == ["moved"]
+    assert files.ukey("lab/t/moved") == space.files("t").info("moved").content.id
+    files.mkdir("other")
+    files.cp("lab/t/moved", "other/t/copy")  # Spaces share no bytes.
+    assert files.cat("other/t/copy") == data + b"end"
+    files.pipe("lab/t/moved", b"small")
+    assert space.table("t").view("moved") == b"small"
+
+
+def store_in_parts(table, key, data, upload="0" * 24, commit=True):
+    """Write a file as the file system did before there were contents. Returns the parts."""
+    name = f"{upload}-{hashlib.sha256(key.encode()).hexdigest()[:24]}"
+    parts = {f"/parts/{name}/{at // MIB}": data[at:at + MIB] for at in range(0, len(data), MIB)}
+    table.update(parts)
+    if commit:
+        table[key] = {"meshsync.parts": name, "size": len(data)}
+    return parts
+
+
+@pytest.mark.parametrize("merge", [None, "all"])
+def test_a_file_in_parts_stays_readable(files, space, merge):
+    table, data = space.table("t", merge=merge), noise(4 * MIB + 5)
+    store_in_parts(table, "big", data)
+    space.tag("v1")
+    assert files.find("lab") == ["lab/t/big"] and files.size("lab/t/big") == len(data)
+    assert files.cat_file("lab/t/big", MIB - 1, -MIB) == data[MIB - 1:-MIB]
+    assert list(space.files("t")) == ["big"] and space.files("t").read("big") == data
+    with files.open("lab/t/big") as reader:
+        files.mv("lab/t/big", "lab/t/moved")
+        assert reader.read() == files.cat("lab/t/moved") == files.cat("lab@v1/t/big") == data
+    assert list(table) == ["moved"]
+    del table[next(iter(store_in_parts(table, "moved", data)))]
     with pytest.raises(OSError, match="part 0 of the file"):
         files.cat("lab/t/moved")
-    files.pipe("lab/t/moved", b"small")
-    assert list(table) == ["moved"] and table.view("moved") == b"small"
+    space.files("t").delete("moved")
+    assert list(table) == []
 
 
-def test_a_refused_commit_leaves_no_parts(files, space):
+def test_a_refused_commit_leaves_no_file(files, space):
     files.pipe({f"lab/t/{number}": b"" for number in range(3)})
     space.set_policy("t", guard_keys=1, guard_percent=1)
     with pytest.raises(ms.Refused), files.transaction:
@@ -227,78 +256,29 @@ def test_a_refused_commit_leaves_no_parts(files, space):
     assert list(space.table("t")) == ["0", "1", "2"]
 
 
-def interrupted_write(files, monkeypatch, path, data, action):
-    """Write a file, and call `action` after its parts are stored."""
-    prepare = ms._files._Commit.prepare
-
-    def prepare_once(commit):
-        monkeypatch.setattr(ms._files._Commit, "prepare", prepare)
-        prepare(commit)
-        action()
-
-    monkeypatch.setattr(ms._files._Commit, "prepare", prepare_once)
-    files.pipe(path, data)
-
-
-KILLED_WRITER = """
-    import os, sys
-    from meshsync import _files, fs
-    _files._Commit.write = lambda commit: os._exit(9)
-    fs.MeshFileSystem(sys.argv[1], network=False).pipe("lab/t/big", b"secret" * (1 << 20))
-    """
-
-
-def a_day_later(monkeypatch):
-    later = time.time() + 25 * 3600
-    monkeypatch.setattr(time, "time", lambda: later)
-
-
-def test_the_parts_of_a_killed_writer_are_deleted(tmp_path, run, monkeypatch):
-    def keys_after_a_write(name):
-        with ms.open(tmp_path / name, network=False) as node:
-            fsspec.filesystem("meshsync", node=node.path, network=False).touch("lab/t/a")
-            return list(node.space("lab").table("t"))
-
-    with ms.open(tmp_path / "node", network=False) as node:
-        node.space("lab")
-    run(KILLED_WRITER, tmp_path / "node", code=9)
-    assert len(keys_after_a_write("node")) == 8  # The writer might still be at work.
-    with ms.open(tmp_path / "node", network=False) as node:
-        node.backup(tmp_path / "backup")
-    ms.restore(tmp_path / "backup", tmp_path / "restored")
-    a_day_later(monkeypatch)
-    assert len(keys_after_a_write("restored")) == 8  # The original might have finished the file.
-    assert keys_after_a_write("node") == ["a"]
-
-
-def test_a_writer_that_was_presumed_dead_fails(files, space, monkeypatch):
-    files.pipe("lab/t/big", b"old")
-    with pytest.raises(OSError, match="write the files again"):
-        interrupted_write(files, monkeypatch, "lab/t/big", noise(5 * MIB),
-                          lambda: (a_day_later(monkeypatch), files.touch("lab/t/a")))
-    assert dict(space.table("t")) == {"a": b"", "big": b"old"}
-
-
 def test_a_large_file_in_a_transaction_of_the_space(files, space):
     files.touch("lab/t/big")
     with space.txn():
         files.pipe("lab/t/big", noise(5 * MIB))
-    assert files.cat("lab/t/big") == noise(5 * MIB) and len(space.table("t")) == 6
+    assert files.cat("lab/t/big") == noise(5 * MIB) and len(space.table("t")) == 1
 
 
 @pytest.mark.parametrize("compact", [False, True])
-def test_erasing_a_file_destroys_all_its_parts(tmp_path, run, monkeypatch, compact):
+def test_erasing_a_file_destroys_all_its_versions(tmp_path, compact):
     folder, secret = tmp_path / "node", b"secret" * MIB
     files = fsspec.filesystem("meshsync", node=folder, network=False)
     with ms.open(folder, network=False) as node:
         files.mkdir("lab")
-        files.pipe({"lab/t/big": secret, "lab/t/other": noise(5 * MIB), "lab/t/d/a": b""})
+        files.pipe({"lab/t/other": noise(5 * MIB), "lab/t/d/a": b""})
+        table = node.space("lab").table("t")
+        store_in_parts(table, "big", secret)
         node.space("lab").tag("first")
         files.pipe("lab/t/big", b"secret" * 2)
-        with pytest.raises(ZeroDivisionError):
-            interrupted_write(files, monkeypatch, "lab/t/big", secret, lambda: 1 / 0)
-    run(KILLED_WRITER, folder, code=9)
-    with ms.open(folder, network=False) as node:
+        files.pipe("lab/t/big", secret)
+        store_in_parts(table, "big", secret, "1" * 24, commit=False)  # Its writer was killed.
+        table["/parts/discarded"] = "2" * 24  # This one's writer failed.
+        for key in [*store_in_parts(table, "big", secret, "2" * 24, False), "/parts/discarded"]:
+            del table[key]
         if compact:
             files.rm("lab/t/big")
             node.space("lab").compact(keep=timedelta(0))
@@ -310,9 +290,10 @@ def test_erasing_a_file_destroys_all_its_parts(tmp_path, run, monkeypatch, compa
             files.erase("lab/t/big")
         assert files.erase("lab/t/big", why="request").waits_for is None
         assert everything(files) == {"lab/t/other": noise(5 * MIB), "lab/t/d/a": b""}
-        assert len(node.space("lab").table("t")) == 7
+        assert len(node.space("lab").table("t")) == 2
     ms.shrink(folder)
-    assert (folder / "data.mdb").read_bytes().count(b"secretsecret") == 0
+    assert not [path for path in (folder / "data.mdb", *(folder / "content").rglob("*"))
+                if path.is_file() and b"secretsecret" in path.read_bytes()]
 
 
 def test_a_file_that_only_a_tag_keeps_is_erased(files, space):
@@ -328,12 +309,12 @@ def test_a_file_that_only_a_tag_keeps_is_erased(files, space):
 
 
 def test_parts_are_erased_after_their_reference(files, space):
-    files.pipe("lab/t/big", noise(5 * MIB))
+    store_in_parts(space.table("t"), "big", noise(5 * MIB))
     space.erase("t", "big")
     assert files.erase("lab/t/big").values == 5 and len(space.table("t")) == 0
 
 
-def test_a_peer_never_sees_part_of_a_transaction_of_several_commits(pair):
+def test_a_peer_never_sees_part_of_a_large_transaction(pair):
     here, there = pair
     files, far = (fsspec.filesystem("meshsync", node=one.node.path) for one in pair)
     files.pipe({"lab/t/old": b"old", "lab/t/gone": b""})
@@ -349,8 +330,6 @@ def test_a_peer_never_sees_part_of_a_transaction_of_several_commits(pair):
     names = ("0", "1", "2", "3", "4", "old", "new", "gone")
     table = there.table("t")
     assert len({next(table.history(name)).version for name in names}) == 1
-    with there.at(next(table.history("0")).version) as then:
-        assert list(then["t"]) == list(table)  # No part arrived after the files.
     assert far.modified("lab/t/0") == files.modified("lab/t/0")
 
 
@@ -526,3 +505,63 @@ def test_a_file_that_would_not_be_listed_causes_a_warning(files, path):
     with pytest.warns(ms.ArgumentWarning, match="double slash"):
         files.pipe(path, b"1")
     assert files.cat(path) == b"1"
+
+
+def test_tags_are_read_only_folders(files, space, node):
+    files.pipe({"lab/t/d/a": b"old", "lab/t/gone": b""})
+    space.tag("v1")
+    space.alias("prod", "v1")
+    files.rm("lab/t", recursive=True)
+    files.pipe("lab/t/d/a", b"new")
+    assert everything(files, "lab@prod") == {"lab@prod/t/d/a": b"old", "lab@prod/t/gone": b""}
+    assert not files.exists("lab@v2") and not files.exists("lab@v2/t/d/a")
+    for call in (files.touch, files.rm, files.mkdir, files.erase,
+                 lambda path: files.mv(path, "lab/t/b")):
+        with pytest.raises(ms.ReadOnly):
+            call("lab@v1/t/d/a")
+    files.cp("lab@v1/t/d/a", "lab/t/back")
+    assert everything(files) == {"lab/t/d/a": b"new", "lab/t/back": b"old"}
+    node.space("lab@home")
+    files.pipe("lab@home/t/a", b"1")
+    node.space("lab@home").tag("v1")
+    assert files.cat("lab@home@v1/t/a") == b"1"
+
+
+def test_a_synced_folder_with_links_and_empty_directories(files, space, tmp_path):
+    (tmp_path / "t/empty").mkdir(parents=True)
+    (tmp_path / "t/a").write_bytes(b"1\n2")
+    (tmp_path / "t/link").symlink_to("a")
+    (tmp_path / "t/loop").symlink_to("loop")
+    space.add_folder(tmp_path / "t").sync()
+    assert [one["type"] for one in files.ls("lab/t")] == ["file", "directory", "file", "other"]
+    assert list(files.open("lab/t/link")) == [b"1\n", b"2"] and files.ls("lab/t/empty") == []
+    files.rm("lab/t", recursive=True)
+    assert len(space.table("t")) == 0
+
+
+@pytest.mark.parametrize("library", ["pandas", "pyarrow.parquet", "duckdb", "dask.dataframe"])
+def test_a_query_at_a_tag_fetches_only_its_column(pair, library):
+    module, pd, np = (pytest.importorskip(name) for name in (library, "pandas", "numpy"))
+    here, there = pair
+    there.contents.want("ask")
+    frame = pd.DataFrame(np.random.default_rng(0).integers(1 << 40, size=(300_000, 10)),
+                         columns=list("abcdefghij"))
+    writing = {"path": "meshsync://lab/t/a.parquet", "storage_options": {"node": here.node.path}}
+    frame.to_parquet(**writing, row_group_size=150_000, use_dictionary=False, compression=None)
+    here.tag("v1")
+    frame[:1].to_parquet(**writing)
+    there.wait(here.version)
+    url, options = "meshsync://lab@v1/t/a.parquet", {"node": there.node.path}
+    files = fsspec.filesystem("meshsync", **options)
+    assert files.ukey(url) and there.contents.status().received_bytes < 1000
+    if library == "duckdb":
+        db = module.connect(config={"threads": 2, "autoinstall_known_extensions": False})
+        db.register_filesystem(files)
+        total = db.sql(f"select sum(c) from '{url}'").fetchall()[0][0]
+    elif library == "pyarrow.parquet":
+        total = np.sum(module.read_table("lab@v1/t/a.parquet", columns=["c"], filesystem=files)[0])
+    else:
+        total = np.array(module.read_parquet(url, columns=["c"], storage_options=options)).sum()
+    print(library, there.contents.status().received_bytes, files.size(url))
+    assert total == frame["c"].sum()
+    assert there.contents.status().received_bytes < 0.18 * files.size(url)

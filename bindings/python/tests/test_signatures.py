@@ -21,9 +21,11 @@ import meshsync as ms
 HOUR = timedelta(hours=1)
 OTHER = "ab" * 32
 RANGE = {"prefix": "", "start": "a", "stop": "z", "limit": 5}
+SELECT = {"path": "d", "include": ["*"], "exclude": "b"}
+WAIT = {"timeout": 20, "progress": False}
 REASON = {"why": "w", "job": "j", "run": "r", "inputs": ["i"], "notes": {"n": "v"}}
 # Classes that programs construct. The package constructs all others.
-CONSTRUCTED = ("Frozen", "Batches", "MeshFileSystem")
+CONSTRUCTED = ("Frozen", "Batches", "MeshFileSystem", "TorchFiles")
 # Parameters for which every object is valid, or which the function only returns.
 ANYTHING = {"Sets.get": "default", "Maps.get": "default", "Batches": "seed",
             "Batches.set_epoch": "epoch"}
@@ -68,6 +70,31 @@ class World:
         files = importlib.import_module("meshsync.fs").MeshFileSystem(self.Node.path)
         files.pipe_file("lab/files/a", b"data")
         return files
+
+    Contents = cached_property(lambda self: self.Space.contents)
+    FileSampler = cached_property(lambda self: self.TorchFiles.batch_sampler(1))
+    content = cached_property(lambda self: self.Files.info("d/a").content)
+
+    @cached_property
+    def Files(self):
+        files = self.Space.files("files")
+        files.write("d/a", bytes(200))
+        files.pin("pin")
+        return files
+
+    @cached_property
+    def TorchFiles(self):
+        return importlib.import_module("meshsync.torch").Files(self.Files)
+
+    @cached_property
+    def Folder(self):
+        folder = self.Space.add_folder(self.folder / "synced")
+        folder.sync()
+        return folder
+
+    def directory(self):
+        self.Files.save("d", self.folder / "local")
+        return self.folder / "local"
 
     def backup(self):
         self.Node.backup(self.folder / "backup")
@@ -201,7 +228,7 @@ CALLS = {
     "Frozen.filled": lambda w: dict(name="n", value=0),
     "Frozen.texts": lambda w: dict(name="s", rows=[0]),
     "Watch.next": lambda w: dict(timeout=math.inf),
-    "MeshFileSystem": lambda w: dict(node=w.Node.path, read_only=False, network=True,
+    "MeshFileSystem": lambda w: dict(node=w.Node.path, read_only=False, network=True, timeout=5,
                                      options={"store_bytes_max": 0}),
     "MeshFileSystem.info": lambda w: dict(path="lab/files/a", options={}),
     "MeshFileSystem.ls": lambda w: dict(path="lab/files", detail=False, options={}),
@@ -240,6 +267,49 @@ CALLS = {
     "Batches.state": lambda w: dict(steps=1),
     "Batches.load_state": lambda w: dict(state=w.Batches.state(0)),
     "Batches.load_state_dict": lambda w: dict(state=w.Batches.state(0)),
+    "Space.files": lambda w: dict(name="new"),
+    "Snapshot.files": lambda w: dict(name=w.Files.name),
+    "Files.list": lambda w: SELECT,
+    "Files.info": lambda w: dict(path="d/a"),
+    "Files.ready": lambda w: dict(path="d/a"),
+    "Files.read": lambda w: dict(WAIT, path="d/a"),
+    "Files.open": lambda w: dict(WAIT, path="d/a", mode="r", encoding="ascii", errors="strict",
+                                 newline="", base=None),
+    "Files.write": lambda w: dict(path="b", data=b"", base="d/a"),
+    "Files.add": lambda w: dict(SELECT, source=w.directory(), delete=True, base="d",
+                                progress=False),
+    "Files.delete": lambda w: dict(path="d", recursive=True, mass=True),
+    "Files.save": lambda w: dict(SELECT | WAIT, target=w.folder / "saved"),
+    "Files.checkout": lambda w: SELECT | WAIT,
+    "Files.fetch": lambda w: SELECT | WAIT,
+    "Files.prefetch": lambda w: SELECT,
+    "Files.pin": lambda w: dict(SELECT, name="new"),
+    "Contents.add": lambda w: dict(source=b"", base=w.content, progress=False),
+    "Contents.open": lambda w: dict(WAIT, content=w.content),
+    "Contents.save": lambda w: dict(WAIT, content=w.content, target=w.folder / "saved"),
+    "Contents.info": lambda w: dict(content=w.content, holders=False),
+    "Contents.fetch": lambda w: dict(WAIT, contents=[w.content]),
+    "Contents.prefetch": lambda w: dict(contents=[w.content]),
+    "Contents.wait": lambda w: dict(WAIT, version=w.version, peers=0),
+    "Contents.want": lambda w: dict(want="ask", table="t", match="*", bytes_min=1, bytes_max=2,
+                                    until=1),
+    "Contents.set_rules": lambda w: dict(rules=[ms.Rule("ask")]),
+    "Contents.pin": lambda w: dict(name="new", contents=[w.content]),
+    "Contents.unpin": lambda w: dict(name=w.content and "pin"),
+    "Contents.verify": lambda w: dict(progress=False),
+    "Contents.clean": lambda w: dict(cache=True, replaced=True),
+    "Space.add_folder": lambda w: dict(directory=w.folder / "new", table="new", ignore=["*.o"],
+                                       all_links=True, all_modes=True, receive_only=False,
+                                       guard=False),
+    "Folder.list": lambda w: dict(kinds=["old"]),
+    "Folder.sync": lambda w: WAIT,
+    **{f"Folder.{name}": lambda w: dict(pattern="*")
+       for name in ("get", "release", "restore", "approve")},
+    "TorchFiles": lambda w: dict(SELECT, files=w.Files, transform=len, label=len, timeout=5),
+    "TorchFiles.batch_sampler": lambda w: dict(batch=1, seed=1, rank=0, world=1, shuffle=True),
+    "FileSampler.set_epoch": lambda w: dict(epoch=1),
+    "FileSampler.state": lambda w: dict(steps=1),
+    "FileSampler.load_state": lambda w: dict(state=w.FileSampler.state(0)),
     "digest": lambda w: dict(of=w.Table),
     "facets": lambda w: dict(of=w.Table),
     "emit": lambda w: dict(space=w.Space, job="j", inputs=[w.Table], outputs=[w.Frozen],
@@ -260,6 +330,8 @@ def public():
             continue
         found |= {name: one for name, one in vars(module).items()
                   if getattr(one, "__module__", "") == module.__name__ and name[0] != "_"}
+        if name == "torch":
+            found |= {"TorchFiles": module.Files, "FileSampler": module.FileSampler}
     functions = {name: one for name, one in found.items()
                  if inspect.isfunction(one) or name in CONSTRUCTED}
     for name, kind in sorted(found.items(), key=lambda pair: pair[0] != "Table"):
@@ -300,7 +372,7 @@ def nonsense(parameter):
     annotation = str(parameter.annotation)
     types = set(re.findall(r"\w+", re.sub(r"\[.*\]", "", annotation)))
     found = [object()]
-    if types & {"bool", "Progress"}:
+    if types & {"bool", "Progress", "Reporter"}:
         found += ["false", ["a"]]
     if "int" in types:
         found += [-2, 1.5, "1"]
@@ -308,7 +380,7 @@ def nonsense(parameter):
         found += [math.nan, "soon"]
     if "datetime" in types:
         found += [datetime(2030, 1, 1), 1900000000]
-    if "Sequence" in annotation:
+    if "Sequence" in annotation or "Patterns" in types:
         found += [[5], ["a\0b"]]
     return found
 

@@ -1,0 +1,185 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Synced folders, which keep a local directory and a table of files the same."""
+
+from __future__ import annotations
+
+import builtins
+import math
+import os
+import time
+from collections.abc import Sequence
+from typing import Any, NamedTuple, cast
+
+from . import _arguments, _core
+from ._arguments import flag, text
+from ._contents import Contents, LocalPath, local_path
+from ._errors import Invalid, Timeout, WrongState
+from ._progress import Meter, Reporter
+from ._space_base import SpaceBase
+
+# These are in the order of the enums of the library and the extension.
+_STATES = ("idle", "syncing", "waiting", "unmounted", "failed")
+_KINDS = ("conflict", "problem", "held", "pending", "absent", "renamed", "old")
+_GET, _RELEASE, _RESTORE, _APPROVE = range(4)
+_SLICE_MS = 200
+_STALL_S = 30
+
+
+class FolderStatus(NamedTuple):
+    """The state of a synced folder."""
+
+    state: str
+    """"idle", "syncing", "waiting" (for the first sync with a peer), "unmounted" or "failed"."""
+    reason: str
+    files: int
+    size: int
+    pending_files: int
+    pending_bytes: int
+    absent_files: int
+    conflicts: int
+    held_deletions: int
+    problems: int
+    receive_only: bool
+
+
+class FolderItem(NamedTuple):
+    """A path that Folder.list() reports."""
+
+    kind: str
+    path: str
+    detail: str
+    """The reason for a problem, or the local path of a conflict copy, renamed or old file."""
+    size: int
+
+
+class Folder:
+    """A synced folder. Get one from Space.add_folder() or Space.folders().
+
+    A `pattern` has the wildcards of a .gitignore file, and None selects all paths. The methods that
+    take one return the number of files that they affected.
+    """
+
+    def __init__(self, space: SpaceBase, table: str, directory: str) -> None:
+        self._space, self.table, self.directory = space, table, directory
+
+    def __repr__(self) -> str:
+        return f"<meshsync folder {self.directory!r} of table {self.table!r}>"
+
+    def status(self) -> FolderStatus:
+        """Return the folder's state and counts."""
+        _, _, state, *rest = _core.folder_info(self._space, self.table, 0)
+        return FolderStatus(_STATES[state], *rest)
+
+    def list(self, kinds: str | Sequence[str] = _KINDS[:3]) -> builtins.list[FolderItem]:
+        """List paths of the kinds conflict, problem, held, pending, absent, renamed or old."""
+        wanted = set(_arguments.texts("kinds", kinds))
+        if not wanted <= set(_KINDS):
+            raise Invalid(f"invalid kinds={kinds!r}: expected some of {', '.join(_KINDS)}")
+        found = _core.folder_list(self._space, self.table,
+                                  sum(1 << _KINDS.index(kind) for kind in wanted))
+        return [FolderItem(_KINDS[kind.bit_length() - 1], os.fsdecode(path), os.fsdecode(detail),
+                           size) for kind, path, detail, size in found]
+
+    def sync(self, *, timeout: float | None = None, progress: Reporter = False) -> FolderStatus:
+        """Wait until local changes are committed and the known, wanted files are in the directory.
+
+        `timeout` and `progress` work as in Files. To wait for peers, use `space.contents.wait()`.
+        """
+        seconds = math.inf if timeout is None else _arguments.timeout("timeout", timeout)
+        started = advanced = time.monotonic()
+        store, last = Contents(self._space), None
+        done = 0
+        first = store.status().received_bytes
+        with Meter(None, progress) as meter:
+            while True:
+                try:
+                    _core.folder_sync(self._space, self.table, _SLICE_MS)
+                    break
+                except Timeout as late:
+                    now, status, fetching = time.monotonic(), self.status(), store.status()
+                    reason = status.reason or (fetching.reason if status.pending_files else "")
+                    advanced = advanced if reason and status == last else now
+                    if now - started >= seconds or (timeout is None and now - advanced >= _STALL_S):
+                        if reason not in str(late):
+                            late.args = (f"{late}: {reason}",)
+                        raise
+                # A folder counts only whole files, so the traffic stands in for the partial ones.
+                first -= status.size if last is None else 0
+                last, total = status, status.size + status.pending_bytes
+                done = min(max(done, status.size, fetching.received_bytes - first), total)
+                meter.report(done, total, status.files, status.files + status.pending_files,
+                             fetching.sources, reason)
+            status = self.status()
+            meter.report(status.size, status.size, status.files, status.files, 0, "")
+        return status
+
+    def _command(self, command: int, pattern: str | None) -> int:
+        if pattern == "":
+            raise Invalid("the pattern is empty: pass None for all files")
+        given = b"" if pattern is None else os.fsencode(text("pattern", pattern))
+        return _core.folder_command(self._space, self.table, command, given)
+
+    def get(self, pattern: str | None = None) -> int:
+        """Request files that a rule leaves out or that were released. sync() waits for them."""
+        return self._command(_GET, pattern)
+
+    def release(self, pattern: str | None = None) -> int:
+        """Remove files from the directory without deleting them from the table."""
+        return self._command(_RELEASE, pattern)
+
+    def restore(self, pattern: str | None = None) -> int:
+        """Cancel held deletions or, with a pattern, bring back files from .meshsync/old."""
+        return self._command(_RESTORE, pattern)
+
+    def approve(self, pattern: str | None = None) -> int:
+        """Commit deletions that the delete guard holds back."""
+        return self._command(_APPROVE, pattern)
+
+    def remove(self) -> None:
+        """Stop syncing. The files stay in the directory and in the table."""
+        _core.folder_remove(self._space, self.table)
+
+
+class FoldersMixin(SpaceBase):
+    """Adds synced folders to Space."""
+
+    def _owned(self) -> SpaceBase:
+        """Return this space in the owner, which is a second node after a takeover."""
+        inner: Any = self.node._inner
+        return self if inner is None else cast(SpaceBase, inner.space(self.name, create=False))
+
+    def add_folder(self, directory: LocalPath, table: str | None = None, *,
+                   ignore: str | Sequence[str] = (), all_links: bool = False,
+                   all_modes: bool = False, receive_only: bool = False,
+                   guard: bool = True) -> Folder:
+        """Keep a directory in sync with a table, in the background, whenever the node is open.
+
+        Both are created if necessary. Repeating the call replaces the options. Only the process
+        that owns the node can use folders.
+
+        Args:
+            directory: The local directory.
+            table: The name of the table. The default is the name of the directory.
+            ignore: Patterns of paths not to sync, in addition to the .meshignore file.
+            all_links: Also create symbolic links that point outside the directory.
+            all_modes: Sync all nine permission bits, instead of only the execute bit.
+            receive_only: Commit no local changes.
+            guard: Pass False not to give the table a delete guard.
+        """
+        if self._in_txn():
+            raise WrongState("a folder commits by itself: add it outside `with space.txn()`")
+        path, space = local_path(directory), self._owned()
+        name = os.path.basename(path) if table is None else text("table", table)
+        _core.folder_add(space, name, os.fsencode(path),
+                         os.fsencode("\n".join(_arguments.texts("ignore", ignore))),
+                         flag("all_links", all_links), flag("all_modes", all_modes),
+                         flag("receive_only", receive_only), not flag("guard", guard))
+        return Folder(space, *_core.folder_info(space, name, 0)[:2])
+
+    def folders(self) -> dict[str, Folder]:
+        """Return this node's synced folders by the names of their tables."""
+        found: list[Folder] = []
+        space = self._owned()
+        while info := _core.folder_info(space, None, len(found)):
+            found.append(Folder(space, *info[:2]))
+        return {folder.table: folder for folder in found}

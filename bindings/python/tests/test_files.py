@@ -1,0 +1,371 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Files behave like local files, commit atomically, and travel between real nodes as asked."""
+
+import math
+import os
+import pickle
+import random
+import threading
+import time
+import zipfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+import meshsync as ms
+
+pytestmark = pytest.mark.filterwarnings("error")
+MIB = 1 << 20
+
+
+def noise(size, seed=0):
+    return random.Random(seed).randbytes(size)
+
+
+TREE = {"config.json": b"{}", "empty": b"", "onnx/m.json": noise(5000), "w.bin": noise(2 * MIB),
+        "数据/é \udcff": b"x", "/".join(["n" * 200] * 3): noise(200)}
+
+
+def make(root, tree):
+    for name, data in tree.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_bytes(data)
+    return root
+
+
+def tree_of(root):
+    return {str(path.relative_to(root)): path.read_bytes() for path in Path(root).rglob("*")
+            if path.is_file() and ".meshsync" not in path.parts}
+
+
+def eventually(condition):
+    until = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < until
+        time.sleep(0.05)
+
+
+@pytest.fixture
+def files(space):
+    return space.files("t")
+
+
+@pytest.fixture
+def lazy(pair):
+    """Two nodes, of which the second knows the files of TREE but has not fetched them."""
+    here, there = pair
+    there.contents.want("ask")
+    with here.txn():
+        for name, data in TREE.items():
+            here.files("t").write(f"m/{name}", data)
+    there.wait(here.tag("v1"))
+    return pair
+
+
+@pytest.mark.parametrize("size", [100, 200_000, 9 * MIB])
+@pytest.mark.parametrize("mode", ["rb", "r+b", "w+b", "a+b"])
+def test_file_objects_agree_with_local_files(files, tmp_path, mode, size):
+    rng = random.Random(size)
+    files.add(make(tmp_path, {"a": noise(size)}) / "a")
+
+    def readinto(file, count):
+        buffer = bytearray(count)
+        return file.readinto(buffer), buffer
+
+    actions = [readinto, lambda file, n: file.read(n), lambda file, n: file.readline(n),
+               lambda file, n: file.seek(n * 7919 % (size + 50)), lambda file, n: file.readline()]
+    if mode != "rb":
+        actions[-1] = actions[2] = lambda file, n: file.write(noise(n))
+        actions.append(lambda file, n: file.truncate(max(size - n, 0)))
+    with files.open("a", mode) as ours, open(tmp_path / "a", mode, buffering=0) as real:
+        for _ in range(150):
+            action, count = rng.choice(actions), rng.randrange(rng.choice([3, 300, 90_000]))
+            assert (action(ours, count), ours.tell()) == (action(real, count), real.tell())
+    assert files.read("a") == (tmp_path / "a").read_bytes()
+    with pytest.raises(ValueError, match="closed"):
+        ours.read()
+
+
+def test_other_libraries_accept_the_file_objects(files):
+    np = pytest.importorskip("numpy")
+    for save in (np.save, np.savez):
+        with files.open(save.__name__, "wb") as file:
+            save(file, np.arange(50_000))
+    assert np.load(files.open("save"))[-1] == np.load(files.open("savez"))["arr_0"][-1] == 49_999
+    with files.open("text", "w") as file:
+        print("ü\nb", file=file)
+    assert list(files.open("text", "r")) == ["ü\n", "b\n"]
+    assert not zipfile.is_zipfile(files.open("text"))
+
+
+@pytest.mark.parametrize("mode, data", [("wb", b"new"), ("w", "new")])
+def test_only_closing_commits_a_file(files, mode, data):
+    files.write("a", "old")
+    with pytest.raises(InterruptedError), files.open("a", mode) as file:
+        file.write(data)
+        raise InterruptedError
+    with pytest.warns(RuntimeWarning, match="never closed"):
+        files.open("a", mode).write(data)
+    assert files.read("a") == b"old"
+
+
+@pytest.mark.parametrize("mode, error", [("xb", FileExistsError), ("ab", ms.Conflict)])
+def test_a_concurrent_write_is_not_lost(files, mode, error):
+    with pytest.raises(error), files.open("a", mode):
+        files.write("a", b"first")
+    assert files.read("a") == b"first"
+
+
+def test_a_directory_is_added_selected_saved_and_deleted(space, files, tmp_path):
+    source = make(tmp_path / "source", TREE)
+    (source / "w.bin").chmod(0o755)
+    reports = []
+    files.add(source, "m", progress=reports.append)
+    assert reports[-1][:4] == (sum(map(len, TREE.values())),) * 2 + (len(TREE),) * 2
+    files.write("m2/other", b"")
+    files.save("m/", tmp_path / "copy")
+    assert tree_of(tmp_path / "copy") == TREE and os.access(tmp_path / "copy/w.bin", os.X_OK)
+    for include, exclude, expected in (("*.json", None, ["config.json", "onnx/m.json"]),
+                                       ("/*.json", None, ["config.json"]),
+                                       (["*.json", "w.*"], "onnx/", ["config.json", "w.bin"]),
+                                       ("**/onnx", None, ["onnx/m.json"]), ("empty/", None, [])):
+        found = files.list("m", include=include, exclude=exclude)
+        assert [file.path for file in found] == [f"m/{name}" for name in expected]
+    before = space.version
+    files.add(source, "m")
+    assert space.version == before
+    for name in ("empty", "w.bin"):
+        (source / name).unlink()
+    files.add(source, "m", delete=True, exclude="*.bin")
+    assert "m/empty" not in files and "m/w.bin" in files
+    with pytest.raises(IsADirectoryError, match="recursive"):
+        files.delete("m")
+    files.delete("m", recursive=True)
+    assert list(space.table("t")) == ["m2/other"]
+
+
+def test_many_files_take_several_commits_unless_in_a_transaction(space, tmp_path, monkeypatch):
+    monkeypatch.setattr(ms._files, "_COMMIT_FILES_MAX", 30)
+    tree = {f"{n % 3}/{n}": noise(200, n) for n in range(70)}
+    space.files("a").add(make(tmp_path / "source", tree))
+    with space.txn():
+        for name in "bc":
+            space.files(name).add(tmp_path / "source")
+    for name, commits in (("a", 3), ("c", 1)):
+        assert len({next(space.table(name).history(key)).version for key in tree}) == commits
+        assert tree_of(space.files(name).checkout()) == tree
+
+
+def test_mistakes_change_nothing(space, files, tmp_path):
+    files.write("d/a", b"1")
+    space.table("t")["number"] = 1
+    space.table("rows", {"n": int})
+    space.tag("v1")
+    for name in ("empty", "loop", "pipe"):
+        (tmp_path / name).mkdir()
+    (tmp_path / "loop/up").symlink_to(".")
+    os.mkfifo(tmp_path / "pipe/fifo")
+    before = space.version
+    for error, call in (
+            (FileNotFoundError, lambda: files.open("typo")),
+            (FileNotFoundError, lambda: files.checkout("d", include="*.json")),
+            (FileNotFoundError, lambda: files.add(tmp_path / "empty", delete=True)),
+            (FileNotFoundError, lambda: files.write("b", b"", base="typo")),
+            (IsADirectoryError, lambda: files.open("d")),
+            (IsADirectoryError, lambda: files.write("d", b"")),
+            (IsADirectoryError, lambda: files.add(__file__, "d")),
+            (NotADirectoryError, lambda: files.open("d/a/b", "wb")),
+            (OSError, lambda: files.add(tmp_path / "loop")),
+            (ms.Invalid, lambda: files.add(tmp_path / "pipe")),
+            (ms.Invalid, lambda: files.add(tmp_path, exclude=["loop", "pipe/"])),  # Has the node.
+            (ms.Invalid, lambda: files.write("../a", b"")),
+            (ms.WrongType, lambda: files.read("number")),
+            (ms.WrongType, lambda: space.files("rows")),
+            (ms.ReadOnly, lambda: space.at("v1").files("t").open("a", "wb")),
+            (TypeError, lambda: space.table("t").put("b", [files.info("d/a").content]))):
+        with pytest.raises(error):
+            call()
+    with pytest.raises(InterruptedError), space.txn():
+        files.write("b", noise(999))
+        files.delete("d/a")
+        assert list(files) == ["b"] and files.read("b") == noise(999)
+        raise InterruptedError
+    assert space.version == before
+
+
+def test_references_are_ordinary_values(space, files, tmp_path):
+    table, content = space.table("t"), space.contents.add(iter([noise(999), b"end"]))
+    space.tag("before")
+    with table.watch() as watch:
+        table["a"] = content
+        assert watch.next(20).value == content == pickle.loads(pickle.dumps(content))
+    assert [table["a"]] == list(table.values()) == [content] and content.size == 1002
+    assert next(table.history("a")).ops[0].value == next(space.diff("before")).after == content
+    table.put("b", content, ttl=3600)
+    space.maps("m")["k"] = {"weights": content}
+    assert space.maps("m")["k"]["weights"] == table["b"] == content
+    space.undo(files.delete("a"))
+    space.contents.save(table["a"], tmp_path / "a")
+    assert (tmp_path / "a").read_bytes() == files.read("b") == noise(999) + b"end"
+
+
+def test_a_checkout_is_reused_repaired_and_removed(lazy):
+    here, there = lazy
+    here.alias("prod", "v1")
+    there.wait(here.files("t").write("m/config.json", b"newer"))
+    with ThreadPoolExecutor(3) as pool:
+        path, = set(pool.map(lambda _: there.at("prod").files("t").checkout("m"), range(3)))
+    large, small = Path(path, "w.bin"), Path(path, "config.json")
+    assert tree_of(path) == TREE and large.stat().st_nlink == 2
+    assert not (large.stat().st_mode | small.stat().st_mode) & 0o222
+    assert [pin.name for pin in there.contents.pins()] == [os.path.basename(path)]
+    for changed in (small, large):
+        changed.chmod(0o644)
+        changed.write_bytes(bytes(changed.stat().st_size))
+        assert there.at("v1").files("t").checkout("m") == path and tree_of(path) == TREE
+    there.contents.clean(cache=True, replaced=True)
+    there.node.close()
+    with ms.open(there.node.path, read_only=True) as node:
+        assert node.space("lab").at("v1").files("t").checkout("m") == path
+    with ms.open(there.node.path, network=False) as node:
+        newer = node.space("lab").files("t").checkout("m")
+        node.space("lab").contents.unpin(path)
+    assert not os.path.exists(path) and tree_of(newer) == {**TREE, "config.json": b"newer"}
+
+
+@pytest.mark.parametrize("name", ["plain", "tiny", "large"])
+def test_erasure_removes_checkouts(space, files, name):
+    space.table("t")["m/plain"] = "text"
+    files.write("m/tiny", b"1")
+    files.write("m/large", noise(2 * MIB))
+    path = files.checkout("m")
+    space.erase("t", f"m/{name}")
+    assert not os.path.exists(path) and len(tree_of(files.checkout("m"))) == 2
+
+
+def test_stored_names_cannot_leave_the_target(space, tmp_path):
+    source = make(tmp_path / "t", {"d/a": b"1"})
+    (source / "d/link").symlink_to("../d/a")
+    space.add_folder(source).sync()
+    space.table("dots")["../out"] = b""
+    space.table("both").update({"a": b"", "a/b": b""})
+    assert tree_of(space.files("t").checkout()) == {"d/a": b"1", "d/link": b"1"}
+    for name, path in (("t", "d"), ("dots", ""), ("both", "")):
+        with pytest.raises(ms.Invalid):
+            space.files(name).save(path, tmp_path / "target/inner")
+    assert not (tmp_path / "target").exists()
+
+
+def test_files_are_fetched_only_when_asked_for(lazy):
+    here, there = lazy
+    files, store = there.files("t"), there.contents
+    content = files.info("m/w.bin").content
+    assert store.info(content, holders=True) == (0, False, {here.node.id: "retained"})
+    with files.open("m/w.bin") as file:
+        file.seek(MIB)
+        assert file.read(10) == TREE["w.bin"][MIB:][:10]
+    assert 0 < store.info(content).local_bytes < MIB / 2
+    files.prefetch("m")
+    eventually(lambda: store.info(content).complete)
+    here.files("t").write("tuned", TREE["w.bin"] + b"more", base="m/w.bin")
+    there.wait(here.files("t").write("m/w.bin", noise(999)))
+    assert files.ready("m/w.bin") == content
+    before = store.status().received_bytes
+    files.fetch("tuned")
+    assert store.status().received_bytes - before < MIB / 4
+    store.want("none", "t", match="m/*")
+    store.want("all")
+    assert store.rules() == [ms.Rule("none", "t", "m/*"), ms.Rule("all")]
+    with pytest.raises(ms.Refused, match="rule"):
+        files.read("m/w.bin")
+    files.pin("trip", "m/w.bin")
+    store.wait()
+    assert store.pins() == [("trip", 1, 999)] and files.ready("m/w.bin").size == 999
+    assert [peer.device for peer in store.peers()] == [here.node.id]
+    assert store.verify().files >= 3 and store.verify().damaged == 0
+
+
+def test_a_wait_says_why_and_can_be_ended(lazy, run, capsys):
+    here, there = lazy
+    here.node.close()
+    eventually(lambda: not there.contents.peers())
+    files = there.files("t")
+    with pytest.raises(ms.Timeout, match="no peer"):
+        files.checkout(timeout=0.5, progress=True)
+    assert "no peer" in capsys.readouterr().err and there.contents.pins() == []
+    with pytest.raises(ZeroDivisionError):
+        files.read("m/w.bin", progress=lambda now: 1 / 0)
+    assert "interrupted" in run("""
+        import sys, meshsync as ms
+        file = ms.open(sys.argv[1], client=True).space("lab").files("t").open("m/w.bin")
+        try:
+            print(flush=True)
+            file.read()
+        except KeyboardInterrupt:
+            print("interrupted")
+        """, there.node.path, interrupt=True)
+    threading.Timer(0.3, there.node.close).start()
+    with pytest.raises(ms.Closed):
+        files.fetch(timeout=math.inf)
+
+
+def test_a_client_process_fetches_and_writes(lazy, run):
+    here, there = lazy
+    path = run("""
+        import pickle, sys, meshsync as ms
+        path = pickle.loads(bytes.fromhex(sys.argv[2])).checkout("m")
+        files = ms.open(sys.argv[1], client=True).space("lab").files("back")
+        files.add(path)
+        with files.open("big", "wb") as file:
+            file.write(b"12" * (5 << 20))
+        print(path, end="")
+        """, there.node.path, pickle.dumps(there.at("v1").files("t")).hex())
+    here.contents.wait(there.version)
+    assert tree_of(path) == TREE
+    assert tree_of(here.files("back").checkout()) == {**TREE, "big": b"12" * (5 * MIB)}
+
+
+def test_a_device_hands_its_files_over(pair):
+    here, there = pair
+    there.contents.want("none", until=1)
+    there.files("t").write("a", TREE["w.bin"])
+    there.contents.wait(peers=1)
+    eventually(lambda: there.contents.info(there.table("t")["a"]).local_bytes == 0)
+    there.node.close()
+    assert here.files("t").read("a") == TREE["w.bin"]
+
+
+def test_a_small_cache_on_another_disk(tmp_path):
+    tree = {"huge": noise(12 * MIB), **{str(n): noise(400_000, n) for n in range(30)}}
+    with (ms.open(tmp_path / "a", listen="127.0.0.1:0") as one,
+          ms.open(tmp_path / "b", content_path=tmp_path / "disk", content_bytes_max="6MiB") as two):
+        assert ms.open(two.path, content_path=f"{tmp_path}/disk/") is two
+        with pytest.raises(ms.WrongState, match="content_path"):
+            ms.open(two.path, content_path=tmp_path)
+        there = two.join(one.space("lab").invite())
+        there.contents.want("ask")
+        there.wait(one.space("lab").files("t").add(make(tmp_path / "source", tree)))
+        with pytest.raises(ms.DiskFull, match="content_bytes_max"):
+            there.files("t").checkout()
+        assert there.files("t").read("huge") == tree["huge"]
+        there.files("t").save("", tmp_path / "copy")
+        assert tree_of(tmp_path / "copy") == tree and os.listdir(tmp_path / "disk")
+        assert there.contents.status().stored_bytes <= 6 * MIB
+
+
+def test_synced_folders(pair, tmp_path):
+    here, there = pair
+    near = here.add_folder(make(tmp_path / "data", {**TREE, "a.o": b""}), ignore="*.o")
+    near.sync()
+    there.wait(here.version)
+    far, reports = there.add_folder(tmp_path / "far", "data"), []
+    assert far.sync(progress=reports.append).files == reports[-1].done_files == len(TREE)
+    assert tree_of(far.directory) == TREE and set(there.files("data")) == set(TREE)
+    assert far.release("*.bin") == 1 and [one.path for one in far.list("absent")] == ["w.bin"]
+    assert far.get() == 1
+    there.wait(here.files("data").write("/".join(["p" * 250] * 2), b"long"))
+    assert far.sync().state == "idle" and far.list() == []
+    assert tree_of(far.directory) == {**TREE, "/".join(["p" * 250] * 2): b"long"}
+    there.folders()["data"].remove()
+    assert there.folders() == {}

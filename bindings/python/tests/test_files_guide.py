@@ -1,0 +1,54 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the examples of the guide "Datasets and models", one of them with a real model."""
+
+import importlib.util
+import os
+import re
+import subprocess
+import sys
+
+import pytest
+from test_docs import read_page
+
+PAGE = read_page("guides/datasets-and-models.md")
+BLOCKS = re.findall(r"<!-- example: (\w+) -->\n```python\n(.*?)```", PAGE, re.DOTALL)
+# The packages that each example needs, and the code that checks its outcome.
+EXAMPLES = {
+    "model": ("torch transformers", """
+import torch
+def embed(model, tokenizer):
+    texts = ["A cat sleeps.", "The kitten is asleep.", "Interest rates rose."]
+    return torch.cat([model(**tokenizer(text, return_tensors="pt"))[0].mean(1) for text in texts])
+name = "sentence-transformers/all-MiniLM-L6-v2"
+found = embed(model, tokenizer)
+assert found.equal(embed(AutoModel.from_pretrained(name), AutoTokenizer.from_pretrained(name)))
+_, similar, unrelated = torch.cosine_similarity(found[:1], found)
+assert similar > 0.6 > 0.3 > unrelated and path.startswith(cluster.node.path)
+assert cluster.contents.status().received_bytes > 30e6
+"""),
+    "versions": ("", "assert received < 500_000\n"
+                     "assert cluster.files('runs').read('a/weights.bin') == weights"),
+    "images": ("torch PIL", "assert pixels.shape == (32, 32, 32, 3) and len(set(labels)) > 1\n"
+                            "assert (state['epoch'], state['step']) == (1, 8)"),
+    "parquet": ("pandas pyarrow fsspec", """
+size = lab.files("tables").info("events.parquet").size
+assert column.equals(frame[["c"]]) and cluster.contents.status().received_bytes < size / 4
+"""),
+    "rules": ("", "assert lab.contents.info(lab.table('clips')['monday.mp4']).complete"),
+    "folder": ("", "assert cluster.files('results').read('report.txt') == b'done'"),
+}
+
+
+def test_every_example_is_run():
+    assert len(BLOCKS) == PAGE.count("```python") and dict(BLOCKS).keys() == {"sites", *EXAMPLES}
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_example(name, tmp_path):
+    needs, check = EXAMPLES[name]
+    if missing := [one for one in needs.split() if importlib.util.find_spec(one) is None]:
+        pytest.skip(f"needs {', '.join(missing)}")
+    program = "\n".join(text for part, text in BLOCKS if part in ("sites", name)) + check
+    env = {"HF_HOME": os.path.expanduser("~/.cache/huggingface"), **os.environ,
+           "HOME": str(tmp_path), "HF_HUB_DISABLE_TELEMETRY": "1", "OMP_NUM_THREADS": "1"}
+    subprocess.run([sys.executable, "-c", program], cwd=tmp_path, env=env, timeout=300, check=True)
