@@ -47,18 +47,20 @@ PYTHON_VENV := $(O)/venv
 PYTHON_VENV_NEW := $(O)/venv-new
 PYTHON_VENV_FEAST := $(O)/venv-feast
 PYTHON_PACKAGES := polars fsspec mlflow-skinny openlineage-python openpyxl python-calamine gunicorn
+# The test of a real model needs a release of transformers that supports Debian's torch.
+PYTHON_MODEL_PACKAGES := 'transformers==4.40.2' pillow
 $(PYTHON_VENV)/tools:
 	@$(PYTHON_TESTED) -m venv --system-site-packages $(PYTHON_VENV)
 	@$(PYTHON_VENV)/bin/pip install -q 'setuptools>=77' build wheel auditwheel patchelf && touch $@
-$(PYTHON_VENV)/packages: $(PYTHON_VENV)/tools
+$(PYTHON_VENV)/packages: $(PYTHON_VENV)/tools mk/python.mk
 	@sh mk/deps.sh python
 	@$(PYTHON_VENV)/bin/pip install -q --no-compile mypy ruff tqdm lmdb 'numpy<2' 'pandas<3' \
-	    'pyarrow<19' $(PYTHON_PACKAGES) && \
+	    'pyarrow<19' $(PYTHON_PACKAGES) $(PYTHON_MODEL_PACKAGES) && \
 	    $(PYTHON_VENV)/bin/pip install -q --no-deps torchdata && touch $@
-$(PYTHON_VENV_NEW)/packages:
+$(PYTHON_VENV_NEW)/packages: mk/python.mk
 	@$(PYTHON_TESTED) -m venv $(PYTHON_VENV_NEW)
 	@$(PYTHON_VENV_NEW)/bin/pip install -q --no-compile pytest hypothesis duckdb zarr pandas \
-	    pyarrow $(PYTHON_PACKAGES) && touch $@
+	    pyarrow dask $(PYTHON_PACKAGES) && touch $@
 $(PYTHON_VENV_FEAST)/packages:
 	@$(PYTHON_TESTED) -m venv $(PYTHON_VENV_FEAST)
 	@$(PYTHON_VENV_FEAST)/bin/pip install -q --no-compile pytest feast && touch $@
