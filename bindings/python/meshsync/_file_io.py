@@ -70,7 +70,8 @@ class Reader(_Seekable):
         self._options = meter.options()
         self._lock = threading.RLock()
         self._handle = 0
-        self._block, self._block_at = b"", 0
+        self._block: bytes = b""
+        self._block_at = 0
         meter.expect(self.size, 1)
 
     def readable(self) -> bool:
@@ -101,9 +102,9 @@ class Reader(_Seekable):
             if end - start >= _BLOCK_BYTES:
                 rest: bytes = self._load(start, end - start)
                 return head + rest
-            self._block = self._load(start, min(_BLOCK_BYTES, self.size - start))
-            self._block_at = start
-            return head + self._block[:end - start]
+            rest = self._load(start, min(_BLOCK_BYTES, self.size - start))
+            self._block, self._block_at = rest, start
+            return head + rest[:end - start]
 
     def read(self, size: int | None = -1) -> bytes:
         with self._lock:

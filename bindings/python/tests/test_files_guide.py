@@ -11,7 +11,7 @@ import pytest
 from test_docs import read_page
 
 PAGE = read_page("guides/datasets-and-models.md")
-BLOCKS = re.findall(r"<!-- example: (\w+) -->\n```python\n(.*?)```", PAGE, re.DOTALL)
+BLOCKS = re.findall(r"<!-- step: (\w+) -->\n```python\n(.*?)```", PAGE, re.DOTALL)
 # The packages that each example needs, and the code that checks its outcome.
 EXAMPLES = {
     "model": ("torch transformers", """
