@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the servers beside this library share: finding them, running them, talking to them."""
 
+import importlib.util
 import os
 import random
 import re
@@ -8,6 +9,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import time
 
 WAIT_S = 30
@@ -32,6 +34,41 @@ def version(program):
     text = subprocess.run([find(program), "--version"], check=True, stdout=subprocess.PIPE,
                           text=True).stdout
     return re.search(r"\d+(\.\d+)+", text).group(0)
+
+
+def install(wanted, services=None):
+    """Installs the Debian package of each missing program, and stops the services it starts."""
+    missing = [package for program, package in wanted.items() if find(program) is None]
+    if not missing:
+        return
+    root = ["sudo", "-n"] if os.geteuid() != 0 and shutil.which("sudo") else []
+
+    def run(*command):
+        return subprocess.run([*root, *command], check=False, stdin=subprocess.DEVNULL,
+                              stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).returncode
+
+    def apt(*words):
+        return run("env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-q", "-y", "-o",
+                   "DPkg::Lock::Timeout=300", *words)
+    print("installing " + ", ".join(missing), flush=True)
+    apt("update")
+    if apt("install", "--no-install-recommends", *missing) != 0:
+        for package in missing:  # One that cannot be had keeps no other away.
+            apt("install", "--no-install-recommends", package)
+    for package in set(missing) & set(services or ()):
+        if os.path.isdir("/run/systemd/system"):
+            run("systemctl", "disable", "--now", services[package])
+
+
+def install_python(folder, module, requirement):
+    """Installs a missing Python package into a folder, and not for the whole machine."""
+    os.makedirs(folder, exist_ok=True)
+    sys.path.append(str(folder))
+    if importlib.util.find_spec(module) is None:
+        subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--target", folder,
+                        "--root-user-action=ignore", requirement], check=False,
+                       stdin=subprocess.DEVNULL)
+        importlib.invalidate_caches()
 
 
 class Process:
@@ -59,9 +96,9 @@ class Process:
         cls.running.clear()
 
 
-def until(ready, what):
+def until(ready, what, seconds=WAIT_S):
     """Asks again until the answer is true; a refusal is one that is not."""
-    limit = time.monotonic() + WAIT_S
+    limit = time.monotonic() + seconds
     while True:
         try:
             found = ready()
@@ -70,7 +107,7 @@ def until(ready, what):
         if found:
             return found
         if time.monotonic() > limit:
-            raise OSError(f"{what}: not within {WAIT_S} s")
+            raise OSError(f"{what}: not within {seconds} s")
         time.sleep(0.05)
 
 

@@ -6,7 +6,6 @@ library, and writes bench/results/peers.json. What cannot be had or fails is mar
 usage: bench/peers/run.py [--build build] [--dir FOLDER] [--no-install] [--only NAME] [--small]"""
 
 import argparse
-import importlib.util
 import json
 import os
 import shutil
@@ -48,37 +47,7 @@ def install_servers():
     wanted = {module.PROGRAM: module.PACKAGE for module, _ in SERVERS}
     wanted.update(psql="postgresql-client", pip3="python3-pip", node="nodejs", npm="npm",
                   ss="iproute2")
-    missing = [package for program, package in wanted.items() if kit.find(program) is None]
-    if not missing:
-        return
-    root = ["sudo", "-n"] if os.geteuid() != 0 and shutil.which("sudo") else []
-
-    def run(*command):
-        return subprocess.run([*root, *command], check=False, stdin=subprocess.DEVNULL,
-                              stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).returncode
-
-    def apt(*words):
-        return run("env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-q", "-y", "-o",
-                   "DPkg::Lock::Timeout=300", *words)
-    print("installing " + ", ".join(missing), flush=True)
-    apt("update")
-    if apt("install", "--no-install-recommends", *missing) != 0:
-        for package in missing:  # One that cannot be had keeps no other away.
-            apt("install", "--no-install-recommends", package)
-    for package in set(missing) & set(SERVICES):
-        if os.path.isdir("/run/systemd/system"):
-            run("systemctl", "disable", "--now", SERVICES[package])
-
-
-def install_grpc(folder):
-    """What etcd's client needs, for this run alone and not for the machine."""
-    os.makedirs(folder, exist_ok=True)
-    sys.path.append(folder)
-    if importlib.util.find_spec("grpc") is None:
-        subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--target", folder,
-                        "--root-user-action=ignore", etcd.GRPC], check=False,
-                       stdin=subprocess.DEVNULL)
-        importlib.invalidate_caches()
+    kit.install(wanted, SERVICES)
 
 
 def own(options, folder, build):
@@ -170,7 +139,7 @@ def main():
     tempfile.tempdir = os.path.abspath(given.dir)
     if not given.no_install:
         install_servers()
-        install_grpc(os.path.join(given.build, "peers", "python"))
+        kit.install_python(os.path.join(given.build, "peers", "python"), "grpc", etcd.GRPC)
     options = {**OPTIONS, **(SMALL if given.small else {})}
     results = measure(given, options)
     if given.only:
