@@ -3,6 +3,7 @@
 #include "admission_warnings.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "commands.h"
 
@@ -19,7 +20,8 @@ void warn_if_write_stays_local(struct cli_context *ctx)
 {
     const struct cli_args *args = &ctx->args;
     const cli_handler handler = ctx->command->handler;
-    const bool local = handler == cmd_space_leave || handler == cmd_space_compact;
+    const bool local = handler == cmd_space_leave || handler == cmd_space_compact ||
+                       strncmp(ctx->command->name, "content ", strlen("content ")) == 0;
     const bool reads = (ctx->command->flags & CLI_WRITES) == 0 ||
                        cli_given(args, CLI_OPT_DRY_RUN) || cli_given(args, CLI_OPT_INVITES) ||
                        (handler == cmd_tag && cmd_tag_reads(args)) ||

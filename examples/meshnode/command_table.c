@@ -12,7 +12,8 @@
 #define REMOVE_OPTIONS (WRITE_OPTIONS | CLI_BIT(CLI_OPT_MASS))
 #define VALUE_OPTIONS                                                                              \
     (CLI_BIT(CLI_OPT_FILE) | CLI_BIT(CLI_OPT_JSON_VALUE) | CLI_BIT(CLI_OPT_MSGPACK) |              \
-     CLI_BIT(CLI_OPT_VALUE_TYPE) | CLI_BIT(CLI_OPT_TTL))
+     CLI_BIT(CLI_OPT_VALUE_TYPE) | CLI_BIT(CLI_OPT_CONTENT) | CLI_BIT(CLI_OPT_VERBOSE) |           \
+     CLI_BIT(CLI_OPT_TTL))
 #define CONDITION_OPTIONS                                                                          \
     (CLI_BIT(CLI_OPT_CONTEXT) | CLI_BIT(CLI_OPT_IF_ABSENT) | CLI_BIT(CLI_OPT_IF_CONTEXT))
 /* Options of the commands that may wait for files. */
@@ -22,7 +23,8 @@ static const char value_details[] =
     "VALUE is stored as text if it is valid UTF-8, otherwise as bytes. With\n"
     "--json-value, a JSON number is stored as an integer or float, a string as text,\n"
     "true and false as booleans, null as nil, and an array or object as JSON. --file\n"
-    "reads the value from a file ('-' for standard input).\n";
+    "reads the value from a file ('-' for standard input). A file over 4 MiB is\n"
+    "stored as a content, whose bytes peers fetch after the commit.\n";
 
 static const char txn_details[] =
     "Each line of standard input is a JSON object:\n"
@@ -174,11 +176,24 @@ static const char folder_restore_details[] =
                     "them. If a PATTERN matches none, its files return to the last version that a\n"
                     "peer replaced or deleted ('folder status --list old').\n";
 
+static const char want_details[] =
+    "    all   fetch the files at once, and keep them (the default)\n"
+    "    ask   fetch them when they are read, and cache them\n"
+    "    none  fetch them only if they are pinned\n"
+    "The first matching rule applies. A new rule goes before a wider one that would\n"
+    "hide it, and otherwise last. No rule drops the last copy of a file. With only\n"
+    "SPACE, the command lists the rules. See docs/guides/files.md.\n";
+
+static const char pin_details[] =
+    "NAME is your name for the pin. Without a KEY, all files of the collection are\n"
+    "pinned. Later versions are not. 'content info SPACE' lists the pins.\n";
+
 static const struct cli_command commands[] = {
     {"demo", "", "Run a three-node demo with a partition and a crash", NULL, CLI_BIT(CLI_OPT_KEEP),
      CLI_LOCAL, 0, 0, cmd_demo},
-    {"init", "", "Create a node in the data directory", NULL, CLI_BIT(CLI_OPT_ANYWAY),
-     CLI_WRITES | CLI_CREATES, 0, 0, cmd_init},
+    {"init", "", "Create a node in the data directory", NULL,
+     CLI_BIT(CLI_OPT_ANYWAY) | CLI_BIT(CLI_OPT_CONTENT_PATH), CLI_WRITES | CLI_CREATES, 0, 0,
+     cmd_init},
     {"id", "", "Print the node's ID", NULL, 0, CLI_PRINTS, 0, 0, cmd_id},
     {"status", "", "Show the node's spaces, statistics and peers", NULL, 0, CLI_PRINTS, 0, 0,
      cmd_status},
@@ -190,7 +205,8 @@ static const struct cli_command commands[] = {
          CLI_BIT(CLI_OPT_EXCHANGE) | CLI_BIT(CLI_OPT_NO_REMEMBER) | CLI_BIT(CLI_OPT_NO_CREATE) |
          CLI_BIT(CLI_OPT_RATE) | CLI_BIT(CLI_OPT_PEER_RATE) | CLI_BIT(CLI_OPT_BURST) |
          CLI_BIT(CLI_OPT_DAY_BYTES) | CLI_BIT(CLI_OPT_HOURS) | CLI_BIT(CLI_OPT_HISTORY) |
-         CLI_BIT(CLI_OPT_METERED) | CLI_BIT(CLI_OPT_VERBOSE),
+         CLI_BIT(CLI_OPT_METERED) | CLI_BIT(CLI_OPT_CONTENT_PATH) | CLI_BIT(CLI_OPT_CONTENT_MAX) |
+         CLI_BIT(CLI_OPT_VERBOSE),
      CLI_LOCAL, 0, 0, cmd_run},
     {"peers", "", "List peers with their address, state, round-trip time and lag", NULL, 0,
      CLI_RUNNING | CLI_PRINTS, 0, 0, cmd_peers},
@@ -260,10 +276,12 @@ static const struct cli_command commands[] = {
     {"peer remove", "ADDR:PORT", "Disconnect from a peer and stop dialing it", NULL, 0, CLI_RUNNING,
      1, 1, cmd_peer_remove},
     {"put", "SPACE COLLECTION KEY [VALUE]", "Set a register, or write a row of a table",
-     value_details, WRITE_OPTIONS | VALUE_OPTIONS | CONDITION_OPTIONS | CLI_BIT(CLI_OPT_UPDATE),
+     value_details,
+     WRITE_OPTIONS | VALUE_OPTIONS | CONDITION_OPTIONS | CLI_BIT(CLI_OPT_UPDATE) |
+         CLI_BIT(CLI_OPT_BASE),
      CLI_WRITES | CLI_STDIN, 3, 4, cmd_put},
-    {"get", "SPACE COLLECTION KEY", "Print a register, a counter or a row", NULL,
-     CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 3, 3, cmd_get},
+    {"get", "SPACE COLLECTION KEY", "Print a register, a counter, a row or a file", NULL,
+     FETCH_OPTIONS | CLI_BIT(CLI_OPT_FILE) | CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 3, 3, cmd_get},
     {"del", "SPACE COLLECTION KEY", "Delete a key", NULL,
      REMOVE_OPTIONS | CLI_BIT(CLI_OPT_CONTEXT) | CLI_BIT(CLI_OPT_IF_CONTEXT), CLI_WRITES, 3, 3,
      cmd_del},
@@ -283,7 +301,7 @@ static const struct cli_command commands[] = {
     {"mset", "SPACE COLLECTION KEY FIELD[.FIELD...] [VALUE]", "Set a field of a map", value_details,
      WRITE_OPTIONS | VALUE_OPTIONS | CONDITION_OPTIONS, CLI_WRITES | CLI_STDIN, 4, 5, cmd_mset},
     {"mget", "SPACE COLLECTION KEY [FIELD[.FIELD...]]", "Print a map or one of its fields", NULL,
-     CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 3, 4, cmd_mget},
+     FETCH_OPTIONS | CLI_BIT(CLI_OPT_FILE) | CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 3, 4, cmd_mget},
     {"mdel", "SPACE COLLECTION KEY FIELD[.FIELD...]",
      "Delete a field of a map, including its nested fields", NULL, REMOVE_OPTIONS, CLI_WRITES, 4, 4,
      cmd_mdel},
@@ -330,6 +348,23 @@ static const struct cli_command commands[] = {
      "Commit the deletions that the delete guard holds back", pattern_details,
      CLI_BIT(CLI_OPT_COLLECTION), CLI_WRITES | CLI_LONG_RUNNING | CLI_ANY_ARGS, 1, 1,
      cmd_folder_approve},
+    {"content want", "SPACE [[COLLECTION] all|ask|none]", "Choose which files this node stores",
+     want_details,
+     CLI_BIT(CLI_OPT_MATCH) | CLI_BIT(CLI_OPT_MIN_SIZE) | CLI_BIT(CLI_OPT_MAX_SIZE) |
+         CLI_BIT(CLI_OPT_UNTIL) | CLI_BIT(CLI_OPT_DELETE),
+     CLI_WRITES, 1, 3, cmd_content_want},
+    {"content info", "SPACE [COLLECTION KEY]", "Show what is stored and missing, or who has a file",
+     NULL, CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 1, 3, cmd_content_info},
+    {"content pin", "SPACE NAME COLLECTION [KEY...]",
+     "Fetch files, and keep them whatever the rules say", pin_details,
+     CLI_BIT(CLI_OPT_PREFIX) | CLI_BIT(CLI_OPT_AT) | FETCH_OPTIONS,
+     CLI_WRITES | CLI_LONG_RUNNING | CLI_ANY_ARGS, 3, 3, cmd_content_pin},
+    {"content unpin", "SPACE NAME", "Remove a pin", NULL, 0, CLI_WRITES, 2, 2, cmd_content_unpin},
+    {"content verify", "SPACE", "Check the stored files against their hashes", NULL,
+     CLI_BIT(CLI_OPT_VERBOSE), CLI_WRITES | CLI_LONG_RUNNING, 1, 1, cmd_content_verify},
+    {"content clean", "SPACE", "Remove the stored files that are no longer needed", NULL,
+     CLI_BIT(CLI_OPT_CACHE) | CLI_BIT(CLI_OPT_REPLACED), CLI_WRITES | CLI_LONG_RUNNING, 1, 1,
+     cmd_content_clean},
     {"watch", "SPACE", "Print local and remote writes as they are applied", watch_details,
      CLI_BIT(CLI_OPT_FROM_CURSOR) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_LIMIT) |
          CLI_BIT(CLI_OPT_TIMEOUT),
@@ -358,7 +393,7 @@ static const struct cli_command commands[] = {
      1, cmd_erase},
     {"wait", "SPACE", "Wait until a version has reached this node or K peers", NULL,
      CLI_BIT(CLI_OPT_VERSION) | CLI_BIT(CLI_OPT_PEERS) | CLI_BIT(CLI_OPT_AGREED) |
-         CLI_BIT(CLI_OPT_TIMEOUT),
+         CLI_BIT(CLI_OPT_CONTENT) | CLI_BIT(CLI_OPT_VERBOSE) | CLI_BIT(CLI_OPT_TIMEOUT),
      CLI_LONG_RUNNING, 1, 1, cmd_wait},
     {"digest", "SPACE", "Print a digest for comparing the data of two nodes", NULL, 0, CLI_PRINTS,
      1, 1, cmd_digest},

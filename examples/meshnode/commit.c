@@ -8,6 +8,7 @@
 
 #include "admission_warnings.h"
 #include "durations.h"
+#include "files/bytes.h"
 #include "values/values.h"
 
 int read_timeout(struct cli_context *ctx, uint64_t default_ms, uint64_t *timeout_ms)
@@ -119,7 +120,8 @@ int await_peers(struct cli_context *ctx, meshsync_space *space, const struct wri
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = wait_in_slices(ctx, space, token, ack->peers, ack->timeout_ms, &error);
     if (status == MESHSYNC_OK) {
-        return CLI_EXIT_DONE;
+        return ack->content != NULL ? bytes_await_peers(ctx, ack->content, ack->peers, token)
+                                    : CLI_EXIT_DONE;
     }
     char text[128];
     char message[TIMEOUT_MESSAGE_BYTES];

@@ -15,6 +15,7 @@ struct write_ack {
     uint32_t peers; /* Number of peers that must confirm the write, or 0. */
     int32_t ack;    /* MESHSYNC_ACK_DURABLE or MESHSYNC_ACK_QUEUED. */
     uint64_t timeout_ms;
+    const meshsync_value *content; /* A reference whose bytes the peers must have too, or NULL. */
 };
 int read_ack(struct cli_context *ctx, struct write_ack *ack);
 /* Parses --peers into *peers, which holds the default. Peers require a running node. */

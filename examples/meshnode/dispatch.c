@@ -10,6 +10,7 @@
 
 #include "commands.h"
 #include "daemon/control.h"
+#include "home_paths.h"
 #include "init_rollback.h"
 #include "streams.h"
 
@@ -66,6 +67,9 @@ int cli_run(struct cli_context *ctx)
 
 static bool dispatch_reads(const struct cli_context *ctx)
 {
+    if (ctx->command->handler == cmd_wait) { /* Only the owner finds out which files are missing. */
+        return !cli_given(&ctx->args, CLI_OPT_CONTENT);
+    }
     return (ctx->command->flags & CLI_WRITES) == 0 ||
            (ctx->command->handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||
            (ctx->command->handler == cmd_space_compact && cmd_space_compact_reads(&ctx->args));
@@ -77,7 +81,7 @@ static bool dispatch_asks_owner(const struct cli_context *ctx)
 {
     const cli_handler handler = ctx->command->handler;
     return (ctx->command->flags & CLI_RUNNING) != 0 || handler == cmd_status || handler == cmd_id ||
-           handler == cmd_wait;
+           handler == cmd_wait || handler == cmd_content_info;
 }
 
 static bool dispatch_has_file(const struct cli_context *ctx, const char *name)
@@ -116,12 +120,29 @@ static meshsync_status dispatch_attach(struct cli_context *ctx, meshsync_error *
     return MESHSYNC_OK;
 }
 
+int cli_reach_owner(struct cli_context *ctx)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    cli_find_owner(ctx);
+    if (!ctx->beside || ctx->owner.shared == 0) {
+        return CLI_EXIT_DONE;
+    }
+    (void)meshsync_node_close(ctx->node); /* Nothing was written. */
+    ctx->node = NULL;
+    ctx->space = NULL;
+    const meshsync_status status = dispatch_attach(ctx, &error);
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
 static meshsync_status dispatch_try_open(struct cli_context *ctx, int create, meshsync_error *error)
 {
+    const char *content_path = cli_text(&ctx->args, CLI_OPT_CONTENT_PATH);
+    struct home_buffer expanded;
     meshsync_options options;
     meshsync_options_init(&options, sizeof options);
     options.path = ctx->dir;
     options.create = create;
+    options.content_path = content_path != NULL ? home_path(content_path, &expanded) : NULL;
     options.mode = dispatch_reads(ctx) ? MESHSYNC_MODE_READ : MESHSYNC_MODE_WRITE;
     options.busy_wait_ms = DISPATCH_SLICE_MS;
     options.snapshot_ms_max = DISPATCH_SNAPSHOT_MS_MAX;
@@ -236,6 +257,5 @@ int cli_dispatch(struct cli_context *ctx)
         code = (ctx->command->flags & CLI_LOCAL) != 0 ? cli_run(ctx)
                                                       : dispatch_to_node(ctx, process->in_fd);
     }
-    files_close(ctx, &files);
-    return code;
+    return files_close(ctx, &files, code);
 }

@@ -167,6 +167,46 @@ static const char *files_text_input(const struct cli_context *ctx)
     return cli_text(&ctx->args, CLI_OPT_FILE);
 }
 
+/* Rewrites --file as "SIZE:DEVICE:INODE:PATH" if it is too large for a value. A handler that sees
+ * the same file can then reflink it, skip its holes and detect concurrent writes. */
+static int files_describe_input(struct cli_context *ctx, struct files *files, struct cli_use *use)
+{
+    const struct io_process *process = ctx->io.self;
+    struct home_buffer expanded;
+    struct stat about;
+    char path[PATH_MAX];
+    char text[PATH_MAX + 64];
+    if (fstat(process->in_fd, &about) != 0 || !S_ISREG(about.st_mode) ||
+        about.st_size <= MESHSYNC_VALUE_BYTES_MAX || lseek(process->in_fd, 0, SEEK_CUR) != 0 ||
+        (ctx->args.repeated & CLI_BIT(CLI_OPT_FILE)) != 0) {
+        return CLI_EXIT_DONE;
+    }
+    (void)snprintf(text, sizeof text, "%ju:%ju:%ju:%s", (uintmax_t)about.st_size,
+                   (uintmax_t)about.st_dev, (uintmax_t)about.st_ino,
+                   realpath(home_path(use->text, &expanded), path) != NULL ? path : "");
+    return files_rename(ctx, files, true, text, &use->text);
+}
+
+const char *files_large_input(const char *name, uint64_t *size)
+{
+    const char *at = streams_name(name);
+    uint64_t numbers[3];
+    struct stat about;
+    for (int i = 0; i < 3; i++) {
+        char *end = NULL;
+        numbers[i] = strtoull(at, &end, 10);
+        if (at == name || *end != ':') {
+            return NULL;
+        }
+        at = end + 1;
+    }
+    *size = numbers[0];
+    return stat(at, &about) == 0 && about.st_dev == numbers[1] && about.st_ino == numbers[2] &&
+                   access(at, R_OK) == 0
+               ? at
+               : NULL;
+}
+
 /* ---- Output ---- */
 
 /* Returns true if the file is a FIFO or character device owned by this user or root. Other owners
@@ -226,6 +266,22 @@ static int files_write(struct cli_context *ctx, struct files *files, const char 
         code = files_open_output(ctx, path, descriptor);
     }
     return code == CLI_EXIT_DONE ? files_rename(ctx, files, stream, path, name) : code;
+}
+
+/* Opens the destination of 'get --file'. */
+static int files_save(struct cli_context *ctx, struct files *files, const char *name)
+{
+    struct io_process *process = ctx->io.self;
+    if (name[0] == '\0') {
+        return cli_usage(ctx, "--file is empty; give a path, or '-' for standard output");
+    }
+    const int code = files_write(ctx, files, &name);
+    if (code != CLI_EXIT_DONE || process->data_fd >= 0) {
+        return code;
+    }
+    process->data_fd = output_file_begin(&files->output, name);
+    process->data_is_new = true;
+    return process->data_fd >= 0 ? code : files_fail(ctx, name, errno);
 }
 
 /* ---- All files of a command ---- */
@@ -289,6 +345,10 @@ int files_open(struct cli_context *ctx, struct files *files)
                                                        same default format as standard input. */
     }
     for (int i = ctx->args.given_count; code == CLI_EXIT_DONE && i-- > 0;) {
+        if (ctx->args.given[i].option == CLI_OPT_FILE) {
+            code = text != NULL ? files_describe_input(ctx, files, &ctx->args.given[i])
+                                : files_save(ctx, files, ctx->args.given[i].text);
+        }
         if (ctx->args.given[i].option == CLI_OPT_SINCE) {
             code = files_read(ctx, files, &ctx->args.given[i].text);
             break;
@@ -297,9 +357,14 @@ int files_open(struct cli_context *ctx, struct files *files)
     return code == CLI_EXIT_DONE ? files_argument(ctx, files) : code;
 }
 
-void files_close(struct cli_context *ctx, struct files *files)
+int files_close(struct cli_context *ctx, struct files *files, int code)
 {
     const struct io_process *process = ctx->io.self;
+    if (code == CLI_EXIT_DONE && files->output.path != NULL &&
+        !output_file_finish(&files->output, process->data_fd)) {
+        code = files_fail(ctx, files->output.path, errno);
+    }
+    output_file_fini(&files->output);
     for (int i = 0; i < files->names_count; i++) {
         free(files->names[i]);
     }
@@ -309,4 +374,5 @@ void files_close(struct cli_context *ctx, struct files *files)
     if (process->data_fd >= 0) {
         (void)close(process->data_fd); /* Every write was already checked. */
     }
+    return code;
 }

@@ -206,7 +206,11 @@ static bool process_write(void *self, enum io_stream stream, const void *data, s
 {
     const struct io_process *process = self;
     if (stream == IO_DATA) {
-        return io_write_all(process->data_fd, data, len);
+        const char *bytes = data;
+        const bool hole = process->data_is_new && len > 0 && bytes[0] == 0 &&
+                          memcmp(bytes, bytes + 1, len - 1) == 0;
+        return hole ? lseek(process->data_fd, (off_t)len, SEEK_CUR) >= 0
+                    : io_write_all(process->data_fd, data, len);
     }
     bool wrote = io_write_all(stream == IO_OUT ? STDOUT_FILENO : STDERR_FILENO, data, len);
     if (!wrote && stream == IO_OUT && errno != EPIPE) { /* A closed pipe is not reported. */

@@ -16,7 +16,7 @@
 
 #include "reader/input.h"
 
-enum io_stream { IO_OUT = 0, IO_ERR = 1, IO_DATA = 2 /* A backup or bundle; see streams.h. */ };
+enum io_stream { IO_OUT = 0, IO_ERR = 1, IO_DATA = 2 /* Binary output; see streams.h. */ };
 
 enum { IO_BUFFER_BYTES = 64 * 1024 };
 
@@ -73,8 +73,9 @@ bool io_alive(struct io *io);
  * from in_fd. */
 struct io_process {
     int in_fd;
-    int data_fd;    /* Destination of IO_DATA. */
-    bool closed[3]; /* Which standard streams were closed at startup. */
+    int data_fd;      /* Destination of IO_DATA. */
+    bool data_is_new; /* True if data_fd is a new file, in which zeros can be left as holes. */
+    bool closed[3];   /* Which standard streams were closed at startup. */
 };
 extern const struct io_ops io_process_ops;
 

@@ -72,6 +72,24 @@ static bool rule_collection(const struct cli_context *ctx, const char *text)
     return ctx->command->handler == cmd_collection;
 }
 
+static bool rule_write(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return ctx->command->handler == cmd_put || ctx->command->handler == cmd_mset;
+}
+
+static bool rule_wait(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return ctx->command->handler == cmd_wait;
+}
+
+static bool rule_node_in_use(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return ctx->running || ctx->beside;
+}
+
 static bool rule_not_strict(const struct cli_context *ctx, const char *text)
 {
     (void)text;
@@ -100,13 +118,16 @@ static const struct rule rules[] = {
      "is not the data directory of this node: use the control socket in that directory"},
     {RULE_WARN, OPT(DIR), 0, 0, rule_demo, "has no effect: the demo uses a temporary directory"},
 
+    {RULE_REFUSE, OPT(CONTENT_PATH) | OPT(IGNORE), 0, 0, rule_empty, "is empty: give a value"},
+    {RULE_REFUSE, OPT(CONTENT_PATH), 0, 0, rule_node_in_use,
+     "cannot be set while the node is in use: stop it first"},
     {RULE_REFUSE, OPT(ROUTER), 0, OPT(MAP_PORTS), NULL, "needs --map-ports"},
     {RULE_REFUSE, OPT(LAN_GROUP), 0, OPT(LAN), NULL, "needs --lan"},
     {RULE_WARN, OPT(MAP_PORTS), 0, OPT(LISTEN), NULL, "has no port to map without --listen"},
     {RULE_WARN, OPT(BURST), 0, OPT(RATE) | OPT(PEER_RATE), NULL,
      "has no effect without --rate or --peer-rate"},
-    {RULE_WARN, OPT(RATE) | OPT(PEER_RATE) | OPT(BURST) | OPT(DAY_BYTES), 0, 0, rule_zero,
-     "0 has no effect: it is the same as omitting the option"},
+    {RULE_WARN, OPT(RATE) | OPT(PEER_RATE) | OPT(BURST) | OPT(DAY_BYTES) | OPT(CONTENT_MAX), 0, 0,
+     rule_zero, "0 has no effect: it is the same as omitting the option"},
 
     {RULE_WARN, OPT(COMPACTABLE), 0, 0, rule_not_strict,
      "has no effect without --version 2: every other space is compactable"},
@@ -135,6 +156,11 @@ static const struct rule rules[] = {
     {RULE_REFUSE, OPT(MSGPACK), OPT(JSON_VALUE), 0, NULL,
      "cannot be combined with --json-value: give one format"},
     {RULE_REFUSE, OPT(MSGPACK), 0, OPT(FILE), NULL, "needs --file"},
+    {RULE_REFUSE, OPT(CONTENT) | OPT(BASE), 0, OPT(FILE), rule_write, "needs --file"},
+    {RULE_REFUSE, OPT(CONTENT) | OPT(BASE), OPT(JSON_VALUE) | OPT(MSGPACK) | OPT(UPDATE), 0, NULL,
+     "stores plain bytes: omit --json-value, --msgpack and --update"},
+    {RULE_WARN, OPT(VERBOSE), 0, OPT(FILE), rule_write, "has no effect without --file"},
+    {RULE_WARN, OPT(VERBOSE), 0, OPT(CONTENT), rule_wait, "has no effect without --content"},
     {RULE_REFUSE, OPT(VALUE_TYPE), 0, OPT(JSON_VALUE), NULL, "needs --json-value"},
     {RULE_WARN, OPT(MASS), 0, 0, rule_import, "has no effect: no guard refuses an import"},
     {RULE_WARN, OPT(TIMEOUT), 0, 0, rule_no_peers_awaited,

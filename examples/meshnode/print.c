@@ -28,6 +28,16 @@ void print_value(struct cli_context *ctx, const meshsync_value *value)
         print_bytes(ctx, value->bytes);
         return;
     }
+    meshsync_content_description about = {.size = sizeof about};
+    if (value->type == MESHSYNC_VALUE_CONTENT &&
+        meshsync_content_describe(value, &about, NULL) == MESHSYNC_OK) {
+        char size[32];
+        io_printf(&ctx->io, "(%s, %s, ", content_kind_name(about.kind),
+                  show_bytes(about.bytes, size));
+        print_hex(ctx, about.id, 8);
+        io_text(&ctx->io, ")");
+        return;
+    }
     const char *type = NULL;
     json_t *json = value->type == MESHSYNC_VALUE_MSGPACK ? json_of_msgpack(value->bytes) : NULL;
     json = json != NULL ? json : json_of_value(value, &type);
@@ -48,7 +58,7 @@ void print_value(struct cli_context *ctx, const meshsync_value *value)
 void print_value_short(struct cli_context *ctx, const meshsync_value *value)
 {
     char size[32];
-    if (value->bytes.len <= PRINT_VALUE_BYTES_MAX) {
+    if (value->bytes.len <= PRINT_VALUE_BYTES_MAX || value->type == MESHSYNC_VALUE_CONTENT) {
         print_value(ctx, value);
     } else {
         io_printf(&ctx->io, "(%s; --json shows it)", show_bytes(value->bytes.len, size));

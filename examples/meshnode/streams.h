@@ -11,6 +11,7 @@
 #include <pthread.h>
 
 #include "cli.h"
+#include "files/output_file.h"
 
 /* Prefix that tells the command handler that a file name refers to a stream. No real file can have
  * this prefix. A node of release 0.2 or earlier therefore rejects the name instead of writing a
@@ -25,17 +26,23 @@ struct files {
     char *names[FILES_NAMES_MAX]; /* Rewritten file names; owned. The command's arguments point to
                                      these strings. */
     int names_count;
+    struct output_file output;
 };
 
 /* Opens the streams named on the command line and attaches them to ctx->io, as its input and its
  * IO_DATA output. Also rewrites the file names of backups and bundles. Returns an exit code. Call
  * files_close() even after a failure. */
 int files_open(struct cli_context *ctx, struct files *files);
-void files_close(struct cli_context *ctx, struct files *files);
+/* Publishes the file of 'get --file' if `code` means success. Returns the final exit code. */
+int files_close(struct cli_context *ctx, struct files *files, int code);
 /* Reports that IO_DATA could not be written. Returns the exit code. */
 int files_output_failed(struct cli_context *ctx, int errno_value);
 
 /* ---- Called by the handler ---- */
+
+/* Decodes the --file argument of a write. If the input is a large regular file, this sets *size.
+ * It returns the file's path if this process can read that same file, and otherwise NULL. */
+const char *files_large_input(const char *name, uint64_t *size);
 
 /* State of the copying thread. It first passes the command's input to the library, and then passes
  * the library's output to IO_DATA. */

@@ -8,9 +8,65 @@
 #include "commands.h"
 #include "commands/columns.h"
 #include "commands/read_snapshot.h"
+#include "commit.h"
+#include "files/bytes.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"
+
+static void read_note_conflict(struct cli_context *ctx, const meshsync_entry *entry)
+{
+    if (entry->siblings_count > 1 && entry->kind == ENTRY_VALUE) {
+        io_flush(&ctx->io);
+        io_err(&ctx->io, "meshnode: this value was written concurrently with others; 'get --json' "
+                         "or 'conflicts' "
+                         "shows all values\n");
+    }
+}
+
+/* Keeps the entry's value for read_finish(), and releases `line`. */
+static int read_keep_file(struct reading *reading, json_t *line, const meshsync_entry *entry)
+{
+    struct cli_context *ctx = reading->ctx;
+    const int32_t type = entry->value.type;
+    if (entry->kind != ENTRY_VALUE ||
+        (type != MESHSYNC_VALUE_CONTENT && type != MESHSYNC_VALUE_BYTES &&
+         type != MESHSYNC_VALUE_STRING && type != MESHSYNC_VALUE_JSON &&
+         type != MESHSYNC_VALUE_MSGPACK)) {
+        json_decref(line);
+        return cli_fail(ctx, MESHSYNC_E_TYPE,
+                        "--file needs a file, bytes or text; omit it to print this value");
+    }
+    bool good = owned_value_copy(&reading->file, &entry->value);
+    if (ctx->json) {
+        good = good && json_put(line, "size", json_of_u64(value_length(&entry->value))) &&
+               json_put(line, "conflict", json_boolean(entry->siblings_count > 1)) &&
+               json_line(ctx, json_incref(line));
+    } else {
+        read_note_conflict(ctx, entry);
+    }
+    json_decref(line);
+    return good ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+/* Closes the snapshot, which a long transfer would outlive, and then writes the kept value. */
+static int read_finish(struct reading *reading, int code)
+{
+    reading_close(reading);
+    if (code == CLI_EXIT_DONE && reading->file.memory != NULL) {
+        code = bytes_send(reading->ctx, &reading->file.value);
+    }
+    owned_value_fini(&reading->file);
+    return code;
+}
+
+/* Like reading_open(), but also checks --timeout, which only files use. */
+static int read_begin(struct reading *reading, struct cli_context *ctx, const char *space)
+{
+    uint64_t timeout_ms = 0;
+    const int code = reading_open(reading, ctx, space);
+    return code == CLI_EXIT_DONE ? read_timeout(ctx, 0, &timeout_ms) : code;
+}
 
 /* Prints an entry as JSON, or only its value if --json was not given. The JSON object `line`
  * already holds the entry's key and field path. This function releases it and `shown`. */
@@ -18,6 +74,11 @@ static int read_show(struct reading *reading, const char *collection, json_t *li
                      const meshsync_entry *entry, struct shown_row *shown)
 {
     struct cli_context *ctx = reading->ctx;
+    if (cli_given(&ctx->args, CLI_OPT_FILE) ||
+        (entry->value.type == MESHSYNC_VALUE_CONTENT && !ctx->json)) {
+        json_decref(shown->row);
+        return read_keep_file(reading, line, entry);
+    }
     if (shown->error.status != MESHSYNC_OK && (shown->replaces || !ctx->json)) {
         json_decref(line);
         return cli_error(ctx, shown->error.status, &shown->error);
@@ -52,12 +113,7 @@ static int read_show(struct reading *reading, const char *collection, json_t *li
         io_text(&ctx->io, "\n");
     }
     json_decref(shown->row);
-    if (entry->siblings_count > 1 && entry->kind == ENTRY_VALUE) {
-        io_flush(&ctx->io);
-        io_err(&ctx->io, "meshnode: this value was written concurrently with others; 'get --json' "
-                         "or 'conflicts' "
-                         "shows all values\n");
-    }
+    read_note_conflict(ctx, entry);
     return CLI_EXIT_DONE;
 }
 
@@ -115,15 +171,14 @@ int cmd_get(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     struct reading reading;
     struct table_key key;
-    int code = reading_open(&reading, ctx, argv[0]);
+    int code = read_begin(&reading, ctx, argv[0]);
     if (code == CLI_EXIT_DONE) {
         code = reading_key(&reading, argv[1], argv[2], KEY_WHOLE, &key);
     }
     if (code == CLI_EXIT_DONE) {
         code = get_key(&reading, argv[1], argv[2], key.bytes);
     }
-    reading_close(&reading);
-    return code;
+    return read_finish(&reading, code);
 }
 
 static bool scan_print(struct reading *reading, const char *collection, const meshsync_entry *entry)
@@ -363,7 +418,7 @@ static int mget_path(struct reading *reading, const char *collection, struct fie
         json_decref(line);
         return no_memory(reading->ctx);
     }
-    if (entry.kind == ENTRY_CONTAINER) {
+    if (entry.kind == ENTRY_CONTAINER && !cli_given(&reading->ctx->args, CLI_OPT_FILE)) {
         return mget_nested(reading, collection, line, &path);
     }
     struct shown_row shown;
@@ -391,7 +446,7 @@ int cmd_mget(struct cli_context *ctx, int argc, char **argv)
     }
     struct reading reading;
     meshsync_collection_info info = {.size = sizeof info};
-    int code = reading_open(&reading, ctx, argv[0]);
+    int code = read_begin(&reading, ctx, argv[0]);
     if (code == CLI_EXIT_DONE) {
         code = reading_collection(&reading, argv[1], &info);
     }
@@ -409,9 +464,8 @@ int cmd_mget(struct cli_context *ctx, int argc, char **argv)
         path.parts[0] = key.bytes;
         code = mget_path(&reading, argv[1], &path, argc > 3 ? argv[3] : argv[2]);
     }
-    reading_close(&reading);
     field_path_fini(&path);
-    return code;
+    return read_finish(&reading, code);
 }
 
 static meshsync_status conflict_json(struct reading *reading, const char *collection,

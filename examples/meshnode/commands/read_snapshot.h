@@ -15,6 +15,7 @@ struct reading {
     meshsync_snapshot *snapshot; /* Owned. */
     struct tables tables;
     meshsync_error error;
+    struct owned_value file; /* A value whose bytes 'get' writes after closing the snapshot. */
 };
 /* Looks up the space and opens a snapshot of its current state, or of the version given by --at.
  * Call reading_close() even after a failure. */

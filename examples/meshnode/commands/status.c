@@ -7,6 +7,7 @@
 
 #include "commands.h"
 #include "commands/compact_blocker.h"
+#include "files/summary.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"
@@ -124,7 +125,7 @@ static json_t *peer_json(struct cli_context *ctx, const meshsync_peer_info *info
         json_put(line, "bytes_in", json_of_u64(info->bytes_in)) &&
         json_put(line, "bytes_out", json_of_u64(info->bytes_out)) &&
         json_put(line, "last_heard_ms", json_of_u64(info->last_heard_ms)) &&
-        json_put(line, "error", peer_error(info)) &&
+        json_put(line, "error", peer_error(info)) && summary_of_peer(ctx, info, line) &&
         (info->refusals == 0 || json_put(line, "refusals", peer_refusals(ctx, info)));
     if (!good) {
         json_decref(line);
@@ -164,6 +165,7 @@ static void peer_print(struct cli_context *ctx, const meshsync_peer_info *info)
     for (uint32_t i = 0; peer_refusal(ctx, info, i, &refusal); i++) {
         io_printf(&ctx->io, "  %s\n", refusal.message);
     }
+    (void)summary_of_peer(ctx, info, NULL); /* Only JSON can fail. */
 }
 
 /* Prints one line per peer or, if array is not NULL, appends the peers to it. */
@@ -328,7 +330,8 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
             }
         }
         const bool good = status_install(ctx, &info, item) && status_previous(ctx, &info, item) &&
-                          status_outdated(ctx, &info, item) && status_compaction(ctx, space, item);
+                          status_outdated(ctx, &info, item) &&
+                          status_compaction(ctx, space, item) && summary_of_space(ctx, space, item);
         json_decref(item);
         if (!good) {
             return no_memory(ctx);

@@ -3,9 +3,22 @@
 #include "admission_warnings.h"
 #include "commands.h"
 #include "commit.h"
+#include "files/progress.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"
+
+static int wait_for_contents(struct progress *progress, const meshsync_token *token, uint32_t peers)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    struct cli_context *ctx = progress->ctx;
+    const meshsync_status status =
+        meshsync_content_wait(ctx->space, token, peers, progress_options(progress), &error);
+    progress_clear(progress);
+    return status == MESHSYNC_E_TIMEOUT && ctx->running
+               ? cli_error_token(ctx, status, error.message, token)
+               : progress_end(progress, status, &error);
+}
 
 int cmd_wait(struct cli_context *ctx, int argc, char **argv)
 {
@@ -14,30 +27,24 @@ int cmd_wait(struct cli_context *ctx, int argc, char **argv)
     meshsync_space *space = NULL;
     uint64_t timeout_ms = 0;
     const bool agreed = cli_given(&ctx->args, CLI_OPT_AGREED);
-    uint64_t peers = agreed ? 1 : 0;
-    const char *peers_text = cli_text(&ctx->args, CLI_OPT_PEERS);
+    struct progress progress;
+    uint32_t peers = agreed ? 1 : 0;
     const char *version_text = cli_text(&ctx->args, CLI_OPT_VERSION);
-    if (peers_text != NULL && !parse_u64(peers_text, 1000000, &peers)) {
-        return cli_usage(ctx, "--peers takes a number, not '%s'", peers_text);
-    }
     int code = read_timeout(ctx, 30000, &timeout_ms);
     if (code == CLI_EXIT_DONE) {
         code = find_space(ctx, argv[0], &space);
     }
+    code = code == CLI_EXIT_DONE ? read_peers(ctx, &peers) : code;
+    code = code == CLI_EXIT_DONE ? progress_begin(&progress, ctx, "syncing") : code;
     if (code != CLI_EXIT_DONE) {
         return code;
-    }
-    if (peers > 0 && !ctx->running) {
-        return cli_fail(
-            ctx, MESHSYNC_E_UNREACHABLE,
-            "no node is running, so no peer can confirm; start one with 'meshnode run'");
     }
     meshsync_token token = {.len = 0};
     meshsync_status status = version_text != NULL
                                  ? meshsync_token_parse(version_text, &token, &error)
                                  : meshsync_space_version(space, &token, &error);
     if (status == MESHSYNC_OK) {
-        status = wait_in_slices(ctx, space, &token, (uint32_t)peers, timeout_ms, &error);
+        status = wait_in_slices(ctx, space, &token, peers, timeout_ms, &error);
     }
     if (status == MESHSYNC_E_TIMEOUT) {
         char message[TIMEOUT_MESSAGE_BYTES];
@@ -49,6 +56,11 @@ int cmd_wait(struct cli_context *ctx, int argc, char **argv)
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
+    }
+    code =
+        cli_given(&ctx->args, CLI_OPT_CONTENT) ? wait_for_contents(&progress, &token, peers) : code;
+    if (code != CLI_EXIT_DONE) {
+        return code;
     }
     warn_if_not_admitted(ctx, space);
     if (!ctx->json) {

@@ -7,6 +7,7 @@
 #include "commands.h"
 #include "commands/policy.h"
 #include "commit.h"
+#include "files/bytes.h"
 #include "input.h"
 #include "lookup.h"
 #include "tables/tables.h"
@@ -21,6 +22,7 @@ struct write_run {
     struct table_key key;
     struct field_path path;
     meshsync_condition condition;
+    struct owned_value value;
     uint8_t *context; /* Buffer for the causal context of the write's condition; owned. */
     meshsync_error error;
 };
@@ -93,6 +95,7 @@ static int write_end(struct write_run *run, int code)
     }
     field_path_fini(&run->path);
     free(run->context);
+    owned_value_fini(&run->value);
     return code;
 }
 
@@ -122,16 +125,37 @@ static int write_condition(struct write_run *run)
     return CLI_EXIT_DONE;
 }
 
-/* Reads the value for 'put' or 'mset'. `text` is the VALUE argument, or NULL. */
-static int write_value(struct cli_context *ctx, const char *text, struct owned_value *out)
+/* Tries the write with an empty value, so that a mistake is reported before a long transfer. */
+static int write_probe(struct write_run *run)
 {
+    const meshsync_value empty = meshsync_value_bytes("", 0);
+    const meshsync_path path = field_path_get(&run->path);
+    meshsync_txn *txn = NULL;
+    meshsync_status status = meshsync_txn_begin(run->space, &txn, &run->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_put(txn, run->collection, &path, &empty, NULL, &run->error);
+    }
+    meshsync_txn_abort(txn);
+    /* A table may accept the real value as a row. */
+    return write_check(
+        run, status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_REFUSED ? status : MESHSYNC_OK);
+}
+
+/* Reads the value for 'put' or 'mset'. `text` is the VALUE argument, or NULL. */
+static int write_value(struct write_run *run, const char *text)
+{
+    struct cli_context *ctx = run->ctx;
+    struct owned_value *out = &run->value;
     bool file = cli_given(&ctx->args, CLI_OPT_FILE);
     bool json = cli_given(&ctx->args, CLI_OPT_JSON_VALUE);
     bool msgpack = cli_given(&ctx->args, CLI_OPT_MSGPACK);
     const char *type = cli_text(&ctx->args, CLI_OPT_VALUE_TYPE);
-    *out = (struct owned_value){.memory = NULL};
     if (file == (text != NULL)) {
         return cli_usage(ctx, "give either a VALUE or --file FILE");
+    }
+    if (file && !json && !msgpack) {
+        const int code = write_probe(run);
+        return code == CLI_EXIT_DONE ? bytes_receive(ctx, run->collection, out) : code;
     }
     uint8_t *data = NULL;
     size_t len = text != NULL ? strlen(text) : 0;
@@ -208,18 +232,17 @@ static int write_store(struct write_run *run, struct tables *tables, const meshs
 
 static int write_put(struct write_run *run, const char *text)
 {
-    struct owned_value value;
     int code = write_condition(run);
     if (code == CLI_EXIT_DONE) {
-        code = write_value(run->ctx, text, &value);
+        code = write_value(run, text);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     struct tables tables = {.space = run->space};
-    code = write_store(run, &tables, &value.value);
+    code = write_store(run, &tables, &run->value.value);
     tables_close(&tables);
-    owned_value_fini(&value);
+    run->ack.content = run->value.value.type == MESHSYNC_VALUE_CONTENT ? &run->value.value : NULL;
     return code;
 }
 

@@ -99,7 +99,7 @@ __attribute__((format(printf, 2, 3))) static void run_log_info(struct run_log *l
     run_on_log(log, MESHSYNC_LOG_INFO, "node", message);
 }
 
-/* Parses the rate limit options. */
+/* Parses the options that take a number of bytes. */
 static int run_rates(struct cli_context *ctx, meshsync_options *options)
 {
     static const struct {
@@ -109,7 +109,8 @@ static int run_rates(struct cli_context *ctx, meshsync_options *options)
     } rates[] = {{CLI_OPT_RATE, "rate", "send_bytes_per_s"},
                  {CLI_OPT_PEER_RATE, "peer-rate", "send_peer_bytes_per_s"},
                  {CLI_OPT_BURST, "burst", "send_burst_bytes"},
-                 {CLI_OPT_DAY_BYTES, "day-bytes", "send_day_bytes"}};
+                 {CLI_OPT_DAY_BYTES, "day-bytes", "send_day_bytes"},
+                 {CLI_OPT_CONTENT_MAX, "content-bytes-max", "content_bytes_max"}};
     meshsync_error error = {.status = MESHSYNC_OK};
     for (size_t i = 0; i < sizeof rates / sizeof rates[0]; i++) {
         const char *text = cli_text(&ctx->args, rates[i].given);
@@ -235,9 +236,6 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
                         "with -d DIR (the owner is %s)",
                         ctx->dir, cli_owner_name(ctx, owner));
     }
-    if (status == MESHSYNC_OK) {
-        status = meshsync_node_start(ctx->node, &error);
-    }
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error_open(ctx, status, &error);
 }
 
@@ -250,6 +248,9 @@ static int run_open(struct cli_context *ctx, struct run_log *log, const sigset_t
     meshsync_options options;
     meshsync_options_init(&options, sizeof options);
     options.path = ctx->dir;
+    const char *content_path = cli_text(&ctx->args, CLI_OPT_CONTENT_PATH);
+    struct home_buffer expanded;
+    options.content_path = content_path != NULL ? home_path(content_path, &expanded) : NULL;
     options.log = run_on_log;
     options.log_user = log;
     options.log_level = verbose > 1   ? MESHSYNC_LOG_DEBUG
@@ -428,6 +429,20 @@ static void run_block_signals(sigset_t *set)
     (void)signal(SIGPIPE, SIG_IGN);
 }
 
+static void run_log_files(struct run_log *log, const meshsync_event *event)
+{
+    const bool folder = event->type == MESHSYNC_EVENT_FOLDER;
+    const meshsync_bytes text = event->value.bytes;
+    char message[1024];
+    /* The library logs the failures of contents itself. */
+    if (event->space != NULL && text.len > 0 &&
+        (folder || (log->verbose && event->value.integer == MESHSYNC_OK))) {
+        (void)snprintf(message, sizeof message, "space '%s': %.*s",
+                       meshsync_space_name(event->space), (int)text.len, (const char *)text.data);
+        run_on_log(log, folder ? MESHSYNC_LOG_WARN : MESHSYNC_LOG_INFO, "files", message);
+    }
+}
+
 static void run_log_event(struct cli_context *ctx, struct run_log *log, const meshsync_event *event)
 {
     meshsync_space_info info = {.size = sizeof info};
@@ -444,12 +459,15 @@ static void run_log_event(struct cli_context *ctx, struct run_log *log, const me
                                 address); /* The library logs it too. */
         io_flush(&ctx->io);
     }
+    if (event->type == MESHSYNC_EVENT_CONTENT || event->type == MESHSYNC_EVENT_FOLDER) {
+        run_log_files(log, event);
+    }
     if (event->type == MESHSYNC_EVENT_ALARM) {
         const meshsync_bytes reason = event->value.bytes;
         run_log_info(log, "alarm: %.*s", (int)reason.len,
                      reason.len > 0 ? (const char *)reason.data : "");
     }
-    if (event->type != MESHSYNC_EVENT_SYNCED || event->space == NULL ||
+    if (!log->verbose || event->type != MESHSYNC_EVENT_SYNCED || event->space == NULL ||
         meshsync_space_get_info(event->space, &info, &error) != MESHSYNC_OK) {
         return; /* The library logs sessions itself. */
     }
@@ -459,16 +477,15 @@ static void run_log_event(struct cli_context *ctx, struct run_log *log, const me
         info.changes, plural_s(info.changes), info.entries, entries_noun(info.entries));
 }
 
-/* Opens the event queue if -v or --map-ports needs it. Call this before connecting, so that no
- * event is missed. Closing the node closes the queue. */
-static int run_open_queue(struct cli_context *ctx, const struct run_log *log,
-                          meshsync_queue **queue)
+/* Opens the event queue and then starts the node, so that no event is missed. Closing the node
+ * closes the queue. */
+static int run_start(struct cli_context *ctx, meshsync_queue **queue)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    if (!log->verbose && !cli_given(&ctx->args, CLI_OPT_MAP_PORTS)) {
-        return CLI_EXIT_DONE;
-    }
     meshsync_status status = meshsync_queue_open(ctx->node, NULL, NULL, queue, &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_node_start(ctx->node, &error);
+    }
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
@@ -477,12 +494,11 @@ static int run_until_signal(struct cli_context *ctx, struct run_log *log, meshsy
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     int fd = signalfd(-1, signals, SFD_CLOEXEC);
-    struct pollfd fds[2] = {
-        {.fd = fd, .events = POLLIN},
-        {.fd = queue != NULL ? meshsync_queue_fd(queue) : -1, .events = POLLIN}};
+    struct pollfd fds[2] = {{.fd = fd, .events = POLLIN},
+                            {.fd = meshsync_queue_fd(queue), .events = POLLIN}};
     while (fd >= 0 && (poll(fds, 2, -1) < 0 || (fds[0].revents & POLLIN) == 0)) {
         meshsync_event event = {.size = sizeof event};
-        while (queue != NULL && meshsync_queue_next(queue, 0, &event, &error) == MESHSYNC_OK) {
+        while (meshsync_queue_next(queue, 0, &event, &error) == MESHSYNC_OK) {
             run_log_event(ctx, log, &event);
         }
     }
@@ -524,7 +540,7 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
 {
     struct control_server server;
     meshsync_queue *queue = NULL;
-    int code = run_open_queue(ctx, log, &queue);
+    int code = run_start(ctx, &queue);
     if (code == CLI_EXIT_DONE) {
         code = run_connect(ctx, log);
     }

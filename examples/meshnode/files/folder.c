@@ -304,8 +304,7 @@ static int folder_wait(struct progress *progress, meshsync_folder_info *info)
         }
         moved_ms = now.reason[0] == '\0' || now.done_bytes != done_bytes ? now_ms : moved_ms;
         done_bytes = now.done_bytes;
-        if (now_ms >= (progress->deadline_ms != UINT64_MAX ? progress->deadline_ms
-                                                           : moved_ms + PROGRESS_STALL_MS)) {
+        if (progress_is_late(progress, moved_ms)) {
             progress_clear(progress);
             return cli_fail(ctx, MESHSYNC_E_TIMEOUT,
                             "%s is not synced yet: %s; repeat the command to keep waiting",

@@ -43,6 +43,12 @@ const meshsync_content_options *progress_options(struct progress *progress)
     return &progress->options;
 }
 
+bool progress_is_late(const struct progress *progress, uint64_t moved_ms)
+{
+    return monotonic_ms() >= (progress->deadline_ms != UINT64_MAX ? progress->deadline_ms
+                                                                  : moved_ms + PROGRESS_STALL_MS);
+}
+
 void progress_estimate(const struct progress *progress, meshsync_content_progress *now)
 {
     const uint64_t spent_ms = monotonic_ms() - progress->begin_ms;

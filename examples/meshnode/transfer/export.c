@@ -11,6 +11,22 @@
 #include "lookup.h"
 #include "values/values.h"
 
+static json_t *export_reference(struct export_run *run, const meshsync_value *value)
+{
+    if (!run->has_references) {
+        cli_warn(run->reading.ctx, "files are exported as references, which are valid only in this "
+                                   "space; copy their bytes with 'get --file' or 'folder add'");
+    }
+    run->has_references = true;
+    return json_of_reference(value, true);
+}
+
+bool export_set_value(struct export_run *run, json_t *line, const meshsync_value *value)
+{
+    return json_set_value(line, value) && (value->type != MESHSYNC_VALUE_CONTENT ||
+                                           json_put(line, "value", export_reference(run, value)));
+}
+
 static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
 {
     json_t *line = json_object();
@@ -22,8 +38,8 @@ static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
         good = good && json_put(line, "value", json_of_part(entry->key, 1));
     } else if (entry->kind != ENTRY_CONTAINER) {
         struct shown_row shown;
-        good =
-            good && json_set_value(line, &entry->value) && reading_set_expiry(&run->reading, line);
+        good = good && export_set_value(run, line, &entry->value) &&
+               reading_set_expiry(&run->reading, line);
         show_stored(&run->reading.tables, run->collection, entry->key, &entry->value, &shown);
         good = shown_set(line, &shown) && good;
     }
@@ -112,7 +128,8 @@ static bool export_cell_value(struct export_run *run, const meshsync_value *valu
     if (value->type == MESHSYNC_VALUE_MSGPACK || value->type == MESHSYNC_VALUE_OPAQUE) {
         return export_base64(run, value->bytes);
     }
-    json_t *json = json_of_value(value, &implied);
+    json_t *json = value->type == MESHSYNC_VALUE_CONTENT ? export_reference(run, value)
+                                                         : json_of_value(value, &implied);
     char *text =
         json_is_text(json) ? strdup(json_string_value(json)) : json_text(json, JSON_ONE_LINE);
     json_decref(json);

@@ -20,11 +20,14 @@ struct export_run {
                          spreadsheet formula. */
     bool long_text;   /* True if a formula-like text cell was too long to be escaped for a
                          spreadsheet. */
-    uint64_t runs;    /* Number of text cells that a spreadsheet would evaluate as formulas. */
-    uint64_t timed;   /* Number of exported values that have an expiry time, which CSV cannot
+    bool has_references; /* True once a reference to a content was exported. */
+    uint64_t runs;       /* Number of text cells that a spreadsheet would evaluate as formulas. */
+    uint64_t timed;      /* Number of exported values that have an expiry time, which CSV cannot
                          represent. */
 };
 
+/* Like json_set_value(), but writes a reference in the form that 'import' accepts. */
+bool export_set_value(struct export_run *run, json_t *line, const meshsync_value *value);
 void export_start_line(struct export_run *run);
 /* Writes the separator, unless the next field is the first of its row. */
 void export_separate(struct export_run *run);

@@ -102,7 +102,8 @@ static int export_row_jsonl(struct table_export *export, const meshsync_table_ro
     }
     json_t *line = json_object();
     bool good = json_put(line, "key", export_key_json(row->key, cells, count));
-    good = (object != NULL ? json_put(line, "value", object) : json_set_value(line, &row->other)) &&
+    good = (object != NULL ? json_put(line, "value", object)
+                           : export_set_value(export->run, line, &row->other)) &&
            good;
     const uint64_t due_ms = export_expiry(export, row->key);
     good = good && (due_ms == 0 || json_put(line, "due_ms", json_of_u64(due_ms))) &&

@@ -126,12 +126,12 @@ static json_t *table_typed(struct table *table, const struct text *field, int32_
                        cell_show(text, field->len, shown));
         return NULL;
     case MESHSYNC_VALUE_ARRAY:
+    case MESHSYNC_VALUE_CONTENT:
     case MESHSYNC_VALUE_ROW: return table_json(table, field);
     case MESHSYNC_VALUE_BYTES:
     case MESHSYNC_VALUE_STRING:
     case MESHSYNC_VALUE_JSON:
     case MESHSYNC_VALUE_MSGPACK:
-    case MESHSYNC_VALUE_CONTENT:
     case MESHSYNC_VALUE_OPAQUE: break;
     }
     return table_cell(field);

@@ -134,8 +134,10 @@ json_t *json_of_value(const meshsync_value *value, const char **type)
     case MESHSYNC_VALUE_JSON: return json_of_json(value->bytes, type);
     case MESHSYNC_VALUE_ARRAY: *type = value_type_name(value->type); return json_of_array(value);
     case MESHSYNC_VALUE_ROW: *type = value_type_name(value->type); return json_of_row(value);
-    case MESHSYNC_VALUE_MSGPACK:
     case MESHSYNC_VALUE_CONTENT:
+        *type = value_type_name(value->type);
+        return json_of_reference(value, false);
+    case MESHSYNC_VALUE_MSGPACK:
     case MESHSYNC_VALUE_OPAQUE: break;
     }
     *type = value_type_name(value->type);

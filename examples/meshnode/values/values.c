@@ -12,7 +12,7 @@ static const char *const value_type_names[] = {
     [MESHSYNC_VALUE_FLOAT] = "float",   [MESHSYNC_VALUE_BOOL] = "bool",
     [MESHSYNC_VALUE_JSON] = "json",     [MESHSYNC_VALUE_MSGPACK] = "msgpack",
     [MESHSYNC_VALUE_OPAQUE] = "opaque", [MESHSYNC_VALUE_ARRAY] = "array",
-    [MESHSYNC_VALUE_ROW] = "row",
+    [MESHSYNC_VALUE_ROW] = "row",       [MESHSYNC_VALUE_CONTENT] = "content",
 };
 
 enum { VALUE_TYPES_COUNT = (int)(sizeof value_type_names / sizeof value_type_names[0]) };
@@ -42,6 +42,16 @@ meshsync_value value_from_text(const char *text, size_t len)
         .bytes = {(const uint8_t *)text, len},
         .type = utf8_valid(text, len) ? MESHSYNC_VALUE_STRING : MESHSYNC_VALUE_BYTES,
     };
+}
+
+bool owned_value_copy(struct owned_value *owned, const meshsync_value *value)
+{
+    *owned = (struct owned_value){.value = *value, .memory = malloc(value->bytes.len + 1)};
+    owned->value.bytes.data = owned->memory;
+    if (owned->memory != NULL && value->bytes.len > 0) {
+        memcpy(owned->memory, value->bytes.data, value->bytes.len);
+    }
+    return owned->memory != NULL;
 }
 
 void owned_value_fini(struct owned_value *owned)
@@ -231,6 +241,7 @@ const char *value_from_json(const json_t *json, const char *type, struct owned_v
     case MESHSYNC_VALUE_MSGPACK: return value_of_bytes(json, MESHSYNC_VALUE_MSGPACK, out);
     case MESHSYNC_VALUE_STRING: return value_of_text(json, out);
     case MESHSYNC_VALUE_ARRAY: return value_of_array(json, out);
+    case MESHSYNC_VALUE_CONTENT: return value_of_reference(json, out);
     case MESHSYNC_VALUE_ROW: return value_of_row(json, out);
     case MESHSYNC_VALUE_INT: return value_of_number(json, MESHSYNC_VALUE_INT, out);
     case MESHSYNC_VALUE_FLOAT: return value_of_number(json, MESHSYNC_VALUE_FLOAT, out);

@@ -40,6 +40,8 @@ json_t *json_of_value(const meshsync_value *value, const char **type);
  * {"row","version"}. */
 json_t *json_of_array(const meshsync_value *value);
 json_t *json_of_row(const meshsync_value *value);
+/* Returns {"content","size"} and, if `writable`, the "reference" that 'import' needs. */
+json_t *json_of_reference(const meshsync_value *value, bool writable);
 /* Adds "value" to object, and "type" if needed. Returns false if out of memory. */
 bool json_set_value(json_t *object, const meshsync_value *value);
 /* Returns the parts of an encoded path from index `first` onward, as a possibly empty array. */
@@ -56,6 +58,11 @@ struct owned_value {
     void *memory; /* Owned, or NULL. */
 };
 void owned_value_fini(struct owned_value *owned);
+/* Returns false if out of memory. */
+bool owned_value_copy(struct owned_value *owned, const meshsync_value *value);
+/* Returns the length of a value's bytes, or of the content that it references. */
+uint64_t value_length(const meshsync_value *value);
+const char *content_kind_name(int32_t kind);
 
 /* A byte string together with its storage. */
 struct owned_bytes {
@@ -69,6 +76,7 @@ void owned_bytes_fini(struct owned_bytes *owned);
 const char *value_from_json(const json_t *json, const char *type, struct owned_value *out);
 const char *value_of_array(const json_t *json, struct owned_value *out);
 const char *value_of_row(const json_t *json, struct owned_value *out);
+const char *value_of_reference(const json_t *json, struct owned_value *out);
 const char *bytes_from_json(const json_t *json, struct owned_bytes *out);
 
 /* Returns a STRING value if text is valid UTF-8, or a BYTES value otherwise. The value borrows
