@@ -10,7 +10,7 @@
 
 enum {
     FOLDER_FORMAT = 1,
-    FOLDER_SAVE_WRITES = 16384,      /* Bounds the memory of a transaction of the rows. */
+    FOLDER_SAVE_WRITES = 8192,       /* Bounds the memory of a transaction of the rows. */
     FOLDER_SLOW_READ_BYTES = 1 << 20 /* No snapshot stays open while this much is read. */
 };
 

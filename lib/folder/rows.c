@@ -7,7 +7,11 @@
 /* The store checksums the rows of this table, and gives it a B-tree of its own. */
 #define ROWS_TABLE MSY_TABLE_PEERS
 
-enum { ROWS_HEAD_BYTES = 5, ROWS_VALUE_BYTES = 16 << 20 };
+enum {
+    ROWS_HEAD_BYTES = 5,
+    ROWS_VALUE_BYTES = 16 << 20,
+    ROWS_DIRECT_WRITES = 256 /* A larger transaction would only fill the store's memtable. */
+};
 
 void msy_rows_init(struct msy_rows *rows, struct msy_alloc *alloc, struct msy_store *store,
                    enum msy_txn_mode mode)
@@ -70,6 +74,9 @@ static bool rows_check_store(struct msy_rows *rows, meshsync_status status)
 
 static bool rows_begin(struct msy_rows *rows)
 {
+    if (rows->writes == ROWS_DIRECT_WRITES) {
+        msy_store_expect_many(rows->txn);
+    }
     return msy_rows_ok(rows) &&
            (rows->txn != NULL ||
             rows_check_store(rows, msy_store_begin(rows->store, rows->mode, &rows->txn)));
