@@ -173,7 +173,7 @@ meshsync_status meshsync_file_path(meshsync_bytes key, const meshsync_value *val
     meshsync_bytes found;
     if (key.data == NULL || value == NULL || path == NULL ||
         (value->type == MESHSYNC_VALUE_CONTENT && value->bytes.data == NULL)) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "key, value or path is NULL");
+        return msy_fail(error, MESHSYNC_E_INVALID, "key, value or path is NULL or has no data");
     }
     if (!msy_file_path_of(key, value, &found)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the key is not a valid file path");
