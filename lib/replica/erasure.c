@@ -60,6 +60,7 @@ struct msy_erasure {
     const struct erasure_key *read; /* The key whose erasing op is loaded in `change` and `vector`,
                                        or NULL. */
     bool scrubs;                    /* True once the current copy is done. */
+    bool tags_done;                 /* True once its pinned tags are done too. */
     struct msy_scrub scrub;
     struct msy_change change;
     struct msy_vector vector;
@@ -451,6 +452,11 @@ static meshsync_status erasure_slice(struct msy_replica *replica, struct msy_spa
     status = status == MESHSYNC_E_END ? erasure_advance(job) : status;
     if (status == MESHSYNC_E_END) {
         status = msy_tags_after_erasure(replica, space, job->lsns[job->first]);
+    } else if (status == MESHSYNC_OK && job->scrubs && !job->tags_done) {
+        /* Tags are readable, so they do not wait until a replaced copy has been deleted. */
+        status = msy_tags_after_erasure(replica, space, job->lsns[job->first]);
+        job->tags_done = status == MESHSYNC_E_END;
+        status = job->tags_done ? MESHSYNC_OK : status;
     }
     const bool done = status == MESHSYNC_E_END;
     status = done ? erasure_finish(job) : status;

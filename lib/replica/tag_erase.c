@@ -11,6 +11,11 @@ meshsync_status msy_tag_scrub_begin(struct msy_tag_job *job, struct msy_tag_scru
     return msy_erased_newest(job->replica->txn, job->replica->alloc, space, &scrub->lsn);
 }
 
+uint64_t msy_tag_stable_lsn(const struct msy_space_state *space)
+{
+    return space->row.version < 2 ? UINT64_MAX : space->stable_lsn > 0 ? space->stable_lsn - 1 : 0;
+}
+
 /* Sets *covers if the erasing op supersedes the item. A plain delete erases a copy that an undo
  * made (replica/erasure_copies.h). */
 static meshsync_status scrub_covers(struct msy_tag_job *job,
@@ -45,17 +50,14 @@ static meshsync_status scrub_row(struct msy_tag_job *job, const struct msy_tag_s
 {
     struct msy_store_txn *txn = job->replica->txn;
     const meshsync_bytes key = msy_bytes(scrub->row.bytes, scrub->row.len);
-    struct msy_record record = {.flags = 0};
     struct msy_archive_row row;
     struct msy_item item;
     bool covers = false;
     meshsync_status status = msy_archive_row_read(key, value, &row);
     status = status == MESHSYNC_OK ? msy_archive_row_item(&row, &item) : status;
-    status = status == MESHSYNC_OK ? msy_history_record_raw(txn, change->lsn, &record) : status;
-    const bool due = change->lsn <= scrub->until || (record.flags & MSY_RECORD_ERASED) != 0;
     if (status == MESHSYNC_OK && item.op.kind == MSY_OP_VALUE &&
         (op->kind == MSY_OP_CLEAR || row.path.len == op->path.len) &&
-        (item.type == MSY_ITEM_CLAIMED || (item.type == MSY_ITEM_OP && due))) {
+        (item.type == MSY_ITEM_CLAIMED || (item.type == MSY_ITEM_OP && scrub->due))) {
         status = scrub_covers(job, change, *op, &item, &covers);
     }
     if (status != MESHSYNC_OK || !covers) {
@@ -99,6 +101,7 @@ meshsync_status msy_tag_scrub_some(struct msy_tag_job *job, struct msy_tag_scrub
 {
     struct msy_pathlog_change *change = NULL;
     struct msy_record record;
+    bool sealed = false;
     if (scrub->lsn == 0) {
         return MESHSYNC_E_END;
     }
@@ -106,10 +109,16 @@ meshsync_status msy_tag_scrub_some(struct msy_tag_job *job, struct msy_tag_scrub
     if (status == MESHSYNC_OK) {
         status = msy_history_record_raw(job->replica->txn, scrub->lsn, &record);
     }
+    if (status == MESHSYNC_OK) {
+        const struct msy_tip tip = msy_rewind_tip(change);
+        status = msy_pins_sealed(job->replica->txn, scrub->space, &tip, &sealed);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const bool pending = scrub->lsn <= scrub->until && (record.flags & MSY_RECORD_ERASED) == 0;
+    const bool finished = (record.flags & MSY_RECORD_ERASED) != 0;
+    scrub->due = finished || sealed || scrub->lsn <= scrub->until;
+    const bool pending = scrub->due && !finished;
     const bool applies = change->authorized && (pending || scrub->area == MSY_NAME_ROW_TAG_STAGED);
     for (uint32_t i = 0; i < MSY_TAG_UNIT_ROWS && applies && scrub->op < change->ops_count; i++) {
         status = scrub_op(job, scrub, change);

@@ -166,7 +166,8 @@ static meshsync_status fetch_check(struct msy_tag_job *job, struct msy_space_sta
     meshsync_status status =
         job->claims.space == space->number
             ? MESHSYNC_OK
-            : msy_tag_scrub_begin(job, &job->claims, space->number, MSY_NAME_ROW_TAG_STAGED, 0);
+            : msy_tag_scrub_begin(job, &job->claims, space->number, MSY_NAME_ROW_TAG_STAGED,
+                                  msy_tag_stable_lsn(space));
     status = status == MESHSYNC_OK ? msy_tag_scrub_some(job, &job->claims) : status;
     if (status != MESHSYNC_E_END) {
         return status;

@@ -27,9 +27,10 @@ struct msy_tag_task {
 struct msy_tag_scrub {
     uint32_t space; /* 0 if there is no pass. */
     enum msy_archive_area area;
-    uint64_t until; /* Values are destroyed for the erasures up to this LSN, and finished ones. */
-    uint64_t lsn;   /* The current erasure, or 0 after the oldest. */
-    uint32_t op;    /* Its current op. */
+    uint64_t until;             /* The erasures up to this LSN are stable. */
+    bool due;                   /* True if the current erasure is stable, sealed or finished. */
+    uint64_t lsn;               /* The current erasure, or 0 after the oldest. */
+    uint32_t op;                /* Its current op. */
     struct msy_archive_key row; /* The last row of that op; empty at first. */
 };
 
@@ -41,7 +42,7 @@ struct msy_tag_job {
     struct msy_tag_task own, fetched, carried;
     uint64_t carried_fingerprint; /* Of the tags that have been offered to carried_space. */
     uint32_t carried_space;
-    struct msy_tag_scrub erasing, claims;
+    struct msy_tag_scrub erasing, claims, carrying;
     uint32_t release_space; /* The copy whose RELEASING tags, `released`, are being removed. */
     struct msy_tag_set released;
     struct msy_archive_key release_row;
@@ -92,6 +93,8 @@ meshsync_status msy_tag_fetch_some(struct msy_tag_job *job, struct msy_space_sta
 
 /* ---- tag_erase.c ---- */
 
+/* Returns the LSN up to which the changes of a space are known to be stable. */
+uint64_t msy_tag_stable_lsn(const struct msy_space_state *space);
 meshsync_status msy_tag_scrub_begin(struct msy_tag_job *job, struct msy_tag_scrub *scrub,
                                     uint32_t space, enum msy_archive_area area, uint64_t until);
 meshsync_status msy_tag_scrub_some(struct msy_tag_job *job, struct msy_tag_scrub *scrub);

@@ -486,6 +486,14 @@ meshsync_status msy_tags_carry_over(struct msy_replica *replica, uint32_t old,
     uint64_t fingerprint = 0;
     meshsync_status status = msy_tag_job(replica, &job);
     status = status == MESHSYNC_OK ? pin_some(job, &job->carried, old, copy, true) : status;
+    /* The copy may have erasures that `old` lacks. They must apply before a reader sees it. */
+    if (status == MESHSYNC_OK) {
+        return msy_tag_scrub_begin(job, &job->carrying, copy->number, MSY_NAME_ROW_TAG_ITEM,
+                                   msy_tag_stable_lsn(copy));
+    }
+    if (status == MESHSYNC_E_END && job->carrying.space == copy->number) {
+        status = msy_tag_scrub_some(job, &job->carrying);
+    }
     if (status != MESHSYNC_E_END) {
         return status;
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests that a tag reads as it did at its author: after compaction, across a swap, and at a node
  * that had to fetch it. Also tests what pinned tags cost, and that wrong rows are refused. */
-#include "install_kit.h"
+#include "install_pair.h"
 
 enum { TAGS_MAX = 40, SEEDS = 8, STEPS = 90 };
 
@@ -347,6 +347,76 @@ static void test_cost_follows_the_difference(void **state)
     kit_close(&founder);
 }
 
+static uint32_t count_values(struct kit *kit, const struct expected *tag)
+{
+    static struct msy_view view;
+    static struct msy_rewind rewind;
+    const meshsync_scan_options options = {.size = sizeof options};
+    struct msy_scanner scanner;
+    struct msy_cut cut;
+    meshsync_entry entry;
+    uint32_t copy = 0;
+    uint32_t count = 0;
+    struct msy_store_txn *txn = begin_read(kit, &copy);
+    msy_cut_init(&cut, &kit->alloc);
+    OK(msy_tag_find_cut(txn, copy, tag->name, &cut, NULL));
+    OK(msy_view_init(&view, &kit->alloc, txn, NULL, copy, NULL));
+    OK(msy_rewind_init(&rewind, &kit->alloc, txn, copy));
+    OK(msy_cut_open(&cut, &rewind));
+    view.rewind = &rewind;
+    view.cut = &cut;
+    OK(msy_scanner_open(&scanner, &view, msy_key_name("values"), &options, NULL));
+    while (msy_scanner_next(&scanner, &entry, NULL) == MESHSYNC_OK) {
+        count += 1;
+    }
+    msy_scanner_close(&scanner);
+    msy_rewind_fini(&rewind);
+    msy_view_fini(&view);
+    msy_cut_fini(&cut);
+    msy_store_abort(txn);
+    return count;
+}
+
+/* The space is too large for the erasure to finish in the batch of the swap, and no tick comes. */
+static void test_no_install_shows_an_erased_value(void **state)
+{
+    enum { KEYS = 40000, COMMIT_KEYS = 200 };
+    static struct kit founder;
+    static struct kit lagging;
+    static struct kit newcomer;
+    struct reports reports = {0};
+    struct expected tag;
+    struct msy_ticket ticket;
+    (void)state;
+    found_space(&founder, 3, &ticket);
+    put_keys(&founder, 0, 4, 50);
+    create_tag(&founder, 0, &tag);
+    add_member(&lagging, 2, &founder, &ticket);
+    put_keys(&founder, 0, 4, 50);
+    for (uint32_t key = 4; key < KEYS; key += COMMIT_KEYS) {
+        put_keys(&founder, key, COMMIT_KEYS, 1);
+    }
+    erase_key(&founder, 1);
+    compact(&founder);
+    assert_int_equal(count_values(&founder, &tag), 3);
+    assert_int_equal(count_values(&lagging, &tag), 4);
+
+    kit_open(&newcomer, 3, NULL);
+    join_space(&newcomer, &ticket);
+    install(&newcomer, &founder, &reports);
+    fetch_tag(&newcomer, &lagging, &tag, &(struct transfer){.base = MSY_BASE_NONE});
+    assert_int_equal(count_values(&newcomer, &tag), 3);
+
+    stage_images(&lagging, &founder, &reports);
+    while (reports.swaps == 1) {
+        OK(try_work(&lagging, 64, &reports));
+    }
+    assert_int_equal(count_values(&lagging, &tag), 3);
+    kit_close(&newcomer);
+    kit_close(&lagging);
+    kit_close(&founder);
+}
+
 static void test_altered_rows_are_refused(void **state)
 {
     static struct kit founder;
@@ -460,6 +530,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_altered_rows_are_refused),
+        cmocka_unit_test(test_no_install_shows_an_erased_value),
         cmocka_unit_test(test_cost_follows_the_difference),
         cmocka_unit_test(test_no_step_is_quadratic_in_tags_and_epochs),
         cmocka_unit_test(test_large_values_are_released_a_few_at_a_time),
