@@ -61,6 +61,11 @@ static meshsync_status checkpoint_own_access(struct msy_replica *replica,
 
 /* ---- Requesting ---- */
 
+static bool checkpoint_can_request(const struct msy_space_state *space)
+{
+    return space->row.version >= 2 && !space->row.joining && !space->perms_unsure;
+}
+
 static meshsync_status checkpoint_is_older(const struct msy_replica *replica, uint64_t lsn,
                                            uint64_t age_ms, bool *older)
 {
@@ -103,7 +108,7 @@ meshsync_status msy_checkpoint_request(struct msy_replica *replica, struct msy_s
     struct msy_access own = {.member = false};
     uint64_t last = 0;
     bool again = false;
-    if (space->row.version < 2 || space->row.joining || space->perms_unsure) {
+    if (!checkpoint_can_request(space)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = checkpoint_own_access(replica, space, &own);
@@ -121,6 +126,25 @@ meshsync_status msy_checkpoint_request(struct msy_replica *replica, struct msy_s
     }
     return again ? checkpoint_sign(replica, space, "checkpoint")
                  : checkpoint_request(replica, space, bytes, from, end);
+}
+
+meshsync_status msy_checkpoint_request_merge(struct msy_replica *replica,
+                                             struct msy_space_state *space, uint64_t sealed)
+{
+    const struct msy_checkpoints in = checkpoint_context(replica, space);
+    struct msy_access own = {.member = false};
+    uint64_t last = 0;
+    if (!checkpoint_can_request(space)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = checkpoint_own_access(replica, space, &own);
+    status = status == MESHSYNC_OK ? msy_checkpoint_last(&in, &last, NULL) : status;
+    if (status != MESHSYNC_OK || !own.member) {
+        return status;
+    }
+    /* With an empty range, the request only repeats a checkpoint that no snapshot has answered. */
+    return last < sealed ? checkpoint_sign(replica, space, "checkpoint")
+                         : msy_checkpoint_request(replica, space, last - 1, 0, 1);
 }
 
 /* Returns true if the space has no other device that could read a checkpoint. The recovery key is

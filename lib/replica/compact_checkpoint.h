@@ -13,6 +13,10 @@
  * or are a day old. `from` is the first change that needs a snapshot. */
 meshsync_status msy_checkpoint_request(struct msy_replica *replica, struct msy_space_state *space,
                                        uint64_t from, uint64_t end, uint64_t bytes);
+/* Requests a checkpoint, whose answer merges the held snapshots, unless one is still waiting for
+ * its answer. `sealed` is the first LSN that no snapshot covers. */
+meshsync_status msy_checkpoint_request_merge(struct msy_replica *replica,
+                                             struct msy_space_state *space, uint64_t sealed);
 /* Lowers *end to the LSN of the first change that is neither stable nor covered by a snapshot, so
  * that it may not be erased yet. If `bytes` is not 0, first requests a checkpoint as above. Returns
  * E_BUSY if that LSN cannot be known until the next batch. */

@@ -393,8 +393,15 @@ static uint64_t sign_wanted(const struct msy_replica_event *event)
     return event->seal_lsn > event->lsn ? event->seal_lsn : event->lsn;
 }
 
-/* Sets *due if the unsealed changes that the event wants are worth a snapshot. `alone` is true if
- * this node can sign them without asking anybody. */
+static bool sign_wants_unsealed(const struct msy_seal_state *seal,
+                                const struct msy_replica_event *event)
+{
+    return seal->since.unsealed_bytes != 0 && seal->since.unsealed_lsn < sign_wanted(event);
+}
+
+/* Sets *due if the unsealed changes that the event wants are worth a snapshot, or if an
+ * application compacts while several snapshots are held. `alone` is true if this node can sign
+ * without asking anybody. */
 static meshsync_status sign_is_worthwhile(struct msy_replica *replica,
                                           struct msy_space_state *space,
                                           const struct msy_replica_event *event, bool alone,
@@ -410,9 +417,8 @@ static meshsync_status sign_is_worthwhile(struct msy_replica *replica,
     if (status != MESHSYNC_OK || *more) {
         return status;
     }
-    if (seal->since.unsealed_bytes == 0 || seal->since.unsealed_lsn >= sign_wanted(event)) {
-        *due = alone && event->ask_bytes == 1 && slots.held > 1 &&
-               msy_lease_blocker(replica, space) == NULL;
+    if (!sign_wants_unsealed(seal, event)) {
+        *due = event->ask_bytes == 1 && slots.held > 1 && msy_lease_blocker(replica, space) == NULL;
         return MESHSYNC_OK;
     }
     *due = seal->since.unsealed_bytes >= enough;
@@ -443,6 +449,9 @@ meshsync_status msy_sign_for_compaction(struct msy_replica *replica, struct msy_
     }
     if (status != MESHSYNC_OK || !due) {
         return status;
+    }
+    if (!alone && !sign_wants_unsealed(seal, event)) {
+        return msy_checkpoint_request_merge(replica, space, seal->since.sealed_lsn);
     }
     if (alone || until > seal->since.unsealed_lsn) {
         status = sign_start(replica, space, until, &busy);

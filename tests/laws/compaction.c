@@ -769,13 +769,30 @@ static const char *residue_of(struct lab *lab, uint32_t at)
     return wrong == NULL && row.status != MESHSYNC_OK ? "an empty leaf remains" : wrong;
 }
 
+/* Named signers merge concurrent snapshots after a delay, which differs from one to the next. */
+static bool let_signers_merge(struct lab *lab)
+{
+    enum { MERGE_DELAY_MS_MAX = 9000 };
+    const struct msy_replica_event tick = {.type = MSY_REPLICA_TICK};
+    struct model_set sealed;
+    bool healed = true;
+    for (uint32_t i = 0; i < lab->count && healed && compaction_sealed(lab, i, &sealed) > 1; i++) {
+        lab->now_ms += MERGE_DELAY_MS_MAX;
+        lab_step(lab, &lab->replicas[i], &tick, 1, NULL, NULL);
+        compaction_work(lab, i, UINT32_MAX);
+        healed = compaction_heal(lab);
+    }
+    return healed;
+}
+
 const char *compaction_check_residue(struct lab *lab)
 {
     const char *wrong = NULL;
     for (uint32_t round = 0; round < 2 && wrong == NULL; round++) { /* Ask, then sign. */
         compaction_run_all(lab, 0);
         compaction_work(lab, 0, UINT32_MAX);
-        wrong = compaction_heal(lab) ? NULL : "the replicas never stop syncing";
+        wrong = compaction_heal(lab) && let_signers_merge(lab) ? NULL
+                                                               : "the replicas never stop syncing";
     }
     for (uint32_t i = 0; i < lab->count && wrong == NULL; i++) {
         compaction_work(lab, i, UINT32_MAX);

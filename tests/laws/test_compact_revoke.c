@@ -447,6 +447,38 @@ static void test_a_merged_cut_has_no_covered_tip(void **state)
     play(21260380);
 }
 
+/* Two named signers answer one checkpoint with concurrent snapshots. */
+static void test_named_signers_merge(void **state)
+{
+    (void)state;
+    play(1798420871197);
+}
+
+/* Concurrent snapshots leave no data unsealed, and neither administrator signs alone. */
+static void test_administrators_merge(void **state)
+{
+    struct model_set sealed;
+    (void)state;
+    begin(0, PEOPLE);
+    upgrade();
+    decide(FOUNDER, DEPUTY, (struct msy_decision){.actions = MSY_ACTIONS_ALL, .level = 2});
+    put(FOUNDER, "a");
+    compaction_run_all(&lab, FOUNDER);
+    pull(DEPUTY, FOUNDER);
+    put(MEMBER, "k");
+    pull(FOUNDER, MEMBER);
+    pull(FOUNDER, DEPUTY);
+    compaction_work(&lab, FOUNDER, UINT32_MAX);
+    compaction_run_all(&lab, MEMBER); /* It has not heard of the upgrade. */
+    assert_true(compaction_heal(&lab));
+    assert_int_equal(compaction_sealed(&lab, FOUNDER, &sealed), 2);
+    const char *wrong = look_at_last();
+    if (wrong != NULL) {
+        lab_fail(&lab, "%s", wrong);
+    }
+    compaction_end(&lab);
+}
+
 /* A step that finds no memory says so, and leaves the store as it was: the lab sees to that. */
 static void test_without_memory(void **state)
 {
@@ -504,9 +536,12 @@ int main(void)
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_end_equal),
                                        cmocka_unit_test(test_fixed_histories)};
     const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal),
-                                          cmocka_unit_test(test_a_merged_cut_has_no_covered_tip)};
+                                          cmocka_unit_test(test_a_merged_cut_has_no_covered_tip),
+                                          cmocka_unit_test(test_administrators_merge)};
+    const struct CMUnitTest named[] = {cmocka_unit_test(test_named_signers_merge)};
     const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
     int failed = cmocka_run_group_tests(tests, setup_third, teardown);
+    failed += cmocka_run_group_tests(named, setup_third, teardown);
     failed += cmocka_run_group_tests(tests, setup_second, teardown);
     failed += cmocka_run_group_tests(upgraded, setup_upgraded, teardown);
     return failed + cmocka_run_group_tests(starved, setup_starved, teardown);
