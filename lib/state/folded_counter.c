@@ -468,6 +468,58 @@ static meshsync_status derive_subtract(struct derive *at, const struct msy_count
     return status;
 }
 
+/* Returns true if a RESET op lists this prefix. */
+static bool derive_lists(meshsync_bytes payload, const struct msy_leaf_reset *prefix)
+{
+    struct msy_counter_range range;
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    if (!msy_ranges_open(&cursor, payload, &count)) {
+        return false;
+    }
+    for (; count > 0 && msy_ranges_next(&cursor, &range); count--) {
+        if (cancelled_kind(&range) == CANCELLED_RESET &&
+            msy_actor_equal(&range.actor, &prefix->actor) && range.last == prefix->seq &&
+            range.after.plus == prefix->plus && range.after.minus == prefix->minus) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A prefix ends within an omitted change if an undo has repeated one of that change's resets.
+ * Subtracts the increments that follow the reset. Every node keeps all ops of such a change. */
+static meshsync_status derive_subtract_rest(struct derive *at,
+                                            const struct msy_folded_omitted *omitted)
+{
+    const struct msy_folded_sum *sum = &omitted->sum;
+    const struct msy_leaf_reset *prefix = derive_reset_of(at->leaf, &sum->actor);
+    const struct msy_counter_range run = {.actor = sum->actor, .first = sum->seq, .last = sum->seq};
+    struct msy_pathlog_change *found = NULL;
+    const struct msy_pathlog_op *ops = NULL;
+    struct msy_totals rest = {0};
+    uint32_t count = 0;
+    if (prefix == NULL || prefix->seq != sum->seq || msy_cancelled_contains(&at->merged, &run)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_pathlog_change(&at->rewind->pathlog, omitted->lsn, &found);
+    if (status == MESHSYNC_OK) {
+        msy_pathlog_ops(found, msy_key_name(at->rewind->collection), at->rewind->path, &ops,
+                        &count);
+    }
+    for (uint32_t i = count; i > 0; i--) {
+        struct msy_pathlog_decoded op;
+        msy_pathlog_read(found, &ops[i - 1], &op);
+        if (op.kind == MSY_OP_ADD) {
+            rest = msy_totals_add(rest, msy_totals_of_op(op.payload));
+        } else if (op.kind == MSY_OP_RESET && derive_lists(op.payload, prefix)) {
+            at->left = msy_totals_sub(at->left, rest);
+            break;
+        }
+    }
+    return status;
+}
+
 static int derive_omitted_order(const void *a, const void *b)
 {
     const uint64_t left = ((const struct msy_folded_omitted *)a)->lsn;
@@ -520,6 +572,9 @@ meshsync_status msy_folded_derive(struct msy_rewind *rewind, struct msy_leaf *le
     meshsync_status status = derive_collect(&at);
     for (uint32_t i = 0; i < at.merged.count && status == MESHSYNC_OK; i++) {
         status = derive_subtract(&at, &at.merged.items[i].range); /* An actor's reset is first. */
+    }
+    for (uint32_t i = 0; i < folded->omitted_count && status == MESHSYNC_OK; i++) {
+        status = derive_subtract_rest(&at, &folded->omitted[i]);
     }
     leaf->plus = at.left.plus;
     leaf->minus = at.left.minus;

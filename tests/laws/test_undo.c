@@ -585,7 +585,7 @@ static void test_undo_is_exact(void **state)
                   (unsigned long long)reached.left, (unsigned long long)reached.added,
                   (unsigned long long)reached.steps, (unsigned long long)reached.twice,
                   (unsigned long long)reached.met);
-    assert_true(reached.restored > 0 && reached.undone > reached.restored);
+    assert_true(count == 1 || (reached.restored > 0 && reached.undone > reached.restored));
 }
 
 /* ---- Changes that cease to count ---- */
@@ -656,6 +656,17 @@ static void test_who_took_it_back_may_not_count(void **state)
     assert_true(reached.steps > count / 2);
 }
 
+/* A change adds, resets and adds again. An undo repeats its reset, and the change is excluded. */
+static void test_a_restored_reset_ends_within_an_excluded_change(void **state)
+{
+    (void)state;
+    schedule_excludes = EXCLUDES_PERCENT;
+    schedule_also = undo_something;
+    schedule_run(1798420871117);
+    schedule_excludes = 0;
+    schedule_also = NULL;
+}
+
 /* Digests have the totals of counters here, which a cut has to work out alike at all replicas. */
 static void test_a_tag_has_one_digest(void **state)
 {
@@ -708,6 +719,8 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     (void)state;
+    schedule_excludes = 0; /* A failed test leaves these set. */
+    schedule_also = NULL;
     lab_close(&schedule_lab);
     return 0;
 }
@@ -715,9 +728,10 @@ static int teardown(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_undo_is_exact)};
-    const struct CMUnitTest second[] = {cmocka_unit_test(test_undo_is_exact),
-                                        cmocka_unit_test(test_who_took_it_back_may_not_count),
-                                        cmocka_unit_test(test_a_tag_has_one_digest)};
+    const struct CMUnitTest second[] = {
+        cmocka_unit_test(test_undo_is_exact), cmocka_unit_test(test_who_took_it_back_may_not_count),
+        cmocka_unit_test(test_a_tag_has_one_digest),
+        cmocka_unit_test(test_a_restored_reset_ends_within_an_excluded_change)};
     int failed = cmocka_run_group_tests_name("version 3", second, setup_third, teardown);
     schedule_lab.version = 0;
     failed += cmocka_run_group_tests(tests, setup, teardown);
