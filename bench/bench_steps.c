@@ -6,12 +6,15 @@
  *
  * MESHSYNC_BENCH_ONLY selects the workloads whose names it contains. A step that misses the target
  * is also listed on standard error, with the interval to pass to `perf report --time`.
+ * MESHSYNC_BENCH_COLD empties the page cache of the stores before compacting and installing.
  */
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <uv.h>
 
@@ -26,10 +29,33 @@
 #include "system/clock.h"
 
 enum { TARGET_MS = 10, QUIET_MS = 300 };
-enum phase { SIGN, ADOPT, TAGS, DISCARD, TRIM, SWEEP, STAGE, BUILD, SWAP, DELETE, PHASES };
-static const char *const phase_names[PHASES] = {
-    "signing",  "adopting", "pinning tags",      "discarding", "trimming",
-    "sweeping", "staging",  "building the copy", "swapping",   "deleting the old copy"};
+enum phase {
+    SIGN,
+    ADOPT,
+    TAGS,
+    DISCARD,
+    TRIM,
+    SWEEP,
+    REPACK,
+    STAGE,
+    BUILD,
+    SWAP,
+    DELETE,
+    COMMIT,
+    PHASES
+};
+static const char *const phase_names[PHASES] = {"signing",
+                                                "adopting",
+                                                "pinning tags",
+                                                "discarding",
+                                                "trimming",
+                                                "sweeping",
+                                                "repacking",
+                                                "staging",
+                                                "building the copy",
+                                                "swapping",
+                                                "deleting the old copy",
+                                                "a commit, for comparison"};
 
 /* ---- Timing the steps ---- */
 
@@ -61,6 +87,7 @@ WRAP(build_step);
 WRAP(tags_before_compaction);
 WRAP(compact_sweep);
 WRAP(compact_trim_some);
+WRAP(store_repack);
 WRAP(replica_step);
 
 /* Within a step, time passes only while the thread runs. Load would otherwise shorten the step. */
@@ -116,6 +143,13 @@ meshsync_status wrap_compact_trim_some(struct msy_compact_step *at, bool *more,
     return real_compact_trim_some(at, more, error);
 }
 
+meshsync_status wrap_store_repack(struct msy_store_txn *txn, struct msy_alloc *alloc, bool *worked)
+{
+    const meshsync_status status = real_store_repack(txn, alloc, worked);
+    step.phase = *worked ? REPACK : step.phase;
+    return status;
+}
+
 /* Returns the phase of the step that has just run, or PHASES for ordinary work. */
 static enum phase phase_of(const struct msy_replica *replica, enum msy_replica_event_type type)
 {
@@ -164,13 +198,14 @@ meshsync_status wrap_replica_step(struct msy_replica *replica,
     for (uint32_t i = 0; i < count && phase == PHASES && !ordinary; i++) {
         phase = phase_of(replica, events[i].type);
     }
+    phase = count == 1 && events[0].type == MSY_REPLICA_COMMIT ? COMMIT : phase;
     if (phase != PHASES) {
         (void)pthread_mutex_lock(&lock);
         longest_ms[phase] = ms > longest_ms[phase] ? ms : longest_ms[phase];
         (void)pthread_mutex_unlock(&lock);
         steps_count += 1;
     }
-    if (phase != PHASES && ms > TARGET_MS) {
+    if (phase < COMMIT && ms > TARGET_MS) {
         (void)fprintf(stderr, "%s: %.1f ms at %.6f,%.6f\n", phase_names[phase], ms, start_s,
                       kit_now_s());
     }
@@ -276,6 +311,43 @@ static void await_quiet(void)
     }
 }
 
+/* Reopening unmaps the store's pages, so that the system can drop them. */
+static void evict(struct mesh_node *node, bool online)
+{
+    char path[KIT_PATH_BYTES_MAX + 16];
+    if (getenv("MESHSYNC_BENCH_COLD") == NULL) {
+        return;
+    }
+    mesh_offline(node);
+    (void)snprintf(path, sizeof path, "%s/data.mdb", node->folder);
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED) != 0 || close(fd) != 0) {
+        kit_fail(path, "cannot drop it from the page cache");
+    }
+    if (online) {
+        mesh_online(node);
+    }
+}
+
+/* Overwrites values that have been compacted before, and that a pinned tag still reads. */
+static void run_again(const struct workload *load)
+{
+    struct mesh_node node;
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    mesh_open_all(&node, 1);
+    kit_ok(meshsync_collection_create(node.space, "load", load->type, MESHSYNC_VIEW_LWW, NULL, 0,
+                                      &error),
+           &error, "collection");
+    write_pass(&node, load, 1, false);
+    own_commit(node.space, 0, 0, 1, NULL);
+    kit_ok(meshsync_space_compact(node.space, NULL, &report, &error), &error, "compact");
+    write_pass(&node, load, 2, true);
+    evict(&node, false);
+    kit_ok(meshsync_space_compact(node.space, NULL, &report, &error), &error, "compact");
+    mesh_close(&node);
+}
+
 /* The first node writes, signs and compacts. The second adopts. The third misses all passes but
  * the first, and must install. */
 static void run(const struct workload *load, struct kit_figures figures[PHASES])
@@ -303,6 +375,9 @@ static void run(const struct workload *load, struct kit_figures figures[PHASES])
         own_commit(nodes[0].space, 0, 0, (uint64_t)load->keys * 7 / 8, NULL);
     }
     mesh_wait(&nodes[1], &nodes[0]);
+    evict(&nodes[0], true);
+    evict(&nodes[1], true);
+    evict(&nodes[2], false);
     await_quiet();
     kit_ok(meshsync_space_compact(nodes[0].space, NULL, &report, &error), &error, "compact");
     await_quiet();
@@ -312,6 +387,9 @@ static void run(const struct workload *load, struct kit_figures figures[PHASES])
     await_quiet();
     mesh_close(&nodes[2]);
     mesh_close(&nodes[0]);
+    if (load->type == MESHSYNC_REGISTER && !load->reopens && !load->tags) {
+        run_again(load);
+    }
     for (int phase = 0; phase < PHASES; phase++) {
         if (longest_ms[phase] > 0) {
             kit_add(&figures[phase], longest_ms[phase]);
