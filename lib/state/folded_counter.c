@@ -38,7 +38,7 @@ static enum cancelled_kind cancelled_kind(const struct msy_counter_range *range)
                                    : CANCELLED_RUN;
 }
 
-enum { CANCELLED_PLACE = 3, CANCELLED_KEY = 10 };
+enum { CANCELLED_PLACE = 3, CANCELLED_END = 6, CANCELLED_KEY = 10 };
 
 /* Compares the first `count` numbers of two ranges' sort keys. The totals are part of the key, so
  * that the result is the same everywhere even if two authors state different totals. */
@@ -122,6 +122,9 @@ bool msy_cancelled_contains(const struct msy_cancelled_list *list,
         at -= 1;
     }
     const struct msy_counter_range *found = &list->items[at].range;
+    if (cancelled_kind(range) == CANCELLED_RESET) { /* Two can end within the same change. */
+        return cancelled_compare(found, range, CANCELLED_END) >= 0;
+    }
     return msy_actor_equal(&found->actor, &range->actor) &&
            cancelled_kind(found) == cancelled_kind(range) && found->last >= range->last;
 }

@@ -308,6 +308,47 @@ static void test_exclusion_and_reinstatement(void **state)
     end(BIT_ALL & ~BIT_B, 54000);
 }
 
+/* Adds 1, resets and adds 20 in one commit. */
+static void reset_between_increments(uint32_t node)
+{
+    meshsync_txn *txn = NULL;
+    OK(meshsync_txn_begin(club_space(node), &txn, &error));
+    OK(meshsync_txn_add(txn, "n", &path, 1, &error));
+    OK(meshsync_txn_delete(txn, "n", &path, NULL, &error));
+    OK(meshsync_txn_add(txn, "n", &path, 20, &error));
+    OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+    club_run(10 * SECOND_MS);
+}
+
+static void test_two_resets_end_in_one_change(void **state)
+{
+    (void)state;
+    begin(3);
+    reset_between_increments(B);
+    (void)discard();
+    const struct version reset = add(A, NONE);
+    const struct version undone = undo(A, &reset);
+    expect(BIT_ALL, 20);
+    const struct version redone = undo(C, &undone);
+    expect(BIT_ALL, NONE);
+    (void)undo(B, &redone);
+    end(BIT_ALL, 20);
+}
+
+static void test_a_restored_reset_ends_in_an_excluded_change(void **state)
+{
+    (void)state;
+    begin(3);
+    isolate(BIT_F, true);
+    club_decide(F, B, OUT, OTHERS);
+    reset_between_increments(B);
+    const struct version reset = add(A, NONE);
+    (void)undo(A, &reset);
+    assert_int_equal(add(A, 300).value, 320);
+    isolate(BIT_F, false);
+    end(BIT_ALL & ~BIT_B, 300);
+}
+
 static void test_undos_after_a_fork(void **state)
 {
     (void)state;
@@ -547,6 +588,8 @@ int main(void)
         cmocka_unit_test(test_an_undo_overlaps_a_concurrent_reset),
         cmocka_unit_test(test_undoing_a_reset_restores_discarded_increments),
         cmocka_unit_test(test_exclusion_and_reinstatement),
+        cmocka_unit_test(test_two_resets_end_in_one_change),
+        cmocka_unit_test(test_a_restored_reset_ends_in_an_excluded_change),
         cmocka_unit_test(test_undos_after_a_fork),
         cmocka_unit_test(test_an_undo_from_before_the_upgrade_stays),
         cmocka_unit_test(test_a_tag_from_before_the_upgrade_keeps_its_digest),
