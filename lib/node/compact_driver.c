@@ -224,6 +224,7 @@ static meshsync_status compact_run(meshsync_space *space, const struct compact_p
     struct msy_throttle steps;
     struct msy_answer answer = {.space = space->number};
     msy_throttle_init(&steps, space->node);
+    msy_throttle_keep_up(&steps);
     const struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
                                             .space = space->number,
                                             .lsn = plan->wanted,

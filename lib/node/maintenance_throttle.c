@@ -15,6 +15,9 @@ enum { THROTTLE_PAUSE_CHANGES = 400, THROTTLE_POLL_US = 1000 };
 enum { THROTTLE_IDLE_US = 1000000, THROTTLE_IDLE_TIMES = 8 };
 /* A step should block commits for at most 10 ms, and its last piece of work can take 6 ms. */
 enum { THROTTLE_ROWS_US_MIN = 100, THROTTLE_ROWS_US_MAX = 2500, THROTTLE_SHORTER_SHARE = 4 };
+/* Writes are counted in parts of the store's size. Pauses end after the first part, or after a
+ * quarter of a small store. Its parts are larger, because growth harms it less than long steps. */
+enum { THROTTLE_PARTS = 16, THROTTLE_PART_BYTES_MIN = 4 << 20, THROTTLE_HURRY_US = 4000 };
 
 /* Returns the monotonic time in microseconds. Simulated time does not advance during a call, so in
  * a simulation a step never reaches its time limit. */
@@ -44,6 +47,34 @@ void msy_throttle_init(struct msy_throttle *steps, meshsync_node *node)
                                    .node = node,
                                    .rows_us = THROTTLE_ROWS_US_MIN,
                                    .changes = throttle_changes(node)};
+}
+
+static uint64_t throttle_bytes(meshsync_node *node)
+{
+    struct msy_replica_stats stats;
+    msy_writer_get_stats(&node->writer, &stats);
+    return stats.changes_bytes;
+}
+
+void msy_throttle_keep_up(struct msy_throttle *steps)
+{
+    struct msy_store_stats stats;
+    steps->store_bytes =
+        msy_store_get_usage(steps->node->store, &stats) == MESHSYNC_OK ? stats.used_bytes : 1;
+    steps->changes_bytes = throttle_bytes(steps->node);
+}
+
+uint64_t msy_throttle_hurry_us(uint64_t store_bytes, uint64_t written_bytes)
+{
+    const uint64_t part = store_bytes / THROTTLE_PARTS;
+    uint64_t parts =
+        written_bytes / (part > THROTTLE_PART_BYTES_MIN ? part : THROTTLE_PART_BYTES_MIN);
+    if (store_bytes == 0 || (parts == 0 && written_bytes < store_bytes / 4)) {
+        return 0;
+    }
+    parts = parts < THROTTLE_PARTS ? parts : THROTTLE_PARTS;
+    return (uint64_t)THROTTLE_HURRY_US
+           << (parts > THROTTLE_PARTS / 2 ? parts - THROTTLE_PARTS / 2 : 0);
 }
 
 void msy_throttle_begin(struct msy_throttle *steps)
@@ -85,12 +116,7 @@ uint64_t msy_pause_next_step_us(const struct msy_pause *rest, uint64_t rows_us)
 {
     /* Steps shrink gradually. After an abrupt cut, maintenance would fall behind again. */
     const uint64_t shorter_us = rows_us - rows_us / THROTTLE_SHORTER_SHARE;
-    if (msy_pause_state(rest) != MSY_PAUSE_BEHIND) {
-        return shorter_us;
-    }
-    const bool outrun = rest->changes > 0 && 2 * rest->ops / rest->changes >= rest->step_ops;
-    const uint64_t us = outrun ? rest->us / rest->changes : shorter_us;
-    return us > THROTTLE_ROWS_US_MAX ? us : THROTTLE_ROWS_US_MAX;
+    return msy_pause_state(rest) == MSY_PAUSE_BEHIND ? THROTTLE_ROWS_US_MAX : shorter_us;
 }
 
 void msy_throttle_end(struct msy_throttle *steps, uint64_t ops)
@@ -100,11 +126,16 @@ void msy_throttle_end(struct msy_throttle *steps, uint64_t ops)
     uint64_t changes = throttle_changes(steps->node);
     uint64_t rows_us =
         (took_us > steps->rows_us ? took_us - steps->rows_us : 0) / THROTTLE_ROWS_SHARE;
-    uint64_t min_us = 0;
+    const bool busy = changes != steps->changes || now_us - steps->idle_since_us < THROTTLE_IDLE_US;
+    uint64_t min_us = busy ? msy_throttle_hurry_us(steps->store_bytes, throttle_bytes(steps->node) -
+                                                                           steps->changes_bytes)
+                           : 0;
     if (changes != steps->changes) {
         struct msy_pause rest = {.step_us = took_us, .step_ops = ops};
-        throttle_pause(steps, &rest);
-        min_us = msy_pause_next_step_us(&rest, steps->rows_us);
+        if (min_us == 0) {
+            throttle_pause(steps, &rest);
+            min_us = msy_pause_next_step_us(&rest, steps->rows_us);
+        }
         steps->changes = changes;
         steps->idle_since_us = now_us;
     } else if (now_us - steps->idle_since_us >= THROTTLE_IDLE_US) {

@@ -11,7 +11,8 @@
  *
  * Compaction must be faster than the writes, or the store keeps growing. A pause therefore ends
  * early once other writers have added half as many ops as the last step processed. The next step is
- * then longer.
+ * then longer. Not all work can be counted in ops, so compaction also compares the bytes written
+ * since it began with the size of the store: see msy_throttle_hurry_us().
  */
 #ifndef MSY_NODE_MAINTENANCE_THROTTLE_H
 #define MSY_NODE_MAINTENANCE_THROTTLE_H
@@ -29,6 +30,9 @@ struct msy_throttle {
     uint64_t changes;                 /* The writer's total count of committed changes at the end of
                                          the last step. */
     uint64_t idle_since_us;           /* When `changes` last increased. */
+    uint64_t
+        store_bytes; /* The size of the store at the start, or 0 if the work need not keep up. */
+    uint64_t changes_bytes; /* The writer's total at the start. */
 };
 
 /* Measurements of the current pause and of the step before it. */
@@ -44,12 +48,16 @@ struct msy_pause {
 enum msy_pause_state { MSY_PAUSE_CONTINUE, MSY_PAUSE_OVER, MSY_PAUSE_BEHIND };
 
 enum msy_pause_state msy_pause_state(const struct msy_pause *rest);
-/* Returns the least time for the rows of the next step, given that of the last one. It exceeds the
- * usual limit only if single commits are so large that no shorter pause could keep up with them.
- * The step may then last as long as such a commit. */
+/* Returns the least time for the rows of the next step, given that of the last one. */
 uint64_t msy_pause_next_step_us(const struct msy_pause *rest, uint64_t rows_us);
+/* Returns the time for the rows of a step that follows without a pause, or 0 if there is no hurry.
+ * It exceeds the usual limit only once writers have added half the size of the store, and then
+ * doubles so fast that compaction ends before they have added all of it. */
+uint64_t msy_throttle_hurry_us(uint64_t store_bytes, uint64_t written_bytes);
 
 void msy_throttle_init(struct msy_throttle *steps, meshsync_node *node);
+/* Declares that the store grows without bound unless the work keeps up with the writes. */
+void msy_throttle_keep_up(struct msy_throttle *steps);
 void msy_throttle_begin(struct msy_throttle *steps);
 /* Plans the next step, and pauses if other writers are committing. For the meaning of `ops`, see
  * msy_pause.step_ops. */

@@ -174,6 +174,7 @@ static void writer_perform_one(struct msy_writer *writer, const struct msy_repli
 
 static void writer_add_stats(struct msy_replica_stats *sum, const struct msy_replica_stats *one)
 {
+    sum->changes_bytes += one->changes_bytes;
     MESHSYNC_STATS_MAP(MSY_STATS_ADD)
 }
 

@@ -706,5 +706,6 @@ meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_s
     }
     replica->stats.changes_in += 1;
     replica->stats.ops_in += change->ops_count;
+    replica->stats.changes_bytes += change->bytes.len;
     return MESHSYNC_OK;
 }

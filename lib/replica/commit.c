@@ -394,6 +394,7 @@ static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
         return status;
     }
     replica->stats.changes_local += 1;
+    replica->stats.changes_bytes += replica->change.bytes.len;
     replica->stats.ops_local += replica->change.ops_count;
     return MESHSYNC_OK;
 }

@@ -218,6 +218,7 @@ struct msy_replica_effects {
 
 struct msy_replica_stats {
     MESHSYNC_STATS_MAP(MSY_STATS_MEMBER)
+    uint64_t changes_bytes;    /* Size of the changes that were committed or received. */
     uint64_t records_repaired; /* Log records repaired with changes from peers. */
     uint64_t state_repaired;   /* State records repaired from the log. */
 };

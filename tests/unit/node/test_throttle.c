@@ -59,14 +59,34 @@ static void test_other_work_is_never_behind(void **state)
     assert_int_equal(msy_pause_state(&rest), MSY_PAUSE_OVER);
 }
 
-static void test_steps_stay_short_unless_single_commits_outrun_them(void **state)
+static void test_steps_stay_short_beside_large_commits(void **state)
 {
     struct msy_pause rest = rest_beside(2500, 4000, 1000, 100);
     (void)state;
     assert_int_equal(msy_pause_state(&rest), MSY_PAUSE_BEHIND);
     assert_in_range(msy_pause_next_step_us(&rest, 2500), 2000, 3000);
     rest = rest_beside(2500, 4000, 20000, 8000);
-    assert_int_equal(msy_pause_next_step_us(&rest, 2500), 20000);
+    assert_in_range(msy_pause_next_step_us(&rest, 2500), 2000, 3000);
+}
+
+/* The worst case: one step follows each commit, and only hurried steps achieve anything. */
+static void test_compaction_ends_before_the_store_doubles(void **state)
+{
+    enum { BYTES_PER_US = 50 };
+    (void)state;
+    for (uint64_t store = 128 << 20; store <= UINT64_C(8) << 30; store *= 4) {
+        for (uint64_t commit = 8 << 10; commit <= 2 << 20; commit *= 4) {
+            uint64_t written = 0;
+            for (uint64_t done = 0; done < store; written += commit) {
+                const uint64_t us = msy_throttle_hurry_us(store, written);
+                assert_true(us < 5000 || written > store / 2);
+                assert_true(written < store);
+                done += us * BYTES_PER_US;
+            }
+        }
+    }
+    assert_int_equal(msy_throttle_hurry_us(0, UINT32_MAX), 0);
+    assert_int_equal(msy_throttle_hurry_us(1 << 30, 1 << 20), 0);
 }
 
 int main(void)
@@ -75,7 +95,8 @@ int main(void)
         cmocka_unit_test(test_few_close_commits_meet_a_step),
         cmocka_unit_test(test_a_slow_writer_holds_little_up),
         cmocka_unit_test(test_forgetting_keeps_up),
-        cmocka_unit_test(test_steps_stay_short_unless_single_commits_outrun_them),
+        cmocka_unit_test(test_steps_stay_short_beside_large_commits),
+        cmocka_unit_test(test_compaction_ends_before_the_store_doubles),
         cmocka_unit_test(test_other_work_is_never_behind)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
