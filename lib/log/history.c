@@ -194,11 +194,7 @@ static meshsync_status history_full_from(struct msy_store_txn *txn, uint64_t *ls
     if (status == MESHSYNC_OK) {
         if (found.len == 8) {
             *lsn = msy_get_be64(found.data);
-            status = msy_record_read(value, record);
-            if (status == MESHSYNC_OK && !msy_record_checksum_ok(record, *lsn)) {
-                status = MESHSYNC_E_STORE_CORRUPT;
-            }
-            (void)msy_store_suspect(txn, *lsn, status);
+            status = msy_store_suspect(txn, *lsn, msy_record_read(value, record));
         } else {
             status = MESHSYNC_E_STORE_CORRUPT;
         }
@@ -207,12 +203,12 @@ static meshsync_status history_full_from(struct msy_store_txn *txn, uint64_t *ls
     return status;
 }
 
-meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn,
+static meshsync_status history_raw_from(struct msy_store_txn *txn, uint64_t *lsn,
                                         struct msy_record *record)
 {
     uint64_t stub_lsn = *lsn;
     /* Try *lsn itself first, because it almost always exists. */
-    meshsync_status status = msy_history_record(txn, *lsn, record);
+    meshsync_status status = msy_history_record_raw(txn, *lsn, record);
     if (status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
@@ -225,10 +221,32 @@ meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn
         msy_stubs_next(txn, &stub_lsn, status == MESHSYNC_OK ? *lsn : UINT64_MAX);
     if (next == MESHSYNC_OK) {
         *lsn = stub_lsn;
-        return msy_history_record(txn, stub_lsn, record);
+        return msy_history_record_raw(txn, stub_lsn, record);
     }
     next = history_unassigned(txn, stub_lsn, next);
     return next == MESHSYNC_E_END || next == MESHSYNC_E_NOT_FOUND ? status : next;
+}
+
+static meshsync_status history_from(struct msy_store_txn *txn, uint64_t *lsn, size_t verified_max,
+                                    struct msy_record *record)
+{
+    const meshsync_status status = history_raw_from(txn, lsn, record);
+    return status == MESHSYNC_OK && record->all.len <= verified_max &&
+                   !msy_record_checksum_ok(record, *lsn)
+               ? msy_store_suspect(txn, *lsn, MESHSYNC_E_STORE_CORRUPT)
+               : status;
+}
+
+meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn,
+                                        struct msy_record *record)
+{
+    return history_from(txn, lsn, SIZE_MAX, record);
+}
+
+meshsync_status msy_history_peek_from(struct msy_store_txn *txn, uint64_t *lsn,
+                                      struct msy_record *record)
+{
+    return history_from(txn, lsn, MSY_RECORD_SLICE_BYTES, record);
 }
 
 meshsync_status msy_history_skip_hole(struct msy_store_txn *txn, uint64_t *lsn)

@@ -65,6 +65,19 @@ meshsync_status msy_history_record(struct msy_store_txn *txn, uint64_t lsn,
  * some other way. */
 meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
                                        struct msy_record *record);
+/* Verifying this much takes under a millisecond, even outside the page cache. */
+enum { MSY_RECORD_SLICE_BYTES = 256 << 10 };
+/* The progress of verifying a record. Initialize with zeros. */
+struct msy_record_check {
+    uint64_t lsn;
+    size_t len, left;
+    uint32_t expected, crc;
+    bool began; /* True if the last call met another record, or a rewritten one. */
+};
+/* Like msy_history_record(), but verifies one slice, and returns E_BUSY while slices remain. Does
+ * not verify a record again that `check` has just passed. */
+meshsync_status msy_history_record_slice(struct msy_store_txn *txn, uint64_t lsn,
+                                         struct msy_record_check *check, struct msy_record *record);
 /* Reads the change of `space` that was stored at `lsn`, and verifies its checksum. Returns
  * E_FORGOTTEN if it is a stub, or if it is missing and lies before the space's watermark. Any other
  * missing record is E_STORE_CORRUPT. */
@@ -74,6 +87,9 @@ meshsync_status msy_history_follow(struct msy_store_txn *txn, uint32_t space, ui
  * none. */
 meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn,
                                         struct msy_record *record);
+/* Like msy_history_record_from(), but verifies no record that is larger than a slice. */
+meshsync_status msy_history_peek_from(struct msy_store_txn *txn, uint64_t *lsn,
+                                      struct msy_record *record);
 /* Advances *lsn to the first record at or after it, or to UINT64_MAX - 1 if there is none. Skips
  * stubs, and does not read the record. */
 meshsync_status msy_history_skip_hole(struct msy_store_txn *txn, uint64_t *lsn);

@@ -102,6 +102,7 @@ meshsync_status msy_record_add_checksum(struct msy_buf *value, uint64_t lsn)
 bool msy_record_checksum_ok(const struct msy_record *record, uint64_t lsn)
 {
     const size_t len = record->all.len - MSY_RECORD_CRC_BYTES;
+    msy_store_prefetch(record->all);
     return msy_record_is_stub(record) || !msy_record_has_checksum(record) ||
            msy_get_be32(record->all.data + len) == msy_record_crc(lsn, record->all.data, len);
 }

@@ -208,7 +208,8 @@ meshsync_status msy_archive_edit(struct msy_store_txn *txn, const struct msy_arc
     if (status != MESHSYNC_OK && !edit->created) {
         return status;
     }
-    if (edit->created || edit->replace) {
+    const bool given = edit->created || edit->replace; /* Else the item borrows from the store. */
+    if (given) {
         row.item = edit->item;
         row.item_crc = msy_crc32c(0, row.item.data, row.item.len);
     }
@@ -217,7 +218,7 @@ meshsync_status msy_archive_edit(struct msy_store_txn *txn, const struct msy_arc
     (void)msy_buf_append(scratch, head, sizeof head);
     const size_t first = archive_put_set(&row, edit, scratch, &same);
     const size_t len = scratch->len - sizeof head;
-    (void)msy_buf_append(scratch, row.item.data, same || len == 0 ? 0 : row.item.len);
+    (void)msy_buf_append(scratch, row.item.data, given || same || len == 0 ? 0 : row.item.len);
     status = msy_buf_end(scratch, start);
     if (status != MESHSYNC_OK || same || len == 0) {
         return status != MESHSYNC_OK || same || edit->created
@@ -228,5 +229,6 @@ meshsync_status msy_archive_edit(struct msy_store_txn *txn, const struct msy_arc
     msy_put_be16(scratch->data + 8, (uint16_t)first);
     msy_put_be16(scratch->data + 10, (uint16_t)len);
     msy_put_be32(scratch->data, archive_head_crc(name, scratch->data, len));
-    return msy_store_put(txn, MSY_TABLE_NAMES, name, msy_buf_bytes(scratch), MSY_PUT_ANY);
+    return msy_store_put_parts(txn, MSY_TABLE_NAMES, name, msy_buf_bytes(scratch),
+                               msy_bytes(row.item.data, given ? row.item.len : 0), MSY_PUT_ANY);
 }

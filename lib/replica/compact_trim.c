@@ -104,6 +104,7 @@ struct msy_trim_job {
     struct msy_buf copy;       /* Of the record, if the job takes several calls. */
     struct msy_change *change; /* The stored form, and from TRIM_REPARSE on the trimmed one. */
     struct msy_change parsed;  /* Used instead of replica->change together with `copy`. */
+    struct msy_record_check check;
     struct msy_parsing parsing;
     size_t record_bytes; /* These two identify the record that is copied. */
     uint32_t checksum;
@@ -159,7 +160,8 @@ static meshsync_status trim_choose(struct msy_trim_job *job)
 
 static meshsync_status trim_copy(struct msy_trim_job *job)
 {
-    meshsync_status status = msy_history_record_raw(job->replica->txn, job->lsn, &job->record);
+    meshsync_status status =
+        msy_history_record_slice(job->replica->txn, job->lsn, &job->check, &job->record);
     status = status == MESHSYNC_OK ? msy_copy_slice(&job->copy, job->record.all) : status;
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
@@ -310,13 +312,15 @@ static meshsync_status trim_begin(struct msy_replica *replica, uint32_t space,
     msy_buf_init(&job->copy, replica->alloc, (size_t)2 * MSY_CHANGE_BYTES_MAX);
     msy_buf_init(&job->forms, replica->alloc, MSY_CHANGE_OPS_MAX);
     msy_buf_init(&job->bytes, replica->alloc, MSY_CHANGE_BYTES_MAX);
-    meshsync_status status = msy_history_record(replica->txn, job->lsn, &job->record);
+    meshsync_status status = msy_history_record_raw(replica->txn, job->lsn, &job->record);
     if (status == MESHSYNC_OK && trim->job != NULL &&
         job->record.change.len > TRIM_WHOLE_BYTES_MAX) {
         job->change = &job->parsed;
         job->stage = TRIM_COPY;
         job->record_bytes = job->record.all.len;
         job->checksum = trim_checksum(&job->record);
+    } else if (status == MESHSYNC_OK) {
+        status = msy_history_record(replica->txn, job->lsn, &job->record);
     }
     return status == MESHSYNC_E_NOT_FOUND
                ? msy_store_suspect(replica->txn, job->lsn, MESHSYNC_E_STORE_CORRUPT)

@@ -71,6 +71,7 @@ struct msy_install_change {
     struct msy_buf bytes;
     struct msy_change parsed; /* Dead ops are turned into MSY_OP_ERASE here. */
     struct msy_buf hashes;
+    struct msy_record_check check;
     struct msy_parsing parsing;
     struct msy_hashing hashing;
     struct msy_buf dead;     /* A bit for each op that gets a dead mark. */
@@ -146,7 +147,7 @@ static inline struct msy_pins msy_install_pins(const struct msy_install_job *job
 /* Returns true if the last unit has loaded only a part of job->change. */
 static inline bool msy_install_is_loading(const struct msy_install_job *job)
 {
-    return job->change.parsing.source_bytes != 0;
+    return job->change.parsing.source_bytes != 0 || job->change.check.left != 0;
 }
 
 /* Records a problem, unless there is one already. Returns MESHSYNC_OK. */

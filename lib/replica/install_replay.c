@@ -88,9 +88,7 @@ static meshsync_status replay_load_old(struct msy_install_job *job)
     struct msy_install_change *change = &job->change;
     struct msy_record record;
     meshsync_status status =
-        msy_install_is_loading(job)
-            ? msy_history_record_raw(job->replica->txn, change->old_lsn, &record)
-            : msy_history_record(job->replica->txn, change->old_lsn, &record);
+        msy_history_record_slice(job->replica->txn, change->old_lsn, &change->check, &record);
     if (status == MESHSYNC_OK) {
         change->old_flags = record.flags;
         status = replay_first(job, record.change);
@@ -113,6 +111,7 @@ static meshsync_status replay_load(struct msy_install_job *job, const struct msy
         change->old_flags = 0;
         change->hashing.hashed = 0;
         change->source = UINT32_MAX;
+        change->check = loaded ? change->check : (struct msy_record_check){.lsn = 0};
         status = loaded ? replay_load_old(job) : MESHSYNC_OK;
     }
     for (uint32_t i = resumes ? job->merge_image : 0;

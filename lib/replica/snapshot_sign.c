@@ -74,7 +74,7 @@ static meshsync_status sign_weigh(struct msy_replica *replica, struct msy_space_
            seal->since.weighed_lsn <= replica->lsn_last) {
         struct msy_record record;
         lsn = seal->since.weighed_lsn;
-        status = msy_history_record_from(replica->txn, &lsn, &record);
+        status = msy_history_peek_from(replica->txn, &lsn, &record);
         if (status != MESHSYNC_OK) {
             break;
         }

@@ -35,6 +35,8 @@ meshsync_status msy_item_complete(struct msy_pathlog *pathlog, struct msy_change
     if (status != MESHSYNC_OK) {
         return status;
     }
+    static const uint8_t unknown[MSY_ITEM_ID_BYTES];
+    const struct msy_item stored = row->item;
     const struct msy_op_place place = {.index = op->index, .at = op->at};
     msy_buf_reset(out);
     status = msy_change_parse_some(parsed, change->bytes, &place, 1);
@@ -44,7 +46,10 @@ meshsync_status msy_item_complete(struct msy_pathlog *pathlog, struct msy_change
     if (status != MESHSYNC_OK || !msy_item_parse(msy_buf_bytes(out), &row->item)) {
         return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    msy_item_identify(&msy_hasher_default, row->collection, row->path, &row->item);
+    memcpy(row->item.id, stored.id, sizeof stored.id);
+    if (memcmp(stored.id, unknown, sizeof unknown) == 0) {
+        msy_item_identify(&msy_hasher_default, row->collection, row->path, &row->item);
+    }
     return MESHSYNC_OK;
 }
 

@@ -83,6 +83,9 @@ bool msy_lmdb_checksum_ok(struct msy_store_txn *base, const struct msy_store_par
             return true;
         }
     }
+    if (place != 0) {
+        msy_store_prefetch(part->bytes);
+    }
     bool good = msy_crc32c(0, part->bytes.data, part->bytes.len) == part->crc;
     if (slot != NULL) {
         __atomic_store_n(&slot->lsn, good ? part->lsn : 0, __ATOMIC_RELAXED);

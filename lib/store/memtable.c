@@ -119,7 +119,7 @@ static struct memtable_chunk *chunk_new(struct msy_memtable *memtable, size_t si
         memtable->spare = chunk->next;
         return chunk;
     }
-    chunk = (struct memtable_chunk *)msy_new(memtable->alloc, size);
+    chunk = (struct memtable_chunk *)msy_resize(memtable->alloc, NULL, 0, size);
     if (chunk != NULL) {
         chunk->size = size;
     }

@@ -10,7 +10,6 @@ enum {
     /* A run ends at either limit. Rewriting it takes about 2 ms. */
     REPACK_RUN_ROWS = 768,
     REPACK_RUN_PAGES = 96,
-    REPACK_STEP_RUNS = 8,     /* Runs that one step may inspect. */
     REPACK_RUN_PAGES_MIN = 6, /* Shorter runs gain nothing. */
     REPACK_FILL_PERCENT = 65, /* Random inserts alone leave pages about 69% full. */
     /* A pass reads the whole store, so it waits for one delete per this many bytes. */
@@ -49,6 +48,7 @@ static bool repack_next_run(struct repack_run *run, struct msy_store_repack *pas
                                  .from = msy_bytes(run->from, pass->key_len)};
     uintptr_t page = 0;
     size_t pages = 0;
+    size_t outside = 0; /* Pages of large values that were read. */
     size_t bytes = 0;
     memcpy(run->from, pass->key, pass->key_len);
     run->from_len = pass->key_len;
@@ -58,7 +58,7 @@ static bool repack_next_run(struct repack_run *run, struct msy_store_repack *pas
     while (msy_store_each(&row)) {
         if (row.key.len > sizeof pass->key || msy_bytes_compare(row.key, row.from) < (pages > 0)) {
             row.status = MESHSYNC_E_STORE_CORRUPT;
-        } else if (run->rows == REPACK_RUN_ROWS || pages == REPACK_RUN_PAGES) {
+        } else if (run->rows == REPACK_RUN_ROWS || pages + outside >= REPACK_RUN_PAGES) {
             memcpy(pass->key, row.key.data, row.key.len);
             pass->key_len = row.key.len;
             row.status = MESHSYNC_E_END;
@@ -67,6 +67,10 @@ static bool repack_next_run(struct repack_run *run, struct msy_store_repack *pas
             pages += page != (uintptr_t)row.key.data / run->page_bytes ? 1 : 0;
             page = (uintptr_t)row.key.data / run->page_bytes;
             bytes += fit >= 2 ? run->page_bytes / fit : row.key.len + REPACK_ROW_HEAD_BYTES;
+            /* A cursor verifies the whole value in NAMES, and otherwise its first page. */
+            outside +=
+                fit >= 2 ? 0
+                         : 1 + (row.table == MSY_TABLE_NAMES ? row.value.len / run->page_bytes : 0);
             run->rows += 1;
         }
     }
@@ -159,10 +163,7 @@ meshsync_status msy_store_repack(struct msy_store_txn *txn, struct msy_alloc *al
         *worked = true;
         return repack_move(&run, alloc); /* Moving one row flushes the memtable's deletes. */
     }
-    bool sparse = false;
-    for (uint32_t i = 0; i < REPACK_STEP_RUNS && pass->tables_left > 0 && !sparse; i++) {
-        sparse = repack_next_run(&run, pass);
-    }
+    const bool sparse = repack_next_run(&run, pass);
     const meshsync_status status = sparse ? repack_move(&run, alloc) : txn->failed;
     pass->deletes = 0; /* Counting from the end of a pass lets every compaction finish. */
     *worked = true;

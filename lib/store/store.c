@@ -38,16 +38,30 @@ static uint32_t store_checksum(meshsync_bytes key, const uint8_t *value, size_t 
     return msy_crc32c(msy_crc32c(0, key.data, key.len), value, len);
 }
 
-/* Verifies the checksum and strips it from *value. */
-static meshsync_status store_verify(meshsync_bytes key, meshsync_bytes *value)
+/* Verifies the checksum and strips it from *value. A step of the writer may meet one large row many
+ * times, as it copies the row in slices or seeks beside it. */
+static meshsync_status store_verify(struct msy_store_txn *txn, meshsync_bytes key,
+                                    meshsync_bytes *value)
 {
     if (value->len < STORE_CHECKSUM_BYTES) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     value->len -= STORE_CHECKSUM_BYTES;
-    return msy_get_be32(value->data + value->len) == store_checksum(key, value->data, value->len)
-               ? MESHSYNC_OK
-               : MESHSYNC_E_STORE_CORRUPT;
+    const bool large = value->len >= MSY_STORE_PREFETCH_BYTES_MIN;
+    if (large) {
+        if (value->data == txn->verified[0] || value->data == txn->verified[1]) {
+            return MESHSYNC_OK;
+        }
+        msy_store_prefetch(*value);
+    }
+    if (msy_get_be32(value->data + value->len) != store_checksum(key, value->data, value->len)) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    if (large && txn->mode == MSY_TXN_WRITE) {
+        txn->verified[1] = txn->verified[0];
+        txn->verified[0] = value->data;
+    }
+    return MESHSYNC_OK;
 }
 
 /* Checks that the transaction can write and that the key is valid for the table. */
@@ -97,6 +111,7 @@ meshsync_status msy_store_begin(struct msy_store *store, enum msy_txn_mode mode,
     begun->large = false;
     begun->until_poll = 0;
     begun->changes_count = 0;
+    begun->verified[0] = begun->verified[1] = NULL;
     begun->failed = MESHSYNC_OK;
     *txn = begun;
     return MESHSYNC_OK;
@@ -165,7 +180,7 @@ meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, m
         return txn->failed;
     }
     meshsync_status status = txn->ops->get(txn, table, key, value);
-    return status == MESHSYNC_OK && store_has_checksums(txn, table) ? store_verify(key, value)
+    return status == MESHSYNC_OK && store_has_checksums(txn, table) ? store_verify(txn, key, value)
                                                                     : status;
 }
 
@@ -184,23 +199,39 @@ static meshsync_status store_reserve(struct msy_store_txn *txn, enum msy_table t
         return MESHSYNC_E_INVALID;
     }
     txn->changes_count++;
-    return txn->ops->reserve(txn, table, key, value_len, mode, value);
+    txn->verified[0] = txn->verified[1] = NULL;
+    status = txn->ops->reserve(txn, table, key, value_len, mode, value);
+    if (status == MESHSYNC_OK && value_len >= MSY_STORE_POPULATE_BYTES_MIN) {
+        msy_store_populate(msy_bytes(*value, value_len));
+    }
+    return status;
+}
+
+meshsync_status msy_store_put_parts(struct msy_store_txn *txn, enum msy_table table,
+                                    meshsync_bytes key, meshsync_bytes head, meshsync_bytes tail,
+                                    enum msy_put_mode mode)
+{
+    uint8_t *buffer = NULL;
+    const bool checksummed = store_has_checksums(txn, table);
+    const size_t len = head.len + tail.len;
+    meshsync_status status = store_reserve(
+        txn, table, key, len + (checksummed ? STORE_CHECKSUM_BYTES : 0), mode, &buffer);
+    if (status == MESHSYNC_OK && head.len > 0) {
+        memcpy(buffer, head.data, head.len);
+    }
+    if (status == MESHSYNC_OK && tail.len > 0) {
+        memcpy(buffer + head.len, tail.data, tail.len);
+    }
+    if (status == MESHSYNC_OK && checksummed) {
+        msy_put_be32(buffer + len, store_checksum(key, buffer, len));
+    }
+    return status;
 }
 
 meshsync_status msy_store_put(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes value, enum msy_put_mode mode)
 {
-    uint8_t *buffer = NULL;
-    bool checksummed = store_has_checksums(txn, table);
-    size_t len = value.len + (checksummed ? STORE_CHECKSUM_BYTES : 0);
-    meshsync_status status = store_reserve(txn, table, key, len, mode, &buffer);
-    if (status == MESHSYNC_OK && value.len > 0) {
-        memcpy(buffer, value.data, value.len);
-    }
-    if (status == MESHSYNC_OK && checksummed) {
-        msy_put_be32(buffer + value.len, store_checksum(key, value.data, value.len));
-    }
-    return status;
+    return msy_store_put_parts(txn, table, key, value, msy_bytes(NULL, 0), mode);
 }
 
 meshsync_status msy_store_reserve(struct msy_store_txn *txn, enum msy_table table,
@@ -225,6 +256,7 @@ meshsync_status msy_store_del(struct msy_store_txn *txn, enum msy_table table, m
         return status;
     }
     txn->changes_count++;
+    txn->verified[0] = txn->verified[1] = NULL;
     txn->store->repack.deletes++;
     return txn->ops->del(txn, table, key);
 }
@@ -273,7 +305,7 @@ static meshsync_status iter_move(struct msy_store_iter *iter, enum msy_store_mov
     meshsync_status status = iter->ops->move(iter, move, key, found_key, value);
     iter->place = status == MESHSYNC_OK ? MSY_PLACE_ENTRY : MSY_PLACE_END;
     return status == MESHSYNC_OK && store_has_checksums(iter->txn, iter->table)
-               ? store_verify(*found_key, value)
+               ? store_verify(iter->txn, *found_key, value)
                : status;
 }
 

@@ -192,6 +192,10 @@ meshsync_status msy_store_look_ahead(struct msy_store_txn *txn, enum msy_table t
  */
 meshsync_status msy_store_put(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes value, enum msy_put_mode mode);
+/* Like msy_store_put(), for a value that consists of two parts. */
+meshsync_status msy_store_put_parts(struct msy_store_txn *txn, enum msy_table table,
+                                    meshsync_bytes key, meshsync_bytes head, meshsync_bytes tail,
+                                    enum msy_put_mode mode);
 /* Puts a row with an uninitialized value of value_len bytes. The caller must fill the value before
  * the next call. Works only for the LOG and STATE tables, whose values have their own checksums.
  * Returns E_INVALID for other tables. */
@@ -269,6 +273,9 @@ struct msy_store_txn *msy_store_on_disk(struct msy_store_txn *txn);
 meshsync_status msy_store_share(struct msy_store_txn *txn, struct msy_store_txn **out);
 /* True if a read transaction sees all commits. Returns false if the store cannot tell. */
 bool msy_store_is_newest(struct msy_store_txn *txn);
+
+/* Starts reading a part of a value from the disk, if it spans many pages. Does not wait. */
+void msy_store_prefetch(meshsync_bytes bytes);
 
 /* Does one short step of refilling sparse pages, if enough rows were deleted to make that worth it.
  * If it sets *worked, commit the transaction and call it again. After an error, only abort. */

@@ -15,6 +15,12 @@
 /* Maximum value length in bytes. It exceeds the size of the largest change. */
 #define MSY_STORE_VALUE_BYTES_MAX (16u << 20)
 
+/* Below these sizes, a system call costs too much beside reading or writing pages in memory. */
+enum { MSY_STORE_PREFETCH_BYTES_MIN = 32 << 10, MSY_STORE_POPULATE_BYTES_MIN = 1 << 20 };
+
+/* Allocates the pages of a buffer at once, which is a third faster than a fault for each. */
+void msy_store_populate(meshsync_bytes bytes);
+
 /* True if this is one of the small tables, which share pages on disk. They have few rows, but
  * nearly every commit changes some of them. */
 static inline bool msy_table_is_small(enum msy_table table)
@@ -122,6 +128,8 @@ struct msy_store_txn {
     uint32_t until_poll;    /* Reads until the interrupt handler is polled, or 0 for never. */
     uint64_t changes_count; /* Number of puts and deletes. Each invalidates cursor positions. */
     meshsync_status failed; /* Set by an implementation when the transaction can only abort. */
+    /* The last two large values that a writer has verified since it last changed a row. */
+    const uint8_t *verified[2];
 };
 
 struct msy_store_iter {

@@ -20,6 +20,9 @@ uint32_t msy_change_slice_end(const struct msy_change *change, uint32_t first)
 meshsync_status msy_copy_slice(struct msy_buf *copy, meshsync_bytes bytes)
 {
     const size_t left = bytes.len - copy->len;
+    if (copy->len == 0 && copy->cap < left) {
+        msy_buf_fini(copy); /* Growing it would copy the old content. */
+    }
     meshsync_status status = msy_buf_reserve(copy, left);
     if (status == MESHSYNC_OK && left > 0) {
         status = msy_buf_append(copy, bytes.data + copy->len,

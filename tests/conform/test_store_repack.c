@@ -126,6 +126,33 @@ static void writes_and_aborts_between_steps_lose_nothing(void **state)
     fixture_fini(&fixture);
 }
 
+static void a_step_reads_few_large_values(void **state)
+{
+    enum { LARGE_COUNT = 8 };
+    static const uint8_t large[512 << 10];
+    uint32_t steps[2] = {0};
+    (void)state;
+    for (uint8_t with = 0; with < 2; with++) {
+        struct fixture fixture;
+        (void)thin_out(&fixture, 0);
+        assert_true(step(&fixture, true));
+        struct msy_store_txn *txn = fixture_begin(&fixture, MSY_TXN_WRITE);
+        msy_store_expect_many(txn);
+        for (uint8_t i = 0; i < LARGE_COUNT; i++) {
+            assert_int_equal(msy_store_put(txn, MSY_TABLE_NAMES, (meshsync_bytes){&i, 1},
+                                           (meshsync_bytes){large, with ? sizeof large : 1},
+                                           MSY_PUT_ANY),
+                             MESHSYNC_OK);
+        }
+        assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
+        while (step(&fixture, true)) {
+            assert_true(++steps[with] < STEPS_MAX);
+        }
+        fixture_fini(&fixture);
+    }
+    assert_true(steps[1] >= steps[0] + LARGE_COUNT - 1);
+}
+
 static void a_store_with_little_free_space_is_left_alone(void **state)
 {
     struct fixture fixture;
@@ -138,7 +165,7 @@ static void a_store_with_little_free_space_is_left_alone(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(sparse_pages_are_freed),
+        cmocka_unit_test(sparse_pages_are_freed), cmocka_unit_test(a_step_reads_few_large_values),
         cmocka_unit_test(writes_and_aborts_between_steps_lose_nothing),
         cmocka_unit_test(a_store_with_little_free_space_is_left_alone)};
     return cmocka_run_group_tests(tests, NULL, NULL);

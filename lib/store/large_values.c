@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tells the system which pages a large value is about to touch. Otherwise each page costs a fault,
+ * and a disk request of its own, because the store's map has no read-ahead. Advice may fail. */
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "store/store_ops.h"
+
+/* Linux cuts a request down to the disk's read-ahead, which has this size by default. */
+enum { LARGE_REQUEST_BYTES = 128 << 10 };
+
+static void large_advise(const uint8_t *data, size_t len, int advice)
+{
+    const size_t offset = (uintptr_t)data % (size_t)sysconf(_SC_PAGESIZE);
+    const union {
+        const uint8_t *read;
+        void *any;
+    } page = {.read = data - offset};
+    (void)madvise(page.any, offset + len, advice);
+}
+
+void msy_store_prefetch(meshsync_bytes bytes)
+{
+    for (size_t at = 0, len = 0; bytes.len >= MSY_STORE_PREFETCH_BYTES_MIN && at < bytes.len;
+         at += len) {
+        len = LARGE_REQUEST_BYTES - (uintptr_t)(bytes.data + at) % LARGE_REQUEST_BYTES;
+        large_advise(bytes.data + at, len < bytes.len - at ? len : bytes.len - at, MADV_WILLNEED);
+    }
+}
+
+void msy_store_populate(meshsync_bytes bytes)
+{
+#ifdef MADV_POPULATE_WRITE
+    large_advise(bytes.data, bytes.len, MADV_POPULATE_WRITE);
+#else
+    (void)bytes;
+#endif
+}
