@@ -223,13 +223,19 @@ meshsync_status msy_undo_ops(struct msy_undo_path *at, meshsync_bytes path, uint
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
         uint64_t before = 0;
+        bool step = false;
         status = msy_pathlog_change(&at->rewind.pathlog, lsn, &found);
+        if (status == MESHSYNC_OK && lsn > at->undo->last && path.len < at->path.len) {
+            /* A value that an earlier step restored at an ancestor is not a newer write. */
+            status = msy_undo_wrote(at, lsn, &step);
+        }
         if (status == MESHSYNC_OK) {
             msy_pathlog_ops(found, collection, path, &ops, &count);
         }
         for (uint32_t i = count; i > 0 && !stop && status == MESHSYNC_OK; i--) {
-            struct msy_undo_op op = {
-                .change = found, .op = &ops[i - 1], .omitted = msy_undo_omits(at->undo, lsn)};
+            struct msy_undo_op op = {.change = found,
+                                     .op = &ops[i - 1],
+                                     .omitted = step || msy_undo_omits(at->undo, lsn)};
             msy_pathlog_read(found, op.op, &op.decoded);
             before = op.op->before > before ? op.op->before : before;
             /* Skip excluded changes. */

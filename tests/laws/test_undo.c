@@ -588,6 +588,22 @@ static void test_undo_is_exact(void **state)
     assert_true(count == 1 || (reached.restored > 0 && reached.undone > reached.restored));
 }
 
+/* One step restores a scalar, and the next a concurrent field below it. */
+static void test_a_step_does_not_block_the_next(void **state)
+{
+    struct msy_buf bufs[3];
+    (void)state;
+    for (uint32_t i = 0; i < 3; i++) {
+        msy_buf_init(&bufs[i], &schedule_lab.alloc, (size_t)64 << 20);
+    }
+    schedule_play(1798500000377);
+    check_undo(&bufs[0], &bufs[1], &bufs[2]);
+    lab_end(&schedule_lab);
+    for (uint32_t i = 0; i < 3; i++) {
+        msy_buf_fini(&bufs[i]);
+    }
+}
+
 /* ---- Changes that cease to count ---- */
 
 static void undo_something(void)
@@ -729,7 +745,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_undo_is_exact)};
     const struct CMUnitTest second[] = {
-        cmocka_unit_test(test_undo_is_exact), cmocka_unit_test(test_who_took_it_back_may_not_count),
+        cmocka_unit_test(test_undo_is_exact), cmocka_unit_test(test_a_step_does_not_block_the_next),
+        cmocka_unit_test(test_who_took_it_back_may_not_count),
         cmocka_unit_test(test_a_tag_has_one_digest),
         cmocka_unit_test(test_a_restored_reset_ends_within_an_excluded_change)};
     int failed = cmocka_run_group_tests_name("version 3", second, setup_third, teardown);
