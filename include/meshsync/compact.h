@@ -94,9 +94,10 @@ typedef struct meshsync_compact_report {
                                                  or "". */
     uint8_t reserved[3];                    /**< Always 0. */
     uint64_t trimmed; /**< Number of changes that were kept but had their obsolete ops removed. */
-    uint64_t permanent_bytes; /**< Size of the rows that no compaction removes: epochs, counter
-                                   sums, access records, erasures and excluded changes. It is 0
-                                   until this node holds a signed snapshot. Since 0.3. */
+    uint64_t permanent_bytes; /**< Estimated size of the rows that no compaction removes: those of
+                                   epochs, counters, collections, access, erasures and excluded
+                                   changes. It is 0 until this node holds a signed snapshot.
+                                   Since 0.3. */
 } meshsync_compact_report;
 
 /**

@@ -125,10 +125,13 @@ meshsync_status msy_sums_write(struct msy_store_txn *txn, uint32_t space, uint32
     uint8_t value[SUMS_COUNT_BYTES + MSY_LTHASH_BYTES];
     msy_put_be64(value, entries);
     memcpy(value + SUMS_COUNT_BYTES, sum->sums, MSY_LTHASH_BYTES);
-    meshsync_status status =
-        msy_store_put(txn, MSY_TABLE_DIGEST, msy_key_digest(key, space, collection),
-                      msy_bytes(value, sizeof value), MSY_PUT_ANY);
-    if (status == MESHSYNC_OK) {
+    /* A missing row reads as zeros, so an emptied collection needs none. */
+    const bool zeros = entries == 0 && memcmp(value, value + 1, sizeof value - 1) == 0;
+    const meshsync_bytes base = msy_key_digest(key, space, collection);
+    meshsync_status status = zeros ? msy_store_del(txn, MSY_TABLE_DIGEST, base)
+                                   : msy_store_put(txn, MSY_TABLE_DIGEST, base,
+                                                   msy_bytes(value, sizeof value), MSY_PUT_ANY);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
         status = msy_store_del(txn, MSY_TABLE_DIGEST, sums_deltas_key(key, space, collection));
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;

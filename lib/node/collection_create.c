@@ -37,7 +37,7 @@ static struct msy_schema admin_new(const struct msy_collection_spec *spec,
         next.fields_count = count / 2;
     }
     if (dropped != NULL) {
-        next.flags = MSY_SCHEMA_AFTER_DROP | (dropped->flags & MSY_SCHEMA_WAS_MAP);
+        next.flags = MSY_SCHEMA_AFTER_DROP | (dropped->flags & MSY_SCHEMA_INHERITED);
     }
     /* After a drop, the first write decides whether the old columns return with the old rows. */
     if (spec->keep || dropped != NULL) {
@@ -74,7 +74,7 @@ static meshsync_status admin_change(meshsync_space *space, struct msy_store_txn 
     struct msy_schema next = admin_new(spec, NULL);
     const bool same_merge = strcmp(schema->merge_name, next.merge_name) == 0;
     next.priority = spec->priority < 0 ? schema->priority : next.priority;
-    next.flags = schema->flags & (MSY_SCHEMA_WAS_MAP | MSY_SCHEMA_AFTER_DROP);
+    next.flags = schema->flags & (MSY_SCHEMA_INHERITED | MSY_SCHEMA_AFTER_DROP);
     next.born = schema->born;
     next.views = schema->views;
     if (next.fields_count == 0) {

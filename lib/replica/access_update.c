@@ -214,7 +214,7 @@ static meshsync_status update_alarm_overtaken(const struct update_scan *scan,
     (void)msy_fail(
         error, MESHSYNC_E_REFUSED,
         "a snapshot of \"%s\" sealed writes of %016llx that an access decision excludes, "
-        "so they stay in effect: review them, and undo the writes by that device",
+        "so they stay: undo them by device or, once compacted, undo to a tag or rewrite the keys",
         scan->space->row.name, (unsigned long long)msy_get_be64(device));
     return MESHSYNC_OK;
 }

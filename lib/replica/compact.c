@@ -9,8 +9,8 @@
  * watermark has reached the requested position, the sweep runs if it is due (compact_sweep.h), and
  * the changes with few live ops are trimmed. Last, the store refills its sparse pages.
  *
- * A collection can have its own watermark, which applies only to the ops of that collection. A
- * change stays intact until all of its ops have been processed.
+ * A collection can have its own watermark, which applies only to the ops of that collection and
+ * to its schema and layout records. A change stays intact until all of its ops have been processed.
  */
 #include "replica/compact.h"
 
@@ -111,7 +111,7 @@ static meshsync_status compact_leaves(struct msy_compact_step *at)
         bool later = change->ops_count > MSY_COMPACT_SLICE_OPS;
         bool owns = name.len == 0;
         if (op->kind != MSY_OP_ERASE || op->form == MSY_OP_DROPPED ||
-            msy_image_op_is_permanent(name, op->path)) {
+            msy_image_op_is_permanent(name, op->path, op->payload)) {
             continue;
         }
         status = msy_replica_collection(at->replica, at->space, name, false, &collection);

@@ -12,7 +12,8 @@ meshsync_status msy_compact_owns(const struct msy_compact_step *at, uint32_t col
 {
     bool has = false;
     meshsync_status status =
-        at->divided && at->collection == MSY_WATERMARKS_SHARED
+        at->divided && at->collection == MSY_WATERMARKS_SHARED &&
+                collection != MSY_WATERMARKS_SHARED
             ? msy_watermarks_has(at->replica->txn, at->space->number, collection, &has)
             : MESHSYNC_OK;
     *owns = at->collection == MSY_WATERMARKS_SHARED ? !has : collection == at->collection;
@@ -192,9 +193,9 @@ meshsync_status msy_compact_drop_leaf(struct msy_compact_step *at, meshsync_byte
 static meshsync_status discard_choose(const struct msy_trim_op *op, enum msy_op_form *form)
 {
     const struct msy_pinned *pinned = (const struct msy_pinned *)op->user;
-    const bool spent =
-        (op->dead || op->op->kind == MSY_OP_ERASE) &&
-        !msy_image_op_is_permanent(op->change->collections[op->op->collection], op->op->path);
+    const bool spent = (op->dead || op->op->kind == MSY_OP_ERASE) &&
+                       !msy_image_op_is_permanent(op->change->collections[op->op->collection],
+                                                  op->op->path, op->op->payload);
     *form = spent && !msy_pinned_op(pinned, op->index) ? MSY_OP_DROPPED : MSY_OP_INTACT;
     return MESHSYNC_OK;
 }

@@ -4,6 +4,7 @@
 #include "replica/compact_liveness.h"
 
 #include "base/error.h"
+#include "base/path_encoding.h"
 #include "replica/common.h"
 #include "replica/ttl_schedule.h"
 #include "wire/change_slice.h"
@@ -76,16 +77,23 @@ void msy_liveness_free(struct msy_liveness *cache)
     msy_free(cache->replica->alloc, cache, sizeof *cache);
 }
 
+static void liveness_refresh(struct msy_liveness *cache, struct msy_liveness_entry *entry)
+{
+    entry->counted = false;
+    entry->kept = false;
+    if (entry->unnumbered) {
+        liveness_drop(cache, entry);
+    }
+}
+
 void msy_liveness_begin(struct msy_liveness *cache, struct msy_space_state *space)
 {
     cache->space = space;
     for (uint32_t i = 0; i < LIVENESS_SMALL; i++) {
-        cache->small[i].counted = false;
-        cache->small[i].kept = false;
+        liveness_refresh(cache, &cache->small[i]);
     }
     for (uint32_t i = 0; i < LIVENESS_LARGE; i++) {
-        cache->large[i].counted = false;
-        cache->large[i].kept = false;
+        liveness_refresh(cache, &cache->large[i]);
     }
     for (uint32_t i = 0; i < LIVENESS_PARTS; i++) {
         cache->parts[i].lsn = 0;
@@ -149,11 +157,35 @@ void msy_liveness_evict(struct msy_liveness *cache, struct msy_liveness_entry *e
 
 /* ---- Changes ---- */
 
+meshsync_status msy_liveness_defined(const struct msy_liveness *cache, meshsync_bytes path,
+                                     uint32_t *collection)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes word;
+    meshsync_bytes name;
+    const bool named = msy_path_next(&path, scratch, &word) &&
+                       msy_path_next(&path, scratch, &name) && name.len > 0 &&
+                       name.len <= MESHSYNC_NAME_BYTES_MAX;
+    const meshsync_status status =
+        named ? msy_control_number(cache->replica->txn, cache->space->number, name, collection)
+              : MESHSYNC_E_NOT_FOUND;
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        *collection = MSY_WATERMARKS_SHARED;
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static bool liveness_defines(const struct msy_change *change, const struct msy_op *op)
+{
+    return op->form != MSY_OP_DROPPED &&
+           msy_image_op_is_definition(change->collections[op->collection], op->path);
+}
+
 /* Stores the local numbers of the change's collections in entry->places, after the op offsets. */
 static meshsync_status liveness_numbers(struct msy_liveness *cache, const struct msy_change *change,
                                         struct msy_liveness_entry *entry)
 {
-    for (uint32_t i = 0; i < entry->collections_count; i++) {
+    for (uint32_t i = 0; i < change->collections_count; i++) {
         struct msy_collection_state *collection = NULL;
         const meshsync_bytes name = change->collections[i];
         meshsync_status status =
@@ -165,7 +197,16 @@ static meshsync_status liveness_numbers(struct msy_liveness *cache, const struct
         entry->places[entry->places_count + i] = collection->number;
         entry->control = name.len == 0 ? collection->number : entry->control;
     }
-    return MESHSYNC_OK;
+    meshsync_status status = MESHSYNC_OK;
+    uint32_t next = change->collections_count;
+    for (uint32_t i = 0; next < entry->collections_count && status == MESHSYNC_OK; i++) {
+        if (liveness_defines(change, &change->ops[i])) {
+            uint32_t *number = &entry->places[entry->places_count + next++];
+            status = msy_liveness_defined(cache, change->ops[i].path, number);
+            entry->unnumbered = entry->unnumbered || *number == MSY_WATERMARKS_SHARED;
+        }
+    }
+    return status;
 }
 
 static meshsync_status liveness_read(struct msy_liveness *cache, const struct msy_change *change,
@@ -173,6 +214,9 @@ static meshsync_status liveness_read(struct msy_liveness *cache, const struct ms
 {
     entry->places_count = (change->ops_count + LIVENESS_STRIDE - 1) / LIVENESS_STRIDE * 2;
     entry->collections_count = change->collections_count;
+    for (uint32_t i = 0; i < change->ops_count; i++) {
+        entry->collections_count += liveness_defines(change, &change->ops[i]) ? 1 : 0;
+    }
     entry->places = (uint32_t *)msy_new_array(
         cache->replica->alloc, (size_t)entry->places_count + entry->collections_count,
         sizeof *entry->places);

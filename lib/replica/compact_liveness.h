@@ -28,10 +28,11 @@ struct msy_liveness_entry {
     bool kept;          /* True if this step has found that the change cannot be discarded. */
     bool listed;        /* True if the change is known to be queued for trimming. */
     /* Private to the cache: */
-    bool counted; /* True if `dead` is valid for the current compaction step. */
-    bool dirty;   /* True if the change's bitmaps of superseded ops have unwritten updates. */
+    bool counted;    /* True if `dead` is valid for the current compaction step. */
+    bool unnumbered; /* True if it defines a collection that may get its number later. */
+    bool dirty;      /* True if the change's bitmaps of superseded ops have unwritten updates. */
     /* For every 32 ops, the offset of the first and a bitmap of those that are not deletes. Then
-     * the local collection numbers. Owned. */
+     * the local numbers of its collections, and of those that it defines. Owned. */
     uint32_t *places;
     uint32_t places_count, collections_count;
 };
@@ -75,6 +76,10 @@ void msy_liveness_free(struct msy_liveness *cache);
 /* Starts a compaction step. Invalidates the cached bitmaps of superseded ops, because other code
  * may have changed them since the last step. */
 void msy_liveness_begin(struct msy_liveness *cache, struct msy_space_state *space);
+/* Gets the collection whose retention applies to the schema or layout record at `path`. It is
+ * MSY_WATERMARKS_SHARED if that collection has never had data. */
+meshsync_status msy_liveness_defined(const struct msy_liveness *cache, meshsync_bytes path,
+                                     uint32_t *collection);
 /* Gets the cache entry for the change at `lsn`. The entry is valid until the next call. Returns
  * E_STORE_CORRUPT if the log record is missing or damaged. */
 meshsync_status msy_liveness_get(struct msy_liveness *cache, uint64_t lsn,

@@ -88,9 +88,10 @@ static meshsync_status mark_op(struct msy_compact_step *at, uint32_t index, uint
     const meshsync_bytes name = change->collections[op->collection];
     struct msy_liveness_op target = {.collection = collection, .path = op->path};
     bool counter = false;
-    /* The history of permanent records stays readable, so they get no marks. The references of an
-     * undo record name changes, not superseded ops. */
-    if (msy_image_op_is_permanent(name, op->path) ||
+    /* A path whose ops are all permanent keeps a readable history, and needs no marks. The
+     * references of an undo record name changes, not superseded ops. */
+    if ((msy_image_op_is_permanent(name, op->path, op->payload) &&
+         !msy_image_op_is_definition(name, op->path)) ||
         (name.len == 0 && msy_control_is(op->path, "undo"))) {
         return MESHSYNC_OK;
     }
@@ -114,13 +115,17 @@ static meshsync_status mark_op(struct msy_compact_step *at, uint32_t index, uint
                : status;
 }
 
-static meshsync_status mark_passed(const struct msy_compact_step *at, uint32_t collection,
-                                   bool *passed)
+/* Sets *due if the collection's watermark is passing the change (`own`) or has passed it. */
+static meshsync_status mark_is_due(const struct msy_compact_step *at, uint32_t collection, bool own,
+                                   bool *due)
 {
     struct msy_watermark watermark = {.lsn = 0};
+    if (own) {
+        return msy_compact_owns(at, collection, due);
+    }
     meshsync_status status =
         msy_watermarks_read(at->replica->txn, at->space->number, collection, &watermark);
-    *passed = at->own->lsn < watermark.lsn;
+    *due = at->own->lsn < watermark.lsn;
     return status;
 }
 
@@ -141,9 +146,16 @@ meshsync_status msy_compact_mark(struct msy_compact_step *at, bool own)
             number = status == MESHSYNC_OK ? collection->number : 0;
             owns = true;
             if (status == MESHSYNC_OK && name.len > 0) {
-                status = own ? msy_compact_owns(at, number, &owns) : mark_passed(at, number, &owns);
+                status = mark_is_due(at, number, own, &owns);
             }
             asked = op->collection;
+        }
+        if (status == MESHSYNC_OK && op->form != MSY_OP_DROPPED &&
+            msy_image_op_is_definition(change->collections[op->collection], op->path)) {
+            uint32_t defined = 0;
+            status = msy_liveness_defined(at->own->liveness, op->path, &defined);
+            status = status == MESHSYNC_OK ? mark_is_due(at, defined, own, &owns) : status;
+            asked = UINT32_MAX;
         }
         if (status == MESHSYNC_OK && op->form != MSY_OP_DROPPED && owns) {
             status = mark_op(at, slice->next, number, own);

@@ -78,7 +78,7 @@ static meshsync_status sweep_mark_cleared(struct msy_compact_step *at)
         struct msy_collection_state *collection = NULL;
         struct msy_liveness_entry *entry = NULL;
         bool cleared = false;
-        if (op->kind != MSY_OP_ERASE && !msy_image_op_is_permanent(name, op->path)) {
+        if (op->kind != MSY_OP_ERASE && !msy_image_op_is_permanent(name, op->path, op->payload)) {
             status = msy_replica_collection(at->replica, at->space, name, false, &collection);
         }
         if (status == MESHSYNC_OK && collection != NULL) {
@@ -288,7 +288,8 @@ static meshsync_status sweep_leaf(struct msy_compact_step *at)
         status = msy_control_name(at->replica->txn, at->space->number, collection, &name);
         owner = name.len == 0 ? MSY_WATERMARKS_HIGHEST : collection;
     }
-    if (status == MESHSYNC_OK && owner != 0 && !msy_image_op_is_permanent(name, path)) {
+    if (status == MESHSYNC_OK && owner != 0 &&
+        !msy_image_op_is_permanent(name, path, msy_bytes(NULL, 0))) {
         status = msy_watermarks_read(at->replica->txn, at->space->number, owner, &watermark);
     }
     /* An install leaves empty leaves that no delete will lead the watermark to. */

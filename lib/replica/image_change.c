@@ -274,7 +274,7 @@ static meshsync_status visit_new_op(struct msy_image_job *job, const struct msy_
     struct msy_image_visit *visit = &job->now.visit;
     visit->applies =
         (visit->flags & MSY_IMAGE_EXCLUDED) == 0 || msy_control_is_exempt(op->collection, op->path);
-    if (msy_image_op_is_permanent(op->collection, op->path)) {
+    if (msy_image_op_is_permanent(op->collection, op->path, op->payload)) {
         const bool erasure = op->collection.len == 0 && msy_control_is(op->path, "erased");
         visit->flags |= MSY_IMAGE_PERMANENT | (erasure ? MSY_IMAGE_WHOLE : 0U);
     }

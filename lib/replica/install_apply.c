@@ -83,7 +83,8 @@ static bool apply_has_pinned(const struct msy_install_change *change,
                   ? !needed
                   : op->form != MSY_OP_DROPPED ||
                         !(needed || (pin->flags & MSY_IMAGE_WHOLE) != 0 ||
-                          msy_image_op_is_permanent(parsed->collections[op->collection], op->path));
+                          msy_image_op_is_permanent(parsed->collections[op->collection], op->path,
+                                                    op->payload));
     }
     return has;
 }
@@ -278,9 +279,10 @@ static bool apply_needs_pin(const struct msy_change *parsed, bool folds)
     bool needs = false;
     for (uint32_t i = 0; i < parsed->ops_count && !needs; i++) {
         const struct msy_op *op = &parsed->ops[i];
-        needs = (!folds && (op->kind == MSY_OP_ADD || op->kind == MSY_OP_RESET)) ||
-                (op->form != MSY_OP_DROPPED &&
-                 msy_image_op_is_permanent(parsed->collections[op->collection], op->path));
+        needs =
+            (!folds && (op->kind == MSY_OP_ADD || op->kind == MSY_OP_RESET)) ||
+            (op->form != MSY_OP_DROPPED &&
+             msy_image_op_is_permanent(parsed->collections[op->collection], op->path, op->payload));
     }
     return needs;
 }

@@ -229,7 +229,7 @@ static meshsync_status stage_trim(struct stage *at, const struct msy_image_chang
         const struct msy_op *op = &change->ops[i];
         const meshsync_bytes name = change->collections[op->collection];
         const bool kept = msy_image_live(pin->live, i) || name.len == 0 ||
-                          msy_image_op_is_permanent(name, op->path);
+                          msy_image_op_is_permanent(name, op->path, op->payload);
         status = msy_buf_append_u8(forms, (uint8_t)(kept ? op->form : MSY_OP_DROPPED));
     }
     msy_buf_reset(out);

@@ -504,7 +504,8 @@ static bool writeset_notes(const struct msy_writeset *set)
         counts[set->dots[i].digest] += 1;
     }
     for (uint32_t i = 0; i < set->digests_count; i++) {
-        if (set->digests[i].summed ||
+        const bool emptied = counts[i] > 0 && set->digests[i].entries == 0; /* Its rows can go. */
+        if (set->digests[i].summed || emptied ||
             set->digests[i].deltas_count + counts[i] > MSY_SUMS_DELTAS_MAX) {
             return false;
         }

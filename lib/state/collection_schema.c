@@ -54,10 +54,15 @@ static void schema_fields(struct msy_cursor *cursor, struct msy_schema *schema)
     }
 }
 
+static uint32_t schema_implied_flags(const struct msy_schema *schema)
+{
+    return (schema->type == MESHSYNC_MAP ? MSY_SCHEMA_WAS_MAP : 0U) |
+           (schema->fields_count > 0 ? MSY_SCHEMA_HAD_FIELDS : 0U);
+}
+
 meshsync_status msy_schema_write(const struct msy_schema *schema, struct msy_buf *array)
 {
-    const uint32_t implied = schema->type == MESHSYNC_MAP ? MSY_SCHEMA_WAS_MAP : 0;
-    const uint32_t flags = schema->flags & ~implied;
+    const uint32_t flags = schema->flags & ~schema_implied_flags(schema);
     const uint32_t count = flags != 0                 ? 10
                            : schema->fields_count > 0 ? 9
                            : schema->born != 0        ? 8
@@ -124,7 +129,7 @@ bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
     if (count >= 10 && msy_mp_uint(&cursor, &flags)) {
         schema->flags = (uint32_t)flags;
     }
-    schema->flags |= schema->type == MESHSYNC_MAP ? MSY_SCHEMA_WAS_MAP : 0;
+    schema->flags |= schema_implied_flags(schema);
     schema->views = (uint32_t)views;
     if (merge.len > 0) {
         memcpy(schema->merge_name, merge.data, merge.len);
@@ -179,7 +184,7 @@ static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy
     struct msy_sibling_order best;
     bool found = false;
     uint32_t others = 0;
-    uint32_t was_map = 0;
+    uint32_t inherited = 0;
     for (uint32_t i = 0; i < leaf->entries_count; i++) {
         meshsync_status status = schema_record(txn, leaf, i, &one, &order);
         if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
@@ -199,7 +204,7 @@ static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy
             continue;
         }
         const int higher = schema_rank(&one) - schema_rank(schema);
-        was_map |= one.flags & MSY_SCHEMA_WAS_MAP;
+        inherited |= one.flags & MSY_SCHEMA_INHERITED;
         if (one.type != schema->type) {
             const uint32_t bit = one.type <= MESHSYNC_MAP ? 1u << one.type : 1u;
             others |= msy_schema_is_provisional(&one) ? 0 : bit;
@@ -210,7 +215,7 @@ static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy
         }
     }
     schema->others = others;
-    schema->flags |= was_map;
+    schema->flags |= inherited;
     schema->last_lsn = leaf->last_lsn;
     return found ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }

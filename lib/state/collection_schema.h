@@ -19,10 +19,12 @@
 #define MSY_OLD_SCHEMAS_TABLE "meshsync.schemas"
 
 enum msy_schema_flag {
-    MSY_SCHEMA_IMPLICIT = 1,  /* The settings yield to those of a concurrent explicit record. */
-    MSY_SCHEMA_WAS_MAP = 2,   /* Some node has had the collection as a map. */
-    MSY_SCHEMA_DROPPED = 4,   /* The collection exists only while it has data. */
-    MSY_SCHEMA_AFTER_DROP = 8 /* The record's author knew of a drop. */
+    MSY_SCHEMA_IMPLICIT = 1,    /* The settings yield to those of a concurrent explicit record. */
+    MSY_SCHEMA_WAS_MAP = 2,     /* Some node has had the collection as a map. */
+    MSY_SCHEMA_DROPPED = 4,     /* The collection exists only while it has data. */
+    MSY_SCHEMA_AFTER_DROP = 8,  /* The record's author knew of a drop. */
+    MSY_SCHEMA_HAD_FIELDS = 16, /* ROW values may need the record, so compaction keeps it. */
+    MSY_SCHEMA_INHERITED = MSY_SCHEMA_WAS_MAP | MSY_SCHEMA_HAD_FIELDS
 };
 
 struct msy_schema {

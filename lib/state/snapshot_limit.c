@@ -63,64 +63,6 @@ meshsync_status msy_seal_slots(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-static meshsync_status seal_add_permanent(const struct msy_pins *pins,
-                                          const struct msy_store_each *stored, uint64_t *bytes)
-{
-    struct msy_image_row row;
-    struct msy_record record;
-    uint64_t lsn = 0;
-    const meshsync_bytes key =
-        msy_bytes(stored->key.data + MSY_PIN_PREFIX_BYTES, stored->key.len - MSY_PIN_PREFIX_BYTES);
-    if (msy_image_row_parse(key, stored->value, &row) != MESHSYNC_OK) {
-        return MESHSYNC_E_STORE_CORRUPT;
-    }
-    const bool change = row.type == MSY_IMAGE_CHANGE;
-    if (change && (row.change.flags & (MSY_IMAGE_PERMANENT | MSY_IMAGE_EXCLUDED)) == 0) {
-        return MESHSYNC_OK;
-    }
-    *bytes += stored->key.len + stored->value.len;
-    if (!change) {
-        return MESHSYNC_OK;
-    }
-    const struct msy_tip *tip = &row.change.tip;
-    meshsync_status status =
-        msy_history_find(pins->txn, pins->space, &tip->actor, tip->seq, tip->hash, &lsn);
-    if (status == MESHSYNC_OK) {
-        status = msy_history_record_raw(pins->txn, lsn, &record);
-    }
-    *bytes += status == MESHSYNC_OK ? record.all.len : 0;
-    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
-}
-
-meshsync_status msy_seal_permanent_bytes(struct msy_store_txn *txn, uint32_t space, uint64_t *bytes)
-{
-    struct msy_pins pins = {txn, space, 0};
-    struct msy_pins largest = pins;
-    struct msy_slot slot;
-    uint64_t most = 0;
-    meshsync_status status;
-    *bytes = 0;
-    while ((status = msy_pins_next_slot(&pins, &slot)) == MESHSYNC_OK) {
-        if (msy_slot_seals(&slot) && slot.cert.image_bytes >= most) {
-            most = slot.cert.image_bytes;
-            largest = pins;
-        }
-    }
-    if (status != MESHSYNC_E_END || largest.slot == 0) {
-        return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
-    }
-    uint8_t prefix[MSY_PIN_PREFIX_BYTES];
-    msy_put_be32(prefix, space);
-    prefix[4] = MSY_NAME_ROW_PIN;
-    msy_put_be32(prefix + 5, largest.slot);
-    struct msy_store_each row = {
-        .txn = txn, .table = MSY_TABLE_NAMES, .prefix = msy_bytes(prefix, sizeof prefix)};
-    while (msy_store_each(&row)) {
-        row.status = seal_add_permanent(&largest, &row, bytes);
-    }
-    return row.status;
-}
-
 meshsync_status msy_seal_contained(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_cert *cert, uint32_t except, bool *contained)
 {

@@ -21,8 +21,8 @@ struct msy_seal_slots {
 };
 meshsync_status msy_seal_slots(struct msy_store_txn *txn, uint32_t space,
                                struct msy_seal_slots *slots);
-/* Gets the size of the rows that every later image will contain too: epochs, counter sums, and the
- * changes that are excluded or hold permanent records. Reads the largest held image. */
+/* Estimates the size of the rows that stay whatever is deleted: those of epochs, counters and
+ * collections, permanent records, and excluded changes and tags. Reads the largest held image. */
 meshsync_status msy_seal_permanent_bytes(struct msy_store_txn *txn, uint32_t space,
                                          uint64_t *bytes);
 /* Sets *contained if a held snapshot, other than the one in slot `except`, contains `cert`. */

@@ -175,8 +175,12 @@ static meshsync_status sign_leaf(struct catalog_read *read, meshsync_bytes rest)
     read->dropped = read->dropped || (rest.data != NULL && rest.len == 0);
     (void)msy_buf_append_varint(out, read->leaf.entries_count);
     for (uint32_t i = 0; i < read->leaf.entries_count; i++) {
-        (void)msy_buf_append_varint(out, read->leaf.entries[i].lsn);
-        (void)msy_buf_append_varint(out, read->leaf.entries[i].index);
+        const struct msy_leaf_entry *entry = &read->leaf.entries[i];
+        (void)msy_buf_append_varint(out, entry->lsn);
+        (void)msy_buf_append_varint(out, entry->index);
+        if (entry->lsn == 0) { /* Only a pinned tag has it. */
+            (void)msy_buf_append(out, entry->op_hash, sizeof entry->op_hash);
+        }
     }
     return out->failed;
 }
@@ -230,6 +234,7 @@ static meshsync_status sign_all(struct catalog_read *read)
     (void)msy_buf_append_varint(out, read->schema.lsn);
     (void)msy_buf_append_varint(out, read->schema.last_lsn);
     (void)msy_buf_append_varint(out, read->schema.born);
+    (void)msy_buf_append_varint(out, (uint64_t)read->schema.type << 32 | read->schema.flags);
     for (uint32_t next = 0; catalog_pending(read->catalog, read->at.txn, &next, id, &path);) {
         (void)msy_buf_append(out, id, sizeof id);
         (void)msy_buf_append_varint(out, path.len);
@@ -377,8 +382,9 @@ static meshsync_status build_old_schemas(struct catalog_build *build, struct cat
     path = msy_schema_path(bytes, msy_key_name(catalog->name));
     status = status == MESHSYNC_OK ? read_leaf(read, read->control, path) : status;
     catalog->has_fields = false;
-    if (status == MESHSYNC_OK && catalog->exists &&
-        (read->schema.fields_count > 0 || read->leaf.entries_count > 1)) {
+    const bool others =
+        read->leaf.entries_count > 1 && (read->schema.flags & MSY_SCHEMA_HAD_FIELDS) != 0;
+    if (status == MESHSYNC_OK && catalog->exists && (read->schema.fields_count > 0 || others)) {
         status = build_old(build, read, &catalog->fields, path, &catalog->has_fields);
     }
     return status;
@@ -764,12 +770,16 @@ meshsync_status msy_catalog_validate(struct msy_catalog *catalog, struct msy_tab
         return msy_fail(error, status, "the columns of table \"%s\" cannot be read: %s",
                         catalog->name, meshsync_strerror(status));
     }
+    if (at.view->cut != NULL && read.schema.collection != 0) { /* Its records may be compacted. */
+        status = msy_horizon_check_cut(at.view->txn, at.view->space, read.schema.collection,
+                                       at.view->cut, error);
+    }
     if (at.view->stamp == 0) {
         at.view->stamp = atomic_fetch_add(&catalog_stamps, 1) + 1;
     }
     catalog->stamps[1] = catalog->stamps[0];
-    catalog->stamps[0] = at.view->stamp;
-    return MESHSYNC_OK;
+    catalog->stamps[0] = status == MESHSYNC_OK ? at.view->stamp : catalog->stamps[0];
+    return status;
 }
 
 meshsync_status msy_catalog_layout(struct msy_catalog *catalog, struct msy_table_view at,

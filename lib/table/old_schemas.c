@@ -227,14 +227,16 @@ meshsync_status msy_old_schemas_load(struct msy_old_schemas *old, struct msy_vie
                                    .collection =
                                        msy_key_name(old->of_fields ? "" : MSY_OLD_SCHEMAS_TABLE),
                                    .path = path,
-                                   .user = &state};
+                                   .user = &state,
+                                   .searches = old->of_fields};
     meshsync_status status = MESHSYNC_OK;
     if (leaf->last_lsn <= old->last_lsn) {
         return MESHSYNC_OK;
     }
     old->longest = NULL;
     old->asked_lsn = UINT64_MAX;
-    for (int pass = 0; pass < 2; pass++) {
+    /* A schema record is compacted only if it has no columns, so nothing is lost with it. */
+    for (int pass = 0; pass < (old->of_fields ? 1 : 2); pass++) {
         walk.visit = pass == 0 ? old_add : old_note_losses;
         /* Compaction may have cut the history between the live values, so start from each. */
         for (uint32_t i = 0; i <= leaf->entries_count && status == MESHSYNC_OK; i++) {
@@ -283,8 +285,8 @@ static meshsync_status old_row_author(struct msy_view *view, const struct msy_ol
                                       struct msy_old_author *author)
 {
     struct old_original original = {view, row->lsn};
-    const struct msy_path_writes walk = {view, row->collection, row->path, old_restored_from,
-                                         &original};
+    const struct msy_path_writes walk = {
+        view, row->collection, row->path, old_restored_from, &original, false};
     meshsync_status status = MESHSYNC_OK;
     meshsync_bytes note;
     for (uint32_t i = 0; i < OLD_UNDOS_MAX && original.lsn != 0 && status == MESHSYNC_OK; i++) {

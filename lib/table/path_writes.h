@@ -16,6 +16,7 @@ struct msy_path_writes {
     meshsync_bytes path;
     msy_path_write_fn visit;
     void *user;
+    bool searches; /* True to search the log for the writes before a compacted one. */
 };
 
 /* Walks back from the change at `lsn`, until the first write or a compacted one. */

@@ -542,8 +542,15 @@ static meshsync_status select_run(struct selector *at, meshsync_error *error)
     if (status == MESHSYNC_OK) {
         status = select_changes(at, error);
     }
-    if (status == MESHSYNC_E_FORGOTTEN) { /* Sets the error message. */
-        return msy_horizon_check(at->txn, at->undo->space, MSY_WATERMARKS_HIGHEST, 0, error);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        meshsync_error cause = {0};
+        status = msy_horizon_check(at->txn, at->undo->space, MSY_WATERMARKS_HIGHEST, 0, &cause);
+        return status == MESHSYNC_OK
+                   ? status
+                   : msy_fail(error, status, "%s%s", cause.message,
+                              status == MESHSYNC_E_FORGOTTEN
+                                  ? "; failing that, undo to a tag or rewrite the keys"
+                                  : "");
     }
     if (status != MESHSYNC_OK || at->undo->flags.len == 0) {
         return status;

@@ -238,8 +238,8 @@ enum msy_change_form msy_change_form_of(meshsync_bytes body);
 /* True if a change has an op outside the control collection. The control collection is the
  * collection with the empty name. */
 bool msy_change_has_data(meshsync_bytes change);
-/* True if sealing a change may free something: it has data, or it may be the upgrade to version 3,
- * after which images leave out the increments of counters. */
+/* True if sealing a change may free something: it has data, it replaces a tag or a setting, or it
+ * may be the upgrade to version 3, after which images leave out the increments of counters. */
 bool msy_change_is_worth_sealing(meshsync_bytes change);
 
 /* Computes the change hash, which is the 32-byte hash of the header followed by the signature. */

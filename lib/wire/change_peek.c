@@ -70,6 +70,38 @@ bool msy_change_has_data(meshsync_bytes change)
            (count > 1 || bytes.len > 0);
 }
 
+/* Returns true if a change of control records supersedes one that compaction can discard.
+ * Checkpoints do not count, or each snapshot would be the reason for another. */
+static bool peek_replaces_record(meshsync_bytes change)
+{
+    static const char records[][7] = {"tag", "policy", "schema", "layout", "name"};
+    struct msy_change_header header;
+    struct msy_cursor cursor;
+    meshsync_bytes part;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    uint32_t count = 0;
+    uint32_t refs = 0;
+    uint64_t collection = 0;
+    uint64_t kind = 0;
+    bool good = msy_change_parse_header(change, &header, &part, &signature, &body) == MESHSYNC_OK &&
+                msy_change_collections(body, &cursor, &count) && msy_mp_str(&cursor, &part) &&
+                msy_mp_array(&cursor, &refs) && refs > 0;
+    for (uint32_t i = 0; i < refs && good; i++) {
+        good = msy_mp_raw(&cursor, &part);
+    }
+    good = good && msy_mp_array(&cursor, &count); /* The first op tells what the change is for. */
+    good = good && msy_mp_array(&cursor, &count) && msy_mp_uint(&cursor, &collection) &&
+           msy_mp_uint(&cursor, &kind) && msy_mp_bin(&cursor, &part);
+    for (size_t i = 0; i < sizeof records / sizeof *records && good; i++) {
+        const size_t len = strlen(records[i]) + 1;
+        if (part.len > len && memcmp(part.data, records[i], len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool msy_change_is_worth_sealing(meshsync_bytes change)
 {
     struct msy_cursor cursor;
@@ -77,5 +109,5 @@ bool msy_change_is_worth_sealing(meshsync_bytes change)
     uint64_t version = 0;
     msy_cursor_init(&cursor, change);
     return (msy_mp_array(&cursor, &count) && msy_mp_uint(&cursor, &version) && version >= 3) ||
-           msy_change_has_data(change);
+           msy_change_has_data(change) || peek_replaces_record(change);
 }

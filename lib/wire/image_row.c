@@ -2,6 +2,9 @@
 /* Encodes, parses and hashes the rows of an image. */
 #include "wire/image_row.h"
 
+#include "wire/msgpack_check.h"
+#include "wire/value.h"
+
 enum {
     ROW_EPOCH_KEY_BYTES = 1 + MESHSYNC_ACTOR_ID_BYTES,
     ROW_SUM_HASH_BYTES = 16,
@@ -12,20 +15,54 @@ enum {
                        MSY_IMAGE_UNSIGNED | MSY_IMAGE_UNDONE
 };
 
-bool msy_image_op_is_permanent(meshsync_bytes collection, meshsync_bytes path)
+static bool row_is_record(meshsync_bytes path, const char *word)
 {
-    static const char records[][8] = {"genesis", "upgrade", "member", "invite", "access",
-                                      "ahead",   "erased",  "schema", "policy", "layout"};
+    const size_t len = strlen(word) + 1; /* A part of a path ends with the bytes 0, 1. */
+    return path.len > len && memcmp(path.data, word, len) == 0 && path.data[len] == 1;
+}
+
+/* Returns true for a schema record that neither has nor follows columns. No row needs it. */
+static bool row_is_plain_schema(meshsync_bytes payload)
+{
+    enum { COLUMNS_AT = 8, FLAGS_AT = 9, HAD_COLUMNS = 16 };
+    struct msy_cursor cursor;
+    meshsync_value value;
+    meshsync_bytes skipped;
+    uint32_t count = 0;
+    uint64_t flags = 0;
+    if (payload.len == 0) {
+        return false;
+    }
+    msy_value_decode(payload, &value);
+    msy_cursor_init(&cursor, value.bytes);
+    bool plain =
+        value.type == MESHSYNC_VALUE_MSGPACK && msy_mp_array(&cursor, &count) && count > FLAGS_AT;
+    for (int i = 0; i < COLUMNS_AT && plain; i++) {
+        plain = msy_mp_raw(&cursor, &skipped);
+    }
+    return plain && msy_mp_array(&cursor, &count) && count == 0 && msy_mp_uint(&cursor, &flags) &&
+           (flags & HAD_COLUMNS) == 0;
+}
+
+bool msy_image_op_is_permanent(meshsync_bytes collection, meshsync_bytes path,
+                               meshsync_bytes payload)
+{
+    static const char records[][8] = {"genesis", "upgrade", "member", "invite",
+                                      "access",  "ahead",   "erased"};
     if (collection.len > 0) {
         return msy_bytes_equal(collection, msy_key_name("meshsync.schemas"));
     }
     for (size_t i = 0; i < sizeof records / sizeof *records; i++) {
-        const size_t len = strlen(records[i]) + 1; /* A part of a path ends with the bytes 0, 1. */
-        if (path.len > len && memcmp(path.data, records[i], len) == 0 && path.data[len] == 1) {
+        if (row_is_record(path, records[i])) {
             return true;
         }
     }
-    return false;
+    return row_is_record(path, "schema") && !row_is_plain_schema(payload);
+}
+
+bool msy_image_op_is_definition(meshsync_bytes collection, meshsync_bytes path)
+{
+    return collection.len == 0 && (row_is_record(path, "schema") || row_is_record(path, "layout"));
 }
 
 meshsync_bytes msy_image_epoch_key(uint8_t key[MSY_IMAGE_KEY_BYTES_MAX],

@@ -98,8 +98,11 @@ static inline bool msy_image_live(meshsync_bytes live, uint32_t index)
 }
 
 /* True if an op at this encoded path must be kept even after it is superseded, because access
- * rules, erasures or the decoding of rows depend on it. */
-bool msy_image_op_is_permanent(meshsync_bytes collection, meshsync_bytes path);
+ * rules, erasures or the decoding of rows depend on it. An empty payload stands for any op. */
+bool msy_image_op_is_permanent(meshsync_bytes collection, meshsync_bytes path,
+                               meshsync_bytes payload);
+/* True for a schema or layout record. The second part of its path names a collection. */
+bool msy_image_op_is_definition(meshsync_bytes collection, meshsync_bytes path);
 
 /* These functions build the key of a row. `type` is CHANGE or EXTRA. */
 meshsync_bytes msy_image_epoch_key(uint8_t key[MSY_IMAGE_KEY_BYTES_MAX],

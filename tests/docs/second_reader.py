@@ -268,6 +268,15 @@ def name_of(actor, seq, change_hash):
     return actor + be64(seq) + change_hash[:8]
 
 
+def is_permanent(op):
+    if is_record(op, "schema"):
+        record = Reader(op[3][1]).value() if isinstance(op[3], tuple) and op[3][0] == 2 else None
+        return not (isinstance(record, list) and len(record) >= 10 and record[8] == []
+                    and not record[9] & 16)
+    return op[0] == "meshsync.schemas" or is_record(
+        op, "genesis upgrade member invite access ahead erased")
+
+
 def is_record(op, words):
     return op[0] == "" and op[2].split(b"\0\1")[0].decode() in words.split()
 
@@ -321,9 +330,7 @@ class Image:
         whole = change in self.excluded or change in self.branches or any(
             is_record(op, "erased") or not all(self.is_inside(name) for name, _ in op[4])
             for op in change.ops)
-        permanent = any(op[0] == "meshsync.schemas" or is_record(
-            op, "genesis upgrade member invite access ahead erased schema policy layout")
-            for op in change.ops)
+        permanent = any(is_permanent(op) for op in change.ops)
         flags = whole + 2 * (change in self.excluded) + 4 * permanent
         live = sum(self.is_live(change, index) << index for index in range(len(change.ops)))
         proves = change.seq > 1 and rows.get(b"\2" + change.before.name, b"\0")[0] & 8

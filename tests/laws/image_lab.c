@@ -188,7 +188,9 @@ static meshsync_bytes random_vector(const struct model_set *seen, bool forks)
 
 static void random_op(const struct model_set *seen, bool forks, bool plain)
 {
-    static const char *const records[] = {"tag", "tag", "seen", "policy", "invite", "erased"};
+    static const char *const records[] = {"tag", "tag", "seen", NULL, "invite", "erased"};
+    static const char *const settings[] = {"policy", "layout", "schema", "schema"};
+    static const uint8_t no_columns[] = {0xc7, 11, 2, 0x9a, 1, 1, 1, 0xa0, 0, 0, 1, 0, 0x90, 1};
     static const uint32_t kinds[] = {MSY_OP_ERASE, MSY_OP_ERASE,  MSY_OP_CLEAR,  MSY_OP_ADD,
                                      MSY_OP_RESET, MSY_OP_MEMBER, MSY_OP_MARKER, 9};
     static const uint8_t nil = 0xc0, empty = 0x90, five = 5;
@@ -198,7 +200,10 @@ static void random_op(const struct model_set *seen, bool forks, bool plain)
                              : place == 6 ? "meshsync.schemas"
                              : place < 16 ? "y"
                                           : "x";
-    const char *key = place < 6 ? records[place] : image_draw(3) == 0 ? "a" : "ab";
+    const char *key = place == 3           ? settings[image_draw(4)]
+                      : place < 6          ? records[place]
+                      : image_draw(3) == 0 ? "a"
+                                           : "ab";
     const char *field = place < 6 || image_draw(3) == 0 ? "f" : NULL;
     const uint32_t kind =
         place < 6 || plain || image_draw(3) > 0 ? MSY_OP_VALUE : kinds[image_draw(8)];
@@ -207,6 +212,7 @@ static void random_op(const struct model_set *seen, bool forks, bool plain)
     }
     image_op(collection, kind, key, field,
              kind == MSY_OP_CLEAR                         ? random_vector(seen, forks)
+             : place == 3 && image_draw(2) == 0           ? msy_bytes(no_columns, sizeof no_columns)
              : kind == MSY_OP_RESET                       ? msy_bytes(&empty, 1)
              : kind == MSY_OP_ADD || kind == MSY_OP_VALUE ? msy_bytes(&five, 1)
                                                           : msy_bytes(&nil, 1));

@@ -214,7 +214,8 @@ static void discard_unpinned(const struct image_store *store)
         }
         for (uint32_t k = 0; k < change->ops_count; k++) {
             if (!msy_pinned_op(&pinned, k) && collection_of(change, k).len > 0 &&
-                !msy_image_op_is_permanent(collection_of(change, k), change->ops[k].path)) {
+                !msy_image_op_is_permanent(collection_of(change, k), change->ops[k].path,
+                                           change->ops[k].payload)) {
                 forms[k] = MSY_OP_DROPPED;
                 reached.trimmed += 1;
             }

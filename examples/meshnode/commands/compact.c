@@ -90,8 +90,10 @@ static void compact_print(struct cli_context *ctx, const struct blocker *blocker
         io_text(&ctx->io, " onward\n");
     }
     if (report->permanent_bytes > 0) {
-        io_printf(&ctx->io, "permanent:  %s bytes of epochs, sums, access records and erasures\n",
-                  group_digits(report->permanent_bytes, number));
+        io_printf(
+            &ctx->io,
+            "permanent:  about %s bytes for epochs, counters, collections, access and erasures\n",
+            group_digits(report->permanent_bytes, number));
     }
     compact_print_blocker(ctx, blocker);
 }

@@ -128,7 +128,7 @@ static void test_tags_keep_what_they_name(void **state)
     meshsync_snapshot *snapshot = NULL;
     API_OK(meshsync_tag_delete(one->space, "v1", NULL, &error));
     API_OK(meshsync_space_compact(one->space, NULL, &compacted, &error));
-    assert_int_equal(compacted.changes, 0);
+    assert_int_equal(compacted.changes, 2); /* Its record, and the last snapshot's tip. */
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_snapshot_open_at(one->space, "v1", &snapshot, &error));
     api_put(one->space, "k", "last");
 }

@@ -143,12 +143,12 @@ static void a_floor_catches_up_when_its_policy_changes(void **state)
     (void)state;
     (void)compact(0);
     keep("audit", 0);
-    assert_int_equal(compact(0).changes, ROUNDS - 1);
+    assert_int_equal(compact(0).changes, ROUNDS); /* The old values and the old policy. */
     assert_int_equal(read_at(versions[0], "audit"), -1);
     check_history("week", true);
     keep("week", MESHSYNC_HISTORY_LIVE);
     const meshsync_compact_report report = compact(0);
-    assert_int_equal(report.changes, ROUNDS - 1);
+    assert_int_equal(report.changes, ROUNDS);
     assert_int_equal(report.held_by, MESHSYNC_HELD_BY_NOTHING);
 }
 
@@ -166,7 +166,7 @@ static void a_commit_stays_for_the_collection_that_keeps_most(void **state)
     assert_int_equal(compact(0).changes, 2 * (ROUNDS - 1) + 1);
     assert_int_equal(read_at(versions[ROUNDS - 1], "audit"), ROUNDS - 1);
     keep("audit", 0);
-    assert_int_equal(compact(0).changes, ROUNDS + 1);
+    assert_int_equal(compact(0).changes, ROUNDS + 2); /* With the old policy. */
 }
 
 static void what_needs_all_collections_is_refused(void **state)

@@ -217,6 +217,47 @@ static void test_row_values_with_concurrent_fields(void **state)
     ALL_SITES_READ(ROWS, "a{h:1 w:2} b{h:2 w:1}");
 }
 
+/* The schema records without fields take part in choosing the fields of the second row. */
+static void test_row_values_from_before_a_drop(void **state)
+{
+    (void)state;
+    create(0, MESHSYNC_REGISTER);
+    row_value(0, "a", "h", "w");
+    API_OK(meshsync_tag_create(spaces[0], "v1", NULL, NULL, NULL, &error));
+    API_OK(meshsync_table_drop(spaces[0], "t", NULL, NULL, &error));
+    kit_put(0, kit_open(0, "x:i8", KIT_CREATE), "x", "x:1");
+    API_OK(meshsync_table_drop(spaces[0], "t", NULL, NULL, &error));
+    create(0, MESHSYNC_REGISTER);
+    row_value(0, "b", "w", "h");
+    restart(0);
+    row_value(0, "b", "w", "h");
+    sites_meet();
+    char before[64];
+    (void)snprintf(before, sizeof before, "%.63s", ROWS(0));
+    assert_true(sites_compact() > 0);
+    meshsync_table *table = kit_open(0, "", 0);
+    assert_string_equal(kit_read(0, table, NULL, kit_rows_in), before);
+    assert_string_equal(kit_read(0, table, "v1", kit_rows_in), "a{h:1 w:2}");
+}
+
+/* At site 0, a compacted schema record lies between the two that have fields. */
+static void test_row_values_behind_a_compacted_record(void **state)
+{
+    (void)state;
+    sites_part();
+    create(0, MESHSYNC_REGISTER);
+    row_value(0, "a", "h", "w");
+    (void)kit_open(1, "", KIT_CREATE);
+    sites_pass_time();
+    row_value(1, "b", "w", "h");
+    sites_meet();
+    API_OK(meshsync_collection_create(spaces[0], "t", MESHSYNC_REGISTER, MESHSYNC_VIEW_MAX, NULL, 0,
+                                      &error));
+    sites_meet();
+    assert_true(sites_compact() > 0);
+    ALL_SITES_READ(ROWS, "a{h:1 w:2} b{h:2 w:1}");
+}
+
 /* ---- Random programs of release 0.2 ---- */
 
 /* A schema is a string with one letter per column. Column "a" always holds 0, "b" holds 1, and so
@@ -348,6 +389,8 @@ int main(void)
         TEST(test_a_row_older_than_every_schema),
         cmocka_unit_test(test_discarding_never_causes_a_misreading),
         TEST(test_dropping_an_old_table),
+        TEST(test_row_values_from_before_a_drop),
+        TEST(test_row_values_behind_a_compacted_record),
         TEST(test_times_stored_by_column),
         TEST(test_row_values_with_concurrent_fields),
     };
