@@ -366,7 +366,9 @@ static meshsync_status old_ask(struct msy_old_schemas *old, struct msy_view *vie
     for (uint32_t i = 0; i < old->count && status == MESHSYNC_OK; i++) {
         struct msy_old_version *version = &old->versions[i];
         bool after = false;
-        version->possible = true;
+        /* A row of a pinned tag may have lost its author, but cannot be newer than the tag. */
+        version->possible = view->rewind == NULL || view->rewind->pinned == NULL ||
+                            version->author.lsn <= view->rewind->pinned->bound;
         if (author.lsn != 0) {
             status = old_check_possible(old, view, i, &author);
         }
@@ -379,7 +381,7 @@ static meshsync_status old_ask(struct msy_old_schemas *old, struct msy_view *vie
         old->lost_possible = old->lost_possible || (version->hides_lost && !after);
     }
     /* The rows of one undo may have different authors, so that answer is not reused. */
-    if (status == MESHSYNC_OK && author.lsn == row->lsn) {
+    if (status == MESHSYNC_OK && author.lsn == row->lsn && row->lsn != 0) {
         old->asked_lsn = row->lsn;
         old->asked_count = row->cells.count;
     }
