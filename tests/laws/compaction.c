@@ -710,12 +710,13 @@ bool compaction_verifies(struct lab *lab, uint32_t at)
  * the next snapshot. */
 static bool watermark_waits(struct lab *lab, uint32_t at, const struct model_set *sealed)
 {
-    const uint64_t watermark = lab_forgotten(lab, at);
     struct msy_store_txn *txn = begin(lab, at, MSY_TXN_READ);
+    struct msy_watermark watermark;
     struct msy_record record;
     bool unsealed = false;
     bool waits = false;
-    for (uint64_t lsn = watermark; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK;
+    must(lab, msy_watermark_read(txn, lab->replicas[at].space, &watermark), "the watermark");
+    for (uint64_t lsn = watermark.lsn; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK;
          lsn++) {
         const bool is = model_set_has(sealed, (uint32_t)model_find_hash(&lab->model, record.hash));
         waits = waits || (is && unsealed);

@@ -447,6 +447,13 @@ static void test_a_merged_cut_has_no_covered_tip(void **state)
     play(21260380);
 }
 
+/* An install replays an unsealed acknowledgement before a sealed one. */
+static void test_the_watermark_waits_after_an_install(void **state)
+{
+    (void)state;
+    play(1798700000188);
+}
+
 /* Two named signers answer one checkpoint with concurrent snapshots. */
 static void test_named_signers_merge(void **state)
 {
@@ -535,9 +542,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_end_equal),
                                        cmocka_unit_test(test_fixed_histories)};
-    const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal),
-                                          cmocka_unit_test(test_a_merged_cut_has_no_covered_tip),
-                                          cmocka_unit_test(test_administrators_merge)};
+    const struct CMUnitTest upgraded[] = {
+        cmocka_unit_test(test_all_end_equal),
+        cmocka_unit_test(test_a_merged_cut_has_no_covered_tip),
+        cmocka_unit_test(test_the_watermark_waits_after_an_install),
+        cmocka_unit_test(test_administrators_merge)};
     const struct CMUnitTest named[] = {cmocka_unit_test(test_named_signers_merge)};
     const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
     int failed = cmocka_run_group_tests(tests, setup_third, teardown);
