@@ -18,6 +18,7 @@ enum { THROTTLE_ROWS_US_MIN = 100, THROTTLE_ROWS_US_MAX = 2500, THROTTLE_SHORTER
 /* Writes are counted in parts of the store's size. Pauses end after the first part, or after a
  * quarter of a small store. Its parts are larger, because growth harms it less than long steps. */
 enum { THROTTLE_PARTS = 16, THROTTLE_PART_BYTES_MIN = 4 << 20, THROTTLE_HURRY_US = 4000 };
+enum { THROTTLE_OUTRUN_TIMES_MAX = 8, THROTTLE_OUTRUN_US_MAX = 4000000 };
 
 /* Returns the monotonic time in microseconds. Simulated time does not advance during a call, so in
  * a simulation a step never reaches its time limit. */
@@ -64,7 +65,7 @@ void msy_throttle_keep_up(struct msy_throttle *steps)
     steps->changes_bytes = throttle_bytes(steps->node);
 }
 
-uint64_t msy_throttle_hurry_us(uint64_t store_bytes, uint64_t written_bytes)
+uint64_t msy_throttle_hurry_us(uint64_t store_bytes, uint64_t written_bytes, uint64_t others_us)
 {
     const uint64_t part = store_bytes / THROTTLE_PARTS;
     uint64_t parts =
@@ -72,9 +73,11 @@ uint64_t msy_throttle_hurry_us(uint64_t store_bytes, uint64_t written_bytes)
     if (store_bytes == 0 || (parts == 0 && written_bytes < store_bytes / 4)) {
         return 0;
     }
-    parts = parts < THROTTLE_PARTS ? parts : THROTTLE_PARTS;
-    return (uint64_t)THROTTLE_HURRY_US
-           << (parts > THROTTLE_PARTS / 2 ? parts - THROTTLE_PARTS / 2 : 0);
+    const uint64_t times = parts < THROTTLE_PARTS / 2 ? 0 : parts - THROTTLE_PARTS / 2 + 1;
+    uint64_t us =
+        others_us * (times < THROTTLE_OUTRUN_TIMES_MAX ? times : THROTTLE_OUTRUN_TIMES_MAX);
+    us = us < THROTTLE_OUTRUN_US_MAX ? us : THROTTLE_OUTRUN_US_MAX;
+    return us > THROTTLE_HURRY_US ? us : THROTTLE_HURRY_US;
 }
 
 void msy_throttle_begin(struct msy_throttle *steps)
@@ -124,12 +127,12 @@ void msy_throttle_end(struct msy_throttle *steps, uint64_t ops)
     uint64_t now_us = throttle_now_us(steps->node);
     uint64_t took_us = now_us - steps->start_us;
     uint64_t changes = throttle_changes(steps->node);
-    uint64_t rows_us =
-        (took_us > steps->rows_us ? took_us - steps->rows_us : 0) / THROTTLE_ROWS_SHARE;
-    const bool busy = changes != steps->changes || now_us - steps->idle_since_us < THROTTLE_IDLE_US;
-    uint64_t min_us = busy ? msy_throttle_hurry_us(steps->store_bytes, throttle_bytes(steps->node) -
-                                                                           steps->changes_bytes)
-                           : 0;
+    const uint64_t others_us = took_us > steps->rows_us ? took_us - steps->rows_us : 0;
+    const uint64_t written = throttle_bytes(steps->node) - steps->changes_bytes;
+    uint64_t rows_us = others_us / THROTTLE_ROWS_SHARE;
+    uint64_t min_us = msy_throttle_hurry_us(steps->store_bytes, written,
+                                            changes != steps->changes ? others_us : 0);
+    const bool outrun = min_us > THROTTLE_HURRY_US;
     if (changes != steps->changes) {
         struct msy_pause rest = {.step_us = took_us, .step_ops = ops};
         if (min_us == 0) {
@@ -145,6 +148,6 @@ void msy_throttle_end(struct msy_throttle *steps, uint64_t ops)
     rows_us = rows_us > min_us ? rows_us : min_us;
     /* At most double the step's duration. On a full disk, a step can use only the space that
      * earlier steps have freed. */
-    rows_us = rows_us < 2 * steps->rows_us ? rows_us : 2 * steps->rows_us;
+    rows_us = outrun || rows_us < 2 * steps->rows_us ? rows_us : 2 * steps->rows_us;
     steps->rows_us = rows_us > THROTTLE_ROWS_US_MIN ? rows_us : THROTTLE_ROWS_US_MIN;
 }

@@ -51,9 +51,9 @@ enum msy_pause_state msy_pause_state(const struct msy_pause *rest);
 /* Returns the least time for the rows of the next step, given that of the last one. */
 uint64_t msy_pause_next_step_us(const struct msy_pause *rest, uint64_t rows_us);
 /* Returns the time for the rows of a step that follows without a pause, or 0 if there is no hurry.
- * It exceeds the usual limit only once writers have added half the size of the store, and then
- * doubles so fast that compaction ends before they have added all of it. */
-uint64_t msy_throttle_hurry_us(uint64_t store_bytes, uint64_t written_bytes);
+ * It exceeds the usual limit only once writers have added half the size of the store. It is then 1
+ * to 8 times `others_us`, the time that the last step spent on waiting and committing. */
+uint64_t msy_throttle_hurry_us(uint64_t store_bytes, uint64_t written_bytes, uint64_t others_us);
 
 void msy_throttle_init(struct msy_throttle *steps, meshsync_node *node);
 /* Declares that the store grows without bound unless the work keeps up with the writes. */

@@ -69,24 +69,25 @@ static void test_steps_stay_short_beside_large_commits(void **state)
     assert_in_range(msy_pause_next_step_us(&rest, 2500), 2000, 3000);
 }
 
-/* The worst case: one step follows each commit, and only hurried steps achieve anything. */
+/* The worst case: one step follows each commit, and only hurried steps achieve anything.
+ * Compacting takes as long as writing. */
 static void test_compaction_ends_before_the_store_doubles(void **state)
 {
     enum { BYTES_PER_US = 50 };
     (void)state;
     for (uint64_t store = 128 << 20; store <= UINT64_C(8) << 30; store *= 4) {
-        for (uint64_t commit = 8 << 10; commit <= 2 << 20; commit *= 4) {
+        for (uint64_t commit = 8 << 10; commit <= 8 << 20; commit *= 4) {
             uint64_t written = 0;
             for (uint64_t done = 0; done < store; written += commit) {
-                const uint64_t us = msy_throttle_hurry_us(store, written);
-                assert_true(us < 5000 || written > store / 2);
+                const uint64_t us = msy_throttle_hurry_us(store, written, commit / BYTES_PER_US);
+                assert_true(us < 5000 || written >= store / 2);
                 assert_true(written < store);
                 done += us * BYTES_PER_US;
             }
         }
     }
-    assert_int_equal(msy_throttle_hurry_us(0, UINT32_MAX), 0);
-    assert_int_equal(msy_throttle_hurry_us(1 << 30, 1 << 20), 0);
+    assert_int_equal(msy_throttle_hurry_us(0, UINT32_MAX, 1000), 0);
+    assert_int_equal(msy_throttle_hurry_us(1 << 30, 1 << 20, 1000), 0);
 }
 
 int main(void)
