@@ -23,8 +23,9 @@
 #include "replica/snapshot_seal.h"
 #include "replica/tag_pin.h"
 
-/* Upper limit on the work of one compaction step, even if the event's limiter allows more. */
-enum { COMPACT_OPS_MAX = 65536 };
+/* Upper limit on the work of one compaction step, even if the event's limiter allows more. A step
+ * must be able to outdo the largest commit. */
+enum { COMPACT_OPS_MAX = 8 * MSY_CHANGE_OPS_MAX };
 /* Free space that compaction requires per op. In a nearly full store, this limits the number of ops
  * in a step so that the step fits. */
 enum { COMPACT_OP_BYTES = 512 };
@@ -131,14 +132,14 @@ static meshsync_status compact_leaves(struct msy_compact_step *at)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Moves the watermark past the change in `record`, unless the step ends within the change. */
-static meshsync_status compact_pass(struct msy_compact_step *at, const struct msy_record *record)
+/* Moves the watermark past its change, unless the step ends within the change. */
+static meshsync_status compact_pass(struct msy_compact_step *at)
 {
     struct msy_compaction *own = at->own;
     struct msy_liveness_entry *target = NULL;
     const uint64_t lsn = at->watermark.lsn;
     bool sealed = false;
-    meshsync_status status = msy_compact_load(at, lsn, record);
+    meshsync_status status = msy_compact_load(at, lsn);
     if (status != MESHSYNC_OK || at->enough) {
         return status;
     }
@@ -181,11 +182,10 @@ static meshsync_status compact_advance(struct msy_compact_step *at)
     struct msy_record record;
     while (at->watermark.lsn < at->end && !at->enough) {
         uint64_t lsn = at->watermark.lsn;
-        /* Verify neither the records of other spaces nor a change that is already loaded. */
+        /* A change of this space is verified when it is loaded. */
         meshsync_status status = msy_history_record_raw(at->replica->txn, lsn, &record);
-        if (status == MESHSYNC_E_NOT_FOUND ||
-            (status == MESHSYNC_OK && record.space == at->space->number && at->own->lsn != lsn)) {
-            status = msy_history_record_from(at->replica->txn, &lsn, &record);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            status = msy_history_peek_from(at->replica->txn, &lsn, &record);
         }
         if (status == MESHSYNC_E_END || lsn >= at->end) {
             at->watermark.lsn = at->end;
@@ -198,7 +198,7 @@ static meshsync_status compact_advance(struct msy_compact_step *at)
             status = msy_compact_drop_stub(at, lsn, &record);
             at->watermark.lsn += status == MESHSYNC_OK ? 1 : 0;
         } else if (status == MESHSYNC_OK) {
-            status = compact_pass(at, &record);
+            status = compact_pass(at);
         }
         if (status != MESHSYNC_OK) {
             return status;
@@ -319,9 +319,10 @@ static meshsync_status compact_step(struct msy_compact_step *at, bool asked, boo
         }
     }
     if (status == MESHSYNC_OK && !*more && error->status == MESHSYNC_OK) {
-        status = msy_store_repack(at->replica->txn, at->replica->alloc, more);
-        at->replica->worked = at->replica->worked || *more;
-        at->ops += *more ? MSY_COMPACT_SLICE_OPS : 0;
+        do {
+            status = msy_store_repack(at->replica->txn, at->replica->alloc, more);
+            at->replica->worked = at->replica->worked || *more;
+        } while (status == MESHSYNC_OK && *more && !msy_compact_enough(at, MSY_COMPACT_SLICE_OPS));
     }
     return status;
 }

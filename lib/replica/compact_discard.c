@@ -268,7 +268,8 @@ meshsync_status msy_compact_trim_some(struct msy_compact_step *at, bool *more,
         at->trimmed += trim.ops > 0 ? 1 : 0;
         (void)msy_compact_enough(at, trim.work);
         if (trim.job != NULL && *trim.job != NULL) {
-            at->enough = at->enough || trim.pause;
+            /* A step that has time for several trims is catching up with large commits. */
+            at->enough = at->enough || (trim.pause && at->trimmed == 0);
             continue;
         }
         discard_end_trim(at->own);

@@ -5,6 +5,7 @@
 
 #include "base/error.h"
 #include "base/path_encoding.h"
+#include "replica/change_loader.h"
 #include "replica/common.h"
 #include "replica/ttl_schedule.h"
 #include "wire/change_slice.h"
@@ -32,7 +33,7 @@ struct liveness_part {
 struct msy_liveness {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    struct msy_change change; /* The change being read. */
+    struct msy_loader loader; /* The change being read. */
     size_t read_bytes;        /* Since msy_liveness_has_read_much() was last true. */
     struct msy_liveness_entry small[LIVENESS_SMALL];
     struct msy_liveness_entry large[LIVENESS_LARGE];
@@ -45,7 +46,7 @@ struct msy_liveness *msy_liveness_new(struct msy_replica *replica)
         (struct msy_liveness *)msy_new_array(replica->alloc, 1, sizeof *cache);
     if (cache != NULL) {
         cache->replica = replica;
-        msy_change_init(&cache->change, replica->alloc);
+        msy_loader_init(&cache->loader, replica->alloc);
     }
     return cache;
 }
@@ -73,7 +74,7 @@ void msy_liveness_free(struct msy_liveness *cache)
         return;
     }
     msy_liveness_clear(cache);
-    msy_change_fini(&cache->change);
+    msy_loader_fini(&cache->loader);
     msy_free(cache->replica->alloc, cache, sizeof *cache);
 }
 
@@ -243,8 +244,7 @@ static meshsync_status liveness_read(struct msy_liveness *cache, const struct ms
 /* `change` is ignored for a stub. */
 static meshsync_status liveness_put(struct msy_liveness *cache, uint64_t lsn,
                                     const struct msy_record *record,
-                                    const struct msy_change *change,
-                                    struct msy_liveness_entry **found)
+                                    const struct msy_change *change)
 {
     const bool whole = !msy_record_is_stub(record);
     struct msy_liveness_entry *entry = whole && change->ops_count > LIVENESS_OPS_SMALL
@@ -261,25 +261,8 @@ static meshsync_status liveness_put(struct msy_liveness *cache, uint64_t lsn,
     liveness_drop(cache, status == MESHSYNC_OK ? entry : &made);
     if (status == MESHSYNC_OK) {
         *entry = made;
-        *found = entry;
     }
     return status;
-}
-
-static meshsync_status liveness_load(struct msy_liveness *cache, uint64_t lsn,
-                                     struct msy_liveness_entry **found)
-{
-    struct msy_record record;
-    meshsync_status status = msy_history_record(cache->replica->txn, lsn, &record);
-    if (status == MESHSYNC_OK && !msy_record_is_stub(&record)) {
-        cache->read_bytes += record.change.len;
-        status = msy_change_parse(&cache->change, record.change, NULL);
-    }
-    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_PROTOCOL) {
-        return MESHSYNC_E_STORE_CORRUPT;
-    }
-    return status == MESHSYNC_OK ? liveness_put(cache, lsn, &record, &cache->change, found)
-                                 : status;
 }
 
 bool msy_liveness_has_read_much(struct msy_liveness *cache)
@@ -299,18 +282,33 @@ static struct msy_liveness_entry *liveness_find(struct msy_liveness *cache, uint
 meshsync_status msy_liveness_offer(struct msy_liveness *cache, uint64_t lsn,
                                    const struct msy_record *record, const struct msy_change *change)
 {
-    struct msy_liveness_entry *entry = liveness_find(cache, lsn);
-    return entry->lsn == lsn ? MESHSYNC_OK : liveness_put(cache, lsn, record, change, &entry);
+    return liveness_find(cache, lsn)->lsn == lsn ? MESHSYNC_OK
+                                                 : liveness_put(cache, lsn, record, change);
+}
+
+meshsync_status msy_liveness_prepare(struct msy_liveness *cache, uint64_t lsn)
+{
+    struct msy_record record;
+    if (liveness_find(cache, lsn)->lsn == lsn) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_loader_slice(&cache->loader, cache->replica->txn, lsn, &record);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    cache->read_bytes += record.change.len;
+    return msy_liveness_offer(cache, lsn, &record, &cache->loader.change);
 }
 
 meshsync_status msy_liveness_get(struct msy_liveness *cache, uint64_t lsn,
                                  struct msy_liveness_entry **entry)
 {
     meshsync_status status = MESHSYNC_OK;
+    do {
+        status = msy_liveness_prepare(cache, lsn);
+    } while (status == MESHSYNC_E_BUSY);
     *entry = liveness_find(cache, lsn);
-    if ((*entry)->lsn != lsn) {
-        status = liveness_load(cache, lsn, entry);
-    }
     if (status == MESHSYNC_OK && !(*entry)->counted) {
         status =
             msy_history_dead_count(cache->replica->txn, cache->space->number, lsn, &(*entry)->dead);

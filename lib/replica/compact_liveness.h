@@ -84,6 +84,9 @@ meshsync_status msy_liveness_defined(const struct msy_liveness *cache, meshsync_
  * E_STORE_CORRUPT if the log record is missing or damaged. */
 meshsync_status msy_liveness_get(struct msy_liveness *cache, uint64_t lsn,
                                  struct msy_liveness_entry **entry);
+/* Does one slice of caching the change at `lsn`. Returns E_BUSY while slices remain. Without this
+ * call, msy_liveness_get() reads a change in one piece. */
+meshsync_status msy_liveness_prepare(struct msy_liveness *cache, uint64_t lsn);
 /* Caches a change that the caller has parsed from `record`, which saves reading it again. */
 meshsync_status msy_liveness_offer(struct msy_liveness *cache, uint64_t lsn,
                                    const struct msy_record *record,

@@ -6,9 +6,9 @@
 #include "replica/compact_clear.h"
 #include "replica/compact_discard.h"
 
-meshsync_status msy_compact_load(struct msy_compact_step *at, uint64_t lsn,
-                                 const struct msy_record *record)
+meshsync_status msy_compact_load(struct msy_compact_step *at, uint64_t lsn)
 {
+    struct msy_record record;
     struct msy_compaction *own = at->own;
     meshsync_status status = MESHSYNC_OK;
     if (own->lsn != lsn || own->slice.collection != at->collection) {
@@ -18,25 +18,29 @@ meshsync_status msy_compact_load(struct msy_compact_step *at, uint64_t lsn,
     if (own->slice.parsed) {
         return MESHSYNC_OK;
     }
-    while ((status = msy_change_load_slice(&own->change, record->change, &own->bytes,
-                                           &own->slice.parsing)) == MESHSYNC_E_BUSY) {
-        if (msy_compact_enough(at, 0)) {
-            return MESHSYNC_OK;
+    do {
+        status = msy_history_record_slice(at->replica->txn, lsn, &own->slice.check, &record);
+        if (status == MESHSYNC_OK) {
+            status = msy_change_load_slice(&own->change, record.change, &own->bytes,
+                                           &own->slice.parsing);
         }
+    } while (status == MESHSYNC_E_BUSY && !msy_compact_enough(at, 0));
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_BUSY       ? MESHSYNC_OK
+               : status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT
+                                               : status;
     }
     own->tip = (struct msy_tip){.actor = own->change.header.actor, .seq = own->change.header.seq};
-    memcpy(own->tip.hash, record->hash, sizeof own->tip.hash);
-    if (status == MESHSYNC_OK) {
-        status = msy_liveness_offer(own->liveness, lsn, record, &own->change);
-    }
+    memcpy(own->tip.hash, record.hash, sizeof own->tip.hash);
+    status = msy_liveness_offer(own->liveness, lsn, &record, &own->change);
     own->slice.parsed = status == MESHSYNC_OK;
     if (own->bytes.len > MSY_SLICE_BYTES) {
         (void)msy_compact_enough(at, 0);
     }
-    return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
+    return status;
 }
 
-/* Marks the op that `kill` refers to. */
+/* Marks the op that `kill` refers to. Returns E_BUSY if the step ends first. */
 static meshsync_status mark_kill(struct msy_compact_step *at, const struct msy_kill *kill,
                                  struct msy_liveness_op *op, bool own)
 {
@@ -58,7 +62,11 @@ static meshsync_status mark_kill(struct msy_compact_step *at, const struct msy_k
         return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
                                                                                 : status;
     }
-    status = msy_liveness_supersede(at->own->liveness, op, &target);
+    do {
+        status = msy_liveness_prepare(at->own->liveness, op->lsn);
+    } while (status == MESHSYNC_E_BUSY && !msy_compact_enough(at, 0));
+    status =
+        status == MESHSYNC_OK ? msy_liveness_supersede(at->own->liveness, op, &target) : status;
     return status == MESHSYNC_OK && op->lsn < at->own->lsn ? msy_compact_reclaim(at, target, own)
                                                            : status;
 }
@@ -102,8 +110,9 @@ static meshsync_status mark_op(struct msy_compact_step *at, uint32_t index, uint
         return status;
     }
     target.resets = msy_ranges_listed(op->kind, op->payload);
-    for (uint32_t k = 0; k < op->kills_count && status == MESHSYNC_OK; k++) {
+    for (uint32_t k = at->own->slice.kill; k < op->kills_count && status == MESHSYNC_OK; k++) {
         status = mark_kill(at, &change->kills[op->kills_first + k], &target, own);
+        at->own->slice.kill = k;
     }
     if (status == MESHSYNC_OK && folds && op->kind == MSY_OP_ADD) {
         /* The snapshot that seals the increment has it in a sum, or pins it. */
@@ -160,6 +169,10 @@ meshsync_status msy_compact_mark(struct msy_compact_step *at, bool own)
         if (status == MESHSYNC_OK && op->form != MSY_OP_DROPPED && owns) {
             status = mark_op(at, slice->next, number, own);
         }
+        if (status == MESHSYNC_E_BUSY) {
+            return MESHSYNC_OK;
+        }
+        slice->kill = 0;
         slice->next += status == MESHSYNC_OK ? 1 : 0;
         if (slice->next < change->ops_count && msy_compact_enough_after(at, slice->next)) {
             break;

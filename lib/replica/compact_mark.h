@@ -6,10 +6,9 @@
 
 #include "replica/compact_step.h"
 
-/* Makes the change in `record` the current change (own->change). If it already is, keeps the
+/* Makes the change at `lsn` the current change (own->change). If it already is, keeps the
  * progress within it. A large change may end the step; call again in the next one. */
-meshsync_status msy_compact_load(struct msy_compact_step *at, uint64_t lsn,
-                                 const struct msy_record *record);
+meshsync_status msy_compact_load(struct msy_compact_step *at, uint64_t lsn);
 /*
  * Marks the ops that the current change superseded, starting at op own->slice.next, and reclaims
  * their changes. The step may end before the last op. With `own`, processes the collections of the

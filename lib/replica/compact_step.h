@@ -17,7 +17,9 @@ enum { MSY_COMPACT_SLICE_OPS = 256 };
 struct msy_compact_slice {
     uint32_t collection; /* The watermark that is passing the change. */
     uint32_t next;       /* The next op whose references become dead marks. */
+    uint32_t kill;       /* Its next reference. */
     uint32_t cleared;    /* The next op to look up in the index of CLEAR ops. */
+    struct msy_record_check check;
     struct msy_parsing parsing;
     bool parsed;
     bool incomplete; /* True if an earlier op could not be processed completely. */

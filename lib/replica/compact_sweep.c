@@ -156,13 +156,10 @@ static meshsync_status sweep_change(struct msy_compact_step *at, uint64_t lsn, b
         return msy_compact_drop_stub(at, lsn, &record);
     }
     status = status == MESHSYNC_OK ? sweep_reads(at, lsn, &record, &reads) : status;
-    if (status == MESHSYNC_OK && reads && own->lsn != lsn) {
-        status = msy_history_record(at->replica->txn, lsn, &record);
-    }
     if (status != MESHSYNC_OK || !reads) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    status = msy_compact_load(at, lsn, &record);
+    status = msy_compact_load(at, lsn);
     *done = !at->enough;
     if (status == MESHSYNC_OK && *done && (at->sweep.flags & MSY_SWEEP_HAS_CLEARS) != 0) {
         status = sweep_mark_cleared(at);

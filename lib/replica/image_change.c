@@ -450,9 +450,8 @@ static meshsync_status visit_begin_first(struct msy_image_job *job)
                                                                           : status;
 }
 
-/* Starts the visit of the change at visit->lsn. `killed` is true if kill references wait for it.
- * Leaves the stage idle if the change gets no row. */
-static meshsync_status visit_begin(struct msy_image_job *job, bool killed)
+/* Starts the visit of the change at visit->lsn. Leaves the stage idle if the change gets no row. */
+static meshsync_status visit_begin(struct msy_image_job *job)
 {
     struct msy_image_visit *visit = &job->now.visit;
     const bool again = visit->order >= MSY_IMAGE_SECOND_ROUND;
@@ -460,7 +459,12 @@ static meshsync_status visit_begin(struct msy_image_job *job, bool killed)
     meshsync_bytes header;
     meshsync_bytes body;
     const uint8_t *signature = NULL;
-    meshsync_status status = msy_history_record(job->pins.txn, visit->lsn, &record);
+    meshsync_status status =
+        msy_history_record_slice(job->pins.txn, visit->lsn, &visit->check, &record);
+    visit->stage = status == MESHSYNC_E_BUSY ? MSY_IMAGE_CHECKSUM : MSY_IMAGE_IDLE;
+    if (status == MESHSYNC_E_BUSY) {
+        return MESHSYNC_OK;
+    }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_FORGOTTEN : status;
     }
@@ -485,7 +489,7 @@ static meshsync_status visit_begin(struct msy_image_job *job, bool killed)
         return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
     if (visit->settled &&
-        (job->live_len == 0 || (!killed && !job->now.clears && !job->now.folds_base))) {
+        (job->live_len == 0 || (!visit->killed && !job->now.clears && !job->now.folds_base))) {
         visit->stage = MSY_IMAGE_KILLED;
         return MESHSYNC_OK;
     }
@@ -510,9 +514,11 @@ static meshsync_status visit_next(struct msy_image_job *job)
         (void)msy_image_queue_pop(&job->queue);
         status = msy_image_queue_peek(&job->queue, &order);
     }
-    job->now.visit = (struct msy_image_visit){
-        .order = first, .lsn = MSY_IMAGE_LSN_MAX - (first >> 1 & MSY_IMAGE_LSN_MAX)};
-    return status == MESHSYNC_OK ? visit_begin(job, order == (first | MSY_IMAGE_KILL)) : status;
+    job->now.visit =
+        (struct msy_image_visit){.order = first,
+                                 .lsn = MSY_IMAGE_LSN_MAX - (first >> 1 & MSY_IMAGE_LSN_MAX),
+                                 .killed = order == (first | MSY_IMAGE_KILL)};
+    return status == MESHSYNC_OK ? visit_begin(job) : status;
 }
 
 static meshsync_status visit_continue(struct msy_image_job *job)
@@ -596,7 +602,9 @@ meshsync_status msy_image_visit(struct msy_image_job *job)
     const struct msy_image_visit *visit = &job->now.visit;
     meshsync_status status = MESHSYNC_OK;
     if (visit->stage != MSY_IMAGE_KILLED) {
-        status = visit->stage == MSY_IMAGE_IDLE ? visit_next(job) : visit_continue(job);
+        status = visit->stage == MSY_IMAGE_IDLE       ? visit_next(job)
+                 : visit->stage == MSY_IMAGE_CHECKSUM ? visit_begin(job)
+                                                      : visit_continue(job);
     }
     return status == MESHSYNC_OK && visit->stage == MSY_IMAGE_KILLED ? visit_killed(job) : status;
 }

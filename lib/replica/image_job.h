@@ -46,6 +46,7 @@ struct msy_image_actor {
 
 enum msy_image_stage {
     MSY_IMAGE_IDLE = 0,
+    MSY_IMAGE_CHECKSUM,
     MSY_IMAGE_REFS,
     MSY_IMAGE_OPS,
     MSY_IMAGE_KILLED /* The kill references to the change are being applied. */
@@ -55,6 +56,8 @@ enum msy_image_stage {
 struct msy_image_visit {
     enum msy_image_stage stage;
     uint64_t order, lsn;
+    struct msy_record_check check;
+    bool killed; /* Kill references wait for it. */
     struct msy_tip tip;
     uint32_t flags;      /* Of its row. */
     size_t record_bytes; /* If this changes, an erasure has rewritten the record. */
