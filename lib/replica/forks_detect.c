@@ -133,7 +133,10 @@ meshsync_status msy_forks_below_floor(struct msy_replica *replica, uint32_t spac
         known = status == MESHSYNC_OK && epoch.last.seq == tip->seq ? epoch.last : known;
     }
     *contradicts = msy_get_be64(known.hash) != msy_get_be64(tip->hash);
-    /* Damage must not make a duplicate fail its batch. */
+    if (status == MESHSYNC_E_STORE_CORRUPT) { /* Damage must not make a duplicate fail its batch. */
+        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                      "a record is damaged, so a change was not checked for a fork");
+    }
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
                                                                                 : status;
 }
