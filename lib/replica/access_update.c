@@ -1,345 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rebuilds a space's permission snapshot at the end of a batch. Also finds the changes that have
- * gained or lost authorization, and raises the related alarms. */
+/* Rebuilds a space's permission snapshot at the end of a batch. Also updates the exclusions
+ * accordingly, and raises the related alarms. */
 #include "replica/access_update.h"
 
 #include <stdlib.h>
 
 #include "base/dynamic_array.h"
 #include "base/error.h"
-#include "replica/access_required_rights.h"
 #include "replica/access_track.h"
 #include "replica/common.h"
 #include "replica/rebuild_leaves.h"
 
-enum { UPDATE_EDITS = MSY_ACTION_WRITE | MSY_ACTION_DELETE };
-
-/* State for re-evaluating one space at the end of a batch. */
-struct update_scan {
-    struct msy_replica *replica;
-    struct msy_space_state *space;
-    struct msy_perms *before; /* The previous permission snapshot, or NULL. The stored exclusion
-                                 marks agree with it. */
-    struct msy_perms *after;
-    uint8_t (*devices)[32]; /* Sorted devices whose permissions have changed. Owned. */
-    uint32_t devices_count, devices_cap;
-    struct msy_exclusion *marks; /* Owned. */
-    uint32_t marks_count, marks_cap;
-    bool joining;    /* True if this device has not been admitted yet. */
-    bool unreadable; /* True if a change could not be read. */
-    bool lost;       /* True if a change lost its authorization after it was compacted. */
-    bool overtaken;  /* True if a change stays authorized only because it is sealed. */
-};
-
-/* Raises an alarm, and returns its error structure, which the caller fills in. Returns NULL if out
- * of memory. */
-static meshsync_error *update_alarm(const struct update_scan *scan)
-{
-    struct msy_replica_effect *effect = msy_replica_effect(scan->replica, MSY_REPLICA_ALARM);
-    if (effect == NULL) {
-        return NULL;
-    }
-    effect->space = scan->space->number;
-    scan->replica->stats.alarms += 1;
-    return &effect->error;
-}
-
-/* ---- Evaluating one change ---- */
-
-/* Returns the rights that the author of `change` needs, or 0 if the change is always authorized. */
-static uint32_t update_needs(const struct msy_change *change)
-{
-    uint32_t needs = 0;
-    for (uint32_t i = 0; i < change->ops_count; i++) {
-        const struct msy_op *op = &change->ops[i];
-        const bool takes = (op->kind == MSY_OP_ERASE && op->form == MSY_OP_INTACT) ||
-                           op->kind == MSY_OP_CLEAR || op->kind == MSY_OP_RESET;
-        if (op->form != MSY_OP_DROPPED) {
-            needs |= msy_powers_needed(change->collections[op->collection], op->path, takes);
-        }
-    }
-    return needs;
-}
-
-/* Returns true if the changes of `device` are provisionally treated as authorized. This happens
- * only while this node is joining. It applies to this node's own device and to any device that this
- * node invited. */
-static bool update_is_provisional(const struct update_scan *scan, const uint8_t device[32])
-{
-    return scan->joining && !msy_perms_now(scan->after, device).member &&
-           (memcmp(device, msy_identity_public(scan->replica->identity), 32) == 0 ||
-            msy_guests_has(scan->after, MSY_GUESTS_EXPECTED, device));
-}
-
-static meshsync_status update_mark(struct update_scan *scan, uint64_t lsn, bool authorized)
-{
-    if (!msy_array_grow(scan->replica->alloc, &scan->marks, &scan->marks_cap, scan->marks_count + 1,
-                        sizeof *scan->marks)) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    scan->marks[scan->marks_count++] = (struct msy_exclusion){.lsn = lsn, .authorized = authorized};
-    return MESHSYNC_OK;
-}
-
-static meshsync_status update_is_sealed(const struct update_scan *scan, uint64_t lsn,
-                                        struct msy_tip *tip, bool *sealed)
-{
-    struct msy_ref ref;
-    *sealed = false;
-    const meshsync_status status = msy_replica_ref(scan->replica, lsn, &ref);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    *tip = (struct msy_tip){.actor = ref.actor, .seq = ref.seq};
-    msy_put_be64(tip->hash, ref.hash_prefix);
-    return msy_pins_sealed(scan->replica->txn, scan->space->number, tip, sealed);
-}
-
-/* Evaluates whether the change at `lsn` is authorized. If the result differs from the stored
- * result, queues an update. */
-static meshsync_status update_evaluate(struct update_scan *scan, uint64_t lsn,
-                                       struct msy_rules_answer answer)
-{
-    struct msy_replica *replica = scan->replica;
-    struct msy_record record;
-    const uint32_t powers = msy_powers_granted(scan->after, answer);
-    bool counts = powers == MSY_POWERS_ALL;
-    bool counted = true;
-    bool sealed = false;
-    struct msy_tip tip;
-    meshsync_status status =
-        msy_history_authorized(replica->txn, scan->space->number, lsn, &counted);
-    if (status == MESHSYNC_OK && !counts) {
-        status = update_is_sealed(scan, lsn, &tip, &sealed);
-        status = status == MESHSYNC_OK ? msy_history_record(replica->txn, lsn, &record) : status;
-        if (status == MESHSYNC_OK && msy_record_is_stub(&record)) {
-            bool *noted = sealed ? &scan->overtaken : &scan->lost;
-            *noted = *noted || (powers & UPDATE_EDITS) != UPDATE_EDITS;
-            return MESHSYNC_OK;
-        }
-        if (status == MESHSYNC_OK) {
-            status = msy_change_parse(&replica->change, record.change, NULL);
-        }
-        if (status == MESHSYNC_OK) {
-            const uint32_t needs = update_needs(&replica->change);
-            counts = (powers & needs) == needs;
-            const bool lacks =
-                msy_record_lacks_ops(&record) && (!counts || (powers & UPDATE_EDITS) == 0);
-            scan->lost = scan->lost || (counted && lacks && !sealed);
-            scan->overtaken = scan->overtaken || (sealed && (lacks || !counts));
-        }
-    }
-    if (status == MESHSYNC_E_STORE_CORRUPT) { /* Everything is re-evaluated after the repair. */
-        scan->unreadable = true;
-        return MESHSYNC_OK;
-    }
-    counts = counts || sealed;
-    return status != MESHSYNC_OK || counts == counted ? status : update_mark(scan, lsn, counts);
-}
-
-/* ---- Existing changes ---- */
-
-static int update_order(const void *a, const void *b)
-{
-    return memcmp(a, b, 32);
-}
-
-/* Lists the devices whose permissions differ between the two snapshots. The newer snapshot contains
- * every device of the older snapshot. */
-static meshsync_status update_compare(struct update_scan *scan)
-{
-    const uint8_t *device = NULL;
-    for (uint32_t i = 0; (device = msy_perms_device(scan->after, i)) != NULL; i++) {
-        if (scan->before != NULL && msy_perms_same(scan->before, scan->after, device) &&
-            (!scan->space->perms_forked || msy_perms_steady(scan->after, device))) {
-            continue;
-        }
-        if (!msy_array_grow(scan->replica->alloc, &scan->devices, &scan->devices_cap,
-                            scan->devices_count + 1, sizeof *scan->devices)) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        memcpy(scan->devices[scan->devices_count++], device, sizeof *scan->devices);
-    }
-    return MESHSYNC_OK;
-}
-
-/* Evaluates the changes of `chain` whose sequence numbers are greater than `behind` and at most
- * `last`. The device must have the same permissions throughout this range. */
-static meshsync_status update_range(struct update_scan *scan, const uint8_t device[32],
-                                    const struct msy_actor *chain, uint64_t behind, uint64_t last)
-{
-    const struct msy_rules_answer now = msy_perms_at(scan->after, device, chain, last);
-    const uint32_t powers = msy_powers_granted(scan->after, now);
-    meshsync_status status = MESHSYNC_OK;
-    if (powers == MSY_POWERS_ALL && !msy_store_has_excluded(scan->replica->txn)) {
-        return MESHSYNC_OK; /* Every change in the range was authorized and still is, so skip the
-                               range. */
-    }
-    if (scan->before != NULL && !scan->space->perms_forked) { /* After a fork, the snapshots' chains
-                                                                 are not comparable. */
-        const struct msy_rules_answer then = msy_perms_at(scan->before, device, chain, last);
-        if (then.member == now.member && msy_powers_granted(scan->before, then) == powers) {
-            return MESHSYNC_OK;
-        }
-    }
-    const bool overtaken = scan->overtaken;
-    for (uint64_t next = behind + 1; next <= last && status == MESHSYNC_OK;) {
-        uint64_t seq = next;
-        uint64_t lsn = 0;
-        status = msy_history_find(scan->replica->txn, scan->space->number, chain, seq, NULL, &lsn);
-        if (status == MESHSYNC_E_FORGOTTEN) { /* Only sealed changes are discarded. */
-            scan->overtaken = scan->overtaken || (powers & UPDATE_EDITS) != UPDATE_EDITS;
-            status =
-                msy_history_stored_from(scan->replica->txn, scan->space->number, chain, &seq, &lsn);
-        }
-        if (status == MESHSYNC_OK && seq <= last) {
-            status = update_evaluate(scan, lsn, now);
-        }
-        next = seq + 1;
-    }
-    /* Without the earlier permissions, a reader's discarded records look like discarded writes. */
-    scan->overtaken = scan->before == NULL && now.member ? overtaken : scan->overtaken;
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
-}
-
-/* Raises the alarm for a device whose changes stay in effect although its rights do not allow
- * them. */
-static meshsync_status update_alarm_overtaken(const struct update_scan *scan,
-                                              const uint8_t device[32])
-{
-    meshsync_error *error = update_alarm(scan);
-    if (error == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    (void)msy_fail(
-        error, MESHSYNC_E_REFUSED,
-        "a snapshot of \"%s\" sealed writes of %016llx that an access decision excludes, "
-        "so they stay: undo them by device or, once compacted, undo to a tag or rewrite the keys",
-        scan->space->row.name, (unsigned long long)msy_get_be64(device));
-    return MESHSYNC_OK;
-}
-
-/* Re-evaluates the authorization of the changes of `device`, from `tip` backward through the
- * device's epochs. */
-static meshsync_status update_walk(struct update_scan *scan, const uint8_t device[32],
-                                   struct msy_tip tip)
-{
-    struct msy_epoch epoch;
-    meshsync_status status = MESHSYNC_OK;
-    for (;;) {
-        status = msy_history_epoch(scan->replica->txn, scan->space->number, &tip.actor, &epoch);
-        if (status != MESHSYNC_OK || memcmp(epoch.device, device, sizeof epoch.device) != 0) {
-            return status;
-        }
-        while (tip.seq >= epoch.first_seq && status == MESHSYNC_OK) {
-            uint64_t behind = epoch.first_seq - 1;
-            uint64_t cut = msy_perms_cutoff(scan->after, device, &tip.actor, tip.seq);
-            behind = cut > behind ? cut : behind;
-            if (scan->before != NULL) {
-                cut = msy_perms_cutoff(scan->before, device, &tip.actor, tip.seq);
-                behind = cut > behind ? cut : behind;
-            }
-            status = update_range(scan, device, &tip.actor, behind, tip.seq);
-            tip.seq = behind;
-        }
-        if (status != MESHSYNC_OK || !epoch.has_predecessor) {
-            return status;
-        }
-        tip = epoch.predecessor;
-    }
-}
-
-/* Returns true if this node has only now learned that a snapshot seals a device's changes up to
- * `tip` against a decision. A new copy has no earlier permissions, so the current copy is asked. */
-static bool update_is_news(const struct update_scan *scan, const struct msy_tip *tip)
-{
-    struct msy_store_txn *txn = scan->replica->txn;
-    const struct msy_space_state *current =
-        scan->space->hidden ? msy_replica_current(scan->replica, scan->space->first) : NULL;
-    bool sealed = false;
-    if (scan->before != NULL || current == NULL || current->row.joining) {
-        return scan->before != NULL;
-    }
-    return msy_pins_sealed(txn, current->number, tip, &sealed) == MESHSYNC_OK && !sealed;
-}
-
-static meshsync_status update_scan_old(struct update_scan *scan)
-{
-    struct msy_replica *replica = scan->replica;
-    struct msy_vector vector;
-    struct msy_epoch epoch;
-    uint32_t at = 0;
-    meshsync_status status = update_compare(scan);
-    if (status != MESHSYNC_OK || scan->devices_count == 0) {
-        return status;
-    }
-    msy_vector_init(&vector, replica->alloc);
-    status = msy_history_vector(replica->txn, scan->space->number, &vector);
-    for (uint32_t i = 0; i < vector.count && status == MESHSYNC_OK; i++) {
-        status =
-            msy_history_epoch(replica->txn, scan->space->number, &vector.tips[i].actor, &epoch);
-        if (status == MESHSYNC_OK &&
-            msy_array_find(scan->devices, scan->devices_count, sizeof *scan->devices, epoch.device,
-                           update_order, &at) &&
-            !update_is_provisional(scan, epoch.device)) {
-            scan->overtaken = false;
-            status = update_walk(scan, epoch.device, vector.tips[i]);
-            if (status == MESHSYNC_OK && scan->overtaken && update_is_news(scan, &vector.tips[i])) {
-                status = update_alarm_overtaken(scan, epoch.device);
-            }
-        }
-    }
-    msy_vector_fini(&vector);
-    return status;
-}
-
-/* ---- New changes ---- */
-
-/* Evaluates the new changes whose authors were not known to have full permissions. */
-static meshsync_status update_scan_new(struct update_scan *scan)
-{
-    struct msy_replica *replica = scan->replica;
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < scan->space->unevaluated_count && status == MESHSYNC_OK; i++) {
-        const uint64_t lsn = scan->space->unevaluated[i];
-        uint8_t device[32];
-        struct msy_record record;
-        struct msy_tip tip;
-        status = msy_history_follow(replica->txn, scan->space->number, lsn, &record);
-        if (status == MESHSYNC_E_FORGOTTEN) {
-            status = MESHSYNC_OK;
-            continue;
-        }
-        if (status == MESHSYNC_OK) {
-            status = msy_control_header(&record, &replica->scratch_header);
-        }
-        if (status == MESHSYNC_E_STORE_CORRUPT) {
-            scan->unreadable = true;
-            status = MESHSYNC_OK;
-            continue;
-        }
-        if (status != MESHSYNC_OK) {
-            continue;
-        }
-        tip.actor = replica->scratch_header.actor;
-        tip.seq = replica->scratch_header.seq;
-        memcpy(tip.hash, record.hash, sizeof tip.hash);
-        status = msy_replica_device(replica, scan->space->number, &tip.actor, device);
-        if (status == MESHSYNC_OK) {
-            status = msy_history_resolve_tip(replica->txn, scan->space->number, &tip);
-        }
-        if (status == MESHSYNC_OK && !update_is_provisional(scan, device)) {
-            status =
-                update_evaluate(scan, lsn, msy_perms_at(scan->after, device, &tip.actor, tip.seq));
-        }
-    }
-    return status;
-}
-
 /* ---- Alarms ---- */
 
 /* Raises an alarm if this device has just lost its membership. */
-static meshsync_status update_alarm_revoked(struct update_scan *scan)
+static meshsync_status update_alarm_revoked(struct msy_access_scan *scan)
 {
     struct msy_replica *replica = scan->replica;
     const uint8_t *device = msy_identity_public(replica->identity);
@@ -347,7 +22,7 @@ static meshsync_status update_alarm_revoked(struct update_scan *scan)
         msy_perms_now(scan->after, device).member) {
         return MESHSYNC_OK;
     }
-    meshsync_error *error = update_alarm(scan);
+    meshsync_error *error = msy_access_scan_alarm(scan);
     if (error == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -360,7 +35,7 @@ static meshsync_status update_alarm_revoked(struct update_scan *scan)
 /* Raises an alarm if a ticket has admitted more devices than it allows. This can happen when
  * members admit devices during a partition. There is no way to tell which devices were intended, so
  * all of them remain members. */
-static meshsync_status update_alarm_overuse(struct update_scan *scan)
+static meshsync_status update_alarm_overuse(struct msy_access_scan *scan)
 {
     for (uint32_t i = 0; i < scan->devices_count && scan->before != NULL; i++) {
         const uint8_t *device = scan->devices[i];
@@ -370,7 +45,7 @@ static meshsync_status update_alarm_overuse(struct update_scan *scan)
             !msy_perms_overuse(scan->after, device, &over)) {
             continue;
         }
-        meshsync_error *error = update_alarm(scan);
+        meshsync_error *error = msy_access_scan_alarm(scan);
         if (error == NULL) {
             return MESHSYNC_E_NO_MEMORY;
         }
@@ -387,8 +62,8 @@ static meshsync_status update_alarm_overuse(struct update_scan *scan)
 meshsync_status msy_authz_alarm_guest(struct msy_replica *replica, struct msy_space_state *space,
                                       const uint8_t device[32], const char *how)
 {
-    const struct update_scan scan = {.replica = replica, .space = space};
-    meshsync_error *error = update_alarm(&scan);
+    const struct msy_access_scan scan = {.replica = replica, .space = space};
+    meshsync_error *error = msy_access_scan_alarm(&scan);
     if (error == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -400,7 +75,7 @@ meshsync_status msy_authz_alarm_guest(struct msy_replica *replica, struct msy_sp
 /* Raises an alarm for each device that joined with a withdrawn or expired ticket. An unlimited
  * ticket can still admit such a device, because the device chooses the timestamp of its own member
  * record. */
-static meshsync_status update_alarm_late(struct update_scan *scan)
+static meshsync_status update_alarm_late(struct msy_access_scan *scan)
 {
     struct msy_replica *replica = scan->replica;
     const uint32_t space = scan->space->number;
@@ -443,7 +118,7 @@ static meshsync_status update_alarm_late(struct update_scan *scan)
  * No alarm is raised while this node is still catching up with a compacted peer, because a later
  * decision may cancel the exclusion.
  */
-static meshsync_status update_alarm_lost(struct update_scan *scan)
+static meshsync_status update_alarm_lost(struct msy_access_scan *scan)
 {
     struct msy_store_txn *txn = scan->replica->txn;
     struct msy_watermark watermark = {.lsn = 0};
@@ -470,7 +145,7 @@ static meshsync_status update_alarm_lost(struct update_scan *scan)
         return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Damage is reported
                                                                              elsewhere. */
     }
-    meshsync_error *error = update_alarm(scan);
+    meshsync_error *error = msy_access_scan_alarm(scan);
     if (error == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -490,7 +165,7 @@ static int update_order_marks(const void *a, const void *b)
     return left->lsn < right->lsn ? -1 : left->lsn > right->lsn;
 }
 
-static meshsync_status update_exclude(struct update_scan *scan)
+static meshsync_status update_exclude(struct msy_access_scan *scan)
 {
     uint32_t kept = 0;
     if (scan->marks_count == 0) {
@@ -551,7 +226,7 @@ static bool update_is_revoked(struct msy_perms *perms, const uint8_t device[32])
 }
 
 /* Finds the changes that have gained or lost authorization. */
-static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
+static meshsync_status update_scan_all(struct msy_access_scan *scan, bool renewed)
 {
     struct msy_replica *replica = scan->replica;
     const uint8_t *self = msy_identity_public(replica->identity);
@@ -565,7 +240,7 @@ static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
         status = msy_guests_find(scan->after, replica->txn, scan->space->number,
                                  MSY_GUESTS_EXPECTED, self);
     }
-    if (status == MESHSYNC_OK && renewed) {
+    if (status == MESHSYNC_OK && renewed && !scan->old_done) {
         /* If this device has just been admitted or revoked, recheck all changes, because some were
          * authorized only provisionally. The recheck may find stubs of changes that were excluded
          * long ago. Such stubs do not mean that data was lost. */
@@ -573,13 +248,14 @@ static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
             revoked ? before == NULL || !update_is_revoked(before, self)
                     : member && !was_member && (scan->space->row.joining || scan->space->admitted);
         scan->before = all ? NULL : before;
-        status = update_scan_old(scan);
+        status = msy_access_scan_old(scan);
         scan->before = before;
+        scan->old_done = status == MESHSYNC_OK;
         scan->lost = scan->lost && !all;
-        scan->space->admitted = false;
+        scan->space->admitted = scan->space->admitted && status == MESHSYNC_E_BUSY;
     }
     if (status == MESHSYNC_OK) {
-        status = update_scan_new(scan);
+        status = msy_access_scan_new(scan);
     }
     /* If this device has just become a member, skip the alarm about withdrawn and expired tickets.
      * The device sees all other members for the first time, and most of their tickets have expired
@@ -587,9 +263,10 @@ static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
     return status == MESHSYNC_OK && renewed && was_member ? update_alarm_late(scan) : status;
 }
 
-static meshsync_status update_space(struct msy_replica *replica, struct msy_space_state *space)
+meshsync_status msy_authz_scan(struct msy_access_scan *scan)
 {
-    struct update_scan scan = {.replica = replica, .space = space};
+    struct msy_replica *replica = scan->replica;
+    struct msy_space_state *space = scan->space;
     meshsync_status status = update_snapshot(replica, space);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         /* Leave the excluded changes as they are until the damaged record is repaired. Everything
@@ -604,25 +281,29 @@ static meshsync_status update_space(struct msy_replica *replica, struct msy_spac
         return update_put_row(replica, space->number, 0);
     }
     const bool renewed = space->perms_next != NULL;
-    scan.before = space->perms_unsure ? NULL : space->perms;
-    scan.after = renewed ? space->perms_next : space->perms;
+    scan->before = space->perms_unsure ? NULL : space->perms;
+    scan->after = renewed ? space->perms_next : space->perms;
+    return status == MESHSYNC_OK ? update_scan_all(scan, renewed) : status;
+}
+
+meshsync_status msy_authz_finish(struct msy_access_scan *scan)
+{
+    struct msy_replica *replica = scan->replica;
+    struct msy_space_state *space = scan->space;
+    const bool renewed = space->perms_next != NULL;
+    if (scan->after == NULL) { /* An access record is damaged. */
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = update_exclude(scan);
     if (status == MESHSYNC_OK) {
-        status = update_scan_all(&scan, renewed);
+        status = update_alarm_lost(scan);
     }
     if (status == MESHSYNC_OK) {
-        status = update_exclude(&scan);
+        status = update_alarm_revoked(scan);
     }
     if (status == MESHSYNC_OK) {
-        status = update_alarm_lost(&scan);
+        status = update_alarm_overuse(scan);
     }
-    if (status == MESHSYNC_OK) {
-        status = update_alarm_revoked(&scan);
-    }
-    if (status == MESHSYNC_OK) {
-        status = update_alarm_overuse(&scan);
-    }
-    msy_free(replica->alloc, scan.devices, scan.devices_cap * sizeof *scan.devices);
-    msy_free(replica->alloc, scan.marks, scan.marks_cap * sizeof *scan.marks);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -636,11 +317,21 @@ static meshsync_status update_space(struct msy_replica *replica, struct msy_spac
         space->stable_lsn = 0; /* Force a recomputation, because the new snapshot may have
                                   reinstated a device. */
     }
-    if (!renewed && !scan.unreadable) {
+    if (!renewed && !scan->unreadable) {
         return MESHSYNC_OK;
     }
-    space->perms_unsure = scan.unreadable || (space->perms_unsure && !renewed);
+    space->perms_unsure = scan->unreadable || (space->perms_unsure && !renewed);
     return update_put_row(replica, space->number, space->perms_unsure ? 0 : replica->lsn_last);
+}
+
+static meshsync_status update_space(struct msy_replica *replica, struct msy_space_state *space)
+{
+    struct msy_access_scan scan;
+    msy_access_scan_init(&scan, replica, space);
+    meshsync_status status = msy_authz_scan(&scan);
+    status = status == MESHSYNC_OK ? msy_authz_finish(&scan) : status;
+    msy_access_scan_fini(&scan);
+    return status;
 }
 
 meshsync_status msy_authz_update(struct msy_replica *replica, struct msy_space_state *space)
@@ -664,14 +355,14 @@ meshsync_status msy_authz_end(struct msy_replica *replica)
 /* ---- A new snapshot ---- */
 
 /* Queues the excluded change at `lsn` if it is sealed, and notes its device. */
-static meshsync_status update_note_sealed(struct update_scan *scan, uint64_t lsn)
+static meshsync_status update_note_sealed(struct msy_access_scan *scan, uint64_t lsn)
 {
     struct msy_replica *replica = scan->replica;
     struct msy_tip tip;
     uint8_t device[32];
     uint32_t at = 0;
     bool sealed = false;
-    meshsync_status status = update_is_sealed(scan, lsn, &tip, &sealed);
+    meshsync_status status = msy_access_scan_is_sealed(scan, lsn, &tip, &sealed);
     if (status == MESHSYNC_OK && sealed) {
         status = msy_replica_device(replica, scan->space->number, &tip.actor, device);
     }
@@ -679,7 +370,7 @@ static meshsync_status update_note_sealed(struct update_scan *scan, uint64_t lsn
         return status;
     }
     if (!msy_array_find(scan->devices, scan->devices_count, sizeof *scan->devices, device,
-                        update_order, &at)) {
+                        msy_access_scan_order, &at)) {
         if (!msy_array_grow(replica->alloc, &scan->devices, &scan->devices_cap,
                             scan->devices_count + 1, sizeof *scan->devices)) {
             return MESHSYNC_E_NO_MEMORY;
@@ -688,12 +379,13 @@ static meshsync_status update_note_sealed(struct update_scan *scan, uint64_t lsn
                 (scan->devices_count++ - at) * sizeof *scan->devices);
         memcpy(scan->devices[at], device, sizeof device);
     }
-    return update_mark(scan, lsn, true);
+    return msy_access_scan_mark(scan, lsn, true);
 }
 
 meshsync_status msy_authz_seal(struct msy_replica *replica, struct msy_space_state *space)
 {
-    struct update_scan scan = {.replica = replica, .space = space};
+    struct msy_access_scan scan;
+    msy_access_scan_init(&scan, replica, space);
     uint8_t first[MSY_EXCLUDED_KEY_BYTES];
     struct msy_store_each row = {.txn = replica->txn, .table = MSY_TABLE_NAMES};
     row.prefix = msy_bytes(msy_key_excluded(first, space->number, 0).data, sizeof first - 8);
@@ -704,10 +396,9 @@ meshsync_status msy_authz_seal(struct msy_replica *replica, struct msy_space_sta
     }
     meshsync_status status = row.status == MESHSYNC_OK ? update_exclude(&scan) : row.status;
     for (uint32_t i = 0; i < scan.devices_count && status == MESHSYNC_OK; i++) {
-        status = update_alarm_overtaken(&scan, scan.devices[i]);
+        status = msy_access_scan_alarm_overtaken(&scan, scan.devices[i]);
     }
-    msy_free(replica->alloc, scan.devices, scan.devices_cap * sizeof *scan.devices);
-    msy_free(replica->alloc, scan.marks, scan.marks_cap * sizeof *scan.marks);
+    msy_access_scan_fini(&scan);
     return status;
 }
 

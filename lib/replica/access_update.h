@@ -10,7 +10,7 @@
 #ifndef MSY_REPLICA_ACCESS_UPDATE_H
 #define MSY_REPLICA_ACCESS_UPDATE_H
 
-#include "replica/machine.h"
+#include "replica/access_scan.h"
 
 /* Loads the permission snapshot of each version 2 space that has none yet. Call before a batch. */
 meshsync_status msy_authz_begin(struct msy_replica *replica);
@@ -30,6 +30,10 @@ meshsync_status msy_authz_alarm_guest(struct msy_replica *replica, struct msy_sp
 meshsync_status msy_authz_end(struct msy_replica *replica);
 /* Does the same for one space, which may be a hidden copy. */
 meshsync_status msy_authz_update(struct msy_replica *replica, struct msy_space_state *space);
+/* The two halves of msy_authz_update(). The first only fills in scan->marks. Call it again with a
+ * new budget after E_BUSY. */
+meshsync_status msy_authz_scan(struct msy_access_scan *scan);
+meshsync_status msy_authz_finish(struct msy_access_scan *scan);
 void msy_authz_fini(struct msy_replica *replica, struct msy_space_state *space);
 /* Discards the permission state of a space. Call if the ticket said that the space is version 2,
  * but the space turns out to be version 1. */

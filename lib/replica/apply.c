@@ -324,6 +324,8 @@ struct apply_op {
     bool control;        /* True if the op is in the control collection. */
     uint64_t lsn;
     struct msy_range_slice *slice; /* NULL if a CLEAR op cannot pause. */
+    const struct msy_op_range *range;
+    uint32_t saved; /* Number of ops that earlier ranges have begun. */
 };
 
 static meshsync_bytes apply_kill_key(uint8_t key[MSY_KILL_KEY_BYTES], const struct apply_op *at,
@@ -364,6 +366,24 @@ static meshsync_status apply_defer_kill(const struct apply_op *at, const struct 
     return status;
 }
 
+/* Returns the LSN of the previous change that wrote the op's path. The leaf has forgotten it if an
+ * earlier range of this change wrote the path too. */
+static uint64_t apply_lsn_before(const struct apply_op *at, const struct msy_ws_leaf *leaf)
+{
+    const uint64_t *previous = at->range->previous;
+    if (previous == NULL || at->replica->previous[at->index] != at->lsn) {
+        return leaf->lsn_before;
+    }
+    for (uint32_t i = 0; i < at->saved; i++) {
+        const struct msy_op *op = &at->change->ops[i];
+        if (op->form != MSY_OP_DROPPED && op->collection == at->op->collection &&
+            msy_bytes_equal(op->path, at->op->path)) {
+            return previous[i];
+        }
+    }
+    return leaf->lsn_before;
+}
+
 /* Sets *killed if an authorized change superseded the dot before the dot arrived. */
 static meshsync_status apply_is_killed(const struct apply_op *at, uint64_t lsn_before,
                                        const struct msy_ref *self, bool *killed)
@@ -382,9 +402,8 @@ static meshsync_status apply_is_killed(const struct apply_op *at, uint64_t lsn_b
 }
 
 /* Sets *killed if an op that arrived earlier has already superseded this op. In a version 1 space,
- * the stored kill reference is then deleted. `lsn_before` is the LSN of the previous change that
- * wrote the path. */
-static meshsync_status apply_was_killed(const struct apply_op *at, uint64_t lsn_before,
+ * the stored kill reference is then deleted. */
+static meshsync_status apply_was_killed(const struct apply_op *at, const struct msy_ws_leaf *leaf,
                                         bool *killed)
 {
     uint8_t key[MSY_KILL_KEY_BYTES];
@@ -407,7 +426,7 @@ static meshsync_status apply_was_killed(const struct apply_op *at, uint64_t lsn_
     }
     if (at->space->row.version > 1 || msy_store_has_excluded(at->replica->txn)) {
         /* The change that superseded the dot may be excluded. */
-        return apply_is_killed(at, lsn_before, &self, killed);
+        return apply_is_killed(at, apply_lsn_before(at, leaf), &self, killed);
     }
     *killed = true;
     at->replica->kills_count -= 1;
@@ -433,6 +452,9 @@ static meshsync_status apply_kill(const struct apply_op *at, struct msy_ws_leaf 
             return status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
                                                                                     : status;
         }
+    }
+    if (at->range->excluded) {
+        return MESHSYNC_OK;
     }
     if (resets) {
         return msy_folded_set_reset(&leaf->leaf, lsn, kill->index, false);
@@ -594,7 +616,7 @@ static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_lea
             msy_apply_counter(at->space, &leaf->leaf, &dot, at->lsn, at->op->kind, at->op->payload);
         break;
     default: /* Unknown op kinds also come here. Their dots stay live until they are superseded. */
-        status = apply_was_killed(at, leaf->lsn_before, &killed);
+        status = apply_was_killed(at, leaf, &killed);
         if (status == MESHSYNC_OK && !killed) {
             status = apply_add_entry(at, leaf);
         }
@@ -637,7 +659,7 @@ static meshsync_status apply_op(const struct apply_op *at)
     for (uint32_t i = 0; i < at->op->kills_count && status == MESHSYNC_OK; i++) {
         status = apply_kill(at, leaf, &at->change->kills[at->op->kills_first + i]);
     }
-    if (status != MESHSYNC_OK) {
+    if (status != MESHSYNC_OK || (at->range->excluded && at->op->kind != MSY_OP_ADD)) {
         return status;
     }
     status = apply_effect(at, leaf);
@@ -671,6 +693,8 @@ meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_stat
     struct apply_op at = {
         .replica = replica, .space = space, .change = change, .hash = hash, .lsn = range.lsn};
     at.slice = range.pause != NULL ? &range.pause->leaves : NULL;
+    at.range = &range;
+    at.saved = range.first + (msy_range_is_paused(at.slice) ? 1 : 0);
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = range.first; i < range.end && status == MESHSYNC_OK; i++) {
         const bool same = i > range.first && change->ops[i].collection == at.op->collection;

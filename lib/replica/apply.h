@@ -37,6 +37,11 @@ struct msy_op_range {
     uint64_t lsn;
     uint32_t first, end;
     struct msy_clear_pause *pause; /* May be NULL. */
+    /* What earlier ranges put into replica->previous, if their leaves have been dropped since. */
+    const uint64_t *previous;
+    /* True if the change is excluded. Its ops then only join the histories of their paths. An
+     * increment also joins its actor's sum, and the caller must list it as omitted. */
+    bool excluded;
 };
 /* Applies some ops of a verified change to the leaves, and fills in replica->previous for them. */
 meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_state *space,

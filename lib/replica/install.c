@@ -49,13 +49,15 @@ static meshsync_status install_start(struct msy_replica *replica, struct msy_spa
         return MESHSYNC_E_NO_MEMORY;
     }
     struct msy_buf *bufs[] = {&job->change.bytes,    &job->change.hashes, &job->change.dead,
-                              &job->change.previous, &job->row,           &job->merged};
+                              &job->change.previous, &job->row,           &job->merged,
+                              &job->change.omitted};
     for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
         msy_buf_init(bufs[i], alloc, MSY_IMAGE_ROW_BYTES_MAX);
     }
     msy_change_init(&job->change.parsed, alloc);
     msy_change_init(&job->other, alloc);
     msy_replica_init_space(replica, &old->row, msy_install_number(replica), &job->copy);
+    msy_access_scan_init(&job->scan, replica, &job->copy);
     job->copy.first = old->first;
     job->copy.hidden = true;
     job->replica = replica;
@@ -196,7 +198,10 @@ static meshsync_status install_advance(struct msy_install_job *job,
         const bool extra = msy_install_is_loading(job) ||
                            msy_range_is_paused(&change->pause.leaves) ||
                            (change->stage == MSY_APPLY_LOADED && change->hashing.hashed > 0);
-        enough = limiter != NULL && (limiter->enough(limiter) || pause) && quota == 0;
+        /* The end of any batch may apply a pending change, which must not interrupt another. */
+        const bool whole =
+            job->pending && (change->stage != MSY_APPLY_IDLE || msy_install_is_loading(job));
+        enough = limiter != NULL && (limiter->enough(limiter) || pause) && quota == 0 && !whole;
         quota -= quota > 0 && !extra ? 1 : 0;
     }
     job->seen_lsn = job->replica->lsn_last;

@@ -12,6 +12,7 @@
 #include "replica/counter_reset.h"
 #include "replica/install_job.h"
 #include "replica/rebuild_leaves.h"
+#include "replica/receive_authenticate.h"
 
 /* Each slice of resets indexes its change again, so it is larger than a slice of ops. */
 enum { APPLY_SLICE_RESETS = 512 };
@@ -179,6 +180,7 @@ static meshsync_status apply_note_redacted(struct msy_install_job *job, uint32_t
     struct msy_op *op = &parsed->ops[index];
     uint8_t key[MSY_KEY_BYTES_MAX];
     op->kind = MSY_OP_VALUE;
+    job->redacted = true;
     const meshsync_status status = msy_replica_collection(
         job->replica, &job->copy, parsed->collections[op->collection], true, &collection);
     return status == MESHSYNC_OK
@@ -325,6 +327,70 @@ static meshsync_status apply_verify(struct msy_install_job *job, const struct ap
                         : MESHSYNC_OK;
 }
 
+/* Checks a staged change outside the images like any change from a peer. */
+static meshsync_status apply_verify_late(struct msy_install_job *job, meshsync_status hashed,
+                                         bool *wanted)
+{
+    struct msy_replica *replica = job->replica;
+    struct msy_change *saved = &job->change.hashing.some;
+    const uint32_t effects = replica->effects->count;
+    bool waits = false;
+    if (hashed != MESHSYNC_OK) {
+        replica->stats.changes_rejected += 1;
+        return hashed == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : hashed;
+    }
+    *saved = replica->change;
+    replica->change = job->change.parsed;
+    const meshsync_status status = msy_receive_admit(replica, &job->copy, wanted, &waits);
+    job->change.parsed = replica->change;
+    replica->change = *saved;
+    replica->effects->count = effects; /* Nobody waits for an answer. */
+    replica->stats.changes_in += *wanted ? 1 : 0;
+    replica->stats.ops_in += *wanted ? job->change.parsed.ops_count : 0;
+    job->pending = job->pending || waits;
+    return status;
+}
+
+/* ---- Excluded changes ---- */
+
+/* Predicts whether an unsealed change is authorized. The ACCESS phase has the last word. */
+static meshsync_status apply_predict(struct msy_install_job *job, bool *authorized)
+{
+    const struct msy_install_change *change = &job->change;
+    const struct msy_install_task task = {MSY_QUEUE_VERDICT, 0, change->tip};
+    meshsync_bytes value;
+    const meshsync_status status =
+        msy_install_has_verdicts(job) ? msy_task_get(job, &task, &value) : MESHSYNC_E_NOT_FOUND;
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        *authorized = status == MESHSYNC_OK && value.len == 1 && value.data[0] == 1;
+        return status;
+    }
+    *authorized = job->phase == MSY_INSTALL_LATE;
+    return change->old_lsn != 0
+               ? msy_history_authorized(job->replica->txn, job->old, change->old_lsn, authorized)
+               : MESHSYNC_OK;
+}
+
+/* Decides whether an excluded change can do without msy_exclude(), which takes one step. It cannot
+ * if it has control records, some of which stay in effect, or counter ops that are not folded. Nor
+ * can it if it may be the change that supersedes a redacted op. */
+static meshsync_status apply_choose_inert(struct msy_install_job *job)
+{
+    struct msy_install_change *change = &job->change;
+    const struct msy_change *parsed = &change->parsed;
+    const bool folded = job->copy.row.version >= 3 && job->copy.row.totals;
+    change->inert = change->excluded && job->copy.row.version >= 2 && !job->redacted;
+    const meshsync_status status =
+        change->inert ? msy_buf_reserve(&change->omitted, parsed->ops_count) : MESHSYNC_OK;
+    for (uint32_t i = 0; i < parsed->ops_count && change->inert && status == MESHSYNC_OK; i++) {
+        const struct msy_op *op = &parsed->ops[i];
+        change->omitted.data[i] = op->kind == MSY_OP_ADD ? 1 : 0;
+        change->inert = parsed->collections[op->collection].len > 0 &&
+                        (folded || (op->kind != MSY_OP_ADD && op->kind != MSY_OP_RESET));
+    }
+    return status;
+}
+
 /* ---- Applying ---- */
 
 /* Gets a number that differs after a change has superseded anything. */
@@ -352,7 +418,6 @@ static meshsync_status apply_weight(struct msy_install_job *job, uint64_t *weigh
 static meshsync_status apply_prepare(struct msy_install_job *job)
 {
     struct msy_install_change *change = &job->change;
-    struct msy_store_txn *txn = job->replica->txn;
     struct apply_join join;
     bool wanted = false;
     bool authorized = false;
@@ -364,15 +429,15 @@ static meshsync_status apply_prepare(struct msy_install_job *job)
     change->stage = MSY_APPLY_IDLE;
     meshsync_status status = apply_join(job, &join);
     if (status == MESHSYNC_OK && job->problem == 0) {
-        status = apply_verify(job, &join, hashed, &wanted);
+        status = job->phase == MSY_INSTALL_LATE ? apply_verify_late(job, hashed, &wanted)
+                                                : apply_verify(job, &join, hashed, &wanted);
     }
     if (status != MESHSYNC_OK || job->problem != 0 || !wanted) {
         return status;
     }
-    if (!join.sealed && change->old_lsn != 0) {
-        status = msy_history_authorized(txn, job->old, change->old_lsn, &authorized);
-    }
-    change->excluded = !join.sealed && !authorized; /* The ACCESS phase has the last word. */
+    status = join.sealed ? MESHSYNC_OK : apply_predict(job, &authorized);
+    change->excluded = !join.sealed && !authorized;
+    status = status == MESHSYNC_OK ? apply_choose_inert(job) : status;
     change->next = 0;
     change->lsn = 0;
     change->stage = MSY_APPLY_OPS;
@@ -391,12 +456,15 @@ static meshsync_status apply_slice(struct msy_install_job *job)
         change->lsn = ++replica->lsn_last;
     }
     struct msy_clear_pause *pause = &change->pause;
-    /* Checking a deferred kill needs the cached leaf of the CLEAR op, which a pause drops. */
-    pause->leaves.left = replica->kills_count == 0 ? APPLY_SLICE_LEAVES : UINT32_MAX;
+    pause->leaves.left = APPLY_SLICE_LEAVES;
     const uint32_t unsaved = (uint32_t)(change->previous.len / sizeof *replica->previous);
     const struct msy_op_range range = {
-        change->lsn, change->next,
-        change->next + (left < MSY_INSTALL_SLICE_OPS ? left : MSY_INSTALL_SLICE_OPS), pause};
+        change->lsn,
+        change->next,
+        change->next + (left < MSY_INSTALL_SLICE_OPS ? left : MSY_INSTALL_SLICE_OPS),
+        pause,
+        (const uint64_t *)(const void *)change->previous.data,
+        change->inert};
     meshsync_status status = change->optional ? apply_weight(job, &before) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
         status = msy_apply_ops(replica, &job->copy, &change->parsed, change->hashes.data,
@@ -476,7 +544,9 @@ static meshsync_status apply_record(struct msy_install_job *job)
                                                  change->tip.seq, NULL, &twin);
     const bool forks = status == MESHSYNC_OK;
     if (forks || status == MESHSYNC_E_NOT_FOUND) {
-        status = msy_install_epoch_end(job, job->images_count, &change->tip.actor, &counted);
+        status = job->phase == MSY_INSTALL_LATE
+                     ? MESHSYNC_OK
+                     : msy_install_epoch_end(job, job->images_count, &change->tip.actor, &counted);
     }
     if (status == MESHSYNC_OK && forks && !job->lean && change->tip.seq <= counted) {
         return msy_install_problem(job, MSY_INSTALL_LEAN, 0, NULL); /* No image has this fork. */
@@ -494,6 +564,9 @@ static meshsync_status apply_record(struct msy_install_job *job)
     status = msy_apply_record_at(replica, &job->copy, &change->parsed, change->tip.hash,
                                  forks ? 0 : change->old_flags & MSY_RECORD_LOCAL, change->lsn);
     job->copy.changes -= change->tip.seq <= counted && !forks ? 1 : 0;
+    if (job->pending && job->copy.control_dirty) {
+        msy_pending_members(&replica->pending, job->copy.number);
+    }
     job->copy.control_dirty = false;
     job->applied_bytes += change->bytes.len;
     return status == MESHSYNC_OK && change->inner ? apply_unlist(job, &before) : status;
@@ -515,6 +588,12 @@ static meshsync_status apply_store(struct msy_install_job *job)
         status = msy_watermark_mark_part(replica->txn, copy->number, change->lsn, part,
                                          change->dead.data + (size_t)part * MSY_DEAD_PART_BYTES);
     }
+    if (status == MESHSYNC_OK && change->inert) {
+        status = msy_log_need(replica->txn, MSY_NEED_EXCLUDED);
+        status = status == MESHSYNC_OK
+                     ? msy_excluded_mark(replica->txn, copy->number, change->lsn, false)
+                     : status;
+    }
     if (status == MESHSYNC_OK && change->parsed.form != MSY_FORM_FULL) {
         status = msy_log_need(replica->txn, MSY_NEED_TRIMMED);
     }
@@ -525,14 +604,16 @@ static meshsync_status apply_store(struct msy_install_job *job)
     return status;
 }
 
-/* Removes a dead reset that was applied only for what it supersedes. */
-static meshsync_status apply_drop_reset(struct msy_install_job *job, uint32_t index)
+/* Removes a dead reset that was applied only for what it supersedes, or omits an increment of an
+ * inert change. */
+static meshsync_status apply_drop_counter_op(struct msy_install_job *job, uint32_t index)
 {
     const struct msy_install_change *change = &job->change;
-    const struct msy_op *op = &change->parsed.ops[index];
+    struct msy_op *op = &change->parsed.ops[index];
     struct msy_collection_state *collection = NULL;
     struct msy_ws_leaf *leaf = NULL;
-    if (!apply_is_dead(change, index) || !apply_kills_resets(job, op)) {
+    if (change->inert ? change->omitted.data[index] == 0
+                      : !apply_is_dead(change, index) || !apply_kills_resets(job, op)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_replica_collection(
@@ -545,6 +626,14 @@ static meshsync_status apply_drop_reset(struct msy_install_job *job, uint32_t in
         return status;
     }
     leaf->dirty = true;
+    if (change->inert) {
+        const struct msy_folded_omitted add = {
+            .lsn = change->lsn,
+            .hash_prefix = msy_get_be64(change->tip.hash),
+            .sum = {change->tip.actor, change->tip.seq, msy_totals_of_op(op->payload)}};
+        op->kind = MSY_OP_RESET; /* Has the counter recomputed. */
+        return msy_folded_omit(&leaf->leaf, &add);
+    }
     return msy_folded_set_reset(&leaf->leaf, change->lsn, index, false);
 }
 
@@ -556,7 +645,7 @@ static meshsync_status apply_resets(struct msy_install_job *job)
     const uint32_t first = change->next;
     uint32_t resets = 0;
     while (change->next < change->parsed.ops_count && resets < APPLY_SLICE_RESETS) {
-        const meshsync_status dropped = apply_drop_reset(job, change->next);
+        const meshsync_status dropped = apply_drop_counter_op(job, change->next);
         if (dropped != MESHSYNC_OK) {
             return dropped;
         }
@@ -584,10 +673,11 @@ static meshsync_status apply_finish(struct msy_install_job *job)
         return status;
     }
     change->stage = MSY_APPLY_IDLE;
-    if (change->excluded && copy->row.version >= 2) {
+    if (change->excluded && !change->inert && copy->row.version >= 2) {
         status = msy_exclude(replica, copy, &mark, 1);
     }
-    if (status != MESHSYNC_OK || copy->perms == NULL) {
+    if (status != MESHSYNC_OK ||
+        (copy->perms == NULL && (job->phase != MSY_INSTALL_LATE || copy->row.version < 2))) {
         return status; /* Until the ACCESS phase, which evaluates all changes. */
     }
     if (!msy_array_grow(replica->alloc, &copy->unevaluated, &copy->unevaluated_cap,

@@ -63,7 +63,8 @@ void msy_install_free(struct msy_replica *replica)
         return;
     }
     struct msy_buf *bufs[] = {&job->change.bytes,    &job->change.hashes, &job->change.dead,
-                              &job->change.previous, &job->row,           &job->merged};
+                              &job->change.previous, &job->row,           &job->merged,
+                              &job->change.omitted};
     if (replica->hidden != NULL) { /* After the swap, replica->spaces owns this state. */
         msy_vector_fini(&job->copy.heads);
         msy_vector_fini(&job->copy.heads_stored);
@@ -76,6 +77,7 @@ void msy_install_free(struct msy_replica *replica)
         msy_buf_fini(&job->images[i].bytes);
     }
     msy_change_fini(&job->change.parsed);
+    msy_access_scan_fini(&job->scan);
     msy_change_fini(&job->other);
     msy_wipe(&job->copy.row, sizeof job->copy.row);
     msy_free(replica->alloc, job->images, job->images_cap * sizeof *job->images);

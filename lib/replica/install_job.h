@@ -9,6 +9,7 @@
 #ifndef MSY_REPLICA_INSTALL_JOB_H
 #define MSY_REPLICA_INSTALL_JOB_H
 
+#include "replica/access_scan.h"
 #include "replica/apply.h"
 #include "replica/machine.h"
 #include "wire/change_slice.h"
@@ -38,16 +39,20 @@ enum msy_install_queue {
     MSY_QUEUE_REPLAY = 3,   /* By LSN in the current copy. */
     MSY_QUEUE_LATE = 4,     /* By timestamp. */
     MSY_QUEUE_UNSIGNED = 5, /* Order 0. A successor must authenticate the change. */
-    MSY_QUEUE_REDACTED = 6  /* By op index -> key of the leaf. A change must supersede the op. */
+    MSY_QUEUE_REDACTED = 6, /* By op index -> key of the leaf. A change must supersede the op. */
+    /* Order 0 -> u8 1 if an abandoned copy found the change authorized, or 0. These rows are in
+     * the first staging area, so that they outlive that copy. */
+    MSY_QUEUE_VERDICT = 7
 };
 
 /* Why the job cannot go on. */
 enum msy_install_problem {
     MSY_INSTALL_FINE = 0,
-    MSY_INSTALL_INVALID, /* The image `culprit` is not valid. */
-    MSY_INSTALL_LEAN,    /* History outside the images contradicts them. Start again without it. */
-    MSY_INSTALL_WAITS,   /* The image `culprit` has a redacted live op without its erasure. */
-    MSY_INSTALL_STALE    /* The current copy holds other snapshots now. Start again. */
+    MSY_INSTALL_INVALID,  /* The image `culprit` is not valid. */
+    MSY_INSTALL_LEAN,     /* History outside the images contradicts them. Start again without it. */
+    MSY_INSTALL_WAITS,    /* The image `culprit` has a redacted live op without its erasure. */
+    MSY_INSTALL_VERDICTS, /* Other changes are excluded than was assumed. Start again. */
+    MSY_INSTALL_STALE     /* The current copy holds other snapshots now. Start again. */
 };
 
 /* An image of the hidden copy. Its slot there is its index plus 1. */
@@ -75,6 +80,7 @@ struct msy_install_change {
     struct msy_parsing parsing;
     struct msy_hashing hashing;
     struct msy_buf dead;     /* A bit for each op that gets a dead mark. */
+    struct msy_buf omitted;  /* If `inert` is set, a byte for each op: 1 for an increment. */
     struct msy_buf previous; /* This change's part of replica->previous, between steps. */
     uint64_t old_lsn;        /* In the current copy, or 0. */
     uint32_t old_flags;
@@ -85,6 +91,7 @@ struct msy_install_change {
     bool optional; /* True if a staged image covers it, and no image pins it. */
     bool inner;    /* True if an image covers one of its successors. */
     bool excluded;
+    bool inert; /* True if it is applied as excluded, instead of being excluded afterwards. */
 };
 
 struct msy_install_job {
@@ -112,6 +119,11 @@ struct msy_install_job {
     bool legacy; /* True if the current copy has stubs that no image covers. */
     bool forced; /* True if a staged snapshot was signed with MSY_CERT_FORCED. */
     bool lost;   /* True if changes of the current copy contradict the images, and were left out. */
+    bool redacted; /* True if a live op was redacted. */
+    bool pending;  /* True if a staged change went into the pending queue. */
+    struct msy_access_scan scan;
+    uint64_t scan_changes;  /* The value of copy.changes when the scan began. */
+    uint32_t verdicts_left; /* Elements of scan.marks that remain to be stored. */
     enum msy_install_problem problem;
     uint32_t culprit;
     const char *reason;    /* For MSY_INSTALL_INVALID. */
@@ -136,6 +148,7 @@ struct msy_install {
     struct msy_install_job *job; /* Owned; NULL if no copy is being built. */
     uint64_t review_ms;          /* Time of the next review of staged images, or 0 if none exist. */
     uint32_t lean;               /* Number of a copy whose next job must set `lean`, or 0. */
+    uint32_t verdicts;           /* The staging area that has MSY_QUEUE_VERDICT rows, or 0. */
     bool postponed;              /* True if an image was postponed since the replica opened. */
 };
 
@@ -148,6 +161,12 @@ static inline struct msy_pins msy_install_pins(const struct msy_install_job *job
 static inline bool msy_install_is_loading(const struct msy_install_job *job)
 {
     return job->change.parsing.source_bytes != 0 || job->change.check.left != 0;
+}
+
+/* Returns true if this job follows one that ended with MSY_INSTALL_VERDICTS. */
+static inline bool msy_install_has_verdicts(const struct msy_install_job *job)
+{
+    return job->replica->install->verdicts == job->staged[0].area;
 }
 
 /* Records a problem, unless there is one already. Returns MESHSYNC_OK. */

@@ -13,7 +13,7 @@ enum { TASK_KEY_BYTES = 6 + 8 + MSY_CERT_TIP_BYTES, PLAN_WHOLE_TABLE = -1 };
 static meshsync_bytes task_key(uint8_t key[TASK_KEY_BYTES], const struct msy_install_job *job,
                                const struct msy_install_task *task)
 {
-    msy_put_be32(key, job->copy.number);
+    msy_put_be32(key, task->queue == MSY_QUEUE_VERDICT ? job->staged[0].area : job->copy.number);
     key[4] = MSY_NAME_ROW_INSTALL_TASK;
     key[5] = (uint8_t)task->queue;
     msy_put_be64(key + 6, task->order);

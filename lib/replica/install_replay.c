@@ -319,13 +319,18 @@ meshsync_status msy_install_replay(struct msy_install_job *job)
 
 /* ---- Staged changes outside the images ---- */
 
-/* No signer vouches for these changes, so they are checked like any change from a peer. */
+/* No signer vouches for these changes, so one that is malformed is only left out. */
 meshsync_status msy_install_late(struct msy_install_job *job)
 {
     struct msy_replica *replica = job->replica;
-    struct msy_install_task task;
+    struct msy_install_change *change = &job->change;
+    struct msy_install_task task = {.tip = change->tip};
     meshsync_bytes body = {NULL, 0};
-    meshsync_status status = msy_task_take(job, MSY_QUEUE_LATE, &task);
+    meshsync_status status = MESHSYNC_OK;
+    if (!msy_install_is_loading(job)) {
+        status = job->pending ? msy_receive_retry(replica) : MESHSYNC_OK;
+        status = status == MESHSYNC_OK ? msy_task_take(job, MSY_QUEUE_LATE, &task) : status;
+    }
     for (uint32_t i = 0; i < job->staged_count && status == MESHSYNC_OK && body.len == 0; i++) {
         uint8_t key[MSY_STAGED_KEY_BYTES];
         status = msy_store_get(replica->txn, MSY_TABLE_NAMES,
@@ -336,17 +341,16 @@ meshsync_status msy_install_late(struct msy_install_job *job)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* The leaves borrow from the change until the batch ends. */
-    uint8_t *bytes = (uint8_t *)msy_arena_take(&replica->set.arena, 4 + body.len);
-    if (bytes == NULL || body.len == 0) {
-        return bytes == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_E_STORE_CORRUPT;
+    change->tip = task.tip;
+    change->old_lsn = 0;
+    change->old_flags = 0;
+    change->hashing.hashed = 0;
+    status = body.len > 0 ? replay_first(job, body) : MESHSYNC_E_STORE_CORRUPT;
+    change->stage = status == MESHSYNC_OK ? MSY_APPLY_LOADED : MSY_APPLY_IDLE;
+    if (status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_UNSUPPORTED) {
+        change->parsing = (struct msy_parsing){0};
+        replica->stats.changes_rejected += 1;
+        return MESHSYNC_OK;
     }
-    msy_put_be32(bytes, (uint32_t)body.len);
-    memcpy(bytes + 4, body.data, body.len);
-    const struct msy_replica_event event = {.type = MSY_REPLICA_CHANGES,
-                                            .bytes = msy_bytes(bytes, 4 + body.len)};
-    const uint32_t effects = replica->effects->count;
-    status = msy_receive_changes(replica, &job->copy, &event);
-    replica->effects->count = effects; /* Nobody waits for an answer. */
-    return status;
+    return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
 }

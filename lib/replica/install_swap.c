@@ -11,7 +11,10 @@
 #include "replica/receive_authenticate.h"
 #include "replica/snapshot_seal.h"
 
-enum { SWAP_ROW_BYTES_MAX = 256 }; /* Holds each small row that is carried over. */
+enum { SWAP_ROW_BYTES_MAX = 256 };    /* Holds each small row that is carried over. */
+enum { SWAP_SCAN_BYTES = 256 << 10 }; /* The budget of one unit of evaluating permissions. */
+/* Excluding or reinstating changes takes one step. Beyond this size, the copy is built again. */
+enum { SWAP_EXCLUDE_BYTES_MAX = 4096 };
 
 /* ---- Checks ---- */
 
@@ -43,16 +46,72 @@ meshsync_status msy_install_signers(struct msy_install_job *job)
                : status;
 }
 
+/* Sets *large if the changes that the scan has marked exceed SWAP_EXCLUDE_BYTES_MAX. */
+static meshsync_status swap_marks_large(const struct msy_access_scan *scan, bool *large)
+{
+    meshsync_status status = MESHSYNC_OK;
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < scan->marks_count && status == MESHSYNC_OK && !*large; i++) {
+        struct msy_record record;
+        status = msy_history_record_raw(scan->replica->txn, scan->marks[i].lsn, &record);
+        bytes += status == MESHSYNC_OK ? record.change.len : 0;
+        *large = bytes > SWAP_EXCLUDE_BYTES_MAX;
+    }
+    return status;
+}
+
+static meshsync_status swap_put_verdict(struct msy_install_job *job)
+{
+    const struct msy_exclusion *mark = &job->scan.marks[--job->verdicts_left];
+    const uint8_t authorized = mark->authorized ? 1 : 0;
+    struct msy_ref ref;
+    const meshsync_status status = msy_replica_ref(job->replica, mark->lsn, &ref);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct msy_install_task task = {MSY_QUEUE_VERDICT, 0, {.actor = ref.actor, .seq = ref.seq}};
+    msy_put_be64(task.tip.hash, ref.hash_prefix);
+    if (job->verdicts_left == 0) {
+        job->replica->install->verdicts = job->staged[0].area;
+        (void)msy_install_problem(job, MSY_INSTALL_VERDICTS, 0, NULL);
+    }
+    return msy_task_put(job, &task, msy_bytes(&authorized, 1));
+}
+
+static meshsync_status swap_evaluate(struct msy_install_job *job)
+{
+    struct msy_access_scan *scan = &job->scan;
+    bool again = false;
+    if (job->verdicts_left > 0) {
+        return swap_put_verdict(job);
+    }
+    if (scan->after == NULL || job->copy.perms_stale || job->scan_changes != job->copy.changes) {
+        msy_access_scan_fini(scan);
+        msy_access_scan_init(scan, job->replica, &job->copy);
+        scan->repeated = msy_install_has_verdicts(job);
+        job->scan_changes = job->copy.changes;
+        job->copy.perms_stale = true;
+    }
+    scan->budget_bytes = SWAP_SCAN_BYTES;
+    meshsync_status status = msy_authz_scan(scan);
+    /* With stubs or lost ops, only an exclusion in place reports the consequences. */
+    if (status == MESHSYNC_OK && !scan->repeated && !scan->lost && !job->legacy && !job->redacted) {
+        status = swap_marks_large(scan, &again);
+    }
+    if (status != MESHSYNC_OK || again) {
+        job->verdicts_left = again ? scan->marks_count : 0;
+        return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
+    }
+    status = msy_authz_finish(scan);
+    return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
+}
+
 meshsync_status msy_install_access(struct msy_install_job *job)
 {
-    if (job->item > job->staged_count) {
-        return MESHSYNC_E_END;
+    if (job->item == job->staged_count) {
+        return job->copy.row.version >= 2 ? swap_evaluate(job) : MESHSYNC_E_END;
     }
     const struct msy_pins pins = msy_install_pins(job, job->item++);
-    if (pins.slot > job->staged_count) {
-        job->copy.perms_stale = job->copy.row.version >= 2;
-        return msy_authz_update(job->replica, &job->copy);
-    }
     struct msy_slot slot;
     const meshsync_status status = msy_pins_get_slot(&pins, &slot);
     /* Another staged snapshot may contain this one. */

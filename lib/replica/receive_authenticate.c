@@ -317,16 +317,14 @@ static meshsync_status receive_hash_ops(struct msy_replica *replica, bool *good)
     return status;
 }
 
-static meshsync_status receive_apply(struct msy_replica *replica, struct msy_space_state *space,
-                                     const struct receive_item *item, bool *good)
+/* Sets *good if the space accepts the ops of the parsed change. Delete guards then count them. */
+static meshsync_status receive_check_ops(struct msy_replica *replica, struct msy_space_state *space,
+                                         bool *good)
 {
     const struct msy_change *change = &replica->change;
-    meshsync_status status = receive_hash_ops(replica, good);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
+    meshsync_status status = MESHSYNC_OK;
     /* Dropped ops hide what they superseded. Such a change can only repair a damaged record. */
-    *good = *good && change->form != MSY_FORM_PARTIAL;
+    *good = change->form != MSY_FORM_PARTIAL;
     if (*good && change->form != MSY_FORM_FULL) {
         status = msy_trim_allowed(replica, space, good);
         *good = *good && status == MESHSYNC_OK;
@@ -337,10 +335,19 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
     if (!*good) {
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
     }
-    status = msy_guard_observe(replica, space, change);
-    if (status == MESHSYNC_OK) {
-        status = msy_apply_change(replica, space, change, replica->hashes.data, item->tip.hash);
+    return msy_guard_observe(replica, space, change);
+}
+
+static meshsync_status receive_apply(struct msy_replica *replica, struct msy_space_state *space,
+                                     const struct receive_item *item, bool *good)
+{
+    const struct msy_change *change = &replica->change;
+    meshsync_status status = receive_hash_ops(replica, good);
+    status = status == MESHSYNC_OK && *good ? receive_check_ops(replica, space, good) : status;
+    if (status != MESHSYNC_OK || !*good) {
+        return status;
     }
+    status = msy_apply_change(replica, space, change, replica->hashes.data, item->tip.hash);
     if (status == MESHSYNC_OK && change->form != MSY_FORM_FULL) {
         status = msy_trim_received(replica, space->number, replica->lsn_last, false);
     }
@@ -576,6 +583,25 @@ static meshsync_status receive_one(struct msy_replica *replica, struct msy_space
         counts->rejected += flag ? 0 : 1;
     }
     return status;
+}
+
+meshsync_status msy_receive_admit(struct msy_replica *replica, struct msy_space_state *space,
+                                  bool *admitted, bool *waits)
+{
+    struct receive_counts counts = {0};
+    struct receive_item item;
+    *admitted = false;
+    *waits = false;
+    meshsync_status status = receive_inspect(replica, space, replica->change.bytes, &item);
+    if (status == MESHSYNC_OK) {
+        status = receive_check_lost_fork(replica, space, &item, &counts);
+    }
+    if (status != MESHSYNC_OK || item.duplicate) {
+        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
+    }
+    status = msy_receive_own_epoch(replica, space, &item.tip.actor);
+    status = status == MESHSYNC_OK ? receive_gate(replica, space, &item, waits) : status;
+    return status == MESHSYNC_OK && !*waits ? receive_check_ops(replica, space, admitted) : status;
 }
 
 meshsync_status msy_receive_retry(struct msy_replica *replica)

@@ -7,6 +7,11 @@
 
 meshsync_status msy_receive_changes(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct msy_replica_event *event);
+/* Makes all checks of msy_receive_changes() for replica->change, whose ops the caller has checked
+ * against its Merkle root. Sets *admitted if the caller must now apply it, or *waits if it was put
+ * into the pending queue. */
+meshsync_status msy_receive_admit(struct msy_replica *replica, struct msy_space_state *space,
+                                  bool *admitted, bool *waits);
 /* Detects a clone of this running node. Call when a new change of `actor` arrives. If `actor` is
  * this node's current epoch, only a clone can have written the change. In that case, raises an
  * alarm and makes the next commit start a new epoch. */

@@ -58,4 +58,26 @@ static inline void erase_key(struct kit *kit, uint32_t key)
     }
 }
 
+/* Revokes a member, or lets it write, from after its change `seen`. */
+static inline void decide(struct kit *founder, const struct kit *member, struct msy_tip *seen,
+                          bool revokes)
+{
+    struct msy_decision decision = {.revokes = revokes,
+                                    .actions = revokes ? 0 : MSY_ACTIONS_ALL,
+                                    .level = MSY_RULES_LEVEL_OTHERS};
+    struct msy_buf bufs[3]; /* The tips, the record and the value. */
+    for (size_t i = 0; i < 3; i++) {
+        msy_buf_init(&bufs[i], &founder->alloc, 4096);
+    }
+    OK(msy_decision_tips(seen, 1, &bufs[0], &decision.from));
+    OK(msy_decision_write(&decision, &bufs[1]));
+    OK(msy_mp_put_ext(&bufs[2], 2, msy_buf_bytes(&bufs[1])));
+    OK(kit_put(founder, "", msy_key_name("access"),
+               msy_bytes(msy_identity_public(member->identity), 32), msy_buf_bytes(&bufs[2]))
+           .status);
+    for (size_t i = 0; i < 3; i++) {
+        msy_buf_fini(&bufs[i]);
+    }
+}
+
 #endif

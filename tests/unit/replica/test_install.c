@@ -422,24 +422,6 @@ static void test_waiting_changes_and_expiry_survive(void **state)
 }
 
 /* The founder revokes `member`, whose changes up to `seen` stay authorized. */
-static void revoke_member(struct kit *founder, const struct kit *member, struct msy_tip *seen)
-{
-    struct msy_decision decision = {.revokes = true, .level = MSY_RULES_LEVEL_OTHERS};
-    struct msy_buf bufs[3]; /* The tips, the record and the value. */
-    for (size_t i = 0; i < 3; i++) {
-        msy_buf_init(&bufs[i], &founder->alloc, 4096);
-    }
-    OK(msy_decision_tips(seen, 1, &bufs[0], &decision.from));
-    OK(msy_decision_write(&decision, &bufs[1]));
-    OK(msy_mp_put_ext(&bufs[2], 2, msy_buf_bytes(&bufs[1])));
-    OK(kit_put(founder, "", msy_key_name("access"),
-               msy_bytes(msy_identity_public(member->identity), 32), msy_buf_bytes(&bufs[2]))
-           .status);
-    for (size_t i = 0; i < 3; i++) {
-        msy_buf_fini(&bufs[i]);
-    }
-}
-
 /* The revoked member overwrote values. Some of those changes are in the image as excluded, and
  * later ones are known only to the installing node, which still takes them for authorized. */
 static void test_excluded_changes_stay_excluded(void **state)
@@ -458,7 +440,7 @@ static void test_excluded_changes_stay_excluded(void **state)
         send_changes(&thief, &hub, 0);
         struct msy_tip seen = thief.machine->spaces[0].own.last;
         put_keys(&thief, 20, 2, 4);
-        revoke_member(&hub, &thief, &seen);
+        decide(&hub, &thief, &seen, true);
         send_changes(&hub, &thief, 0);
         put_keys(&thief, 21, 8, 4); /* Its new keys show in the number of entries. */
         send_changes(&node, &thief, 0);

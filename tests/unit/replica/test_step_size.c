@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests that compacting and installing work on a large change in small steps. The work is counted
  * in hashed bytes and store operations instead of time. */
-#include "install_kit.h"
+#include "install_pair.h"
 #include "replica/compact_step.h"
+#include "wire/discarded_dot.h"
 
 enum { OPS = 5000, VALUE_BYTES = 300, STEP_HASHED_MAX = 256 << 10 };
 
@@ -122,6 +123,215 @@ static void test_an_install_takes_small_steps(void **state)
     kit_close(&founder);
 }
 
+/* A founder, a member, and a node whose store operations are counted. */
+struct trio {
+    struct kit hub, member, node;
+    struct fail_plan plan;
+};
+
+static void trio_open(struct trio *trio, int32_t version)
+{
+    struct msy_ticket ticket;
+    trio->plan = (struct fail_plan){.armed = true};
+    found_space(&trio->hub, version, &ticket);
+    add_member(&trio->member, 3, &trio->hub, &ticket);
+    kit_open(&trio->node, 2, &trio->plan);
+    join_space(&trio->node, &ticket);
+    send_changes(&trio->node, &trio->hub, 0);
+    send_changes(&trio->hub, &trio->node, 0);
+}
+
+static void trio_install(struct trio *trio)
+{
+    struct reports reports = {0};
+    stage_images(&trio->node, &trio->hub, &reports);
+    for (uint32_t i = 0; msy_replica_has_work(trio->node.machine); i++) {
+        assert_true(i < INSTALL_STEPS_MAX);
+        trio->plan.counted = 0;
+        (void)small_step(&trio->node, MSY_REPLICA_WORK, 0);
+        assert_in_range(trio->plan.counted, 0, OPS / 2);
+        note_effects(&trio->node, &reports);
+    }
+    assert_int_equal(reports.swaps, 1);
+    assert_no_leftovers(&trio->node);
+}
+
+static void trio_close(struct trio *trio)
+{
+    assert_converges(&trio->node, &trio->hub);
+    kit_close(&trio->node);
+    kit_close(&trio->member);
+    kit_close(&trio->hub);
+}
+
+/* Writes the fields of a map, or clears it if `count` is 0. */
+static void write_map(struct kit *kit, uint32_t count)
+{
+    static const uint8_t one[] = {1};
+    struct msy_request request;
+    msy_request_init(&request, &kit->alloc);
+    for (uint32_t i = 1; i <= count; i++) {
+        add_intent(&request, MSY_INTENT_PUT, "maps", 0, i, msy_bytes(one, 1));
+    }
+    if (count == 0) {
+        add_intent(&request, MSY_INTENT_CLEAR, "maps", 0, 0, msy_bytes(NULL, 0));
+    }
+    commit_request(kit, &request);
+}
+
+enum exclusion { IN_THE_IMAGE, UNKNOWN_TO_THE_NODE, LIFTED_BY_THE_IMAGE };
+
+static void install_with_exclusion(enum exclusion how, int32_t version)
+{
+    struct trio trio;
+    trio_open(&trio, version);
+    struct msy_tip seen = trio.member.machine->spaces[0].own.last;
+    put_keys(&trio.hub, 100, OPS, 4);
+    write_map(&trio.hub, OPS / 2);
+    send_changes(&trio.member, &trio.hub, 0);
+    put_keys(&trio.member, 200, OPS, 4);
+    write_map(&trio.member, 0);
+    if (version == 3) {
+        write_counters(&trio.member, MSY_INTENT_ADD);
+    }
+    decide(&trio.hub, &trio.member, &seen, true);
+    send_changes(how == IN_THE_IMAGE ? &trio.hub : &trio.node, &trio.member, 0);
+    if (how == LIFTED_BY_THE_IMAGE) {
+        send_changes(&trio.node, &trio.hub, 0);
+        decide(&trio.hub, &trio.member, &seen, false);
+    }
+    write_history(&trio.hub);
+    compact(&trio.hub);
+    const uint64_t without = digest_of(&trio.hub).entries;
+    trio_install(&trio);
+    assert_true((digest_of(&trio.node).entries != without) == (how == LIFTED_BY_THE_IMAGE));
+    assert_converges(&trio.node, &trio.hub);
+    decide(&trio.hub, &trio.member, &seen, false); /* The histories must allow a reinstatement. */
+    assert_int_not_equal(digest_of(&trio.hub).entries, without);
+    trio_close(&trio);
+}
+
+static void test_an_install_excludes_in_small_steps(void **state)
+{
+    (void)state;
+    install_with_exclusion(IN_THE_IMAGE, 3);
+    install_with_exclusion(UNKNOWN_TO_THE_NODE, 2);
+    install_with_exclusion(UNKNOWN_TO_THE_NODE, 3);
+}
+
+static void test_an_install_reinstates_in_small_steps(void **state)
+{
+    (void)state;
+    install_with_exclusion(LIFTED_BY_THE_IMAGE, 3);
+}
+
+static void test_an_install_evaluates_many_changes_in_small_steps(void **state)
+{
+    struct trio trio;
+    (void)state;
+    trio_open(&trio, 3);
+    for (uint32_t i = 0; i < 1000; i++) {
+        put_keys(&trio.member, 100 + i, 1, 4);
+        if (i % 300 == 0) {
+            kit_reopen(&trio.member);
+        }
+        if (i == 500) {
+            send_changes(&trio.hub, &trio.member, 0);
+            decide(&trio.hub, &trio.member, &trio.member.machine->spaces[0].own.last, true);
+        }
+    }
+    send_changes(&trio.node, &trio.member, 0);
+    write_history(&trio.hub);
+    compact(&trio.hub);
+    trio_install(&trio);
+    assert_int_equal(digest_of(&trio.node).entries, digest_of(&trio.hub).entries);
+    trio_close(&trio);
+}
+
+/* An image comes with all changes up to the last erasure. */
+static void test_a_staged_change_outside_the_cut_is_applied_in_small_steps(void **state)
+{
+    struct trio trio;
+    struct msy_request request;
+    (void)state;
+    trio_open(&trio, 3);
+    write_history(&trio.hub);
+    compact(&trio.hub);
+    put_keys(&trio.hub, 100, OPS, VALUE_BYTES);
+    msy_request_init(&request, &trio.hub.alloc);
+    add_intent(&request, MSY_INTENT_CLEAR, "values", 99, 0, msy_bytes(NULL, 0));
+    OK(msy_erased_add(&request));
+    commit_request(&trio.hub, &request);
+    trio_install(&trio);
+    assert_true(digest_of(&trio.node).entries > OPS);
+    trio_close(&trio);
+}
+
+/* Supersedes an op at the key "k100" without having its change, as a faulty author may. */
+static void kill_early(struct kit *kit, const struct msy_tip *tip, uint32_t index)
+{
+    const struct msy_ref ref = {
+        .actor = tip->actor, .seq = tip->seq, .hash_prefix = msy_get_be64(tip->hash)};
+    const uint64_t numbers[] = {MSY_OP_ERASE, kit->machine->lsn_last, 0, index};
+    uint8_t path[16];
+    struct msy_intent intent = {
+        .type = MSY_INTENT_EXACT, .collection = msy_key_name("values"), .path = {path, 0}};
+    struct msy_request request;
+    struct msy_buf context;
+    msy_buf_init(&context, &kit->alloc, 256);
+    for (size_t i = 0; i < 4; i++) {
+        OK(msy_buf_append_varint(&context, numbers[i]));
+    }
+    msy_discarded_dot_write(&context, &ref);
+    intent.context = msy_buf_bytes(&context);
+    intent.payload = msy_key_name("\xc0"); /* nil */
+    assert_true(msy_path_append(path, &intent.path.len, sizeof path, msy_key_name("k100")));
+    msy_request_init(&request, &kit->alloc);
+    OK(msy_request_add(&request, &intent));
+    commit_request(kit, &request);
+    msy_buf_fini(&context);
+}
+
+/* The first and the last op of a change write one key, and the last is superseded early. */
+static void install_with_deferred_kill(uint32_t cleared_fields)
+{
+    enum { LAST = 300 };
+    static const uint8_t one[] = {1};
+    struct trio trio;
+    struct kit faulty;
+    struct msy_request request;
+    trio_open(&trio, 3);
+    kit_clone(&faulty, &trio.hub);
+    msy_request_init(&request, &trio.member.alloc);
+    for (uint32_t i = 0; i <= LAST; i++) {
+        add_intent(&request, MSY_INTENT_PUT, "values", 100 + i % LAST, 0, msy_bytes(one, 1));
+    }
+    commit_request(&trio.member, &request);
+    kill_early(&faulty, &trio.member.machine->spaces[0].own.last, LAST);
+    send_changes(&trio.node, &faulty, 0);
+    assert_int_equal(trio.node.machine->kills_count, 1);
+    send_changes(&trio.node, &trio.member, 0);
+    write_map(&trio.node, cleared_fields);
+    write_map(&trio.node, 0);
+    write_history(&trio.hub);
+    compact(&trio.hub);
+    trio_install(&trio);
+    kit_close(&faulty);
+    trio_close(&trio);
+}
+
+static void test_a_deferred_kill_reaches_an_op_in_a_later_slice(void **state)
+{
+    (void)state;
+    install_with_deferred_kill(1);
+}
+
+static void test_a_clear_takes_small_steps_despite_a_deferred_kill(void **state)
+{
+    (void)state;
+    install_with_deferred_kill(OPS);
+}
+
 static void test_a_large_change_with_an_altered_value_is_refused(void **state)
 {
     struct kit founder;
@@ -199,6 +409,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_trim_takes_small_steps_between_commits_and_restarts),
         cmocka_unit_test(test_an_install_takes_small_steps),
+        cmocka_unit_test(test_an_install_excludes_in_small_steps),
+        cmocka_unit_test(test_an_install_reinstates_in_small_steps),
+        cmocka_unit_test(test_an_install_evaluates_many_changes_in_small_steps),
+        cmocka_unit_test(test_a_staged_change_outside_the_cut_is_applied_in_small_steps),
+        cmocka_unit_test(test_a_deferred_kill_reaches_an_op_in_a_later_slice),
+        cmocka_unit_test(test_a_clear_takes_small_steps_despite_a_deferred_kill),
         cmocka_unit_test(test_a_large_change_with_an_altered_value_is_refused),
         cmocka_unit_test(test_two_compactions_that_take_turns_both_end),
         cmocka_unit_test(test_one_large_dead_value_among_live_ones_is_trimmed)};
