@@ -11,7 +11,8 @@ meshsync_status msy_tag_job(struct msy_replica *replica, struct msy_tag_job **ou
     struct msy_alloc *alloc = replica->alloc;
     struct msy_tag_job *job = replica->tagging;
     if (job == NULL && (job = (struct msy_tag_job *)msy_new(alloc, sizeof *job)) != NULL) {
-        struct msy_buf *bufs[] = {&job->table, &job->rows, &job->item, &job->scratch, &job->change};
+        struct msy_buf *bufs[] = {&job->table,  &job->rows,   &job->item,     &job->scratch,
+                                  &job->change, &job->epochs, &job->offer.ids};
         for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
             msy_buf_init(bufs[i], alloc, SIZE_MAX / 2); /* A path has any number of siblings. */
         }

@@ -34,14 +34,36 @@ struct msy_tag_scrub {
     struct msy_archive_key row; /* The last row of that op; empty at first. */
 };
 
+/* A pass that compares the tag records of a copy with its table. */
+struct msy_tag_review {
+    uint32_t space;          /* 0 if there is no pass. */
+    uint64_t end;            /* Tags that need the history before this LSN are pinned. */
+    uint64_t needed_lsn;     /* As in struct msy_tags_state, for the tags so far. */
+    struct msy_tag tag;      /* The last tag. Its borrowed members are not valid between units. */
+    struct msy_tag_set used; /* The entries of the tags so far. */
+};
+
+/* A pass that gives each tag of a hidden copy an entry. */
+struct msy_tag_offer {
+    uint32_t space;
+    enum { MSY_OFFER_LIST = 0, MSY_OFFER_ENTER, MSY_OFFER_DONE } phase;
+    uint64_t controls;             /* The sum of `controls` of both copies at the last unit. */
+    uint64_t old_records, records; /* Fingerprints of the tag records of both copies. */
+    uint32_t unit_tags;
+    struct msy_tag tag; /* As in struct msy_tag_review. */
+    struct msy_buf ids; /* Of the old copy's tags; sorted after MSY_OFFER_LIST. */
+};
+
 struct msy_tag_job {
     struct msy_replica *replica;
     struct msy_buf table; /* A copy of the table that is being edited. */
     struct msy_buf rows, item, scratch;
     struct msy_tag_set set;
     struct msy_tag_task own, fetched, carried;
-    uint64_t carried_fingerprint; /* Of the tags that have been offered to carried_space. */
-    uint32_t carried_space;
+    struct msy_tag_review review;
+    struct msy_buf epochs;   /* The cache of that review's cuts. */
+    uint64_t epochs_changes; /* The space's number of changes when it was filled. */
+    struct msy_tag_offer offer;
     struct msy_tag_scrub erasing, claims, carrying;
     uint32_t release_space; /* The copy whose RELEASING tags, `released`, are being removed. */
     struct msy_tag_set released;

@@ -10,29 +10,38 @@
 #include "replica/tag_job.h"
 
 enum { PIN_ERASURE_UNITS = 16 }; /* Units of work in one slice of an erasure. */
+enum { PIN_UNIT_TAGS = 16 };     /* Tags, aliases and excluded changes in one unit of a pass. */
 
-/* Gets a number, never 0, that changes when the tags or the history that they need change. */
-static meshsync_status pin_fingerprint(struct msy_store_txn *txn, uint32_t space, uint64_t *out)
+/* Gets a number that changes when the tag records change. */
+static meshsync_status pin_records(struct msy_store_txn *txn, uint32_t space, uint64_t *out)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     uint8_t prefix[MSY_KEY_BYTES_MAX];
     struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
-    struct msy_invalidation marked = {.at = 0};
-    struct msy_watermark watermark = {.lsn = 0};
     uint32_t control = 0;
-    meshsync_status status = msy_history_invalidation(txn, space, &marked);
-    status = status == MESHSYNC_OK ? msy_watermark_read(txn, space, &watermark) : status;
-    if (status == MESHSYNC_OK) {
-        status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
-    }
-    *out = marked.at + (watermark.past > watermark.lsn + 1 ? watermark.past : 0);
+    const meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
+    *out = 0;
     row.prefix = msy_key_state(prefix, space, control,
                                msy_bytes(path, msy_tag_path(path, msy_bytes(NULL, 0))));
     while (status == MESHSYNC_OK && msy_store_each(&row)) { /* A leaf starts with its checksum. */
         *out = *out * 0x100000001b3U + (row.value.len >= 4 ? msy_get_be32(row.value.data) : 0);
     }
-    *out = *out << 1 | 1;
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? row.status : status;
+}
+
+/* Gets a number, never 0, that changes when the tags or the history that they need change. */
+static meshsync_status pin_fingerprint(struct msy_store_txn *txn, uint32_t space, uint64_t *records,
+                                       uint64_t *out)
+{
+    struct msy_invalidation marked = {.at = 0};
+    struct msy_watermark watermark = {.lsn = 0};
+    meshsync_status status = msy_history_invalidation(txn, space, &marked);
+    status = status == MESHSYNC_OK ? msy_watermark_read(txn, space, &watermark) : status;
+    status = status == MESHSYNC_OK ? pin_records(txn, space, records) : status;
+    *out = *records * 0x100000001b3U + marked.at +
+           (watermark.past > watermark.lsn + 1 ? watermark.past : 0);
+    *out = *out << 1 | 1;
+    return status;
 }
 
 /* Makes a tag WANTED, and has the peers asked again. */
@@ -51,8 +60,7 @@ static meshsync_status pin_want(struct msy_tag_job *job, uint32_t space,
 struct pin_review {
     struct msy_tag_job *job;
     struct msy_space_state *space;
-    uint64_t end; /* Tags that need the history before this LSN are pinned. */
-    struct msy_tag tag;
+    struct msy_tag_review *pass;
     struct msy_cut cut;
     bool changed;
 };
@@ -61,46 +69,51 @@ struct pin_review {
 static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag *entry)
 {
     struct msy_store_txn *txn = at->job->replica->txn;
-    struct msy_tags_state *tags = &at->space->tags;
+    struct msy_tag_review *pass = at->pass;
     const uint32_t space = at->space->number;
     const bool fits = entry->number < MSY_PINNED_TAGS_MAX;
-    meshsync_status status = msy_tag_log_cut(txn, space, &at->tag, &at->cut);
+    meshsync_status status = msy_tag_log_cut(txn, space, &pass->tag, &at->cut);
     uint64_t from = at->cut.from;
-    if (status == MESHSYNC_E_FORGOTTEN && fits && !at->tag.dormant) {
-        entry->bound = at->tag.lsn;
+    if (status == MESHSYNC_E_FORGOTTEN && fits && !pass->tag.dormant) {
+        entry->bound = pass->tag.lsn;
         return pin_want(at->job, space, entry);
     }
-    if (status == MESHSYNC_OK && at->tag.lists_excluded) {
-        status = msy_tag_excluded_first(txn, space, at->tag.excluded, &from);
+    if (status == MESHSYNC_OK && pass->tag.lists_excluded) {
+        status = msy_tag_excluded_first(txn, space, pass->tag.excluded, &from);
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
                                                                                 : status;
     }
     status = msy_cut_in_log(&at->cut, txn, space, MSY_WATERMARKS_HIGHEST);
-    entry->bound = status == MESHSYNC_OK ? at->cut.last : at->tag.lsn;
+    entry->bound = status == MESHSYNC_OK ? at->cut.last : pass->tag.lsn;
     if (status == MESHSYNC_E_FORGOTTEN) {
         entry->state = fits ? MSY_PIN_PROVING : MSY_PIN_FREE;
         return MESHSYNC_OK;
     }
-    entry->state = fits && from < at->end ? MSY_PIN_COMPUTING : MSY_PIN_FREE;
-    if (entry->state == MSY_PIN_FREE && from < tags->needed_lsn) {
-        tags->needed_lsn = from;
+    entry->state = fits && from < pass->end ? MSY_PIN_COMPUTING : MSY_PIN_FREE;
+    if (entry->state == MSY_PIN_FREE && from < pass->needed_lsn) {
+        pass->needed_lsn = from;
     }
     return status;
 }
 
-static meshsync_status pin_review_tags(struct pin_review *at)
+/* Reviews the next `count` tags. Returns E_END once the pass is complete. */
+static meshsync_status pin_review_tags(struct pin_review *at, uint64_t count)
 {
+    struct msy_tag_review *pass = at->pass;
     struct msy_tag_job *job = at->job;
     struct msy_replica *replica = job->replica;
     uint8_t id[MSY_TAG_ID_BYTES];
-    meshsync_status status;
-    job->set.len = 0;
-    while ((status = msy_tag_next_version(replica->txn, at->space->number, &at->tag, id)) ==
-           MESHSYNC_OK) {
+    meshsync_status status = MESHSYNC_OK;
+    for (; count > 0 && status == MESHSYNC_OK; count--) {
+        status = msy_tag_step(replica->txn, at->space->number, &pass->tag, id);
+        if (status != MESHSYNC_OK) {
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+            continue;
+        }
         struct msy_pinned_tag entry = msy_tag_table_find(msy_buf_bytes(&job->table), id);
-        if (entry.state == MSY_PIN_FREE && !at->tag.clash) {
+        if (entry.state == MSY_PIN_FREE && !pass->tag.clash) {
             entry.serial = replica->lsn_last;
             status = pin_classify(at, &entry);
             if (status == MESHSYNC_OK && entry.state != MSY_PIN_FREE) {
@@ -112,14 +125,15 @@ static meshsync_status pin_review_tags(struct pin_review *at)
             return status;
         }
         /* A dormant tag keeps the data that is here, but is fetched only once it is reinstated. */
-        if (entry.state != MSY_PIN_FREE && !(at->tag.dormant && msy_pin_is_fetched(entry.state))) {
-            msy_tag_set_add(&job->set, entry.number);
+        if (entry.state != MSY_PIN_FREE &&
+            !(pass->tag.dormant && msy_pin_is_fetched(entry.state))) {
+            msy_tag_set_add(&pass->used, entry.number);
         }
     }
     const meshsync_bytes table = msy_buf_bytes(&job->table);
     for (uint32_t i = 0; i < msy_tag_table_count(table) && status == MESHSYNC_E_END; i++) {
         struct msy_pinned_tag entry = msy_tag_table_at(table, i);
-        if (entry.state > MSY_PIN_RELEASING && !msy_tag_set_has(&job->set, i)) {
+        if (entry.state > MSY_PIN_RELEASING && !msy_tag_set_has(&pass->used, i)) {
             entry.state = MSY_PIN_RELEASING;
             at->changed = true;
             (void)msy_tag_table_set(&job->table, &entry); /* Replacing an entry cannot fail. */
@@ -128,40 +142,120 @@ static meshsync_status pin_review_tags(struct pin_review *at)
                                    entry.state == MSY_PIN_PROVING ||
                                    msy_pin_is_fetched(entry.state);
     }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    return status;
 }
 
-/* Updates the table if the tags have changed, or if one needs the history before LSN `end`. Sets
- * *changed if it did. */
-static meshsync_status pin_review(struct msy_tag_job *job, struct msy_space_state *space,
-                                  uint64_t end, bool *changed)
+static void pin_review_begin(struct msy_tag_review *pass, struct msy_space_state *space,
+                             uint64_t end)
+{
+    *pass = (struct msy_tag_review){.space = space->number, .end = end, .needed_lsn = UINT64_MAX};
+    space->tags.needed_lsn = 0; /* No history may go until the pass is complete. */
+}
+
+/* Advances job->review by one unit, or runs any other pass to its end. */
+static meshsync_status pin_review_run(struct msy_tag_job *job, struct msy_space_state *space,
+                                      struct msy_tag_review *pass, bool *changed)
 {
     struct msy_store_txn *txn = job->replica->txn;
-    struct msy_tags_state *tags = &space->tags;
-    struct pin_review at = {.job = job, .space = space, .end = end};
-    uint64_t fingerprint = tags->fingerprint;
-    meshsync_status status = tags->controls != space->controls || fingerprint == 0
-                                 ? pin_fingerprint(txn, space->number, &fingerprint)
-                                 : MESHSYNC_OK;
-    *changed = false;
-    tags->controls = space->controls;
-    if (status == MESHSYNC_OK && fingerprint == tags->fingerprint && tags->needed_lsn >= end) {
-        return MESHSYNC_OK;
-    }
-    tags->needed_lsn = UINT64_MAX;
+    struct pin_review at = {.job = job, .space = space, .pass = pass};
+    const bool sliced = pass == &job->review;
     msy_cut_init(&at.cut, job->replica->alloc);
-    msy_buf_reset(&job->scratch);
-    at.cut.epochs = &job->scratch;
-    status = status == MESHSYNC_OK ? msy_tag_table_copy(txn, space->number, &job->table) : status;
-    status = status == MESHSYNC_OK ? pin_review_tags(&at) : status;
+    if (!sliced || job->epochs_changes != space->changes) {
+        msy_buf_reset(&job->epochs);
+    }
+    job->epochs_changes = sliced ? space->changes : 0;
+    at.cut.epochs = &job->epochs;
+    meshsync_status status = msy_tag_table_copy(txn, space->number, &job->table);
+    status =
+        status == MESHSYNC_OK ? pin_review_tags(&at, sliced ? PIN_UNIT_TAGS : UINT64_MAX) : status;
     msy_cut_fini(&at.cut);
+    if (status == MESHSYNC_E_END) {
+        space->tags.needed_lsn = pass->needed_lsn;
+        pass->space = 0;
+        status = MESHSYNC_OK;
+    }
     if (status == MESHSYNC_OK && at.changed) {
         msy_store_use_reserve(txn);
         status = msy_tag_job_put_table(job, space);
+        *changed = true;
     }
-    tags->fingerprint = status == MESHSYNC_OK ? fingerprint : 0;
-    *changed = at.changed;
+    if (status != MESHSYNC_OK) {
+        space->tags.fingerprint = 0;
+        pass->space = 0;
+    }
     return status;
+}
+
+/* Sets *intact if a space has all its history and no pinned tag. */
+static meshsync_status pin_is_intact(struct msy_store_txn *txn, uint32_t space, bool *intact)
+{
+    struct msy_watermark watermark = {.lsn = 0};
+    meshsync_bytes table = {NULL, 0};
+    meshsync_status status = msy_watermarks_read(txn, space, MSY_WATERMARKS_HIGHEST, &watermark);
+    status = status == MESHSYNC_OK ? msy_tag_table_get(txn, space, &table) : status;
+    *intact = watermark.lsn == 0 && watermark.past == 0 && table.len == 0;
+    return status;
+}
+
+/* Reviews the tags if they have changed. A wait must not succeed before a tag that has to be
+ * fetched is WANTED, so the review is left to later steps only if there can be no such tag. */
+static meshsync_status pin_notice(struct msy_tag_job *job, struct msy_space_state *space,
+                                  bool *changed)
+{
+    struct msy_store_txn *txn = job->replica->txn;
+    struct msy_tags_state *tags = &space->tags;
+    struct msy_tag_review whole;
+    const uint64_t before = tags->fingerprint;
+    uint64_t records = 0;
+    bool intact = false;
+    meshsync_status status = tags->controls != space->controls || before == 0
+                                 ? pin_fingerprint(txn, space->number, &records, &tags->fingerprint)
+                                 : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && tags->fingerprint != before) {
+        status = pin_is_intact(txn, space->number, &intact);
+    }
+    tags->controls = space->controls;
+    tags->fingerprint = status == MESHSYNC_OK ? tags->fingerprint : 0;
+    if (status != MESHSYNC_OK || tags->fingerprint == before) {
+        return status;
+    }
+    const bool interrupts = job->review.space == space->number;
+    const bool offered = job->offer.space == space->number && job->offer.records == records;
+    job->offer.space = job->offer.space == space->number ? 0 : job->offer.space;
+    job->review.space = interrupts ? 0 : job->review.space;
+    tags->has_work = tags->has_work || offered;
+    /* Starting the interrupted pass again in slices might never end. */
+    pin_review_begin(&whole, space, interrupts ? job->review.end : 0);
+    return interrupts || (!offered && !intact) ? pin_review_run(job, space, &whole, changed)
+                                               : MESHSYNC_OK;
+}
+
+/* Does one unit of giving an entry to each tag that needs the history before LSN `end`. Sets
+ * *changed if the table has changed. Returns E_END if no work remains. */
+static meshsync_status pin_review(struct msy_tag_job *job, struct msy_space_state *space,
+                                  uint64_t end, bool *changed)
+{
+    struct msy_tag_review *pass = &job->review;
+    meshsync_status status = pin_notice(job, space, changed);
+    if (status != MESHSYNC_OK || (space->tags.needed_lsn >= end && space->tags.needed_lsn != 0)) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
+    }
+    struct msy_space_state *owner =
+        pass->space != 0 ? msy_replica_space(job->replica, pass->space) : NULL;
+    if (owner == NULL || owner->erased) {
+        pin_review_begin(pass, space, end);
+        job->epochs_changes = 0;
+    } else if (owner != space) { /* Spaces that take turns must not undo each other's progress. */
+        status = pin_notice(job, owner, changed);
+        if (status == MESHSYNC_OK && pass->space != 0) {
+            status = pin_review_run(job, owner, pass, changed);
+        }
+        pass->space = status == MESHSYNC_OK ? pass->space : 0;
+        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+                                                  : status; /* The owner tries again. */
+    }
+    status = pin_review_run(job, space, pass, changed);
+    return status == MESHSYNC_OK && pass->space == 0 && pass->end >= end ? MESHSYNC_E_END : status;
 }
 
 /* Damage must not fail the batch. The tags are reviewed again after its repair. */
@@ -191,7 +285,7 @@ meshsync_status msy_tags_pass(struct msy_replica *replica, bool ticks)
         if ((tags->controls != space->controls || (ticks && tags->fingerprint == 0)) &&
             msy_store_has_compacted(replica->txn)) {
             status = msy_tag_job(replica, &job);
-            status = status == MESHSYNC_OK ? pin_review(job, space, 0, &changed) : status;
+            status = status == MESHSYNC_OK ? pin_notice(job, space, &changed) : status;
             status = pin_tolerate(replica, space, status);
         }
         if (tags->has_work) {
@@ -303,7 +397,9 @@ meshsync_status msy_tags_work(struct msy_replica *replica, const struct msy_repl
     meshsync_status status = space != NULL ? msy_tag_job(replica, &job) : MESHSYNC_OK;
     msy_store_use_reserve(replica->txn);
     while (status == MESHSYNC_OK && space != NULL) {
-        status = msy_tag_release_some(job, space);
+        bool changed = false;
+        status = space->tags.needed_lsn == 0 ? pin_review(job, space, 0, &changed) : MESHSYNC_E_END;
+        status = status == MESHSYNC_E_END ? msy_tag_release_some(job, space) : status;
         if (status == MESHSYNC_E_END) {
             status = pin_some(job, &job->own, space->number, space, space->tags.erasure_waits);
         }
@@ -375,9 +471,13 @@ meshsync_status msy_tags_before_compaction(struct msy_replica *replica,
     struct msy_watermark watermark = {.lsn = 0};
     status = status == MESHSYNC_OK ? msy_watermark_read(replica->txn, space->number, &watermark)
                                    : status;
-    if (status == MESHSYNC_OK) { /* The sweep also discards history before the watermark. */
+    *later = false;
+    while (status == MESHSYNC_OK &&
+           !*later) { /* The sweep also discards history before the watermark. */
         status = pin_review(job, space, *end > watermark.lsn ? *end : watermark.lsn, later);
+        *later = *later || (status == MESHSYNC_OK && pin_enough(event));
     }
+    status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     *end = space->tags.needed_lsn < *end ? space->tags.needed_lsn : *end;
     /* A step that has added entries ends here, so that the caller can compute them instead. */
     while (status == MESHSYNC_OK && !*later) {
@@ -399,7 +499,9 @@ meshsync_status msy_tags_before_erasure(struct msy_replica *replica, struct msy_
     bool changed = false;
     meshsync_status status = msy_tag_job(replica, &job);
     status = status == MESHSYNC_OK ? pin_review(job, space, lsn + 1, &changed) : status;
-    for (uint32_t i = 0; i < PIN_ERASURE_UNITS && status == MESHSYNC_OK; i++) {
+    const bool reviewed = status == MESHSYNC_E_END;
+    status = reviewed ? MESHSYNC_OK : status;
+    for (uint32_t i = 0; reviewed && i < PIN_ERASURE_UNITS && status == MESHSYNC_OK; i++) {
         status = pin_some(job, &job->own, space->number, space, true);
     }
     space->tags.erasure_waits = status == MESHSYNC_OK;
@@ -437,53 +539,87 @@ static int pin_id_order(const void *a, const void *b)
     return memcmp(a, b, MSY_TAG_ID_BYTES);
 }
 
-/* Gets the sorted ids of all tags of a copy. */
-static meshsync_status pin_list_ids(struct msy_store_txn *txn, uint32_t space, struct msy_buf *ids)
+/* Has a tag of a hidden copy computed from the old copy if that has it too, or fetched, because
+ * the swap makes the history unreadable. */
+static meshsync_status pin_offer_tag(struct msy_tag_job *job, const uint8_t id[MSY_TAG_ID_BYTES])
 {
-    struct msy_tag tag = {.name = ""};
-    uint8_t id[MSY_TAG_ID_BYTES];
-    meshsync_status status = MESHSYNC_OK;
-    msy_buf_reset(ids);
-    while (status == MESHSYNC_OK &&
-           (status = msy_tag_next_version(txn, space, &tag, id)) == MESHSYNC_OK) {
-        status = msy_buf_append(ids, id, sizeof id);
+    const struct msy_tag_offer *offer = &job->offer;
+    struct msy_pinned_tag entry = msy_tag_table_find(msy_buf_bytes(&job->table), id);
+    const bool shared =
+        offer->ids.len > 0 && bsearch(id, offer->ids.data, offer->ids.len / MSY_TAG_ID_BYTES,
+                                      MSY_TAG_ID_BYTES, pin_id_order) != NULL;
+    if (entry.state != MSY_PIN_FREE || entry.number >= MSY_PINNED_TAGS_MAX ||
+        (!shared && (offer->tag.dormant || offer->tag.clash))) {
+        return MESHSYNC_OK;
     }
-    if (ids->len > 0) {
-        qsort(ids->data, ids->len / sizeof id, sizeof id, pin_id_order);
-    }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    entry.state = MSY_PIN_COMPUTING;
+    entry.bound = offer->tag.lsn;
+    entry.serial = job->replica->lsn_last;
+    const meshsync_status status = shared ? MESHSYNC_OK : pin_want(job, offer->space, &entry);
+    return status == MESHSYNC_OK ? msy_tag_table_set(&job->table, &entry) : status;
 }
 
-/* Gives each tag of a hidden copy an entry, if the copy `old` has that tag too. */
+/* Starts job->offer again if the tags of either copy have changed. */
+static meshsync_status pin_offer_check(struct msy_tag_job *job, uint32_t old,
+                                       const struct msy_space_state *copy)
+{
+    struct msy_tag_offer *offer = &job->offer;
+    const uint64_t controls = msy_replica_space(job->replica, old)->controls + copy->controls;
+    struct msy_tag_offer next = {
+        .space = copy->number, .controls = controls, .unit_tags = PIN_UNIT_TAGS};
+    const bool same = offer->space == copy->number;
+    if (same && offer->controls == controls) {
+        return MESHSYNC_OK;
+    }
+    offer->controls = controls;
+    meshsync_status status = pin_records(job->replica->txn, old, &next.old_records);
+    status = status == MESHSYNC_OK ? pin_records(job->replica->txn, copy->number, &next.records)
+                                   : status;
+    if (!same || next.old_records != offer->old_records || next.records != offer->records) {
+        if (same) { /* Units grow, so that a stream of new tags cannot prevent the swap. */
+            next.unit_tags = offer->unit_tags * (offer->unit_tags < UINT32_MAX / 2 ? 2 : 1);
+        }
+        next.ids = offer->ids;
+        *offer = next;
+        msy_buf_reset(&offer->ids);
+    }
+    return status;
+}
+
+/* Does one unit of job->offer. */
 static meshsync_status pin_offer(struct msy_tag_job *job, uint32_t old,
                                  struct msy_space_state *copy)
 {
-    struct msy_replica *replica = job->replica;
-    struct msy_tag tag = {.name = ""};
+    struct msy_store_txn *txn = job->replica->txn;
+    struct msy_tag_offer *offer = &job->offer;
     uint8_t id[MSY_TAG_ID_BYTES];
-    meshsync_status status = msy_tag_table_copy(replica->txn, copy->number, &job->table);
-    struct msy_buf *ids = &job->scratch;
-    status = status == MESHSYNC_OK ? pin_list_ids(replica->txn, old, ids) : status;
-    while (status == MESHSYNC_OK &&
-           (status = msy_tag_next_version(replica->txn, copy->number, &tag, id)) == MESHSYNC_OK) {
-        struct msy_pinned_tag entry = msy_tag_table_find(msy_buf_bytes(&job->table), id);
-        const bool shared = ids->len > 0 && bsearch(id, ids->data, ids->len / sizeof id, sizeof id,
-                                                    pin_id_order) != NULL;
-        if (shared && entry.state == MSY_PIN_FREE && entry.number < MSY_PINNED_TAGS_MAX) {
-            entry.state = MSY_PIN_COMPUTING;
-            entry.bound = tag.lsn;
-            entry.serial = replica->lsn_last;
-            status = msy_tag_table_set(&job->table, &entry);
-        }
+    meshsync_status status = pin_offer_check(job, old, copy);
+    if (status != MESHSYNC_OK || offer->phase == MSY_OFFER_DONE) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
     }
-    return status == MESHSYNC_E_END ? msy_tag_job_put_table(job, copy) : status;
+    status = msy_tag_table_copy(txn, copy->number, &job->table);
+    for (uint32_t i = 0;
+         i < offer->unit_tags && status == MESHSYNC_OK && offer->phase != MSY_OFFER_DONE; i++) {
+        const bool lists = offer->phase == MSY_OFFER_LIST;
+        status = msy_tag_step(txn, lists ? old : copy->number, &offer->tag, id);
+        if (status == MESHSYNC_OK) {
+            status = lists ? msy_buf_append(&offer->ids, id, sizeof id) : pin_offer_tag(job, id);
+        } else if (status == MESHSYNC_E_END) {
+            if (lists && offer->ids.len > 0) {
+                qsort(offer->ids.data, offer->ids.len / sizeof id, sizeof id, pin_id_order);
+            }
+            offer->phase += 1;
+            memset(&offer->tag, 0, sizeof offer->tag);
+        }
+        status = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    return status == MESHSYNC_OK ? msy_tag_job_put_table(job, copy) : status;
 }
 
 meshsync_status msy_tags_carry_over(struct msy_replica *replica, uint32_t old,
                                     struct msy_space_state *copy)
 {
     struct msy_tag_job *job = NULL;
-    uint64_t fingerprint = 0;
     meshsync_status status = msy_tag_job(replica, &job);
     status = status == MESHSYNC_OK ? pin_some(job, &job->carried, old, copy, true) : status;
     /* The copy may have erasures that `old` lacks. They must apply before a reader sees it. */
@@ -494,17 +630,7 @@ meshsync_status msy_tags_carry_over(struct msy_replica *replica, uint32_t old,
     if (status == MESHSYNC_E_END && job->carrying.space == copy->number) {
         status = msy_tag_scrub_some(job, &job->carrying);
     }
-    if (status != MESHSYNC_E_END) {
-        return status;
-    }
-    status = pin_fingerprint(replica->txn, copy->number, &fingerprint);
-    if (status != MESHSYNC_OK ||
-        (job->carried_space == copy->number && job->carried_fingerprint == fingerprint)) {
-        return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
-    }
-    job->carried_space = copy->number;
-    job->carried_fingerprint = fingerprint;
-    return pin_offer(job, old, copy);
+    return status == MESHSYNC_E_END ? pin_offer(job, old, copy) : status;
 }
 
 void msy_tags_close(struct msy_replica *replica)
@@ -513,7 +639,8 @@ void msy_tags_close(struct msy_replica *replica)
     if (job == NULL) {
         return;
     }
-    struct msy_buf *bufs[] = {&job->table, &job->rows, &job->item, &job->scratch, &job->change};
+    struct msy_buf *bufs[] = {&job->table,  &job->rows,   &job->item,     &job->scratch,
+                              &job->change, &job->epochs, &job->offer.ids};
     for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
         msy_buf_fini(bufs[i]);
     }

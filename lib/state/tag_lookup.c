@@ -220,14 +220,36 @@ void msy_tag_id(const struct msy_tag *tag, uint8_t id[MSY_TAG_ID_BYTES])
     msy_hash(id, MSY_TAG_ID_BYTES, parts, sizeof parts / sizeof *parts);
 }
 
+/* Returns false if a change has no control ops, without reading its ops. */
+static bool tag_may_be_in(meshsync_bytes change, struct msy_change_header *header)
+{
+    struct msy_cursor names;
+    meshsync_bytes part;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    uint32_t count = 0;
+    bool may = msy_change_parse_header(change, header, &part, &signature, &body) != MESHSYNC_OK ||
+               !msy_change_collections(body, &names, &count);
+    for (uint32_t i = 0; i < count && !may; i++) {
+        may = !msy_mp_str(&names, &part) || part.len == 0;
+    }
+    return may;
+}
+
 /* Gets the first tag record of a change from op `index` on, unless compaction has found it
  * deleted. Returns E_NOT_FOUND if there is none. */
 static meshsync_status tag_in_change(struct msy_store_txn *txn, uint64_t lsn, uint32_t index,
                                      struct msy_change *change, struct msy_tag *tag)
 {
     enum { WORD_BYTES = 5, END_BYTES = 2 }; /* The encoded path around the name. */
+    enum { CHECKED_BYTES = 4096 };          /* Up to this size, damage cannot hide a tag. */
     struct msy_record record;
-    meshsync_status status = msy_history_record(txn, lsn, &record);
+    meshsync_status status = msy_history_record_raw(txn, lsn, &record);
+    if (status == MESHSYNC_OK && record.change.len > CHECKED_BYTES &&
+        !tag_may_be_in(record.change, &change->header)) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    status = status == MESHSYNC_OK ? msy_history_record(txn, lsn, &record) : status;
     if (status != MESHSYNC_OK || msy_record_is_stub(&record)) {
         return status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
     }
@@ -259,7 +281,7 @@ static meshsync_status tag_next_dormant(struct msy_store_txn *txn, uint32_t spac
                                         struct msy_tag *tag)
 {
     uint64_t lsn = tag->dormant ? tag->lsn : 0;
-    uint32_t index = tag->dormant ? tag->index + 1 : 0;
+    uint32_t index = tag->dormant && tag->index != UINT32_MAX ? tag->index + 1 : 0;
     struct msy_alloc alloc;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     struct msy_change *change = (struct msy_change *)msy_new(&alloc, sizeof *change);
@@ -267,31 +289,58 @@ static meshsync_status tag_next_dormant(struct msy_store_txn *txn, uint32_t spac
         return MESHSYNC_E_NO_MEMORY;
     }
     msy_change_init(change, &alloc);
-    meshsync_status status = MESHSYNC_E_NOT_FOUND;
-    for (; status == MESHSYNC_E_NOT_FOUND; lsn++, index = 0) {
-        status = msy_tag_excluded_from(txn, space, &lsn);
-        status = status == MESHSYNC_OK ? tag_in_change(txn, lsn, index, change, tag) : status;
+    const uint64_t from = lsn;
+    meshsync_status status = msy_tag_excluded_from(txn, space, &lsn);
+    status = status == MESHSYNC_OK ? tag_in_change(txn, lsn, lsn == from ? index : 0, change, tag)
+                                   : status;
+    if (status == MESHSYNC_E_NOT_FOUND) { /* Continue with op 0 of the next change. */
+        *tag = (struct msy_tag){.dormant = true, .lsn = lsn + 1, .index = UINT32_MAX};
     }
     msy_change_fini(change);
     msy_free(&alloc, change, sizeof *change);
     return status;
 }
 
-meshsync_status msy_tag_next_version(struct msy_store_txn *txn, uint32_t space, struct msy_tag *tag,
-                                     uint8_t id[MSY_TAG_ID_BYTES])
+meshsync_status msy_tag_step(struct msy_store_txn *txn, uint32_t space, struct msy_tag *tag,
+                             uint8_t id[MSY_TAG_ID_BYTES])
 {
-    meshsync_status status = MESHSYNC_OK;
-    do {
-        char after[sizeof tag->name];
-        memcpy(after, tag->name, sizeof after);
-        status = tag->dormant ? MESHSYNC_E_END : msy_tag_next(txn, space, msy_key_name(after), tag);
-        if (status == MESHSYNC_E_END && msy_store_has_excluded(txn)) {
-            status = tag_next_dormant(txn, space, tag);
-        }
-    } while (status == MESHSYNC_OK && tag->of[0] != '\0');
+    char after[sizeof tag->name];
+    memcpy(after, tag->name, sizeof after);
+    meshsync_status status =
+        tag->dormant ? MESHSYNC_E_END : msy_tag_next(txn, space, msy_key_name(after), tag);
+    if (status == MESHSYNC_E_END && msy_store_has_excluded(txn)) {
+        status = tag_next_dormant(txn, space, tag);
+    }
+    status = status == MESHSYNC_OK && tag->of[0] != '\0' ? MESHSYNC_E_NOT_FOUND : status;
     if (status == MESHSYNC_OK) {
         msy_tag_id(tag, id);
     }
+    return status;
+}
+
+meshsync_status msy_tag_next_version(struct msy_store_txn *txn, uint32_t space, struct msy_tag *tag,
+                                     uint8_t id[MSY_TAG_ID_BYTES])
+{
+    meshsync_status status;
+    do {
+        status = msy_tag_step(txn, space, tag, id);
+    } while (status == MESHSYNC_E_NOT_FOUND);
+    return status;
+}
+
+/* Searches the tags in effect after a name. If that is empty, also searches the dormant ones. */
+static meshsync_status tag_search(struct msy_store_txn *txn, uint32_t space, const char *after,
+                                  const uint8_t id[MSY_TAG_ID_BYTES], struct msy_tag *tag)
+{
+    uint8_t found[MSY_TAG_ID_BYTES];
+    meshsync_status status;
+    memset(tag, 0, sizeof *tag);
+    memcpy(tag->name, after, strlen(after) + 1);
+    do {
+        status = msy_tag_step(txn, space, tag, found);
+        status = tag->dormant && after[0] != '\0' ? MESHSYNC_E_END : status;
+    } while (status == MESHSYNC_E_NOT_FOUND ||
+             (status == MESHSYNC_OK && memcmp(found, id, sizeof found) != 0));
     return status;
 }
 
@@ -310,10 +359,11 @@ meshsync_status msy_tag_by_id(struct msy_store_txn *txn, uint32_t space,
     } else if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
-    memset(tag, 0, sizeof *tag);
-    do {
-        status = msy_tag_next_version(txn, space, tag, found);
-    } while (status == MESHSYNC_OK && memcmp(found, id, sizeof found) != 0);
+    /* Tags are usually sought in the order of their names. */
+    status = tag_search(txn, space, name, id, tag);
+    if (status == MESHSYNC_E_END && name[0] != '\0') {
+        status = tag_search(txn, space, "", id, tag);
+    }
     return status == MESHSYNC_E_END ? MESHSYNC_E_NOT_FOUND : status;
 }
 

@@ -36,12 +36,16 @@ meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const
                                 struct msy_tag *tag, meshsync_error *error);
 /* Computes the id that all tags of one data version share. */
 void msy_tag_id(const struct msy_tag *tag, uint8_t id[MSY_TAG_ID_BYTES]);
-/* Gets the tag after *tag and its id: first those in effect, then the dormant ones. Skips aliases.
- * Start with zeros. Returns E_END after the last. */
+/* Gets the tag after *tag and its id: first those in effect, then the dormant ones. Start with
+ * zeros. Returns E_END after the last. Returns E_NOT_FOUND after passing an alias or an excluded
+ * change without a tag, so that the caller can pause before it calls again. */
+meshsync_status msy_tag_step(struct msy_store_txn *txn, uint32_t space, struct msy_tag *tag,
+                             uint8_t id[MSY_TAG_ID_BYTES]);
+/* Like msy_tag_step(), but goes on until it has a tag. */
 meshsync_status msy_tag_next_version(struct msy_store_txn *txn, uint32_t space, struct msy_tag *tag,
                                      uint8_t id[MSY_TAG_ID_BYTES]);
 /* Finds a tag, which may be dormant, by its id, or returns E_NOT_FOUND. It is fast if tag->name is
- * already its name, which must otherwise be empty or another name. */
+ * its name or shortly precedes it. That name may also be empty. */
 meshsync_status msy_tag_by_id(struct msy_store_txn *txn, uint32_t space,
                               const uint8_t id[MSY_TAG_ID_BYTES], struct msy_tag *tag);
 /* Finds a tag's cut in this node's log. Returns E_NOT_FOUND if some of its changes have not

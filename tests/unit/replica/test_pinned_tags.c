@@ -2,6 +2,7 @@
 /* Tests that a tag reads as it did at its author: after compaction, across a swap, and at a node
  * that had to fetch it. Also tests what pinned tags cost, and that wrong rows are refused. */
 #include "install_pair.h"
+#include "replica/tag_job.h"
 
 enum { TAGS_MAX = 40, SEEDS = 8, STEPS = 90 };
 
@@ -503,6 +504,106 @@ static void test_no_step_is_quadratic_in_tags_and_epochs(void **state)
     kit_close(&founder);
 }
 
+enum { MANY_TAGS = 400 };
+
+/* Writes tagged versions. `lagging` gets the first half of them. */
+static void write_many_tags(struct kit *founder, struct kit *lagging, struct fail_plan *plan,
+                            struct expected *tags)
+{
+    struct msy_ticket ticket;
+    kit_open(founder, 1, plan);
+    founder->space = kit_create(founder, msy_key_name("s")).space;
+    kit_ticket(founder, &ticket);
+    for (size_t i = 0; i < 3; i++) {
+        OK(kit_schema(founder, collections[i], MESHSYNC_REGISTER, 0).status);
+    }
+    kit_open(lagging, 2, plan);
+    join_space(lagging, &ticket);
+    for (uint32_t i = 0; i < MANY_TAGS; i++) {
+        if (i % 10 == 0) { /* Rewinding a key takes one step, so keep its history short. */
+            put_keys(founder, 0, 1, 8);
+        }
+        create_tag(founder, 2000 + i, &tags[i]);
+        if (i + 1 == MANY_TAGS / 2) {
+            send_changes(lagging, founder, 0);
+        }
+    }
+    put_keys(founder, 0, 1, 8);
+}
+
+static void test_many_tags_are_reviewed_in_small_steps(void **state)
+{
+    enum { OPERATIONS_MAX = 6 * MANY_TAGS }; /* A review takes over 25 for each tag. */
+    static struct kit founder;
+    static struct kit lagging;
+    static struct expected tags[MANY_TAGS];
+    struct fail_plan plan = {.armed = true};
+    struct reports reports = {0};
+    (void)state;
+    write_many_tags(&founder, &lagging, &plan, tags);
+    assert_in_range(costliest_step(&founder, &plan, true), 1, OPERATIONS_MAX);
+    stage_images(&lagging, &founder, &reports);
+    while (reports.swaps == 0) {
+        plan.counted = 0;
+        OK(try_work(&lagging, 1, &reports));
+        assert_in_range(plan.counted, 1, OPERATIONS_MAX);
+    }
+    for (uint32_t i = 0; i < MANY_TAGS; i++) { /* Waits rely on the table from the swap on. */
+        assert_int_equal(entry_of(&lagging, &tags[i]).state,
+                         i < MANY_TAGS / 2 ? MSY_PIN_HELD : MSY_PIN_WANTED);
+    }
+    assert_in_range(costliest_step(&lagging, &plan, false), 1, OPERATIONS_MAX);
+    for (uint32_t i = 0; i < MANY_TAGS; i++) {
+        OK(check_tag(&founder, &tags[i]));
+        OK(check_tag(&lagging, &tags[i / 2]));
+    }
+    kit_close(&lagging);
+    kit_close(&founder);
+}
+
+/* The names of the new tags sort before those that the passes have reached. */
+static void test_tags_may_change_during_a_review(void **state)
+{
+    static struct kit founder;
+    static struct kit lagging;
+    static struct expected tags[MANY_TAGS];
+    struct expected added;
+    struct reports reports = {0};
+    struct units units = {{units_enough}, 0};
+    (void)state;
+    write_many_tags(&founder, &lagging, NULL, tags);
+    struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
+                                      .space = founder.space,
+                                      .lsn = UINT64_MAX,
+                                      .ask_bytes = 1,
+                                      .limiter = &units.limiter};
+    while (entry_of(&founder, &tags[50]).state == MSY_PIN_FREE) {
+        assert_int_not_equal(kit_step(&founder, &event).space, 0);
+    }
+    assert_int_equal(entry_of(&founder, &tags[MANY_TAGS - 1]).state, MSY_PIN_FREE);
+    delete_tag(&founder, &tags[0]);
+    create_tag(&founder, 1000, &added);
+    put_keys(&founder, 0, 1, 8);
+    compact(&founder);
+    OK(check_tag(&founder, &added));
+    stage_images(&lagging, &founder, &reports);
+    while (lagging.machine->tagging == NULL || lagging.machine->tagging->offer.ids.len == 0) {
+        assert_int_equal(reports.swaps, 0);
+        OK(try_work(&lagging, 1, &reports));
+    }
+    create_tag(&lagging, 1001, &added);
+    put_keys(&lagging, 0, 1, 8);
+    finish_work(&lagging, &reports);
+    assert_int_equal(reports.swaps, 1);
+    OK(check_tag(&lagging, &added));
+    for (uint32_t i = 2; i < MANY_TAGS; i++) {
+        OK(check_tag(&founder, &tags[i]));
+        OK(check_tag(&lagging, &tags[i / 2]));
+    }
+    kit_close(&lagging);
+    kit_close(&founder);
+}
+
 static void test_large_values_are_released_a_few_at_a_time(void **state)
 {
     enum { KEYS = 40, VALUE_BYTES = 4000 };
@@ -532,6 +633,8 @@ int main(void)
         cmocka_unit_test(test_altered_rows_are_refused),
         cmocka_unit_test(test_no_install_shows_an_erased_value),
         cmocka_unit_test(test_cost_follows_the_difference),
+        cmocka_unit_test(test_many_tags_are_reviewed_in_small_steps),
+        cmocka_unit_test(test_tags_may_change_during_a_review),
         cmocka_unit_test(test_no_step_is_quadratic_in_tags_and_epochs),
         cmocka_unit_test(test_large_values_are_released_a_few_at_a_time),
         cmocka_unit_test(test_random_histories)};
