@@ -235,6 +235,12 @@ static const struct workload workloads[] = {
     {"big set", MESHSYNC_SET, 30000, 10000, 0, false, false},
     {"cleared map", MESHSYNC_MAP, 30000, 10000, 20, false, false},
     {"offline clear", MESHSYNC_MAP, 30000, 10000, 20, false, false},
+    {"revoked", MESHSYNC_REGISTER, 32768, 16384, 64, false, false},
+    {"revoked singles", MESHSYNC_REGISTER, 10000, 1, 64, false, false},
+    {"reinstated", MESHSYNC_REGISTER, 32768, 16384, 64, false, false},
+    {"reinstated singles", MESHSYNC_REGISTER, 10000, 1, 64, false, false},
+    {"member", MESHSYNC_REGISTER, 131072, 16384, 64, false, false},
+    {"many versions", MESHSYNC_REGISTER, 500, 1, 20, false, true},
     {"epochs", MESHSYNC_REGISTER, 1000, 1, 100, true, false},
     {"tags", MESHSYNC_REGISTER, 2000, 20, 100, false, true}};
 
@@ -348,12 +354,54 @@ static void run_again(const struct workload *load)
     mesh_close(&node);
 }
 
+static bool is_kind(const struct workload *load, const char *kind)
+{
+    return strncmp(load->name, kind, strlen(kind)) == 0;
+}
+
+/* The second node overwrites all keys while the first, which is offline, revokes it. The third node
+ * passes the writes on, so that the first excludes them. */
+static void write_revoked(struct mesh_node *nodes, const struct workload *load)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {0};
+    kit_ok(meshsync_node_id(nodes[1].node, id), &error, "id");
+    mesh_wait(&nodes[1], &nodes[0]);
+    kit_ok(meshsync_peer_add(nodes[2].node, nodes[1].address, &error), &error, "peer");
+    mesh_offline(&nodes[0]);
+    kit_ok(meshsync_access_revoke(nodes[0].space, id, MESHSYNC_REVOKE_DEVICE, &error), &error,
+           "revoke");
+    write_pass(&nodes[1], load, 3, false);
+    mesh_wait(&nodes[2], &nodes[1]);
+    mesh_offline(&nodes[1]);
+    own_commit(nodes[2].space, 0, 0, 1, NULL);
+    mesh_online(&nodes[0]);
+    mesh_wait(&nodes[0], &nodes[2]);
+    mesh_wait(&nodes[2], &nodes[0]);
+}
+
+/* Compacts while the second node's writes are excluded, and then reinstates it. */
+static void reinstate(struct mesh_node *nodes)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    const meshsync_grant grant = {
+        .size = sizeof grant, .device = id, .rights = MESHSYNC_ROLE_MEMBER};
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    kit_ok(meshsync_node_id(nodes[1].node, id), &error, "id");
+    kit_ok(meshsync_space_compact(nodes[0].space, NULL, &report, &error), &error, "compact");
+    kit_ok(meshsync_access_grant(nodes[0].space, &grant, &error), &error, "grant");
+    mesh_online(&nodes[1]);
+}
+
 /* The first node writes, signs and compacts. The second adopts. The third misses all passes but
  * the first, and must install. */
 static void run(const struct workload *load, struct kit_figures figures[PHASES])
 {
     /* An absent peer holds compaction back until it lacks more than the image. */
-    const uint32_t passes = load->type == MESHSYNC_COUNTER ? 12 : 4;
+    const uint32_t passes = load->type == MESHSYNC_COUNTER                            ? 12
+                            : is_kind(load, "revoked") || is_kind(load, "reinstated") ? 6
+                                                                                      : 4;
     struct mesh_node nodes[3];
     meshsync_compact_report report = {.size = sizeof report};
     meshsync_error error = {0};
@@ -363,7 +411,13 @@ static void run(const struct workload *load, struct kit_figures figures[PHASES])
            &error, "collection");
     write_pass(&nodes[0], load, 0, false);
     mesh_wait(&nodes[2], &nodes[0]);
+    if (is_kind(load, "revoked") || is_kind(load, "reinstated")) {
+        write_revoked(nodes, load);
+    }
     mesh_offline(&nodes[2]);
+    if (is_kind(load, "member")) { /* Unlike the founder's, its changes need a permission check. */
+        write_pass(&nodes[2], load, 0, false);
+    }
     if (strcmp(load->name, "offline clear") == 0) { /* The second pass clears the first. */
         write_pass(&nodes[2], load, 0, false);
         write_pass(&nodes[2], load, 0, false);
@@ -374,7 +428,12 @@ static void run(const struct workload *load, struct kit_figures figures[PHASES])
     if (load->batch == MESHSYNC_TXN_OPS_MAX) { /* One such transaction stays whole. */
         own_commit(nodes[0].space, 0, 0, (uint64_t)load->keys * 7 / 8, NULL);
     }
-    mesh_wait(&nodes[1], &nodes[0]);
+    if (is_kind(load, "reinstated")) {
+        reinstate(nodes);
+    }
+    if (!is_kind(load, "revoked")) {
+        mesh_wait(&nodes[1], &nodes[0]);
+    }
     evict(&nodes[0], true);
     evict(&nodes[1], true);
     evict(&nodes[2], false);
