@@ -48,6 +48,18 @@ void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, con
     back->wants_user = user;
 }
 
+void msy_pathlog_swap(struct msy_pathlog *a, struct msy_pathlog *b)
+{
+    const struct msy_pathlog was = *a;
+    a->slots = b->slots;
+    a->bytes_kept = b->bytes_kept;
+    b->slots = was.slots;
+    b->bytes_kept = was.bytes_kept;
+    a->round = b->round = 1 + (was.round > b->round ? was.round : b->round);
+    a->generation += 1;
+    b->generation += 1;
+}
+
 void msy_pathlog_fini(struct msy_pathlog *back)
 {
     msy_pathlog_reset(back);
@@ -162,7 +174,7 @@ static struct msy_pathlog_change *pathlog_cache_entry(struct msy_pathlog *back)
     if (refs_bytes > 0) {
         memcpy(at + ops_bytes, parsed->refs, refs_bytes);
     }
-    change->collections = (const meshsync_bytes *)(void *)(at + ops_bytes + refs_bytes);
+    change->collections = (meshsync_bytes *)(void *)(at + ops_bytes + refs_bytes);
     change->collections_count = parsed->collections_count;
     if (names_bytes > 0) {
         memcpy(at + ops_bytes + refs_bytes, parsed->collections, names_bytes);
@@ -208,6 +220,33 @@ static meshsync_status pathlog_parse(struct msy_pathlog *back, const struct msy_
                : status;
 }
 
+static uint32_t pathlog_checksum(const struct msy_record *record)
+{
+    return msy_get_be32(record->all.data + record->all.len - MSY_RECORD_CRC_BYTES);
+}
+
+/* Points a change of an earlier round at its record. Returns false if it must be loaded again. */
+static bool pathlog_renew(struct msy_pathlog *back, struct msy_pathlog_change *change)
+{
+    struct msy_record record;
+    if (change->discarded ||
+        msy_history_record_raw(back->txn, change->lsn, &record) != MESHSYNC_OK ||
+        msy_record_is_stub(&record) || record.change.len != change->bytes.len ||
+        pathlog_checksum(&record) != change->checksum ||
+        msy_history_authorized(back->txn, back->space, change->lsn, &change->authorized) !=
+            MESHSYNC_OK) {
+        return false;
+    }
+    for (uint32_t i = 0; i < change->collections_count; i++) {
+        meshsync_bytes *name = &change->collections[i];
+        name->data = record.change.data +
+                     (name->len > 0 ? (uintptr_t)name->data - (uintptr_t)change->bytes.data : 0);
+    }
+    change->bytes = record.change;
+    change->round = back->round;
+    return true;
+}
+
 static meshsync_status pathlog_load(struct msy_pathlog *back, uint64_t lsn,
                                     struct msy_pathlog_change **out)
 {
@@ -245,6 +284,8 @@ static meshsync_status pathlog_load(struct msy_pathlog *back, uint64_t lsn,
         return MESHSYNC_E_NO_MEMORY;
     }
     (*out)->authorized = authorized;
+    (*out)->checksum = pathlog_checksum(&record);
+    back->bytes_read += record.change.len;
     (*out)->local = (record.flags & MSY_RECORD_LOCAL) != 0;
     memcpy((*out)->hash, record.hash, sizeof(*out)->hash);
     return MESHSYNC_OK;
@@ -265,8 +306,10 @@ meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
     while (change != NULL && change->lsn != lsn) {
         change = change->next;
     }
-    *out = change;
-    if (change != NULL) {
+    /* A stale entry stays behind its replacement until the cache is emptied. */
+    *out = change != NULL && (change->round == back->round || pathlog_renew(back, change)) ? change
+                                                                                           : NULL;
+    if (*out != NULL) {
         return MESHSYNC_OK;
     }
     if (back->bytes_kept >= PATHLOG_BYTES_MAX || back->copy != NULL) {
@@ -277,6 +320,7 @@ meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
         return status;
     }
     change->lsn = lsn;
+    change->round = back->round;
     back->bytes_kept += change->size;
     change->next = *slot;
     *slot = change;

@@ -40,8 +40,10 @@ struct msy_pathlog_change {
     meshsync_bytes bytes; /* Borrowed from the store transaction or from the `copy` buffer. */
     const struct msy_pathlog_op *ops;
     const struct msy_ref *refs;
-    const meshsync_bytes *collections;
+    meshsync_bytes *collections;
     uint32_t ops_count, collections_count;
+    uint32_t checksum; /* Of the record. */
+    uint64_t round;    /* The cache's round in which the record was last read. */
 };
 
 struct msy_pathlog {
@@ -50,6 +52,8 @@ struct msy_pathlog {
     struct msy_alloc *alloc;
     struct msy_pathlog_change **slots; /* Hash table of cached changes by LSN. Owned. */
     size_t bytes_kept;
+    uint64_t bytes_read;               /* Size of all changes that were loaded. */
+    uint64_t round;                    /* Incremented by msy_pathlog_swap(). */
     uint32_t generation;               /* Incremented whenever the cache is emptied. */
     struct msy_change *parsed;         /* Scratch, owned; too large for a stack frame. */
     struct msy_pathlog_sorted *sorted; /* Scratch. */
@@ -70,6 +74,9 @@ void msy_pathlog_reset(struct msy_pathlog *back);
  * the filter are indexed. If `wants` is NULL, all ops are indexed. With a filter, large changes
  * load about ten times faster. The `user` pointer is borrowed until the next call. */
 void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, const void *user);
+/* Exchanges the cached changes of two logs without a filter or `copy`. This keeps their indexes for
+ * a later transaction, which uses each only if its record has not been rewritten. */
+void msy_pathlog_swap(struct msy_pathlog *a, struct msy_pathlog *b);
 void msy_pathlog_fini(struct msy_pathlog *back);
 /* Loads the change at an LSN. The result is valid until back->generation changes. A discarded
  * change is loaded without ops. Returns E_STORE_CORRUPT if the record is damaged or lost. */

@@ -22,6 +22,8 @@ meshsync_status msy_tag_job(struct msy_replica *replica, struct msy_tag_job **ou
         msy_cut_init(&job->fetched.cut, alloc);
         msy_pathlog_init(&job->pathlog, alloc, NULL, 0);
         job->pathlog.copy = &job->change;
+        msy_pathlog_init(&job->indexed, alloc, NULL, 0);
+        msy_loader_init(&job->loader, alloc);
         msy_change_init(&job->parsed, alloc);
         msy_vector_init(&job->vector, alloc);
         replica->tagging = job;
@@ -86,7 +88,9 @@ static meshsync_status copy_import_row(struct msy_tag_job *job, struct msy_space
         return status;
     }
     const meshsync_bytes state = msy_key_state(bytes, space->number, collection->number, row->path);
-    msy_item_identify(&msy_hasher_default, row->collection, row->path, &row->item);
+    if (area == MSY_NAME_ROW_TAG_STAGED) {
+        msy_item_identify(&msy_hasher_default, row->collection, row->path, &row->item);
+    }
     if (area == MSY_NAME_ROW_TAG_ITEM && first) {
         status = copy_clear_path(job, state);
     } else if (area == MSY_NAME_ROW_TAG_STAGED && row->item.type == MSY_ITEM_ERASED) {
@@ -114,7 +118,9 @@ meshsync_status msy_tag_import(struct msy_tag_job *job, struct msy_space_state *
     while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
         const meshsync_bytes collection = row.collection;
         const meshsync_bytes path = row.path;
-        if (!msy_tag_row_read(&cursor, &row)) {
+        if (!msy_tag_row_read(&cursor, &row) ||
+            (area == MSY_NAME_ROW_TAG_ITEM &&
+             !msy_cursor_copy(&cursor, row.item.id, sizeof row.item.id))) {
             return MESHSYNC_E_STORE_CORRUPT;
         }
         job->replica->worked = true;
@@ -166,6 +172,7 @@ meshsync_status msy_tag_task_unit(struct msy_tag_job *job, struct msy_tag_task *
     struct msy_replica *replica = job->replica;
     struct msy_tag_export of = {source, NULL, false, MSY_TAG_UNIT_PATHS, MSY_TAG_UNIT_BYTES};
     msy_buf_reset(&job->rows);
+    msy_pathlog_swap(&job->indexed, &source->rewind.pathlog);
     meshsync_status status = msy_source_use_tag(source, &task->tag);
     if (status == MESHSYNC_OK && !task->checked) {
         status = copy_check(task, source);
@@ -174,6 +181,11 @@ meshsync_status msy_tag_task_unit(struct msy_tag_job *job, struct msy_tag_task *
                    MESHSYNC_OK) {
         msy_source_use_pin(of.base, &task->entry);
         status = msy_tag_export(&of, &task->position, &job->rows);
+    }
+    if (status == MESHSYNC_OK) {
+        msy_pathlog_swap(&job->indexed, &source->rewind.pathlog);
+    } else {
+        msy_pathlog_reset(&job->indexed);
     }
     msy_source_close(of.base);
     msy_source_close(source);
@@ -188,11 +200,45 @@ meshsync_status msy_tag_task_unit(struct msy_tag_job *job, struct msy_tag_task *
 
 /* ---- Completing items ---- */
 
+/* Encodes the op of a STORED item in job->item. Returns E_BUSY while its change is being loaded. */
+static meshsync_status copy_encode(struct msy_tag_job *job, const struct msy_tag_row *row)
+{
+    const struct msy_change *change = &job->loader.change;
+    const uint32_t index = row->item.op.index;
+    struct msy_record record;
+    meshsync_status status =
+        msy_loader_slice(&job->loader, job->replica->txn, row->item.lsn, &record);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const struct msy_op *op =
+        job->loader.parsed && index < change->ops_count ? &change->ops[index] : NULL;
+    if (op == NULL || op->form == MSY_OP_DROPPED || !msy_bytes_equal(op->path, row->path) ||
+        !msy_bytes_equal(change->collections[op->collection], row->collection)) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    const struct msy_op_place place = {.index = index, .at = op->at};
+    msy_buf_reset(&job->item);
+    status = msy_change_parse_some(&job->parsed, change->bytes, &place, 1);
+    if (status == MESHSYNC_OK) {
+        status = msy_item_put_op(&msy_hasher_default, &job->parsed, record.hash, index, &job->item);
+    }
+    if (status != MESHSYNC_OK || msy_record_has_checksum(&record)) {
+        return status;
+    }
+    struct msy_item item; /* Without a checksum, only the op's hash reveals damage. */
+    if (msy_item_parse(msy_buf_bytes(&job->item), &item)) {
+        msy_item_identify(&msy_hasher_default, row->collection, row->path, &item);
+    }
+    return memcmp(item.id, row->item.id, sizeof item.id) == 0
+               ? MESHSYNC_OK
+               : msy_store_suspect(job->replica->txn, row->item.lsn, MESHSYNC_E_STORE_CORRUPT);
+}
+
 static meshsync_status copy_complete(struct msy_tag_job *job, uint32_t space,
                                      const struct msy_archive_key *key)
 {
     struct msy_store_txn *txn = job->replica->txn;
-    struct msy_pathlog_change *change = NULL;
     struct msy_archive_row stored;
     struct msy_tag_row row;
     const meshsync_bytes name = msy_bytes(key->bytes, key->len);
@@ -207,11 +253,8 @@ static meshsync_status copy_complete(struct msy_tag_job *job, uint32_t space,
     }
     row.path = stored.path;
     status = msy_control_name(txn, space, stored.collection, &row.collection);
-    status = status == MESHSYNC_OK ? msy_tag_job_change(job, space, row.item.lsn, &change) : status;
-    if (status == MESHSYNC_OK) {
-        status = msy_item_complete(&job->pathlog, &job->parsed, &row, &job->item);
-    }
-    struct msy_archive_edit edit = {.item = row.item.bytes, .replace = true};
+    status = status == MESHSYNC_OK ? copy_encode(job, &row) : status;
+    struct msy_archive_edit edit = {.item = msy_buf_bytes(&job->item), .replace = true};
     return status == MESHSYNC_OK            ? msy_archive_edit(txn, key, &edit, &job->scratch)
            : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT
                                             : status;
@@ -241,6 +284,10 @@ meshsync_status msy_tag_complete_some(struct msy_tag_job *job, uint32_t space)
     job->queued_space = key.len > 0 ? space : 0;
     if (row.status != MESHSYNC_OK || key.len == 0) {
         msy_pathlog_reset(&job->pathlog);
+        if (job->loader.check.lsn != 0) { /* Free the copy of the last change. */
+            msy_loader_fini(&job->loader);
+            msy_loader_init(&job->loader, job->replica->alloc);
+        }
         return row.status == MESHSYNC_OK && row.from.len == 0 ? MESHSYNC_E_END : row.status;
     }
     memcpy(job->queued, queued, sizeof queued);
@@ -248,7 +295,8 @@ meshsync_status msy_tag_complete_some(struct msy_tag_job *job, uint32_t space)
     const meshsync_status status = copy_complete(job, space, &key);
     return status == MESHSYNC_OK
                ? msy_store_del(txn, MSY_TABLE_NAMES, msy_bytes(queued, sizeof queued))
-               : status;
+           : status == MESHSYNC_E_BUSY ? MESHSYNC_OK
+                                       : status;
 }
 
 /* ---- Releasing ---- */

@@ -7,6 +7,7 @@
 #ifndef MSY_REPLICA_TAG_JOB_H
 #define MSY_REPLICA_TAG_JOB_H
 
+#include "replica/change_loader.h"
 #include "replica/tag_pin.h"
 
 /* The size of a unit of work. */
@@ -72,6 +73,8 @@ struct msy_tag_job {
     uint8_t queued[MSY_TAG_QUEUE_KEY_BYTES];
     struct msy_pathlog pathlog; /* Keeps one change, in `change`, between units. */
     struct msy_buf change;
+    struct msy_loader loader;   /* The change whose items are being completed. */
+    struct msy_pathlog indexed; /* Keeps the changes that a task has indexed, between units. */
     struct msy_change parsed;
     struct msy_vector vector;
 };
@@ -88,7 +91,8 @@ meshsync_status msy_tag_job_put_table(struct msy_tag_job *job, struct msy_space_
 /* Stores one entry of the table. */
 meshsync_status msy_tag_job_put_entry(struct msy_tag_job *job, struct msy_space_state *space,
                                       const struct msy_pinned_tag *entry);
-/* Makes checked rows all that tag `number` has at their paths, or stages them. */
+/* Makes checked rows all that tag `number` has at their paths, or stages them. Only rows to
+ * stage come from a peer, and lack ids. */
 meshsync_status msy_tag_import(struct msy_tag_job *job, struct msy_space_state *space,
                                enum msy_archive_area area, uint32_t number, meshsync_bytes rows);
 /* Reads the task's tag in the copy `from`. Starts the task again unless it is for `entry`. */

@@ -648,6 +648,8 @@ void msy_tags_close(struct msy_replica *replica)
     msy_cut_fini(&job->carried.cut);
     msy_cut_fini(&job->fetched.cut);
     msy_pathlog_fini(&job->pathlog);
+    msy_pathlog_fini(&job->indexed);
+    msy_loader_fini(&job->loader);
     msy_change_fini(&job->parsed);
     msy_vector_fini(&job->vector);
     msy_free(replica->alloc, job, sizeof *job);

@@ -193,7 +193,10 @@ meshsync_status msy_tag_sum_some(struct msy_tag_source *source, struct msy_tag_p
     meshsync_status status =
         msy_access_totals(log->txn, log->space, digest_has, &user, &walk.totals);
     size_t bytes = 0;
-    for (uint32_t i = 0; i < paths_max && bytes < DIGEST_READ_BYTES_MAX && status == MESHSYNC_OK;
+    const uint64_t before = log->bytes_read;
+    for (uint32_t i = 0;
+         i < paths_max && bytes + log->bytes_read - before < DIGEST_READ_BYTES_MAX &&
+         status == MESHSYNC_OK;
          i++) {
         status = msy_source_next(source, NULL, position);
         status = status == MESHSYNC_OK ? digest_add_path(&walk) : status;

@@ -4,6 +4,8 @@
 
 /* A reply compares at most this many paths, which takes a few milliseconds. */
 enum { SERVE_PATHS_MAX = 8192 };
+/* An export for this node, which may block commits, ends after indexing this much of the log. */
+enum { EXPORT_READ_BYTES_MAX = 256 << 10 };
 
 static bool export_same(const struct msy_tag_source *a, const struct msy_tag_source *b)
 {
@@ -37,6 +39,9 @@ static meshsync_status export_items(const struct msy_tag_export *of,
         }
         status = msy_source_row(of->tag, position, &items[i], &row);
         status = status == MESHSYNC_OK ? msy_tag_row_write(&row, out) : status;
+        if (status == MESHSYNC_OK && !of->for_peer) {
+            status = msy_buf_append(out, row.item.id, sizeof row.item.id);
+        }
         if (of->for_peer && out->len >= of->bytes && i + 1 < count) {
             memcpy(position->id, items[i].id, sizeof position->id);
             return status;
@@ -66,7 +71,11 @@ meshsync_status msy_tag_export(const struct msy_tag_export *of, struct msy_tag_p
                                struct msy_buf *out)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < of->paths_max && out->len < of->bytes && status == MESHSYNC_OK; i++) {
+    const struct msy_pathlog *log = &of->tag->rewind.pathlog;
+    const uint64_t read_max = of->for_peer ? UINT64_MAX : log->bytes_read + EXPORT_READ_BYTES_MAX;
+    for (uint32_t i = 0; i < of->paths_max && log->bytes_read < read_max && out->len < of->bytes &&
+                         status == MESHSYNC_OK;
+         i++) {
         if (!export_is_split(position)) {
             memset(position->id, 0, sizeof position->id);
             status = msy_source_next(of->base, of->tag, position);

@@ -85,7 +85,7 @@ meshsync_status msy_source_row(struct msy_tag_source *source,
 struct msy_tag_export {
     struct msy_tag_source *tag, *base;
     /* True if the rows are for a peer. The base then has only ops in the tag's cut, and the rows of
-     * a large path may be split. */
+     * a large path may be split. Otherwise, each row is followed by the id of its item. */
     bool for_peer;
     uint32_t paths_max; /* Paths to compare. */
     size_t bytes;       /* The export ends once it has this size. */

@@ -418,6 +418,41 @@ static void test_no_install_shows_an_erased_value(void **state)
     kit_close(&founder);
 }
 
+static void test_an_erasure_at_any_step_of_archiving_from_a_large_change(void **state)
+{
+    enum { KEYS = 200, VALUE_BYTES = 3000, STEPS_MAX = 6 };
+    static struct kit kit;
+    (void)state;
+    uint32_t loading = 0;
+    for (uint32_t erase_at = 1; erase_at <= STEPS_MAX; erase_at++) {
+        struct expected tag;
+        struct msy_ticket ticket;
+        found_space(&kit, 3, &ticket);
+        put_keys(&kit, 0, KEYS, VALUE_BYTES);
+        create_tag(&kit, 0, &tag);
+        put_keys(&kit, 0, 1, 1);
+        compact(&kit);
+        put_keys(&kit, 0, KEYS, 1);
+        for (uint32_t steps = 0; steps < erase_at;) {
+            struct units units = {{units_enough}, 1};
+            struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
+                                              .space = kit.space,
+                                              .lsn = UINT64_MAX,
+                                              .ask_bytes = 1,
+                                              .limiter = &units.limiter};
+            assert_int_not_equal(kit_step(&kit, &event).space, 0);
+            steps += kit.machine->tagging->loader.check.lsn != 0 ? 1 : 0;
+        }
+        loading += kit.machine->tagging->loader.parsed ? 0 : 1;
+        erase_key(&kit, KEYS / 2);
+        compact(&kit);
+        assert_int_equal(count_values(&kit, &tag), KEYS - 1);
+        assert_verifies(&kit);
+        kit_close(&kit);
+    }
+    assert_in_range(loading, 3, STEPS_MAX - 1);
+}
+
 static void test_altered_rows_are_refused(void **state)
 {
     static struct kit founder;
@@ -630,6 +665,7 @@ static void test_large_values_are_released_a_few_at_a_time(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_an_erasure_at_any_step_of_archiving_from_a_large_change),
         cmocka_unit_test(test_altered_rows_are_refused),
         cmocka_unit_test(test_no_install_shows_an_erased_value),
         cmocka_unit_test(test_cost_follows_the_difference),

@@ -404,11 +404,134 @@ static void test_one_large_dead_value_among_live_ones_is_trimmed(void **state)
     kit_close(&kit);
 }
 
+/* Flips a bit of a record, at a distance from its end. */
+static void flip(struct kit *kit, struct msy_store_txn *txn, uint64_t lsn, size_t back)
+{
+    struct msy_record record;
+    struct msy_buf copy;
+    uint8_t key[8];
+    msy_buf_init(&copy, &kit->alloc, SIZE_MAX / 2);
+    OK(msy_history_record_raw(txn, lsn, &record));
+    OK(msy_buf_append(&copy, record.all.data, record.all.len));
+    copy.data[copy.len - back] ^= 1;
+    OK(msy_store_put(txn, MSY_TABLE_LOG, msy_key_log(key, lsn), msy_buf_bytes(&copy), MSY_PUT_ANY));
+    msy_buf_fini(&copy);
+}
+
+static meshsync_status verify_in_slices(struct msy_store_txn *txn, uint64_t lsn,
+                                        struct msy_record_check *check)
+{
+    struct msy_record record;
+    meshsync_status status;
+    uint32_t pauses = 0;
+    while ((status = msy_history_record_slice(txn, lsn, check, &record)) == MESHSYNC_E_BUSY) {
+        pauses += 1;
+    }
+    assert_int_equal(pauses, record.all.len / MSY_RECORD_SLICE_BYTES);
+    return status;
+}
+
+static void test_damage_is_found_in_every_slice_of_a_record(void **state)
+{
+    struct kit kit;
+    struct msy_ticket ticket;
+    struct msy_store_txn *txn = NULL;
+    struct msy_record_check check = {.lsn = 0};
+    (void)state;
+    found_space(&kit, 3, &ticket);
+    const uint64_t lsn = write_sparse(&kit);
+    OK(msy_store_begin(kit.machine->store, MSY_TXN_WRITE, &txn));
+    OK(verify_in_slices(txn, lsn, &check));
+    /* The first flip changes the stored checksum, as rewriting the record would. */
+    for (size_t back = 1; back < check.len; back += MSY_RECORD_SLICE_BYTES / 2) {
+        flip(&kit, txn, lsn, back);
+        assert_int_equal(verify_in_slices(txn, lsn, &check), MESHSYNC_E_STORE_CORRUPT);
+        flip(&kit, txn, lsn, back);
+    }
+    assert_true(msy_store_is_damaged(kit.machine->store, lsn));
+    OK(verify_in_slices(txn, lsn, &check));
+    msy_store_abort(txn);
+    kit_close(&kit);
+}
+
+/* Counts the steps of discarding until an op of the change at `lsn` has a dead mark. */
+static uint32_t steps_until_marked(struct kit *kit, uint64_t lsn)
+{
+    uint32_t steps = 0;
+    for (uint32_t dead = 0; dead == 0; steps += kit->machine->compaction != NULL ? 1 : 0) {
+        uint32_t copy = 0;
+        assert_int_not_equal(small_step(kit, MSY_REPLICA_COMPACT, kit->space), 0);
+        struct msy_store_txn *txn = begin_read(kit, &copy);
+        OK(msy_history_dead_count(txn, copy, lsn, &dead));
+        msy_store_abort(txn);
+    }
+    return steps;
+}
+
+static void test_a_superseded_large_change_is_read_in_several_steps(void **state)
+{
+    struct kit kit;
+    struct msy_ticket ticket;
+    (void)state;
+    found_space(&kit, 3, &ticket);
+    put_keys(&kit, 0, OPS, VALUE_BYTES);
+    const uint64_t lsn = kit.machine->lsn_last;
+    compact(&kit);
+    put_keys(&kit, OPS - 1, 1, 1);
+    assert_true(steps_until_marked(&kit, lsn) > 2 * (OPS * VALUE_BYTES / MSY_SLICE_BYTES));
+    compact(&kit);
+    assert_verifies(&kit);
+    kit_close(&kit);
+}
+
+/* Looks up a change in a new transaction. Returns the number of bytes that had to be indexed. */
+static uint64_t index_again(struct kit *kit, struct msy_pathlog *kept, uint64_t lsn, uint32_t ops)
+{
+    struct msy_pathlog log;
+    struct msy_pathlog_change *change = NULL;
+    uint32_t copy = 0;
+    struct msy_store_txn *txn = begin_read(kit, &copy);
+    msy_pathlog_init(&log, &kit->alloc, txn, copy);
+    msy_pathlog_swap(kept, &log);
+    OK(msy_pathlog_change(&log, lsn, &change));
+    assert_int_equal(change->ops_count, ops);
+    assert_true(msy_bytes_equal(change->collections[0], msy_key_name("values")));
+    msy_pathlog_swap(kept, &log);
+    msy_pathlog_fini(&log);
+    msy_store_abort(txn);
+    return log.bytes_read;
+}
+
+static void test_an_index_is_kept_until_its_change_is_rewritten(void **state)
+{
+    struct kit kit;
+    struct msy_ticket ticket;
+    struct msy_pathlog kept;
+    struct msy_store_txn *txn = NULL;
+    (void)state;
+    found_space(&kit, 3, &ticket);
+    msy_pathlog_init(&kept, &kit.alloc, NULL, 0);
+    const uint64_t lsn = write_sparse(&kit);
+    assert_int_not_equal(index_again(&kit, &kept, lsn, OPS), 0);
+    OK(msy_store_begin(kit.machine->store, MSY_TXN_WRITE, &txn));
+    flip(&kit, txn, lsn, 1); /* Two flips only move the record. */
+    flip(&kit, txn, lsn, 1);
+    OK(msy_store_commit(txn));
+    assert_int_equal(index_again(&kit, &kept, lsn, OPS), 0);
+    compact(&kit);
+    assert_int_not_equal(index_again(&kit, &kept, lsn, OPS / 4), 0);
+    msy_pathlog_fini(&kept);
+    kit_close(&kit);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_trim_takes_small_steps_between_commits_and_restarts),
         cmocka_unit_test(test_an_install_takes_small_steps),
+        cmocka_unit_test(test_an_index_is_kept_until_its_change_is_rewritten),
+        cmocka_unit_test(test_a_superseded_large_change_is_read_in_several_steps),
+        cmocka_unit_test(test_damage_is_found_in_every_slice_of_a_record),
         cmocka_unit_test(test_an_install_excludes_in_small_steps),
         cmocka_unit_test(test_an_install_reinstates_in_small_steps),
         cmocka_unit_test(test_an_install_evaluates_many_changes_in_small_steps),
