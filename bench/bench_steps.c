@@ -6,12 +6,15 @@
  *
  * MESHSYNC_BENCH_ONLY selects the workloads whose names it contains. A step that misses the target
  * is also listed on standard error, with the interval to pass to `perf report --time`.
+ * MESHSYNC_BENCH_COLD empties the page cache of the stores before compacting and installing.
  */
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <uv.h>
 
@@ -26,10 +29,33 @@
 #include "system/clock.h"
 
 enum { TARGET_MS = 10, QUIET_MS = 300 };
-enum phase { SIGN, ADOPT, TAGS, DISCARD, TRIM, SWEEP, STAGE, BUILD, SWAP, DELETE, PHASES };
-static const char *const phase_names[PHASES] = {
-    "signing",  "adopting", "pinning tags",      "discarding", "trimming",
-    "sweeping", "staging",  "building the copy", "swapping",   "deleting the old copy"};
+enum phase {
+    SIGN,
+    ADOPT,
+    TAGS,
+    DISCARD,
+    TRIM,
+    SWEEP,
+    REPACK,
+    STAGE,
+    BUILD,
+    SWAP,
+    DELETE,
+    COMMIT,
+    PHASES
+};
+static const char *const phase_names[PHASES] = {"signing",
+                                                "adopting",
+                                                "pinning tags",
+                                                "discarding",
+                                                "trimming",
+                                                "sweeping",
+                                                "repacking",
+                                                "staging",
+                                                "building the copy",
+                                                "swapping",
+                                                "deleting the old copy",
+                                                "a commit, for comparison"};
 
 /* ---- Timing the steps ---- */
 
@@ -61,6 +87,7 @@ WRAP(build_step);
 WRAP(tags_before_compaction);
 WRAP(compact_sweep);
 WRAP(compact_trim_some);
+WRAP(store_repack);
 WRAP(replica_step);
 
 /* Within a step, time passes only while the thread runs. Load would otherwise shorten the step. */
@@ -116,6 +143,13 @@ meshsync_status wrap_compact_trim_some(struct msy_compact_step *at, bool *more,
     return real_compact_trim_some(at, more, error);
 }
 
+meshsync_status wrap_store_repack(struct msy_store_txn *txn, struct msy_alloc *alloc, bool *worked)
+{
+    const meshsync_status status = real_store_repack(txn, alloc, worked);
+    step.phase = *worked ? REPACK : step.phase;
+    return status;
+}
+
 /* Returns the phase of the step that has just run, or PHASES for ordinary work. */
 static enum phase phase_of(const struct msy_replica *replica, enum msy_replica_event_type type)
 {
@@ -164,13 +198,14 @@ meshsync_status wrap_replica_step(struct msy_replica *replica,
     for (uint32_t i = 0; i < count && phase == PHASES && !ordinary; i++) {
         phase = phase_of(replica, events[i].type);
     }
+    phase = count == 1 && events[0].type == MSY_REPLICA_COMMIT ? COMMIT : phase;
     if (phase != PHASES) {
         (void)pthread_mutex_lock(&lock);
         longest_ms[phase] = ms > longest_ms[phase] ? ms : longest_ms[phase];
         (void)pthread_mutex_unlock(&lock);
         steps_count += 1;
     }
-    if (phase != PHASES && ms > TARGET_MS) {
+    if (phase < COMMIT && ms > TARGET_MS) {
         (void)fprintf(stderr, "%s: %.1f ms at %.6f,%.6f\n", phase_names[phase], ms, start_s,
                       kit_now_s());
     }
@@ -200,6 +235,12 @@ static const struct workload workloads[] = {
     {"big set", MESHSYNC_SET, 30000, 10000, 0, false, false},
     {"cleared map", MESHSYNC_MAP, 30000, 10000, 20, false, false},
     {"offline clear", MESHSYNC_MAP, 30000, 10000, 20, false, false},
+    {"revoked", MESHSYNC_REGISTER, 32768, 16384, 64, false, false},
+    {"revoked singles", MESHSYNC_REGISTER, 10000, 1, 64, false, false},
+    {"reinstated", MESHSYNC_REGISTER, 32768, 16384, 64, false, false},
+    {"reinstated singles", MESHSYNC_REGISTER, 10000, 1, 64, false, false},
+    {"member", MESHSYNC_REGISTER, 131072, 16384, 64, false, false},
+    {"many versions", MESHSYNC_REGISTER, 500, 1, 20, false, true},
     {"epochs", MESHSYNC_REGISTER, 1000, 1, 100, true, false},
     {"tags", MESHSYNC_REGISTER, 2000, 20, 100, false, true}};
 
@@ -276,12 +317,91 @@ static void await_quiet(void)
     }
 }
 
+/* Reopening unmaps the store's pages, so that the system can drop them. */
+static void evict(struct mesh_node *node, bool online)
+{
+    char path[KIT_PATH_BYTES_MAX + 16];
+    if (getenv("MESHSYNC_BENCH_COLD") == NULL) {
+        return;
+    }
+    mesh_offline(node);
+    (void)snprintf(path, sizeof path, "%s/data.mdb", node->folder);
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED) != 0 || close(fd) != 0) {
+        kit_fail(path, "cannot drop it from the page cache");
+    }
+    if (online) {
+        mesh_online(node);
+    }
+}
+
+/* Overwrites values that have been compacted before, and that a pinned tag still reads. */
+static void run_again(const struct workload *load)
+{
+    struct mesh_node node;
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    mesh_open_all(&node, 1);
+    kit_ok(meshsync_collection_create(node.space, "load", load->type, MESHSYNC_VIEW_LWW, NULL, 0,
+                                      &error),
+           &error, "collection");
+    write_pass(&node, load, 1, false);
+    own_commit(node.space, 0, 0, 1, NULL);
+    kit_ok(meshsync_space_compact(node.space, NULL, &report, &error), &error, "compact");
+    write_pass(&node, load, 2, true);
+    evict(&node, false);
+    kit_ok(meshsync_space_compact(node.space, NULL, &report, &error), &error, "compact");
+    mesh_close(&node);
+}
+
+static bool is_kind(const struct workload *load, const char *kind)
+{
+    return strncmp(load->name, kind, strlen(kind)) == 0;
+}
+
+/* The second node overwrites all keys while the first, which is offline, revokes it. The third node
+ * passes the writes on, so that the first excludes them. */
+static void write_revoked(struct mesh_node *nodes, const struct workload *load)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {0};
+    kit_ok(meshsync_node_id(nodes[1].node, id), &error, "id");
+    mesh_wait(&nodes[1], &nodes[0]);
+    kit_ok(meshsync_peer_add(nodes[2].node, nodes[1].address, &error), &error, "peer");
+    mesh_offline(&nodes[0]);
+    kit_ok(meshsync_access_revoke(nodes[0].space, id, MESHSYNC_REVOKE_DEVICE, &error), &error,
+           "revoke");
+    write_pass(&nodes[1], load, 3, false);
+    mesh_wait(&nodes[2], &nodes[1]);
+    mesh_offline(&nodes[1]);
+    own_commit(nodes[2].space, 0, 0, 1, NULL);
+    mesh_online(&nodes[0]);
+    mesh_wait(&nodes[0], &nodes[2]);
+    mesh_wait(&nodes[2], &nodes[0]);
+}
+
+/* Compacts while the second node's writes are excluded, and then reinstates it. */
+static void reinstate(struct mesh_node *nodes)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    const meshsync_grant grant = {
+        .size = sizeof grant, .device = id, .rights = MESHSYNC_ROLE_MEMBER};
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    kit_ok(meshsync_node_id(nodes[1].node, id), &error, "id");
+    kit_ok(meshsync_space_compact(nodes[0].space, NULL, &report, &error), &error, "compact");
+    kit_ok(meshsync_access_grant(nodes[0].space, &grant, &error), &error, "grant");
+    mesh_online(&nodes[1]);
+}
+
 /* The first node writes, signs and compacts. The second adopts. The third misses all passes but
  * the first, and must install. */
 static void run(const struct workload *load, struct kit_figures figures[PHASES])
 {
     /* An absent peer holds compaction back until it lacks more than the image. */
-    const uint32_t passes = load->type == MESHSYNC_COUNTER ? 12 : 4;
+    const uint32_t passes = load->type == MESHSYNC_COUNTER                            ? 12
+                            : is_kind(load, "revoked") || is_kind(load, "reinstated") ? 6
+                                                                                      : 4;
     struct mesh_node nodes[3];
     meshsync_compact_report report = {.size = sizeof report};
     meshsync_error error = {0};
@@ -291,7 +411,13 @@ static void run(const struct workload *load, struct kit_figures figures[PHASES])
            &error, "collection");
     write_pass(&nodes[0], load, 0, false);
     mesh_wait(&nodes[2], &nodes[0]);
+    if (is_kind(load, "revoked") || is_kind(load, "reinstated")) {
+        write_revoked(nodes, load);
+    }
     mesh_offline(&nodes[2]);
+    if (is_kind(load, "member")) { /* Unlike the founder's, its changes need a permission check. */
+        write_pass(&nodes[2], load, 0, false);
+    }
     if (strcmp(load->name, "offline clear") == 0) { /* The second pass clears the first. */
         write_pass(&nodes[2], load, 0, false);
         write_pass(&nodes[2], load, 0, false);
@@ -302,7 +428,15 @@ static void run(const struct workload *load, struct kit_figures figures[PHASES])
     if (load->batch == MESHSYNC_TXN_OPS_MAX) { /* One such transaction stays whole. */
         own_commit(nodes[0].space, 0, 0, (uint64_t)load->keys * 7 / 8, NULL);
     }
-    mesh_wait(&nodes[1], &nodes[0]);
+    if (is_kind(load, "reinstated")) {
+        reinstate(nodes);
+    }
+    if (!is_kind(load, "revoked")) {
+        mesh_wait(&nodes[1], &nodes[0]);
+    }
+    evict(&nodes[0], true);
+    evict(&nodes[1], true);
+    evict(&nodes[2], false);
     await_quiet();
     kit_ok(meshsync_space_compact(nodes[0].space, NULL, &report, &error), &error, "compact");
     await_quiet();
@@ -312,6 +446,9 @@ static void run(const struct workload *load, struct kit_figures figures[PHASES])
     await_quiet();
     mesh_close(&nodes[2]);
     mesh_close(&nodes[0]);
+    if (load->type == MESHSYNC_REGISTER && !load->reopens && !load->tags) {
+        run_again(load);
+    }
     for (int phase = 0; phase < PHASES; phase++) {
         if (longest_ms[phase] > 0) {
             kit_add(&figures[phase], longest_ms[phase]);

@@ -4,6 +4,8 @@
 #include "replica/compact_liveness.h"
 
 #include "base/error.h"
+#include "base/path_encoding.h"
+#include "replica/change_loader.h"
 #include "replica/common.h"
 #include "replica/ttl_schedule.h"
 #include "wire/change_slice.h"
@@ -31,7 +33,7 @@ struct liveness_part {
 struct msy_liveness {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    struct msy_change change; /* The change being read. */
+    struct msy_loader loader; /* The change being read. */
     size_t read_bytes;        /* Since msy_liveness_has_read_much() was last true. */
     struct msy_liveness_entry small[LIVENESS_SMALL];
     struct msy_liveness_entry large[LIVENESS_LARGE];
@@ -44,7 +46,7 @@ struct msy_liveness *msy_liveness_new(struct msy_replica *replica)
         (struct msy_liveness *)msy_new_array(replica->alloc, 1, sizeof *cache);
     if (cache != NULL) {
         cache->replica = replica;
-        msy_change_init(&cache->change, replica->alloc);
+        msy_loader_init(&cache->loader, replica->alloc);
     }
     return cache;
 }
@@ -72,20 +74,27 @@ void msy_liveness_free(struct msy_liveness *cache)
         return;
     }
     msy_liveness_clear(cache);
-    msy_change_fini(&cache->change);
+    msy_loader_fini(&cache->loader);
     msy_free(cache->replica->alloc, cache, sizeof *cache);
+}
+
+static void liveness_refresh(struct msy_liveness *cache, struct msy_liveness_entry *entry)
+{
+    entry->counted = false;
+    entry->kept = false;
+    if (entry->unnumbered) {
+        liveness_drop(cache, entry);
+    }
 }
 
 void msy_liveness_begin(struct msy_liveness *cache, struct msy_space_state *space)
 {
     cache->space = space;
     for (uint32_t i = 0; i < LIVENESS_SMALL; i++) {
-        cache->small[i].counted = false;
-        cache->small[i].kept = false;
+        liveness_refresh(cache, &cache->small[i]);
     }
     for (uint32_t i = 0; i < LIVENESS_LARGE; i++) {
-        cache->large[i].counted = false;
-        cache->large[i].kept = false;
+        liveness_refresh(cache, &cache->large[i]);
     }
     for (uint32_t i = 0; i < LIVENESS_PARTS; i++) {
         cache->parts[i].lsn = 0;
@@ -149,11 +158,35 @@ void msy_liveness_evict(struct msy_liveness *cache, struct msy_liveness_entry *e
 
 /* ---- Changes ---- */
 
+meshsync_status msy_liveness_defined(const struct msy_liveness *cache, meshsync_bytes path,
+                                     uint32_t *collection)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes word;
+    meshsync_bytes name;
+    const bool named = msy_path_next(&path, scratch, &word) &&
+                       msy_path_next(&path, scratch, &name) && name.len > 0 &&
+                       name.len <= MESHSYNC_NAME_BYTES_MAX;
+    const meshsync_status status =
+        named ? msy_control_number(cache->replica->txn, cache->space->number, name, collection)
+              : MESHSYNC_E_NOT_FOUND;
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        *collection = MSY_WATERMARKS_SHARED;
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static bool liveness_defines(const struct msy_change *change, const struct msy_op *op)
+{
+    return op->form != MSY_OP_DROPPED &&
+           msy_image_op_is_definition(change->collections[op->collection], op->path);
+}
+
 /* Stores the local numbers of the change's collections in entry->places, after the op offsets. */
 static meshsync_status liveness_numbers(struct msy_liveness *cache, const struct msy_change *change,
                                         struct msy_liveness_entry *entry)
 {
-    for (uint32_t i = 0; i < entry->collections_count; i++) {
+    for (uint32_t i = 0; i < change->collections_count; i++) {
         struct msy_collection_state *collection = NULL;
         const meshsync_bytes name = change->collections[i];
         meshsync_status status =
@@ -165,7 +198,16 @@ static meshsync_status liveness_numbers(struct msy_liveness *cache, const struct
         entry->places[entry->places_count + i] = collection->number;
         entry->control = name.len == 0 ? collection->number : entry->control;
     }
-    return MESHSYNC_OK;
+    meshsync_status status = MESHSYNC_OK;
+    uint32_t next = change->collections_count;
+    for (uint32_t i = 0; next < entry->collections_count && status == MESHSYNC_OK; i++) {
+        if (liveness_defines(change, &change->ops[i])) {
+            uint32_t *number = &entry->places[entry->places_count + next++];
+            status = msy_liveness_defined(cache, change->ops[i].path, number);
+            entry->unnumbered = entry->unnumbered || *number == MSY_WATERMARKS_SHARED;
+        }
+    }
+    return status;
 }
 
 static meshsync_status liveness_read(struct msy_liveness *cache, const struct msy_change *change,
@@ -173,6 +215,9 @@ static meshsync_status liveness_read(struct msy_liveness *cache, const struct ms
 {
     entry->places_count = (change->ops_count + LIVENESS_STRIDE - 1) / LIVENESS_STRIDE * 2;
     entry->collections_count = change->collections_count;
+    for (uint32_t i = 0; i < change->ops_count; i++) {
+        entry->collections_count += liveness_defines(change, &change->ops[i]) ? 1 : 0;
+    }
     entry->places = (uint32_t *)msy_new_array(
         cache->replica->alloc, (size_t)entry->places_count + entry->collections_count,
         sizeof *entry->places);
@@ -199,8 +244,7 @@ static meshsync_status liveness_read(struct msy_liveness *cache, const struct ms
 /* `change` is ignored for a stub. */
 static meshsync_status liveness_put(struct msy_liveness *cache, uint64_t lsn,
                                     const struct msy_record *record,
-                                    const struct msy_change *change,
-                                    struct msy_liveness_entry **found)
+                                    const struct msy_change *change)
 {
     const bool whole = !msy_record_is_stub(record);
     struct msy_liveness_entry *entry = whole && change->ops_count > LIVENESS_OPS_SMALL
@@ -217,25 +261,8 @@ static meshsync_status liveness_put(struct msy_liveness *cache, uint64_t lsn,
     liveness_drop(cache, status == MESHSYNC_OK ? entry : &made);
     if (status == MESHSYNC_OK) {
         *entry = made;
-        *found = entry;
     }
     return status;
-}
-
-static meshsync_status liveness_load(struct msy_liveness *cache, uint64_t lsn,
-                                     struct msy_liveness_entry **found)
-{
-    struct msy_record record;
-    meshsync_status status = msy_history_record(cache->replica->txn, lsn, &record);
-    if (status == MESHSYNC_OK && !msy_record_is_stub(&record)) {
-        cache->read_bytes += record.change.len;
-        status = msy_change_parse(&cache->change, record.change, NULL);
-    }
-    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_PROTOCOL) {
-        return MESHSYNC_E_STORE_CORRUPT;
-    }
-    return status == MESHSYNC_OK ? liveness_put(cache, lsn, &record, &cache->change, found)
-                                 : status;
 }
 
 bool msy_liveness_has_read_much(struct msy_liveness *cache)
@@ -255,18 +282,33 @@ static struct msy_liveness_entry *liveness_find(struct msy_liveness *cache, uint
 meshsync_status msy_liveness_offer(struct msy_liveness *cache, uint64_t lsn,
                                    const struct msy_record *record, const struct msy_change *change)
 {
-    struct msy_liveness_entry *entry = liveness_find(cache, lsn);
-    return entry->lsn == lsn ? MESHSYNC_OK : liveness_put(cache, lsn, record, change, &entry);
+    return liveness_find(cache, lsn)->lsn == lsn ? MESHSYNC_OK
+                                                 : liveness_put(cache, lsn, record, change);
+}
+
+meshsync_status msy_liveness_prepare(struct msy_liveness *cache, uint64_t lsn)
+{
+    struct msy_record record;
+    if (liveness_find(cache, lsn)->lsn == lsn) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_loader_slice(&cache->loader, cache->replica->txn, lsn, &record);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    cache->read_bytes += record.change.len;
+    return msy_liveness_offer(cache, lsn, &record, &cache->loader.change);
 }
 
 meshsync_status msy_liveness_get(struct msy_liveness *cache, uint64_t lsn,
                                  struct msy_liveness_entry **entry)
 {
     meshsync_status status = MESHSYNC_OK;
+    do {
+        status = msy_liveness_prepare(cache, lsn);
+    } while (status == MESHSYNC_E_BUSY);
     *entry = liveness_find(cache, lsn);
-    if ((*entry)->lsn != lsn) {
-        status = liveness_load(cache, lsn, entry);
-    }
     if (status == MESHSYNC_OK && !(*entry)->counted) {
         status =
             msy_history_dead_count(cache->replica->txn, cache->space->number, lsn, &(*entry)->dead);

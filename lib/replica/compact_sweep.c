@@ -78,7 +78,7 @@ static meshsync_status sweep_mark_cleared(struct msy_compact_step *at)
         struct msy_collection_state *collection = NULL;
         struct msy_liveness_entry *entry = NULL;
         bool cleared = false;
-        if (op->kind != MSY_OP_ERASE && !msy_image_op_is_permanent(name, op->path)) {
+        if (op->kind != MSY_OP_ERASE && !msy_image_op_is_permanent(name, op->path, op->payload)) {
             status = msy_replica_collection(at->replica, at->space, name, false, &collection);
         }
         if (status == MESHSYNC_OK && collection != NULL) {
@@ -156,13 +156,10 @@ static meshsync_status sweep_change(struct msy_compact_step *at, uint64_t lsn, b
         return msy_compact_drop_stub(at, lsn, &record);
     }
     status = status == MESHSYNC_OK ? sweep_reads(at, lsn, &record, &reads) : status;
-    if (status == MESHSYNC_OK && reads && own->lsn != lsn) {
-        status = msy_history_record(at->replica->txn, lsn, &record);
-    }
     if (status != MESHSYNC_OK || !reads) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    status = msy_compact_load(at, lsn, &record);
+    status = msy_compact_load(at, lsn);
     *done = !at->enough;
     if (status == MESHSYNC_OK && *done && (at->sweep.flags & MSY_SWEEP_HAS_CLEARS) != 0) {
         status = sweep_mark_cleared(at);
@@ -288,7 +285,8 @@ static meshsync_status sweep_leaf(struct msy_compact_step *at)
         status = msy_control_name(at->replica->txn, at->space->number, collection, &name);
         owner = name.len == 0 ? MSY_WATERMARKS_HIGHEST : collection;
     }
-    if (status == MESHSYNC_OK && owner != 0 && !msy_image_op_is_permanent(name, path)) {
+    if (status == MESHSYNC_OK && owner != 0 &&
+        !msy_image_op_is_permanent(name, path, msy_bytes(NULL, 0))) {
         status = msy_watermarks_read(at->replica->txn, at->space->number, owner, &watermark);
     }
     /* An install leaves empty leaves that no delete will lead the watermark to. */

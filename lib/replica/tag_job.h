@@ -7,6 +7,7 @@
 #ifndef MSY_REPLICA_TAG_JOB_H
 #define MSY_REPLICA_TAG_JOB_H
 
+#include "replica/change_loader.h"
 #include "replica/tag_pin.h"
 
 /* The size of a unit of work. */
@@ -27,10 +28,31 @@ struct msy_tag_task {
 struct msy_tag_scrub {
     uint32_t space; /* 0 if there is no pass. */
     enum msy_archive_area area;
-    uint64_t until; /* Values are destroyed for the erasures up to this LSN, and finished ones. */
-    uint64_t lsn;   /* The current erasure, or 0 after the oldest. */
-    uint32_t op;    /* Its current op. */
+    uint64_t until;             /* The erasures up to this LSN are stable. */
+    bool due;                   /* True if the current erasure is stable, sealed or finished. */
+    uint64_t lsn;               /* The current erasure, or 0 after the oldest. */
+    uint32_t op;                /* Its current op. */
     struct msy_archive_key row; /* The last row of that op; empty at first. */
+};
+
+/* A pass that compares the tag records of a copy with its table. */
+struct msy_tag_review {
+    uint32_t space;          /* 0 if there is no pass. */
+    uint64_t end;            /* Tags that need the history before this LSN are pinned. */
+    uint64_t needed_lsn;     /* As in struct msy_tags_state, for the tags so far. */
+    struct msy_tag tag;      /* The last tag. Its borrowed members are not valid between units. */
+    struct msy_tag_set used; /* The entries of the tags so far. */
+};
+
+/* A pass that gives each tag of a hidden copy an entry. */
+struct msy_tag_offer {
+    uint32_t space;
+    enum { MSY_OFFER_LIST = 0, MSY_OFFER_ENTER, MSY_OFFER_DONE } phase;
+    uint64_t controls;             /* The sum of `controls` of both copies at the last unit. */
+    uint64_t old_records, records; /* Fingerprints of the tag records of both copies. */
+    uint32_t unit_tags;
+    struct msy_tag tag; /* As in struct msy_tag_review. */
+    struct msy_buf ids; /* Of the old copy's tags; sorted after MSY_OFFER_LIST. */
 };
 
 struct msy_tag_job {
@@ -39,9 +61,11 @@ struct msy_tag_job {
     struct msy_buf rows, item, scratch;
     struct msy_tag_set set;
     struct msy_tag_task own, fetched, carried;
-    uint64_t carried_fingerprint; /* Of the tags that have been offered to carried_space. */
-    uint32_t carried_space;
-    struct msy_tag_scrub erasing, claims;
+    struct msy_tag_review review;
+    struct msy_buf epochs;   /* The cache of that review's cuts. */
+    uint64_t epochs_changes; /* The space's number of changes when it was filled. */
+    struct msy_tag_offer offer;
+    struct msy_tag_scrub erasing, claims, carrying;
     uint32_t release_space; /* The copy whose RELEASING tags, `released`, are being removed. */
     struct msy_tag_set released;
     struct msy_archive_key release_row;
@@ -49,6 +73,8 @@ struct msy_tag_job {
     uint8_t queued[MSY_TAG_QUEUE_KEY_BYTES];
     struct msy_pathlog pathlog; /* Keeps one change, in `change`, between units. */
     struct msy_buf change;
+    struct msy_loader loader;   /* The change whose items are being completed. */
+    struct msy_pathlog indexed; /* Keeps the changes that a task has indexed, between units. */
     struct msy_change parsed;
     struct msy_vector vector;
 };
@@ -65,7 +91,8 @@ meshsync_status msy_tag_job_put_table(struct msy_tag_job *job, struct msy_space_
 /* Stores one entry of the table. */
 meshsync_status msy_tag_job_put_entry(struct msy_tag_job *job, struct msy_space_state *space,
                                       const struct msy_pinned_tag *entry);
-/* Makes checked rows all that tag `number` has at their paths, or stages them. */
+/* Makes checked rows all that tag `number` has at their paths, or stages them. Only rows to
+ * stage come from a peer, and lack ids. */
 meshsync_status msy_tag_import(struct msy_tag_job *job, struct msy_space_state *space,
                                enum msy_archive_area area, uint32_t number, meshsync_bytes rows);
 /* Reads the task's tag in the copy `from`. Starts the task again unless it is for `entry`. */
@@ -92,6 +119,8 @@ meshsync_status msy_tag_fetch_some(struct msy_tag_job *job, struct msy_space_sta
 
 /* ---- tag_erase.c ---- */
 
+/* Returns the LSN up to which the changes of a space are known to be stable. */
+uint64_t msy_tag_stable_lsn(const struct msy_space_state *space);
 meshsync_status msy_tag_scrub_begin(struct msy_tag_job *job, struct msy_tag_scrub *scrub,
                                     uint32_t space, enum msy_archive_area area, uint64_t until);
 meshsync_status msy_tag_scrub_some(struct msy_tag_job *job, struct msy_tag_scrub *scrub);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests that a tag reads as it did at its author: after compaction, across a swap, and at a node
  * that had to fetch it. Also tests what pinned tags cost, and that wrong rows are refused. */
-#include "install_kit.h"
+#include "install_pair.h"
+#include "replica/tag_job.h"
 
 enum { TAGS_MAX = 40, SEEDS = 8, STEPS = 90 };
 
@@ -347,6 +348,111 @@ static void test_cost_follows_the_difference(void **state)
     kit_close(&founder);
 }
 
+static uint32_t count_values(struct kit *kit, const struct expected *tag)
+{
+    static struct msy_view view;
+    static struct msy_rewind rewind;
+    const meshsync_scan_options options = {.size = sizeof options};
+    struct msy_scanner scanner;
+    struct msy_cut cut;
+    meshsync_entry entry;
+    uint32_t copy = 0;
+    uint32_t count = 0;
+    struct msy_store_txn *txn = begin_read(kit, &copy);
+    msy_cut_init(&cut, &kit->alloc);
+    OK(msy_tag_find_cut(txn, copy, tag->name, &cut, NULL));
+    OK(msy_view_init(&view, &kit->alloc, txn, NULL, copy, NULL));
+    OK(msy_rewind_init(&rewind, &kit->alloc, txn, copy));
+    OK(msy_cut_open(&cut, &rewind));
+    view.rewind = &rewind;
+    view.cut = &cut;
+    OK(msy_scanner_open(&scanner, &view, msy_key_name("values"), &options, NULL));
+    while (msy_scanner_next(&scanner, &entry, NULL) == MESHSYNC_OK) {
+        count += 1;
+    }
+    msy_scanner_close(&scanner);
+    msy_rewind_fini(&rewind);
+    msy_view_fini(&view);
+    msy_cut_fini(&cut);
+    msy_store_abort(txn);
+    return count;
+}
+
+/* The space is too large for the erasure to finish in the batch of the swap, and no tick comes. */
+static void test_no_install_shows_an_erased_value(void **state)
+{
+    enum { KEYS = 40000, COMMIT_KEYS = 200 };
+    static struct kit founder;
+    static struct kit lagging;
+    static struct kit newcomer;
+    struct reports reports = {0};
+    struct expected tag;
+    struct msy_ticket ticket;
+    (void)state;
+    found_space(&founder, 3, &ticket);
+    put_keys(&founder, 0, 4, 50);
+    create_tag(&founder, 0, &tag);
+    add_member(&lagging, 2, &founder, &ticket);
+    put_keys(&founder, 0, 4, 50);
+    for (uint32_t key = 4; key < KEYS; key += COMMIT_KEYS) {
+        put_keys(&founder, key, COMMIT_KEYS, 1);
+    }
+    erase_key(&founder, 1);
+    compact(&founder);
+    assert_int_equal(count_values(&founder, &tag), 3);
+    assert_int_equal(count_values(&lagging, &tag), 4);
+
+    kit_open(&newcomer, 3, NULL);
+    join_space(&newcomer, &ticket);
+    install(&newcomer, &founder, &reports);
+    fetch_tag(&newcomer, &lagging, &tag, &(struct transfer){.base = MSY_BASE_NONE});
+    assert_int_equal(count_values(&newcomer, &tag), 3);
+
+    stage_images(&lagging, &founder, &reports);
+    while (reports.swaps == 1) {
+        OK(try_work(&lagging, 64, &reports));
+    }
+    assert_int_equal(count_values(&lagging, &tag), 3);
+    kit_close(&newcomer);
+    kit_close(&lagging);
+    kit_close(&founder);
+}
+
+static void test_an_erasure_at_any_step_of_archiving_from_a_large_change(void **state)
+{
+    enum { KEYS = 200, VALUE_BYTES = 3000, STEPS_MAX = 6 };
+    static struct kit kit;
+    (void)state;
+    uint32_t loading = 0;
+    for (uint32_t erase_at = 1; erase_at <= STEPS_MAX; erase_at++) {
+        struct expected tag;
+        struct msy_ticket ticket;
+        found_space(&kit, 3, &ticket);
+        put_keys(&kit, 0, KEYS, VALUE_BYTES);
+        create_tag(&kit, 0, &tag);
+        put_keys(&kit, 0, 1, 1);
+        compact(&kit);
+        put_keys(&kit, 0, KEYS, 1);
+        for (uint32_t steps = 0; steps < erase_at;) {
+            struct units units = {{units_enough}, 1};
+            struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
+                                              .space = kit.space,
+                                              .lsn = UINT64_MAX,
+                                              .ask_bytes = 1,
+                                              .limiter = &units.limiter};
+            assert_int_not_equal(kit_step(&kit, &event).space, 0);
+            steps += kit.machine->tagging->loader.check.lsn != 0 ? 1 : 0;
+        }
+        loading += kit.machine->tagging->loader.parsed ? 0 : 1;
+        erase_key(&kit, KEYS / 2);
+        compact(&kit);
+        assert_int_equal(count_values(&kit, &tag), KEYS - 1);
+        assert_verifies(&kit);
+        kit_close(&kit);
+    }
+    assert_in_range(loading, 3, STEPS_MAX - 1);
+}
+
 static void test_altered_rows_are_refused(void **state)
 {
     static struct kit founder;
@@ -433,6 +539,106 @@ static void test_no_step_is_quadratic_in_tags_and_epochs(void **state)
     kit_close(&founder);
 }
 
+enum { MANY_TAGS = 400 };
+
+/* Writes tagged versions. `lagging` gets the first half of them. */
+static void write_many_tags(struct kit *founder, struct kit *lagging, struct fail_plan *plan,
+                            struct expected *tags)
+{
+    struct msy_ticket ticket;
+    kit_open(founder, 1, plan);
+    founder->space = kit_create(founder, msy_key_name("s")).space;
+    kit_ticket(founder, &ticket);
+    for (size_t i = 0; i < 3; i++) {
+        OK(kit_schema(founder, collections[i], MESHSYNC_REGISTER, 0).status);
+    }
+    kit_open(lagging, 2, plan);
+    join_space(lagging, &ticket);
+    for (uint32_t i = 0; i < MANY_TAGS; i++) {
+        if (i % 10 == 0) { /* Rewinding a key takes one step, so keep its history short. */
+            put_keys(founder, 0, 1, 8);
+        }
+        create_tag(founder, 2000 + i, &tags[i]);
+        if (i + 1 == MANY_TAGS / 2) {
+            send_changes(lagging, founder, 0);
+        }
+    }
+    put_keys(founder, 0, 1, 8);
+}
+
+static void test_many_tags_are_reviewed_in_small_steps(void **state)
+{
+    enum { OPERATIONS_MAX = 6 * MANY_TAGS }; /* A review takes over 25 for each tag. */
+    static struct kit founder;
+    static struct kit lagging;
+    static struct expected tags[MANY_TAGS];
+    struct fail_plan plan = {.armed = true};
+    struct reports reports = {0};
+    (void)state;
+    write_many_tags(&founder, &lagging, &plan, tags);
+    assert_in_range(costliest_step(&founder, &plan, true), 1, OPERATIONS_MAX);
+    stage_images(&lagging, &founder, &reports);
+    while (reports.swaps == 0) {
+        plan.counted = 0;
+        OK(try_work(&lagging, 1, &reports));
+        assert_in_range(plan.counted, 1, OPERATIONS_MAX);
+    }
+    for (uint32_t i = 0; i < MANY_TAGS; i++) { /* Waits rely on the table from the swap on. */
+        assert_int_equal(entry_of(&lagging, &tags[i]).state,
+                         i < MANY_TAGS / 2 ? MSY_PIN_HELD : MSY_PIN_WANTED);
+    }
+    assert_in_range(costliest_step(&lagging, &plan, false), 1, OPERATIONS_MAX);
+    for (uint32_t i = 0; i < MANY_TAGS; i++) {
+        OK(check_tag(&founder, &tags[i]));
+        OK(check_tag(&lagging, &tags[i / 2]));
+    }
+    kit_close(&lagging);
+    kit_close(&founder);
+}
+
+/* The names of the new tags sort before those that the passes have reached. */
+static void test_tags_may_change_during_a_review(void **state)
+{
+    static struct kit founder;
+    static struct kit lagging;
+    static struct expected tags[MANY_TAGS];
+    struct expected added;
+    struct reports reports = {0};
+    struct units units = {{units_enough}, 0};
+    (void)state;
+    write_many_tags(&founder, &lagging, NULL, tags);
+    struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
+                                      .space = founder.space,
+                                      .lsn = UINT64_MAX,
+                                      .ask_bytes = 1,
+                                      .limiter = &units.limiter};
+    while (entry_of(&founder, &tags[50]).state == MSY_PIN_FREE) {
+        assert_int_not_equal(kit_step(&founder, &event).space, 0);
+    }
+    assert_int_equal(entry_of(&founder, &tags[MANY_TAGS - 1]).state, MSY_PIN_FREE);
+    delete_tag(&founder, &tags[0]);
+    create_tag(&founder, 1000, &added);
+    put_keys(&founder, 0, 1, 8);
+    compact(&founder);
+    OK(check_tag(&founder, &added));
+    stage_images(&lagging, &founder, &reports);
+    while (lagging.machine->tagging == NULL || lagging.machine->tagging->offer.ids.len == 0) {
+        assert_int_equal(reports.swaps, 0);
+        OK(try_work(&lagging, 1, &reports));
+    }
+    create_tag(&lagging, 1001, &added);
+    put_keys(&lagging, 0, 1, 8);
+    finish_work(&lagging, &reports);
+    assert_int_equal(reports.swaps, 1);
+    OK(check_tag(&lagging, &added));
+    for (uint32_t i = 2; i < MANY_TAGS; i++) {
+        OK(check_tag(&founder, &tags[i]));
+        OK(check_tag(&lagging, &tags[i / 2]));
+    }
+    kit_close(&lagging);
+    kit_close(&founder);
+}
+
 static void test_large_values_are_released_a_few_at_a_time(void **state)
 {
     enum { KEYS = 40, VALUE_BYTES = 4000 };
@@ -459,8 +665,12 @@ static void test_large_values_are_released_a_few_at_a_time(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_an_erasure_at_any_step_of_archiving_from_a_large_change),
         cmocka_unit_test(test_altered_rows_are_refused),
+        cmocka_unit_test(test_no_install_shows_an_erased_value),
         cmocka_unit_test(test_cost_follows_the_difference),
+        cmocka_unit_test(test_many_tags_are_reviewed_in_small_steps),
+        cmocka_unit_test(test_tags_may_change_during_a_review),
         cmocka_unit_test(test_no_step_is_quadratic_in_tags_and_epochs),
         cmocka_unit_test(test_large_values_are_released_a_few_at_a_time),
         cmocka_unit_test(test_random_histories)};
