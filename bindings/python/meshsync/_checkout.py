@@ -15,15 +15,17 @@ import os
 import re
 import secrets
 import shutil
+import stat
 from collections.abc import Callable, Iterator
 
 from . import _core
 from ._contents import Contents, prefetched
-from ._errors import Error, Invalid, NotFound, ReadOnly
-from ._file_io import LINK, NO_SYNC
+from ._errors import DiskFull, Error, Invalid, NotFound, ReadOnly, Timeout
+from ._file_io import COPY_BYTES, LINK, NO_SYNC, Reader
 from ._file_paths import File, encoded, key_of
 from ._progress import Meter
 from ._space_base import SpaceBase
+from ._values import Content
 
 Read = Callable[[File], bytes]
 _FSYNCS_MAX = 64  # For more files, one sync of the whole file system is faster.
@@ -89,6 +91,43 @@ def _directories(files: dict[str, File]) -> list[str]:
     return sorted(found)
 
 
+def _exceeds_cache(space: SpaceBase, content: Content) -> bool:
+    store = Contents(space)
+    return (content.size > COPY_BYTES and not store.info(content).complete
+            and 0 < store.status().bytes_max < 2 * content.size)
+
+
+def _write_file(space: SpaceBase, file: File, read: Read, path: str, meter: Meter,
+                flags: int) -> None:
+    content = file.content
+    if content is not None and (flags & LINK or not _exceeds_cache(space, content)):
+        try:
+            _core.content_save(space, content._data, os.fsencode(path), meter.options(flags))
+            return
+        except DiskFull:  # Saving needs room in the store for all bytes, but reading does not.
+            if flags & LINK or content.size <= COPY_BYTES or Contents(space).info(content).complete:
+                raise
+    if os.path.lexists(path) and not stat.S_ISREG(os.lstat(path).st_mode):
+        raise Invalid(f"{path} is not a regular file: choose another path")
+    mode = (content and content.mode) or (0o444 if flags & LINK else 0o666)
+    with (_replacing(path) as temporary,
+          open(temporary, "xb", opener=lambda name, how: os.open(name, how, mode)) as out):
+        if content is None:
+            out.write(read(file))
+        else:
+            with Reader(space, content, meter.part()) as reader:
+                while data := reader.read(COPY_BYTES):
+                    out.write(data)
+                    if meter.left() == 0 and reader.tell() < content.size:
+                        raise Timeout(f"timed out after {reader.tell()} of {content.size} bytes of "
+                                      f"{file.path!r}: pass a longer timeout")
+        out.flush()
+        if content is not None and content.mtime_ns is not None:
+            os.utime(out.fileno(), ns=(content.mtime_ns, content.mtime_ns))
+        if not flags & NO_SYNC:
+            os.fsync(out.fileno())
+
+
 def write_tree(space: SpaceBase, files: dict[str, File], read: Read, root: str, meter: Meter,
                flags: int = 0) -> None:
     """Durably write files, given by relative path. Each file appears atomically."""
@@ -106,18 +145,8 @@ def write_tree(space: SpaceBase, files: dict[str, File], read: Read, root: str, 
     meter.expect(sum(files[name].size for name in regular), len(regular))
     for name in regular if flags & LINK or len(regular) == 1 else prefetched(
             space, regular, lambda name: files[name].content):
-        file, path = files[name], os.path.join(root, name)
-        if file.content is not None:
-            _core.content_save(space, file.content._data, os.fsencode(path), meter.options(flags))
-        else:
-            with _replacing(path) as temporary, open(temporary, "xb") as out:
-                out.write(read(file))
-                out.flush()
-                if flags & LINK:
-                    os.chmod(temporary, 0o444)
-                if not flags & NO_SYNC:
-                    os.fsync(out.fileno())
-        meter.advance(file.size)
+        _write_file(space, files[name], read, os.path.join(root, name), meter, flags)
+        meter.advance(files[name].size)
     for name, target in links.items():
         with _replacing(os.path.join(root, name)) as temporary:
             os.symlink(target, temporary)
@@ -182,7 +211,8 @@ def checkout(space: SpaceBase, table: str, files: dict[str, File], read: Read,
                 store.pin(staged, contents)  # A concurrent call that failed has removed the pin.
                 with contextlib.suppress(FileNotFoundError):
                     shutil.rmtree(f"{parent}/{staged}")
-                write_tree(space, files, read, f"{parent}/{staged}", Meter(), LINK)
+                meter.begin("checking out")
+                write_tree(space, files, read, f"{parent}/{staged}", meter, LINK)
                 store.pin(name, contents)
                 _publish(parent, name, staged, files)
             with contextlib.suppress(NotFound):

@@ -140,14 +140,15 @@ def prefetched(space: SpaceBase, items: Iterable[_T],
     # Prefetching is only a hint. If it fails, reading either works or reports the cause.
     with contextlib.suppress(Busy, ReadOnly, Refused):
         while not space.node.read_only and space.node.owner() is not None:
-            size_max = min(Contents(space).status().bytes_max // 8, _AHEAD_BYTES_MAX)
+            cache = Contents(space).status().bytes_max
             contents = []
             for item in rest:
                 content = content_of(item)
-                contents += [] if content is None else [content]
+                if content is not None and not 0 < cache < 4 * content.size:
+                    contents.append(content)
                 ahead.append((item, 0 if content is None else content.size))
                 size += ahead[-1][1]
-                if size > size_max or len(ahead) >= _AHEAD_FILES_MAX:
+                if size > min(cache // 8, _AHEAD_BYTES_MAX) or len(ahead) >= _AHEAD_FILES_MAX:
                     break
             if not ahead:
                 return
@@ -181,9 +182,10 @@ class Contents:
         with Meter(None, progress) as meter:
             if isinstance(source, (str, os.PathLike)):
                 return Content(_core.content_add(self._space, os.fsencode(local_path(source)),
-                                                 meter.options(0, base)))
+                                                 meter.options(0, base)), self._space.id)
             pieces = [source] if isinstance(source, (bytes, bytearray, memoryview)) else source
-            return Content(_core.content_store(self._space, pieces, meter.options(0, base)))
+            return Content(_core.content_store(self._space, pieces, meter.options(0, base)),
+                           self._space.id)
 
     def open(self, content: Content, *, timeout: float | None = None,
              progress: Reporter = False) -> BinaryIO:

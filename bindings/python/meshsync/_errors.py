@@ -160,6 +160,8 @@ def of_status(code: int, name: str, errno: int, message: str) -> BaseException:
         return SystemExit()
     message = for_python(message)
     remedy = None if "snapshot_ms_max" in message else _REMEDIES.get(short)  # Do not repeat it.
+    if short == "LIMIT" and message.startswith("a value of "):
+        remedy = "store it as a file, with space.files()"
     error = _CLASSES.get(short, Error)(f"{message}: {remedy}" if remedy else message)
     error.code = code
     error.name = name

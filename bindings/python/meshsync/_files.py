@@ -35,9 +35,10 @@ _COMMIT_BYTES_MAX = 7 << 20
 _OP_BYTES = 48
 
 
-def _file(key: str, value: Any) -> File | None:
+def _file(space: str, key: str, value: Any) -> File | None:
     """Return the file that a value represents, or None for another kind of value."""
     if isinstance(value, Content):
+        value._space = space
         is_long = value._path and _core.file_key(encoded(value._path)) == key
         return File(value._path if is_long else key, value.size, value)
     if isinstance(value, (bytes, str)):
@@ -112,12 +113,12 @@ class Files:
 
     def _find(self, path: str) -> File | None:
         key = _core.file_key(encoded(path))
-        return None if key is None else _file(key, self._table.get(key))
+        return None if key is None else _file(self._space.id, key, self._table.get(key))
 
     def _below(self, path: str) -> Iterator[File]:
         prefix = f"{path}/" if path else ""
         for key, value in self._table.items(prefix=key_prefix(path)):
-            file = _file(key, value)
+            file = _file(self._space.id, key, value)
             if file is not None and file.path.startswith(prefix) and not key.startswith("/"):
                 yield file
 
@@ -399,6 +400,9 @@ class Files:
             data = Content(_core.content_store(self._space, [piece], options))
             if txn is not None:
                 cast(Any, txn).has_contents = True
+        elif data._space not in ("", self._space.id):
+            raise Invalid("the Content belongs to another space, and spaces share no bytes: open "
+                          "it there, and copy its bytes")
         elif base is not None:
             raise Invalid("base does not apply to a Content, which is already stored: remove it")
         return self._commit({key: value_for(path, data)})

@@ -39,6 +39,8 @@ class Progress(NamedTuple):
     """The number of peers that are sending."""
     reason: str
     """Why the call is not making progress, or ""."""
+    phase: str = ""
+    """"checking out" once checkout() has fetched the files and counts them again, or else ""."""
 
     def __str__(self) -> str:
         parts = [f"{_size(self.done_bytes)} of {_size(self.total_bytes)}"]
@@ -49,7 +51,7 @@ class Progress(NamedTuple):
         if self.seconds_left:
             minutes, seconds = divmod(math.ceil(self.seconds_left), 60)
             parts.append(f"{minutes}:{seconds:02} left")
-        return ", ".join(parts)
+        return (f"{self.phase}: " if self.phase else "") + ", ".join(parts)
 
 
 Reporter = bool | Callable[[Progress], object]
@@ -64,6 +66,7 @@ class Meter:
         self._started = time.monotonic()
         self._totals: tuple[int, int] | None = None
         self._bytes = self._files = 0
+        self._phase = ""
         self._samples: deque[tuple[float, int]] = deque(maxlen=_RATE_SAMPLES)
         self._unsent: Progress | None = None
         self._printed_at, self._width = -math.inf, 0
@@ -72,17 +75,29 @@ class Meter:
     def callback(self) -> Callable[..., None] | None:
         return None if self._progress is False else self.report
 
+    def left(self) -> float | None:
+        """Return the seconds until the deadline, if there is one."""
+        return self._timeout and max(self._started + self._timeout - time.monotonic(), 0)
+
+    def part(self) -> Meter:
+        """Return a meter for a series of calls that counts as one call of this meter."""
+        return Meter(self.left(), lambda now: self.report(*now[:4], now.sources, now.reason))
+
     def options(self, flags: int = 0, base: Content | None = None) -> tuple[object, ...]:
         """Return the options of the next library call."""
-        timeout_ms = 0
-        if self._timeout is not None:
-            left_ms = (self._started + self._timeout - time.monotonic()) * 1000
-            timeout_ms = int(min(max(left_ms, 1), _arguments.U64_MAX))
+        left = self.left()
+        timeout_ms = 0 if left is None else int(min(max(left * 1000, 1), _arguments.U64_MAX))
         return self.callback, timeout_ms, flags, None if base is None else base._data
 
     def expect(self, size: int, files: int) -> None:
         """Set the totals of all calls. Without this, the reports are those of a single call."""
         self._totals = size, files
+
+    def begin(self, phase: str) -> None:
+        """End the reports so far, and count from zero."""
+        self.__exit__(None)
+        self._phase, self._bytes, self._files, self._width = phase, 0, 0, 0
+        self._samples.clear()
 
     def advance(self, size: int, files: int = 1) -> None:
         """Count the work of a finished call."""
@@ -101,7 +116,8 @@ class Meter:
         then, before = self._samples[0] if self._samples else (now, done)
         rate = max(done - before, 0) / (now - then) if now - then >= _REPORT_S else 0.0
         left = None if reason else 0.0 if done >= total else (total - done) / rate if rate else None
-        self._unsent = Progress(done, total, done_files, files, rate, left, sources, reason)
+        self._unsent = Progress(done, total, done_files, files, rate, left, sources, reason,
+                                self._phase)
         if not self._samples or now - self._samples[-1][0] >= _REPORT_S:
             self._samples.append((now, done))
             self._send(self._unsent, now)

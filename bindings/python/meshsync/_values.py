@@ -40,7 +40,7 @@ class Content:
     copies the file without moving any bytes.
     """
 
-    __slots__ = ("_data", "_path", "id", "kind", "mode", "mtime_ns", "size")
+    __slots__ = ("_data", "_path", "_space", "id", "kind", "mode", "mtime_ns", "size")
     id: str
     """A hash that depends only on the bytes."""
     size: int
@@ -49,8 +49,9 @@ class Content:
     mode: int | None
     mtime_ns: int | None
 
-    def __init__(self, data: bytes) -> None:
+    def __init__(self, data: bytes, space: str = "") -> None:
         self._data = data
+        self._space = space  # The ID of the space that it came from, if that is known.
         self.id, self.size, kind, mode, mtime_ns, self._path = _core.content_describe(data)
         self.kind = ("file", "file", "directory", "link")[kind]
         self.mode = None if mode < 0 else mode

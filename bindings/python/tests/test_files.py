@@ -154,7 +154,9 @@ def test_many_files_take_several_commits_unless_in_a_transaction(space, tmp_path
             space.files(name).add(tmp_path / "source")
     for name, commits in (("a", 3), ("c", 1)):
         assert len({next(space.table(name).history(key)).version for key in tree}) == commits
-        assert tree_of(space.files(name).checkout()) == tree
+        reports = []
+        assert tree_of(space.files(name).checkout(progress=reports.append)) == tree
+        assert str(reports[-1]).startswith("checking out: 14.0 kB of 14.0 kB, 70 of 70 files")
 
 
 def test_mistakes_change_nothing(space, files, tmp_path):
@@ -180,12 +182,15 @@ def test_mistakes_change_nothing(space, files, tmp_path):
             (ms.Invalid, lambda: files.add(tmp_path / "pipe")),
             (ms.Invalid, lambda: files.add(tmp_path, exclude=["loop", "pipe/"])),  # Has the node.
             (ms.Invalid, lambda: files.write("../a", b"")),
+            (ms.Invalid, lambda: files.write("b", space.node.space("far").contents.add(b""))),
             (ms.WrongType, lambda: files.read("number")),
             (ms.WrongType, lambda: space.files("rows")),
             (ms.ReadOnly, lambda: space.at("v1").files("t").open("a", "wb")),
             (TypeError, lambda: space.table("t").put("b", [files.info("d/a").content]))):
         with pytest.raises(error):
             call()
+    with pytest.raises(ms.Limit, match="space.files"):
+        space.table("t")["b"] = bytes(5 * MIB)
     with pytest.raises(InterruptedError), space.txn():
         files.write("b", noise(999))
         files.delete("d/a")

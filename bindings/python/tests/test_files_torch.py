@@ -55,9 +55,8 @@ def test_eight_workers_read_twice_the_cache(sites, context):
             assert there.contents.status().stored_bytes <= CACHE_BYTES
             order += numbers.tolist()
         assert sorted(order) == list(range(COUNT))
-        print("RECEIVED", there.contents.status().received_bytes / COUNT / FILE_BYTES)
     assert orders[0] != orders[1]
-    assert there.contents.status().received_bytes < 2.2 * COUNT * FILE_BYTES
+    assert there.contents.status().received_bytes < 2 * COUNT * FILE_BYTES
 
 
 def test_the_sampler_prefetches_in_its_order(sites):

@@ -562,6 +562,5 @@ def test_a_query_at_a_tag_fetches_only_its_column(pair, library):
         total = np.sum(module.read_table("lab@v1/t/a.parquet", columns=["c"], filesystem=files)[0])
     else:
         total = np.array(module.read_parquet(url, columns=["c"], storage_options=options)).sum()
-    print(library, there.contents.status().received_bytes, files.size(url))
     assert total == frame["c"].sum()
-    assert there.contents.status().received_bytes < 0.18 * files.size(url)
+    assert there.contents.status().received_bytes < 0.12 * files.size(url)
