@@ -189,8 +189,8 @@ static const char pin_details[] =
     "pinned. Later versions are not. 'content info SPACE' lists the pins.\n";
 
 static const struct cli_command commands[] = {
-    {"demo", "", "Run a three-node demo with a partition and a crash", NULL, CLI_BIT(CLI_OPT_KEEP),
-     CLI_LOCAL, 0, 0, cmd_demo},
+    {"demo", "", "Run a three-node demo with a partition, a crash and large files", NULL,
+     CLI_BIT(CLI_OPT_KEEP), CLI_LOCAL, 0, 0, cmd_demo},
     {"init", "", "Create a node in the data directory", NULL,
      CLI_BIT(CLI_OPT_ANYWAY) | CLI_BIT(CLI_OPT_CONTENT_PATH), CLI_WRITES | CLI_CREATES, 0, 0,
      cmd_init},

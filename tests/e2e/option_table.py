@@ -38,6 +38,13 @@ PREFIX = Option("k", "z")
 CONTEXT = Option("{context}", "AA", "!")
 SECONDS = Option("5", "6", "soon")
 SPAN = Option("30d", "12h", "long")
+FILES = "tests/e2e/test_files.py"
+ON_FILES = Option(shown_by=FILES)
+PROGRESS = Option(shown_by=FILES + ' "-v"')
+FETCHING = {"timeout": replace(SECONDS, shown_by=FILES), "verbose": PROGRESS}
+FOLDER = {"collection": Option("a", "b", "", shown_by=FILES)}
+CONTENT_PATH = Option("disk", "other", "", shown_by=FILES)
+SAVING = {"at": AT, "file": Option("out", "other", "missing/out", shown_by=FILES), **FETCHING}
 
 
 def writing(history, **more):
@@ -56,6 +63,7 @@ def storing(command, place, key, **more):
         "ttl": TTL, "context": CONTEXT, "if-context": CONTEXT, "if-absent": FLAG,
         "json-value": FLAG, "type": Option("float", "int", "heap", needs="--json-value"),
         "file": Option("five", "rows.csv", "missing", base=no_value),
+        "content": Option(base=no_value, needs="--file five"), "verbose": PROGRESS,
         "msgpack": Option(base=no_value, needs="--file five")}, **more))
 
 
@@ -75,7 +83,7 @@ CSV = "import s r - --format csv"
 
 COMMANDS = {
     "demo": Command("demo", {"keep": Option(shown_by=CLI)}),
-    "init": Command("init", {"anyway": Option(base="init -d lost")}),
+    "init": Command("init", {"anyway": Option(base="init -d lost"), "content-path": CONTENT_PATH}),
     "id": Command("id"),
     "status": Command("status"),
     "version": Command("version"),
@@ -90,6 +98,8 @@ COMMANDS = {
         "exchange": Option("own", "none", "some", shown_by=LAN),
         "no-remember": Option(shown_by=LAN),
         "no-create": Option(shown_by="tests/e2e/test_start.py"),
+        "content-path": CONTENT_PATH,
+        "content-bytes-max": Option("2MB", "3MB", "1", shown_by=FILES),
         "rate": rate(CLI), "day-bytes": rate(CLI),
         "peer-rate": rate("tests/e2e/test_options.py"),
         "burst": replace(rate("tests/e2e/test_options.py"), needs="--rate 1MB"),
@@ -151,9 +161,11 @@ COMMANDS = {
     "peer add": Command("peer add unix:a"),
     "peer remove": Command("peer remove unix:a"),
     "put": storing("put", "s r k1", "get",
+                   base=Option("x", "y", "missing", base="put s r k1", needs="--file five",
+                               alone=True, shown_by=FILES),
                    update=Option(base="put s t k '{{\"a\":2}}'", probe="get s t k")),
     "mset": storing("mset", "s m k f", "mget"),
-    "get": Command("get s r k1", {"at": AT}),
+    "get": Command("get s r a", {**SAVING, "at": replace(AT, base="get s r k1")}),
     "del": Command("del s r k1", probe="get s r k1", options=writing("s r k1", **{
         "context": CONTEXT, "if-context": CONTEXT, "mass": Option(base="del s gs k")})),
     "scan": Command("scan s r", {"prefix": PREFIX, "from": Option("k2", "k1"), "limit": LIMIT,
@@ -162,7 +174,7 @@ COMMANDS = {
     "add": Command("add s e k z", writing("s e k")),
     "remove": Command("remove s e k x", writing("s e k", mass=Option(base="remove s gs k x y z"))),
     "members": Command("members s e k", {"at": AT}),
-    "mget": Command("mget s m k", {"at": AT}),
+    "mget": Command("mget s m k g", {**SAVING, "at": replace(AT, base="mget s m k")}),
     "mdel": Command("mdel s m k f", writing("s m k", mass=Option(base="mdel s gm k f"))),
     "txn": Command("txn s", probe="get s r k1", data=PUT_LINE, options=writing(
         "s r k1", ttl=TTL,
@@ -215,7 +227,31 @@ COMMANDS = {
         "mass": Option(base="undo s {guarded}")}),
     "erase": Command("erase v1 m k", probe="history v1 m k --limit 1", options={
         "field": Option("f", "g", "a..b"), "why": Option("a", "b", "\udcff")}),
+    "folder add": Command("folder add s data", {
+        **FOLDER, "ignore": Option("a", "b", "", shown_by=FILES), "modes": ON_FILES,
+        "links": Option("all", "inside", "some", shown_by=FILES), "receive-only": ON_FILES,
+        "no-guard": ON_FILES}),
+    "folder remove": Command("folder remove s", FOLDER),
+    "folder status": Command("folder status s", {
+        **FOLDER, "list": Option("old", "held", "new", shown_by=FILES)}),
+    "folder sync": Command("folder sync s", {
+        **FOLDER, **FETCHING, "peers": Option("1", "2", "many", shown_by=FILES)}),
+    "folder get": Command("folder get s", {**FOLDER, **FETCHING}),
+    "folder release": Command("folder release s", FOLDER),
+    "folder restore": Command("folder restore s", {**FOLDER, **FETCHING}),
+    "folder approve": Command("folder approve s", FOLDER),
+    "content want": Command("content want s r ask", {
+        "match": Option("a", "b", ""), "min-size": Option("1kB", "2kB", "small"),
+        "max-size": Option("1MB", "2MB", "0"), "until": Option("2", "3", "0"),
+        "delete": Option(base="content want s r", alone=True, shown_by=FILES)}),
+    "content info": Command("content info s r new", {"at": replace(AT, shown_by=FILES)}),
+    "content pin": Command("content pin s p r", {
+        **FETCHING, "prefix": replace(PREFIX, shown_by=FILES), "at": replace(AT, shown_by=FILES)}),
+    "content unpin": Command("content unpin s p"),
+    "content verify": Command("content verify s", {"verbose": PROGRESS}),
+    "content clean": Command("content clean s", {"cache": ON_FILES, "replaced": ON_FILES}),
     "wait": Command("wait s", {
+        "content": ON_FILES, "verbose": PROGRESS,
         "version": Option("{foreign}", "{version}", "!", base="wait s --timeout 0"),
         "peers": Option("1", "2", "many", shown_by="tests/e2e/test_mesh.py"),
         "agreed": Option(shown_by="tests/e2e/test_compact.py"),

@@ -212,7 +212,7 @@ def bad_writes(case, space):
     case.fails(2, "MESHSYNC_E_INVALID", *put, "k", "v", "--msgpack")
     case.fails(1, "MESHSYNC_E_NOT_FOUND", *put, "k", "--file", case.place.path("missing"))
     large = case.place.write("large.bin", b"x" * ((4 << 20) + 1))
-    case.fails(2, "MESHSYNC_E_LIMIT", *put, "k", "--file", large, says="4194304")
+    case.fails(2, "MESHSYNC_E_LIMIT", *put, "k", "--file", large, "--msgpack", says="4194304")
     broken = case.place.write("broken.msgpack", b"\xc1")
     case.fails(2, "MESHSYNC_E_INVALID", *put, "k", "--file", broken, "--msgpack")
     code, name = (1, "MESHSYNC_E_TIMEOUT") if case.running else (3, "MESHSYNC_E_UNREACHABLE")
@@ -697,7 +697,7 @@ def without_node(checks, shapes, place):
         words = line.split()
         if not line.startswith("  ") or line.startswith("   ") or not words:
             continue
-        two = words[0] in ("space", "peer", "bundle") or words[:2] in (
+        two = words[0] in ("space", "peer", "bundle", "folder", "content") or words[:2] in (
             ["collection", "list"], ["access", "explain"], ["access", "grant"],
             ["access", "revoke"], ["access", "replace"], ["access", "recover"], ["access", "log"])
         name = words[:2] if two else words[:1]
@@ -957,8 +957,10 @@ def test(checks):
         control_socket(checks, place)
         open_lines(checks, place)
         demo(checks, shapes, place)
-        # Covered by test_bundle, test_access, test_upgrade, test_erase and test_port_mapping.
-        others = ("bundle-", "access-", "space-invites", "space-withdraw", "space-upgrade", "erase")
+        # Covered by test_bundle, test_access, test_upgrade, test_erase, test_files and
+        # test_port_mapping.
+        others = ("bundle-", "access-", "space-invites", "space-withdraw", "space-upgrade", "erase",
+                  "folder-", "content-", "get-file", "progress")
         unused = sorted(name for name in set(shapes.shapes) - shapes.used
                         if not name.startswith(others) and not name.endswith("mapped"))
         checks.equal(unused, [], "every form in docs/reference/cli.md was seen")

@@ -121,6 +121,8 @@ def maintenance(case):
     case.one("content-totals", "content", "pin", "s", "p", "m")
     info = case.one("content-info", "content", "info", "s")
     checks.equal(info["pins"], [{"name": "p", "count": 2, "bytes": 5000 + len(LARGE)}], "pins")
+    case.fails(*NOT_FOUND, "content", "pin", "s", "p", "c", "new", "--at", "before")
+    case.fails(*NOT_FOUND, "content", "info", "s", "c", "new", "--at", "before")
     case.one("content-unpin", "content", "unpin", "s", "p")
     case.fails(*NOT_FOUND, "content", "unpin", "s", "p")
     checks.that(case.one("content-info-key", "content", "info", "s", "c", "file")["complete"],
@@ -132,7 +134,6 @@ def maintenance(case):
                if path.stat().st_size == len(LARGE))
     stored.chmod(0o600)
     stored.write_bytes(LARGE[::-1])
-    case.fails(*NOT_FOUND, "content", "verify", "nowhere")
     answer = case.node.json("content", "verify", "s")
     checks.that(answer.code == 4 and "1 damaged" in answer.err, "damage is found", answer)
 
@@ -190,6 +191,25 @@ def shared_folder(a, b):
         checks.equal((send(a, b)["files"], len(list(here.glob("f*")))), (left, left), action)
     checks.that("held" in pathlib.Path(a.node.log).read_text(), "the log reports held deletions")
     checks.equal(len(a.one("status", "status")["spaces"][0]["folders"]), 1, "status")
+
+
+def folder_options(a, b):
+    here, there = directory(a, "options"), directory(b, "other name")
+    (here / "link").symlink_to("../outside")
+    (here / "file").write_bytes(LARGE[-1000:])
+    (here / "file").chmod(0o604)
+    (there / "local").write_text("stays here")
+    options = ("--collection", "options", "--modes", "--links", "all", "--no-guard")
+    a.one("folder-add", "folder", "add", "s", here, *options)
+    a.one("folder-status", "folder", "sync", "s", here, "--peers", "1")
+    b.one("folder-add", "folder", "add", "s", there, *options, "--receive-only")
+    folder, = b.one("folder-status", "folder", "sync", "s", there)["folders"]
+    a.checks.equal((os.readlink(there / "link"), (there / "file").stat().st_mode & 0o777,
+                    [(item["kind"], item["path"]) for item in folder["items"]]),
+                   ("../outside", 0o604, [("problem", "local")]), "the options of a folder")
+    guarded = [line.split(":")[0] for line in a.node.run("collection", "list", "s").out.splitlines()
+               if "guard" in line]
+    a.checks.equal(guarded, ["data"], "--no-guard")
 
 
 def deltas(a, b):
@@ -269,7 +289,7 @@ def test(checks):
         a, b = found("a", True), Case(checks, shapes, place, place.node("b"), True)
         b.node.run("space", "join", a.one("space-invite", "space", "invite", "s")["ticket"])
         checks.that(b.node.start((), [a.node.address()]), "the peer starts")
-        for step in (shared_folder, deltas, on_demand, full_store):
+        for step in (shared_folder, folder_options, deltas, on_demand, full_store):
             step(a, b)
     unused = [name for name in set(shapes.shapes) - shapes.used
               if name.startswith(("folder-", "content-"))]

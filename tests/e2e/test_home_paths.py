@@ -21,11 +21,15 @@ def test(checks):
             return answer.out
 
         place.write("home/rows.csv", "id,n\nx,1\n")
+        run("init", "--content-path=~/disk")
         run("space", "create", "lab")
         run("--dir=~/a", "collection", "lab", "t", "--type", "register")
         run("put", "lab", "t", "file", "--file=~/rows.csv")
         run("import", "lab", "t", "~/rows.csv", "--key", "id")
         run("put", "lab", "t", "~/key", "~/value")
+        run("get", "lab", "t", "file", "--file=~/saved")
+        run("folder", "add", "lab", "~/data")
+        run("folder", "remove", "lab", "~/data")
         run("backup", "~/backup")
         run("-d", "~/b", "restore", "~/backup")
         checks.equal(run("-d", "~/b", "get", "lab", "t", "~/key").strip(), "~/value", "not a path")
@@ -40,7 +44,8 @@ def test(checks):
         for address in (f"unix:{home}/b.sock", f"unix:{home}/c.sock", "unix:~/d.sock"):
             run("peer", "remove", address)  # This fails for an unknown peer.
         checks.equal(sorted(os.listdir(home)),
-                     ["a", "a.log", "a.sock", "b", "backup", "bundle", "request", "rows.csv"],
+                     ["a", "a.log", "a.sock", "b", "backup", "bundle", "data", "disk", "request",
+                      "rows.csv", "saved"],
                      "the home folder")
         checks.equal(os.listdir(work), [], "the working directory")
 

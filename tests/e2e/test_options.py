@@ -290,13 +290,15 @@ def repeated_elsewhere(trials, name):
     """An option whose effect is tested elsewhere: twice the same is accepted with a warning."""
     spec, folder = COMMANDS[name], trials.copy()
     words = [word for word, option in spec.options.items()
-             if option.shown_by and word not in ("listen", "verbose") and name != "demo"]
+             if option.shown_by and word not in ("listen", "verbose", "ignore")
+             and name != "demo"]
     alone = [word for word in words if spec.options[word].alone]
     together = [word for word in words if word not in alone]
     for words in filter(None, (together, *([word] for word in alone))):
         twice = " ".join(given(word, spec.options[word].value) for word in words * 2)
+        base = setting(spec, spec.options[words[0]])[0] if words[0] in alone else spec.base
         # --no-create on a missing folder stops a run before it reaches the network.
-        answer = trials.run(folder, f"{'sync' if name == 'sync' else spec.base} {twice}", spec.data,
+        answer = trials.run(folder, f"{'sync' if name == 'sync' else base} {twice}", spec.data,
                             "missing" if name == "run" else "node")
         for word in words:
             trials.checks.that(answer.code != 2 and f"--{word} is repeated" in answer.err,

@@ -49,6 +49,7 @@ class World:
         node.run("collection", "s", "r", "--type", "register")
         node.run("collection", "s", "m", "--type", "map")
         node.run("put", "s", "r", "large", "--file", place.write("value", LARGE))
+        node.run("mset", "s", "m", "large", "f", "--content", "--file", place.path("value"))
         self.changes = node.json("bundle", "create", "s", place.path("bundle")).one()["changes"]
         node.run("backup", place.path("backup"))
         place.write("rows", "".join(json.dumps({"key": f"k{i}", "value": "v" * 999}) + "\n"
@@ -57,6 +58,8 @@ class World:
         os.mkfifo(place.path("fifo"))
         os.mkdir(place.path("folder"))
         self.writers = {("backup", None): ["backup", FILE],
+                        ("get", "--file"): ["get", "s", "r", "large", "--file", FILE],
+                        ("mget", "--file"): ["mget", "s", "m", "large", "f", "--file", FILE],
                         ("bundle create", None): ["bundle", "create", "s", FILE],
                         ("bundle request", None): ["bundle", "request", "s", FILE]}
         self.readers = {
@@ -115,7 +118,8 @@ def writing(world, words, terminal):
             ("cat fifo >out &", "fifo", "&& wait", "out")):
         answer = shell(world.place, world.node, words, name, before, after)
         data = read(world.place.path("out"))
-        if world.checks.that(answer.code == 0 and sealed(data), f"{words} {name}", answer):
+        whole = data == LARGE if "--file" in words else sealed(data)
+        if world.checks.that(answer.code == 0 and whole, f"{words} {name}", answer):
             said = json.loads(getattr(answer, report))
             world.checks.equal(said.get("bytes", len(data)), len(data), "the reported size")
     world.refused(world.node, words, "folder", "directory")

@@ -20,9 +20,11 @@ EVIL = NAME + "\u202e\u2066\u2028\x9b7m\x1b[7m\x07\x7f\r\nFORGED"
 RAW = b"evil\x9b7m\xe2\x80\xff"  # Not UTF-8.
 CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069"
                      "\udc80-\udcff]")
-PROGRESS = re.compile(r"\r[0-9,]+ rows?, [0-9.]+ \w+\x1b\[K")  # Of import, on a terminal.
+# Of import and of transfers, on a terminal.
+PROGRESS = re.compile(r"\r([0-9,]+ rows?, [0-9.]+ \w+|[a-z]+ing[ -~]*|)\x1b\[K")
 LINEAGE = ("--why", EVIL, "--job", EVIL, "--run", EVIL, "--input", EVIL)
 SPACE, VALUES, COUNTERS, SETS, MAPS, ROWS = (EVIL + end for end in ("", "v", "c", "s", "m", "r"))
+FILES = EVIL + "f"
 JSON_VALUE = json.dumps({NAME: EVIL}, ensure_ascii=False, indent=1)
 
 
@@ -69,7 +71,7 @@ def cases(world):
         "peer remove": [quiet("127.0.0.1:" + EVIL)],
         "get": [*(Case(SPACE, VALUES, key, raw=True)
                   for key in (EVIL, RAW, "json", "packed", "row")),
-                Case(SPACE, VALUES, RAW + b"?")],
+                Case(SPACE, VALUES, RAW + b"?"), Case(SPACE, FILES, EVIL, raw=True)],
         "scan": [Case(SPACE, name) for name in (VALUES, COUNTERS, SETS, MAPS)],
         "members": [Case(SPACE, SETS, EVIL), Case(SPACE, SETS, EVIL, EVIL), Case(SPACE, MAPS, "k")],
         "mget": [Case(SPACE, MAPS, EVIL), Case(SPACE, MAPS, EVIL, EVIL, raw=True)],
@@ -80,6 +82,20 @@ def cases(world):
         "history": [Case(SPACE, name, EVIL) for name in (VALUES, COUNTERS, SETS, MAPS)],
         "diff": [Case(SPACE, version)],
         "tag": [Case(SPACE), Case(SPACE, EVIL, "--check"), Case(SPACE, EVIL)],
+        "content want": [Case(SPACE, FILES, "all", "--match", EVIL)],
+        "content pin": [quiet(SPACE, EVIL, FILES), Case(SPACE, EVIL, VALUES)],
+        "content info": [Case(SPACE), Case(SPACE, VALUES, EVIL)],
+        "content unpin": [Case(SPACE, EVIL)],
+        "content verify": [quiet(SPACE)],
+        "content clean": [quiet(SPACE)],
+        "folder add": [Case(SPACE, FILES)],
+        "folder sync": [Case(SPACE)],
+        "folder release": [quiet(SPACE)],
+        "folder status": [Case(SPACE, "--list", "absent")],
+        "folder get": [Case(SPACE, RAW)],
+        "folder restore": [Case(SPACE, EVIL)],
+        "folder approve": [Case(SPACE, EVIL)],
+        "folder remove": [Case(SPACE)],
         "wait": [quiet(SPACE)],
         "digest": [quiet(SPACE)],
         "verify": [Case(SPACE)],
@@ -147,7 +163,7 @@ def must(answer):
 
 def fill(node):
     """Writes hostile text wherever a device can."""
-    for name, kind in ((COUNTERS, "counter"), (SETS, "set"), (MAPS, "map")):
+    for name, kind in ((COUNTERS, "counter"), (SETS, "set"), (MAPS, "map"), (FILES, "register")):
         must(node.run("collection", SPACE, name, "--type", kind))
     must(node.run("collection", SPACE, ROWS, "--type", "register", "--fields", EVIL + ":str"))
     for words in (("access", "name", SPACE, NAME),
@@ -164,6 +180,8 @@ def fill(node):
                   ("tag", SPACE, EVIL, "--note", EVIL),
                   ("tag", SPACE, EVIL + "a", "--as", EVIL)):
         must(node.run(*words))
+    for key in (EVIL, "../" + EVIL):
+        must(node.run("put", SPACE, FILES, key, "--content", "--file", "-", data=EVIL))
     must(node.run("put", SPACE, VALUES, "packed", "--msgpack", "--file", "-",
                   data=bytes([0xd9, len(EVIL.encode())]) + EVIL.encode()))
 

@@ -20,7 +20,8 @@ LINES = {
     "mget": "s m k", "mdel": "s m k2 f", "txn": "s", "import": "s r -", "export": "s r",
     "watch": "s --from start --limit 1", "conflicts": "s", "wait": "s", "sync": "", "run": "",
     "diff": "s", "tag": "s new", "undo": "s --dry-run", "collection": "s policy --type register",
-    "space compact": "s --dry-run", "space invite": "s"}
+    "space compact": "s --dry-run", "space invite": "s", "content info": "s files k",
+    "content pin": "s p files", "folder sync": "f", "folder get": "f", "folder restore": "f"}
 INPUT = {"txn": '{"op":"put","collection":"r","key":"k2","value":1}\n',
          "import": '{"key":"k2","value":1}\n'}
 DURATIONS = ("1h30min", "PT1H30M", "PT1,5H")
@@ -129,7 +130,11 @@ def test(checks):
         node.run("space", "create", "s")
         for name, kind in (("r", "register"), ("n", "counter"), ("e", "set"), ("m", "map")):
             node.run("collection", "s", name, "--type", kind)
+        node.run("collection", "s", "files", "--type", "register")
+        node.run("space", "create", "f")
+        node.run("folder", "add", "f", place.path("data"))
         for value in ("old", "new"):
+            node.run("put", "s", "files", "k", "--content", "--file", "-", data=value)
             node.run("put", "s", "r", "k", value)
             node.run("add", "s", "e", "k", value)
             node.run("mset", "s", "m", "k", "f", value)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The 'demo' command, which runs a seven-step scenario on three nodes and checks the result of each
+/* The 'demo' command, which runs an eight-step scenario on three nodes and checks the result of each
  * step. */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@ typedef bool (*demo_part_fn)(struct demo *demo);
 
 static const demo_part_fn demo_parts[] = {
     demo_part_nodes, demo_part_data, demo_part_replicate, demo_part_partition,
-    demo_part_kill,  demo_part_heal, demo_part_verify,
+    demo_part_kill,  demo_part_heal, demo_part_folder,    demo_part_verify,
 };
 
 static int demo_end(struct demo *demo)

@@ -84,7 +84,10 @@ bool demo_part_replicate(struct demo *demo);
 bool demo_part_partition(struct demo *demo);
 bool demo_part_kill(struct demo *demo);
 bool demo_part_heal(struct demo *demo);
+bool demo_part_folder(struct demo *demo);
 bool demo_part_verify(struct demo *demo);
+/* Returns one of the statistics that 'status' reports. */
+uint64_t demo_stat(struct demo *demo, const struct demo_node *node, const char *name);
 /* Waits until all nodes have the same digest, and sets *ms to the time that took. */
 bool demo_converge(struct demo *demo, uint64_t *ms);
 

@@ -211,7 +211,7 @@ static bool demo_drop_peers(struct demo *demo, const struct demo_node *node)
     return lines != NULL && !demo->failed;
 }
 
-static uint64_t demo_stat(struct demo *demo, const struct demo_node *node, const char *name)
+uint64_t demo_stat(struct demo *demo, const struct demo_node *node, const char *name)
 {
     json_t *lines = DEMO_RUN(demo, node, "status");
     uint64_t value =
@@ -460,7 +460,7 @@ bool demo_part_verify(struct demo *demo)
     char digest[128];
     char changes[32];
     char entries[32];
-    demo_title(demo, "7. Check the merged state on every node");
+    demo_title(demo, "8. Check the merged state on every node");
     bool good = demo_check_conflicts(demo, &demo->nodes[CEDAR]);
     for (size_t i = 0; i < DEMO_NODES; i++) {
         const struct demo_node *node = &demo->nodes[i];
