@@ -34,6 +34,9 @@ static meshsync_status api_enter(struct call *call, meshsync_space *space)
     status = status == MESHSYNC_OK ? msy_check_enter(node, error) : status;
     call->has_entered = status == MESHSYNC_OK;
     call->folders = msy_folders_of(node);
+    if (status == MESHSYNC_OK && call->folders != NULL && atomic_load(&call->folders->must_load)) {
+        status = msy_folders_run(call->folders, msy_folders_load, NULL, error);
+    }
     return status;
 }
 
@@ -144,8 +147,7 @@ static meshsync_status api_folder_at(struct call *call, uint32_t index, meshsync
             return msy_check_write_sized(info, &slot->info, sizeof *info, "info", &call->error);
         }
     }
-    call->error = call->folders->failure;
-    return call->error.status != MESHSYNC_OK ? call->error.status : MESHSYNC_E_END;
+    return MESHSYNC_E_END;
 }
 
 meshsync_status meshsync_folder_at(meshsync_space *space, uint32_t index,

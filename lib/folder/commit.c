@@ -116,6 +116,9 @@ static void commit_record(struct msy_folder_batch *batch, const struct msy_folde
     } else if (action->is_done) {
         msy_folder_copy_drop(&record, action->copy.local);
         folder->has_removed = true;
+        if (folder->progress.totals.problems > 0) {
+            folder->retry_ms = 0;
+        }
     } else {
         record.note = MESHSYNC_FOLDER_HELD;
         record.subject = action->previous.content.root;
@@ -127,16 +130,18 @@ void msy_batch_commit(struct msy_folder_batch *batch)
 {
     struct msy_folder *folder = batch->folder;
     uint64_t guarded = 0;
+    uint64_t renames = 0;
     for (uint32_t i = 0; i < batch->count; i++) {
+        renames += batch->actions[i].type == MSY_DO_DELETE && !batch->actions[i].is_guarded;
         guarded += batch->actions[i].is_guarded && batch->actions[i].context.len > 0;
     }
     if (guarded > 0 && !folder->is_guard_known) {
         commit_check_guard(folder, guarded);
     }
-    if (!commit_try(batch, !folder->guard_holds)) {
-        /* Renames counted as deletions in that transaction. */
+    /* In a transaction with real deletions, the replica counts the renames too. */
+    if (renames > MSY_FOLDER_FEW_DELETIONS || !commit_try(batch, !folder->guard_holds)) {
         (void)commit_try(batch, false);
-        folder->guard_holds = !commit_try(batch, true);
+        folder->guard_holds = folder->guard_holds || !commit_try(batch, true);
     }
     for (uint32_t i = 0; i < batch->count && msy_folder_ok(folder); i++) {
         if (msy_action_is_commit(&batch->actions[i])) {

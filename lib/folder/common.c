@@ -345,6 +345,7 @@ void msy_folder_enqueue(struct msy_folder *folder, enum msy_row_kind queue,
                         const struct msy_folder_record *record, uint32_t flags)
 {
     struct msy_folder_record queued = *record;
+    bool is_newly_missing = (flags & MSY_QUEUED_MISSING) != 0;
     if (strcmp(record->path, MSY_FOLDER_IGNORE_FILE) == 0) {
         queue = MSY_ROW_FIRST;
     }
@@ -352,16 +353,22 @@ void msy_folder_enqueue(struct msy_folder *folder, enum msy_row_kind queue,
         meshsync_bytes value;
         if (msy_rows_get(&folder->rows, other, record->key, &value) && value.len > 1) {
             flags |= value.data[0];
+            is_newly_missing &= (value.data[0] & MSY_QUEUED_MISSING) == 0;
             queued.path = value.data[1] != 0 ? (const char *)value.data + 1 : queued.path;
             queue = queue == MSY_ROW_CHANGED ? other : queue;
             msy_rows_delete(&folder->rows, other, record->key);
         }
     }
+    if (is_newly_missing) {
+        folder->is_guard_known = false;
+        folder->missing_ms = msy_clock_mono_ms();
+        folder->first_missing_ms =
+            folder->missing++ == 0 ? folder->missing_ms : folder->first_missing_ms;
+    }
     folder_put_queued(folder, queue, &queued, flags);
     if (queue == MSY_ROW_REMOVED && record->copies_count > 0) {
         folder_put_hints(folder, record);
     }
-    folder->is_guard_known &= (flags & MSY_QUEUED_MISSING) == 0;
 }
 
 void msy_folder_postpone(struct msy_folder *folder, const struct msy_folder_record *record,

@@ -13,6 +13,7 @@
 enum {
     MSY_FOLDER_CLOSED_MS = 200,       /* A closed file has settled after this time, */
     MSY_FOLDER_IDLE_MS = 1000,        /* and any file after this time without a write. */
+    MSY_FOLDER_FEW_DELETIONS = 16,    /* So many hardly count towards the delete guard. */
     MSY_FOLDER_GROUP_FILES_MAX = 1000 /* Larger transactions are installed file by file. */
 };
 
@@ -60,6 +61,11 @@ struct msy_folder {
     bool has_shared;    /* The content store has updates on which the rows depend. */
     bool has_new_contents;
     bool is_guard_known, guard_holds;
+    bool must_recount; /* Some held deletions have turned out to be renames. */
+    bool is_settling;  /* Some changed paths are not queued yet. */
+    uint64_t missing;  /* Number of missing files since the queue of removals was empty. */
+    uint64_t first_missing_ms;
+    uint64_t missing_ms;  /* When a file last went missing, or was found under a new name. */
     bool is_hurried;      /* A caller waits, so closed files need no time to settle, */
     uint64_t hurried_ms;  /* if they were written before this Unix time. */
     uint64_t watched_ms;  /* The Unix time up to which inotify events have been read. */
@@ -142,7 +148,8 @@ enum msy_queued_flag {
     MSY_QUEUED_CLOSED = 1,   /* The file's writer has closed it. */
     MSY_QUEUED_MISSING = 2,  /* The file was deleted here. */
     MSY_QUEUED_APPROVED = 4, /* The delete guard does not apply. */
-    MSY_QUEUED_RETRY = 8     /* An update of the disk has just failed. */
+    MSY_QUEUED_RETRY = 8,    /* An update of the disk has just failed. */
+    MSY_QUEUED_RECOUNT = 16  /* The guard judges a held deletion again. */
 };
 /* Queues a key for examination. A queued row holds u8 flags and the path. A key is in at most one
  * of the queues other than MSY_ROW_LATER, so a batch examines it only once. */

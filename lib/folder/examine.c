@@ -12,7 +12,9 @@
 
 enum {
     EXAMINE_NAMES = 2 * MSY_FOLDER_VERSIONS_MAX, /* Names to try for one version. */
-    EXAMINE_RACY_MS = 25
+    EXAMINE_RACY_MS = 25,
+    EXAMINE_MOVE_MS = 5000,  /* How long deletions wait for the next renamed file, */
+    EXAMINE_MOVES_MS = 60000 /* and for all of them. */
 };
 
 struct examine {
@@ -21,6 +23,7 @@ struct examine {
     struct msy_folder_entry *entry;
     struct msy_folder_record *record;
     struct msy_folder_facts *facts;
+    enum msy_row_kind queue;
     uint32_t flags;
     bool was_held;
     bool is_postponed;
@@ -93,6 +96,9 @@ static bool examine_file(struct examine *at, const char *local)
     const bool is_present = result == MSY_SEEN_PRESENT &&
                             (!seen.has_entries || examine_directory_version(at) >= 0 ||
                              (known != NULL && known->content.kind == MSY_CONTENT_DIRECTORY));
+    if (seen.has_entries && !is_present) {
+        at->flags |= MSY_QUEUED_APPROVED; /* This is an overwrite, which the guard ignores. */
+    }
     if (is_present || known != NULL) {
         examine_add_file(at, &seen, is_present);
     }
@@ -151,6 +157,12 @@ static void examine_commit(struct examine *at)
     if (deletes && (!at->folder->may_delete || (at->was_held && !is_approved))) {
         at->record->note = MESHSYNC_FOLDER_HELD;
         at->record->subject = facts->files[writer].base.root;
+        return;
+    }
+    if (deletes_key && !is_approved && at->queue == MSY_ROW_CHANGED &&
+        at->folder->missing > MSY_FOLDER_FEW_DELETIONS) {
+        /* The guard can judge this only once it is known which other files were renamed. */
+        msy_folder_postpone(at->folder, at->record, MSY_QUEUED_MISSING, 0);
         return;
     }
     at->record->choice = MSY_CHOICE_RULES;
@@ -342,13 +354,27 @@ static const char *examine_link(struct examine *at, struct msy_folder_version *v
                : "the link may lead out of the folder: allow all links to create it";
 }
 
+/* True if the user has put this file in the place of a directory whose keys are not deleted yet. */
+static bool examine_replaces_directory(struct examine *at)
+{
+    struct msy_rows *rows = &at->folder->rows;
+    struct msy_row row = {.kind = MSY_ROW_RECORD,
+                          .prefix = msy_key_name(msy_rows_join(rows, at->record->path, ""))};
+    struct msy_folder_record child = {.copies_count = 0};
+    if (msy_folder_copy_find(at->record, at->record->path) != NULL && msy_rows_next(rows, &row)) {
+        msy_folder_record_get(rows, row.key, &child);
+    }
+    return child.copies_count > 0;
+}
+
 static void examine_place_versions(struct examine *at)
 {
     struct msy_folder_facts *facts = at->facts;
     /* A directory keeps its name, and a file with the same name becomes a conflict copy. */
     at->owner = examine_directory_version(at);
     if (at->owner < 0 && facts->versions_count > 0 &&
-        !msy_folder_has_children(at->folder, at->record->path)) {
+        (!msy_folder_has_children(at->folder, at->record->path) ||
+         examine_replaces_directory(at))) {
         at->owner = 0;
     }
     for (int32_t i = facts->versions_count - 1; i >= 0; i--) {
@@ -496,9 +522,15 @@ static void examine_key(struct msy_folder_batch *batch, struct msy_folder_entry 
 {
     struct msy_folder *folder = batch->folder;
     struct msy_folder_record *record = &entry->record;
-    struct examine at = {batch, folder, entry, record, &entry->facts, flags, false, false, -1};
+    struct examine at = {.batch = batch,
+                         .folder = folder,
+                         .entry = entry,
+                         .record = record,
+                         .facts = &entry->facts,
+                         .queue = row->kind,
+                         .flags = flags};
     at.flags |= msy_folder_queued(folder, row->key, row->value, record);
-    at.was_held = record->note == MESHSYNC_FOLDER_HELD;
+    at.was_held = record->note == MESHSYNC_FOLDER_HELD && (at.flags & MSY_QUEUED_RECOUNT) == 0;
     msy_rows_delete(&folder->rows, row->kind, row->key);
     msy_folder_read_versions(folder, entry);
     record->note = 0;
@@ -532,10 +564,19 @@ static void examine_pair(struct msy_folder_batch *batch, struct msy_folder_entry
     while (removal.value.data == NULL && msy_rows_next(rows, hint)) {
         msy_rows_delete(rows, hint->kind, hint->key);
         removal.key = msy_bytes(hint->bytes + sizeof prefix, hint->key.len - sizeof prefix);
-        (void)msy_rows_get(rows, removal.kind, removal.key, &removal.value);
+        const bool is_held = is_put && msy_rows_get(rows, MSY_ROW_HELD, removal.key, NULL);
+        batch->folder->must_recount |= is_held;
+        if (!msy_rows_get(rows, removal.kind, removal.key, &removal.value) && is_held) {
+            msy_folder_record_get(rows, removal.key, &entry->record);
+            if (memcmp(entry->record.subject.id, prefix + 1, sizeof prefix - 1) == 0) {
+                msy_folder_postpone(batch->folder, &entry->record, MSY_QUEUED_APPROVED, 0);
+                break;
+            }
+        }
     }
     hint->prefix = msy_bytes(NULL, 0);
     if (removal.value.data != NULL) {
+        batch->folder->missing_ms = msy_clock_mono_ms();
         examine_key(batch, entry, &removal, is_put ? MSY_QUEUED_APPROVED : 0);
     }
     struct msy_folder_action *action = &batch->actions[index];
@@ -548,6 +589,16 @@ static void examine_pair(struct msy_folder_batch *batch, struct msy_folder_entry
     }
 }
 
+/* Tools such as git move files by deleting them and writing new ones. Many deletions therefore wait
+ * for the new files to settle, or the delete guard would count them. */
+static bool examine_removals_wait(const struct msy_folder *folder)
+{
+    return folder->missing > MSY_FOLDER_FEW_DELETIONS && !folder->is_erasing &&
+           (folder->is_settling || folder->later_ms != UINT64_MAX) &&
+           msy_clock_mono_ms() < folder->missing_ms + EXAMINE_MOVE_MS &&
+           msy_clock_mono_ms() < folder->first_missing_ms + EXAMINE_MOVES_MS;
+}
+
 bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *entry)
 {
     struct msy_folder *folder = batch->folder;
@@ -556,6 +607,9 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
     uint32_t count = 0;
     for (enum msy_row_kind queue = MSY_ROW_FIRST; queue <= MSY_ROW_REMOVED; queue++) {
         struct msy_row row = {.kind = queue};
+        if (queue == MSY_ROW_REMOVED && examine_removals_wait(folder)) {
+            break;
+        }
         while (count < MSY_FOLDER_BATCH_FILES_MAX && !msy_batch_is_full(batch) &&
                msy_folder_next(folder, &row)) {
             const uint32_t before = batch->count;

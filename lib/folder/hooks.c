@@ -16,6 +16,9 @@ static meshsync_status hooks_open(meshsync_node *node, meshsync_error *error)
         msy_folders_run(msy_folders_of(node), msy_folders_load, NULL, &failure) != MESHSYNC_OK) {
         msy_log_write(&node->log, MSY_LOG_ERROR, "folder", "%s", failure.message);
     }
+    if (failure.status == MESHSYNC_E_NO_MEMORY || failure.status == MESHSYNC_E_RESOURCE) {
+        return msy_fail(error, failure.status, "%s", failure.message);
+    }
     return status;
 }
 
@@ -51,7 +54,11 @@ static void hooks_rules_changed(meshsync_space *space)
 static meshsync_status hooks_erase_job(struct msy_folders *folders, void *user,
                                        meshsync_error *error)
 {
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_error failure = {0};
+    meshsync_status status = msy_folders_load(folders, NULL, &failure);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "erased, except in the folders: %s", failure.message);
+    }
     for (uint32_t i = 0; i < folders->count; i++) {
         struct msy_folder *folder = folders->slots[i]->folder;
         if (folder->space != user || !msy_folder_must_erase(folder)) {

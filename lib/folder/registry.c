@@ -194,9 +194,7 @@ meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsy
     }
     (void)registry_result(&rows, error);
     msy_rows_fini(&rows);
-    (void)pthread_mutex_lock(&folders->lock);
-    folders->failure = *error;
-    (void)pthread_mutex_unlock(&folders->lock);
+    atomic_store(&folders->must_load, error->status != MESHSYNC_OK);
     return error->status;
 }
 

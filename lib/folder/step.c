@@ -205,7 +205,7 @@ static void step_recover(struct msy_folder *folder)
     }
     step_check_contents(folder);
     msy_folder_recover(folder);
-msy_folder_old_expire(folder); /* A full disk may be why the folder has restarted. */
+    msy_folder_old_expire(folder); /* A full disk may be why the folder has restarted. */
     msy_folder_clear(folder, MSY_ROW_DIRECTORY);
     msy_folder_watch_open(folder);
     folder->is_recovered = true;
@@ -339,13 +339,34 @@ static void step_poll_pending(struct msy_folder *folder, struct msy_folder_entry
     }
 }
 
+/* The deletions that remain after renames may be few enough for the guard. */
+static bool step_recount(struct msy_folder *folder)
+{
+    if (!folder->must_recount) {
+        return false;
+    }
+    folder->must_recount = false;
+    for (struct msy_row row = {.kind = MSY_ROW_HELD}; msy_folder_next(folder, &row);) {
+        struct msy_folder_record record;
+        msy_folder_record_get(&folder->rows, row.key, &record);
+        msy_folder_enqueue(folder, MSY_ROW_REMOVED, &record, MSY_QUEUED_RECOUNT);
+    }
+    return true;
+}
+
 /* Queues the keys that had to wait for empty queues. Returns true if there may be any. */
 static bool step_requeue(struct msy_folder *folder)
 {
     const uint64_t now_ms = msy_clock_mono_ms();
     const bool is_due =
         folder->has_removed || now_ms >= folder->later_ms || now_ms >= folder->retry_ms;
-    msy_folder_clear(folder, MSY_ROW_HINT);
+    if (!msy_rows_any(&folder->rows, MSY_ROW_REMOVED)) {
+        folder->missing = 0;
+        /* A held deletion may still turn out to be a rename. */
+        if (folder->progress.totals.held == 0) {
+            msy_folder_clear(folder, MSY_ROW_HINT);
+        }
+    }
     folder->is_guard_known = false;
     if (folder->has_removed) {
         folder->has_removed = false;
@@ -366,7 +387,7 @@ static bool step_requeue(struct msy_folder *folder)
                 &record, flags);
         }
     }
-    return is_due;
+    return is_due || step_recount(folder);
 }
 
 static void step_clean(struct msy_folder *folder, uint64_t erasure)
@@ -409,7 +430,11 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
                        MSY_IGNORE_BYTES_MAX);
     } else if (!folder->has_queued) {
         folder->state = MESHSYNC_FOLDER_IDLE;
-if (folder->lacks_ignore) { (void)msy_fail(&folder->reason, MESHSYNC_OK, "no files are added while the deletion of " MSY_FOLDER_IGNORE_FILE " is held"); }
+        if (folder->lacks_ignore) {
+            (void)msy_fail(&folder->reason, MESHSYNC_OK,
+                           "no files are added while the deletion of " MSY_FOLDER_IGNORE_FILE
+                           " is held");
+        }
     }
 }
 
@@ -422,6 +447,7 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
         msy_folder_enqueue_index(folder, MSY_ROW_PENDING, false);
     }
     uint64_t due_ms = msy_folder_watch_step(folder);
+    folder->is_settling = due_ms != UINT64_MAX;
     folder->has_queued = msy_folder_follow(folder, entry);
     step_poll_pending(folder, entry);
     msy_batch_init(&batch, folder);

@@ -39,12 +39,8 @@ struct msy_folder_slot *msy_folders_find(struct msy_folders *folders, const mesh
             return folders->slots[i];
         }
     }
-    if (folders != NULL && folders->failure.status != MESHSYNC_OK) {
-        *error = folders->failure;
-    } else {
-        (void)msy_fail(error, MESHSYNC_E_NOT_FOUND,
-                       "the collection \"%s\" has no folder on this node", collection);
-    }
+    (void)msy_fail(error, MESHSYNC_E_NOT_FOUND, "the collection \"%s\" has no folder on this node",
+                   collection);
     return NULL;
 }
 

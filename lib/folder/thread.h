@@ -30,6 +30,7 @@ struct msy_folders {
     struct msy_mailbox *mailbox; /* Readable after commits and when contents arrive. */
     int wake_fd;                 /* Readable when a caller waits. */
     _Atomic bool is_stopping;    /* Work is cancelled, but jobs are still answered. */
+    _Atomic bool must_load;      /* Loading the stored folders has failed. */
     _Atomic bool must_exit, has_new_contents, has_new_rules;
     struct msy_store *store; /* Set by the thread before the first folder appears. */
     uint32_t last_number;
@@ -39,7 +40,6 @@ struct msy_folders {
     pthread_mutex_t lock; /* Guards the members below. Only the thread adds and removes slots. */
     pthread_cond_t changed;
     struct msy_folders_job *job;
-    meshsync_error failure; /* Why the stored folders could not be loaded. */
     struct msy_folder_slot *slots[MSY_FOLDERS_MAX];
     uint32_t count;
 };

@@ -366,6 +366,32 @@ static void test_the_delete_guard(void **state)
     expect_trees("e/16=d/16\ne/17=d/17\nnew=2\n");
 }
 
+static void test_held_deletions_that_were_renames(void **state)
+{
+    (void)state;
+    hosts_begin(1);
+    write_many(A, "d", 120);
+    host_sync(A);
+    user_rename(A, "d", "../outside");
+    host_sync(A);
+    assert_int_equal(host_info(A).held_deletions, 120);
+    user_write(A, "d", "in its place");
+    host_sync(A);
+    set_mtime(A, "d", 1000);
+    host_sync(A);
+    assert_string_equal(user_tree(A), "d=in its place\n");
+    user_remove(A, "d");
+    user_write(A, "d/new", "an overwrite is not held");
+    user_rename(A, "../outside/0", "first");
+    host_sync(A);
+    assert_int_equal(host_info(A).held_deletions, 119);
+    user_remove(A, "../outside/1");
+    user_rename(A, "../outside", "e");
+    host_sync(A);
+    assert_int_equal(host_info(A).held_deletions, 0);
+    assert_int_equal(host_info(A).files, 120);
+}
+
 /* More events than the folder or the kernel can hold, and more deletions than fit in a batch. */
 static void test_overflow(void **state)
 {
@@ -741,6 +767,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_a_transaction_appears_together, hosts_end),
         cmocka_unit_test_teardown(test_an_unmounted_disk_deletes_nothing, hosts_end),
         cmocka_unit_test_teardown(test_the_delete_guard, hosts_end),
+        cmocka_unit_test_teardown(test_held_deletions_that_were_renames, hosts_end),
         cmocka_unit_test_teardown(test_overflow, hosts_end),
         cmocka_unit_test_teardown(test_nothing_leads_out_of_the_folder, hosts_end),
         cmocka_unit_test_teardown(test_a_disk_that_folds_case, hosts_end),
