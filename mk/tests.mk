@@ -152,6 +152,7 @@ TESTS := \
     tests/unit/content/test_hash_tree.c \
     tests/unit/content_store/test_content_store.c \
     tests/unit/couple/test_couple.c \
+    tests/unit/files/test_archive.c \
     tests/unit/files/test_clients.c \
     tests/unit/files/test_collect.c \
     tests/unit/files/test_one_node.c \

@@ -9,6 +9,10 @@
  * any order and any number of times. They are not encrypted, so anyone who has the file can read
  * it.
  *
+ * By default, bundles and backups hold only the references of files (see content.h). The functions
+ * whose names end in `_with` can include the bytes, and report their progress. Releases before
+ * 0.3 refuse a file that includes them.
+ *
  * Any path argument may also name a stream: a FIFO, a device, "/dev/stdin", "/dev/stdout" or
  * "/dev/fd/N". A terminal is refused with MESHSYNC_E_INVALID. A directory is refused with
  * MESHSYNC_E_EXISTS when writing and with MESHSYNC_E_IO when reading.
@@ -18,6 +22,7 @@
 #ifndef MESHSYNC_BUNDLE_H
 #define MESHSYNC_BUNDLE_H
 
+#include <meshsync/content.h>
 #include <meshsync/types.h>
 
 MESHSYNC_BEGIN_DECLS
@@ -39,7 +44,28 @@ typedef struct meshsync_bundle_info {
                                                  file. Since 0.3. */
     uint64_t installed;                     /**< Number of those that this node needed and
                                                  installed. Since 0.3. */
+    uint64_t files;         /**< Number of contents written, or newly stored. Since 0.3. */
+    uint64_t file_bytes;    /**< Their total size. Since 0.3. */
+    uint64_t files_omitted; /**< Contents left out for lack of MESHSYNC_ARCHIVE_CONTENT, or skipped
+                                 as unreferenced or unwanted. Since 0.3. */
+    uint64_t files_missing; /**< Contents left out because the creator lacks them, or still wanted
+                                 after applying. Since 0.3. */
 } meshsync_bundle_info;
+
+/** The contents (see content.h) in a backup. */
+typedef struct meshsync_backup_info {
+    size_t size;            /**< Set this to the sizeof of the struct. */
+    uint64_t files;         /**< Number of contents in the backup. */
+    uint64_t file_bytes;    /**< Their total size. */
+    uint64_t files_omitted; /**< Contents left out for lack of MESHSYNC_ARCHIVE_CONTENT. */
+    uint64_t files_missing; /**< Contents in use that the node lacked, or had only as cache. */
+} meshsync_backup_info;
+
+/** Bits of meshsync_content_options.flags for bundles and backups. */
+typedef enum meshsync_archive_flag {
+    MESHSYNC_ARCHIVE_CONTENT = 65536, /**< create, backup: include the bytes of contents. */
+    MESHSYNC_ARCHIVE_TRUSTED = 131072 /**< apply: as meshsync_bundle_apply_trusted(). */
+} meshsync_archive_flag;
 
 /**
  * Write a bundle with the changes that another node lacks. The file is created with mode 0600. The
@@ -75,8 +101,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_create(meshsync_
                                                                        meshsync_error *error);
 
 /**
- * Write a request, which is a bundle without changes. It records which changes this node has, so
- * that another node can pass it as the base to meshsync_bundle_create().
+ * Write a request, which is a bundle without changes. It records which changes this node has and
+ * which wanted contents it lacks, so that another node can pass it as the base to
+ * meshsync_bundle_create().
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXISTS     The file already exists.
@@ -130,6 +157,70 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply(meshsync_n
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply_trusted(
     meshsync_node *node, const char *file, meshsync_bundle_info *info, meshsync_error *error);
+
+/**
+ * Like meshsync_bundle_create(), with options. MESHSYNC_ARCHIVE_CONTENT adds the live and tagged
+ * contents whose references are new to the other node, and those that @p base names as missing.
+ * Nothing is fetched from peers.
+ *
+ * @param[in] options  The flags and the progress callback, or NULL.
+ *
+ * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call. No file is left behind.
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_create_with(
+    meshsync_space *space, const char *file, const char *base,
+    const meshsync_content_options *options, meshsync_bundle_info *info, meshsync_error *error);
+
+/**
+ * Like meshsync_bundle_apply(), with options. Both functions verify and store the contents of a
+ * bundle after its changes. If that fails, the changes and the verified bytes are kept.
+ *
+ * @param[in] options  The flags and the progress callback, or NULL.
+ *
+ * @retval MESHSYNC_E_STORE_CORRUPT  The file is damaged or truncated.
+ * @retval MESHSYNC_E_DISK_FULL      There is no room for a wanted content.
+ * @retval MESHSYNC_E_CANCELLED      The progress callback cancelled the call.
+ * @threads Any, but not in a callback. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply_with(
+    meshsync_node *node, const char *file, const meshsync_content_options *options,
+    meshsync_bundle_info *info, meshsync_error *error);
+
+/**
+ * Like meshsync_node_backup(), with options. MESHSYNC_ARCHIVE_CONTENT adds the contents that the
+ * node keeps or has pinned, including earlier versions and the files of synced folders.
+ *
+ * @param[in]  options  The flags and the progress callback, or NULL.
+ * @param[out] info     Receives the counts. May be NULL.
+ *
+ * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call. No file is left behind.
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_backup_with(
+    meshsync_node *node, const char *file, const meshsync_content_options *options,
+    meshsync_backup_info *info, meshsync_error *error);
+
+/**
+ * Like meshsync_restore(), with options. Both functions restore the rules, the pins and any
+ * contents in the backup. The node fetches the other contents from its peers.
+ *
+ * @param[in]  content_path  A new directory for the contents, as in meshsync_options, or NULL
+ *     to store them in @p folder.
+ * @param[in]  options  The progress callback, or NULL.
+ * @param[out] info     Receives the counts. May be NULL.
+ *
+ * @retval MESHSYNC_E_DISK_FULL  The contents do not fit. Nothing is left behind.
+ * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call. Nothing is left behind.
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_restore_with(
+    const char *file, const char *folder, const char *content_path,
+    const meshsync_content_options *options, meshsync_backup_info *info, meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

@@ -34,14 +34,14 @@ const char *msy_content_stall_text(int32_t stall)
     }
 }
 
-meshsync_status msy_content_call_begin(struct msy_content_call *call, const meshsync_space *handle,
-                                       const meshsync_content_options *options, uint64_t allowed)
+meshsync_status msy_content_call_init(struct msy_content_call *call,
+                                      const meshsync_content_options *options, uint64_t allowed)
 {
     meshsync_error *error = &call->error;
     *call = (struct msy_content_call){.options = {.size = sizeof call->options},
                                       .progress = {.size = sizeof call->progress}};
-    meshsync_status status = msy_check_space(handle, &call->space, error);
-    if (status == MESHSYNC_OK && options != NULL) {
+    meshsync_status status = MESHSYNC_OK;
+    if (options != NULL) {
         status = msy_check_read_sized(options, &call->options, sizeof call->options,
                                       "content options", error);
     }
@@ -52,6 +52,18 @@ meshsync_status msy_content_call_begin(struct msy_content_call *call, const mesh
         (call->options.base != NULL && (allowed & MSY_CONTENT_ALLOW_BASE) == 0)) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "content options: the base or a flag does not apply to this function");
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_content_call_begin(struct msy_content_call *call, const meshsync_space *handle,
+                                       const meshsync_content_options *options, uint64_t allowed)
+{
+    meshsync_error *error = &call->error;
+    meshsync_status status = msy_content_call_init(call, options, allowed);
+    status = status == MESHSYNC_OK ? msy_check_space(handle, &call->space, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     meshsync_node *node = call->space->node;
     status = msy_node_may_block(node, false, error);
@@ -102,15 +114,22 @@ static int32_t call_report(struct msy_content_call *call, uint64_t now_ms)
     return msy_call_content_progress(call->options.progress, call->options.user, progress);
 }
 
-meshsync_status msy_content_call_end(struct msy_content_call *call, meshsync_status status,
-                                     const char *what, meshsync_error *error)
+void msy_content_call_report_done(struct msy_content_call *call, uint64_t now_ms)
 {
     meshsync_content_progress *progress = &call->progress;
-    if (status == MESHSYNC_OK && call->options.progress != NULL) {
+    if (call->options.progress != NULL) {
         progress->done_bytes = progress->total_bytes;
         progress->done_count = progress->total_count;
         progress->stall = MESHSYNC_STALL_NONE;
-        (void)call_report(call, msy_node_mono_ms(call->space->node)); /* Too late to cancel. */
+        (void)call_report(call, now_ms); /* Too late to cancel. */
+    }
+}
+
+meshsync_status msy_content_call_end(struct msy_content_call *call, meshsync_status status,
+                                     const char *what, meshsync_error *error)
+{
+    if (status == MESHSYNC_OK && call->options.progress != NULL) {
+        msy_content_call_report_done(call, msy_node_mono_ms(call->space->node));
     }
     if (call->has_entered) {
         msy_buf_fini(&call->scratch);
@@ -130,6 +149,11 @@ meshsync_status msy_content_call_tick(struct msy_content_call *call)
     if (msy_progress_closing(&node->progress)) {
         return msy_fail(&call->error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
+    return msy_content_call_tick_at(call, now_ms);
+}
+
+meshsync_status msy_content_call_tick_at(struct msy_content_call *call, uint64_t now_ms)
+{
     if (call->options.progress != NULL && now_ms - call->reported_ms >= MSY_FILES_SLICE_MS &&
         call_report(call, now_ms) != 0) {
         return msy_fail(&call->error, MESHSYNC_E_CANCELLED,

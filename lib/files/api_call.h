@@ -33,6 +33,11 @@ meshsync_status msy_content_call_end(struct msy_content_call *call, meshsync_sta
 void *msy_content_call_scratch(struct msy_content_call *call, size_t size, meshsync_status *status);
 /* Reports call->progress if that is due. Returns E_CANCELLED if the call must end. */
 meshsync_status msy_content_call_tick(struct msy_content_call *call);
+/* The parts of begin, tick and end that need no space. */
+meshsync_status msy_content_call_init(struct msy_content_call *call,
+                                      const meshsync_content_options *options, uint64_t allowed);
+meshsync_status msy_content_call_tick_at(struct msy_content_call *call, uint64_t now_ms);
+void msy_content_call_report_done(struct msy_content_call *call, uint64_t now_ms);
 /* Like a tick, after a wait for peers that has not ended. Also enforces the time limits. */
 meshsync_status msy_content_call_waited(struct msy_content_call *call,
                                         const struct msy_files_state *state);

@@ -207,6 +207,17 @@ meshsync_status msy_files_row_delete(struct msy_files_space *own, enum msy_files
     return msy_cstore_row_delete(own->store, common_key(kind, key, full));
 }
 
+meshsync_status msy_files_settings_changed(struct msy_files_space *own)
+{
+    const meshsync_status status =
+        own->settings_due
+            ? MESHSYNC_OK
+            : msy_files_row_put(own, MSY_ROW_SETTINGS, msy_bytes(NULL, 0), msy_bytes("\1", 1));
+    own->settings_due = status == MESHSYNC_OK;
+    own->settings_at_ms = 0;
+    return status;
+}
+
 meshsync_status msy_files_row_next(struct msy_files_space *own, enum msy_files_row kind,
                                    struct msy_files_key *key)
 {

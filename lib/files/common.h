@@ -34,6 +34,7 @@ enum msy_files_row {
     MSY_ROW_POLICIES = 'o',   /* Checksum of the history policies at its last pass. */
     MSY_ROW_ERASURE = 'E',    /* Actor and sequence number of the last finished erasure. */
     MSY_ROW_ERASED = 'e',     /* Hash of a place whose contents are being erased. */
+    MSY_ROW_SETTINGS = 'S',   /* Whether the copy of the rules and pins is out of date. */
     MSY_ROW_PIN = 'n',        /* Name: count and bytes. */
     MSY_ROW_PINNED = 'm'      /* Name, a zero and root. */
 };
@@ -45,6 +46,7 @@ enum msy_files_part {
     MSY_FILES_HAND_OVER,
     MSY_FILES_ERASURE,
     MSY_FILES_COLLECT,
+    MSY_FILES_SETTINGS,
     MSY_FILES_SYNC,
     MSY_FILES_PARTS
 };
@@ -80,6 +82,8 @@ struct msy_files_space {
         uint64_t resume_at_ms;
     } outcomes[MSY_FILES_PARTS]; /* Of the last step of each part. */
     bool has_promised;           /* The store must be synced before the next message is sent. */
+    uint64_t settings_at_ms;     /* When the worker saves them, or 0. */
+    bool settings_due;           /* As MSY_ROW_SETTINGS. */
     bool has_sender;
     uint8_t sender[32]; /* The author of the latest reference from a peer. */
     uint64_t handover_count;
@@ -177,6 +181,8 @@ meshsync_status msy_files_row_put(struct msy_files_space *own, enum msy_files_ro
                                   meshsync_bytes key, meshsync_bytes value);
 meshsync_status msy_files_row_delete(struct msy_files_space *own, enum msy_files_row kind,
                                      meshsync_bytes key);
+/* Call this before changing the rules or pins. */
+meshsync_status msy_files_settings_changed(struct msy_files_space *own);
 struct msy_files_key {
     size_t len;
     uint8_t bytes[MSY_CSTORE_KEY_BYTES_MAX];

@@ -50,21 +50,32 @@ static meshsync_status pins_count(struct msy_files_space *own, meshsync_bytes na
     return msy_files_row_put(own, MSY_ROW_PIN, name, msy_bytes(value, sizeof value));
 }
 
+meshsync_status msy_content_pins_record(struct msy_files_space *own, meshsync_bytes name,
+                                        const struct msy_content_root *root)
+{
+    struct msy_files_key bytes;
+    const meshsync_bytes key = root != NULL ? pins_key(name, root, &bytes) : name;
+    meshsync_status status =
+        msy_files_row_get(own, root != NULL ? MSY_ROW_PINNED : MSY_ROW_PIN, key);
+    const bool is_new = status == MESHSYNC_E_NOT_FOUND;
+    status = is_new ? msy_files_settings_changed(own) : status;
+    if (status != MESHSYNC_OK || root == NULL) {
+        return status == MESHSYNC_OK && is_new ? pins_count(own, name, 0, 0) : status;
+    }
+    if (is_new && (status = pins_count(own, name, 1, (int64_t)root->size)) == MESHSYNC_OK) {
+        status = msy_files_row_put(own, MSY_ROW_PINNED, key, msy_bytes(NULL, 0));
+    }
+    return status == MESHSYNC_OK ? msy_cstore_pin(own->store, root, name) : status;
+}
+
 meshsync_status msy_content_pins_add(struct msy_files_space *own, meshsync_bytes name,
                                      meshsync_bytes roots)
 {
     struct msy_content_root root;
-    struct msy_files_key bytes;
     struct msy_cursor in;
-    meshsync_status status = pins_count(own, name, 0, 0);
+    meshsync_status status = msy_content_pins_record(own, name, NULL);
     for (msy_cursor_init(&in, roots); status == MESHSYNC_OK && msy_root_read(&in, &root);) {
-        const meshsync_bytes key = pins_key(name, &root, &bytes);
-        status = msy_files_row_get(own, MSY_ROW_PINNED, key);
-        if (status == MESHSYNC_E_NOT_FOUND &&
-            (status = pins_count(own, name, 1, (int64_t)root.size)) == MESHSYNC_OK) {
-            status = msy_files_row_put(own, MSY_ROW_PINNED, key, msy_bytes(NULL, 0));
-        }
-        status = status == MESHSYNC_OK ? msy_cstore_pin(own->store, &root, name) : status;
+        status = msy_content_pins_record(own, name, &root);
         status = status == MESHSYNC_OK ? msy_policy_apply(own, &root) : status;
     }
     return status;
@@ -85,7 +96,8 @@ static meshsync_status pins_drop(struct msy_files_space *own, meshsync_bytes nam
                                  const struct msy_content_root *root)
 {
     struct msy_files_key key;
-    meshsync_status status = msy_cstore_unpin(own->store, root, name);
+    meshsync_status status = msy_files_settings_changed(own);
+    status = status == MESHSYNC_OK ? msy_cstore_unpin(own->store, root, name) : status;
     status = status == MESHSYNC_OK ? msy_policy_apply(own, root) : status;
     status = status == MESHSYNC_OK
                  ? msy_files_row_delete(own, MSY_ROW_PINNED, pins_key(name, root, &key))
@@ -99,6 +111,7 @@ meshsync_status msy_content_pins_remove(struct msy_files_space *own, meshsync_by
     struct msy_files_key key;
     struct msy_cursor in;
     meshsync_status status = msy_files_row_get(own, MSY_ROW_PIN, name);
+    status = status == MESHSYNC_OK ? msy_files_settings_changed(own) : status;
     const size_t len = pins_key(name, &root, &key).len;
     for (uint32_t i = 0; i < MSY_FILES_SLICE_ITEMS && status == MESHSYNC_OK; i++) {
         status = msy_files_row_next(own, MSY_ROW_PINNED, &key);

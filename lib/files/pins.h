@@ -7,6 +7,9 @@
 
 /* Needs no turn. */
 meshsync_status msy_content_pins_check_name(meshsync_bytes name, meshsync_error *error);
+/* Stores one content of a pin without fetching it, or the pin itself if `root` is NULL. */
+meshsync_status msy_content_pins_record(struct msy_files_space *own, meshsync_bytes name,
+                                        const struct msy_content_root *root);
 /* `roots` are valid encoded roots. */
 meshsync_status msy_content_pins_add(struct msy_files_space *own, meshsync_bytes name,
                                      meshsync_bytes roots);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/interrupt.h"
+#include "files/archive_import.h"
 #include "files/collect.h"
 #include "files/collect_erasure.h"
 #include "files/fetch_queue.h"
@@ -15,6 +16,7 @@
 #include "files/leases.h"
 #include "files/pins.h"
 #include "files/rules.h"
+#include "files/settings.h"
 #include "files/spaces.h"
 #include "files/tag_scan.h"
 #include "files/worker.h"
@@ -35,6 +37,7 @@ struct call {
     union {
         struct msy_files_state state;
         struct msy_files_added added;
+        struct msy_files_archive_counts counts;
         struct msy_transfer_holders holders;
         meshsync_content_rule rule;
         meshsync_content_pin_info pin;
@@ -245,6 +248,7 @@ static meshsync_status call_set_rules(struct call *call)
     const meshsync_bytes rules = call->request->data;
     meshsync_status status = msy_rules_valid(rules) ? msy_buf_reserve(&own->row, rules.len)
                                                     : requests_malformed(call->error);
+    status = status == MESHSYNC_OK ? msy_files_settings_changed(own) : status;
     status = status == MESHSYNC_OK ? msy_follower_rejudge(own) : status;
     status = status == MESHSYNC_OK
                  ? msy_files_row_put(own, MSY_ROW_RULES, msy_bytes(NULL, 0), rules)
@@ -423,6 +427,35 @@ static meshsync_status call_peer_at(struct call *call)
     return MESHSYNC_OK;
 }
 
+/* ---- Bundles ---- */
+
+static meshsync_status call_index(struct call *call)
+{
+    struct msy_files_space *own = call->own;
+    struct msy_cstore_totals totals = {.queued_count = 0};
+    if (call->request->number == 0) { /* A tag may have become readable. */
+        msy_tag_scan_changed(own);
+        msy_files_wake(own->files);
+    }
+    meshsync_status status = msy_follower_catch_up(own, call->deadline_ms);
+    status = status == MESHSYNC_OK ? msy_cstore_totals(own->store, &totals) : status;
+    call->as.state.left_count = totals.queued_count;
+    call->as.state.is_done = call->must_sync = status == MESHSYNC_OK;
+    return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
+}
+
+static meshsync_status call_import(struct call *call)
+{
+    const meshsync_status status =
+        msy_files_archive_import(call->own, call->request->data, &call->as.counts);
+    if (status != MESHSYNC_E_STORE_FULL) {
+        return status;
+    }
+    msy_collect_settle(call->own);
+    call->as.counts.omitted = 0;
+    return msy_files_archive_import(call->own, call->request->data, &call->as.counts);
+}
+
 /* ---- Dispatch ---- */
 
 enum request_trait {
@@ -455,6 +488,8 @@ static const struct request_type {
     [MSY_FILES_VERIFY] = {call_verify, ROOTS, sizeof(struct msy_files_state)},
     [MSY_FILES_CLEAN] = {call_clean, TURN | ROOTS, sizeof(struct msy_files_state)},
     [MSY_FILES_ERASE] = {call_erase, TURN, sizeof(struct msy_files_state)},
+    [MSY_FILES_INDEX] = {call_index, CREATES | TURN, sizeof(struct msy_files_state)},
+    [MSY_FILES_IMPORT] = {call_import, CREATES, sizeof(struct msy_files_archive_counts)},
     [MSY_FILES_STATUS] = {call_status, TURN | QUERY, offsetof(meshsync_content_status, reason)},
     [MSY_FILES_PEER_AT] = {call_peer_at, TURN | QUERY, sizeof(meshsync_content_peer)},
 };
@@ -481,6 +516,9 @@ static meshsync_status requests_dispatch(struct call *call, const struct request
         msy_files_take_turn(own->files);
         status = own->is_attached || (type->traits & QUERY) != 0 ? type->handle(call)
                                                                  : MESHSYNC_E_CANCELLED;
+        if (status == MESHSYNC_OK && call->must_sync && own->is_attached) {
+            (void)msy_settings_save(own); /* The worker tries again, and reports a failure. */
+        }
         msy_files_end_turn(own->files);
     } else {
         status = type->handle(call);

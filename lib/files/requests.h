@@ -29,6 +29,8 @@ enum msy_files_op {
     MSY_FILES_STATUS,    /* meshsync_content_status, without its texts. */
     MSY_FILES_PEER_AT,   /* number: meshsync_content_peer. */
     MSY_FILES_ERASE,     /* number (0 at first): state. */
+    MSY_FILES_INDEX,     /* number (0 at first): state, which is done once all uses are known. */
+    MSY_FILES_IMPORT,    /* data (records of a bundle): struct msy_files_archive_counts. */
     MSY_FILES_FOLDER,    /* Completes erasures in the folders. */
     MSY_FILES_OPS
 };

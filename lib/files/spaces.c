@@ -12,6 +12,7 @@
 #include "files/holders.h"
 #include "files/leases.h"
 #include "files/rules.h"
+#include "files/settings.h"
 #include "files/tag_scan.h"
 
 static struct msy_cstore_disk *spaces_disk(const meshsync_space *space, bool create)
@@ -91,7 +92,11 @@ static meshsync_status spaces_attach(struct msy_files_space *own, meshsync_error
     static meshsync_status (*const parts[])(struct msy_files_space *) = {
         msy_follower_open, msy_files_load_rules, msy_tag_scan_open, msy_fetch_queue_open,
         msy_leases_open,   msy_holders_open,     msy_collect_open,  msy_eraser_open};
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_error cause = {.status = MESHSYNC_OK};
+    meshsync_status status = msy_settings_open(own, &cause);
+    if (cause.status != MESHSYNC_OK) {
+        return msy_fail(error, cause.status, "%s", cause.message);
+    }
     for (size_t i = 0; i < sizeof parts / sizeof *parts && status == MESHSYNC_OK; i++) {
         status = parts[i](own);
     }

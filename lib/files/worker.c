@@ -10,6 +10,7 @@
 #include "files/holders.h"
 #include "files/leases.h"
 #include "files/policy.h"
+#include "files/settings.h"
 #include "files/spaces.h"
 
 /* Maximum size of the messages that wait for the worker. Credit bounds the pieces among them, so
@@ -244,13 +245,26 @@ static meshsync_status worker_sync(struct msy_files_space *own, uint64_t *due_ms
     return msy_cstore_sync(own->store, NULL);
 }
 
+/* Waits for a pause in the changes, because a large pin arrives in many requests. */
+static meshsync_status worker_save_settings(struct msy_files_space *own, uint64_t *due_ms)
+{
+    if (own->settings_due && own->settings_at_ms == 0) {
+        own->settings_at_ms = own->files->now_ms + WORKER_SYNC_MS;
+    }
+    if (own->settings_due && own->files->now_ms < own->settings_at_ms) {
+        *due_ms = msy_files_min(*due_ms, own->settings_at_ms);
+        return MESHSYNC_OK;
+    }
+    return msy_settings_save(own);
+}
+
 /* Runs one part for all spaces. A part that has failed rests, so that the worker does not spin,
  * while the others continue: one of them may free the disk. */
 static void worker_run(struct msy_files *files, enum msy_files_part part, uint64_t *due_ms)
 {
     static meshsync_status (*const steps[MSY_FILES_PARTS])(struct msy_files_space *, uint64_t *) = {
-        msy_follower_step, msy_fetch_queue_step, msy_holders_step,
-        msy_eraser_step,   msy_collect_step,     worker_sync};
+        msy_follower_step, msy_fetch_queue_step, msy_holders_step, msy_eraser_step,
+        msy_collect_step,  worker_save_settings, worker_sync};
     for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
         struct msy_files_outcome *last = &own->outcomes[part];
         if (files->now_ms >= last->resume_at_ms) {
@@ -297,6 +311,7 @@ static uint64_t worker_step(struct msy_files *files)
     worker_run(files, MSY_FILES_HAND_OVER, &due_ms);
     const uint64_t now_us = msy_files_now_us(files);
     const uint64_t due_us = msy_transfer_step(files->transfer, now_us);
+    worker_run(files, MSY_FILES_SETTINGS, &due_ms);
     worker_run(files, MSY_FILES_SYNC, &due_ms);
     if (files->must_repeat || due_us <= now_us) {
         return 0;

@@ -15,6 +15,7 @@
 
 enum {
     BACKUP_VERSION = 1,
+    BACKUP_VERSION_TAIL = 3, /* Contents follow the checksum. Version 2 is reserved. */
     BACKUP_HEADER_BYTES = MSY_BACKUP_HEADER_BYTES,
     BACKUP_BLOCK_BYTES = 1 << 20,
     BACKUP_MAGIC_BYTES = 16,
@@ -26,7 +27,8 @@ enum {
     BACKUP_AT_STORE_ID = 32,
     BACKUP_AT_NODE_ID = 48,
     BACKUP_AT_SEED = 80,
-    BACKUP_AT_ADDRESSES = 112 /* Saved addresses, as zero-terminated text. Releases 0.1 and 0.2
+    BACKUP_AT_SETTINGS = 4088, /* How many bytes of the length are the settings of files. */
+    BACKUP_AT_ADDRESSES = 112  /* Saved addresses, as zero-terminated text. Releases 0.1 and 0.2
                                  ignore this field. */
 };
 
@@ -62,12 +64,11 @@ static meshsync_status backup_header(meshsync_node *node, uint64_t length, uint8
 {
     memset(header, 0, BACKUP_HEADER_BYTES);
     memcpy(header, backup_magic, sizeof backup_magic);
-    msy_put_be32(header + BACKUP_AT_VERSION, BACKUP_VERSION);
     msy_put_be64(header + BACKUP_AT_LENGTH, length);
     memcpy(header + BACKUP_AT_NODE_ID, node->id, sizeof node->id);
     msy_identity_seed(node->identity, header + BACKUP_AT_SEED);
     msy_addrfile_export(node->remember, (char *)header + BACKUP_AT_ADDRESSES,
-                        BACKUP_HEADER_BYTES - BACKUP_AT_ADDRESSES);
+                        BACKUP_AT_SETTINGS - BACKUP_AT_ADDRESSES);
     return backup_store(node, header, error);
 }
 
@@ -100,8 +101,28 @@ meshsync_status msy_backup_copy(meshsync_node *node, int fd, uint8_t *header, me
     return backup_header(node, end - BACKUP_HEADER_BYTES, header, error);
 }
 
+static meshsync_status backup_finish(const struct msy_file *file, const struct msy_backup_job *job,
+                                     meshsync_error *error)
+{
+    const uint64_t first = BACKUP_HEADER_BYTES + msy_get_be64(file->header + BACKUP_AT_LENGTH);
+    uint64_t end = first;
+    meshsync_status status = job->settings(job->user, file, &end);
+    if (status == MESHSYNC_OK && end > first) { /* Earlier releases take them for unused pages. */
+        end += BACKUP_HEADER_BYTES - end % BACKUP_HEADER_BYTES;
+        status = msy_file_write(file, "", 1, end - 1, error);
+    }
+    msy_put_be32(file->header + BACKUP_AT_VERSION,
+                 job->has_tail ? BACKUP_VERSION_TAIL : BACKUP_VERSION);
+    msy_put_be64(file->header + BACKUP_AT_LENGTH, end - BACKUP_HEADER_BYTES);
+    msy_put_be64(file->header + BACKUP_AT_SETTINGS, end - first);
+    status = status == MESHSYNC_OK ? msy_file_seal(file, end, error) : status;
+    end += MSY_HASH_BYTES;
+    return status == MESHSYNC_OK && job->has_tail ? job->tail(job->user, file, &end) : status;
+}
+
 static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *file,
-                                   uint8_t *header, meshsync_error *error)
+                                   const struct msy_backup_job *job, uint8_t *header,
+                                   meshsync_error *error)
 {
     struct msy_client_call call = {.request = {.code = MSY_SHARE_BACKUP},
                                    .fd = &file->fd,
@@ -110,11 +131,11 @@ static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *f
     const meshsync_status status = node->client != NULL
                                        ? msy_client_call(node, &call, error)
                                        : msy_backup_copy(node, file->fd, header, error);
-    const uint64_t end = BACKUP_HEADER_BYTES + msy_get_be64(header + BACKUP_AT_LENGTH);
-    return status == MESHSYNC_OK ? msy_file_seal(file, end, error) : status;
+    return status == MESHSYNC_OK ? backup_finish(file, job, error) : status;
 }
 
-meshsync_status msy_backup_write(meshsync_node *node, const char *path, meshsync_error *error)
+meshsync_status msy_backup_write(meshsync_node *node, const char *path,
+                                 const struct msy_backup_job *job, meshsync_error *error)
 {
     uint8_t *header = (uint8_t *)msy_new(&node->alloc, BACKUP_HEADER_BYTES);
     if (header == NULL) {
@@ -127,7 +148,7 @@ meshsync_status msy_backup_write(meshsync_node *node, const char *path, meshsync
                             .header_len = BACKUP_HEADER_BYTES};
     meshsync_status status = msy_file_create(&file, path, node->options.path, error);
     if (status == MESHSYNC_OK) {
-        status = backup_fill(node, &file, header, error);
+        status = backup_fill(node, &file, job, header, error);
         status = msy_file_finish(&file, path, status, error);
     }
     msy_wipe(header, BACKUP_HEADER_BYTES);
@@ -143,6 +164,7 @@ struct restore {
     struct msy_file file; /* The backup file. */
     int folder_fd;        /* -1 until the folder is opened. */
     bool made_folder;
+    const struct msy_backup_job *job;
     uint64_t length; /* Length of the store's copy in bytes. */
     uint8_t *header;
     meshsync_error *error;
@@ -184,20 +206,24 @@ static meshsync_status restore_check(struct restore *restore, const char *path)
     }
     uint32_t version = msy_get_be32(restore->header + BACKUP_AT_VERSION);
     uint32_t store_version = msy_get_be32(restore->header + BACKUP_AT_STORE_VERSION);
-    if (version != BACKUP_VERSION || store_version > MSY_SCHEMA_VERSION_MAX) {
+    restore->file.has_tail = version == BACKUP_VERSION_TAIL;
+    if ((version != BACKUP_VERSION && !restore->file.has_tail) ||
+        store_version > MSY_SCHEMA_VERSION_MAX) {
         return msy_fail(
             error, MESHSYNC_E_STORE_VERSION,
-            "backup format %u, store format %u: this release supports only %d and up to %d",
-            (unsigned)version, (unsigned)store_version, (int)BACKUP_VERSION,
-            (int)MSY_SCHEMA_VERSION_MAX);
+            "backup format %u, store format %u: this release supports 1 or 3, and up to %d",
+            (unsigned)version, (unsigned)store_version, (int)MSY_SCHEMA_VERSION_MAX);
     }
-    restore->length = msy_get_be64(restore->header + BACKUP_AT_LENGTH);
+    const uint64_t length = msy_get_be64(restore->header + BACKUP_AT_LENGTH);
+    restore->length = length - msy_get_be64(restore->header + BACKUP_AT_SETTINGS);
+    if (restore->length > length) {
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the backup is damaged");
+    }
     /* If the backup comes from a stream, check that the folder is empty before reading the rest. A
      * stream can be read only once, and reading it may take a long time. */
     status = restore->file.is_stream ? restore_check_empty(restore) : MESHSYNC_OK;
-    return status == MESHSYNC_OK
-               ? msy_file_verify(&restore->file, restore->length, restore->folder, error)
-               : status;
+    return status == MESHSYNC_OK ? msy_file_verify(&restore->file, length, restore->folder, error)
+                                 : status;
 }
 
 static meshsync_status restore_folder(struct restore *restore)
@@ -295,19 +321,35 @@ static void restore_undo(const struct restore *restore)
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)unlinkat(restore->folder_fd, names[i], 0); /* Some of these files may not exist. */
     }
+    restore->job->undo(restore->job->user);
     if (restore->made_folder) {
         (void)rmdir(restore->folder);
     }
 }
 
+static meshsync_status restore_files(const struct restore *restore)
+{
+    const struct msy_backup_job *job = restore->job;
+    const uint64_t end = BACKUP_HEADER_BYTES + msy_get_be64(restore->header + BACKUP_AT_LENGTH);
+    uint64_t at = BACKUP_HEADER_BYTES + restore->length;
+    const meshsync_status status =
+        at < end ? job->settings(job->user, &restore->file, &at) : MESHSYNC_OK;
+    at = end + MSY_HASH_BYTES;
+    return status == MESHSYNC_OK && restore->file.has_tail
+               ? job->tail(job->user, &restore->file, &at)
+               : status;
+}
+
 static meshsync_status restore_fill(struct restore *restore)
 {
-    meshsync_status status = restore_copy(restore);
+    meshsync_status status = restore->job->prepare(restore->job->user);
+    status = status == MESHSYNC_OK ? restore_copy(restore) : status;
     if (status == MESHSYNC_OK) {
         status = restore_new_id(restore);
     }
+    status = status == MESHSYNC_OK ? restore_files(restore) : status;
     if (status == MESHSYNC_OK) {
-        restore->header[BACKUP_HEADER_BYTES - 1] = 0;
+        restore->header[BACKUP_AT_SETTINGS - 1] = 0;
         status = msy_addrfile_import(restore->alloc, restore->folder,
                                      (char *)restore->header + BACKUP_AT_ADDRESSES, restore->error);
     }
@@ -326,11 +368,13 @@ static meshsync_status restore_fill(struct restore *restore)
     return status;
 }
 
-meshsync_status msy_backup_restore(const char *file, const char *folder, meshsync_error *error)
+meshsync_status msy_backup_restore(const char *file, const char *folder,
+                                   const struct msy_backup_job *job, meshsync_error *error)
 {
     struct msy_alloc alloc;
     struct restore restore = {.alloc = &alloc,
                               .folder = folder,
+                              .job = job,
                               .file = {.fd = -1, .label = backup_label, .alloc = &alloc},
                               .folder_fd = -1,
                               .error = error};

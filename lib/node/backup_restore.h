@@ -7,13 +7,29 @@
 
 #include "node/common.h"
 
-meshsync_status msy_backup_write(meshsync_node *node, const char *file, meshsync_error *error);
+struct msy_file;
+
+/* The part that lib/files plays in a backup or restore. */
+struct msy_backup_job {
+    bool has_tail; /* When writing: contents follow the checksum. */
+    /* These write or read at *at, and advance it. The settings follow the copy of the store. */
+    meshsync_status (*settings)(void *user, const struct msy_file *file, uint64_t *at);
+    meshsync_status (*tail)(void *user, const struct msy_file *file, uint64_t *at);
+    /* When restoring: called once the empty folder exists, and after a later failure. */
+    meshsync_status (*prepare)(void *user);
+    void (*undo)(void *user);
+    void *user;
+};
+
+meshsync_status msy_backup_write(meshsync_node *node, const char *file,
+                                 const struct msy_backup_job *job, meshsync_error *error);
 /* Copies the store into a regular file, after the place of the header, and fills in `header`. */
 enum { MSY_BACKUP_HEADER_BYTES = 4096 };
 meshsync_status msy_backup_copy(meshsync_node *node, int fd, uint8_t *header,
                                 meshsync_error *error);
 /* Restores a backup into folder, which must be empty or not exist. */
-meshsync_status msy_backup_restore(const char *file, const char *folder, meshsync_error *error);
+meshsync_status msy_backup_restore(const char *file, const char *folder,
+                                   const struct msy_backup_job *job, meshsync_error *error);
 /* Renames the files of a damaged store within their folder, so that a new store can be created. */
 meshsync_status msy_backup_set_aside(const char *folder, meshsync_error *error);
 

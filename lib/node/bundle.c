@@ -13,6 +13,17 @@
 /* Maximum number of entries that bundle_expand() adds to a bundle's version vector. */
 #define MSY_BUNDLE_EPOCHS_MAX 4096u
 
+/* Reads a stream to its end, because its writer may be the one who waits for the reply. */
+static meshsync_status bundle_skip_tail(struct msy_bundle *base)
+{
+    size_t len = MSY_BUNDLE_MESSAGE_BYTES_GOOD;
+    meshsync_status status = msy_buf_reserve(&base->buf, len);
+    while (status == MESHSYNC_OK && len > 0) {
+        status = msy_file_read_tail(&base->file, base->buf.data, &len, 0, base->error);
+    }
+    return status;
+}
+
 /* Reads the version vector and tag requests of the bundle at path, which must belong to the
  * space. */
 static meshsync_status bundle_base(struct msy_bundle *base, const char *path,
@@ -27,6 +38,9 @@ static meshsync_status bundle_base(struct msy_bundle *base, const char *path,
     if (status == MESHSYNC_OK &&
         memcmp(base->info.space, space->id, sizeof base->info.space) != 0) {
         status = msy_fail(base->error, MESHSYNC_E_INVALID, "the base belongs to another space");
+    }
+    if (status == MESHSYNC_OK && base->file.has_tail && base->file.is_stream) {
+        status = bundle_skip_tail(base);
     }
     while (status == MESHSYNC_OK) {
         status = msy_bundle_next(base, &type, &content);
@@ -295,6 +309,12 @@ static meshsync_status bundle_put_all(struct msy_bundle *bundle, struct msy_stre
     }
     status = bundle_put_vector(bundle);
     status = status == MESHSYNC_OK ? msy_bundle_put_tag_requests(bundle, txn, pins.space) : status;
+    if (status == MESHSYNC_OK) {
+        const meshsync_bytes missing = bundle->job->missing;
+        status =
+            msy_file_write(&bundle->file, missing.data, missing.len, bundle->at, bundle->error);
+        bundle->at += missing.len;
+    }
     if (status == MESHSYNC_OK && theirs != NULL) {
         status = bundle_put_snapshots(bundle, pins, theirs, complete ? NULL : after);
     }
@@ -320,8 +340,10 @@ static meshsync_status bundle_finish(struct msy_bundle *bundle)
 {
     uint8_t *header = bundle->header;
     memcpy(header, BUNDLE_MAGIC, BUNDLE_MAGIC_BYTES);
-    msy_put_be32(header + BUNDLE_AT_VERSION,
-                 bundle->info.snapshots > 0 ? BUNDLE_VERSION_IMAGES : BUNDLE_VERSION);
+    msy_put_be32(header + BUNDLE_AT_VERSION, bundle->job->has_tail        ? BUNDLE_VERSION_TAIL
+                                             : bundle->info.snapshots > 0 ? BUNDLE_VERSION_IMAGES
+                                                                          : BUNDLE_VERSION);
+    header[BUNDLE_AT_HAS_FILES] = bundle->job->has_files ? 1 : 0;
     memcpy(header + BUNDLE_AT_SPACE, bundle->info.space, sizeof bundle->info.space);
     msy_put_be64(header + BUNDLE_AT_LENGTH, bundle->at - BUNDLE_HEADER_BYTES);
     msy_put_be64(header + BUNDLE_AT_CHANGES, bundle->info.changes);
@@ -383,7 +405,7 @@ static meshsync_status bundle_check_maker(const struct msy_bundle *base,
 }
 
 meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const char *base,
-                                 enum msy_bundle_content content, meshsync_bundle_info *info,
+                                 const struct msy_bundle_job *job, meshsync_bundle_info *info,
                                  meshsync_error *error)
 {
     struct msy_bundle theirs;
@@ -391,6 +413,7 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
     meshsync_status status = MESHSYNC_OK;
     msy_bundle_init(&theirs, &space->node->alloc, error);
     msy_bundle_init(&bundle, &space->node->alloc, error);
+    bundle.job = job;
     if (base != NULL) {
         status = bundle_base(&theirs, base, space);
         if (status == MESHSYNC_OK &&
@@ -402,7 +425,8 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
         status = msy_file_create(&bundle.file, path, space->node->options.path, error);
     }
     if (status == MESHSYNC_OK) {
-        status = bundle_fill(&bundle, space, &theirs, content);
+        status = bundle_fill(&bundle, space, &theirs, job->content);
+        status = status == MESHSYNC_OK ? job->written(job->user, &bundle, &theirs) : status;
         status = msy_file_finish(&bundle.file, path, status, error);
     }
     *info = bundle.info;

@@ -12,12 +12,28 @@
 
 enum msy_bundle_content { MSY_BUNDLE_VECTOR_ONLY = 0, MSY_BUNDLE_CHANGES = 1 };
 
+struct msy_bundle;
+
+/* The options of one call, and the part that lib/files plays in it. */
+struct msy_bundle_job {
+    enum msy_bundle_content content;
+    bool trusted;
+    bool has_files;         /* This node has a content store for the space. */
+    bool has_tail;          /* Contents follow the checksum. */
+    meshsync_bytes missing; /* Encoded MISSING messages. */
+    /* Called after the checksum is written, and after the changes are applied. */
+    meshsync_status (*written)(void *user, struct msy_bundle *bundle, struct msy_bundle *base);
+    meshsync_status (*applied)(void *user, struct msy_bundle *bundle, meshsync_space *space);
+    void *user;
+};
+
 /* Writes a bundle to `path`. `base` is the path of another bundle, or NULL. If `base` is given, the
  * new bundle omits the changes that the creator of `base` already had. */
 meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const char *base,
-                                 enum msy_bundle_content content, meshsync_bundle_info *info,
+                                 const struct msy_bundle_job *job, meshsync_bundle_info *info,
                                  meshsync_error *error);
-meshsync_status msy_bundle_apply(meshsync_node *node, const char *path, bool trusted,
-                                 meshsync_bundle_info *info, meshsync_error *error);
+meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
+                                 const struct msy_bundle_job *job, meshsync_bundle_info *info,
+                                 meshsync_error *error);
 
 #endif

@@ -100,7 +100,7 @@ static meshsync_status bundle_precheck(struct msy_bundle *bundle, meshsync_bytes
         if (form == MSY_FORM_PARTIAL) {
             return msy_bundle_malformed(bundle);
         }
-        if (form == MSY_FORM_REDACTED && !bundle->trusted) {
+        if (form == MSY_FORM_REDACTED && !bundle->job->trusted) {
             return msy_fail(bundle->error, MESHSYNC_E_REFUSED,
                             "values in the bundle are marked as erased, which cannot be verified: "
                             "if nobody can have altered the file, apply it as trusted (--trust)");
@@ -316,23 +316,20 @@ static meshsync_status bundle_apply_all(struct msy_bundle *bundle, const meshsyn
                                  : status;
 }
 
-meshsync_status msy_bundle_apply(meshsync_node *node, const char *path, bool trusted,
-                                 meshsync_bundle_info *info, meshsync_error *error)
+meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
+                                 const struct msy_bundle_job *job, meshsync_bundle_info *info,
+                                 meshsync_error *error)
 {
     struct msy_bundle bundle;
     meshsync_space *space = NULL;
     msy_bundle_init(&bundle, &node->alloc, error);
-    bundle.trusted = trusted;
+    bundle.job = job;
     meshsync_status status = msy_bundle_open(&bundle, node, path);
     if (status == MESHSYNC_OK) {
         status = bundle_space(&bundle, node, &space);
     }
-    if (status == MESHSYNC_OK && (status = msy_progress_enter(&node->progress)) != MESHSYNC_OK) {
-        (void)msy_fail(error, status, "the node is closing");
-    } else if (status == MESHSYNC_OK) {
-        status = bundle_apply_all(&bundle, space);
-        msy_progress_leave(&node->progress);
-    }
+    status = status == MESHSYNC_OK ? bundle_apply_all(&bundle, space) : status;
+    status = status == MESHSYNC_OK ? job->applied(job->user, &bundle, space) : status;
     if (status == MESHSYNC_OK && bundle.info.rejected > 0) {
         status = msy_fail(error, MESHSYNC_E_PROTOCOL,
                           "the bundle has invalid changes: %llu rejected, %llu applied",

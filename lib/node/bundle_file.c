@@ -48,10 +48,12 @@ meshsync_status msy_bundle_open(struct msy_bundle *bundle, const meshsync_node *
         return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the file is not a bundle");
     }
     bundle->version = msy_get_be32(header + BUNDLE_AT_VERSION);
-    if (bundle->version != BUNDLE_VERSION && bundle->version != BUNDLE_VERSION_IMAGES) {
+    bundle->file.has_tail = bundle->version == BUNDLE_VERSION_TAIL;
+    if (bundle->version != BUNDLE_VERSION && !bundle->file.has_tail &&
+        bundle->version != BUNDLE_VERSION_IMAGES) {
         return msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                        "the bundle has format %u, this release supports %d",
-                        (unsigned)bundle->version, (int)BUNDLE_VERSION_IMAGES);
+                        "the bundle has format %u, this release supports 1, 2 and 4",
+                        (unsigned)bundle->version);
     }
     uint64_t length = msy_get_be64(header + BUNDLE_AT_LENGTH);
     status = msy_file_verify(&bundle->file, length, node->options.path, error);

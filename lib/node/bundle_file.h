@@ -11,10 +11,13 @@
 enum {
     BUNDLE_VERSION = 1,
     BUNDLE_VERSION_IMAGES = 2, /* Written only if the bundle has an image. */
+    BUNDLE_VERSION_TAIL = 4,   /* Contents follow the checksum. Version 3 is reserved. */
+    BUNDLE_MESSAGE_MISSING = 144,
     BUNDLE_HEADER_BYTES = 128,
     BUNDLE_MAGIC_BYTES = 16,
     /* Offsets of the header's fields. All other bytes are zero. */
     BUNDLE_AT_VERSION = 16,
+    BUNDLE_AT_HAS_FILES = 20,
     BUNDLE_AT_SPACE = 24,
     BUNDLE_AT_MAKER = 40,
     BUNDLE_AT_LENGTH = 72,
@@ -41,8 +44,7 @@ struct msy_bundle {
     struct msy_buf hashes;     /* Scratch space for the op hashes of the change being checked. */
     struct msy_buf wanted;     /* The tags that the file requests or has (bundle_tags.c). */
     struct msy_alloc *alloc;
-    bool trusted; /* True if the user trusts the file. Only then may it contain changes whose values
-                     were removed by an erasure. */
+    const struct msy_bundle_job *job; /* NULL for a base. */
     meshsync_error *error;
 };
 

@@ -95,10 +95,9 @@ static meshsync_status tags_put_one(struct msy_bundle *bundle, struct msy_store_
     return status;
 }
 
-/* Sets *lacks if `theirs` does not cover the changes of a tag. */
-static meshsync_status tags_lacks(struct msy_store_txn *txn, uint32_t space,
-                                  const struct msy_tag *tag, const struct msy_vector *theirs,
-                                  bool *lacks)
+meshsync_status msy_bundle_lacks_tag(struct msy_store_txn *txn, uint32_t space,
+                                     const struct msy_tag *tag, const struct msy_vector *theirs,
+                                     bool *lacks)
 {
     struct msy_decision_list left = tag->tips;
     struct msy_tip tip;
@@ -129,7 +128,7 @@ meshsync_status msy_bundle_put_tags(struct msy_bundle *bundle, struct msy_store_
             continue; /* An alias. */
         }
         if (status == MESHSYNC_OK && bundle->info.snapshots > 0) {
-            status = tags_lacks(txn, space, &tag, &base->vector, &sends);
+            status = msy_bundle_lacks_tag(txn, space, &tag, &base->vector, &sends);
         }
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_END ? MESHSYNC_OK : tags_fail(bundle, status);

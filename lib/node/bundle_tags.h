@@ -19,4 +19,10 @@ meshsync_status msy_bundle_put_tags(struct msy_bundle *bundle, struct msy_store_
 meshsync_status msy_bundle_apply_tag(struct msy_bundle *bundle, const meshsync_space *space,
                                      meshsync_bytes content);
 
+struct msy_tag;
+/* Sets *lacks if `theirs` does not cover the changes of a tag. */
+meshsync_status msy_bundle_lacks_tag(struct msy_store_txn *txn, uint32_t space,
+                                     const struct msy_tag *tag, const struct msy_vector *theirs,
+                                     bool *lacks);
+
 #endif

@@ -266,7 +266,7 @@ meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_
 }
 
 /* Copies the rest of the stream to a temporary file. Stops early once more than `len` bytes have
- * been copied. */
+ * been copied, or at the tail. */
 static meshsync_status file_receive(struct msy_file *file, uint64_t len, const char *folder,
                                     meshsync_error *error)
 {
@@ -277,6 +277,7 @@ static meshsync_status file_receive(struct msy_file *file, uint64_t len, const c
     }
     meshsync_status status = file_spool(file, folder, error);
     for (uint64_t at = 0; at <= len && n == FILE_BLOCK_BYTES && status == MESHSYNC_OK; at += n) {
+        n = file->has_tail && len - at < n ? (size_t)(len - at) : n;
         status = file_transfer(file, POLLIN, block, &n, error);
         if (status == MESHSYNC_OK) {
             status = msy_file_write(file, block, n, file->header_len + at, error);
@@ -300,7 +301,8 @@ meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const 
     if (status == MESHSYNC_OK) {
         status = msy_file_size(file, &size, error);
     }
-    if (status == MESHSYNC_OK && size != len + MSY_HASH_BYTES) {
+    if (status == MESHSYNC_OK &&
+        (file->has_tail ? size < len + MSY_HASH_BYTES : size != len + MSY_HASH_BYTES)) {
         return size < len + MSY_HASH_BYTES ? file_truncated(file, error)
                                            : msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
                                                       "%s has extra bytes at its end", file->label);
@@ -315,6 +317,23 @@ meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const 
         status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is damaged", file->label);
     }
     return status;
+}
+
+meshsync_status msy_file_read_tail(const struct msy_file *file, uint8_t *bytes, size_t *len,
+                                   uint64_t at, meshsync_error *error)
+{
+    if (file->is_stream) {
+        return file_transfer(file, POLLIN, bytes, len, error);
+    }
+    for (size_t done = 0; done < *len;) {
+        const ssize_t got = pread(file->fd, bytes + done, *len - done, (off_t)(at + done));
+        if (got < 0 && errno != EINTR) {
+            return msy_file_fail(file, errno, "read failed", error);
+        }
+        done += got > 0 ? (size_t)got : 0;
+        *len = got == 0 ? done : *len;
+    }
+    return MESHSYNC_OK;
 }
 
 /* ---- Writing ---- */
@@ -390,13 +409,24 @@ meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsyn
         status = stream ? file_transfer(file, POLLOUT, hash, &hash_len, error)
                         : msy_file_write(file, hash, hash_len, len, error);
     }
+    return status == MESHSYNC_OK ? msy_file_sync(file, error) : status;
+}
+
+meshsync_status msy_file_sync(const struct msy_file *file, meshsync_error *error)
+{
     /* Sync streams too, because a stream may be redirected to a file. Ignore the errors that pipes
      * and sockets return from fsync(). */
-    if (status == MESHSYNC_OK && fsync(stream ? file->stream_fd : file->fd) != 0 &&
-        !(stream && (errno == EINVAL || errno == EROFS))) {
-        status = msy_file_fail(file, errno, "sync failed", error);
-    }
-    return status;
+    return fsync(file->is_stream ? file->stream_fd : file->fd) == 0 ||
+                   (file->is_stream && (errno == EINVAL || errno == EROFS))
+               ? MESHSYNC_OK
+               : msy_file_fail(file, errno, "sync failed", error);
+}
+
+meshsync_status msy_file_write_tail(const struct msy_file *file, uint8_t *bytes, size_t len,
+                                    uint64_t at, meshsync_error *error)
+{
+    return file->is_stream ? file_transfer(file, POLLOUT, bytes, &len, error)
+                           : msy_file_write(file, bytes, len, at, error);
 }
 
 meshsync_status msy_file_sync_folder(const struct msy_file *file, const char *folder,

@@ -25,6 +25,7 @@ struct msy_file {
     bool is_stream; /* True for a pipe or device. `stream_fd` is then the stream, and `fd` is a
                        temporary file that buffers it. */
     int stream_fd;
+    bool has_tail; /* More data follows the hash. It has its own checks, and is never spooled. */
 };
 
 /* Sets error from an errno value and returns the matching status. `doing` describes the operation
@@ -54,6 +55,12 @@ meshsync_status msy_file_create(struct msy_file *file, const char *path, const c
 /* Writes the header and appends the hash of the first `len` bytes. Then syncs the file or, if the
  * output is a stream, writes the buffered content to the stream. */
 meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsync_error *error);
+/* Write and read the tail in order. A stream ignores `at`. Reading lowers *len at the end. */
+meshsync_status msy_file_write_tail(const struct msy_file *file, uint8_t *bytes, size_t len,
+                                    uint64_t at, meshsync_error *error);
+meshsync_status msy_file_read_tail(const struct msy_file *file, uint8_t *bytes, size_t *len,
+                                   uint64_t at, meshsync_error *error);
+meshsync_status msy_file_sync(const struct msy_file *file, meshsync_error *error);
 /* Closes a file made by msy_file_create(). If status is OK, syncs the directory entry; otherwise
  * removes the file. Returns status, or the error from closing or syncing. */
 meshsync_status msy_file_finish(struct msy_file *file, const char *path, meshsync_status status,

@@ -43,6 +43,9 @@ space_create_with:plan space_create_with:key access_recover:instead
 space_compact:options space_compact:report
 table_open:options table_close:table table_decode:snapshot table_drop:options table_drop:token
 table_to_arrow:options table_load:options table_load:report set_interrupt:handler
+bundle_create_with:base bundle_create_with:options bundle_create_with:info bundle_apply_with:options
+bundle_apply_with:info node_backup_with:options node_backup_with:info restore_with:content_path
+restore_with:options restore_with:info
 content_add:options content_create:options content_discard:writer content_open:options
 content_close:content content_save:options content_get_info:options content_fetch:options
 content_wait:token content_wait:options content_verify:options content_clean:options

@@ -681,6 +681,30 @@ static meshsync_status case_bundle(struct api_world *world)
     return status;
 }
 
+/* The cases of contents have left files in the space. */
+static meshsync_status case_archives(struct api_world *world)
+{
+    const meshsync_content_options whole = {.size = sizeof whole,
+                                            .flags = MESHSYNC_ARCHIVE_CONTENT};
+    const char *file = world->files[3];
+    meshsync_error *error = &world->error;
+    case_forget(world, world->files[2]);
+    meshsync_status status =
+        meshsync_bundle_create_with(world->spaces[0], file, NULL, &whole, NULL, error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_bundle_apply_with(world->nodes[0], file, NULL, NULL, error)
+                 : status;
+    case_unlink(world, file);
+    status = status == MESHSYNC_OK
+                 ? meshsync_node_backup_with(world->nodes[0], file, &whole, NULL, error)
+                 : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_restore_with(file, world->files[2], NULL, NULL, NULL, error)
+                 : status;
+    case_unlink(world, file);
+    return status;
+}
+
 static meshsync_status case_peers(struct api_world *world)
 {
     const char *nowhere = "127.0.0.1:1";
@@ -945,6 +969,9 @@ const struct api_case api_cases[] = {
     {"meshsync_content_prefetch meshsync_content_fetch meshsync_content_wait "
      "meshsync_content_ready",
      api_case_content_fetch},
+    {"meshsync_bundle_create_with meshsync_bundle_apply_with meshsync_node_backup_with "
+     "meshsync_restore_with",
+     case_archives},
     {"meshsync_folder_add meshsync_folder_remove meshsync_folder_sync meshsync_folder_list "
      "meshsync_folder_get meshsync_folder_release meshsync_folder_restore meshsync_folder_approve "
      "meshsync_folder_at meshsync_folder_get_info meshsync_file_key meshsync_file_path",

@@ -5,6 +5,10 @@
  * corrected so that the code behind those checks is reached. The third bit selects a bundle with an
  * image, which is applied to a fresh node. Afterwards, a read must return a value that was once
  * written or an error, and the node must keep working.
+ *
+ * A first byte from 8 to 15 selects files with contents, and the edits apply to their frames. The
+ * third bit then selects the settings of a backup, or a request that is used as a base. No content
+ * may be stored with a wrong byte.
  */
 #include <fcntl.h>
 #include <stdio.h>
@@ -12,6 +16,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "content_store/content_store.h"
 #include "fuzz/kit.h"
 #include "fuzz/node_fixture.h"
 #include "node/sealed_file.h"
@@ -27,6 +32,8 @@ enum {
     BUNDLE_HEADER_BYTES = 128,
     BACKUP_LENGTH_AT = 24,
     BACKUP_HEADER_BYTES = 4096,
+    BACKUP_SETTINGS_AT = 4088,
+    FRAME_HEAD_BYTES = 9,
 };
 
 enum edit { EDIT_XOR, EDIT_WRITE, EDIT_CUT, EDIT_GROW, EDIT_COPY, EDIT_COUNT };
@@ -37,6 +44,8 @@ static struct {
     struct msy_buf image;  /* The same after compaction. */
     struct msy_buf backup;
     struct msy_buf file;
+    struct msy_buf
+        files[4];        /* With contents: a bundle, a backup, a request and a default backup. */
     meshsync_node *node; /* Made from the backup. */
 } fuzz;
 
@@ -59,6 +68,56 @@ static void read_file(const char *path, struct msy_buf *out)
     kit_must(msy_file_read(&file, out->data, (size_t)size, 0, NULL) == MESHSYNC_OK);
     out->len = (size_t)size;
     (void)close(file.fd); /* Only read. */
+}
+
+/* The bytes compress well, so that most edits hit the structure around them. */
+static void write_content(meshsync_space *space, const char *key, size_t len)
+{
+    static uint8_t bytes[3 * MSY_CHUNK_BYTES_MAX];
+    static meshsync_reference reference;
+    meshsync_content_writer *writer = NULL;
+    memset(bytes, 'x', len);
+    kit_must(meshsync_content_create(space, NULL, &writer, NULL) == MESHSYNC_OK);
+    kit_must(meshsync_content_write(writer, msy_bytes(bytes, len), NULL) == MESHSYNC_OK);
+    kit_must(meshsync_content_finish(writer, &reference, NULL) == MESHSYNC_OK);
+    kit_must(meshsync_put(space, "c", meshsync_bytes_of(key), &reference.value, NULL, NULL) ==
+             MESHSYNC_OK);
+    kit_must(meshsync_content_pin(space, "pin", &reference.value, 1, NULL) == MESHSYNC_OK);
+}
+
+static void prepare_contents(const struct place *place)
+{
+    static const char *const names[] = {"delta", "full", "request", "settings", "changes", "asker"};
+    static char paths[6][2 * PLACE_PATH_BYTES];
+    const meshsync_content_options whole = {.size = sizeof whole,
+                                            .flags = MESHSYNC_ARCHIVE_CONTENT};
+    const meshsync_content_rule rule = {.size = sizeof rule, .want = MESHSYNC_WANT_ALL};
+    meshsync_node *node = NULL;
+    meshsync_space *space = NULL;
+    for (size_t i = 0; i < 6; i++) {
+        place_path(names[i], paths[i]);
+    }
+    kit_must(meshsync_content_set_rules(place->space, &rule, 1, NULL) == MESHSYNC_OK);
+    write_content(place->space, "large", 2 * MSY_CHUNK_BYTES_MAX + 100);
+    kit_must(meshsync_node_backup_with(place->node, paths[1], &whole, NULL, NULL) == MESHSYNC_OK);
+    kit_must(meshsync_node_backup(place->node, paths[3], NULL) == MESHSYNC_OK);
+    write_content(place->space, "large", 2 * MSY_CHUNK_BYTES_MAX + 200);
+    write_content(place->space, "small", 200);
+    kit_must(meshsync_bundle_create(place->space, paths[4], NULL, NULL, NULL) == MESHSYNC_OK);
+    kit_must(meshsync_restore(paths[1], paths[5], NULL) == MESHSYNC_OK);
+    kit_must(place_open(paths[5], &node) == MESHSYNC_OK);
+    kit_must(meshsync_space_find(node, "s", &space, NULL) == MESHSYNC_OK);
+    kit_must(meshsync_content_wait(space, NULL, 0, NULL, NULL) == MESHSYNC_OK);
+    kit_must(meshsync_bundle_apply(node, paths[4], NULL, NULL) == MESHSYNC_OK);
+    kit_must(meshsync_bundle_request(space, paths[2], NULL) == MESHSYNC_OK);
+    place_path("asking", paths[5]);
+    kit_must(meshsync_node_backup_with(node, paths[5], &whole, NULL, NULL) == MESHSYNC_OK);
+    kit_must(meshsync_node_close(node) == MESHSYNC_OK);
+    kit_must(meshsync_bundle_create_with(place->space, paths[0], paths[2], &whole, NULL, NULL) ==
+             MESHSYNC_OK);
+    for (size_t i = 0; i < 4; i++) {
+        read_file(paths[i], &fuzz.files[i]);
+    }
 }
 
 static void prepare(void)
@@ -94,6 +153,7 @@ static void prepare(void)
     kit_must(meshsync_bundle_create(place->space, path, NULL, &info, NULL) == MESHSYNC_OK);
     kit_must(info.snapshots == 1);
     read_file(path, &fuzz.image);
+    prepare_contents(place);
 }
 
 /* ---- The file ---- */
@@ -158,6 +218,9 @@ static void check_value(meshsync_node *node, int64_t least)
              (entry.value.type == MESHSYNC_VALUE_INT && entry.value.integer >= least &&
               entry.value.integer <= VALUES_COUNT));
     meshsync_snapshot_close(snapshot);
+    meshsync_content_report report = {.size = sizeof report};
+    status = meshsync_content_verify(space, NULL, &report, NULL);
+    kit_must((status == MESHSYNC_OK || least == 0) && report.damaged == 0);
 }
 
 static void apply(meshsync_node *node, const char *path)
@@ -173,10 +236,7 @@ static void apply(meshsync_node *node, const char *path)
 /* Restores a backup, and applies `bundle` to the new node unless that is NULL. */
 static void restore(const char *path, const char *bundle)
 {
-    static const char *const names[] = {"data.mdb",     "lock.mdb", "writer.lock",
-                                        "identity.key", "clean",    "journal"};
     char folder[2 * PLACE_PATH_BYTES];
-    char name[PLACE_PATH_BYTES];
     meshsync_node *node = NULL;
     meshsync_error error = {.status = MESHSYNC_OK};
     place_path("restored", folder);
@@ -193,13 +253,60 @@ static void restore(const char *path, const char *bundle)
         }
         (void)meshsync_node_close(node); /* What it has is thrown away. */
     }
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        (void)snprintf(name, sizeof name, "restored/%s", names[i]);
-        place_path(name, folder);
-        (void)unlink(folder); /* Not all are there. */
+    kit_must(msy_cstore_destroy(folder, NULL) == MESHSYNC_OK);
+}
+
+static void correct_frames(struct msy_buf *frames)
+{
+    uint32_t crc = 0;
+    for (size_t at = 0; frames->len - at >= FRAME_HEAD_BYTES;) {
+        uint8_t *head = frames->data + at;
+        const size_t len = msy_get_be32(head + 1);
+        if (len > frames->len - at - FRAME_HEAD_BYTES) {
+            return;
+        }
+        crc = msy_crc32c(msy_crc32c(crc, head, 5), head + FRAME_HEAD_BYTES, len);
+        msy_put_be32(head + 5, crc);
+        at += FRAME_HEAD_BYTES + len;
     }
-    place_path("restored", folder);
-    kit_must(rmdir(folder) == 0);
+}
+
+static void fuzz_contents(struct kit_input *input, bool is_backup, bool fits, bool is_sealed)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .flags = MESHSYNC_ARCHIVE_CONTENT};
+    const struct msy_buf *whole = &fuzz.files[(is_backup ? 1 : 0) + (is_sealed ? 2 : 0)];
+    const size_t header_bytes = is_backup ? BACKUP_HEADER_BYTES : BUNDLE_HEADER_BYTES;
+    const size_t length_at = is_backup ? BACKUP_LENGTH_AT : BUNDLE_LENGTH_AT;
+    const size_t end = header_bytes + msy_get_be64(whole->data + length_at);
+    const size_t first = !is_sealed  ? end + MSY_HASH_BYTES
+                         : is_backup ? end - msy_get_be64(whole->data + BACKUP_SETTINGS_AT)
+                                     : header_bytes;
+    char path[2 * PLACE_PATH_BYTES];
+    char other[2 * PLACE_PATH_BYTES];
+    struct msy_buf part;
+    msy_buf_init(&part, &fuzz.alloc, FILE_BYTES_MAX);
+    kit_must(msy_buf_append(&part, whole->data + first, whole->len - first) == MESHSYNC_OK);
+    for (int i = 0; i < EDITS_MAX && input->at < input->end; i++) {
+        edit_one(input, &part);
+    }
+    if (fits && (is_backup || !is_sealed)) {
+        correct_frames(&part);
+    }
+    msy_buf_reset(&fuzz.file);
+    kit_must(msy_buf_append(&fuzz.file, whole->data, first) == MESHSYNC_OK);
+    kit_must(msy_buf_append(&fuzz.file, part.data, part.len) == MESHSYNC_OK);
+    msy_buf_fini(&part);
+    place_path("input", path);
+    write_file(path, is_sealed, header_bytes, length_at);
+    place_path(is_sealed ? "answer" : "asking", other);
+    if (is_backup || !is_sealed) {
+        restore(is_backup ? path : other, is_backup ? NULL : path);
+        return;
+    }
+    const meshsync_status status =
+        meshsync_bundle_create_with(place_get()->space, other, path, &options, NULL, NULL);
+    kit_must(status != MESHSYNC_E_INTERNAL && (unlink(other) == 0) == (status == MESHSYNC_OK));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -210,6 +317,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t flags = kit_u8(&input);
     bool is_backup = (flags & 1u) != 0;
     bool has_image = (flags & 4u) != 0;
+    if (flags / 8 == 1) {
+        fuzz_contents(&input, is_backup, (flags & 2u) != 0, has_image);
+        return 0;
+    }
     const struct msy_buf *whole = is_backup ? &fuzz.backup : has_image ? &fuzz.image : &fuzz.bundle;
     msy_buf_reset(&fuzz.file);
     kit_must(msy_buf_append(&fuzz.file, whole->data, whole->len) == MESHSYNC_OK);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Wraps the functions of content.h. A reference is passed as its encoded bytes, and `options` is
- * the tuple (progress or None, timeout_ms, flags, base or None). */
+/* Wraps the functions of content.h and bundle.h. A reference is passed as its encoded bytes, and
+ * `options` is the tuple (progress or None, timeout_ms, flags, base or None). */
 #include "core.h"
 
 #include <string.h>
@@ -9,6 +9,7 @@
 /* A library call that runs without the GIL. */
 struct call {
     struct core_space *space;
+    struct core_node *node; /* That of the space, if there is one. NULL in a restore. */
     PyObject *progress;
     meshsync_content_options options;
     meshsync_value base;
@@ -36,7 +37,8 @@ static int32_t call_report(void *user, const meshsync_content_progress *progress
         PyErr_Fetch(&call->type, &call->value, &call->traceback);
         call->state = PyEval_SaveThread();
     }
-    return call->type != NULL || __atomic_load_n(&call->space->node->closed, __ATOMIC_RELAXED);
+    return call->type != NULL ||
+           (call->node != NULL && __atomic_load_n(&call->node->closed, __ATOMIC_RELAXED));
 }
 
 /* The next two functions are converters for PyArg_ParseTuple(). */
@@ -72,7 +74,8 @@ static int options_from(PyObject *object, void *out)
 /* The lock makes close() fail in the progress function, where it would wait for this call. */
 static bool call_begin(struct call *call)
 {
-    if (core_lock_object(call->space->node, &call->lock) != 0) {
+    call->node = call->space != NULL ? call->space->node : call->node;
+    if (call->node != NULL && core_lock_object(call->node, &call->lock) != 0) {
         return false;
     }
     call->outer = current;
@@ -86,7 +89,9 @@ static bool call_end(struct call *call, meshsync_status status)
 {
     PyEval_RestoreThread(call->state);
     current = call->outer;
-    core_unlock_object(call->space->node, &call->lock);
+    if (call->node != NULL) {
+        core_unlock_object(call->node, &call->lock);
+    }
     if (call->type != NULL) {
         PyErr_Restore(call->type, call->value, call->traceback);
         return false;
@@ -94,7 +99,7 @@ static bool call_end(struct call *call, meshsync_status status)
     if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
         return true;
     }
-    if (core_check(call->space->node) == 0) {
+    if (call->node == NULL || core_check(call->node) == 0) {
         (void)core_raise(status, &call->error);
     }
     return false;
@@ -565,7 +570,92 @@ static PyObject *content_syncfs(PyObject *module, PyObject *args)
     return failed != 0 ? PyErr_SetFromErrno(PyExc_OSError) : Py_NewRef(Py_None);
 }
 
+/* ---- Bundles and backups ---- */
+
+static PyObject *backup_to(const meshsync_backup_info *info)
+{
+    return Py_BuildValue(
+        "KKKK", (unsigned long long)info->files, (unsigned long long)info->file_bytes,
+        (unsigned long long)info->files_omitted, (unsigned long long)info->files_missing);
+}
+
+static PyObject *bundle_to(const meshsync_bundle_info *info)
+{
+    return Py_BuildValue("KKKKKKK", (unsigned long long)info->changes,
+                         (unsigned long long)info->accepted, (unsigned long long)info->pending,
+                         (unsigned long long)info->files, (unsigned long long)info->file_bytes,
+                         (unsigned long long)info->files_omitted,
+                         (unsigned long long)info->files_missing);
+}
+
+static PyObject *archive_backup(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    meshsync_backup_info info = {.size = sizeof info};
+    const char *file = NULL;
+    (void)module;
+    return PyArg_ParseTuple(args, "O!sO&", core.node, &call.node, &file, options_from, &call) &&
+                   CALL(call, meshsync_node_backup_with(call.node->handle, file, &call.options,
+                                                        &info, &call.error))
+               ? backup_to(&info)
+               : NULL;
+}
+
+static PyObject *archive_restore(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    meshsync_backup_info info = {.size = sizeof info};
+    const char *file = NULL, *folder = NULL, *content_path = NULL;
+    (void)module;
+    return PyArg_ParseTuple(args, "sszO&", &file, &folder, &content_path, options_from, &call) &&
+                   CALL(call, meshsync_restore_with(file, folder, content_path, &call.options,
+                                                    &info, &call.error))
+               ? backup_to(&info)
+               : NULL;
+}
+
+static PyObject *archive_create(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    meshsync_bundle_info info = {.size = sizeof info};
+    const char *file = NULL, *base = NULL;
+    (void)module;
+    return PyArg_ParseTuple(args, "O!szO&", core.space, &call.space, &file, &base, options_from,
+                            &call) &&
+                   CALL(call, meshsync_bundle_create_with(call.space->handle, file, base,
+                                                          &call.options, &info, &call.error))
+               ? bundle_to(&info)
+               : NULL;
+}
+
+static PyObject *archive_apply(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    meshsync_bundle_info info = {.size = sizeof info};
+    const char *file = NULL;
+    (void)module;
+    return PyArg_ParseTuple(args, "O!sO&", core.node, &call.node, &file, options_from, &call) &&
+                   CALL(call, meshsync_bundle_apply_with(call.node->handle, file, &call.options,
+                                                         &info, &call.error))
+               ? bundle_to(&info)
+               : NULL;
+}
+
+static PyObject *archive_request(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    const char *file = NULL;
+    (void)module;
+    return none_if(PyArg_ParseTuple(args, "O!s", core.space, &call.space, &file) &&
+                   CALL(call, meshsync_bundle_request(call.space->handle, file, &call.error)));
+}
+
 static PyMethodDef content_methods[] = {
+    {"backup", archive_backup, METH_VARARGS, NULL},
+    {"restore", archive_restore, METH_VARARGS, NULL},
+    {"bundle_create", archive_create, METH_VARARGS, NULL},
+    {"bundle_apply", archive_apply, METH_VARARGS, NULL},
+    {"bundle_request", archive_request, METH_VARARGS, NULL},
     {"content_describe", content_describe, METH_O, NULL},
     {"content_add", content_add, METH_VARARGS, NULL},
     {"content_store", content_store, METH_VARARGS, NULL},

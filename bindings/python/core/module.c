@@ -68,23 +68,6 @@ static PyObject *module_shrink(PyObject *self, PyObject *args)
     return status == MESHSYNC_OK ? PyLong_FromUnsignedLongLong(freed) : core_raise(status, &error);
 }
 
-static PyObject *module_restore(PyObject *self, PyObject *args)
-{
-    const char *file = NULL, *folder = NULL;
-    meshsync_error error = {.status = 0};
-    (void)self;
-    if (!PyArg_ParseTuple(args, "ss", &file, &folder)) {
-        return NULL;
-    }
-    PyThreadState *state = PyEval_SaveThread();
-    const meshsync_status status = meshsync_restore(file, folder, &error);
-    PyEval_RestoreThread(state);
-    if (status != MESHSYNC_OK) {
-        return core_raise(status, &error);
-    }
-    Py_RETURN_NONE;
-}
-
 static PyObject *module_known_peers(PyObject *self, PyObject *args)
 {
     const char *folder = NULL;
@@ -167,7 +150,6 @@ static PyMethodDef module_methods[] = {
     {"pack", module_pack, METH_O, NULL},
     {"unpack", module_unpack, METH_O, NULL},
     {"shrink", module_shrink, METH_VARARGS, NULL},
-    {"restore", module_restore, METH_VARARGS, NULL},
     {"known_peers", module_known_peers, METH_VARARGS, NULL},
     {"time_ms", module_time_ms, METH_VARARGS, NULL},
     {"duration_ms", module_duration_ms, METH_VARARGS, NULL},

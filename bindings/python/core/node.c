@@ -219,19 +219,6 @@ static PyObject *node_lan(struct core_node *self, PyObject *args)
     return done(meshsync_node_lan(self->handle, group, interface, &error), &error);
 }
 
-static PyObject *node_backup(struct core_node *self, PyObject *args)
-{
-    const char *file = NULL;
-    meshsync_error error = {.status = 0};
-    if (!PyArg_ParseTuple(args, "s", &file) || core_check(self) != 0) {
-        return NULL;
-    }
-    PyThreadState *state = core_release_gil(self);
-    const meshsync_status status = meshsync_node_backup(self->handle, file, &error);
-    core_acquire_gil(self, state);
-    return done(status, &error);
-}
-
 static PyObject *node_id(struct core_node *self, PyObject *args)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
@@ -385,7 +372,6 @@ static PyMethodDef node_methods[] = {
     {"_listen", (PyCFunction)node_listen, METH_VARARGS, NULL},
     {"_peer", (PyCFunction)node_peer, METH_VARARGS, NULL},
     {"_lan", (PyCFunction)node_lan, METH_VARARGS, NULL},
-    {"_backup", (PyCFunction)node_backup, METH_VARARGS, NULL},
     {"_id", (PyCFunction)node_id, METH_NOARGS, NULL},
     {"stats", (PyCFunction)node_stats, METH_NOARGS, NULL},
     {"_others", (PyCFunction)node_others, METH_VARARGS, NULL},

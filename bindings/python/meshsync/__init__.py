@@ -10,6 +10,7 @@ Each node reads and writes its own copy of the data, and the copies converge wit
 """
 
 from . import _cells, _core, _errors, _node, _old_pickles, _values  # noqa: F401
+from ._archives import BackupReport, BundleReport
 from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
 from ._arguments import ArgumentWarning
 from ._columns import Columns
@@ -46,13 +47,13 @@ _core.setup(_errors.of_status, _values.encode, _values.decode, _cells)
 __version__ = _core.version
 
 __all__ = [
-    "Access", "ArgumentWarning", "Availability", "Busy", "ByColumn", "Change", "ClockWrong",
-    "Closed", "Columns", "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport",
-    "ContentStatus", "Contents", "Contested", "Corrupt", "Counters", "Decision", "Difference",
-    "DiskFull", "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension",
-    "Fields", "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten",
-    "Forked", "Frozen", "Invalid", "Invitation", "Limit", "LoadResult", "Locked", "Maps",
-    "MergeMissing", "Node", "NotFound", "Op", "Pin", "Policy", "Progress", "ReadOnly",
+    "Access", "ArgumentWarning", "Availability", "BackupReport", "BundleReport", "Busy", "ByColumn",
+    "Change", "ClockWrong", "Closed", "Columns", "Compacted", "Conflict", "Content", "ContentPeer",
+    "ContentReport", "ContentStatus", "Contents", "Contested", "Corrupt", "Counters", "Decision",
+    "Difference", "DiskFull", "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired",
+    "Extension", "Fields", "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus",
+    "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "LoadResult", "Locked",
+    "Maps", "MergeMissing", "Node", "NotFound", "Op", "Pin", "Policy", "Progress", "ReadOnly",
     "RecoveryKey", "Refused", "Revoked", "Rule", "Sets", "Snapshot", "Space", "Table", "Tag",
     "Ticket", "Timeout", "Txn", "Undone", "Unsupported", "Watch", "Written", "WrongState",
     "WrongType", "clean", "open", "restore", "shrink",

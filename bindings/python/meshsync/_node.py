@@ -20,6 +20,7 @@ from typing import Any, TypeVar
 
 from . import _access, _arguments, _core, _diff, _schema, _tags
 from ._arguments import DEFAULT, flag, integer, warn
+from ._bundles import BundlesMixin
 from ._compaction import CompactionMixin
 from ._conflicts import Contested, Written
 from ._contents import Contents
@@ -195,7 +196,7 @@ class Node(NodeBase):
 
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
-            FoldersMixin, _access.AccessMixin):
+            BundlesMixin, FoldersMixin, _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node

@@ -9,9 +9,10 @@ import threading
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
-from . import _arguments, _core, _options
+from . import _archives, _arguments, _core, _options
 from ._arguments import U32_MAX, integer, warn
 from ._errors import Invalid, WrongState
+from ._progress import Meter, Reporter
 
 Merge = Callable[[list[Any]], Any]
 _F = TypeVar("_F", bound=Merge)
@@ -183,9 +184,37 @@ class NodeBase(_core.Node):
         """
         return self._others(True)
 
-    def backup(self, file: str | os.PathLike[str]) -> None:
-        """Write a backup of the whole node, including its identity key, to a new file."""
-        self._backup(os.path.expanduser(file))
+    def backup(self, file: str | os.PathLike[str], *, content: bool = False,
+               progress: Reporter = False) -> _archives.BackupReport:
+        """Write a backup of the whole node, including its identity key, to a new file.
+
+        Args:
+            content: Include the bytes of files. A warning is logged if any file is left out.
+            progress: True to print the progress, or a function that receives it.
+        """
+        flags = _archives.CONTENT if _arguments.flag("content", content) else 0
+        with Meter(progress=progress) as meter:
+            report = _archives.BackupReport(
+                *_core.backup(self, os.path.expanduser(file), meter.options(flags)))
+        _archives.warn_left_out(report)
+        return report
+
+    def apply_bundle(self, file: str | os.PathLike[str], *, trust: bool = False,
+                     progress: Reporter = False) -> _archives.BundleReport:
+        """Verify and apply the changes and files of a bundle. The node must have joined its space.
+
+        Args:
+            trust: Accept the bundle's claim that values in it were erased.
+            progress: True to print the progress, or a function that receives it.
+        """
+        flags = _archives.TRUSTED if _arguments.flag("trust", trust) else 0
+        with Meter(progress=progress) as meter:
+            report = _archives.BundleReport(
+                *_core.bundle_apply(self, os.path.expanduser(file), meter.options(flags)))
+        _archives.warn(report.files_omitted, "skipped, which this node does not reference or want")
+        _archives.warn(report.files_missing, "still missing; call request_bundle() here, and "
+                       "answer it with create_bundle(since=..., content=True)")
+        return report
 
     def spaces(self) -> list[str]:
         """Return the names of this node's spaces."""

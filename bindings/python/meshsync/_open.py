@@ -13,12 +13,13 @@ import weakref
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
-from . import _arguments, _core, _log, _options, _takeover
+from . import _archives, _arguments, _core, _log, _options, _takeover
 from ._arguments import DEFAULT, flag, warn
 from ._errors import Error, Locked, NotFound, ReadOnly, Refused, WrongState, mark_exiting
 from ._files import Files
 from ._node import Node, Table
 from ._node_base import NodeBase
+from ._progress import Meter, Reporter
 
 _open_lock = threading.Lock()
 # The key is the folder and the mode: "owner", "reader", "client" or "auto".
@@ -248,17 +249,29 @@ def _reopen_files(path: str, name: str, table: str, version: str | None) -> File
     return Files(space, table, None if version is None else space.at(version))
 
 
-def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str]) -> None:
+def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,
+            content_path: str | os.PathLike[str] | None = None,
+            progress: Reporter = False) -> _archives.BackupReport:
     """Restore a node from a backup file into an empty or missing folder.
 
     Logs a warning if the restored node knows no peer. Backups made by releases 0.1 and 0.2 never
     contain peer addresses.
+
+    Args:
+        content_path: A new directory for the node's files, if they belong on another disk.
+        progress: True to print the progress, or a function that receives it.
     """
-    _core.restore(os.path.expanduser(file), os.path.expanduser(folder))
+    with Meter(progress=progress) as meter:
+        report = _archives.BackupReport(*_core.restore(
+            os.path.expanduser(file), os.path.expanduser(folder),
+            None if content_path is None else os.path.expanduser(content_path), meter.options()))
+    _archives.warn(report.files_omitted + report.files_missing,
+                   "not in the backup; the node fetches those that it wants from its peers")
     if _core.known_peers(os.path.expanduser(folder)) == 0:
         logging.getLogger("meshsync").warning(
             "the restored node knows no peer; unless peers dial it, open it with peers= or "
             "lan=True")
+    return report
 
 
 def shrink(folder: str | os.PathLike[str]) -> int:

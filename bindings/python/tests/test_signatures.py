@@ -96,6 +96,10 @@ class World:
         self.Files.save("d", self.folder / "local")
         return self.folder / "local"
 
+    def request(self):
+        self.Space.request_bundle(self.folder / "request")
+        return self.folder / "request"
+
     def backup(self):
         self.Node.backup(self.folder / "backup")
         return self.folder / "backup"
@@ -146,13 +150,18 @@ CALLS = {
     "open": lambda w: dict(path=w.folder / "new", listen="127.0.0.1:0", peers=[], lan=False,
                            read_only=False, network=True, client=False, share=True,
                            options={"store_bytes_max": "1GiB"}),
-    "restore": lambda w: dict(file=w.backup(), folder=w.folder / "restored"),
+    "restore": lambda w: dict(file=w.backup(), folder=w.folder / "restored",
+                              content_path=w.folder / "contents", progress=False),
     "shrink": lambda w: dict(folder=w.closed_node()),
     "clean": lambda w: dict(folder=os.path.dirname(w.Frozen.path), keep=0),
     "Node.listen": lambda w: dict(address="127.0.0.1:0"),
     "Node.add_peer": lambda w: dict(address=w.Node.addresses[0]),
     "Node.remove_peer": lambda w: dict(address=w.dialled()),
-    "Node.backup": lambda w: dict(file=w.folder / "backup"),
+    "Node.backup": lambda w: dict(file=w.folder / "backup", content=True, progress=False),
+    "Node.apply_bundle": lambda w: dict(file=w.request(), trust=False, progress=False),
+    "Space.request_bundle": lambda w: dict(file=w.folder / "request"),
+    "Space.create_bundle": lambda w: dict(file=w.folder / "bundle", since=w.request(), content=True,
+                                          progress=False),
     "Node.space": lambda w: dict(name="new", create=True, version=1),
     "Node.create_administered": lambda w: dict(name="new", compactable=True, strict=True),
     "Node.join": lambda w: dict(ticket=w.ticket(), name="new", wait=None),

@@ -1,0 +1,35 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The methods of Space that write bundles."""
+
+from __future__ import annotations
+
+import os
+
+from . import _archives, _arguments, _core
+from ._progress import Meter, Reporter
+from ._space_base import SpaceBase
+
+
+class BundlesMixin(SpaceBase):
+    def create_bundle(self, file: str | os.PathLike[str], *,
+                      since: str | os.PathLike[str] | None = None, content: bool = False,
+                      progress: Reporter = False) -> _archives.BundleReport:
+        """Write changes to a new, unencrypted file for Node.apply_bundle().
+
+        Args:
+            since: A request or bundle of the recipient, or the last bundle that was sent to it.
+                The new bundle omits what the creator of that file had.
+            content: Include the bytes of files. A warning is logged if any file is left out.
+            progress: True to print the progress, or a function that receives it.
+        """
+        flags = _archives.CONTENT if _arguments.flag("content", content) else 0
+        base = None if since is None else os.path.expanduser(since)
+        with Meter(progress=progress) as meter:
+            report = _archives.BundleReport(
+                *_core.bundle_create(self, os.path.expanduser(file), base, meter.options(flags)))
+        _archives.warn_left_out(report)
+        return report
+
+    def request_bundle(self, file: str | os.PathLike[str]) -> None:
+        """Write which changes this node has and which files it lacks, for create_bundle(since=)."""
+        _core.bundle_request(self, os.path.expanduser(file))

@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The public functions for backup and restore. lib/node copies the store, and calls back here for
+ * the settings and contents of each space. */
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "files/archive.h"
+#include "files/settings.h"
+#include "files/spaces.h"
+
+static meshsync_status backup_report(struct msy_files_archive *archive, meshsync_backup_info *info)
+{
+    const struct msy_files_archive_counts *counts = &archive->counts;
+    const meshsync_backup_info full = {sizeof full, counts->files, counts->bytes, counts->omitted,
+                                       counts->missing};
+    return info != NULL
+               ? msy_check_write_sized(info, &full, sizeof full, "info", &archive->call.error)
+               : MESHSYNC_OK;
+}
+
+/* The settings are in the sealed part, which for a stream is in a temporary file. */
+static void backup_seek_settings(struct msy_files_archive *archive, const struct msy_file *file,
+                                 uint64_t at)
+{
+    msy_files_archive_seek(archive, file, at);
+    archive->frames.file.is_stream = false;
+}
+
+/* ---- Writing ---- */
+
+/* Counts the contents of a store, or writes them. Replaced ones are included, so a file that is
+ * replaced during the backup is still there. */
+static meshsync_status backup_put_contents(struct msy_files_archive *archive,
+                                           struct msy_cstore *store, bool writes)
+{
+    static const struct msy_content_root no_base;
+    struct msy_cstore_info info = {.flags = 0};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && (status = msy_cstore_next(store, &info)) == MESHSYNC_OK) {
+        if (!info.is_complete || ((info.flags & MSY_CSTORE_KEEP) == 0 && !info.is_pinned)) {
+            archive->counts.missing += info.is_live || info.is_queued ? 1 : 0;
+        } else if (writes) {
+            status = msy_files_archive_put(archive, store, &info, &no_base);
+        } else if (archive->has_contents) {
+            archive->call.progress.total_count += 1;
+            archive->call.progress.total_bytes += info.root.size;
+        } else {
+            archive->counts.omitted += 1;
+        }
+    }
+    return status == MESHSYNC_E_END ? msy_files_archive_flush(archive) : status;
+}
+
+static meshsync_status backup_put_space(struct msy_files_archive *archive, meshsync_space *space,
+                                        struct msy_cstore *store, bool is_tail)
+{
+    struct msy_files_space own = {.store = store, .alloc = &archive->node->alloc};
+    uint64_t missing = 0;
+    /* In a callback the worker cannot be awaited, and the counts may then be slightly behind. */
+    if (!is_tail && msy_node_may_block(space->node, false, NULL) == MESHSYNC_OK &&
+        msy_files_archive_index(archive, space, &missing) == MESHSYNC_E_CANCELLED) {
+        return MESHSYNC_E_CANCELLED;
+    }
+    msy_error_clear(&archive->call.error); /* A node whose disk is full can still be backed up. */
+    msy_buf_init(&own.row, own.alloc, MESHSYNC_VALUE_BYTES_MAX);
+    (void)msy_buf_append(&archive->frames.buf, space->id, sizeof space->id);
+    meshsync_status status = msy_frames_put(&archive->frames, MSY_FRAME_SPACE);
+    status =
+        status == MESHSYNC_OK && !is_tail ? msy_settings_write(&own, &archive->frames) : status;
+    msy_buf_fini(&own.row);
+    return status == MESHSYNC_OK ? backup_put_contents(archive, store, is_tail) : status;
+}
+
+static meshsync_status backup_put_spaces(struct msy_files_archive *archive, bool is_tail)
+{
+    struct msy_frames *frames = &archive->frames;
+    meshsync_space *space = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    archive->counts.missing = 0;
+    for (uint32_t i = 0; status == MESHSYNC_OK &&
+                         (status = msy_spaces_at(archive->node, i, &space, NULL)) == MESHSYNC_OK;
+         i++) {
+        struct msy_files_space *own = NULL;
+        status = msy_files_archive_acquire(archive, space, &own);
+        if (status == MESHSYNC_OK && own != NULL) {
+            status = backup_put_space(archive, space, own->store, is_tail);
+        }
+        msy_files_release(own);
+    }
+    if (status != MESHSYNC_E_END || !(is_tail || frames->has_begun)) {
+        return msy_files_ended(status);
+    }
+    (void)msy_buf_append_varint(&frames->buf, archive->counts.omitted);
+    (void)msy_buf_append_varint(&frames->buf, archive->counts.missing);
+    status = msy_frames_put(frames, MSY_FRAME_COUNTS);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return is_tail ? msy_files_archive_finish(archive) : msy_frames_put(frames, MSY_FRAME_END);
+}
+
+static meshsync_status backup_settings(void *user, const struct msy_file *file, uint64_t *at)
+{
+    struct msy_files_archive *archive = user;
+    backup_seek_settings(archive, file, *at);
+    const meshsync_status status = backup_put_spaces(archive, false);
+    *at = archive->frames.at;
+    return status;
+}
+
+static meshsync_status backup_tail(void *user, const struct msy_file *file, uint64_t *at)
+{
+    struct msy_files_archive *archive = user;
+    msy_files_archive_seek(archive, file, *at);
+    const meshsync_status status = backup_put_spaces(archive, true);
+    *at = archive->frames.at;
+    return status;
+}
+
+meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
+                                          const meshsync_content_options *options,
+                                          meshsync_backup_info *info, meshsync_error *error)
+{
+    struct msy_files_archive archive;
+    meshsync_error *inner = &archive.call.error;
+    meshsync_status status =
+        msy_files_archive_begin(&archive, file, options, MESHSYNC_ARCHIVE_CONTENT);
+    const struct msy_backup_job job = {.has_tail = archive.has_contents,
+                                       .settings = backup_settings,
+                                       .tail = backup_tail,
+                                       .user = &archive};
+    status = status == MESHSYNC_OK ? msy_check_node(node, &node, inner) : status;
+    status = status == MESHSYNC_OK ? backup_report(&archive, info) : status;
+    /* A backup contains the secret key, which a read-only node has not loaded. */
+    status = status == MESHSYNC_OK ? msy_node_may_write(node, inner) : status;
+    status = status == MESHSYNC_OK ? msy_node_not_simulated(node, "meshsync_sim_backup()", inner)
+                                   : status;
+    status = status == MESHSYNC_OK ? msy_files_archive_enter(&archive, node) : status;
+    status = status == MESHSYNC_OK ? msy_backup_write(node, file, &job, inner) : status;
+    status = status == MESHSYNC_OK ? backup_report(&archive, info) : status;
+    return msy_files_archive_end(&archive, status, "backup", error);
+}
+
+meshsync_status meshsync_node_backup(meshsync_node *node, const char *file, meshsync_error *error)
+{
+    return meshsync_node_backup_with(node, file, NULL, NULL, error);
+}
+
+/* ---- Restoring ---- */
+
+struct restore_call {
+    struct msy_files_archive archive;
+    struct msy_files_space own; /* Only a store, an allocator and a row. */
+    const char *folder, *content_path;
+    bool made_content_path;
+    char directory[PATH_MAX], path[PATH_MAX + 2 * MESHSYNC_SPACE_ID_BYTES + 1];
+};
+
+static meshsync_status restore_prepare(void *user)
+{
+    struct restore_call *call = user;
+    meshsync_error *error = &call->archive.call.error;
+    if (snprintf(call->directory, sizeof call->directory, "%s/content", call->folder) >= PATH_MAX) {
+        call->directory[0] = '\0';
+        return msy_fail(error, MESHSYNC_E_LIMIT, "the folder's path is too long");
+    }
+    if (call->content_path == NULL) {
+        return MESHSYNC_OK;
+    }
+    if (access(call->content_path, F_OK) == 0) {
+        return msy_fail(error, MESHSYNC_E_EXISTS,
+                        "%.160s exists: name a new directory for the files", call->content_path);
+    }
+    call->made_content_path = mkdir(call->content_path, 0700) == 0;
+    if (!call->made_content_path || realpath(call->content_path, call->path) == NULL ||
+        (access(call->directory, F_OK) != 0 && symlink(call->path, call->directory) != 0)) {
+        return msy_files_fail_errno(error, "create", call->content_path);
+    }
+    const struct msy_file file = {.label = "the content_path"};
+    strrchr(call->path, '/')[1] = '\0';
+    return msy_file_sync_folder(&file, call->path, error);
+}
+
+/* The first failure is the one to report. */
+static void restore_undo(void *user)
+{
+    const struct restore_call *call = user;
+    if (call->directory[0] != '\0') {
+        (void)msy_cstore_destroy(call->directory, NULL);
+    }
+    if (call->made_content_path) {
+        (void)msy_cstore_destroy(call->content_path, NULL);
+    }
+}
+
+static meshsync_status restore_close_space(struct restore_call *call, meshsync_status status)
+{
+    if (status == MESHSYNC_OK && call->own.store != NULL) {
+        status = msy_cstore_sync(call->own.store, &call->archive.call.error);
+    }
+    msy_cstore_abandon(call->own.store);
+    call->own.store = NULL;
+    return status;
+}
+
+static meshsync_status restore_frame(struct restore_call *call, uint8_t type, bool is_tail)
+{
+    struct msy_files_archive *archive = &call->archive;
+    meshsync_bytes payload = msy_buf_bytes(&archive->frames.buf);
+    if (type == MSY_FRAME_SPACE && payload.len == MESHSYNC_SPACE_ID_BYTES) {
+        const struct msy_cstore_options options = {
+            .alloc = call->own.alloc, .path = call->path, .bytes_max = UINT64_MAX};
+        char id[2 * MESHSYNC_SPACE_ID_BYTES + 1];
+        msy_hex_encode(id, payload.data, payload.len);
+        (void)snprintf(call->path, sizeof call->path, "%s/%s", call->directory, id);
+        const meshsync_status status = restore_close_space(call, MESHSYNC_OK);
+        return status == MESHSYNC_OK
+                   ? msy_cstore_open(&options, &call->own.store, &archive->call.error)
+                   : status;
+    }
+    if (type == MSY_FRAME_COUNTS) {
+        struct msy_cursor in;
+        msy_cursor_init(&in, payload);
+        return msy_cursor_varint(&in, &archive->counts.omitted) &&
+                       msy_cursor_varint(&in, &archive->counts.missing)
+                   ? MESHSYNC_OK
+                   : MESHSYNC_E_PROTOCOL;
+    }
+    if (call->own.store == NULL) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    if (!is_tail) {
+        return msy_settings_read(&call->own, &archive->frames, type);
+    }
+    const meshsync_status status = msy_files_archive_records(archive, type, &payload);
+    return status == MESHSYNC_OK ? msy_files_archive_import(&call->own, payload, &archive->counts)
+                                 : status;
+}
+
+static meshsync_status restore_frames(struct restore_call *call, bool is_tail, uint64_t *at)
+{
+    struct msy_frames *frames = &call->archive.frames;
+    meshsync_status status = MESHSYNC_OK;
+    uint8_t type = 0;
+    while (status == MESHSYNC_OK && (status = msy_frames_next(frames, &type)) == MESHSYNC_OK) {
+        status = restore_frame(call, type, is_tail);
+    }
+    status = status == MESHSYNC_E_END && is_tail ? msy_frames_check_end(frames) : status;
+    status = status == MESHSYNC_E_PROTOCOL ? msy_frames_damaged(frames) : status;
+    status = restore_close_space(call, msy_files_ended(status));
+    *at = frames->at;
+    msy_frames_fini(frames); /* The file's allocator ends before this call does. */
+    memset(frames, 0, sizeof *frames);
+    return msy_files_is_full(status) ? msy_fail(&call->archive.call.error, MESHSYNC_E_DISK_FULL,
+                                                "the backup's files do not fit: free disk space, "
+                                                "or give a content path on another disk")
+                                     : status;
+}
+
+static meshsync_status restore_settings(void *user, const struct msy_file *file, uint64_t *at)
+{
+    struct restore_call *call = user;
+    backup_seek_settings(&call->archive, file, *at);
+    return restore_frames(call, false, at);
+}
+
+static meshsync_status restore_tail(void *user, const struct msy_file *file, uint64_t *at)
+{
+    struct restore_call *call = user;
+    msy_files_archive_seek(&call->archive, file, *at);
+    return restore_frames(call, true, at);
+}
+
+meshsync_status meshsync_restore_with(const char *file, const char *folder,
+                                      const char *content_path,
+                                      const meshsync_content_options *options,
+                                      meshsync_backup_info *info, meshsync_error *error)
+{
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    struct restore_call *call = msy_new(&alloc, sizeof *call);
+    if (call == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    const struct msy_backup_job job = {.settings = restore_settings,
+                                       .tail = restore_tail,
+                                       .prepare = restore_prepare,
+                                       .undo = restore_undo,
+                                       .user = call};
+    struct msy_files_archive *archive = &call->archive;
+    call->folder = folder;
+    call->content_path = content_path;
+    call->own.alloc = &alloc;
+    msy_buf_init(&call->own.row, &alloc, MESHSYNC_VALUE_BYTES_MAX);
+    msy_reserve_std_fds();
+    meshsync_status status = msy_files_archive_begin(archive, file, options, 0);
+    status = msy_content_given(&archive->call, status, folder, "folder");
+    status = status == MESHSYNC_OK ? backup_report(archive, info) : status;
+    status = status == MESHSYNC_OK ? msy_backup_restore(file, folder, &job, &archive->call.error)
+                                   : status;
+    status = status == MESHSYNC_OK ? backup_report(archive, info) : status;
+    status = msy_files_archive_end(archive, status, "restore", error);
+    msy_buf_fini(&call->own.row);
+    msy_free(&alloc, call, sizeof *call);
+    return status;
+}
+
+meshsync_status meshsync_restore(const char *file, const char *folder, meshsync_error *error)
+{
+    return meshsync_restore_with(file, folder, NULL, NULL, NULL, error);
+}

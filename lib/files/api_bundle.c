@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The public functions for bundles. lib/node writes and applies the changes, and calls back here
+ * for the contents. */
+#include "files/archive_select.h"
+#include "files/spaces.h"
+#include "node/bundle_file.h"
+#include "wire/message.h"
+
+struct bundle_call {
+    struct msy_files_archive archive;
+    struct msy_bundle_job job;
+    struct msy_selection selection;
+    meshsync_bundle_info info;
+    meshsync_bundle_info *out; /* NULL unless the caller has passed a valid struct. */
+};
+
+static meshsync_status bundle_check_info(struct bundle_call *call, meshsync_bundle_info *info)
+{
+    call->info.size = sizeof call->info;
+    const meshsync_status status = info == NULL
+                                       ? MESHSYNC_OK
+                                       : msy_check_write_sized(info, &call->info, sizeof *info,
+                                                               "info", &call->archive.call.error);
+    call->out = status == MESHSYNC_OK ? info : NULL;
+    return status;
+}
+
+static meshsync_status bundle_end(struct bundle_call *call, meshsync_status status,
+                                  meshsync_error *error)
+{
+    call->info.files = call->archive.counts.files;
+    call->info.file_bytes = call->archive.counts.bytes;
+    call->info.files_omitted = call->archive.counts.omitted;
+    call->info.files_missing = call->archive.counts.missing;
+    if (call->out != NULL) { /* Its size has been checked. */
+        (void)msy_check_write_sized(call->out, &call->info, sizeof call->info, "info", NULL);
+    }
+    return msy_files_archive_end(&call->archive, status, "bundle", error);
+}
+
+/* ---- Naming missing contents ---- */
+
+static meshsync_status bundle_put_missing(struct msy_selection *selection, struct msy_buf *out)
+{
+    static const uint8_t head[MSY_MESSAGE_HEAD_BYTES] = {BUNDLE_MESSAGE_MISSING};
+    struct msy_content_root root;
+    struct msy_content_root base;
+    uint8_t bytes[MSY_ROOT_BYTES];
+    size_t start = 0;
+    meshsync_status status = msy_selection_add_missing(selection);
+    for (size_t i = 0; status == MESHSYNC_OK && msy_selection_at(selection, i, &root, &base); i++) {
+        if (i % MSY_FILES_SLICE_ITEMS == 0) {
+            start = out->len;
+            (void)msy_buf_append(out, head, sizeof head);
+        }
+        (void)msy_buf_append_u8(out, base.size != 0 ? 1 : 0);
+        (void)msy_buf_append(out, msy_root_write(&root, bytes).data, sizeof bytes);
+        (void)msy_buf_append(out, msy_root_write(&base, bytes).data,
+                             base.size != 0 ? sizeof bytes : 0);
+        status = msy_message_finish(out, start);
+    }
+    msy_buf_reset(&selection->items);
+    return status;
+}
+
+static meshsync_status bundle_get_missing(struct msy_bundle *request,
+                                          struct msy_selection *selection)
+{
+    meshsync_bytes content;
+    struct msy_cursor in;
+    uint8_t type = 0;
+    meshsync_status status = request->end != 0 ? MESHSYNC_OK : MESHSYNC_E_END;
+    request->at = BUNDLE_HEADER_BYTES;
+    while (status == MESHSYNC_OK &&
+           (status = msy_bundle_next(request, &type, &content)) == MESHSYNC_OK &&
+           type != MSY_MESSAGE_CHANGES && type != MSY_MESSAGE_SNAPSHOT) {
+        msy_cursor_init(&in, content);
+        while (type == BUNDLE_MESSAGE_MISSING && status == MESHSYNC_OK &&
+               msy_cursor_left(&in) > 0) {
+            struct msy_content_root root;
+            struct msy_content_root base = {.size = 0};
+            uint8_t has_base = 0;
+            status = msy_cursor_u8(&in, &has_base) && has_base <= 1 && msy_root_read(&in, &root) &&
+                             (has_base == 0 || msy_root_read(&in, &base))
+                         ? msy_selection_add(selection, &root, &base)
+                         : msy_bundle_malformed(request);
+        }
+    }
+    return msy_files_ended(status);
+}
+
+/* ---- Creating ---- */
+
+/* Counts the selected contents, or writes them. */
+static meshsync_status bundle_put_contents(struct bundle_call *call, bool writes)
+{
+    struct msy_files_archive *archive = &call->archive;
+    struct msy_cstore *store = call->selection.store;
+    struct msy_content_root root;
+    struct msy_content_root base;
+    meshsync_status status = MESHSYNC_OK;
+    archive->counts.missing = 0;
+    for (size_t i = 0; status == MESHSYNC_OK && msy_selection_at(&call->selection, i, &root, &base);
+         i++) {
+        struct msy_cstore_info info = {.is_complete = false};
+        status = store != NULL ? msy_cstore_info(store, &root, &info) : MESHSYNC_OK;
+        if (status != MESHSYNC_OK || !info.is_complete) {
+            archive->counts.missing += 1;
+        } else if (writes) {
+            status = msy_files_archive_put(archive, store, &info, &base);
+        } else if (archive->has_contents) {
+            archive->call.progress.total_count += 1;
+            archive->call.progress.total_bytes += root.size;
+        } else {
+            archive->counts.omitted += 1;
+        }
+    }
+    return status;
+}
+
+/* The contents are selected after the changes, so that none falls between this bundle and one that
+ * has it as its base. */
+static meshsync_status bundle_written(void *user, struct msy_bundle *bundle,
+                                      struct msy_bundle *base)
+{
+    struct bundle_call *call = user;
+    struct msy_files_archive *archive = &call->archive;
+    if (!archive->has_contents && (call->out == NULL || !call->job.has_files)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = bundle_get_missing(base, &call->selection);
+    status =
+        status == MESHSYNC_OK ? msy_selection_add_new(&call->selection, &base->vector) : status;
+    status = status == MESHSYNC_OK ? bundle_put_contents(call, false) : status;
+    if (status != MESHSYNC_OK || !archive->has_contents) {
+        return status;
+    }
+    msy_files_archive_seek(archive, &bundle->file, bundle->info.bytes);
+    status = bundle_put_contents(call, true);
+    status = status == MESHSYNC_OK ? msy_files_archive_finish(archive) : status;
+    bundle->info.bytes = archive->frames.at;
+    return status;
+}
+
+static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *space,
+                                    const char *file, const char *base)
+{
+    struct msy_files_archive *archive = &call->archive;
+    struct msy_files_space *own = NULL;
+    struct msy_buf missing;
+    meshsync_status status = msy_check_space(space, &space, &archive->call.error);
+    status = status == MESHSYNC_OK ? msy_files_archive_enter(archive, space->node) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_files_archive_acquire(archive, space, &own);
+    call->selection = (struct msy_selection){
+        .archive = archive, .space = space, .store = own != NULL ? own->store : NULL};
+    msy_selection_init(&call->selection);
+    msy_buf_init(&missing, &space->node->alloc, SIZE_MAX / 2);
+    if (status == MESHSYNC_OK &&
+        (archive->has_contents || call->job.content == MSY_BUNDLE_VECTOR_ONLY)) {
+        status = bundle_put_missing(&call->selection, &missing);
+    }
+    call->job.missing = msy_buf_bytes(&missing);
+    call->job.has_files = own != NULL || missing.len > 0;
+    call->job.has_tail = archive->has_contents;
+    call->job.written = bundle_written;
+    call->job.user = call;
+    if (status == MESHSYNC_OK) {
+        status = msy_bundle_write(space, file, base, &call->job, &call->info, &archive->call.error);
+    }
+    call->out = status == MESHSYNC_OK ? call->out : NULL;
+    msy_buf_fini(&missing);
+    msy_selection_fini(&call->selection);
+    msy_files_release(own);
+    return status;
+}
+
+meshsync_status meshsync_bundle_create_with(meshsync_space *space, const char *file,
+                                            const char *base,
+                                            const meshsync_content_options *options,
+                                            meshsync_bundle_info *info, meshsync_error *error)
+{
+    struct bundle_call call = {.job.content = MSY_BUNDLE_CHANGES};
+    meshsync_status status =
+        msy_files_archive_begin(&call.archive, file, options, MESHSYNC_ARCHIVE_CONTENT);
+    status = status == MESHSYNC_OK ? bundle_check_info(&call, info) : status;
+    return bundle_end(
+        &call, status == MESHSYNC_OK ? bundle_write(&call, space, file, base) : status, error);
+}
+
+meshsync_status meshsync_bundle_create(meshsync_space *space, const char *file, const char *base,
+                                       meshsync_bundle_info *info, meshsync_error *error)
+{
+    return meshsync_bundle_create_with(space, file, base, NULL, info, error);
+}
+
+meshsync_status meshsync_bundle_request(meshsync_space *space, const char *file,
+                                        meshsync_error *error)
+{
+    struct bundle_call call = {.job.content = MSY_BUNDLE_VECTOR_ONLY};
+    const meshsync_status status = msy_files_archive_begin(&call.archive, file, NULL, 0);
+    return bundle_end(
+        &call, status == MESHSYNC_OK ? bundle_write(&call, space, file, NULL) : status, error);
+}
+
+/* ---- Applying ---- */
+
+static meshsync_status bundle_get_contents(struct msy_files_archive *archive, meshsync_space *space)
+{
+    struct msy_files_request request = {.op = MSY_FILES_IMPORT};
+    uint8_t type = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_frames_next(&archive->frames, &type)) == MESHSYNC_OK) {
+        struct msy_files_archive_counts counts = {.files = 0};
+        status = msy_files_archive_records(archive, type, &request.data);
+        status = status == MESHSYNC_OK ? msy_requests_call(space, &request, &counts, sizeof counts,
+                                                           &archive->call.error)
+                                       : status;
+        archive->counts.files += counts.files;
+        archive->counts.bytes += counts.bytes;
+        archive->counts.omitted += counts.omitted;
+    }
+    return status == MESHSYNC_E_END        ? msy_frames_check_end(&archive->frames)
+           : status == MESHSYNC_E_PROTOCOL ? msy_frames_damaged(&archive->frames)
+                                           : status;
+}
+
+static meshsync_status bundle_applied(void *user, struct msy_bundle *bundle, meshsync_space *space)
+{
+    struct msy_files_archive *archive = user;
+    meshsync_error *error = &archive->call.error;
+    const bool has_files =
+        bundle->header[BUNDLE_AT_HAS_FILES] != 0 || msy_files_space_exists(space);
+    meshsync_status status =
+        has_files ? msy_files_archive_index(archive, space, &archive->counts.missing) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && bundle->file.has_tail) {
+        msy_files_archive_seek(archive, &bundle->file, bundle->info.bytes);
+        status = bundle_get_contents(archive, space);
+        bundle->info.bytes = archive->frames.at;
+        status = status == MESHSYNC_OK && has_files
+                     ? msy_files_archive_index(archive, space, &archive->counts.missing)
+                     : status;
+    }
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
+        return status;
+    }
+    const meshsync_error cause = *error;
+    return msy_fail(error, msy_files_is_full(status) ? MESHSYNC_E_DISK_FULL : status,
+                    "the changes were applied, but not all files: %.180s",
+                    msy_files_is_full(status) ? MSY_FILES_FULL_REMEDY
+                    : cause.status == status  ? cause.message
+                                              : meshsync_strerror(status));
+}
+
+meshsync_status meshsync_bundle_apply_with(meshsync_node *node, const char *file,
+                                           const meshsync_content_options *options,
+                                           meshsync_bundle_info *info, meshsync_error *error)
+{
+    struct bundle_call call = {.job = {.applied = bundle_applied, .user = &call.archive}};
+    meshsync_error *inner = &call.archive.call.error;
+    meshsync_status status =
+        msy_files_archive_begin(&call.archive, file, options, MESHSYNC_ARCHIVE_TRUSTED);
+    call.job.trusted = call.archive.call.options.flags != 0;
+    status = status == MESHSYNC_OK ? msy_check_node(node, &node, inner) : status;
+    status = status == MESHSYNC_OK ? bundle_check_info(&call, info) : status;
+    status = status == MESHSYNC_OK ? msy_node_may_write(node, inner) : status;
+    status = status == MESHSYNC_OK ? msy_node_may_block(node, false, inner) : status;
+    status = status == MESHSYNC_OK ? msy_files_archive_enter(&call.archive, node) : status;
+    status =
+        status == MESHSYNC_OK ? msy_bundle_apply(node, file, &call.job, &call.info, inner) : status;
+    return bundle_end(&call, status, error);
+}
+
+meshsync_status meshsync_bundle_apply(meshsync_node *node, const char *file,
+                                      meshsync_bundle_info *info, meshsync_error *error)
+{
+    return meshsync_bundle_apply_with(node, file, NULL, info, error);
+}
+
+meshsync_status meshsync_bundle_apply_trusted(meshsync_node *node, const char *file,
+                                              meshsync_bundle_info *info, meshsync_error *error)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .flags = MESHSYNC_ARCHIVE_TRUSTED};
+    return meshsync_bundle_apply_with(node, file, &options, info, error);
+}

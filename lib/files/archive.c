@@ -1,0 +1,346 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Begins and ends the calls for bundles and backups, and writes verified contents to them. */
+#include "files/archive.h"
+
+#include <stdlib.h>
+
+#include "files/worker.h"
+#include "wire/content_codec.h"
+
+/* Maximum number of chunks of a base that a delta can reuse: about 64 GiB, for 16 MiB of memory. */
+#define MSY_ARCHIVE_BASE_CHUNKS_MAX (1u << 20)
+
+enum {
+    ARCHIVE_FRAME_BYTES = 1 << 20, /* A frame ends once its records cover this much of contents. */
+    ARCHIVE_KEY_BYTES = 8,
+    ARCHIVE_ENTRY_BYTES = ARCHIVE_KEY_BYTES + 8
+};
+
+struct msy_exporter {
+    struct msy_codec *codec;
+    struct msy_codec_choice choice;
+    struct msy_cstore_reader *reader;
+    struct msy_cstore_tree tree, base;
+    struct msy_buf base_chunks; /* The start of each hash and its offset, sorted. */
+    struct msy_buf body;        /* Of the next record. */
+    uint64_t flags, covered_bytes;
+    uint8_t chunk[MSY_CHUNK_BYTES_MAX];
+};
+
+/* ---- Calls ---- */
+
+static uint64_t archive_now_ms(const struct msy_files_archive *archive)
+{
+    return archive->node != NULL ? msy_node_mono_ms(archive->node) : msy_clock_mono_ms();
+}
+
+meshsync_status msy_files_archive_begin(struct msy_files_archive *archive, const char *file,
+                                        const meshsync_content_options *options, uint64_t allowed)
+{
+    memset(archive, 0, sizeof *archive);
+    msy_thread_guard_files(&archive->guard);
+    const meshsync_status status = msy_content_call_init(&archive->call, options, allowed);
+    archive->has_contents = (archive->call.options.flags & MESHSYNC_ARCHIVE_CONTENT) != 0;
+    return msy_content_given(&archive->call, status, file, "file");
+}
+
+meshsync_status msy_files_archive_enter(struct msy_files_archive *archive, meshsync_node *node)
+{
+    if (msy_progress_enter(&node->progress) != MESHSYNC_OK) {
+        return msy_fail(&archive->call.error, MESHSYNC_E_CANCELLED, "the node is closing");
+    }
+    archive->node = node;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_files_archive_end(struct msy_files_archive *archive, meshsync_status status,
+                                      const char *what, meshsync_error *error)
+{
+    struct msy_exporter *exporter = archive->exporter;
+    if (exporter != NULL) {
+        msy_codec_free(exporter->codec);
+        msy_buf_fini(&exporter->base_chunks);
+        msy_buf_fini(&exporter->body);
+        msy_free(&archive->node->alloc, exporter, sizeof *exporter);
+    }
+    msy_frames_fini(&archive->frames);
+    msy_thread_unguard(&archive->guard);
+    if (status == MESHSYNC_OK) {
+        msy_content_call_report_done(&archive->call, archive_now_ms(archive));
+    }
+    if (archive->node != NULL) {
+        msy_progress_leave(&archive->node->progress);
+    }
+    return msy_check_forward(status, &archive->call.error, what, error);
+}
+
+meshsync_status msy_files_archive_tick(struct msy_files_archive *archive)
+{
+    return archive->node != NULL && msy_progress_closing(&archive->node->progress)
+               ? msy_fail(&archive->call.error, MESHSYNC_E_CANCELLED, "the node is closing")
+               : msy_content_call_tick_at(&archive->call, archive_now_ms(archive));
+}
+
+meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, meshsync_space *space,
+                                          struct msy_files_space **own)
+{
+    static const struct msy_files_request flush = {.op = MSY_FILES_FLUSH};
+    meshsync_error *error = &archive->call.error;
+    const meshsync_status status = msy_files_acquire(space, false, own, error);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        msy_error_clear(error);
+        return MESHSYNC_OK;
+    }
+    /* A client sees only what the owner has synced. */
+    return status == MESHSYNC_OK && space->node->read_only && msy_requests_have_owner(space->node)
+               ? msy_files_ended(msy_requests_call(space, &flush, NULL, 0, error))
+               : status;
+}
+
+meshsync_status msy_files_archive_index(struct msy_files_archive *archive, meshsync_space *space,
+                                        uint64_t *missing)
+{
+    struct msy_files_request request = {.op = MSY_FILES_INDEX, .wait_ms = MSY_FILES_SLICE_MS};
+    struct msy_files_state state = {.is_done = false};
+    meshsync_status status = MESHSYNC_OK;
+    for (; status == MESHSYNC_OK && !state.is_done; request.number++) {
+        status = msy_requests_call(space, &request, &state, sizeof state, &archive->call.error);
+        status = status == MESHSYNC_OK && !state.is_done ? msy_files_archive_tick(archive) : status;
+    }
+    *missing = state.left_count;
+    return status;
+}
+
+/* ---- Frames ---- */
+
+void msy_files_archive_seek(struct msy_files_archive *archive, const struct msy_file *file,
+                            uint64_t at)
+{
+    msy_frames_fini(&archive->frames);
+    msy_frames_init(&archive->frames, file, at, &archive->call.error);
+}
+
+meshsync_status msy_files_archive_records(struct msy_files_archive *archive, uint8_t type,
+                                          meshsync_bytes *records)
+{
+    meshsync_content_progress *progress = &archive->call.progress;
+    struct msy_cursor in;
+    msy_cursor_init(&in, msy_buf_bytes(&archive->frames.buf));
+    if (type != MSY_FRAME_DATA || !msy_cursor_varint(&in, &progress->done_count) ||
+        !msy_cursor_varint(&in, &progress->total_count) ||
+        !msy_cursor_varint(&in, &progress->done_bytes) ||
+        !msy_cursor_varint(&in, &progress->total_bytes)) {
+        return msy_frames_damaged(&archive->frames);
+    }
+    progress->done_bytes = msy_files_min(progress->done_bytes, MSY_CONTENT_BYTES_MAX);
+    *records = msy_bytes(in.at, msy_cursor_left(&in));
+    return msy_files_archive_tick(archive);
+}
+
+meshsync_status msy_files_archive_flush(struct msy_files_archive *archive)
+{
+    if (archive->frames.buf.len == 0) {
+        return msy_buf_end(&archive->frames.buf, 0);
+    }
+    archive->exporter->covered_bytes = 0;
+    const meshsync_status status = msy_frames_put(&archive->frames, MSY_FRAME_DATA);
+    return status == MESHSYNC_OK ? msy_files_archive_tick(archive) : status;
+}
+
+meshsync_status msy_files_archive_finish(struct msy_files_archive *archive)
+{
+    meshsync_status status = msy_files_archive_flush(archive);
+    status = status == MESHSYNC_OK ? msy_frames_put(&archive->frames, MSY_FRAME_END) : status;
+    return status == MESHSYNC_OK ? msy_file_sync(&archive->frames.file, &archive->call.error)
+                                 : status;
+}
+
+/* ---- Writing contents ---- */
+
+/* Moves exporter->body into the frame. */
+static meshsync_status archive_put_record(struct msy_files_archive *archive,
+                                          enum msy_files_archive_record type, uint64_t number)
+{
+    struct msy_buf *out = &archive->frames.buf;
+    struct msy_buf *body = &archive->exporter->body;
+    const meshsync_status status = msy_buf_end(body, 0);
+    (void)msy_buf_append_u8(out, (uint8_t)type);
+    (void)msy_buf_append_varint(out, number);
+    (void)msy_buf_append_varint(out, body->len);
+    (void)msy_buf_append(out, body->data, body->len);
+    msy_buf_reset(body);
+    return status == MESHSYNC_OK ? msy_buf_end(out, 0) : status;
+}
+
+/* Names the content at its start, and at the start of each frame. */
+static meshsync_status archive_put_name(struct msy_files_archive *archive, uint64_t offset)
+{
+    const meshsync_content_progress *progress = &archive->call.progress;
+    struct msy_exporter *exporter = archive->exporter;
+    struct msy_buf *out = &archive->frames.buf;
+    uint8_t root[MSY_ROOT_BYTES];
+    if (out->len == 0) {
+        (void)msy_buf_append_varint(out, progress->done_count);
+        (void)msy_buf_append_varint(out, progress->total_count);
+        (void)msy_buf_append_varint(out, progress->done_bytes);
+        (void)msy_buf_append_varint(out, progress->total_bytes);
+    } else if (offset > 0) {
+        return MESHSYNC_OK;
+    }
+    msy_buf_reset(&exporter->body);
+    (void)msy_buf_append(&exporter->body, msy_root_write(&exporter->tree.cursor.root, root).data,
+                         sizeof root);
+    if (exporter->base_chunks.len > 0) {
+        (void)msy_buf_append(&exporter->body,
+                             msy_root_write(&exporter->base.cursor.root, root).data, sizeof root);
+    }
+    return archive_put_record(archive, MSY_ARCHIVE_CONTENT,
+                              exporter->flags | (offset > 0 ? MSY_ARCHIVE_CONTINUED : 0));
+}
+
+/* Writes the nodes that start at the chunk that the tree has just found. */
+static meshsync_status archive_put_lists(struct msy_files_archive *archive, uint64_t offset)
+{
+    struct msy_exporter *exporter = archive->exporter;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint8_t level = exporter->tree.cursor.root.levels; level > 0 && status == MESHSYNC_OK;
+         level--) {
+        const struct msy_tree_position *at = &exporter->tree.cursor.levels[level - 1];
+        if (at->first == offset) {
+            (void)msy_buf_append_u8(&exporter->body, level);
+            (void)msy_buf_append(&exporter->body, at->node.data, at->node.len);
+            status = archive_put_record(archive, MSY_ARCHIVE_LIST, offset);
+        }
+    }
+    return status;
+}
+
+static int archive_compare_keys(const void *a, const void *b)
+{
+    return memcmp(a, b, ARCHIVE_KEY_BYTES);
+}
+
+/* Whatever cannot be listed is simply not reused. */
+static void archive_list_base(struct msy_exporter *exporter)
+{
+    struct msy_buf *chunks = &exporter->base_chunks;
+    struct msy_tree_item item;
+    uint8_t entry[ARCHIVE_ENTRY_BYTES];
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_reset(chunks);
+    for (uint64_t offset = 0; status == MESHSYNC_OK && msy_tree_find(&exporter->base.cursor, offset,
+                                                                     0, &item) == MESHSYNC_OK;
+         offset += item.root.size * item.repeats) {
+        memcpy(entry, item.root.id, ARCHIVE_KEY_BYTES);
+        msy_put_be64(entry + ARCHIVE_KEY_BYTES, offset);
+        status = msy_buf_append(chunks, entry, sizeof entry);
+    }
+    if (chunks->len > 0) {
+        qsort(chunks->data, chunks->len / sizeof entry, sizeof entry, archive_compare_keys);
+    }
+}
+
+static meshsync_status archive_put_chunk(struct msy_files_archive *archive,
+                                         const struct msy_tree_item *chunk)
+{
+    struct msy_exporter *exporter = archive->exporter;
+    const struct msy_buf *chunks = &exporter->base_chunks;
+    const uint8_t *entry =
+        chunks->len == 0 ? NULL
+                         : bsearch(chunk->root.id, chunks->data, chunks->len / ARCHIVE_ENTRY_BYTES,
+                                   ARCHIVE_ENTRY_BYTES, archive_compare_keys);
+    struct msy_tree_item same;
+    size_t len = 0;
+    if (entry != NULL &&
+        msy_tree_find(&exporter->base.cursor, msy_get_be64(entry + ARCHIVE_KEY_BYTES), 0, &same) ==
+            MESHSYNC_OK &&
+        msy_root_compare(&same.root, &chunk->root) == 0) {
+        (void)msy_buf_append_varint(&exporter->body, same.offset);
+        return archive_put_record(archive, MSY_ARCHIVE_COPY, chunk->offset);
+    }
+    const meshsync_status status =
+        msy_cstore_read(exporter->reader, chunk->offset, exporter->chunk,
+                        (size_t)msy_files_min(chunk->root.size, sizeof exporter->chunk), &len);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (size_t at = 0; at < len; at += MSY_CODEC_PLAIN_BYTES_MAX) {
+        const struct msy_codec_piece piece = {
+            .plain = {exporter->chunk + at,
+                      (size_t)msy_files_min(len - at, MSY_CODEC_PLAIN_BYTES_MAX)},
+            .offset = chunk->offset + at};
+        struct msy_coding coding;
+        const meshsync_bytes encoded =
+            msy_codec_encode(exporter->codec, &exporter->choice, &piece, &coding);
+        (void)msy_buf_append_u8(&exporter->body, coding.kind);
+        (void)msy_buf_append_u8(&exporter->body, coding.width);
+        (void)msy_buf_append_varint(&exporter->body, encoded.len);
+        (void)msy_buf_append(&exporter->body, encoded.data, encoded.len);
+    }
+    return archive_put_record(archive, MSY_ARCHIVE_CHUNK, chunk->offset);
+}
+
+static meshsync_status archive_put_chunks(struct msy_files_archive *archive)
+{
+    struct msy_exporter *exporter = archive->exporter;
+    struct msy_tree_item chunk;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint64_t offset = 0;
+         status == MESHSYNC_OK &&
+         (status = msy_tree_find(&exporter->tree.cursor, offset, 0, &chunk)) == MESHSYNC_OK;
+         offset += chunk.root.size * chunk.repeats) {
+        if (exporter->covered_bytes >= ARCHIVE_FRAME_BYTES ||
+            archive->frames.buf.len >= ARCHIVE_FRAME_BYTES) {
+            status = msy_files_archive_flush(archive);
+        }
+        status = status == MESHSYNC_OK ? archive_put_name(archive, offset) : status;
+        status = status == MESHSYNC_OK ? archive_put_lists(archive, offset) : status;
+        status = status == MESHSYNC_OK ? archive_put_chunk(archive, &chunk) : status;
+        exporter->covered_bytes += chunk.root.size * chunk.repeats;
+        archive->call.progress.done_bytes += chunk.root.size * chunk.repeats;
+    }
+    return msy_files_ended(status);
+}
+
+static meshsync_status archive_prepare(struct msy_files_archive *archive)
+{
+    struct msy_alloc *alloc = &archive->node->alloc;
+    archive->exporter = msy_new(alloc, sizeof *archive->exporter);
+    if (archive->exporter == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_buf_init(&archive->exporter->body, alloc, MSY_ARCHIVE_FRAME_BYTES_MAX);
+    msy_buf_init(&archive->exporter->base_chunks, alloc,
+                 (size_t)MSY_ARCHIVE_BASE_CHUNKS_MAX * ARCHIVE_ENTRY_BYTES);
+    return msy_codec_new(alloc, &archive->exporter->codec);
+}
+
+meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct msy_cstore *store,
+                                      const struct msy_cstore_info *info,
+                                      const struct msy_content_root *base)
+{
+    meshsync_status status = archive->exporter == NULL ? archive_prepare(archive) : MESHSYNC_OK;
+    struct msy_exporter *exporter = archive->exporter;
+    status = status == MESHSYNC_OK ? msy_cstore_reader_new(store, &info->root, &exporter->reader)
+                                   : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    exporter->flags = info->flags & MSY_ARCHIVE_STORE_FLAGS;
+    memset(&exporter->choice, 0, sizeof exporter->choice);
+    msy_cstore_tree_init(&exporter->tree, store, &info->root);
+    msy_cstore_tree_init(&exporter->base, store, base);
+    archive_list_base(exporter);
+    status = archive_put_chunks(archive);
+    msy_tree_cursor_fini(&exporter->base.cursor);
+    msy_tree_cursor_fini(&exporter->tree.cursor);
+    msy_cstore_reader_free(exporter->reader);
+    archive->call.progress.done_count += 1;
+    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT) {
+        archive->counts.missing += 1;
+        return MESHSYNC_OK;
+    }
+    archive->counts.files += 1;
+    archive->counts.bytes += info->root.size;
+    return status;
+}

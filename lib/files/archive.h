@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What bundles and backups share: the state of one call, and writing contents as DATA frames
+ * (docs/internals/archive-format.md). Call these functions without the turn. */
+#ifndef MSY_FILES_ARCHIVE_H
+#define MSY_FILES_ARCHIVE_H
+
+#include "files/api_call.h"
+#include "files/archive_import.h"
+#include "files/frames.h"
+
+struct msy_files_archive {
+    struct msy_content_call call; /* For its options, progress and error. */
+    meshsync_node *node;          /* NULL in a restore. */
+    bool has_contents;            /* The caller wants them to be written. */
+    struct msy_files_archive_counts counts;
+    struct msy_frames frames;
+    struct msy_exporter *exporter;
+    struct msy_thread_guard guard;
+};
+
+/* Checks the arguments. Always end the call. */
+meshsync_status msy_files_archive_begin(struct msy_files_archive *archive, const char *file,
+                                        const meshsync_content_options *options, uint64_t allowed);
+/* Keeps the node open until the call ends. */
+meshsync_status msy_files_archive_enter(struct msy_files_archive *archive, meshsync_node *node);
+meshsync_status msy_files_archive_end(struct msy_files_archive *archive, meshsync_status status,
+                                      const char *what, meshsync_error *error);
+/* Reports the progress if that is due. Returns E_CANCELLED if the call must end. */
+meshsync_status msy_files_archive_tick(struct msy_files_archive *archive);
+/* Gets the files of a space, or NULL if it has no content store. Release them afterwards. */
+meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, meshsync_space *space,
+                                          struct msy_files_space **own);
+/* Waits until the worker knows all references, syncs the store, and counts what it lacks. */
+meshsync_status msy_files_archive_index(struct msy_files_archive *archive, meshsync_space *space,
+                                        uint64_t *missing);
+
+/* Starts to write or read a sequence of frames. */
+void msy_files_archive_seek(struct msy_files_archive *archive, const struct msy_file *file,
+                            uint64_t at);
+/* Writes a content, without the chunks of `base` unless its size is 0. A content whose bytes are
+ * gone or damaged counts as missing. */
+meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct msy_cstore *store,
+                                      const struct msy_cstore_info *info,
+                                      const struct msy_content_root *base);
+/* Ends the current DATA frame, if any. */
+meshsync_status msy_files_archive_flush(struct msy_files_archive *archive);
+/* Ends the frames, and syncs the file. */
+meshsync_status msy_files_archive_finish(struct msy_files_archive *archive);
+/* Reports the progress in the frame that was read last, which must be DATA, and gets its
+ * records. */
+meshsync_status msy_files_archive_records(struct msy_files_archive *archive, uint8_t type,
+                                          meshsync_bytes *records);
+
+#endif

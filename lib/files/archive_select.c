@@ -1,0 +1,241 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Scans the state and the tags for the contents of a bundle. */
+#include "files/archive_select.h"
+
+#include <stdlib.h>
+
+#include "base/path_encoding.h"
+#include "files/references.h"
+#include "files/rules.h"
+#include "node/bundle_tags.h"
+
+/* Maximum number of references that are selected for one bundle. Each takes 52 bytes of memory. */
+#define MSY_BUNDLE_CONTENTS_MAX (1u << 25)
+
+static const struct msy_content_root selection_no_base;
+
+void msy_selection_init(struct msy_selection *selection)
+{
+    struct msy_alloc *alloc = &selection->space->node->alloc;
+    msy_buf_init(&selection->items, alloc, MSY_BUNDLE_CONTENTS_MAX * sizeof(struct msy_selected));
+    msy_buf_init(&selection->bases, alloc, MSY_BUNDLE_CONTENTS_MAX * sizeof selection_no_base);
+    msy_buf_init(&selection->rules, alloc, MSY_RULES_BYTES_MAX);
+}
+
+void msy_selection_fini(struct msy_selection *selection)
+{
+    msy_buf_fini(&selection->items);
+    msy_buf_fini(&selection->bases);
+    msy_buf_fini(&selection->rules);
+}
+
+meshsync_status msy_selection_add(struct msy_selection *selection,
+                                  const struct msy_content_root *root,
+                                  const struct msy_content_root *base)
+{
+    struct msy_selected item = {.order = selection->added++};
+    meshsync_status status = MESHSYNC_OK;
+    (void)msy_root_write(root, item.root);
+    if (base->size != 0) {
+        status = msy_buf_append(&selection->bases, base, sizeof *base);
+        item.base = (uint32_t)(selection->bases.len / sizeof *base);
+    }
+    return status == MESHSYNC_OK ? msy_buf_append(&selection->items, &item, sizeof item) : status;
+}
+
+bool msy_selection_at(const struct msy_selection *selection, size_t index,
+                      struct msy_content_root *root, struct msy_content_root *base)
+{
+    const struct msy_selected *items = (const void *)selection->items.data;
+    const struct msy_content_root *bases = (const void *)selection->bases.data;
+    struct msy_cursor in;
+    if (index >= selection->items.len / sizeof *items) {
+        return false;
+    }
+    *base = items[index].base != 0 ? bases[items[index].base - 1] : selection_no_base;
+    msy_cursor_init(&in, msy_bytes(items[index].root, MSY_ROOT_BYTES));
+    return msy_root_read(&in, root);
+}
+
+static int selection_by_order(const void *a, const void *b)
+{
+    const struct msy_selected *left = a;
+    const struct msy_selected *right = b;
+    return (left->order > right->order) - (left->order < right->order);
+}
+
+static int selection_by_root(const void *a, const void *b)
+{
+    const int order = memcmp(a, b, MSY_ROOT_BYTES);
+    return order != 0 ? order : selection_by_order(a, b);
+}
+
+static void selection_drop_duplicates(struct msy_selection *selection)
+{
+    struct msy_selected *items = (void *)selection->items.data;
+    const size_t count = selection->items.len / sizeof *items;
+    size_t kept = 1;
+    if (count == 0) {
+        return;
+    }
+    qsort(items, count, sizeof *items, selection_by_root);
+    for (size_t i = 1; i < count; i++) {
+        if (memcmp(items[i].root, items[kept - 1].root, MSY_ROOT_BYTES) != 0) {
+            items[kept++] = items[i];
+        }
+    }
+    qsort(items, kept, sizeof *items, selection_by_order);
+    selection->items.len = kept * sizeof *items;
+}
+
+static meshsync_status selection_is_missing(const struct msy_selection *selection,
+                                            const struct msy_cstore_place *place,
+                                            const struct msy_content_root *root, bool *is_missing)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    struct msy_cstore_info info = {.is_complete = false};
+    meshsync_bytes path = place->path;
+    meshsync_bytes key;
+    const meshsync_status status =
+        selection->store != NULL ? msy_cstore_info(selection->store, root, &info) : MESHSYNC_OK;
+    *is_missing =
+        !info.is_complete && path.len <= sizeof scratch && msy_path_next(&path, scratch, &key) &&
+        (info.is_pinned ||
+         msy_rules_match(msy_buf_bytes(&selection->rules), place->collection, key, root->size)
+                 .want == MESHSYNC_WANT_ALL);
+    return status;
+}
+
+/* A value whose change is unknown counts as new. */
+static bool selection_is_new(const struct msy_vector *theirs, struct msy_view *view, uint32_t index)
+{
+    meshsync_sibling sibling;
+    struct msy_actor actor;
+    bool covers = false;
+    if (theirs->count == 0 || msy_view_sibling(view, index, &sibling, NULL) != MESHSYNC_OK ||
+        sibling.seq == 0) {
+        return true;
+    }
+    memcpy(actor.id, sibling.actor, sizeof actor.id);
+    return msy_history_covers(view->txn, view->space, theirs, &actor, sibling.seq, &covers) !=
+               MESHSYNC_OK ||
+           !covers;
+}
+
+static meshsync_status selection_visit(void *user, struct msy_view *view,
+                                       const struct msy_cstore_place *place,
+                                       const meshsync_entry *entry)
+{
+    struct msy_selection *selection = user;
+    struct msy_reference reference;
+    uint32_t index = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_references_next(view, entry, &index, &reference)) == MESHSYNC_OK) {
+        bool selects = false;
+        if (selection->theirs != NULL) {
+            selects = selection_is_new(selection->theirs, view, index - 1);
+        } else {
+            status = selection_is_missing(selection, place, &reference.root, &selects);
+        }
+        status = status == MESHSYNC_OK && selects
+                     ? msy_selection_add(selection, &reference.root, &selection_no_base)
+                     : status;
+    }
+    return msy_files_ended(status);
+}
+
+static meshsync_status selection_scan(struct msy_selection *selection, const char *tag)
+{
+    struct msy_reference_scan scan = {.key_len = 0};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_status status = msy_references_open(selection->space, tag, &snapshot);
+    if (status != MESHSYNC_OK) {
+        return tag != NULL && msy_references_unreadable(status) ? MESHSYNC_OK : status;
+    }
+    while (status == MESHSYNC_OK &&
+           (status = msy_files_archive_tick(selection->archive)) == MESHSYNC_OK) {
+        status = msy_references_scan(&scan, &snapshot->view, selection_visit, selection);
+    }
+    msy_snapshot_free(snapshot);
+    selection_drop_duplicates(selection);
+    return msy_files_ended(status);
+}
+
+/* Advances `name` to the next tag, and finds out whether it can add anything. */
+static meshsync_status selection_next_tag(const struct msy_selection *selection,
+                                          char name[MESHSYNC_NAME_BYTES_MAX + 1], bool *matters)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_tag tag;
+    meshsync_status status = msy_node_begin_read(selection->space->node, &txn, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint32_t number = msy_space_in(txn, selection->space->number);
+    status = msy_tag_next(txn, number, msy_key_name(name), &tag);
+    *matters = status == MESHSYNC_OK && tag.of[0] == '\0';
+    if (status == MESHSYNC_OK) {
+        memcpy(name, tag.name, sizeof tag.name);
+    }
+    if (*matters && selection->theirs != NULL) {
+        status = msy_bundle_lacks_tag(txn, number, &tag, selection->theirs, matters);
+    }
+    msy_node_end_read(txn);
+    return status;
+}
+
+static meshsync_status selection_scan_all(struct msy_selection *selection)
+{
+    char name[MESHSYNC_NAME_BYTES_MAX + 1] = "";
+    bool matters = false;
+    meshsync_status status = selection_scan(selection, NULL);
+    /* A space that shows no sign of files does not pay for reading all its tags. */
+    while (status == MESHSYNC_OK && (selection->store != NULL || selection->added > 0) &&
+           (status = selection_next_tag(selection, name, &matters)) == MESHSYNC_OK) {
+        status = matters ? selection_scan(selection, name) : MESHSYNC_OK;
+    }
+    return msy_files_ended(status);
+}
+
+meshsync_status msy_selection_add_new(struct msy_selection *selection,
+                                      const struct msy_vector *theirs)
+{
+    selection->theirs = theirs;
+    return selection_scan_all(selection);
+}
+
+static meshsync_status selection_add_queue(struct msy_selection *selection, uint8_t priority,
+                                           bool is_large)
+{
+    struct msy_cstore_queued queued = {.position = 0};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_cstore_queue_next(selection->store, priority, is_large, &queued)) ==
+               MESHSYNC_OK) {
+        struct msy_cstore_info base;
+        const bool has_base =
+            queued.base.levels > 0 &&
+            msy_cstore_info(selection->store, &queued.base, &base) == MESHSYNC_OK &&
+            base.is_complete;
+        status = msy_selection_add(selection, &queued.root,
+                                   has_base ? &queued.base : &selection_no_base);
+    }
+    return msy_files_ended(status);
+}
+
+meshsync_status msy_selection_add_missing(struct msy_selection *selection)
+{
+    meshsync_status status = MESHSYNC_OK;
+    if (selection->store != NULL) {
+        struct msy_files_space own = {.store = selection->store, .row = selection->rules};
+        status = msy_files_row_get(&own, MSY_ROW_RULES, msy_bytes(NULL, 0));
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        selection->rules = own.row;
+    }
+    for (uint32_t i = 0;
+         selection->store != NULL && i < 2 * MSY_CSTORE_PRIORITIES && status == MESHSYNC_OK; i++) {
+        status = selection_add_queue(selection, (uint8_t)(i / 2), i % 2 == 1);
+    }
+    return status == MESHSYNC_OK ? selection_scan_all(selection) : status;
+}

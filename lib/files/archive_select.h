@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Selects the contents that a bundle requests or carries. It reads the references themselves,
+ * because the index of a read-only node may be behind. Call these functions without the turn. */
+#ifndef MSY_FILES_ARCHIVE_SELECT_H
+#define MSY_FILES_ARCHIVE_SELECT_H
+
+#include "files/archive.h"
+
+struct msy_selected {
+    uint8_t root[MSY_ROOT_BYTES];
+    uint32_t order; /* Keys and stored bytes tend to have the same order, so it is kept. */
+    uint32_t base;  /* 0, or the position in `bases` counted from 1. */
+};
+
+struct msy_selection {
+    struct msy_files_archive *archive;
+    meshsync_space *space;
+    struct msy_cstore *store; /* NULL if the space has none. */
+    struct msy_buf items, bases, rules;
+    uint32_t added;
+    const struct msy_vector *theirs; /* NULL while selecting missing contents. */
+};
+
+/* Set the first three members before. */
+void msy_selection_init(struct msy_selection *selection);
+void msy_selection_fini(struct msy_selection *selection);
+/* A base of size 0 is none. */
+meshsync_status msy_selection_add(struct msy_selection *selection,
+                                  const struct msy_content_root *root,
+                                  const struct msy_content_root *base);
+/* Each of these two adds contents and then drops duplicates: the wanted ones that this node lacks,
+ * or the live and tagged ones with a reference that `theirs` does not cover. */
+meshsync_status msy_selection_add_missing(struct msy_selection *selection);
+meshsync_status msy_selection_add_new(struct msy_selection *selection,
+                                      const struct msy_vector *theirs);
+/* Returns false past the last content. */
+bool msy_selection_at(const struct msy_selection *selection, size_t index,
+                      struct msy_content_root *root, struct msy_content_root *base);
+
+#endif

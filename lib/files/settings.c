@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Converts between the rows of rules and pins and their frames, and maintains the file
+ * "settings". */
+#include "files/settings.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/file_owner.h"
+#include "files/pins.h"
+#include "files/rules.h"
+
+#define SETTINGS_NAME "settings"
+#define SETTINGS_NEW_NAME "settings.new"
+#define SETTINGS_LABEL "the copy of the rules and pins"
+
+static meshsync_status settings_write_pin(struct msy_files_space *own, struct msy_frames *frames,
+                                          const char *name)
+{
+    const size_t len = strlen(name) + 1;
+    struct msy_files_key key = {.len = len};
+    meshsync_status status = MESHSYNC_OK;
+    memcpy(key.bytes, name, len);
+    for (bool has_more = true; has_more && status == MESHSYNC_OK;) {
+        (void)msy_buf_append_u8(&frames->buf, (uint8_t)(len - 1));
+        (void)msy_buf_append(&frames->buf, name, len - 1);
+        for (uint32_t i = 0; i < MSY_FILES_SLICE_ITEMS && has_more; i++) {
+            status = msy_files_row_next(own, MSY_ROW_PINNED, &key);
+            has_more = status == MESHSYNC_OK && key.len == len + MSY_ROOT_BYTES &&
+                       memcmp(key.bytes, name, len) == 0;
+            (void)msy_buf_append(&frames->buf, key.bytes + len, has_more ? MSY_ROOT_BYTES : 0);
+        }
+        status =
+            msy_files_ended(status) == MESHSYNC_OK ? msy_frames_put(frames, MSY_FRAME_PIN) : status;
+    }
+    return status;
+}
+
+meshsync_status msy_settings_write(struct msy_files_space *own, struct msy_frames *frames)
+{
+    meshsync_content_pin_info pin = {.size = sizeof pin};
+    meshsync_status status = msy_files_row_get(own, MSY_ROW_RULES, msy_bytes(NULL, 0));
+    if (status == MESHSYNC_OK) {
+        (void)msy_buf_append(&frames->buf, own->row.data, own->row.len);
+        status = msy_frames_put(frames, MSY_FRAME_RULES);
+    } else if (status == MESHSYNC_E_NOT_FOUND) {
+        status = MESHSYNC_OK;
+    }
+    while (status == MESHSYNC_OK &&
+           (status = msy_content_pins_next(own, msy_key_name(pin.name), &pin)) == MESHSYNC_OK) {
+        status = settings_write_pin(own, frames, pin.name);
+    }
+    return msy_files_ended(status);
+}
+
+meshsync_status msy_settings_read(struct msy_files_space *own, struct msy_frames *frames,
+                                  uint8_t type)
+{
+    const meshsync_bytes payload = msy_buf_bytes(&frames->buf);
+    struct msy_content_root root;
+    struct msy_cursor in;
+    meshsync_bytes name;
+    uint8_t len = 0;
+    if (type == MSY_FRAME_RULES && msy_rules_valid(payload)) {
+        return msy_files_row_put(own, MSY_ROW_RULES, msy_bytes(NULL, 0), payload);
+    }
+    msy_cursor_init(&in, payload);
+    if (type != MSY_FRAME_PIN || !msy_cursor_u8(&in, &len) || !msy_cursor_bytes(&in, len, &name) ||
+        msy_content_pins_check_name(name, NULL) != MESHSYNC_OK) {
+        return msy_frames_damaged(frames);
+    }
+    meshsync_status status = msy_content_pins_record(own, name, NULL);
+    while (status == MESHSYNC_OK && msy_cursor_left(&in) > 0) {
+        status = msy_root_read(&in, &root) ? msy_content_pins_record(own, name, &root)
+                                           : msy_frames_damaged(frames);
+    }
+    return status;
+}
+
+static meshsync_status settings_load(struct msy_files_space *own, meshsync_error *error)
+{
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    struct msy_frames frames;
+    uint8_t type = 0;
+    msy_files_path(own->space, "/" SETTINGS_NAME, path);
+    struct msy_file file = {
+        .fd = open(path, O_RDONLY | O_CLOEXEC), .label = SETTINGS_LABEL, .alloc = own->alloc};
+    if (file.fd < 0) {
+        return errno == ENOENT ? MESHSYNC_OK : msy_files_fail_errno(error, "read", path);
+    }
+    meshsync_status status = MESHSYNC_OK;
+    msy_frames_init(&frames, &file, 0, error);
+    while (status == MESHSYNC_OK && (status = msy_frames_next(&frames, &type)) == MESHSYNC_OK) {
+        status = msy_settings_read(own, &frames, type);
+    }
+    msy_frames_fini(&frames);
+    msy_file_close(&file);
+    /* Without its rules, an on-demand node would fetch everything. */
+    return status == MESHSYNC_E_STORE_CORRUPT
+               ? msy_fail(
+                     error, status,
+                     "the rules and pins are lost: delete the damaged %.150s, and set them again",
+                     path)
+               : msy_files_ended(status);
+}
+
+meshsync_status msy_settings_open(struct msy_files_space *own, meshsync_error *error)
+{
+    meshsync_status status = msy_files_row_get(own, MSY_ROW_SETTINGS, msy_bytes(NULL, 0));
+    own->settings_due = own->row.len > 0;
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    own->settings_due = true; /* The row then stays absent, so an interrupted load is repeated. */
+    status = own->files->node->simulation == NULL ? settings_load(own, error) : MESHSYNC_OK;
+    own->settings_due = false;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct msy_files_key key = {.len = 0};
+    return msy_files_row_get(own, MSY_ROW_RULES, msy_bytes(NULL, 0)) == MESHSYNC_E_NOT_FOUND &&
+                   msy_files_row_next(own, MSY_ROW_PIN, &key) == MESHSYNC_E_END
+               ? MESHSYNC_OK
+               : msy_files_settings_changed(own);
+}
+
+static meshsync_status settings_replace(struct msy_files_space *own, int dir_fd)
+{
+    struct msy_frames frames;
+    struct msy_file file = {.fd =
+                                openat(dir_fd, SETTINGS_NEW_NAME,
+                                       O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600),
+                            .label = SETTINGS_LABEL,
+                            .alloc = own->alloc};
+    if (file.fd < 0) {
+        return msy_files_fail_errno(NULL, "create", SETTINGS_NEW_NAME);
+    }
+    msy_owner_match_folder(dir_fd, SETTINGS_NEW_NAME);
+    msy_frames_init(&frames, &file, 0, NULL);
+    meshsync_status status = msy_settings_write(own, &frames);
+    status = status == MESHSYNC_OK ? msy_frames_put(&frames, MSY_FRAME_END) : status;
+    status = status == MESHSYNC_OK ? msy_file_sync(&file, NULL) : status;
+    msy_frames_fini(&frames);
+    msy_file_close(&file);
+    if (status == MESHSYNC_OK && (renameat(dir_fd, SETTINGS_NEW_NAME, dir_fd, SETTINGS_NAME) != 0 ||
+                                  (fsync(dir_fd) != 0 && errno != EINVAL))) {
+        status = msy_files_fail_errno(NULL, "replace", SETTINGS_NAME);
+    }
+    return status;
+}
+
+meshsync_status msy_settings_save(struct msy_files_space *own)
+{
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    if (!own->settings_due || own->files->node->simulation != NULL) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_cstore_sync(own->store, NULL); /* The copy must not be ahead. */
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_files_path(own->space, "", path);
+    const int dir_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0) {
+        return msy_files_fail_errno(NULL, "open", path);
+    }
+    status = settings_replace(own, dir_fd);
+    (void)close(dir_fd);
+    status = status == MESHSYNC_OK
+                 ? msy_files_row_put(own, MSY_ROW_SETTINGS, msy_bytes(NULL, 0), msy_bytes(NULL, 0))
+                 : status;
+    own->settings_due = status != MESHSYNC_OK;
+    return status;
+}
