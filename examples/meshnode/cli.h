@@ -320,8 +320,8 @@ void cli_find_owner(struct cli_context *ctx);
 /* Formats ctx->owner as "process 7 (python3)". Returns out. */
 const char *cli_owner_name(const struct cli_context *ctx, char out[64]);
 
-/* Reopens a read-only node as a client, if another program shares the folder. All handles of the
- * node become invalid. Returns an exit code. */
+/* Reopens a read-only node as a client, if another program owns the folder. All handles become
+ * invalid, and the node may be used again only if ctx->running is set. Returns an exit code. */
 int cli_reach_owner(struct cli_context *ctx);
 
 /* Runs the command in this process, once ctx->node has been set up. Returns the exit code. */

@@ -31,6 +31,8 @@ static const struct {
     {NULL, "move the store aside and join again", "run 'meshnode repair' and join again", ""},
     {NULL, "join without a name, or erase the local copy first",
      "omit --as, or first run 'meshnode space leave --erase'", ""},
+    {"folder sync", "too few connected peers have the files", NULL,
+     "; this covers all files of the space, and 'meshnode peers' shows what each peer wants"},
     {NULL, "raise content_bytes_max", "raise 'meshnode run --content-bytes-max'", ""},
     {NULL, "raise the option content_bytes_max", "raise 'meshnode run --content-bytes-max'", ""},
     {NULL, "open a new one, or raise snapshot_ms_max", "run the command again", ""},

@@ -14,6 +14,7 @@ enum {
     THREAD_REST_MS = 10,   /* Events gather for this long, so that a step serves many. */
     THREAD_SLICE_MS = 100, /* Waits check this often for interruption, closing and starting. */
     THREAD_SLEEP_MS = 60000,
+    THREAD_BUSY_MS = 1000,  /* A step that takes this long is hashing or copying. */
     THREAD_RESUME_MS = 1000 /* A sync this soon after a timeout continues without another scan. */
 };
 
@@ -52,6 +53,7 @@ void msy_folders_publish(struct msy_folders *folders, struct msy_folder_slot *sl
     const struct msy_folder_totals *totals = &folder->saved.totals;
     meshsync_folder_info *info = &slot->info;
     (void)pthread_mutex_lock(&folders->lock);
+    slot->step_ms = 0;
     info->size = sizeof *info;
     info->files = totals->files;
     info->bytes = totals->bytes;
@@ -108,8 +110,10 @@ static bool thread_serve(struct msy_folders *folders, struct msy_folder_slot *sl
     const bool is_active =
         msy_network_started(folders->node->network) || folder->is_hurried || folder->has_queued ||
         (slot->syncs_done != slot->syncs_taken && now_ms < slot->waited_ms + THREAD_RESUME_MS);
+    const bool is_due = is_active && now_ms >= slot->due_ms;
+    slot->step_ms = is_due ? now_ms : 0;
     (void)pthread_mutex_unlock(&folders->lock);
-    if (is_active && now_ms >= slot->due_ms) {
+    if (is_due) {
         slot->due_ms = msy_folder_step(folder, &folders->entry);
         msy_folders_publish(folders, slot);
     }
@@ -281,6 +285,11 @@ static bool thread_check_sync(struct msy_folders *folders, struct msy_folder_slo
         (void)eventfd_write(folders->wake_fd, 1);
     }
     slot->waited_ms = now_ms;
+    if (slot->step_ms != 0 && now_ms >= slot->step_ms + THREAD_BUSY_MS) {
+        /* What stopped the previous step no longer does. */
+        slot->info.state = MESHSYNC_FOLDER_SYNCING;
+        slot->info.reason[0] = 0;
+    }
     if (slot->syncs_done >= *ticket) {
         slot->waited_ms = 0;
         *error = slot->outcome;

@@ -17,6 +17,7 @@ struct msy_folder_slot {
     uint64_t syncs_wanted, syncs_taken, syncs_done;
     meshsync_error outcome; /* Of the last completed one. */
     uint64_t waited_ms;     /* When a call last waited in vain, or 0. */
+    uint64_t step_ms;       /* When the current step began, or 0. */
     bool wants_scan;
 };
 

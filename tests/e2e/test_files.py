@@ -226,6 +226,18 @@ def deltas(a, b):
     a.checks.that(a.one("peers", "peers")["contents"][0]["sent_bytes"] > LIMIT, "peers")
 
 
+def one_round(a, b):
+    here, there = (pathlib.Path(f"{case.node.folder}-files", "data") for case in (a, b))
+    b.node.stop()
+    (here / "down").write_bytes(LARGE[5000:9000])
+    a.one("folder-status", "folder", "sync", "s")
+    (there / "up").write_bytes(LARGE[9000:15000])
+    b.node.run("sync", "--peer", a.node.address())
+    a.one("folder-status", "folder", "sync", "s", "--timeout", "10")
+    a.checks.that((here / "up").exists() and (there / "down").exists(), "sync covers folders")
+    b.node.start((), [a.node.address()])
+
+
 def on_demand(a, b):
     checks, here, data = a.checks, directory(b, "get"), LARGE[::-1]
     get = ("get", "s", "c", "late", "--file", here / "out")
@@ -260,6 +272,17 @@ def on_demand(a, b):
     checks.that((here / "out").read_bytes() == data, "the fetched bytes")
 
 
+def as_client(a, b):
+    """Without its control socket, the node is like any program that shares its directory."""
+    os.unlink(os.path.join(b.node.folder, "control.sock"))
+    data = LARGE[20000:30000]
+    written = a.one("write", "put", "s", "c", "asked", "--content", "--file", "-", data=data)
+    b.one("wait", "wait", "s", "--version", written["version"])
+    a.checks.that(b.node.run("get", "s", "c", "asked").raw == data, "a client fetches")
+    b.one("write", "put", "s", "c", "given", "--file", "-", "--ack", "1", data=LARGE + data)
+    b.fails(5, "MESHSYNC_E_READ_ONLY", "folder", "status", "s", says="owns the node")
+
+
 def full_store(a, b):
     b.node.stop()
     b.node.start((), [a.node.address()], ("--content-bytes-max", "1MiB"))
@@ -289,7 +312,8 @@ def test(checks):
         a, b = found("a", True), Case(checks, shapes, place, place.node("b"), True)
         b.node.run("space", "join", a.one("space-invite", "space", "invite", "s")["ticket"])
         checks.that(b.node.start((), [a.node.address()]), "the peer starts")
-        for step in (shared_folder, folder_options, deltas, on_demand, full_store):
+        for step in (shared_folder, folder_options, deltas, one_round, on_demand, as_client,
+                     full_store):
             step(a, b)
     unused = [name for name in set(shapes.shapes) - shapes.used
               if name.startswith(("folder-", "content-"))]

@@ -1,16 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'meter' and 'sync' commands, which control syncing over metered links. */
 #include <inttypes.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <string.h>
 
 #include "admission_warnings.h"
 #include "alarms.h"
 #include "commands.h"
 #include "commit.h"
+#include "files/progress.h"
 #include "home_paths.h"
 #include "values/values.h"
 
-enum { SYNC_MS_DEFAULT = 30000 };
+enum {
+    SYNC_MS_DEFAULT = 30000,
+    SYNC_FOLDER_STALL_MS = 2000 /* Long enough for a file that was just saved to settle. */
+};
 
 static const char *const meter_names[] = {"off", "critical", "notes"};
 
@@ -89,13 +96,141 @@ static int sync_print_result(struct cli_context *ctx, const meshsync_sync_report
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
+/* A thread that shows the files' progress during a round, which has no callback. */
+struct sync_watch {
+    struct progress *progress;
+    pthread_t thread;
+    atomic_bool stop;
+    bool started;
+};
+
+static meshsync_content_progress sync_traffic(meshsync_node *node)
+{
+    meshsync_content_progress sum = {.reason = ""};
+    meshsync_content_status status = {.size = sizeof status};
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; meshsync_space_at(node, i, &space) == MESHSYNC_OK; i++) {
+        if (meshsync_content_get_status(space, &status, NULL) == MESHSYNC_OK) {
+            sum.done_bytes += status.received_bytes + status.sent_bytes;
+            sum.total_bytes += status.missing_bytes;
+            sum.sources += status.sources;
+        }
+    }
+    return sum;
+}
+
+static void *sync_watch_run(void *user)
+{
+    struct sync_watch *watch = user;
+    meshsync_node *node = watch->progress->ctx->node;
+    const uint64_t before = sync_traffic(node).done_bytes;
+    while (!atomic_load(&watch->stop)) {
+        meshsync_content_progress now = sync_traffic(node);
+        if (now.done_bytes > before) {
+            now.done_bytes -= before;
+            now.total_bytes += now.total_bytes > 0 ? now.done_bytes : 0;
+            progress_estimate(watch->progress, &now);
+            (void)progress_report(watch->progress, &now); /* A round cannot be cancelled. */
+        }
+        (void)poll(NULL, 0, WAIT_SLICE_MS);
+    }
+    return NULL;
+}
+
+static void sync_watch_start(struct sync_watch *watch, struct progress *progress)
+{
+    *watch = (struct sync_watch){.progress = progress};
+    progress->action = "syncing";
+    progress->begin_ms = monotonic_ms();
+    watch->started = progress->ctx->io.err_is_tty &&
+                     pthread_create(&watch->thread, NULL, sync_watch_run, watch) == 0;
+}
+
+static void sync_watch_stop(struct sync_watch *watch)
+{
+    atomic_store(&watch->stop, true);
+    if (watch->started) {
+        (void)pthread_join(watch->thread, NULL);
+    }
+    progress_clear(watch->progress);
+}
+
+/* Lets a folder do the work that needs no peer. Returns true if none remains. */
+static bool sync_folder(struct progress *progress, meshsync_space *space,
+                        meshsync_folder_info *info)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_content_progress now = {.left_ms = UINT64_MAX, .reason = info->reason};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint64_t moved_ms = monotonic_ms(); monotonic_ms() - moved_ms < SYNC_FOLDER_STALL_MS;) {
+        status = meshsync_folder_sync(space, info->collection, WAIT_SLICE_MS, &error);
+        if (status != MESHSYNC_E_TIMEOUT ||
+            meshsync_folder_get_info(space, info->collection, info, NULL) != MESHSYNC_OK ||
+            info->state == MESHSYNC_FOLDER_WAITING || !progress_report(progress, &now)) {
+            break;
+        }
+        moved_ms =
+            info->reason[0] == '\0' || info->bytes != now.done_bytes ? monotonic_ms() : moved_ms;
+        now.done_bytes = info->bytes;
+    }
+    progress_clear(progress);
+    return status == MESHSYNC_OK;
+}
+
+static uint64_t sync_commits(meshsync_node *node)
+{
+    meshsync_stats stats = {.size = sizeof stats};
+    return meshsync_node_stats(node, &stats) == MESHSYNC_OK ? stats.changes_local : 0;
+}
+
+/* Returns true if all folders are synced, and they committed nothing new. */
+static bool sync_folders(struct progress *progress, bool warns)
+{
+    struct cli_context *ctx = progress->ctx;
+    meshsync_folder_info info = {.size = sizeof info};
+    const uint64_t commits = sync_commits(ctx->node);
+    meshsync_space *space = NULL;
+    bool synced = true;
+    for (uint32_t s = 0; meshsync_space_at(ctx->node, s, &space) == MESHSYNC_OK; s++) {
+        for (uint32_t i = 0; meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK; i++) {
+            const bool done = sync_folder(progress, space, &info);
+            if (!done && warns && meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK) {
+                cli_warn(ctx, "%s is not synced: %s", info.directory, info.reason);
+            }
+            synced = synced && done && sync_commits(ctx->node) == commits;
+        }
+    }
+    return synced;
+}
+
+/* Runs a round. Folders commit their changes before it, and install what arrived after it. */
+static int sync_round(struct cli_context *ctx, uint64_t budget, uint64_t timeout_ms)
+{
+    meshsync_sync_report report = {.size = sizeof report};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    struct progress progress;
+    const int code = progress_begin(&progress, ctx, "scanning");
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    (void)sync_folders(&progress, false);
+    struct sync_watch watch;
+    sync_watch_start(&watch, &progress);
+    const meshsync_status status =
+        meshsync_node_sync(ctx->node, budget, timeout_ms, &report, &error);
+    sync_watch_stop(&watch);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    report.more = !sync_folders(&progress, true) || report.more != 0;
+    return sync_print_result(ctx, &report);
+}
+
 int cmd_sync(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     (void)argv;
     const char *budget_text = cli_text(&ctx->args, CLI_OPT_BUDGET);
-    meshsync_sync_report report = {.size = sizeof report};
-    meshsync_error error = {.status = MESHSYNC_OK};
     uint64_t budget = 0;
     uint64_t timeout_ms = 0;
     if (budget_text != NULL && (!parse_bytes(budget_text, &budget) || budget == 0)) {
@@ -112,9 +247,7 @@ int cmd_sync(struct cli_context *ctx, int argc, char **argv)
         code = code == CLI_EXIT_DONE ? sync_start(ctx) : code;
     }
     if (code == CLI_EXIT_DONE) {
-        meshsync_status status = meshsync_node_sync(ctx->node, budget, timeout_ms, &report, &error);
-        code = status == MESHSYNC_OK ? sync_print_result(ctx, &report)
-                                     : cli_error(ctx, status, &error);
+        code = sync_round(ctx, budget, timeout_ms);
     }
     meshsync_space *space = NULL;
     for (uint32_t i = 0;

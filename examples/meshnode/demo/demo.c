@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The 'demo' command, which runs an eight-step scenario on three nodes and checks the result of each
- * step. */
+/* The 'demo' command, which runs an eight-step scenario on three nodes and checks the result of
+ * each step. */
 #include <inttypes.h>
 #include <stdlib.h>
 
