@@ -9,6 +9,7 @@
 
 #include "secure/crypto.h"
 #include "store/memtable.h"
+#include "store/memtable_flush.h"
 #include "system/clock.h"
 #include "system/thread.h"
 
@@ -17,7 +18,11 @@ enum {
     INDEX_BATCH_BYTES_MAX = 6 << 20,      /* Holds the rows of several thousand contents. */
     CSTORE_UNSYNCED_BYTES_MAX = 48 << 20, /* Bounds what is fetched again after a crash. */
     INDEX_DIRTY_FILES_MAX = 256,          /* The list is searched at each write. */
-    INDEX_DIRECT_BYTES = 1 << 20,         /* A larger batch is not copied into a second memtable. */
+    /* In an index of more than this many contents, each changed record is on a page of its own,
+     * which a commit holds in memory. A batch is then limited to a number of records. */
+    INDEX_SMALL_CONTENTS = 16384,
+    INDEX_BATCH_RECORDS = 2048,
+    INDEX_DIRECT_BYTES = 256 << 10, /* A larger batch is not copied into a second memtable. */
     INDEX_NUMBERS_MAX = 24
 };
 /* Address space of the index, beyond twice its size at opening: room for five million files. */
@@ -156,6 +161,9 @@ meshsync_status msy_cs_open_index(struct msy_cstore *store, meshsync_error *erro
     };
     status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &store->index, error) : status;
     msy_buf_fini(&path);
+    if (status == MESHSYNC_OK) {
+        msy_store_limit_memtable(store->index, INDEX_DIRECT_BYTES);
+    }
     if (status == MESHSYNC_OK && !options.read_only &&
         faccessat(store->dir_fd, MSY_CS_REBUILD_NAME, F_OK, 0) == 0 && data.st_size > 0) {
         return msy_cs_explain(store, MESHSYNC_E_STORE_CORRUPT, error);
@@ -351,6 +359,8 @@ void msy_cs_begin_update(struct msy_cstore *store)
 {
     msy_cs_begin(store);
     if (msy_memtable_bytes(store->batch) >= INDEX_BATCH_BYTES_MAX ||
+        (store->batch_records >= INDEX_BATCH_RECORDS &&
+         store->meta.complete_count + store->meta.queued_count > INDEX_SMALL_CONTENTS) ||
         store->unsynced_bytes >= CSTORE_UNSYNCED_BYTES_MAX ||
         store->dirty.len / 8 >= INDEX_DIRTY_FILES_MAX) {
         store->has_updates = true;
@@ -486,6 +496,7 @@ static void index_commit(struct msy_cstore *store)
         store->batch = empty;
         store->has_updates = false;
         store->unsynced_bytes = 0;
+        store->batch_records = 0;
         empty = NULL;
     }
     store->must_reopen = store->status == MESHSYNC_E_IO && store->disk.memory == NULL;

@@ -74,7 +74,8 @@ struct msy_cstore {
     struct msy_buf dirty;    /* be64: files to sync before the batch is committed. */
     struct msy_buf obsolete; /* be64: files to unlink afterwards. */
     uint64_t unsynced_bytes;
-    uint64_t reserved_bytes; /* Written by unfinished writers. */
+    uint64_t batch_records, last_record; /* Counts changed records, except immediate repeats. */
+    uint64_t reserved_bytes;             /* Written by unfinished writers. */
     uint64_t refused_bytes;
     bool has_updates, must_reopen;
     int sync_errno; /* After a failed sync the kernel may have dropped data, so updates stop. */

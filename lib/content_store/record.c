@@ -84,6 +84,8 @@ void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
             msy_cs_put(store, msy_cs_bytes(&key), msy_bytes(root, sizeof root));
         }
     }
+    store->batch_records += store->last_record != msy_get_be64(record->root.id);
+    store->last_record = msy_get_be64(record->root.id);
     record_count(&store->meta, &record->was, record->root.size, UINT64_MAX);
     record_count(&store->meta, is, record->root.size, 1);
     msy_cs_key_content(&key, &record->root, MSY_CS_RECORD);

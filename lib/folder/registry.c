@@ -11,7 +11,10 @@
 #include "folder/install.h"
 #include "folder/old.h"
 #include "folder/step.h"
+#include "store/memtable_flush.h"
 
+/* Larger batches have neighbouring keys, so they are faster in the B-tree. */
+enum { REGISTRY_MEMTABLE_BYTES = 256 << 10 };
 #define REGISTRY_DIRECTORY "folders"
 #define REGISTRY_GITIGNORE MSY_FOLDER_META "/.gitignore"
 #define REGISTRY_MAP_BYTES (UINT64_C(64) << 30) /* Enough for a hundred million files. */
@@ -185,6 +188,9 @@ meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsy
     options.path = msy_rows_join(&rows, registry_home(&rows, node), REGISTRY_DIRECTORY);
     if (folders->store == NULL && msy_rows_ok(&rows)) {
         (void)msy_rows_check(&rows, msy_store_open_lmdb(&options, &folders->store, error), error);
+        if (msy_rows_ok(&rows)) {
+            msy_store_limit_memtable(folders->store, REGISTRY_MEMTABLE_BYTES);
+        }
     }
     rows.store = folders->store;
     rows.number = folders->last_number;

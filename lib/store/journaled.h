@@ -63,11 +63,12 @@ struct journaled_store {
                                     space is measured again. */
     uint64_t commits_count;      /* Atomic. Number of commits so far. */
     uint64_t reserved_bytes;     /* Memtable size for which disk space is reserved. */
-    uint64_t direct_count;       /* Number of initial small commits that bypass the journal. */
-    uint64_t skips_count;        /* Atomic. Number of deleted rows that cursors had to skip. */
-    bool large;                  /* True if the last transaction was large. The next one is then
+    uint64_t memtable_bytes_max;
+    uint64_t direct_count; /* Number of initial small commits that bypass the journal. */
+    uint64_t skips_count;  /* Atomic. Number of deleted rows that cursors had to skip. */
+    bool large;            /* True if the last transaction was large. The next one is then
                                     probably large too. */
-    bool distrusted;             /* True if an I/O error left a commit's outcome unknown. */
+    bool distrusted;       /* True if an I/O error left a commit's outcome unknown. */
 
     pthread_mutex_t lock;          /* Guards the members below. */
     struct msy_memtable *memtable; /* Owned. Changes that are not in the B-tree yet. */

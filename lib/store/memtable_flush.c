@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Flushes the rows of a memtable to the LMDB B-tree, table by table and in key order. */
 #include "store/memtable_flush.h"
+
 #include "base/buf.h"
+#include "store/journaled.h"
 
 #include <string.h>
 
@@ -104,4 +106,11 @@ meshsync_status msy_write_back_settle(struct msy_store *store)
         return MESHSYNC_OK;
     }
     return msy_store_commit(tree) == MESHSYNC_E_IO ? MESHSYNC_E_IO : MESHSYNC_OK;
+}
+
+void msy_store_limit_memtable(struct msy_store *store, uint64_t bytes)
+{
+    if (!store->read_only) {
+        ((struct journaled_store *)store)->memtable_bytes_max = bytes;
+    }
 }

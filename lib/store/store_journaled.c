@@ -197,10 +197,10 @@ static meshsync_status writer_spill(struct journaled_txn *txn)
 }
 
 /* Returns the size that the memtable may reach before the B-tree's free space is checked again. */
-static uint64_t writer_budget(struct msy_store_txn *tree)
+static uint64_t writer_budget(const struct journaled_store *store, struct msy_store_txn *tree)
 {
     uint64_t room = msy_lmdb_capacity(tree) / JOURNALED_ROOM_SHARE;
-    return room < JOURNALED_BYTES_MAX ? room : JOURNALED_BYTES_MAX;
+    return room < store->memtable_bytes_max ? room : store->memtable_bytes_max;
 }
 
 static meshsync_status writer_start(struct journaled_store *store, struct journaled_txn *txn)
@@ -222,7 +222,7 @@ static meshsync_status writer_start(struct journaled_store *store, struct journa
         return status;
     }
     if (empty && !no_slot) {
-        store->room_bytes = writer_budget(txn->tree);
+        store->room_bytes = writer_budget(store, txn->tree);
     }
     txn->memtable = store->memtable;
     txn->snapshot = MSY_MEMTABLE_NEWEST;
@@ -788,6 +788,7 @@ meshsync_status msy_store_open_journaled(struct msy_store *tree,
         msy_store_close(tree);
         return msy_fail(error, status, "%s", meshsync_strerror(status));
     }
+    store->memtable_bytes_max = JOURNALED_BYTES_MAX;
     store->direct_count = options->direct_count;
     status = open_journal(store, error);
     if (status != MESHSYNC_OK) {
