@@ -61,7 +61,7 @@ def compare(given, names, measure, rounds=1):
     return {name: medians(found) for name, found in runs.items()}
 
 
-def edit(given, create, rounds=1):
+def edit(given, create, rounds=1, more=()):
     """Copies a file, and then replaces it with its new version."""
     old, new, staged = (given.inside / name for name in ("old", "new", "staged"))
     create(old, new, given.scale)
@@ -76,19 +76,21 @@ def edit(given, create, rounds=1):
         return figures
 
     def measure(system):
-        figures = {**prefixed("first", send(system, old)), **send(system, new)}
+        figures = prefixed("first", send(system, old))
+        system.keep()
+        figures.update(send(system, new))
         kit.Process.end_all()
         shutil.rmtree(system.target)
         return figures
-    return compare(given, ("meshsync", "rsync --fsync", "rsync --fsync -z", "Syncthing"), measure,
-                   rounds)
+    return compare(given, ("meshsync", *more, "rsync --fsync", "rsync --fsync -z", "Syncthing"),
+                   measure, rounds)
 
 
 def weights(given):
     def create(old, new, _):
         for model, path in zip(data.models(given.build / "peers" / "models", True), (old, new)):
             shutil.copyfile(model, path)
-    return edit(given, create)
+    return edit(given, create, more=["meshsync, tagged"])
 
 
 @contextlib.contextmanager
@@ -163,7 +165,6 @@ def swarm(given):
 
 def latency(given, rtt_ms):
     """Times durable puts until the neighbour reports them, on an idle and a full link in turn."""
-    import meshsync
     hosts = network.Host(0), network.Host(1, rtt_ms)
     hosts[1].limit(LINK_MBIT, upload=False)
     system = systems.Meshsync(given.inside, hosts)
@@ -178,29 +179,27 @@ def latency(given, rtt_ms):
     def puts():
         end = time.monotonic() + seconds
         while (start := time.monotonic()) < end:
-            notes[str(start)] = os.urandom(100)
+            system.sender.put(str(start), os.urandom(50).hex())
             if not any(str(start).encode() in line for line in watch.stdout):
                 raise OSError("the put did not arrive")
             yield (time.monotonic() - start) * 1000
             time.sleep(0.01)
 
-    with meshsync.open(system.sender.home, client=True) as node:
-        notes = node.space("lab").table("notes")
-        next(puts())
-        for turn in range(given.rounds):
-            path, copy = given.inside / "file", system.target / str(turn)
-            data.random_file(path, (seconds + 2) * LINK_MBIT * 1e6 / 8, turn)
-            digest = data.digest(path)
-            os.sync()
-            times["idle"] += puts()
-            before = hosts[1].traffic()[1] + data.MIB
-            path.rename(system.source / copy.name)
-            kit.until(lambda least=before: hosts[1].traffic()[1] > least, "the transfer")
-            before, start = hosts[1].traffic()[1], time.monotonic()
-            times["full"] += puts()
-            rates.append((hosts[1].traffic()[1] - before) * 8e-6 / (time.monotonic() - start))
-            system.sync()
-            data.verify(copy, digest)
+    next(puts())
+    for turn in range(given.rounds):
+        path, copy = given.inside / "file", system.target / str(turn)
+        data.random_file(path, (seconds + 2) * LINK_MBIT * 1e6 / 8, turn)
+        digest = data.digest(path)
+        os.sync()
+        times["idle"] += puts()
+        before = hosts[1].traffic()[1] + data.MIB
+        path.rename(system.source / copy.name)
+        kit.until(lambda least=before: hosts[1].traffic()[1] > least, "the transfer")
+        before, start = hosts[1].traffic()[1], time.monotonic()
+        times["full"] += puts()
+        rates.append((hosts[1].traffic()[1] - before) * 8e-6 / (time.monotonic() - start))
+        system.sync()
+        data.verify(copy, digest)
     sockets = systems.output(*hosts[0].prefix, "ss", "-tinH")
     figures = {f"{state}_p{percent}": servers.quantile(values, percent / 100)
                for state, values in times.items() for percent in (50, 99)}
@@ -266,7 +265,7 @@ def main():
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, signal.default_int_handler)
     if given.inside:
-        sys.path[1:1] = [str(given.build / "python"), str(given.build / "peers" / "python")]
+        sys.path.append(str(given.build / "peers" / "python"))
         systems.Node.program = given.build / "meshnode"
         network.isolate()
         try:

@@ -9,6 +9,7 @@ import re
 import resource
 import secrets
 import socket
+import struct
 import subprocess
 import time
 from pathlib import Path
@@ -32,6 +33,9 @@ class System:
         self.source.mkdir(parents=True)
         self.target.mkdir()
         self.pids = []
+
+    def keep(self):
+        """Called between the first copy and the edit."""
 
     def cpu_seconds(self):
         """Counts both servers, and the commands that have ended."""
@@ -70,6 +74,19 @@ class Node:
     def run(self, *words):
         return output(*self.command, *words)
 
+    def put(self, key, value):
+        """Uses the control socket, because starting a process takes longer than the put."""
+        request = f"\1\0put\0lab\0notes\0{key}\0{value}\0".encode()
+        with socket.socket(socket.AF_UNIX) as control, control.makefile("rb") as replies:
+            control.connect(f"{self.home}/control.sock")
+            control.sendall(struct.pack("<cI", b"A", len(request)) + request)
+            kind = None
+            while kind != b"R":
+                kind, size = struct.unpack("<cI", replies.read(5))
+                payload = replies.read(size)
+        if payload != b"\0":
+            raise OSError("the put failed")
+
     def sync(self):
         self.run("folder", "sync", "lab", "--timeout", str(TIMEOUT_S))
 
@@ -88,6 +105,14 @@ class Meshsync(System):
         self.rescan()
         self.sender.run("wait", "lab", "--peers", "1", "--timeout", str(TIMEOUT_S))
         self.receiver.sync()
+
+
+class Tagged(Meshsync):
+    """Tags the first version. The sender then keeps it, and can use it as a base for weights."""
+
+    def keep(self):
+        self.sender.run("tag", "lab", "v1")
+        self.sender.run("wait", "lab", "--content", "--timeout", str(TIMEOUT_S))
 
 
 class Rsync(System):
@@ -186,4 +211,4 @@ def start(name, folder):
     """The name of an rsync variant is its command line."""
     if name.startswith("rsync"):
         return Rsync(folder, name.split()[1:])
-    return {"meshsync": Meshsync, "Syncthing": Syncthing}[name](folder)
+    return {"meshsync": Meshsync, "meshsync, tagged": Tagged, "Syncthing": Syncthing}[name](folder)

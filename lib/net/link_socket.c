@@ -351,6 +351,11 @@ void msy_link_limit_unsent(struct msy_link *link)
     (void)setsockopt(link->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes);
 }
 
+void msy_link_pace(struct msy_link *link)
+{
+    link->pacing.until_ms = msy_clock_mono_ms() + 1000;
+}
+
 void msy_link_close(struct msy_link *link)
 {
     link->closing = true;
@@ -360,9 +365,14 @@ void msy_link_close(struct msy_link *link)
 
 static void link_flush(struct msy_link *link)
 {
+    int flags = MSG_NOSIGNAL | MSG_DONTWAIT;
+    if (link->pacing.until_ms > 0) {
+        msy_pacing_update(&link->pacing, link->fd, msy_clock_mono_ms());
+        flags |= MSG_EOR; /* Otherwise the kernel fills up a 64 KiB buffer beyond the limit. */
+    }
     while (link->out.len > link->out_sent) {
-        ssize_t sent = send(link->fd, link->out.data + link->out_sent,
-                            link->out.len - link->out_sent, MSG_NOSIGNAL | MSG_DONTWAIT);
+        ssize_t sent =
+            send(link->fd, link->out.data + link->out_sent, link->out.len - link->out_sent, flags);
         if (sent < 0 && errno == EINTR) {
             continue;
         }
@@ -370,6 +380,7 @@ static void link_flush(struct msy_link *link)
             if (errno != EAGAIN) {
                 link_fail_errno(link, "send", errno);
             }
+            link->pacing.was_full = true;
             break;
         }
         link->out_sent += (size_t)sent;

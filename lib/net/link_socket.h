@@ -15,6 +15,7 @@
 #include "net/address.h"
 #include <netdb.h>
 
+#include "net/link_pacing.h"
 #include "net/network.h"
 
 /* Maximum number of open links, dialled and accepted together. Further incoming connections are
@@ -69,6 +70,7 @@ struct msy_link {
     uint32_t reads; /* Reads left for this link in the current loop iteration. */
     uv_poll_t poll;
     uint32_t refs; /* References from the libuv handle and from running functions. */
+    struct msy_pacing pacing;
     struct msy_buf out;
     size_t out_sent;      /* Number of leading bytes of `out` that have been sent. */
     uint64_t sent_since;  /* Bytes sent since the last LINK_DRAINED event. */
@@ -105,6 +107,8 @@ uint64_t msy_link_deadlines(struct msy_network *net, uint64_t now_ms);
 void msy_link_pause(struct msy_network *net, bool paused);
 /* Keeps the kernel's queue of unsent bytes short, so that a change does not wait behind files. */
 void msy_link_limit_unsent(struct msy_link *link);
+/* Keeps the queue in the network short too, for the next second. */
+void msy_link_pace(struct msy_link *link);
 /* Creates a link for an accepted socket, and takes ownership of the socket. */
 void msy_link_accept(struct msy_network *net, int fd, const struct sockaddr_storage *from,
                      socklen_t from_len);

@@ -57,6 +57,8 @@ static void net_content(struct msy_network *net, struct msy_link *link,
 {
     if (link != NULL && content->type == MSY_CONTENT_PEER_UP) {
         msy_link_limit_unsent(link);
+    } else if (link != NULL && content->has_writes) {
+        msy_link_pace(link);
     }
     const meshsync_status status =
         net->port.content != NULL ? net->port.content(net->port.node, content) : MESHSYNC_OK;

@@ -10,7 +10,9 @@ enum {
     CONTENT_CHANNEL_BYTES = 4,
     CONTENT_HEAD_BYTES = MSY_MESSAGE_HEAD_BYTES + CONTENT_CHANNEL_BYTES,
     /* A change waits behind at most this backlog and one piece. */
-    CONTENT_BACKLOG_BYTES = 16 << 10,
+    CONTENT_BACKLOG_BYTES = 1 << 10,
+    /* After two new changes within this time, latency matters more than throughput. */
+    CONTENT_WRITES_MS = 5000,
     /* A piece goes first once changes have used this many times its size. */
     CONTENT_CHANGES_SHARE = 9,
     /* A piece takes its tokens in parts of the smallest burst size, so that it never overdraws a
@@ -306,6 +308,8 @@ static bool content_send(struct msy_mesh *mesh, struct msy_mesh_link *link,
         sent.count += len - CONTENT_HEAD_BYTES;
     }
     if (sent.count > 0) {
+        const uint64_t pushed_ms = link->serve->pushed_ms[1];
+        sent.has_writes = pushed_ms > 0 && mesh->now_ms < pushed_ms + CONTENT_WRITES_MS;
         content_report(mesh, link, channel, sent);
     }
     /* Moving the rest only when it is the smaller part keeps the copying cheap. */

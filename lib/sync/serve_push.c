@@ -109,6 +109,8 @@ void msy_push_to(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_me
     if (status == MESHSYNC_OK) {
         msy_serve_spend(mesh, link, change.len + 4);
         mesh->stats.changes_out += 1;
+        link->serve->pushed_ms[1] = link->serve->pushed_ms[0];
+        link->serve->pushed_ms[0] = mesh->now_ms;
     }
     msy_session_wrote(mesh, link, status);
 }

@@ -212,7 +212,7 @@ struct xfer_peer {
     uint64_t queued_bytes, piece_bytes_out, credit, report_us;
     uint32_t job_spans, compressed_samples, raw_streak, complaints_left;
     uint8_t retry_level; /* 1 more than the value of the latest RETRY since a refusal, or 0. */
-    bool was_refused, was_refused_forward, is_fast;
+    bool was_refused, was_refused_forward, is_fast, has_writes;
 };
 
 struct xfer_query {
@@ -441,6 +441,8 @@ bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in);
 bool msy_xfer_on_cancel(struct xfer_peer *peer, struct msy_cursor *in);
 bool msy_xfer_on_corrupt(struct xfer_peer *peer, struct msy_cursor *in);
 void msy_xfer_on_sent(struct xfer_peer *peer, uint64_t bytes);
+/* Returns the most plain bytes that one piece for this peer may hold. */
+uint64_t msy_xfer_piece_bytes(const struct xfer_peer *peer);
 /* True if the space uses a content, so that members may learn of it and read it. */
 bool msy_xfer_may_serve(struct xfer_space *space, const struct msy_content_root *root,
                         struct msy_cstore_info *info);

@@ -3,8 +3,7 @@
 #include "transfer/machine.h"
 
 enum {
-    /* A message is sent once it has this size. A change waits behind at most one PIECE. */
-    OUTPUT_PACED_BYTES = 32 << 10,
+    /* A message is sent once it has this size, or half of that of a piece if it is paced. */
     OUTPUT_CONTROL_BYTES = 192 << 10,
     OUTPUT_SHARE_BYTES_MIN = 16 << 10 /* Keeps every peer sending, however many there are. */
 };
@@ -66,7 +65,7 @@ struct msy_buf *msy_xfer_record(struct xfer_peer *peer, enum msy_content_message
     bool is_paced = message == MSY_CONTENT_PIECE || message == MSY_CONTENT_HAVE;
     struct xfer_output *output = is_paced ? &peer->paced : &peer->control;
     if (output->message != message ||
-        output->body.len >= (is_paced ? OUTPUT_PACED_BYTES : OUTPUT_CONTROL_BYTES)) {
+        output->body.len >= (is_paced ? msy_xfer_piece_bytes(peer) / 2 : OUTPUT_CONTROL_BYTES)) {
         output_send(peer, output);
     }
     output->message = (uint8_t)message;

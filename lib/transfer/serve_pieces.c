@@ -9,6 +9,7 @@ enum {
     PIECES_QUEUE_BYTES = 256 << 10, /* Up to this size it holds 250 ms, to outlast a busy disk. */
     PIECES_QUEUE_BYTES_MIN = 16 << 10,
     PIECES_QUEUE_BYTES_MAX = MSY_CONTENT_QUEUE_BYTES_MAX / 2,
+    PIECES_SHORT_PER_S = 2000, /* Between small writes, a piece takes half a millisecond. */
     PIECES_SAMPLE_US = 20000,
     PIECES_RAW_STREAK =
         8, /* After this many incompressible small pieces, one in as many is tried. */
@@ -46,6 +47,15 @@ static uint64_t pieces_queue_bytes(const struct xfer_peer *peer)
                  rate > 0 ? xfer_min(rate / 4, PIECES_QUEUE_BYTES) : PIECES_QUEUE_BYTES / 2);
     return xfer_max(xfer_min(bytes, xfer_room(peer->space->transfer, PIECES_QUEUE_BYTES_MAX)),
                     PIECES_QUEUE_BYTES_MIN);
+}
+
+/* Short pieces let changes and urgent requests pass, but compress less well. */
+uint64_t msy_xfer_piece_bytes(const struct xfer_peer *peer)
+{
+    uint64_t bytes = peer->has_writes ? peer->send_rate.bytes_per_s / PIECES_SHORT_PER_S
+                                      : pieces_queue_bytes(peer) / 2;
+    const uint64_t unit = PIECES_QUEUE_BYTES_MIN / 2;
+    return xfer_min(xfer_max(bytes - bytes % unit, unit), MSY_CODEC_PLAIN_BYTES_MAX);
 }
 
 static bool pieces_should_compress(const struct xfer_job *job)
@@ -158,10 +168,8 @@ static meshsync_status pieces_send_bytes(struct xfer_job *job)
     struct msy_codec_choice *choice = &job->peer->small_choice;
     int64_t shift = get->shift;
     bool compresses = pieces_should_compress(job);
-    /* On a slow link, short pieces let changes and urgent requests pass. */
-    span.end = xfer_min(span.end, span.first + pieces_queue_bytes(job->peer) / 2);
-    span.end =
-        xfer_min(span.end, span.first + xfer_min(transfer->serve_bytes, MSY_CODEC_PLAIN_BYTES_MAX));
+    span.end = xfer_min(
+        span.end, span.first + xfer_min(transfer->serve_bytes, msy_xfer_piece_bytes(job->peer)));
     if (compresses && (get->has_base || get->root.size > MSY_CONTENT_PART_BYTES_MAX / 4)) {
         struct xfer_encoding *encoding = pieces_encoding(space, get);
         choice = &encoding->choice;

@@ -301,6 +301,7 @@ static void transfer_on_peer_event(struct xfer_space *space, const struct msy_co
     } else if (event->type == MSY_CONTENT_RECEIVED) {
         transfer_on_message(peer, event);
     } else if (event->type == MSY_CONTENT_SENT) {
+        peer->has_writes = event->has_writes;
         msy_xfer_on_sent(peer, event->count);
     }
 }

@@ -48,6 +48,7 @@ struct msy_content_link {
     uint32_t space; /* The first number of the space. */
     uint8_t message;
     bool paused;
+    bool has_writes; /* In SENT: new changes share the link, so its queues should stay short. */
     uint64_t count;
     uint64_t serve_bytes; /* In BUDGET: how many more bytes may be served, or UINT64_MAX. */
     uint64_t rtt_us;      /* In PEER_UP, RECEIVED and SENT; 0 if unknown. */

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the queue at a link's bottleneck short while files share the link with small writes. TCP
+ * alone fills that queue, and every write then waits in it. */
+#ifndef MSY_NET_LINK_PACING_H
+#define MSY_NET_LINK_PACING_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Starts zeroed. Rates are in bytes per second. */
+struct msy_pacing {
+    uint64_t until_ms; /* The caller sets when pacing ends, */
+    bool was_full;     /* and notes each time that the socket refuses bytes. */
+    uint64_t limit;    /* 0 if there is none. */
+    uint64_t rate, peak_rate;
+    uint64_t sampled_ms, next_ms, acked_bytes;
+    uint64_t queued_ms; /* Since when there has been a queue, or 0. */
+    uint32_t raises;    /* Samples in a row without a queue. */
+};
+
+struct msy_pacing_sample {
+    uint64_t now_ms, acked_bytes, rtt_us, rtt_min_us;
+};
+
+/* Adjusts pacing->limit. The next sample is due at pacing->next_ms. */
+void msy_pacing_adjust(struct msy_pacing *pacing, const struct msy_pacing_sample *sample);
+/* Samples a TCP socket if that is due, and applies the limit. Other sockets are left alone. */
+void msy_pacing_update(struct msy_pacing *pacing, int fd, uint64_t now_ms);
+
+#endif
