@@ -167,6 +167,7 @@ TESTS := \
     tests/unit/mesh/test_message.c \
     tests/unit/net/test_address.c \
     tests/unit/net/test_address_file.c \
+    tests/unit/net/test_link_pacing.c \
     tests/unit/node/test_freeze.c \
     tests/unit/node/test_hash_thread.c \
     tests/unit/node/test_inline_commit.c \
