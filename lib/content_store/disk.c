@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/file_owner.h"
+#include "content_store/disk_faults.h"
 #include "store/store.h"
 
 /* Contents leave the smaller of these free, so that commits and other programs keep working. */
@@ -50,6 +51,38 @@ meshsync_status msy_cstore_disk_new(struct msy_alloc *alloc, struct msy_cstore_d
     }
     *out = disk;
     return MESHSYNC_OK;
+}
+
+meshsync_status msy_cstore_disk_clone(const struct msy_cstore_disk *disk, bool with_files,
+                                      struct msy_cstore_disk **copy)
+{
+    meshsync_status status = msy_cstore_disk_new(disk->alloc, copy);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_store_close((*copy)->index);
+    (*copy)->index = NULL;
+    status = msy_store_memory_clone(disk->index, &(*copy)->index);
+    const struct msy_cs_disk target = {*copy, -1};
+    for (const struct memory_file *from = disk->files;
+         with_files && from != NULL && status == MESHSYNC_OK; from = from->next) {
+        struct msy_cs_file file;
+        const int result = msy_cs_file_open(&target, from->number, MSY_CS_CREATE, &file);
+        status = msy_cs_status(result == 0 && from->bytes.len > 0
+                                   ? msy_cs_file_write(&file, 0, msy_buf_bytes(&from->bytes))
+                                   : result);
+    }
+    if (status != MESHSYNC_OK) {
+        msy_cstore_disk_free(*copy);
+        *copy = NULL;
+    }
+    return status;
+}
+
+void msy_cstore_disk_freeze(struct msy_cstore_disk *disk, bool is_frozen)
+{
+    msy_store_memory_fault(disk->index,
+                           is_frozen ? MSY_STORE_FAULT_COMMIT_IO : MSY_STORE_FAULT_NONE);
 }
 
 /* Locks the disk, and returns the link that points to the file or ends the list. */

@@ -8,7 +8,9 @@
 void msy_sim_app_finish(struct msy_sim_node *node)
 {
     if (node->app != NULL && node->app_ended && node->app_calls == 0) {
+        msy_sim_disks_freeze(&node->content.disks, true);
         msy_node_finish(node->app); /* This calls the simulation.closing callback. */
+        msy_sim_disks_freeze(&node->content.disks, false);
     }
 }
 

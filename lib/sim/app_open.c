@@ -112,6 +112,11 @@ static void app_cancel(struct msy_sim_node *node, struct msy_sim_work *work)
 static void app_closing(void *user)
 {
     struct msy_sim_node *node = user;
+    if (node->content.is_active && !node->app_ended) {
+        node->content.was_closed = true;
+        msy_sim_content_wake(node);
+    }
+    node->content.has_stepped = false;
     node->app_ended = false; /* The handle is already being freed. */
     for (uint32_t i = 0; i < node->syncing_count; i++) {
         app_cancel(node, node->syncing[i]);
@@ -146,7 +151,10 @@ meshsync_status meshsync_sim_node(meshsync_sim *sim, uint32_t number, meshsync_n
             .call = app_call,
             .put = app_put,
             .get_stats = app_get_stats,
-            .closing = app_closing};
+            .closing = app_closing,
+            .content_disk = msy_sim_content_disk,
+            .content_send = msy_sim_content_post,
+            .content_wake = msy_sim_content_wake};
         meshsync_options_init(&options, sizeof options);
         meshsync_status status =
             msy_simulation_open(&options, &node->simulation, &node->app, error);

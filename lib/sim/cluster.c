@@ -161,6 +161,11 @@ static void sim_dispatch(struct meshsync_sim *sim, const struct msy_sim_event *e
             msy_sim_writer_run(node);
         }
         return;
+    case MSY_SIM_CONTENT:
+        if (alive && event->token == node->content.token) {
+            msy_sim_content_step(node);
+        }
+        return;
     case MSY_SIM_OOM_STOP:
         if (alive) {
             msy_sim_node_oom_stop(node);

@@ -70,6 +70,23 @@ struct msy_sim_background {
     meshsync_status failed;             /* The result of the last step. */
 };
 
+/* A node's content stores, by space id. They survive crashes. */
+struct msy_sim_disks {
+    uint32_t count;
+    uint8_t spaces[MESHSYNC_SIM_SPACES_MAX][MESHSYNC_SPACE_ID_BYTES];
+    struct msy_cstore_disk *items[MESHSYNC_SIM_SPACES_MAX];
+};
+
+struct msy_sim_content {
+    struct msy_sim_disks disks, backup;
+    struct msy_buf queue; /* Events for the mesh or the worker, each followed by its bytes. */
+    struct msy_content_link budget; /* The latest, for a worker that starts later. */
+    uint64_t due_ms, token;         /* Of the scheduled step. */
+    bool is_active;                 /* The node or a peer has contents. */
+    bool has_stepped;               /* With the current node handle. */
+    bool was_closed; /* The application has closed the handle while the mesh went on. */
+};
+
 struct msy_sim_node {
     struct meshsync_sim *sim;
     uint32_t index;
@@ -114,6 +131,7 @@ struct msy_sim_node {
     uint32_t work_count;
     uint64_t id_next;
     struct msy_sim_background background;
+    struct msy_sim_content content;
     bool writer_due;
     uint64_t writer_token;                              /* Identifies the writer's latest scheduled
                                                         event. Older events are ignored. */
@@ -241,6 +259,18 @@ struct msy_sim_node *msy_sim_node(const struct meshsync_sim *sim, uint32_t node)
 void msy_sim_address(uint32_t node, uint32_t port, char *text, size_t text_len);
 uint64_t msy_sim_node_unix_ms(const struct msy_sim_node *node);
 
+/* content_ports.c. The functions with a `user` are ports of struct msy_simulation. */
+void msy_sim_disks_free(struct msy_sim_disks *disks);
+meshsync_status msy_sim_disks_copy(struct msy_sim_disks *to, const struct msy_sim_disks *from,
+                                   bool with_files);
+void msy_sim_disks_freeze(const struct msy_sim_disks *disks, bool is_frozen);
+struct msy_cstore_disk *msy_sim_content_disk(void *user, const uint8_t *space_id, bool create);
+meshsync_status msy_sim_content_post(void *user, const struct msy_content_link *link);
+void msy_sim_content_wake(void *user);
+void msy_sim_content_wake_at(struct msy_sim_node *node, uint64_t at_ms);
+/* Called when the mesh has started. */
+void msy_sim_content_start(struct msy_sim_node *node);
+
 /* read.c */
 void msy_sim_read_end(struct meshsync_sim *sim);
 
@@ -348,6 +378,9 @@ meshsync_status msy_sim_compact(struct meshsync_sim *sim, uint32_t node, uint64_
 /* net_receive.c: delivery of network events to nodes. */
 void msy_sim_arrive_beacon(struct meshsync_sim *sim, const struct msy_sim_event *event);
 void msy_sim_arrive(struct meshsync_sim *sim, const struct msy_sim_event *event);
+
+/* content_step.c */
+void msy_sim_content_step(struct msy_sim_node *node);
 
 /* cluster.c: the simulation as a whole. */
 void msy_sim_hook(struct meshsync_sim *sim, const struct msy_sim_hooks *hooks);

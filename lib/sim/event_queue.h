@@ -10,17 +10,18 @@
 #include "base/alloc.h"
 
 enum msy_sim_event_type {
-    MSY_SIM_TIMER = 1,       /* The mesh state machine's timer fires, unless it was rescheduled. */
-    MSY_SIM_SECOND = 2,      /* The replica state machine's once-per-second tick. */
-    MSY_SIM_WRITER = 3,      /* The node's writer runs its waiting work items. */
-    MSY_SIM_CONNECT = 4,     /* The connection request for connection `token` arrives. */
-    MSY_SIM_ACCEPT = 5,      /* The acceptance of connection `token` reaches the dialler. */
-    MSY_SIM_FLOW = 6,        /* A packet from endpoint `side` of connection `token` arrives. */
-    MSY_SIM_BROKEN = 7,      /* Endpoint `side` notices that connection `token` is broken. */
-    MSY_SIM_OOM_STOP = 8,    /* The node stops, because a state machine ran out of memory. */
-    MSY_SIM_BEACON = 9,      /* The node sends a beacon. */
-    MSY_SIM_BEACON_IN = 10,  /* The node receives the beacon of node number `side`. */
-    MSY_SIM_OOM_RESTART = 11 /* The node restarts after running out of memory. */
+    MSY_SIM_TIMER = 1,        /* The mesh state machine's timer fires, unless it was rescheduled. */
+    MSY_SIM_SECOND = 2,       /* The replica state machine's once-per-second tick. */
+    MSY_SIM_WRITER = 3,       /* The node's writer runs its waiting work items. */
+    MSY_SIM_CONNECT = 4,      /* The connection request for connection `token` arrives. */
+    MSY_SIM_ACCEPT = 5,       /* The acceptance of connection `token` reaches the dialler. */
+    MSY_SIM_FLOW = 6,         /* A packet from endpoint `side` of connection `token` arrives. */
+    MSY_SIM_BROKEN = 7,       /* Endpoint `side` notices that connection `token` is broken. */
+    MSY_SIM_OOM_STOP = 8,     /* The node stops, because a state machine ran out of memory. */
+    MSY_SIM_BEACON = 9,       /* The node sends a beacon. */
+    MSY_SIM_BEACON_IN = 10,   /* The node receives the beacon of node number `side`. */
+    MSY_SIM_OOM_RESTART = 11, /* The node restarts after running out of memory. */
+    MSY_SIM_CONTENT = 12      /* The content worker steps, unless it was rescheduled. */
 };
 
 struct msy_sim_event {

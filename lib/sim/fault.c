@@ -244,14 +244,16 @@ meshsync_status meshsync_sim_store_set(meshsync_sim *sim, uint32_t node,
 
 /* Restarts a node with another store, and takes ownership of the store. */
 static meshsync_status fault_replace(struct msy_sim_node *node, struct msy_store *store,
-                                     meshsync_error *error)
+                                     const struct msy_sim_disks *disks, meshsync_error *error)
 {
     msy_sim_read_end(node->sim);
     msy_sim_node_stop(node, true);
     msy_sim_app_end(node);
     msy_store_close(node->store);
     node->store = store;
-    return msy_sim_node_start(node, error);
+    return msy_sim_disks_copy(&node->content.disks, disks, false) == MESHSYNC_OK
+               ? msy_sim_node_start(node, error)
+               : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
 }
 
 /* Stops a node and gives it the identity key derived from seed. */
@@ -301,7 +303,7 @@ meshsync_status meshsync_sim_disk_lose(meshsync_sim *sim, uint32_t node,
         return status;
     }
     sim->stats.disks_lost += 1;
-    return fault_replace(found, store, error);
+    return fault_replace(found, store, &(struct msy_sim_disks){.count = 0}, error);
 }
 
 meshsync_status meshsync_sim_backup(meshsync_sim *sim, uint32_t node)
@@ -316,6 +318,7 @@ meshsync_status meshsync_sim_backup(meshsync_sim *sim, uint32_t node)
         msy_store_close(found->backup);
         found->backup = copy;
         memcpy(found->backup_seed, found->seed, sizeof found->backup_seed);
+        status = msy_sim_disks_copy(&found->content.backup, &found->content.disks, false);
     }
     return status;
 }
@@ -360,7 +363,7 @@ meshsync_status meshsync_sim_restore(meshsync_sim *sim, uint32_t node, meshsync_
         return msy_fail(error, status, "cannot restore node %u", node);
     }
     sim->stats.restores += 1;
-    return fault_replace(found, store, error);
+    return fault_replace(found, store, &found->content.backup, error);
 }
 
 meshsync_status meshsync_sim_clone(meshsync_sim *sim, uint32_t node, uint32_t *clone,
@@ -387,7 +390,9 @@ meshsync_status meshsync_sim_clone(meshsync_sim *sim, uint32_t node, uint32_t *c
     made->protocol = found->protocol;
     sim->stats.clones += 1;
     *clone = made->index;
-    return msy_sim_node_start(made, error);
+    return msy_sim_disks_copy(&made->content.disks, &found->content.disks, true) == MESHSYNC_OK
+               ? msy_sim_node_start(made, error)
+               : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
 }
 
 meshsync_status meshsync_sim_clock_jump(meshsync_sim *sim, uint32_t node, int64_t ms)

@@ -217,6 +217,7 @@ void msy_sim_arrive(struct meshsync_sim *sim, const struct msy_sim_event *event)
     case MSY_SIM_OOM_RESTART:
     case MSY_SIM_BEACON:
     case MSY_SIM_BEACON_IN:
+    case MSY_SIM_CONTENT:
     case MSY_SIM_WRITER: return; /* These are not connection events. */
     }
 }

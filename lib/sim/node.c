@@ -47,6 +47,7 @@ meshsync_status msy_sim_node_new(struct meshsync_sim *sim, const uint8_t seed[MS
     memcpy(node->seed, seed, sizeof node->seed);
     msy_prng_init(&node->prng, msy_prng_next(&sim->prng));
     msy_alloc_init(&node->memory, NULL, NULL, 0);
+    msy_buf_init(&node->content.queue, &sim->alloc, MSY_SIM_FLOW_BYTES_MAX);
     msy_replica_effects_init(&node->replica_effects, &node->memory);
     msy_mesh_effects_init(&node->mesh_effects, &node->memory);
     status = msy_identity_new(node->seed, &node->identity, error);
@@ -87,6 +88,9 @@ void msy_sim_node_free(struct msy_sim_node *node)
     msy_replica_close(node->replica);
     msy_store_close(node->store);
     msy_store_close(node->backup);
+    msy_sim_disks_free(&node->content.disks);
+    msy_sim_disks_free(&node->content.backup);
+    msy_buf_fini(&node->content.queue);
     msy_identity_free(node->identity);
     msy_replica_effects_fini(&node->replica_effects);
     msy_mesh_effects_fini(&node->mesh_effects);
@@ -238,6 +242,7 @@ meshsync_status msy_sim_node_start(struct msy_sim_node *node, meshsync_error *er
     node->incarnation += 1;
     node->up = true;
     msy_sim_app_attach_mesh(node);
+    msy_sim_content_start(node);
     node->link_next = SIM_LINK_FIRST;
     node->timer_at_ms = UINT64_MAX;
     node->writer_due = false;
@@ -375,10 +380,10 @@ static void node_perform(struct msy_sim_node *node, const struct msy_mesh_effect
     case MSY_MESH_SUBMIT:
     case MSY_MESH_REMEMBER: node_submit(node, effect); return;
     case MSY_MESH_ALARM: node_alarm(node, effect->text != NULL ? effect->text : ""); return;
+    case MSY_MESH_CONTENT: (void)msy_sim_content_post(node, &effect->content); return;
     case MSY_MESH_PEER:
     case MSY_MESH_SYNCED:
     case MSY_MESH_SAVE_ADDRESS: /* Not needed: a restarted node dials its configured peers. */
-    case MSY_MESH_CONTENT:
     case MSY_MESH_MEMBER:
     case MSY_MESH_ACKED: return; /* msy_sim_app_notice() has handled these effects. */
     }
