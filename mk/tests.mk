@@ -64,6 +64,7 @@ TESTS := \
     tests/sim/test_clock_recovery.c \
     tests/sim/test_clock_skew.c \
     tests/sim/test_compaction.c \
+    tests/sim/test_contents.c \
     tests/sim/test_early_push.c \
     tests/sim/test_excluded.c \
     tests/sim/test_folded_counters.c \
@@ -155,6 +156,7 @@ TESTS := \
     tests/unit/files/test_archive.c \
     tests/unit/files/test_clients.c \
     tests/unit/files/test_collect.c \
+    tests/unit/files/test_erasure.c \
     tests/unit/files/test_one_node.c \
     tests/unit/files/test_peers.c \
     tests/unit/folder/test_folder_model.c \

@@ -3,6 +3,7 @@
  * round is recorded only once its bytes are gone, so a crash repeats it. */
 #include "files/collect_erasure.h"
 
+#include "api/feed.h"
 #include "base/path_encoding.h"
 #include "files/collect_retention.h"
 #include "files/follower.h"
@@ -15,6 +16,7 @@
 enum {
     ERASER_POLL_MS = 500,     /* No event tells when the replica finishes an erasure. */
     ERASER_HISTORY_COST = 32, /* Reading a key's history, in reviews of one content. */
+    ERASER_REST_MS = 60000,   /* After searching the log in vain. */
     ERASER_HASH_BYTES = 16,
     ERASER_ID_BYTES = MESHSYNC_ACTOR_ID_BYTES + 8
 };
@@ -29,6 +31,12 @@ struct msy_eraser {
         struct msy_content_root position;
     } round;
     uint32_t work;
+    /* A new index starts at the end of the log, and old uses expire. A version that is fetched from
+ * history may thus have no use, by which erasure would find it. */
+    struct msy_content_root unused; /* Such a content, or zeros. */
+    bool has_more_unused, is_searching;
+    uint64_t search_at_ms;
+    struct msy_feed_reader feed;
     struct msy_cstore_use use; /* These two are too large for the stack. */
     struct msy_keylog keylog;
 };
@@ -41,12 +49,86 @@ meshsync_status msy_eraser_open(struct msy_files_space *own)
 
 void msy_eraser_close(struct msy_files_space *own)
 {
+    if (own->eraser != NULL && own->eraser->is_searching) {
+        msy_feed_fini(&own->eraser->feed);
+    }
     msy_free(own->alloc, own->eraser, sizeof *own->eraser);
 }
 
 bool msy_eraser_is_idle(const struct msy_files_space *own)
 {
-    return own->eraser->round.phase == ERASER_CHECK && own->erasure_at_ms != 0;
+    return own->eraser->round.phase == ERASER_CHECK && own->erasure_at_ms != 0 &&
+           !own->eraser->is_searching;
+}
+
+/* ---- Finding the uses of old versions ---- */
+
+static bool eraser_lacks_use(struct msy_files_space *own, const struct msy_content_root *root)
+{
+    struct msy_cstore_info info;
+    return msy_cstore_info(own->store, root, &info) == MESHSYNC_OK && !info.is_used &&
+           info.present_bytes > 0;
+}
+
+void msy_eraser_note(struct msy_files_space *own, const struct msy_content_root *root)
+{
+    struct msy_eraser *eraser = own->eraser;
+    if (msy_root_compare(root, &eraser->unused) != 0 && eraser_lacks_use(own, root)) {
+        eraser->has_more_unused = eraser->unused.size != 0;
+        eraser->unused = *root;
+        own->files->must_repeat = true;
+    }
+}
+
+static meshsync_status eraser_read_log(struct msy_files_space *own)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_reference reference;
+    meshsync_event event;
+    meshsync_status status = msy_node_begin_read(own->files->node, &txn, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (uint32_t i = 0; i < MSY_FILES_SLICE_ITEMS && status == MESHSYNC_OK; i++) {
+        status = msy_feed_read(&own->eraser->feed, txn, &event, NULL);
+        if (status == MESHSYNC_OK && event.type == MESHSYNC_EVENT_PUT &&
+            msy_references_decode(&event.value, &reference)) {
+            const struct msy_cstore_place place = {msy_key_name(event.collection), event.key};
+            struct msy_cstore_info info;
+            status = msy_cstore_info(own->store, &reference.root, &info);
+            /* An added content gets its use from the follower, once it is committed. */
+            status = status == MESHSYNC_OK && info.added_ms == 0
+                         ? msy_cstore_use_add(own->store, &place, &reference.root)
+                         : status;
+        }
+    }
+    msy_node_end_read(txn);
+    return status;
+}
+
+/* Records every reference of the log, so that one search serves all old versions. */
+static meshsync_status eraser_search_log(struct msy_files_space *own)
+{
+    static const meshsync_feed_options from_start = {.size = sizeof from_start};
+    struct msy_eraser *eraser = own->eraser;
+    meshsync_status status = MESHSYNC_OK;
+    if (!eraser->is_searching) {
+        /* The follower may just have been behind. */
+        status = eraser->has_more_unused || eraser_lacks_use(own, &eraser->unused)
+                     ? msy_feed_start(&eraser->feed, own->space, &from_start, NULL)
+                     : MESHSYNC_E_END;
+        eraser->is_searching = status == MESHSYNC_OK;
+    }
+    if (eraser->is_searching && (status = eraser_read_log(own)) != MESHSYNC_OK) {
+        msy_feed_fini(&eraser->feed);
+        eraser->is_searching = false;
+    }
+    if (status == MESHSYNC_E_END) {
+        eraser->search_at_ms =
+            eraser_lacks_use(own, &eraser->unused) ? own->files->now_ms + ERASER_REST_MS : 0;
+        eraser->unused.size = 0;
+    }
+    return msy_files_ended(status);
 }
 
 /* ---- Marking the erased places ---- */
@@ -284,6 +366,13 @@ meshsync_status msy_eraser_step(struct msy_files_space *own, uint64_t *due_ms)
     meshsync_status status = MESHSYNC_OK;
     if (!msy_follower_is_idle(own)) {
         return MESHSYNC_OK;
+    }
+    if (eraser->unused.size != 0) {
+        if (own->files->now_ms >= eraser->search_at_ms || own->erasure_at_ms == 0) {
+            *due_ms = 0;
+            return eraser_search_log(own);
+        }
+        *due_ms = msy_files_min(*due_ms, eraser->search_at_ms);
     }
     if (eraser->round.phase != ERASER_CHECK || own->files->now_ms >= own->erasure_at_ms) {
         status = eraser_work(own);

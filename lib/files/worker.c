@@ -51,6 +51,7 @@ static bool worker_policy(void *user, uint32_t space, const struct msy_content_r
 
 static void worker_readable(void *user, uint32_t space, const struct msy_content_root *root)
 {
+    msy_eraser_note(worker_space(user, space), root);
     msy_leases_update(worker_space(user, space), root, MESHSYNC_OK);
 }
 
@@ -60,6 +61,7 @@ static void worker_finished(void *user, uint32_t space, const struct msy_content
     struct msy_files_space *own = worker_space(user, space);
     own->files->has_news = true;
     own->files->must_repeat = true;
+    msy_eraser_note(own, root);
     msy_leases_update(own, root, status);
     msy_fetch_queue_finished(own, root, status);
     if (status == MESHSYNC_OK && msy_folder_hooks.completed != NULL) {
