@@ -26,6 +26,32 @@ static void streams_close(int *fd)
     *fd = -1;
 }
 
+static int32_t streams_note_progress(void *user, const meshsync_content_progress *now)
+{
+    struct streams *streams = user;
+    if (now->total_bytes == 0) {
+        return 0;
+    }
+    if (!streams->started) {
+        return progress_report(&streams->progress, now) ? 0 : 1;
+    }
+    (void)pthread_mutex_lock(&streams->lock);
+    streams->latest = *now;
+    (void)pthread_mutex_unlock(&streams->lock);
+    return 0;
+}
+
+static void streams_show_progress(struct streams *streams)
+{
+    (void)pthread_mutex_lock(&streams->lock);
+    const meshsync_content_progress now = streams->latest;
+    streams->latest.size = 0;
+    (void)pthread_mutex_unlock(&streams->lock);
+    if (now.size != 0) {
+        (void)progress_report(&streams->progress, &now); /* Copying notices a lost client. */
+    }
+}
+
 static void *streams_copy(void *user)
 {
     struct streams *streams = user;
@@ -39,6 +65,7 @@ static void *streams_copy(void *user)
     while (streams->in_fds[1] >= 0 && (n = io_read(io, part, sizeof part)) > 0 &&
            io_write_all(streams->in_fds[1], part, (size_t)n)) {
         /* A failed write means that the library stopped reading. The library reports the reason. */
+        streams_show_progress(streams);
     }
     streams->in_failed = n < 0;
     streams_close(&streams->in_fds[1]);
@@ -46,6 +73,7 @@ static void *streams_copy(void *user)
            (n = read(streams->out_fds[1], part, sizeof part)) != 0) {
         if (n > 0 && io->ops->write(io->self, IO_DATA, part, (size_t)n)) {
             streams->out_bytes += (uint64_t)n;
+            streams_show_progress(streams);
         } else if (n > 0 || errno != EINTR) {
             streams->out_errno = errno != 0 ? errno : EIO;
         }
@@ -81,8 +109,22 @@ static void streams_stop(struct streams *streams)
 
 int streams_begin(struct cli_context *ctx, struct streams *streams, const char *in, const char *out)
 {
-    *streams = (struct streams){
-        .in = in, .out = out, .io = &ctx->io, .in_fds = {-1, -1}, .out_fds = {-1, -1}};
+    *streams = (struct streams){.in = in,
+                                .out = out,
+                                .io = &ctx->io,
+                                .in_fds = {-1, -1},
+                                .out_fds = {-1, -1},
+                                .lock = PTHREAD_MUTEX_INITIALIZER,
+                                .options = {.size = sizeof streams->options,
+                                            .progress = streams_note_progress,
+                                            .user = streams,
+                                            .flags = cli_given(&ctx->args, CLI_OPT_CONTENT)
+                                                         ? MESHSYNC_ARCHIVE_CONTENT
+                                                         : 0}};
+    const int code = progress_begin(&streams->progress, ctx, out != NULL ? "writing" : "storing");
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
     int failure = streams_connect(&streams->in, streams->in_fds, streams->in_path) &&
                           streams_connect(&streams->out, streams->out_fds, streams->out_path)
                       ? 0
@@ -102,6 +144,8 @@ int streams_end(struct cli_context *ctx, struct streams *streams, meshsync_statu
                 const meshsync_error *error)
 {
     streams_stop(streams);
+    streams_show_progress(streams);
+    progress_clear(&streams->progress);
     if (streams->out_errno != 0) {
         return files_output_failed(ctx, streams->out_errno);
     }

@@ -10,8 +10,8 @@
 
 #include <pthread.h>
 
-#include "cli.h"
 #include "files/output_file.h"
+#include "files/progress.h"
 
 /* Prefix that tells the command handler that a file name refers to a stream. No real file can have
  * this prefix. A node of release 0.2 or earlier therefore rejects the name instead of writing a
@@ -57,6 +57,10 @@ struct streams {
     int out_errno;
     bool started;
     pthread_t thread;
+    meshsync_content_options options; /* For the library call; reports its progress. */
+    struct progress progress;
+    pthread_mutex_t lock; /* Guards `latest`, which the copying thread reports as it owns the io. */
+    meshsync_content_progress latest;
 };
 
 /* `in` and `out` are file names from the arguments, or NULL. If this returns CLI_EXIT_DONE, do not

@@ -41,6 +41,7 @@ SPAN = Option("30d", "12h", "long")
 FILES = "tests/e2e/test_files.py"
 ON_FILES = Option(shown_by=FILES)
 PROGRESS = Option(shown_by=FILES + ' "-v"')
+ARCHIVED = Option(shown_by="tests/e2e/test_bundle_files.py")
 FETCHING = {"timeout": replace(SECONDS, shown_by=FILES), "verbose": PROGRESS}
 FOLDER = {"collection": Option("a", "b", "", shown_by=FILES)}
 CONTENT_PATH = Option("disk", "other", "", shown_by=FILES)
@@ -258,12 +259,13 @@ COMMANDS = {
         "timeout": replace(SECONDS, shown_by="tests/e2e/test_mesh.py")}),
     "digest": Command("digest s"),
     "verify": Command("verify s"),
-    "backup": Command("backup out"),
-    "bundle create": Command("bundle create s out", {"since": Option("request", "five", "five")}),
+    "backup": Command("backup out", {"content": ARCHIVED, "verbose": PROGRESS}),
+    "bundle create": Command("bundle create s out", {
+        "since": Option("request", "five", "five"), "content": ARCHIVED, "verbose": PROGRESS}),
     "bundle request": Command("bundle request s out"),
-    "bundle apply": Command("bundle apply request",
-                            {"trust": Option(shown_by="tests/e2e/test_erase.py")}),
-    "restore": Command("restore five"),
+    "bundle apply": Command("bundle apply request", {
+        "trust": Option(shown_by="tests/e2e/test_erase.py"), "verbose": PROGRESS}),
+    "restore": Command("restore five", {"content-path": CONTENT_PATH, "verbose": PROGRESS}),
     "shrink": Command("shrink"),
     "repair": Command("repair"),
 }

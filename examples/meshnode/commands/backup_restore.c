@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "commands.h"
+#include "files/archive_report.h"
 #include "print.h"
 #include "streams.h"
 #include "values/values.h"
@@ -12,12 +13,15 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
     struct streams streams;
+    meshsync_backup_info info = {.size = sizeof info};
     struct stat about = {.st_size = 0};
     const char *name = streams_name(argv[0]);
     int code = streams_begin(ctx, &streams, NULL, argv[0]);
     if (code == CLI_EXIT_DONE) {
-        code = streams_end(ctx, &streams, meshsync_node_backup(ctx->node, streams.out, &error),
-                           &error);
+        code = streams_end(
+            ctx, &streams,
+            meshsync_node_backup_with(ctx->node, streams.out, &streams.options, &info, &error),
+            &error);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
@@ -29,10 +33,14 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
     }
     const uint64_t size = name == argv[0] ? (uint64_t)about.st_size : streams.out_bytes;
     char bytes[32];
+    archive_warn(ctx, info.files_omitted, "left out; add --content to include the bytes of files");
+    archive_warn(
+        ctx, info.files_missing,
+        "left out, of which this node keeps no intact copy; back up a node that keeps all files");
     if (!ctx->json) {
         io_printf(&ctx->io, "%s: %s; it contains the node's secret key\n", name,
                   show_bytes(size, bytes));
-        return CLI_EXIT_DONE;
+        return archive_print(ctx, &info, "included");
     }
     json_t *line = json_object();
     if (!json_put(line, "file", json_of_bytes(meshsync_bytes_of(name))) ||
@@ -40,7 +48,7 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
         json_decref(line);
         return no_memory(ctx);
     }
-    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+    return archive_print_json(ctx, &info, line);
 }
 
 int cmd_restore(struct cli_context *ctx, int argc, char **argv)
@@ -48,10 +56,15 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
     struct streams streams;
+    meshsync_backup_info info = {.size = sizeof info};
     uint32_t peers = 0;
     int code = streams_begin(ctx, &streams, argv[0], NULL);
     if (code == CLI_EXIT_DONE) {
-        code = streams_end(ctx, &streams, meshsync_restore(streams.in, ctx->dir, &error), &error);
+        code = streams_end(ctx, &streams,
+                           meshsync_restore_with(streams.in, ctx->dir,
+                                                 cli_text(&ctx->args, CLI_OPT_CONTENT_PATH),
+                                                 &streams.options, &info, &error),
+                           &error);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
@@ -61,5 +74,12 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
                  "the restored node knows no peer; unless peers connect to it, start it with 'run "
                  "--peer ADDR:PORT' or 'run --lan all'");
     }
-    return print_result(ctx, "path", ctx->dir, "restored to");
+    archive_warn(ctx, info.files_omitted + info.files_missing,
+                 "not in the backup; run the node to fetch those that it wants from its peers");
+    if (ctx->json) {
+        return archive_print_json(
+            ctx, &info, json_pack("{s:o}", "path", json_of_bytes(meshsync_bytes_of(ctx->dir))));
+    }
+    code = print_result(ctx, "path", ctx->dir, "restored to");
+    return code == CLI_EXIT_DONE ? archive_print(ctx, &info, "restored") : code;
 }

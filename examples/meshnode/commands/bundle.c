@@ -5,9 +5,18 @@
 
 #include "alarms.h"
 #include "commands.h"
+#include "files/archive_report.h"
 #include "lookup.h"
 #include "streams.h"
 #include "values/values.h"
+
+static meshsync_backup_info bundle_files(const meshsync_bundle_info *info)
+{
+    return (meshsync_backup_info){.files = info->files,
+                                  .file_bytes = info->file_bytes,
+                                  .files_omitted = info->files_omitted,
+                                  .files_missing = info->files_missing};
+}
 
 int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
 {
@@ -22,14 +31,19 @@ int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
         code = streams_begin(ctx, &streams, cli_text(&ctx->args, CLI_OPT_SINCE), argv[1]);
     }
     if (code == CLI_EXIT_DONE) {
-        meshsync_status status =
-            meshsync_bundle_create(space, streams.out, streams.in, &info, &error);
+        meshsync_status status = meshsync_bundle_create_with(space, streams.out, streams.in,
+                                                             &streams.options, &info, &error);
         code = streams_end(ctx, &streams, status, &error);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     char bytes[32];
+    const meshsync_backup_info files = bundle_files(&info);
+    archive_warn(ctx, info.files_omitted, "left out; add --content to include the bytes of files");
+    archive_warn(ctx, info.files_missing,
+                 "left out, of which this node has no intact copy; fetch them first, or create the "
+                 "bundle on another node");
     if (!ctx->json) {
         io_printf(&ctx->io, "%s: ", name);
         if (info.snapshots > 0) {
@@ -38,7 +52,7 @@ int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
         }
         io_printf(&ctx->io, "%" PRIu64 " change%s, %s; the bundle is not encrypted\n", info.changes,
                   plural_s(info.changes), show_bytes(info.bytes, bytes));
-        return CLI_EXIT_DONE;
+        return archive_print(ctx, &files, "included");
     }
     json_t *line = json_object();
     if (!json_put(line, "file", json_of_bytes(meshsync_bytes_of(name))) ||
@@ -48,7 +62,7 @@ int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
         json_decref(line);
         return no_memory(ctx);
     }
-    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+    return archive_print_json(ctx, &files, line);
 }
 
 int cmd_bundle_request(struct cli_context *ctx, int argc, char **argv)
@@ -112,17 +126,21 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
         code = streams_begin(ctx, &streams, argv[0], NULL);
     }
     if (code == CLI_EXIT_DONE) {
+        streams.options.flags = cli_given(&ctx->args, CLI_OPT_TRUST) ? MESHSYNC_ARCHIVE_TRUSTED : 0;
         meshsync_status status =
-            cli_given(&ctx->args, CLI_OPT_TRUST)
-                ? meshsync_bundle_apply_trusted(ctx->node, streams.in, &info, &error)
-                : meshsync_bundle_apply(ctx->node, streams.in, &info, &error);
+            meshsync_bundle_apply_with(ctx->node, streams.in, &streams.options, &info, &error);
         code = streams_end(ctx, &streams, status, &error);
     }
     if (alarms_end(ctx, alarms, code) != CLI_EXIT_DONE) {
         return code;
     }
+    const meshsync_backup_info files = bundle_files(&info);
+    archive_warn(ctx, info.files_omitted, "skipped, which this node does not reference or want");
+    archive_warn(ctx, info.files_missing,
+                 "still missing; run 'bundle request' here, and answer it with 'bundle create "
+                 "--content --since'");
     if (ctx->json) {
-        return json_line(ctx, bundle_counts(&info)) ? CLI_EXIT_DONE : no_memory(ctx);
+        return archive_print_json(ctx, &files, bundle_counts(&info));
     }
     if (info.snapshots > 0) {
         io_printf(&ctx->io, "%" PRIu64 " signed snapshot%s: %" PRIu64 " installed; ",
@@ -141,5 +159,5 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
                   info.pending);
     }
     io_text(&ctx->io, "\n");
-    return CLI_EXIT_DONE;
+    return archive_print(ctx, &files, "stored");
 }

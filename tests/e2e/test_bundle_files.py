@@ -1,0 +1,113 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests files in bundles and backups through meshnode: warnings, pipes, synced folders after a
+restore, and the kept files of tests/vectors/archives-1.tar.gz, which are never written again."""
+
+import hashlib
+import pathlib
+import subprocess
+
+from support import Place, Shapes, main, until
+
+KEPT = pathlib.Path(__file__).resolve().parent.parent / "vectors" / "archives-1.tar.gz"
+LARGE = hashlib.shake_128(b"large").digest(2_500_000)
+
+
+def must(node, *words, **more):
+    answer = node.run(*words, **more)
+    assert answer.code == 0, (words, answer)
+    return answer
+
+
+def read(node, key):
+    return node.run("get", "s", "f", key, "--file", "-").raw
+
+
+def tree(directory):
+    return {path.name: path.read_bytes() for path in directory.iterdir() if path.is_file()}
+
+
+def bundles(checks, place, a, b):
+    made = must(a, "bundle", "create", "s", "-")
+    checks.that("3 files left out; add --content" in made.err, "the default says so", made)
+    done = must(b, "bundle", "apply", "-", data=made.raw)
+    checks.that("3 files still missing" in done.err, "and so does the recipient", done)
+    request = must(b, "bundle", "request", "s", "-").raw
+    for running in (False, True):
+        assert not running or a.start()
+        made = must(a, "bundle", "create", "s", "-", "--since", "-", "--content", "-v",
+                    data=request)
+        checks.that("3 files included" in made.err and "writing " in made.err, "progress", made)
+    cut = b.run("bundle", "apply", "-", data=made.raw[:1000])
+    checks.that(cut.code != 0 and "truncated" in cut.err, "a broken pipe is noticed", cut)
+    report = must(b, "--json", "bundle", "apply", "-", data=made.raw).one()
+    checks.equal((report["files"], report["files_missing"]), (3, 0), "all have arrived")
+    checks.equal(Shapes().wrong("bundle-apply", report), "", "the form of the report")
+    checks.that(read(b, "large") == LARGE, "the bytes")
+    report = must(a, "--json", "bundle", "create", "s", place.path("next"), "--since", "-",
+                  "--content", data=made.raw).one()
+    checks.equal(report.get("files", 0), 0, "a piped bundle with files serves as a base")
+
+
+def backups(checks, place, a, b, work):
+    full = must(a, "backup", "-", "--content")
+    plain = must(a, "backup", "-")
+    checks.that("3 files left out; add --content" in plain.err, "the default says so", plain)
+    alone, again, copy = place.node("alone"), place.node("again"), work.with_name("copy")
+    must(alone, "restore", "-", "--content-path", place.path("disk"), data=full.raw)
+    checks.that(any(work.with_name("disk").rglob("*.bin")), "the files are on the other disk")
+    must(alone, "folder", "add", "s", str(copy), "--collection", "f")
+    must(alone, "folder", "sync", "s")
+    checks.that(tree(copy) == tree(work), "a folder comes back from the backup alone")
+
+    # The directory moves on after the backup, first with its node and then without it.
+    assert b.start(peers=(a.address(),))
+    (work / "edited").write_bytes(b"second" * 100)
+    (work / "deleted").unlink()
+    must(a, "folder", "sync", "s", "--peers", "1")
+    a.stop()
+    (work / "unsynced").write_bytes(b"new" * 100)
+    expected = tree(work)
+    (work / "large").unlink()
+    done = must(again, "restore", "-", data=plain.raw)
+    checks.that("3 files not in the backup" in done.err, "a restore says what it lacks", done)
+    again.run("folder", "add", "s", str(work), "--collection", "f")
+    assert again.start(peers=(b.address(),))
+    checks.that(until(lambda: tree(work) == expected and read(b, "unsynced"), 30, 0.2),
+                "the folder loses and revives nothing", sorted(tree(work)))
+    checks.that({name: read(b, name) for name in expected} == expected, "nor does its peer")
+
+
+def kept(checks, place):
+    subprocess.run(["tar", "-xzf", KEPT, "-C", place.folder], check=True)
+    text = b"".join(b"%d\n" % (i // 50) for i in range(100000))
+    for name in ("default", "content"):
+        node = place.node("kept-" + name)
+        must(node, "restore", place.path(name + ".backup"))
+        checks.that("videos/**" in must(node, "content", "want", "s").out, "the kept rules")
+    checks.that(read(node, "text") == text, "the kept backup")
+    must(node, "bundle", "apply", place.path("change.bundle"))
+    must(node, "bundle", "apply", place.path("delta.bundle"))
+    checks.that(read(node, "text") == text + b"more", "the kept delta")
+    report = node.json("bundle", "create", "s", place.path("answer"), "--content", "--since",
+                       place.path("request.bundle")).one()
+    checks.equal((report["changes"], report["files"]), (0, 1), "the kept request")
+
+
+def test(checks):
+    with Place("bundle-files") as place:
+        a, b, work = place.node("a"), place.node("b"), pathlib.Path(place.path("work"))
+        work.mkdir()
+        for name, data in (("large", LARGE), ("edited", b"first" * 100), ("deleted", b"x" * 500)):
+            (work / name).write_bytes(data)
+        must(a, "space", "create", "s")
+        must(b, "space", "join", "-", data=must(a, "space", "invite", "s").out)
+        must(a, "folder", "add", "s", str(work), "--collection", "f")
+        must(a, "folder", "sync", "s")
+        bundles(checks, place, a, b)
+        backups(checks, place, a, b, work)
+        kept(checks, place)
+
+
+if __name__ == "__main__":
+    main(test)
