@@ -10,7 +10,7 @@ import tempfile
 import threading
 import warnings
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, cast
 
 from . import _core
 from ._progress import Meter
@@ -100,9 +100,8 @@ class Reader(_Seekable):
             if start >= end:
                 return head
             if end - start >= _BLOCK_BYTES:
-                rest: bytes = self._load(start, end - start)
-                return head + rest
-            rest = self._load(start, min(_BLOCK_BYTES, self.size - start))
+                return head + cast(bytes, self._load(start, end - start))
+            rest: bytes = self._load(start, min(_BLOCK_BYTES, self.size - start))
             self._block, self._block_at = rest, start
             return head + rest[:end - start]
 
