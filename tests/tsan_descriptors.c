@@ -53,6 +53,8 @@ __attribute__((weak)) int openat(int folder, const char *name, int flags, ...)
     if (folder == AT_FDCWD || name[0] == '/') {
         return open(name, flags, mode);
     }
-    (void)snprintf(path, sizeof path, "/proc/self/fd/%d/%s", folder, name);
+    if (snprintf(path, sizeof path, "/proc/self/fd/%d/%s", folder, name) >= PATH_MAX) {
+        return (int)syscall(SYS_openat, folder, name, flags, mode);
+    }
     return open(path, flags, mode);
 }

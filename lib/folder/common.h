@@ -56,9 +56,10 @@ struct msy_folder {
     bool has_ignore;   /* False if the patterns must be compiled again. */
     bool lacks_ignore; /* .meshignore is unreadable or has not arrived, so no file may be added. */
     bool is_recovered, may_write, may_delete, is_erasing;
-    bool has_leftovers; /* In .meshsync/new. */
-    bool has_removed;   /* A name may have become free. */
-    bool has_shared;    /* The content store has updates on which the rows depend. */
+    bool has_leftovers;  /* In .meshsync/new. */
+    bool has_removed;    /* A name may have become free. */
+    bool has_shared;     /* The content store has updates on which the rows depend. */
+    bool lacks_contents; /* The content store was fetching something when the last scan began. */
     bool has_new_contents;
     bool is_guard_known, guard_holds;
     bool must_recount; /* Some held deletions have turned out to be renames. */

@@ -109,7 +109,7 @@ static int install_archive(const struct install *at)
         result = result == ESTALE ? msy_disk_rename(at->disk, at->staged, at->old) : result;
     }
     /* If both slots are in use, there was no exchange. */
-if (result == 0 || result == ENOENT || result == EEXIST) {
+    if (result == 0 || result == ENOENT || result == EEXIST) {
         result = install_expect(at, at->old, &action->previous);
     }
     if (result == 0 && action->is_release) {
@@ -144,7 +144,10 @@ static void install_prune(const struct install *at)
             msy_folder_postpone(folder, &record, 0, 0);
         }
     }
-folder->has_removed |= at->action->is_done;
+    if (at->action->is_done) {
+        folder->has_removed = true;
+        folder->retry_ms = 0; /* The file may have been in the way of another. */
+    }
 }
 
 static void install_record_copy(const struct install *at, struct msy_folder_record *record)
@@ -237,12 +240,16 @@ static void install_sync(struct msy_folder_batch *batch, bool commits)
     int result = 0;
     for (uint32_t i = 0; i < batch->count && result == 0 && msy_folder_ok(folder); i++) {
         const struct msy_folder_action *action = &batch->actions[i];
-        if (msy_action_is_commit(action) != commits || (!commits && !action->is_done)) { continue; }
+        if (msy_action_is_commit(action) != commits || (!commits && !action->is_done)) {
+            continue;
+        }
         has_any = true;
         if (is_few && action->data != NULL && action->copy.content.kind == MSY_CONTENT_FILE) {
             result = msy_disk_sync_file(&folder->disk, action->copy.local);
         }
-        if (is_few && result == 0) { result = msy_disk_sync_parents(&folder->disk, action->copy.local); }
+        if (is_few && result == 0) {
+            result = msy_disk_sync_parents(&folder->disk, action->copy.local);
+        }
     }
     if (result == 0 && has_any && !is_few) {
         result = msy_disk_sync_all(&folder->disk);
@@ -281,7 +288,7 @@ void msy_batch_run(struct msy_folder_batch *batch)
     }
     msy_folder_close_snapshot(folder);
     msy_batch_stage(batch);
-install_sync(batch, true);
+    install_sync(batch, true);
     /* Files also go missing while the whole directory is being deleted or detached. */
     if (!msy_folder_attach(folder)) {
         (void)msy_rows_check(&folder->rows, MESHSYNC_E_STATE, NULL);

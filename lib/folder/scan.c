@@ -32,6 +32,10 @@ static bool scan_compare(struct msy_folder *folder, const char *local, int resul
                             : !msy_folder_is_unchanged(folder, copy, stamp) &&
                                   (copy != NULL || !has_entries))) {
         msy_folder_enqueue(folder, MSY_ROW_CHANGED, &record, flags);
+    } else if (folder->lacks_contents && copy != NULL && msy_folder_is_shared(copy) &&
+               !msy_folder_content_info(folder, &copy->content.root).is_complete) {
+        /* The store gave the file up while its disk or directory was away. */
+        (void)msy_folder_share(folder, copy, local);
     }
     return copy != NULL;
 }
@@ -125,7 +129,8 @@ static void scan_directory(struct scan *scan, const char *path)
     int result = msy_disk_list(&folder->disk, path, &listing);
     if (result == 0) {
         scan_watch(folder, path, dirfd(listing),
-                   IN_CREATE | IN_DELETE | IN_MOVE | IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE);
+                   IN_CREATE | IN_DELETE | IN_MOVE | IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE |
+                       (path[0] == 0 ? IN_MOVE_SELF : 0));
         while (msy_folder_yield(folder) && (name = msy_disk_next(listing, &result)) != NULL) {
             scan_entry(scan, path, dirfd(listing), name);
             has_entries = true;
@@ -168,6 +173,9 @@ void msy_folder_scan(struct msy_folder *folder, const char *path)
     struct scan scan = {.folder = folder, .directories = folder->directories};
     struct msy_row row = {.kind = MSY_ROW_DIRECTORY};
     char prefix[MSY_FILE_KEY_PREFIX_BYTES + 1];
+    struct msy_cstore_totals totals;
+    folder->lacks_contents =
+        msy_cstore_totals(folder->contents, &totals) != MESHSYNC_OK || totals.queued_count > 0;
     /* Start after the rows that earlier scans deleted, which the store would step over. */
     msy_put_be64(row.bytes, scan.directories++);
     row.key = msy_bytes(row.bytes, 8);

@@ -128,7 +128,7 @@ static void watch_event(struct msy_folder *folder, const struct inotify_event *e
     meshsync_bytes directory;
     msy_put_be32(number, (uint32_t)event->wd);
     const meshsync_bytes key = msy_bytes(number, sizeof number);
-    if ((event->mask & (IN_Q_OVERFLOW | IN_UNMOUNT)) != 0) {
+    if ((event->mask & (IN_Q_OVERFLOW | IN_UNMOUNT | IN_MOVE_SELF)) != 0) {
         watch_overflow(folder->watch, now_ms);
         folder->old_ms = 0;
     } else if ((event->mask & IN_IGNORED) != 0) {

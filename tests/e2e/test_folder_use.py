@@ -11,7 +11,7 @@ from pathlib import Path
 
 import support
 
-SECONDS = 60
+SECONDS = 40  # Less than the interval at which a folder retries its problems anyway.
 NAMES = ("数据/模型.txt", "данные/отчёт", "بيانات/ملف", "דוח", "डेटा", "ข้อมูล", "한국어", "🙂/🧪",
          "caf\u00e9", "cafe\u0301", "new\nline", " space ", "-rf", "back\\slash", "*?[",
          "latin\udce9")
