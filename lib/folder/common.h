@@ -23,6 +23,8 @@ struct msy_folder_progress {
     uint64_t store_id;   /* Of the node's store, with whose state the records were synced. */
     uint64_t erasure;    /* Identifies the last erasure that was carried out here. */
     uint64_t next_slot;  /* Names the files in .meshsync. Its upper bits are a Unix time. */
+    uint64_t serial;     /* The value of `next_slot` that .meshsync/serial has at least. */
+    uint64_t merge_ms;   /* The Unix time at which the first scan began, or 0 after its end. */
     uint32_t generation; /* Increases when the content store has forgotten the files. */
     bool needs_setup;    /* The collection and its guard may not exist yet. */
     bool awaits_peer;    /* The directory may be newer than the node's store. */
@@ -109,6 +111,7 @@ void msy_folder_close_snapshot(struct msy_folder *folder);
 struct msy_cstore_progress msy_folder_long_call(struct msy_folder *folder, uint64_t size);
 
 enum { MSY_FOLDER_MARKER_BYTES = 80 };
+#define MSY_FOLDER_SERIAL MSY_FOLDER_META "/serial"
 #define MSY_FOLDER_MARKER MSY_FOLDER_META "/id"
 /* Gets the text of .meshsync/id. The part up to its last space depends only on the space. */
 void msy_folder_marker(const struct msy_folder *folder, char text[MSY_FOLDER_MARKER_BYTES]);

@@ -17,6 +17,9 @@ enum {
     EXAMINE_MOVES_MS = 60000 /* and for all of them. */
 };
 
+/* Records are recognized by this text, so it is part of their format. */
+#define EXAMINE_OUTDATED "this file was deleted elsewhere: delete it, or touch it to sync it again"
+
 struct examine {
     struct msy_folder_batch *batch;
     struct msy_folder *folder;
@@ -25,7 +28,7 @@ struct examine {
     struct msy_folder_facts *facts;
     enum msy_row_kind queue;
     uint32_t flags;
-    bool was_held;
+    bool was_held, was_outdated;
     bool is_postponed;
     int32_t owner; /* The version that gets the key's own path, or -1. */
 };
@@ -487,6 +490,25 @@ static bool examine_is_ignored(struct examine *at)
                                      : examine_directory_version(at) >= 0);
 }
 
+/* A directory without records may be an old copy, whose files must not undo later changes. Returns
+ * false to leave a file alone: its key was deleted, but the user may have no other copy. */
+static bool examine_outdated(struct examine *at)
+{
+    struct msy_folder_file *file = &at->facts->files[0];
+    if ((at->folder->progress.merge_ms == 0 && !at->was_outdated) || at->facts->files_count == 0 ||
+        file->has_base || msy_folder_version_find(at->facts, &file->now) >= 0 ||
+        !msy_folder_is_earlier_version(at->folder, at->record->key, &at->entry->found[0])) {
+        return true;
+    }
+    if (at->facts->versions_count == 0 && file->now.kind == MSY_CONTENT_FILE) {
+        examine_problem(at, EXAMINE_OUTDATED, false);
+        return false;
+    }
+    file->has_base = true;
+    file->base = file->now;
+    return true;
+}
+
 static void examine_compare(struct examine *at)
 {
     struct msy_folder_record *record = at->record;
@@ -502,7 +524,7 @@ static void examine_compare(struct examine *at)
         (void)examine_name(at, i);
         at->facts->files_count = 0;
     }
-    if (!examine_files(at)) {
+    if (!examine_files(at) || !examine_outdated(at)) {
         return;
     }
     if (record->choice == MSY_CHOICE_IGNORED || at->facts->versions_count == 0) {
@@ -531,6 +553,8 @@ static void examine_key(struct msy_folder_batch *batch, struct msy_folder_entry 
                          .flags = flags};
     at.flags |= msy_folder_queued(folder, row->key, row->value, record);
     at.was_held = record->note == MESHSYNC_FOLDER_HELD && (at.flags & MSY_QUEUED_RECOUNT) == 0;
+    at.was_outdated =
+        record->note == MESHSYNC_FOLDER_PROBLEM && strcmp(record->detail, EXAMINE_OUTDATED) == 0;
     msy_rows_delete(&folder->rows, row->kind, row->key);
     msy_folder_read_versions(folder, entry);
     record->note = 0;

@@ -89,8 +89,8 @@ static void registry_insert(struct msy_folders *folders, struct msy_folder_slot 
 /* Deletes .meshsync and the rows. `has_space` is false if the space was erased. */
 static void registry_destroy(struct msy_folder *folder, bool has_space)
 {
-    static const char *const paths[] = {MSY_FOLDER_MARKER, REGISTRY_GITIGNORE, MSY_FOLDER_NEW,
-                                        MSY_FOLDER_OLD, MSY_FOLDER_META};
+    static const char *const paths[] = {MSY_FOLDER_MARKER, MSY_FOLDER_SERIAL, REGISTRY_GITIGNORE,
+                                        MSY_FOLDER_NEW,    MSY_FOLDER_OLD,    MSY_FOLDER_META};
     const bool is_mounted = msy_folder_attach(folder);
     msy_error_clear(&folder->rows.error); /* A folder on a broken disk can be removed too. */
     msy_folder_restart(folder);
@@ -104,7 +104,7 @@ static void registry_destroy(struct msy_folder *folder, bool has_space)
         (void)msy_disk_clear(&folder->disk, MSY_FOLDER_NEW);
         (void)msy_disk_clear(&folder->disk, MSY_FOLDER_OLD);
         for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
-            (void)msy_disk_remove(&folder->disk, paths[i], i >= 2);
+            (void)msy_disk_remove(&folder->disk, paths[i], i >= 3);
         }
     }
     folder->progress.store_id = 0; /* If this is interrupted, the remaining records are void. */
@@ -238,7 +238,8 @@ static bool registry_overlaps(const char *a, const char *b)
                         (b[len] == 0 || b[len] == '/'));
 }
 
-static void registry_check_overlap(struct msy_folders *folders, struct msy_folder *folder)
+static void registry_check_overlap(struct msy_folders *folders, struct msy_folder *folder,
+                                   const char *directory)
 {
     const char *const own[] = {registry_home(&folder->rows, folders->node),
                                msy_files_directory(folders->node)};
@@ -246,12 +247,32 @@ static void registry_check_overlap(struct msy_folders *folders, struct msy_folde
         size_t existing = 0;
         const char *other = i < 2 ? registry_resolve(folder, own[i], &existing)
                                   : folders->slots[i - 2]->folder->directory;
-        if (msy_folder_ok(folder) && registry_overlaps(folder->directory, other)) {
+        if (msy_folder_ok(folder) && other != folder->directory &&
+            registry_overlaps(directory, other)) {
             (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
                            "the directory overlaps %s %.140s: choose a directory beside it",
                            i < 2 ? "the node's data in" : "the synced folder", other);
         }
     }
+}
+
+/* True if the folder's marker is in `directory`, and no longer at the folder's own path. */
+static bool registry_has_moved(struct msy_folder *folder, const char *directory)
+{
+    const char *const places[] = {folder->directory, directory};
+    char marker[MSY_FOLDER_MARKER_BYTES];
+    char found[MSY_FOLDER_MARKER_BYTES];
+    bool is_at[2];
+    msy_folder_marker(folder, marker);
+    for (size_t i = 2; i-- > 0;) {
+        size_t len = 0;
+        is_at[i] =
+            msy_disk_attach(&folder->disk, places[i]) == 0 &&
+            msy_disk_read(&folder->disk, MSY_FOLDER_MARKER, found, sizeof found, &len) == 0 &&
+            msy_bytes_equal(msy_bytes(found, len), msy_key_name(marker));
+        msy_disk_detach(&folder->disk);
+    }
+    return !is_at[0] && is_at[1];
 }
 
 static void registry_set_options(struct msy_folder *folder, const meshsync_folder_options *options)
@@ -308,7 +329,15 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     (void)snprintf(folder->collection, sizeof folder->collection, "%s", request->collection);
     (void)snprintf(folder->directory, sizeof folder->directory, "%s", directory);
     registry_set_options(folder, &request->options);
-    registry_check_overlap(folders, folder);
+    registry_check_overlap(folders, folder, directory);
+    for (uint32_t i = 0; i < folders->count && msy_folder_ok(folder); i++) {
+        if (registry_has_moved(folders->slots[i]->folder, directory)) {
+            (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
+                           "the directory is the moved folder of collection \"%s\": add it with "
+                           "that collection, or remove that folder first",
+                           folders->slots[i]->folder->collection);
+        }
+    }
     if (msy_folder_ok(folder) &&
         msy_rows_check_errno(&folder->rows, registry_mark(folder, existing),
                              "write to the directory") &&
@@ -318,10 +347,20 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     }
 }
 
-static void registry_update(struct msy_folder *folder, const struct msy_folder_request *request)
+static void registry_update(struct msy_folders *folders, struct msy_folder *folder,
+                            const struct msy_folder_request *request)
 {
     size_t existing = 0;
     const char *directory = registry_resolve(folder, request->directory, &existing);
+    if (registry_has_moved(folder, directory)) {
+        registry_check_overlap(folders, folder, directory);
+        if (msy_folder_ok(folder)) {
+            (void)snprintf(folder->directory, sizeof folder->directory, "%s", directory);
+            folder->progress.generation++; /* The content store knows the files by their paths. */
+            folder->state = MESHSYNC_FOLDER_SYNCING;
+            msy_error_clear(&folder->reason);
+        }
+    }
     if (strcmp(directory, folder->directory) == 0) {
         registry_set_options(folder, &request->options);
         msy_folder_restart(folder);
@@ -348,7 +387,7 @@ meshsync_status msy_folders_add(struct msy_folders *folders, void *user, meshsyn
     if (is_new) {
         registry_create(folders, folder, request);
     } else {
-        registry_update(folder, request);
+        registry_update(folders, folder, request);
     }
     msy_folder_put_settings(folder);
     (void)msy_folder_save(folder);

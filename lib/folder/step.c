@@ -3,7 +3,9 @@
 #include "folder/step.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include <meshsync/access.h>
 #include <meshsync/erase.h>
@@ -121,6 +123,43 @@ static bool step_has_met_peer(struct msy_folder *folder)
     return false;
 }
 
+/* Notes in the directory how far it has been synced. The rows must never get ahead of that. */
+static void step_write_serial(struct msy_folder *folder)
+{
+    uint8_t serial[8];
+    int fd = -1;
+    if (folder->progress.serial == folder->progress.next_slot || !msy_folder_ok(folder) ||
+        msy_disk_open(&folder->disk, MSY_FOLDER_SERIAL, O_WRONLY | O_CREAT, &fd) != 0) {
+        return;
+    }
+    msy_put_be64(serial, folder->progress.next_slot);
+    if (msy_disk_write_all(fd, msy_bytes(serial, sizeof serial)) == 0 && fdatasync(fd) == 0 &&
+        (folder->progress.serial != 0 ||
+         msy_disk_sync_parents(&folder->disk, MSY_FOLDER_SERIAL) == 0)) {
+        folder->progress.serial = folder->progress.next_slot;
+        msy_folder_put_settings(folder);
+    }
+    (void)close(fd);
+}
+
+/* If an older copy has replaced the directory, what it lacks must not count as deleted here. */
+static void step_check_serial(struct msy_folder *folder)
+{
+    uint8_t serial[8] = {0};
+    size_t len = 0;
+    const int result =
+        msy_disk_read(&folder->disk, MSY_FOLDER_SERIAL, (char *)serial, sizeof serial, &len);
+    if (msy_rows_check_errno(&folder->rows, result == ENOENT ? 0 : result,
+                             "read " MSY_FOLDER_SERIAL) &&
+        msy_get_be64(serial) < folder->progress.serial) {
+        folder->progress.serial = 0;
+        folder->progress.store_id = 0; /* Voids the records. */
+        msy_folder_restart(folder);
+        msy_folder_notify(folder,
+                          "the directory is an older copy, and is being brought up to date");
+    }
+}
+
 /* If the node's store was replaced, what it lacks must not count as deleted by peers. */
 static void step_check_store(struct msy_folder *folder, uint64_t store_id)
 {
@@ -134,6 +173,7 @@ static void step_check_store(struct msy_folder *folder, uint64_t store_id)
     progress->totals = (struct msy_folder_totals){.old_bytes = progress->totals.old_bytes};
     progress->awaits_peer |= progress->store_id != 0;
     progress->store_id = store_id;
+    progress->merge_ms = msy_clock_unix_ms();
     msy_folder_put_settings(folder);
 }
 
@@ -241,7 +281,8 @@ static void step_load_ignore(struct msy_folder *folder)
         result = msy_disk_read(&folder->disk, MSY_FOLDER_IGNORE_FILE, text,
                                MSY_IGNORE_BYTES_MAX + 1, &len);
     }
-    if (result == EACCES || len > MSY_IGNORE_BYTES_MAX) {
+    if (result == EACCES || len > MSY_IGNORE_BYTES_MAX ||
+        (len > 0 && memchr(text, 0, len) != NULL)) {
         folder->lacks_ignore = true;
         len = 0;
     } else if (result != ENOENT) {
@@ -268,11 +309,13 @@ bool msy_folder_begin(struct msy_folder *folder)
     if (!msy_folder_attach(folder)) {
         return step_pause(folder, MESHSYNC_FOLDER_UNMOUNTED,
                           "the directory does not have this folder's " MSY_FOLDER_MARKER
-                          ": mount its disk, or remove the folder and add it again");
+                          ": mount its disk, add the folder at its new path if it has moved, or "
+                          "remove the folder and add it again");
     }
     if (device != folder->disk.device || inode != folder->disk.inode) {
         msy_folder_restart(folder);
     }
+    step_check_serial(folder);
     if (!step_check_space(folder)) {
         return false;
     }
@@ -417,16 +460,15 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
 {
     const struct msy_folder_totals *totals = &folder->progress.totals;
     if (totals->pending > 0) {
-        (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT,
-                       "%llu files (%llu bytes) wait for contents from a peer",
-                       (unsigned long long)totals->pending,
-                       (unsigned long long)totals->pending_bytes);
+        (void)msy_fail(
+            &folder->reason, MESHSYNC_E_TIMEOUT, "files that have yet to arrive: %llu (%llu bytes)",
+            (unsigned long long)totals->pending, (unsigned long long)totals->pending_bytes);
     } else if (is_settling) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT, "files are still being written");
     } else if (folder->lacks_ignore && !folder->has_queued && totals->held == 0) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT,
                        "no files are added while " MSY_FOLDER_IGNORE_FILE
-                       " is unreadable or longer than %d bytes",
+                       " is unreadable, in UTF-16 instead of UTF-8, or longer than %d bytes",
                        MSY_IGNORE_BYTES_MAX);
     } else if (!folder->has_queued) {
         folder->state = MESHSYNC_FOLDER_IDLE;
@@ -454,10 +496,15 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     folder->has_queued |= folder->feed != NULL && msy_batch_plan(&batch, entry);
     msy_batch_run(&batch);
     msy_batch_fini(&batch);
+    step_write_serial(folder);
     folder->has_queued = folder->has_queued || step_requeue(folder);
     if (!folder->has_queued) {
         step_clean(folder, erasure);
         folder->has_queued = folder->scan_ms == 0;
+    }
+    if (!folder->has_queued && folder->progress.merge_ms != 0) {
+        folder->progress.merge_ms = 0;
+        msy_folder_put_settings(folder);
     }
     msy_folder_due(&due_ms, folder->later_ms);
     step_explain(folder, due_ms != UINT64_MAX && !folder->has_queued);

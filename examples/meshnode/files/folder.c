@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "commands.h"
 #include "commit.h"
@@ -53,6 +54,12 @@ int folders_select(struct cli_context *ctx, const char *space, const char *direc
         meshsync_folder_info *infos = reallocarray(folders->infos, folders->count + 1, sizeof info);
         if (infos == NULL) {
             return no_memory(ctx);
+        }
+        meshsync_content_status content = {.size = sizeof content};
+        if (info.state == MESHSYNC_FOLDER_SYNCING && info.pending_files > 0 &&
+            meshsync_content_get_status(ctx->space, &content, NULL) == MESHSYNC_OK &&
+            content.reason[0] != '\0') {
+            (void)snprintf(info.reason, sizeof info.reason, "%s", content.reason);
         }
         folders->infos = infos;
         infos[folders->count++] = info;
@@ -218,6 +225,14 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
         return cli_error(ctx, status, &error);
     }
     folder_warn_of_name(ctx, collection);
+    char marker[sizeof info.directory + sizeof "/.meshsync/id"];
+    (void)snprintf(marker, sizeof marker, "%s/.meshsync/id", info.directory);
+    if (access(marker, F_OK) != 0) {
+        cli_warn(ctx,
+                 "the folder is paused, because %s is missing; mount its disk, or run 'meshnode "
+                 "folder remove' and add it again",
+                 marker);
+    }
     if (ctx->json) {
         return folder_print_identity(ctx, &info);
     }
@@ -271,8 +286,55 @@ static meshsync_content_progress folder_progress(const meshsync_folder_info *inf
     return now;
 }
 
-/* Waits until the folder is synced, and updates *info. */
-static int folder_wait(struct progress *progress, meshsync_folder_info *info)
+struct folder_patterns {
+    char **patterns;
+    int count;
+    const char *directory;
+    bool is_pending;
+};
+
+static const char *folder_relative(const char *directory, const char *pattern)
+{
+    const size_t len = strlen(directory);
+    return strncmp(pattern, directory, len) == 0 && pattern[len] == '/' ? pattern + len + 1
+           : strncmp(pattern, "./", 2) == 0                             ? pattern + 2
+                                                                        : pattern;
+}
+
+/* Compares only up to the first wildcard, so it may select too much, but never too little. */
+static int32_t folder_note_pending(void *user, const meshsync_folder_item *item)
+{
+    struct folder_patterns *only = user;
+    for (int i = 0; i < only->count; i++) {
+        const char *pattern = folder_relative(only->directory, only->patterns[i]);
+        pattern += strspn(pattern, "./");
+        size_t len = strcspn(pattern, "*?[\\");
+        len -= len > 0 && pattern[len - 1] == '/';
+        only->is_pending |= strncmp(item->path + strspn(item->path, "./"), pattern, len) == 0;
+    }
+    return only->is_pending;
+}
+
+static bool folder_has_pending(meshsync_space *space, const char *collection,
+                               struct folder_patterns only)
+{
+    return meshsync_folder_list(space, collection, MESHSYNC_FOLDER_PENDING, folder_note_pending,
+                                &only, NULL) != MESHSYNC_OK ||
+           only.is_pending;
+}
+
+/* A file stops being pending before it is installed. Any call for paths finishes that work. */
+static bool folder_has_arrived(meshsync_space *space, const char *collection,
+                               const struct folder_patterns *only)
+{
+    return !folder_has_pending(space, collection, *only) &&
+           meshsync_folder_get(space, collection, ".meshsync", NULL, NULL) == MESHSYNC_OK &&
+           !folder_has_pending(space, collection, *only);
+}
+
+/* Waits until the folder is synced, or just the paths of `only` (if not NULL). Updates *info. */
+static int folder_wait(struct progress *progress, meshsync_folder_info *info,
+                       const struct folder_patterns *only)
 {
     struct cli_context *ctx = progress->ctx;
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -288,7 +350,8 @@ static int folder_wait(struct progress *progress, meshsync_folder_info *info)
         if (status == MESHSYNC_OK) {
             status = meshsync_content_get_status(ctx->space, &content, &error);
         }
-        if (status != MESHSYNC_OK || synced == MESHSYNC_OK) {
+        if (status != MESHSYNC_OK || synced == MESHSYNC_OK ||
+            (only != NULL && folder_has_arrived(ctx->space, info->collection, only))) {
             return progress_end(progress, status, &error);
         }
         const meshsync_content_progress now = folder_progress(info, &content);
@@ -325,7 +388,7 @@ int cmd_folder_sync(struct cli_context *ctx, int argc, char **argv)
         code = folders_select(ctx, argv[0], argc > 1 ? argv[1] : NULL, &folders);
     }
     for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders.count; i++) {
-        code = folder_wait(&progress, &folders.infos[i]);
+        code = folder_wait(&progress, &folders.infos[i], NULL);
     }
     if (code == CLI_EXIT_DONE && peers > 0) {
         meshsync_error error = {.status = MESHSYNC_OK};
@@ -354,20 +417,19 @@ static int folder_apply(struct cli_context *ctx, const struct folder_action *act
                         const meshsync_folder_info *info, const char *pattern, uint64_t *total)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    const size_t len = strlen(info->directory);
     uint64_t count = 0;
-    if (pattern != NULL && strncmp(pattern, info->directory, len) == 0 && pattern[len] == '/') {
-        pattern += len + 1;
-    } else if (pattern != NULL && strncmp(pattern, "./", 2) == 0) {
-        pattern += 2;
-    }
+    pattern = pattern != NULL ? folder_relative(info->directory, pattern) : NULL;
     const meshsync_status status =
         action->call(ctx->space, info->collection, pattern, &count, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
     if (count == 0 && pattern != NULL) {
-        cli_warn(ctx, "no %s matches '%s' in %s", action->candidate, pattern, info->directory);
+        cli_warn(ctx, "no %s matches '%s' in %s%s", action->candidate, pattern, info->directory,
+                 action->call == meshsync_folder_restore
+                     ? "; if it was deleted or changed on this machine, restore it on another, or "
+                       "use 'meshnode undo'"
+                     : "");
     }
     *total += count;
     return CLI_EXIT_DONE;
@@ -391,7 +453,8 @@ static int folder_act(struct cli_context *ctx, int argc, char **argv,
         code = folder_apply(ctx, action, &info, i < argc ? argv[i] : NULL, &count);
     }
     if (code == CLI_EXIT_DONE && action->waits) {
-        code = folder_wait(&progress, &info);
+        const struct folder_patterns only = {argv + 1, argc - 1, info.directory, false};
+        code = folder_wait(&progress, &info, argc > 1 ? &only : NULL);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
