@@ -332,3 +332,8 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
     }
     return status == MESHSYNC_OK ? queue_feed_prefetches(own, &totals, due_ms) : status;
 }
+
+void msy_files_check_queue(meshsync_node *node)
+{
+    msy_files_wake(node->files);
+}

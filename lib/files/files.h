@@ -37,6 +37,8 @@ meshsync_want msy_files_rule(meshsync_space *space, const char *collection, mesh
 meshsync_status msy_files_request(meshsync_space *space, const struct msy_content_root *root);
 /* Reports a content that the caller has completed in the store, so that waits for it end. */
 void msy_files_gained(meshsync_space *space, const struct msy_content_root *root);
+/* Makes the worker look at the fetch queue, which the content store extends without telling it. */
+void msy_files_check_queue(meshsync_node *node);
 /* Returns the absolute path of "content" in the directory of the node. */
 const char *msy_files_directory(const meshsync_node *node);
 

@@ -115,6 +115,9 @@ static bool thread_serve(struct msy_folders *folders, struct msy_folder_slot *sl
     (void)pthread_mutex_unlock(&folders->lock);
     if (is_due) {
         slot->due_ms = msy_folder_step(folder, &folders->entry);
+        if (folder->saved.totals.pending > 0) {
+            msy_files_check_queue(folders->node); /* A deleted file may have been the only copy. */
+        }
         msy_folders_publish(folders, slot);
     }
     return is_active;

@@ -128,6 +128,16 @@ def archive_and_git(pair, place):
     pair.checks.that(not (pair.there / ".git").exists(), "an ignored directory stays local")
 
 
+def accident(pair, place):
+    before = tree(pair.here)
+    (pair.here / "source").rename(place.path("trash"))
+    pair.nodes[0].run("folder", "sync", "lab")
+    time.sleep(3)  # No timer of the earlier work may start the fetches.
+    pair.checks.that(tree(pair.there) == before, "a mass deletion is held")
+    restored = pair.nodes[0].run("folder", "restore", "lab", seconds=SECONDS / 2)
+    pair.checks.that(restored.code == 0 and tree(pair.here) == before, "files are restored")
+
+
 def scripts(pair):
     pair.here, pair.there = pair.there, pair.here
     for name in NAMES:
@@ -143,6 +153,7 @@ def test(checks):
         editors(pair)
         download(pair)
         archive_and_git(pair, place)
+        accident(pair, place)
         scripts(pair)
 
 
