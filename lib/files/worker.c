@@ -98,19 +98,20 @@ static void worker_note_budget(struct msy_files *files, const struct msy_content
 
 static meshsync_status worker_prepare(struct msy_files *files)
 {
-    const struct msy_transfer_port port = {.user = files,
-                                           .send = worker_send,
-                                           .policy = worker_policy,
-                                           .readable = worker_readable,
-                                           .finished = worker_finished,
-                                           .retry = worker_retry,
-                                           .damaged = worker_damaged,
-                                           .holders = worker_holders};
+    struct msy_transfer_port port = {.user = files,
+                                     .send = worker_send,
+                                     .policy = worker_policy,
+                                     .readable = worker_readable,
+                                     .finished = worker_finished,
+                                     .retry = worker_retry,
+                                     .damaged = worker_damaged,
+                                     .holders = worker_holders};
     uint64_t seed = 0;
     if (files->transfer != NULL) {
         return MESHSYNC_OK;
     }
     files->node->entropy.fill(files->node->entropy.user, &seed, sizeof seed);
+    memcpy(port.device, files->node->id, sizeof port.device);
     msy_prng_init(&files->prng, seed);
     const meshsync_status status =
         msy_transfer_new(&files->node->alloc, &port, msy_prng_next(&files->prng), &files->transfer);

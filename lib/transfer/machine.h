@@ -116,6 +116,7 @@ struct xfer_fetch {
     bool has_base, has_sender, is_held, is_complete;
     bool is_forwarded; /* A peer started it, so it takes none of the owner's room. */
     bool is_chunked;   /* Otherwise one request fetches everything, without lists. */
+    bool is_delegated; /* Its only source is a rival, which gets it from the complete peer. */
     bool is_wide;      /* All peers are asked, not only the most promising one. */
     bool has_rivals;   /* A partial source says that it is fetching too. */
     bool is_shared;    /* Partial sources have reported bytes. */
@@ -194,7 +195,8 @@ struct xfer_peer {
     struct xfer_rate fetch_rate;
     uint64_t requested_bytes[XFER_LANES], requested_total;
     uint64_t piece_bytes_in, granted, granted_max;
-    uint64_t retry_us; /* When it last sent RETRY. */
+    uint64_t retry_us;                          /* When it last sent RETRY. */
+    uint64_t delegate_at_us, delegate_pause_us; /* After a delegation to it has failed. */
     uint64_t damaged_ids[2];
     uint32_t damaged_count, unanswered;
     bool is_silent;

@@ -44,6 +44,7 @@ static void receive_finish_part(struct xfer_request *request)
                             RECEIVE_SAMPLE_US + peer->rtt_us / 2);
     if (msy_xfer_part_store(request)) {
         peer->record = 1;
+        peer->delegate_pause_us = 0;
         request->source->has_lost = false;
     } else if (request->used_base) {
         msy_xfer_base_drop(fetch); /* Either side's base may be at fault. */

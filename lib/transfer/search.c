@@ -10,8 +10,14 @@
 
 enum {
     SEARCH_LOADED_BYTES = 1 << 20, /* A backlog from which other peers are worth trying. */
-    SEARCH_DISTANCE_MAX = 16,      /* Nodes that want a content themselves use up no hops. */
-    SEARCH_FAILURE_US = 2000000    /* A failed search is remembered while it floods the mesh. */
+    SEARCH_RIVAL_CONTENTS =
+        8, /* A peer that lacks this many is taken to fetch what this node does. */
+    SEARCH_DELEGATE_BYTES = 256 << 10, /* A shorter backlog is not worth a detour. */
+    SEARCH_DETOUR_US = 50000,          /* How much further away than the source a rival may be. */
+    SEARCH_PATIENCE_US = 250000,       /* The least wait for a rival, and its first pause. */
+    SEARCH_PAUSE_US_MAX = 60000000,
+    SEARCH_DISTANCE_MAX = 16,   /* Nodes that want a content themselves use up no hops. */
+    SEARCH_FAILURE_US = 2000000 /* A failed search is remembered while it floods the mesh. */
 };
 
 /* The outcome for one want. A smaller value than these is the distance to a source. */
@@ -26,6 +32,12 @@ static uint64_t search_backlog_bytes(const struct xfer_fetch *fetch, const struc
            peer->ready[lane].count * xfer_min(fetch->root.size, MSY_CONTENT_PART_BYTES_MAX);
 }
 
+static bool search_is_rival(const struct xfer_peer *peer)
+{
+    return peer->info.summary.wants_all &&
+           peer->info.summary.missing_contents >= SEARCH_RIVAL_CONTENTS;
+}
+
 static int search_score(const struct xfer_fetch *fetch, const struct xfer_peer *peer)
 {
     const struct msy_transfer_summary *summary = &peer->info.summary;
@@ -35,6 +47,9 @@ static int search_score(const struct xfer_fetch *fetch, const struct xfer_peer *
     /* A summary may be older than the reference, so experience counts more. */
     if (peer->record < 0) {
         return is_sender ? 3 : has_all;
+    }
+    if (!is_sender && search_is_rival(peer)) {
+        return peer->record > 0 ? 3 : 1;
     }
     /* An untried peer that claims everything gets a chance once the others are loaded. */
     if (is_sender || peer->record > 0) {
@@ -72,12 +87,119 @@ static struct xfer_peer *search_best_peer(const struct xfer_fetch *fetch)
     return best;
 }
 
+/*
+ * Delegation divides small contents among rivals, which are nodes that fetch them at the same time.
+ * Each content has an owner by rendezvous hashing. Only the owner asks the source, and the others
+ * send it a FORWARD. A fetch that serves a peer is never delegated, so there are no cycles.
+ */
+
+static uint64_t search_weight(const struct xfer_fetch *fetch, const uint8_t *device)
+{
+    struct msy_prng prng;
+    msy_prng_init(&prng, msy_get_be64(fetch->root.id) ^ msy_get_be64(device));
+    return msy_prng_next(&prng);
+}
+
+static bool search_may_delegate(const struct xfer_fetch *fetch)
+{
+    const struct xfer_want *want = msy_xfer_first(&fetch->wants);
+    return fetch->wants.count == 1 && want->job == NULL && want->priority != MSY_TRANSFER_WAITED &&
+           !fetch->is_chunked && !fetch->is_wide && !fetch->has_base &&
+           fetch->space->transfer->budget_bytes == UINT64_MAX;
+}
+
+/* Returns the rival that should fetch a content from `best`, or NULL if this node should. */
+static struct xfer_peer *search_owner(const struct xfer_fetch *fetch, const struct xfer_peer *best)
+{
+    const struct msy_transfer *transfer = fetch->space->transfer;
+    struct xfer_peer *owner = NULL;
+    if (!search_may_delegate(fetch) || search_backlog_bytes(fetch, best) < SEARCH_DELEGATE_BYTES) {
+        return NULL;
+    }
+    uint64_t highest = search_weight(fetch, transfer->port.device);
+    XFER_EACH (xfer_peer, peer, &fetch->space->peers, in_space) {
+        uint64_t weight = search_weight(fetch, peer->info.device);
+        if (weight > highest && peer != best && search_is_rival(peer) && !peer->is_silent &&
+            peer->delegate_at_us <= transfer->now_us &&
+            peer->rtt_us <= 2 * best->rtt_us + SEARCH_DETOUR_US) {
+            owner = peer;
+            highest = weight;
+        }
+    }
+    /* A slow rival must not come to hold all fetches. */
+    return owner != NULL && owner->sources.count < 2 * best->sources.count + SEARCH_RIVAL_CONTENTS
+               ? owner
+               : NULL;
+}
+
+static void search_delegate(struct xfer_source *source)
+{
+    struct xfer_fetch *fetch = source->fetch;
+    struct xfer_want *want = msy_xfer_first(&fetch->wants);
+    struct xfer_request *request = msy_xfer_request_new(source->peer, source, MSY_GET_FORWARD);
+    fetch->is_delegated = true;
+    if (request != NULL) {
+        request->range = want->range;
+        request->lane = xfer_lane(want->priority, &fetch->root);
+        msy_xfer_append(&want->forwards, &request->in_owner, request);
+        msy_xfer_request_send(request, 0);
+    }
+}
+
+/* True if the source could have sent all that a rival owes while it was idle, or the rival mute. */
+static bool search_is_overdue(const struct xfer_source *source)
+{
+    const struct xfer_peer *rival = source->peer;
+    const struct xfer_peer *best = search_best_peer(source->fetch);
+    if (best == NULL || rival->is_silent) {
+        return true;
+    }
+    uint64_t since_us = rival->heard_us + XFER_SLOW_US;
+    since_us =
+        best != rival && best->requested_total == 0 ? xfer_min(since_us, best->heard_us) : since_us;
+    uint64_t rate = best->fetch_rate.bytes_per_s > 0 ? best->fetch_rate.bytes_per_s : 1 << 20;
+    return rival->space->transfer->now_us >
+           xfer_max(since_us, source->asked_us) + SEARCH_PATIENCE_US + 2 * rival->rtt_us +
+               rival->sources.count * source->fetch->root.size * XFER_SECOND_US / rate;
+}
+
+static void search_pause_rival(struct xfer_peer *rival)
+{
+    uint64_t now_us = rival->space->transfer->now_us;
+    if (rival->delegate_at_us <= now_us) {
+        rival->delegate_pause_us =
+            xfer_min(2 * rival->delegate_pause_us + SEARCH_PATIENCE_US, SEARCH_PAUSE_US_MAX);
+        rival->delegate_at_us = now_us + rival->delegate_pause_us;
+    }
+}
+
+/* Ends a delegation that no longer helps. */
+static void search_review_delegation(struct xfer_fetch *fetch)
+{
+    struct xfer_source *source = msy_xfer_first(&fetch->sources);
+    const struct xfer_want *want = msy_xfer_first(&fetch->wants);
+    fetch->is_delegated = false;
+    if (source == NULL) {
+        return;
+    }
+    if (search_may_delegate(fetch)) {
+        fetch->is_delegated = (source->offer == XFER_COMPLETE || want->forwards.count > 0) &&
+                              !search_is_overdue(source);
+        if (fetch->is_delegated) {
+            return;
+        }
+        search_pause_rival(source->peer);
+    }
+    msy_xfer_source_free(source);
+}
+
 bool msy_xfer_search_should_wait(const struct xfer_fetch *fetch)
 {
     const struct msy_transfer *transfer = fetch->space->transfer;
     const struct xfer_peer *best = fetch->space->peers.count > 1 ? search_best_peer(fetch) : NULL;
     return best != NULL && search_backlog_bytes(fetch, best) > msy_xfer_share(transfer) &&
-           (best->unanswered == 0 || transfer->now_us - best->heard_us < XFER_SLOW_US);
+           (best->unanswered == 0 || transfer->now_us - best->heard_us < XFER_SLOW_US) &&
+           search_owner(fetch, best) == NULL;
 }
 
 static void search_watch(struct xfer_source *source)
@@ -132,14 +254,22 @@ static bool search_should_widen(const struct xfer_fetch *fetch)
 
 static void search_sources(struct xfer_fetch *fetch)
 {
+    bool was_delegated = fetch->is_delegated;
+    if (was_delegated) {
+        search_review_delegation(fetch);
+    }
     if (!fetch->is_wide && fetch->sources.count == 0) {
         struct xfer_peer *best = search_best_peer(fetch);
-        struct xfer_source *source = best != NULL ? msy_xfer_source_new(fetch, best) : NULL;
-        if (source != NULL) {
+        struct xfer_peer *owner = best != NULL && !was_delegated ? search_owner(fetch, best) : NULL;
+        struct xfer_source *source =
+            best != NULL ? msy_xfer_source_new(fetch, owner != NULL ? owner : best) : NULL;
+        if (source != NULL && owner != NULL) {
+            search_delegate(source);
+        } else if (source != NULL) {
             source->is_presumed = true;
         }
     }
-    if (!fetch->is_wide && search_should_widen(fetch)) {
+    if (!fetch->is_wide && !fetch->is_delegated && search_should_widen(fetch)) {
         fetch->is_wide = true;
         if (fetch->space->transfer->sources >= XFER_SOURCES_MAX) {
             msy_xfer_fetch_enter(fetch, XFER_QUEUED);
@@ -391,6 +521,10 @@ bool msy_xfer_search(struct xfer_fetch *fetch)
         search_sources(fetch);
     }
     if (fetch->state != XFER_ACTIVE) {
+        return true;
+    }
+    if (is_allowed && fetch->is_delegated) {
+        fetch->reason = MSY_TRANSFER_PROCEEDING;
         return true;
     }
     XFER_EACH (xfer_want, want, &fetch->wants, in_fetch) {

@@ -116,6 +116,7 @@ struct msy_transfer_port {
     /* The local copy failed verification or has vanished. Fetch it again if it is wanted. */
     void (*damaged)(void *user, uint32_t space, const struct msy_content_root *root);
     void (*holders)(void *user, uint32_t space, const struct msy_transfer_holders *holders);
+    uint8_t device[32]; /* Of this node. */
 };
 
 struct msy_cstore;

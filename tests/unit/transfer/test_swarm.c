@@ -53,6 +53,52 @@ static void nodes_also_share_the_work_of_many_contents(void **state)
     tnet_stop();
 }
 
+/* All nodes but the seed fetch the same contents. Returns the time, in tenths of a copy time. */
+static uint64_t spread_small_contents(uint32_t count, size_t size)
+{
+    const uint64_t start_ms = tnet.now_ms;
+    for (uint32_t left = 1, added = 0; left > 0; tnet_run(20)) {
+        for (; tnet.now_ms > start_ms && added < count; added++) {
+            struct msy_content_root root = tnet_add(0, tnet_random(size), size);
+            for (unsigned i = 1; i < tnet.count; i++) {
+                tnet_fetch(i, &root, NULL);
+            }
+        }
+        left = 0;
+        for (unsigned i = 0; i < tnet.count; i++) {
+            uint32_t missing = i == 0 ? 0 : count - tnet.nodes[i].completed;
+            const struct msy_transfer_summary summary = {missing, missing * size, true};
+            msy_transfer_summarize(tnet.nodes[i].transfer, TNET_SPACE, &summary);
+            left += missing;
+        }
+        assert_in_range(tnet.now_ms - start_ms, 0, 60000);
+    }
+    const uint64_t tenths =
+        (tnet.now_ms - start_ms) * tnet.nodes[0].bytes_per_ms * 10 / (count * size);
+    print_message("%.1f copy times\n", (double)tenths / 10);
+    tnet_stop();
+    return tenths;
+}
+
+static void nodes_divide_small_contents_and_outlast_useless_rivals(void **state)
+{
+    (void)state;
+    tnet_start(9, 1);
+    tnet_connect_all();
+    assert_in_range(spread_small_contents(1000, 16 * KIB), 10, 16);
+    /* Node 2 is slow, refuses, or depends on node 1. */
+    for (unsigned flaw = 0; flaw < 3; flaw++) {
+        tnet_start(3, 1);
+        tnet_connect_all();
+        tnet.nodes[2].bytes_per_ms /= flaw == 0 ? 50 : 1;
+        tnet.nodes[2].forwards = flaw != 1;
+        if (flaw == 2) {
+            tnet_disconnect(0, 2);
+        }
+        assert_in_range(spread_small_contents(500, 16 * KIB), 10, 35);
+    }
+}
+
 static void chain(unsigned count)
 {
     tnet_start(count, 1);
@@ -261,6 +307,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(twenty_nodes_share_the_work_of_one_seed),
         cmocka_unit_test(nodes_also_share_the_work_of_many_contents),
+        cmocka_unit_test(nodes_divide_small_contents_and_outlast_useless_rivals),
         cmocka_unit_test(three_hubs_pass_chunks_on_as_they_arrive),
         cmocka_unit_test(a_hub_fetches_a_range_once_for_all_requesters),
         cmocka_unit_test(a_hub_forwards_small_contents_in_batches_if_it_may),
