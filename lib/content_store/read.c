@@ -140,6 +140,34 @@ static meshsync_status read_copies(struct msy_cstore *store, const struct msy_co
     return status;
 }
 
+/* Takes dropped chunks back if they now pass verification. A read error may have been temporary,
+ * and this may be the only copy. */
+static meshsync_status read_salvage(struct msy_cstore *store, const struct msy_cs_record *seen,
+                                    struct read_span *span)
+{
+    const struct msy_cstore_range range = {span->offset, span->offset + span->len};
+    struct msy_cs_record record;
+    struct msy_cs_file file;
+    const bool is_intact = msy_cs_file_open(&store->disk, seen->is.file, MSY_CS_READ, &file) == 0 &&
+                           read_from(&file, seen->is.offset, span) == 0;
+    msy_cs_file_close(&file);
+    if (!is_intact) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    msy_cs_begin_update(store);
+    msy_cs_load(store, &seen->root, &record);
+    if (record.is.file == seen->is.file && record.is.offset == seen->is.offset) {
+        const uint64_t gained = msy_cs_range_set(store, &record, range, true);
+        const bool is_counted =
+            msy_cs_is_pack(record.is.file) || msy_cs_is_zero(msy_bytes(span->data, span->len));
+        record.is.disk_bytes += is_counted ? 0 : gained;
+        msy_cs_mark_dirty(store, record.is.file);
+        msy_cs_save(store, &record);
+    }
+    const meshsync_status status = msy_cs_end(store);
+    return store->options.read_only ? MESHSYNC_OK : status;
+}
+
 /* Reads a span from the first source that has it intact. */
 static meshsync_status read_span(struct msy_cstore *store, const struct msy_content_root *root,
                                  struct read_span *span)
@@ -155,6 +183,9 @@ static meshsync_status read_span(struct msy_cstore *store, const struct msy_cont
         status = result == ENOENT || (is_damage && span->count > 0)
                      ? read_drop(store, &record, span, result)
                      : msy_cs_status(result);
+    } else if (status == MESHSYNC_E_NOT_FOUND && span->count > 0 &&
+               (record.is.flags & MSY_CS_DAMAGED) != 0) {
+        status = read_salvage(store, &record, span);
     }
     msy_cs_file_close(&file);
     return status == MESHSYNC_E_NOT_FOUND && record.is.copies + record.is.stale_copies > 0

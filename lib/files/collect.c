@@ -173,6 +173,30 @@ static meshsync_status collect_remove(struct collect_slice *slice,
     return status == MESHSYNC_OK && !is_tagged ? msy_retention_drop_uses(own, &info.root) : status;
 }
 
+/* Reads the first absent chunks, so that the store reinstates those that it dropped after a
+ * temporary read error. Returns true if the content has gained any. */
+static bool collect_salvage(struct collect_slice *slice, const struct msy_content_root *root)
+{
+    struct msy_cstore *store = slice->own->store;
+    struct msy_cstore_reader *reader = NULL;
+    bool has_gained = false;
+    meshsync_status status = msy_cstore_reader_new(store, root, &reader);
+    while (status == MESHSYNC_OK && slice->copied_bytes < COLLECT_SLICE_BYTES) {
+        struct msy_cstore_range range = {0, 0};
+        uint8_t byte;
+        size_t got = 0;
+        const uint64_t gap =
+            msy_cstore_present(store, root, 0, &range) == MESHSYNC_OK && range.first == 0
+                ? range.end
+                : 0;
+        status = gap < root->size ? msy_cstore_read(reader, gap, &byte, 1, &got) : MESHSYNC_E_END;
+        slice->copied_bytes += got * MSY_CHUNK_BYTES_MAX;
+        has_gained = has_gained || got > 0;
+    }
+    msy_cstore_reader_free(reader);
+    return has_gained;
+}
+
 /* Returns E_BUSY if the content must be reviewed again. */
 static meshsync_status collect_review(struct collect_slice *slice,
                                       const struct msy_cstore_info *info)
@@ -182,6 +206,11 @@ static meshsync_status collect_review(struct collect_slice *slice,
     meshsync_status status =
         msy_retention_decide(slice->own, slice->txn, info, slice->flags, &retention);
     slice->count++;
+    if (!info->is_complete && info->touched_ms != 0 && collect_salvage(slice, &info->root)) {
+        msy_transfer_gained(slice->own->files->transfer, slice->own->space->number);
+        slice->own->review_due = true;
+        return MESHSYNC_E_BUSY;
+    }
     if (status == MESHSYNC_OK && info->has_copies &&
         (!info->is_complete || retention == MSY_RETAIN_NOT)) {
         status = msy_cstore_check_copies(store, &info->root);
