@@ -75,7 +75,7 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
 
 # A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
 ANALYSED_SHARE = 40  # One file in this many goes through the static analysers.
-TSAN_SAMPLE = ("conform/test_store_threads", "unit/files/",
+TSAN_SAMPLE = ("conform/test_store_threads", "unit/files/", "unit/folder/test_folders",
                "unit/api/", "unit/node/", "unit/content_store/")
 # These spend their time on bulk data, in the same threads as the others.
 TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
@@ -93,7 +93,7 @@ ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",
              "unit/replica/test_supersede", "unit/sync/test_snapshots")
 # Single-threaded programs, which cannot have data races.
 SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", "unit/sync/",
-                   "unit/transfer/",
+                   "unit/transfer/", "unit/content/", "unit/folder/test_paths",
                    "unit/replica/", "unit/couple/", "fault/test_alloc_replica",
                    "fault/test_mesh_fails", "fault/test_store_fails", "fault/test_read_fails",
                    "conform/test_store_random")

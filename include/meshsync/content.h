@@ -312,7 +312,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_content_prefetch(
 
 /**
  * Wait until this node has a version and all contents that its rules and pins want. If @p k is not
- * 0, also wait until each content that is live or tagged is complete on @p k connected peers.
+ * 0, also wait until each content that is live or tagged is complete on @p k connected peers,
+ * and durable there. A content that was written after the version counts only if it is pinned or
+ * tagged, or has replaced one of the version. The progress covers all missing contents.
  *
  * @param[in] token  The version, or NULL for this node's current state.
  *
@@ -459,9 +461,10 @@ typedef struct meshsync_content_status {
 } meshsync_content_status;
 
 /**
- * Get the status of a space's contents. This creates no directory and starts no thread. Until this
- * node or a peer has used files, all counts are 0, even if references came by way of a bundle or an
- * earlier release. meshsync_content_wait() finds those.
+ * Get the status of a space's contents. A space without references gets no directory or thread.
+ * References may come without a peer that supports files, as through an earlier release. This call
+ * notices them if one is among the first 4,096 values of a collection; meshsync_content_wait()
+ * always does. Until an owner has indexed them, equal contents are counted separately.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.3

@@ -44,7 +44,8 @@ meshsync_status meshsync_array_pack(const meshsync_array *array, uint8_t *out,
         return status;
     }
     if (full.data.len > MESHSYNC_VALUE_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_LIMIT, "array data of %zu bytes is over the limit of %u",
+        return msy_fail(error, MESHSYNC_E_LIMIT,
+                        "array data of %zu bytes is over the limit of %u: store it as a file",
                         full.data.len, (unsigned)MESHSYNC_VALUE_BYTES_MAX);
     }
     uint8_t head[MESHSYNC_ARRAY_HEAD_BYTES_MAX];
@@ -63,7 +64,8 @@ meshsync_status meshsync_array_pack(const meshsync_array *array, uint8_t *out,
         (meshsync_value){.bytes = {out, head_len + full.data.len}, .type = MESHSYNC_VALUE_ARRAY};
     return value->bytes.len <= MESHSYNC_VALUE_BYTES_MAX
                ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_LIMIT, "a value of %zu bytes is over the limit of %u",
+               : msy_fail(error, MESHSYNC_E_LIMIT,
+                          "a value of %zu bytes is over the limit of %u: store it as a file",
                           value->bytes.len, (unsigned)MESHSYNC_VALUE_BYTES_MAX);
 }
 

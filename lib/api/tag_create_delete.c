@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "node/files_hooks.h"
 
 enum { TAG_TRIES_MAX = 8, TAG_CONTEXT_BYTES_MAX = 1 << 20 };
 /* Maximum size of a tag record: the list of changes that identifies the tagged version, plus the
@@ -262,7 +263,9 @@ meshsync_status meshsync_tag_create(meshsync_space *space, const char *name, con
     if (status == MESHSYNC_OK) {
         status = tag_check_note(spec.note, error);
     }
-    return status == MESHSYNC_OK ? draft_write(space, name, tag_fill, &spec, token, error) : status;
+    status =
+        status == MESHSYNC_OK ? draft_write(space, name, tag_fill, &spec, token, error) : status;
+    return status == MESHSYNC_OK ? msy_files_hooks.tagged(space, error) : status;
 }
 
 /* ---- Aliases ---- */

@@ -197,6 +197,7 @@ static meshsync_status wait_until_done(struct msy_content_call *call,
             request.data = msy_root_write(&state.position, position);
         }
         request.flags = state.stall == MESHSYNC_STALL_COPIES ? MSY_FILES_PROBE : 0;
+        request.range = (struct msy_cstore_range){state.resume, state.opening};
         passed += state.done_count;
         state.activity += passed;
         status = msy_content_call_waited(call, &state);
@@ -209,6 +210,7 @@ meshsync_status meshsync_content_wait(meshsync_space *space, const meshsync_toke
                                       meshsync_error *error)
 {
     struct msy_content_call call;
+    struct msy_files_request request = {.op = MSY_FILES_WAIT, .number = k};
     bool has_files = true;
     meshsync_status status = msy_content_call_begin(&call, space, options, 0);
     if (status == MESHSYNC_OK && k > 0) {
@@ -218,15 +220,17 @@ meshsync_status meshsync_content_wait(meshsync_space *space, const meshsync_toke
                                 "a wait can count at most %d peers", MESHSYNC_CONTENT_HOLDERS_MAX);
     }
     status = status == MESHSYNC_OK && token != NULL ? wait_version(&call, token) : status;
+    status =
+        status == MESHSYNC_OK ? msy_wait_scope_find(call.space, token, &request.scope) : status;
     if (status == MESHSYNC_OK && !msy_files_space_exists(call.space)) {
         status = msy_references_exist(call.space, &has_files);
     }
     if (status == MESHSYNC_OK && has_files) {
-        status = wait_until_done(&call, (struct msy_files_request){.op = MSY_FILES_WAIT});
+        status = wait_until_done(&call, request);
     }
     if (status == MESHSYNC_OK && has_files && k > 0) {
-        status =
-            wait_until_done(&call, (struct msy_files_request){.op = MSY_FILES_COPIES, .number = k});
+        request.op = MSY_FILES_COPIES;
+        status = wait_until_done(&call, request);
     }
     return msy_content_call_end(&call, status, "waiting for files", error);
 }
@@ -401,19 +405,38 @@ meshsync_status meshsync_content_clean(meshsync_space *space,
     return msy_content_call_end(&call, status, "removing unused files", error);
 }
 
+/* References can arrive without a peer that announces files, such as through an earlier release.
+ * An owner then starts to index them. Without an owner, they are only counted. */
+static meshsync_status manage_status(struct msy_content_call *call, meshsync_content_status *out)
+{
+    static const struct msy_files_request query = {.op = MSY_FILES_STATUS,
+                                                   .wait_ms = MSY_FILES_SLICE_MS};
+    static const struct msy_files_request start = {.op = MSY_FILES_INDEX};
+    struct msy_files_state state;
+    bool has_files = false;
+    meshsync_status status = msy_files_space_exists(call->space)
+                                 ? MESHSYNC_OK
+                                 : msy_references_sample(call->space, &has_files);
+    if (has_files && !msy_requests_have_owner(call->space->node)) {
+        return msy_references_count(call->space, out);
+    }
+    status = has_files ? msy_requests_call(call->space, &start, &state, sizeof state, &call->error)
+                       : status;
+    return status == MESHSYNC_OK
+               ? msy_requests_call(call->space, &query, out, sizeof *out, &call->error)
+               : status;
+}
+
 meshsync_status meshsync_content_get_status(meshsync_space *space, meshsync_content_status *status,
                                             meshsync_error *error)
 {
-    static const struct msy_files_request request = {.op = MSY_FILES_STATUS,
-                                                     .wait_ms = MSY_FILES_SLICE_MS};
     struct msy_content_call call;
     meshsync_status result = msy_content_call_begin(&call, space, NULL, 0);
     result = msy_content_given(&call, result, status, "status");
     meshsync_content_status *full =
         (meshsync_content_status *)msy_content_call_scratch(&call, sizeof *full, &result);
     if (result == MESHSYNC_OK) {
-        result = msy_files_ended(
-            msy_requests_call(call.space, &request, full, sizeof *full, &call.error));
+        result = msy_files_ended(manage_status(&call, full));
     }
     if (result == MESHSYNC_OK) {
         full->size = sizeof *full;

@@ -30,6 +30,7 @@ enum msy_files_row {
     MSY_ROW_TAG = 'T',        /* Id and name of a tag: generation, once scanned. */
     MSY_ROW_TAGGED = 't',     /* Root that a tag references: generation. */
     MSY_ROW_HANDOVER = 'h',   /* Root that is kept only until peers retain it. */
+    MSY_ROW_DEFERRED = 'd',   /* Root with many uses, to which the rules must be applied. */
     MSY_ROW_REVIEW = 'v',     /* Root that garbage collection must review. */
     MSY_ROW_POLICIES = 'o',   /* Checksum of the history policies at its last pass. */
     MSY_ROW_ERASURE = 'E',    /* Actor and sequence number of the last finished erasure. */
@@ -57,6 +58,7 @@ struct msy_files_state {
     uint64_t activity;                /* Changes whenever there is any progress. */
     struct msy_content_root position; /* With `resume`, where the next request continues. */
     uint64_t resume;
+    uint64_t opening; /* Of the owner for which a position in the fetch queue is valid. */
     uint32_t sources;
     int32_t stall; /* enum meshsync_stall. */
     bool is_done;
@@ -84,6 +86,7 @@ struct msy_files_space {
     bool has_promised;           /* The store must be synced before the next message is sent. */
     uint64_t settings_at_ms;     /* When the worker saves them, or 0. */
     bool settings_due;           /* As MSY_ROW_SETTINGS. */
+    bool has_deferred;           /* There may be rows of MSY_ROW_DEFERRED. */
     bool has_sender;
     uint8_t sender[32]; /* The author of the latest reference from a peer. */
     uint64_t handover_count;

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/interrupt.h"
-#include "files/requests.h"
+#include "files/api_call.h"
 #include "files/rules.h"
 #include "files/spaces.h"
 #include "files/worker.h"
@@ -303,6 +303,32 @@ static meshsync_status files_erase(meshsync_space *space, meshsync_error *error)
     return msy_requests_call(space, &request, NULL, 0, error);
 }
 
+static meshsync_status files_tagged(meshsync_space *space, meshsync_error *error)
+{
+    static const struct msy_files_request request = {.op = MSY_FILES_SECURE,
+                                                     .wait_ms = MSY_FILES_SLICE_MS};
+    struct msy_files_state state = {.is_done = false};
+    struct msy_content_call call;
+    if (space->node->simulation != NULL || !msy_files_space_exists(space)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_content_call_begin(&call, (meshsync_space *)space->handle, NULL, 0);
+    while (status == MESHSYNC_OK &&
+           (status = msy_requests_call(space, &request, &state, sizeof state, NULL)) ==
+               MESHSYNC_OK &&
+           !state.is_done) {
+        status = msy_content_call_tick(&call);
+    }
+    status = msy_content_call_end(&call, msy_files_ended(status), "tagging", NULL);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status,
+                          "the tag was created, but its files may not be copied out of their "
+                          "folders yet (%s): wait for the files before editing them",
+                          meshsync_strerror(status));
+}
+
 const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .open = files_open,
                                                 .stop = files_stop,
@@ -313,6 +339,7 @@ const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .leaving = files_leaving,
                                                 .left = files_left,
                                                 .erase = files_erase,
+                                                .tagged = files_tagged,
                                                 .request = msy_requests_serve};
 
 /* ---- For lib/folder ---- */

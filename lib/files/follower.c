@@ -93,6 +93,7 @@ meshsync_status msy_follower_open(struct msy_files_space *own)
         return MESHSYNC_E_NO_MEMORY;
     }
     own->follower = follower;
+    own->has_deferred = true;
     follower->has_events = true;
     meshsync_status status = msy_files_row_get(own, MSY_ROW_STATE, msy_bytes(NULL, 0));
     if (status == MESHSYNC_OK && own->row.len > 0 && own->row.data[0] > FOLLOWER_VERSION) {
@@ -311,7 +312,13 @@ meshsync_status msy_follower_step(struct msy_files_space *own, uint64_t *due_ms)
         *due_ms = 0;
         return status;
     }
-    return msy_tag_scan_step(own, due_ms);
+    status = msy_tag_scan_step(own, due_ms);
+    if (status == MESHSYNC_OK && own->has_deferred && msy_tag_scan_is_idle(own)) {
+        status = msy_policy_apply_deferred(own);
+        own->files->has_news = true;
+        *due_ms = 0;
+    }
+    return status;
 }
 
 void msy_follower_committed(struct msy_files_space *own)
@@ -330,7 +337,7 @@ meshsync_status msy_follower_rejudge(struct msy_files_space *own)
 bool msy_follower_is_idle(const struct msy_files_space *own)
 {
     return !own->follower->has_events && !follower_rescans(own->follower) &&
-           msy_tag_scan_is_idle(own);
+           msy_tag_scan_is_idle(own) && !own->has_deferred;
 }
 
 meshsync_status msy_follower_catch_up(struct msy_files_space *own, uint64_t deadline_ms)

@@ -159,19 +159,23 @@ static meshsync_status holders_ask_current(struct msy_files_space *own, struct s
     return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_holders_count(struct msy_files_space *own, uint64_t k, bool only_one,
-                                  const struct msy_cstore_progress *progress,
+meshsync_status msy_holders_count(struct msy_files_space *own,
+                                  const struct msy_files_request *request,
                                   struct msy_files_state *state)
 {
+    const bool only_one = (request->flags & MSY_FILES_PROBE) != 0;
     struct msy_content_root end = state->position;
     struct survey *survey = survey_new(own);
     if (survey == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     const meshsync_status asked = holders_ask_current(own, survey, only_one, &end);
-    const meshsync_status status =
-        msy_files_ended(asked) == MESHSYNC_OK ? survey_await(own, survey, progress) : asked;
-    for (; state->done_count < survey->count && survey->copies[state->done_count] >= k;
+    const meshsync_status status = msy_files_ended(asked) == MESHSYNC_OK
+                                       ? survey_await(own, survey, &request->progress)
+                                       : asked;
+    for (; status == MESHSYNC_OK && state->done_count < survey->count &&
+           (survey->copies[state->done_count] >= request->number ||
+            !msy_wait_scope_needs(own, &request->scope, &survey->roots[state->done_count], false));
          state->done_count++) {
         state->position = survey->roots[state->done_count];
         state->done_bytes += state->position.size;
@@ -204,6 +208,8 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
 {
     struct msy_policy_verdict verdict;
     const struct msy_cstore_info *info = &verdict.info;
+    /* A peer that counts this copy may then delete its own, so it is synced before the answer. */
+    own->has_promised = own->has_promised || question != MSY_TRANSFER_MAY_FORWARD;
     if (msy_policy_judge(own, root, &verdict) != MESHSYNC_OK) {
         return false;
     }
@@ -217,8 +223,6 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
     if (question == MSY_TRANSFER_RETAINS) {
         return info->is_stored;
     }
-    /* The promise is made durable before the answer is sent. */
-    own->has_promised = true;
     return msy_collect_secure(own, info);
 }
 

@@ -3,7 +3,7 @@
 #ifndef MSY_FILES_HOLDERS_H
 #define MSY_FILES_HOLDERS_H
 
-#include "files/common.h"
+#include "files/requests.h"
 
 meshsync_status msy_holders_open(struct msy_files_space *own);
 void msy_holders_close(struct msy_files_space *own);
@@ -20,10 +20,10 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
 meshsync_status msy_holders_list(struct msy_files_space *own, const struct msy_content_root *root,
                                  const struct msy_cstore_progress *progress,
                                  struct msy_transfer_holders *answer);
-/* Advances state->position over some of the live and tagged contents, as long as each is on `k`
- * peers, and counts them in `state`. */
-meshsync_status msy_holders_count(struct msy_files_space *own, uint64_t k, bool only_one,
-                                  const struct msy_cstore_progress *progress,
+/* Advances state->position over some of the live and tagged contents, as long as each has the
+ * copies that a COPIES request needs, and counts them in `state`. */
+meshsync_status msy_holders_count(struct msy_files_space *own,
+                                  const struct msy_files_request *request,
                                   struct msy_files_state *state);
 
 #endif

@@ -196,20 +196,23 @@ static meshsync_status leases_measure(struct msy_files_space *own, const struct 
                                                                           : MESHSYNC_E_NOT_FOUND;
 }
 
-/* Handles a content that found no room. If it is only cached, its other chunks make way, so a file
- * larger than the cache can be read. Returns false if another attempt would be in vain. */
+/* Handles a content that found no room. If it is only cached or can never fit, its other chunks
+ * make way, so that it can be streamed. Returns false if another attempt would be in vain. */
 static bool leases_make_room(struct msy_files_space *own, const struct msy_demand *demand,
                              const struct msy_cstore_info *info, struct lease *lease)
 {
     const struct msy_cstore_range *range = &demand->range;
     struct msy_cstore_totals totals;
-    if (range->end != 0 && !info->is_queued && lease->emptied_end != range->end) {
+    if (msy_cstore_totals(own->store, &totals) != MESHSYNC_OK) {
+        return false;
+    }
+    if (range->end != 0 && (!info->is_queued || info->root.size > totals.bytes_max) &&
+        lease->emptied_end != range->end) {
         lease->emptied_end = range->end;
         msy_transfer_cancel(own->files->transfer, own->space->number, info->root.id);
         return msy_cstore_drop_partial(own->store, &info->root) == MESHSYNC_OK;
     }
-    return msy_cstore_totals(own->store, &totals) == MESHSYNC_OK &&
-           totals.free_bytes >= (range->end != 0 ? range->end - range->first : info->root.size);
+    return totals.free_bytes >= (range->end != 0 ? range->end - range->first : info->root.size);
 }
 
 static meshsync_status leases_start(struct msy_files_space *own, const struct msy_demand *demand,

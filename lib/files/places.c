@@ -86,7 +86,7 @@ static meshsync_status places_apply(struct msy_files_space *own, struct places_u
         status = msy_policy_rule(own, place, live[i].size).want == MESHSYNC_WANT_ALL
                      ? msy_cstore_enqueue(own->store, &live[i], update->priority,
                                           base_len != 0 ? &update->base : NULL, MSY_CSTORE_KEEP)
-                     : msy_policy_apply(own, &live[i]);
+                     : msy_policy_apply_soon(own, &live[i]);
     }
     return status == MESHSYNC_OK ? msy_buf_end(row, 0) : status;
 }
@@ -112,7 +112,7 @@ static meshsync_status places_store(struct msy_files_space *own, struct places_u
     msy_transfer_gained(own->files->transfer, own->space->number);
     const bool had_row = places_parse(&update->old_row, &old);
     while (status == MESHSYNC_OK && had_row && msy_root_read(&old.roots, &root)) {
-        status = msy_policy_apply(own, &root); /* A tag may still want it. */
+        status = msy_policy_apply_soon(own, &root); /* A tag may still want it. */
     }
     if (status != MESHSYNC_OK) {
         return status;

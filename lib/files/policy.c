@@ -4,6 +4,9 @@
 
 #include "base/path_encoding.h"
 
+/* Reading more uses than this for each changed one would take quadratic time. */
+enum { POLICY_PROMPT_USES = 8 };
+
 struct msy_rule msy_policy_rule(const struct msy_files_space *own,
                                 const struct msy_cstore_place *place, uint64_t size)
 {
@@ -48,8 +51,10 @@ meshsync_status msy_policy_is_tagged(struct msy_files_space *own,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_policy_judge(struct msy_files_space *own, const struct msy_content_root *root,
-                                 struct msy_policy_verdict *verdict)
+/* Returns E_LIMIT if the verdict depends on more than `uses_max` uses. */
+static meshsync_status policy_judge(struct msy_files_space *own,
+                                    const struct msy_content_root *root, uint64_t uses_max,
+                                    struct msy_policy_verdict *verdict)
 {
     const struct msy_cstore_info *info = &verdict->info;
     struct msy_cstore_use use = {.replaced_ms = 0};
@@ -66,6 +71,9 @@ meshsync_status msy_policy_judge(struct msy_files_space *own, const struct msy_c
         own->rules.len == 0 && info->is_complete ? MESHSYNC_WANT_ALL : MESHSYNC_WANT_NONE;
     while (status == MESHSYNC_OK && verdict->want != MESHSYNC_WANT_ALL &&
            (status = msy_cstore_use_next(own->store, root, &use)) == MESHSYNC_OK) {
+        if (uses_max-- == 0) {
+            return MESHSYNC_E_LIMIT;
+        }
         if (use.replaced_ms != 0 && info->is_live && !is_tagged) {
             continue;
         }
@@ -77,6 +85,12 @@ meshsync_status msy_policy_judge(struct msy_files_space *own, const struct msy_c
         }
     }
     return msy_files_ended(status);
+}
+
+meshsync_status msy_policy_judge(struct msy_files_space *own, const struct msy_content_root *root,
+                                 struct msy_policy_verdict *verdict)
+{
+    return policy_judge(own, root, UINT64_MAX, verdict);
 }
 
 bool msy_policy_hands_over(const struct msy_policy_verdict *verdict)
@@ -116,11 +130,11 @@ static meshsync_status policy_stop_keeping(struct msy_cstore *store,
 }
 
 static meshsync_status policy_update(struct msy_files_space *own,
-                                     const struct msy_content_root *root)
+                                     const struct msy_content_root *root, uint64_t uses_max)
 {
     struct msy_policy_verdict verdict;
     const struct msy_cstore_info *info = &verdict.info;
-    meshsync_status status = msy_policy_judge(own, root, &verdict);
+    meshsync_status status = policy_judge(own, root, uses_max, &verdict);
     if (status == MESHSYNC_OK) {
         status = policy_list_handover(own, root, msy_policy_hands_over(&verdict));
     }
@@ -179,6 +193,35 @@ meshsync_status msy_policy_note(struct msy_files_space *own, const struct msy_co
 
 meshsync_status msy_policy_apply(struct msy_files_space *own, const struct msy_content_root *root)
 {
-    const meshsync_status status = policy_update(own, root);
+    const meshsync_status status = policy_update(own, root, UINT64_MAX);
     return status == MESHSYNC_OK ? msy_policy_note(own, root) : status;
+}
+
+meshsync_status msy_policy_apply_soon(struct msy_files_space *own,
+                                      const struct msy_content_root *root)
+{
+    uint8_t key[MSY_ROOT_BYTES];
+    meshsync_status status = policy_update(own, root, POLICY_PROMPT_USES);
+    if (status == MESHSYNC_E_LIMIT) {
+        own->has_deferred = true;
+        status =
+            msy_files_row_put(own, MSY_ROW_DEFERRED, msy_root_write(root, key), msy_bytes(NULL, 0));
+    }
+    return status == MESHSYNC_OK ? msy_policy_note(own, root) : status;
+}
+
+meshsync_status msy_policy_apply_deferred(struct msy_files_space *own)
+{
+    struct msy_content_root root = {.size = 0};
+    uint8_t key[MSY_ROOT_BYTES];
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < MSY_FILES_SLICE_ITEMS && status == MESHSYNC_OK; i++) {
+        status = msy_files_root_next(own, MSY_ROW_DEFERRED, &root);
+        status = status == MESHSYNC_OK ? msy_policy_apply(own, &root) : status;
+        status = status == MESHSYNC_OK
+                     ? msy_files_row_delete(own, MSY_ROW_DEFERRED, msy_root_write(&root, key))
+                     : status;
+    }
+    own->has_deferred = status != MESHSYNC_E_END;
+    return msy_files_ended(status);
 }

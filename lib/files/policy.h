@@ -26,6 +26,11 @@ meshsync_status msy_policy_judge(struct msy_files_space *own, const struct msy_c
 bool msy_policy_hands_over(const struct msy_policy_verdict *verdict);
 /* Brings the fetch queue, the flags and the list of hand-overs in line with the verdict. */
 meshsync_status msy_policy_apply(struct msy_files_space *own, const struct msy_content_root *root);
+/* The same for the follower. A content with many uses waits for msy_policy_apply_deferred(), which
+ * does a bounded number of them and updates own->has_deferred. */
+meshsync_status msy_policy_apply_soon(struct msy_files_space *own,
+                                      const struct msy_content_root *root);
+meshsync_status msy_policy_apply_deferred(struct msy_files_space *own);
 
 /* Asks garbage collection to review a content soon. */
 meshsync_status msy_policy_list_review(struct msy_files_space *own,

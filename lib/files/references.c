@@ -9,6 +9,8 @@
 
 /* Visiting a reference takes about as long as passing over this many other values. */
 enum { REFERENCES_VISIT_COST = 64 };
+/* Keeps the status of a large space without files to about a millisecond per collection. */
+enum { REFERENCES_SAMPLE_VALUES = 4096 };
 
 meshsync_status msy_references_open(meshsync_space *space, const char *tag,
                                     meshsync_snapshot **snapshot)
@@ -80,8 +82,13 @@ static meshsync_status references_scan_collection(struct msy_reference_scan *sca
     if (view->schema.type != MESHSYNC_REGISTER && view->schema.type != MESHSYNC_MAP) {
         status = MESHSYNC_E_END;
     }
-    while (status == MESHSYNC_OK &&
-           (status = msy_scanner_next(&scanner, &entry, NULL)) == MESHSYNC_OK) {
+    for (uint64_t count = 0; status == MESHSYNC_OK &&
+                             (status = msy_scanner_next(&scanner, &entry, NULL)) == MESHSYNC_OK;
+         count++) {
+        if (scan->is_sample && count == REFERENCES_SAMPLE_VALUES) {
+            status = MESHSYNC_E_END;
+            break;
+        }
         *budget -= 1;
         if (*budget < 0 && references_pause(scan, entry.key)) {
             break;
@@ -126,38 +133,56 @@ static meshsync_status references_found(void *user, struct msy_view *view,
 {
     struct msy_reference reference;
     uint32_t index = 0;
-    (void)user;
+    meshsync_content_status *totals = user;
+    meshsync_status status = MESHSYNC_OK;
     (void)place;
-    const meshsync_status status = msy_references_next(view, entry, &index, &reference);
+    while ((status = msy_references_next(view, entry, &index, &reference)) == MESHSYNC_OK &&
+           totals != NULL) {
+        totals->missing_count += 1;
+        totals->missing_bytes += reference.root.size;
+    }
     return status == MESHSYNC_OK ? MESHSYNC_E_EXISTS : msy_files_ended(status);
 }
 
-/* Returns E_EXISTS if the version has a reference. */
-static meshsync_status references_search(meshsync_space *space, const char *tag)
+/* Counts the references of a version. If `totals` is NULL, returns E_EXISTS at the first. */
+static meshsync_status references_search(meshsync_space *space, const char *tag, bool is_sample,
+                                         meshsync_content_status *totals)
 {
-    struct msy_reference_scan scan = {.key_len = 0};
+    struct msy_reference_scan scan = {.is_sample = is_sample};
     meshsync_snapshot *snapshot = NULL;
     meshsync_status status = msy_references_open(space, tag, &snapshot);
     if (status != MESHSYNC_OK) {
         return tag != NULL && msy_references_unreadable(status) ? MESHSYNC_OK : status;
     }
     while (status == MESHSYNC_OK && (status = msy_interrupt_poll(NULL)) == MESHSYNC_OK) {
-        status = msy_references_scan(&scan, &snapshot->view, references_found, NULL);
+        status = msy_references_scan(&scan, &snapshot->view, references_found, totals);
     }
     msy_snapshot_free(snapshot);
     return msy_files_ended(status);
+}
+
+meshsync_status msy_references_sample(meshsync_space *space, bool *exist)
+{
+    const meshsync_status status = references_search(space, NULL, true, NULL);
+    *exist = status == MESHSYNC_E_EXISTS;
+    return *exist ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_references_count(meshsync_space *space, meshsync_content_status *status)
+{
+    return references_search(space, NULL, false, status);
 }
 
 meshsync_status msy_references_exist(meshsync_space *space, bool *exist)
 {
     meshsync_tag tag = {.size = sizeof tag};
     char after[sizeof tag.name] = "";
-    meshsync_status status = references_search(space, NULL);
+    meshsync_status status = references_search(space, NULL, false, NULL);
     while (status == MESHSYNC_OK &&
            (status = meshsync_tag_next((meshsync_space *)space->handle, after, &tag, NULL)) ==
                MESHSYNC_OK) {
         memcpy(after, tag.name, sizeof after);
-        status = tag.of[0] == '\0' ? references_search(space, tag.name) : MESHSYNC_OK;
+        status = tag.of[0] == '\0' ? references_search(space, tag.name, false, NULL) : MESHSYNC_OK;
     }
     *exist = status == MESHSYNC_E_EXISTS;
     return *exist ? MESHSYNC_OK : msy_files_ended(status);

@@ -28,6 +28,7 @@ struct msy_reference_scan {
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t key[MESHSYNC_PATH_BYTES_MAX]; /* Where to continue in `collection`. */
     size_t key_len;
+    bool is_sample; /* Only the first values of each collection are read. */
 };
 /* Receives an entry that may hold references, while it is the view's last entry. */
 typedef meshsync_status (*msy_reference_visit_fn)(void *user, struct msy_view *view,
@@ -38,5 +39,9 @@ meshsync_status msy_references_scan(struct msy_reference_scan *scan, struct msy_
                                     msy_reference_visit_fn visit, void *user);
 /* Finds out whether the current state or a readable tag holds any reference. */
 meshsync_status msy_references_exist(meshsync_space *space, bool *exist);
+/* The same for only the first values of each collection, and no tags. */
+meshsync_status msy_references_sample(meshsync_space *space, bool *exist);
+/* Counts each reference of the current state as missing. */
+meshsync_status msy_references_count(meshsync_space *space, meshsync_content_status *status);
 
 #endif

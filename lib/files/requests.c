@@ -24,7 +24,7 @@
 
 enum {
     REQUEST_VERIFY_BYTES = 64 << 20, /* About a tenth of a second of hashing. */
-    REQUEST_NUMBERS = 5
+    REQUEST_NUMBERS = 7
 };
 
 struct call {
@@ -176,13 +176,21 @@ static meshsync_status call_wait(struct call *call)
     struct msy_cstore_totals totals;
     meshsync_status status = msy_follower_catch_up(own, call->deadline_ms);
     const bool is_indexed = status == MESHSYNC_OK;
-    while (status == MESHSYNC_OK &&
-           (status = msy_cstore_totals(own->store, &totals)) == MESHSYNC_OK &&
-           (totals.queued_count > 0 || !msy_tag_scan_is_idle(own) || msy_tag_scan_is_waiting(own) ||
-            !msy_collect_is_idle(own))) {
+    bool is_missing = false;
+    state->opening = own->opening;
+    state->resume = call->request->range.end == state->opening ? call->request->range.first : 0;
+    while (status == MESHSYNC_OK) {
+        status = msy_wait_scope_advance(own, &call->request->scope, &state->resume);
+        is_missing = status == MESHSYNC_E_BUSY;
+        state->is_done = call->must_sync = status == MESHSYNC_E_END && msy_follower_is_idle(own) &&
+                                           !msy_tag_scan_is_waiting(own) &&
+                                           msy_collect_is_idle(own);
+        if (state->is_done || (!is_missing && status != MESHSYNC_E_END)) {
+            state->activity = state->resume;
+            return msy_files_ended(status);
+        }
         status = msy_files_await(own, call->deadline_ms);
     }
-    state->is_done = call->must_sync = status == MESHSYNC_OK;
     if (status != MESHSYNC_E_TIMEOUT ||
         (status = msy_cstore_totals(own->store, &totals)) != MESHSYNC_OK) {
         return status;
@@ -191,13 +199,27 @@ static meshsync_status call_wait(struct call *call)
     state->left_bytes = totals.queued_bytes;
     if (!is_indexed || !msy_collect_is_idle(own)) {
         state->activity = own->files->now_ms; /* Indexing is progress too. */
-    } else if (totals.queued_count == 0) {
+    } else if (!is_missing) {
         state->stall = MESHSYNC_STALL_VERSION;
     } else {
         call_explain_queue(own, state);
         status = msy_fetch_queue_failure(own);
     }
     return msy_files_is_full(status) ? MESHSYNC_OK : status;
+}
+
+static meshsync_status call_secure(struct call *call)
+{
+    struct msy_files_space *own = call->own;
+    msy_buf_reset(&own->row);
+    /* Without rows of folders, all bytes are in the store. */
+    meshsync_status status = msy_cstore_row_next(own->store, msy_key_name("f"), &own->row, NULL);
+    status = status == MESHSYNC_OK ? msy_follower_catch_up(own, call->deadline_ms) : status;
+    while (status == MESHSYNC_OK && !msy_collect_is_idle(own)) {
+        status = msy_files_await(own, call->deadline_ms);
+    }
+    call->as.state.is_done = call->must_sync = status == MESHSYNC_OK;
+    return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
 }
 
 /* Estimates what the k peers that are furthest along still lack, from their summaries. */
@@ -227,9 +249,7 @@ static meshsync_status call_copies(struct call *call)
 {
     struct msy_files_state *state = &call->as.state;
     state->position = call->root;
-    meshsync_status status = msy_holders_count(call->own, call->request->number,
-                                               (call->request->flags & MSY_FILES_PROBE) != 0,
-                                               &call->request->progress, state);
+    meshsync_status status = msy_holders_count(call->own, call->request, state);
     while (status == MESHSYNC_OK && state->stall != MESHSYNC_STALL_NONE) {
         status = msy_files_await(call->own, call->deadline_ms);
         if (status == MESHSYNC_E_TIMEOUT) {
@@ -490,6 +510,7 @@ static const struct request_type {
     [MSY_FILES_ERASE] = {call_erase, TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_INDEX] = {call_index, CREATES | TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_IMPORT] = {call_import, CREATES, sizeof(struct msy_files_archive_counts)},
+    [MSY_FILES_SECURE] = {call_secure, TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_STATUS] = {call_status, TURN | QUERY, offsetof(meshsync_content_status, reason)},
     [MSY_FILES_PEER_AT] = {call_peer_at, TURN | QUERY, sizeof(meshsync_content_peer)},
 };
@@ -586,8 +607,9 @@ meshsync_status msy_requests_serve(meshsync_space *space, const struct msy_share
                                    int fd, struct msy_buf *reply, meshsync_error *error)
 {
     struct msy_files_request request = {.data = message->data, .fd = fd};
-    uint64_t *const numbers[REQUEST_NUMBERS] = {&request.flags, &request.number, &request.wait_ms,
-                                                &request.range.first, &request.range.end};
+    uint64_t *const numbers[REQUEST_NUMBERS] = {
+        &request.flags,     &request.number,    &request.wait_ms,   &request.range.first,
+        &request.range.end, &request.scope.lsn, &request.scope.copy};
     struct msy_cursor in;
     msy_cursor_init(&in, message->text);
     for (size_t i = 0; i < REQUEST_NUMBERS; i++) {
@@ -606,8 +628,9 @@ meshsync_status msy_requests_serve(meshsync_space *space, const struct msy_share
 static meshsync_status requests_send(meshsync_space *space, const struct msy_files_request *request,
                                      void *result, size_t result_size, meshsync_error *error)
 {
-    const uint64_t numbers[REQUEST_NUMBERS] = {request->flags, request->number, request->wait_ms,
-                                               request->range.first, request->range.end};
+    const uint64_t numbers[REQUEST_NUMBERS] = {
+        request->flags,     request->number,    request->wait_ms,   request->range.first,
+        request->range.end, request->scope.lsn, request->scope.copy};
     uint8_t text[REQUEST_NUMBERS * MSY_VARINT_BYTES_MAX + MESHSYNC_NAME_BYTES_MAX];
     size_t len = 0;
     for (size_t i = 0; i < REQUEST_NUMBERS; i++) {

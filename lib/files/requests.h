@@ -5,7 +5,7 @@
 #ifndef MSY_FILES_REQUESTS_H
 #define MSY_FILES_REQUESTS_H
 
-#include "files/common.h"
+#include "files/wait_scope.h"
 #include "node/share_protocol.h"
 
 /* Each operation, with its arguments and then its result. Roots are encoded in `data`. */
@@ -17,8 +17,8 @@ enum msy_files_op {
     MSY_FILES_TOUCH,     /* Root, flags. The caller has read the content. */
     MSY_FILES_PREFETCH,  /* Roots. */
     MSY_FILES_HOLDERS,   /* Root: struct msy_transfer_holders. */
-    MSY_FILES_WAIT,      /* wait_ms: state. */
-    MSY_FILES_COPIES,    /* The last position if any, number (k), wait_ms: state. */
+    MSY_FILES_WAIT,      /* scope, range (the last `resume` and `opening`), wait_ms: state. */
+    MSY_FILES_COPIES,    /* The last position if any, number (k), scope, wait_ms: state. */
     MSY_FILES_SET_RULES, /* data. */
     MSY_FILES_RULE_AT,   /* number: meshsync_content_rule. */
     MSY_FILES_PIN,       /* name, roots, flags. */
@@ -31,7 +31,8 @@ enum msy_files_op {
     MSY_FILES_ERASE,     /* number (0 at first): state. */
     MSY_FILES_INDEX,     /* number (0 at first): state, which is done once all uses are known. */
     MSY_FILES_IMPORT,    /* data (records of a bundle): struct msy_files_archive_counts. */
-    MSY_FILES_FOLDER,    /* Completes erasures in the folders. */
+    MSY_FILES_SECURE, /* wait_ms: state, which is done once tagged files of folders are copied. */
+    MSY_FILES_FOLDER, /* Completes erasures in the folders. */
     MSY_FILES_OPS
 };
 
@@ -51,6 +52,7 @@ struct msy_files_request {
     enum msy_files_op op;
     uint64_t flags, number, wait_ms;
     struct msy_cstore_range range;
+    struct msy_wait_scope scope;
     meshsync_bytes name, data; /* At most MSY_FILES_SLICE_ITEMS roots. */
     int fd;
     /* Is told the bytes done by ADD_FILE, and can cancel any operation that takes long. */

@@ -114,7 +114,7 @@ static meshsync_status tag_scan_visit(void *user, struct msy_view *view,
         }
         status =
             status == MESHSYNC_OK ? msy_cstore_use_add(own->store, place, &reference.root) : status;
-        status = status == MESHSYNC_OK ? msy_policy_apply(own, &reference.root) : status;
+        status = status == MESHSYNC_OK ? msy_policy_apply_soon(own, &reference.root) : status;
     }
     return msy_files_ended(status);
 }

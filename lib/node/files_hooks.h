@@ -25,6 +25,8 @@ struct msy_files_hooks {
     meshsync_status (*left)(meshsync_space *space, meshsync_error *error);
     /* Indexes all references so far, and removes the bytes of the values that were erased. */
     meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
+    /* Waits until editing a file in a folder can no longer take it from a new tag. */
+    meshsync_status (*tagged)(meshsync_space *space, meshsync_error *error);
     /* Executes a client's MSY_SHARE_FILES request. `fd` arrived with it, or is -1. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                int fd, struct msy_buf *reply, meshsync_error *error);

@@ -259,9 +259,51 @@ static void erasing_a_space_deletes_its_files(void **state)
     assert_int_equal(matches(sites_scratch("0/content/*")), 0);
 }
 
+static void the_only_copy_survives_a_temporary_read_failure(void **state)
+{
+    meshsync_content_report report = {.size = sizeof report};
+    meshsync_reference only;
+    (void)state;
+    site_open(0);
+    site_put_random(0, "f", 1, LARGE, &only);
+    const meshsync_content_info info = *site_info(0, &only, 0);
+    for (int i = 0; i < 2; i++) {
+        site_damage(0, &only);
+        sites_write_file(info.path, 1, 0);
+        API_OK(meshsync_content_verify(sites[0].space, NULL, &report, &error));
+        API_OK(meshsync_content_clean(sites[0].space, NULL, &report, &error));
+        assert_int_equal(site_status(0)->missing_bytes, LARGE);
+        sites_write_file(info.path, 1, LARGE);
+        if (i == 0) {
+            site_check(0, &only, 1, LARGE);
+        } else {
+            API_OK(meshsync_content_clean(sites[0].space, NULL, &report, &error));
+        }
+        assert_true(site_has(0, &only) && site_status(0)->missing_count == 0);
+    }
+}
+
+static void a_file_in_a_folder_may_be_overwritten_right_after_tagging(void **state)
+{
+    meshsync_reference tagged;
+    (void)state;
+    site_open(0);
+    site_open(1);
+    site_put_random(1, NULL, 1, 8 * MIB, &tagged);
+    assert_int_equal(mkdir(sites_scratch("d"), 0700), 0);
+    sites_write_file(sites_scratch("d/f"), 1, 8 * MIB);
+    API_OK(meshsync_folder_add(sites[0].space, "r", sites_scratch("d"), NULL, &error));
+    API_OK(meshsync_folder_sync(sites[0].space, "r", API_WAIT_MS, &error));
+    API_OK(meshsync_tag_create(sites[0].space, "v", NULL, NULL, NULL, &error));
+    sites_write_file(sites_scratch("d/f"), 2, 1000);
+    site_check(0, &tagged, 1, 8 * MIB);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        SITE_TEST(a_file_in_a_folder_may_be_overwritten_right_after_tagging),
+        SITE_TEST(the_only_copy_survives_a_temporary_read_failure),
         SITE_TEST(without_files_there_is_no_thread_or_directory),
         SITE_TEST(files_of_all_sizes_come_back),
         SITE_TEST(bad_input_and_cancelling_lose_nothing),

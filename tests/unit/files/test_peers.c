@@ -456,6 +456,7 @@ static void a_full_store_says_so_and_recovers(void **state)
     assert_in_range(site_status(1)->received_bytes, 0, 6 * MIB);
     site_put_random(0, "fits", 2, 500 * KIB, &b);
     EVENTUALLY(site_has(1, &b));
+    site_check(1, &a, 1, 3 * MIB);
     API_OK(meshsync_delete(sites[0].space, "r", meshsync_bytes_of("too large"), NULL, &error));
     site_settle(0, 1);
     for (uint64_t version = 3; version < 5; version++) { /* Only one version fits. */
@@ -499,6 +500,149 @@ static void damage_is_repaired_from_a_peer(void **state)
     assert_true(report.count == 2 && report.bytes == LARGE + 5000 && report.damaged == 0);
 }
 
+/* Writes a reference to many keys of a collection, or deletes them if it is NULL. */
+static void write_keys(const char *collection, uint32_t first, uint32_t end,
+                       const meshsync_reference *reference)
+{
+    meshsync_bytes parts[2];
+    meshsync_txn *txn = NULL;
+    API_OK(meshsync_txn_begin(sites[0].space, &txn, &error));
+    for (uint32_t i = first; i < end; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "%u", i);
+        const meshsync_path path = api_path(parts, key, collection[0] == 'm' ? "field" : NULL);
+        API_OK(reference != NULL
+                   ? meshsync_txn_put(txn, collection, &path, &reference->value, NULL, &error)
+                   : meshsync_txn_delete(txn, collection, &path, NULL, &error));
+    }
+    API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+}
+
+/* Makes `b` and `c` references to contents that no member has. */
+static void make_unavailable(void)
+{
+    site_open(2);
+    site_put_random(2, NULL, 2, 2000, &b);
+    site_put_random(2, NULL, 3, 4000, &c);
+}
+
+static int32_t supply_and_fall_behind(void *user, const meshsync_content_progress *progress)
+{
+    if (progress->stall != MESHSYNC_STALL_NONE && (*(int *)user)++ == 0) {
+        write_keys("r", 9, 10, &b);
+        site_bring(0, 1);
+        site_put_random(0, NULL, 3, 4000, &c);
+    }
+    return 0;
+}
+
+static void a_wait_ignores_files_after_its_version(void **state)
+{
+    meshsync_content_options options = patient;
+    meshsync_token early;
+    meshsync_token late;
+    int calls = 0;
+    (void)state;
+    make_unavailable();
+    site_open(0);
+    site_put_random(0, "0", 1, LARGE, &a);
+    API_OK(meshsync_space_version(sites[0].space, &early, &error));
+    write_keys("r", 1, 2, &b);
+    API_OK(meshsync_space_version(sites[0].space, &late, &error));
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_content_wait(sites[0].space, &early, 1, &hasty, &error));
+    site_join(1, 0, MESHSYNC_WANT_ALL);
+    API_OK(meshsync_content_wait(sites[1].space, &early, 0, &patient, &error));
+    assert_true(site_has(1, &a));
+    API_OK(meshsync_content_wait(sites[0].space, &early, 1, &patient, &error));
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_content_wait(sites[1].space, &late, 0, &hasty, &error));
+    write_keys("r", 0, 2, &c); /* It is needed in place of a file that never arrived. */
+    site_bring(0, 1);
+    API_OK(meshsync_content_wait(sites[1].space, &early, 0, &patient, &error));
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_content_wait(sites[1].space, &late, 0, &hasty, &error));
+    options.progress = supply_and_fall_behind;
+    options.user = &calls;
+    API_OK(meshsync_content_wait(sites[1].space, NULL, 0, &options, &error));
+    assert_true(site_has(1, &c) && site_status(1)->missing_count == 1);
+}
+
+/* A read-only node sees only what is synced. */
+static void a_counted_copy_is_durable(void **state)
+{
+    (void)state;
+    site_open(0);
+    site_join(1, 0, MESHSYNC_WANT_ASK);
+    site_put_random(0, "f", 1, 5000, &a);
+    site_settle(0, 1);
+    sites[2].options = sites[1].options;
+    sites[2].options.mode = MESHSYNC_MODE_READ;
+    site_open(2);
+    site_put_random(1, NULL, 1, 5000, &a);
+    API_OK(meshsync_content_wait(sites[0].space, NULL, 1, &patient, &error));
+    assert_true(site_has(2, &a));
+}
+
+static void status_finds_references_that_no_peer_announced(void **state)
+{
+    (void)state;
+    make_unavailable();
+    site_open(0);
+    write_keys("r", 0, 1, &b);
+    write_keys("m", 0, 1, &c);
+    for (int i = 0; i < 2; i++) {
+        site_close(0);
+        sites[0].options.mode = i == 0 ? MESHSYNC_MODE_READ : MESHSYNC_MODE_WRITE;
+        site_open(0);
+        EVENTUALLY(site_status(0)->missing_count == 2);
+        assert_int_equal(site_status(0)->missing_bytes, 6000);
+    }
+}
+
+/* The later file is the more urgent one. In order of arrival, it would take two minutes. */
+static void files_follow_collection_priorities(void **state)
+{
+    (void)state;
+    sites[0].options.send_bytes_per_s = 100 * KIB;
+    site_open(0);
+    site_join(1, 0, MESHSYNC_WANT_ALL);
+    for (uint32_t i = 0; i < 12; i++) {
+        site_put_random(0, NULL, i, MIB, &a);
+        write_keys("r", i, i + 1, &a);
+    }
+    for (uint32_t i = 0; i < 2; i++) { /* The second is queued before its priority rises. */
+        API_OK(meshsync_collection_set_priority(
+            sites[0].space, "m", i == 0 ? MESHSYNC_PRIORITY_CRITICAL : MESHSYNC_PRIORITY_BULK,
+            &error));
+        site_put_random(0, NULL, 20 + i, 5000, &b);
+        write_keys("m", i, i + 1, &b);
+        site_bring(0, 1);
+        assert_true(site_status(1)->missing_count > 0 && (i == 0 || !site_has(1, &b)));
+        API_OK(meshsync_collection_set_priority(sites[0].space, "m", MESHSYNC_PRIORITY_CRITICAL,
+                                                &error));
+        EVENTUALLY(site_has(1, &b));
+        assert_in_range(site_status(1)->missing_count, 6, 12);
+    }
+}
+
+static void rules_apply_to_a_file_with_many_names(void **state)
+{
+    enum { NAMES = 300 };
+    (void)state;
+    make_unavailable();
+    site_open(0);
+    site_put_random(0, NULL, 1, 5000, &a);
+    write_keys("m", 0, NAMES, &b);
+    API_OK(meshsync_tag_create(sites[0].space, "v", NULL, NULL, NULL, &error));
+    write_keys("m", 0, NAMES, NULL);
+    EVENTUALLY(site_status(0)->missing_count == 1);
+    site_want(0, MESHSYNC_WANT_ASK, 1);
+    site_settle(0, 0);
+    for (int i = 0; i < 3; i++) {
+        write_keys("r", 0, NAMES, i == 1 ? NULL : &a);
+        site_settle(0, 0);
+        assert_int_equal(site_status(0)->handover_count, i == 1 ? 0 : 1);
+    }
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -521,6 +665,11 @@ int main(int argc, char **argv)
         SITE_TEST(a_full_store_says_so_and_recovers),
         SITE_TEST(a_file_larger_than_the_cache_can_be_streamed),
         SITE_TEST(damage_is_repaired_from_a_peer),
+        SITE_TEST(a_wait_ignores_files_after_its_version),
+        SITE_TEST(a_counted_copy_is_durable),
+        SITE_TEST(status_finds_references_that_no_peer_announced),
+        SITE_TEST(files_follow_collection_priorities),
+        SITE_TEST(rules_apply_to_a_file_with_many_names),
     };
     cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -180,7 +180,7 @@ static void test_refusals(void **state)
             "one canonical");
     refused(&out, MESHSYNC_VALUE_BYTES, msy_bytes(NULL, 1), MESHSYNC_E_INVALID, "no bytes");
     refused(&out, MESHSYNC_VALUE_BYTES, msy_bytes("x", MESHSYNC_VALUE_BYTES_MAX + 1),
-            MESHSYNC_E_LIMIT, "over the limit");
+            MESHSYNC_E_LIMIT, "over the limit of 4194304: store it as a file");
     refused(&out, 99, msy_bytes("x", 1), MESHSYNC_E_INVALID, "99 is not a writable value type");
     refused(&out, -1, msy_bytes("x", 1), MESHSYNC_E_INVALID, "-1 is not a writable value type");
     msy_buf_fini(&out);
