@@ -71,6 +71,9 @@ meshsync_status msy_files_archive_end(struct msy_files_archive *archive, meshsyn
     if (archive->node != NULL) {
         msy_progress_leave(&archive->node->progress);
     }
+    if (status == MESHSYNC_E_STORE_FULL && archive->call.error.status != status) {
+        status = MESHSYNC_E_DISK_FULL; /* It came from the content store, and not from a commit. */
+    }
     return msy_check_forward(status, &archive->call.error, what, error);
 }
 

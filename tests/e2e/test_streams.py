@@ -120,7 +120,8 @@ def writing(world, words, terminal):
         data = read(world.place.path("out"))
         whole = data == LARGE if "--file" in words else sealed(data)
         if world.checks.that(answer.code == 0 and whole, f"{words} {name}", answer):
-            said = json.loads(getattr(answer, report))
+            said, = (line for line in map(json.loads, getattr(answer, report).splitlines())
+                     if "left out" not in line.get("warning", {}).get("message", ""))
             world.checks.equal(said.get("bytes", len(data)), len(data), "the reported size")
     world.refused(world.node, words, "folder", "directory")
     world.refused(world.node, words, "-", "terminal", after=f">{terminal}")

@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/buf.h"
+
 static meshsync_error error;
 static meshsync_reference a, b, c;
 static meshsync_bundle_info info = {.size = sizeof info};
@@ -188,6 +190,40 @@ static void damage_and_a_full_disk_are_reported(void **state)
     API_OK(apply(1, "rest"));
 }
 
+/* Changes a byte of the frames of a bundle, and corrects their checksums. */
+static void alter_frames(const char *name, size_t offset)
+{
+    static uint8_t bytes[2 * MIB];
+    const int fd = open(sites_scratch(name), O_RDWR);
+    const size_t len = (size_t)read(fd, bytes, sizeof bytes);
+    size_t at = 160 + msy_get_be64(bytes + 72);
+    bytes[at + offset] ^= 2;
+    for (uint32_t crc = 0; at < len; at += 9 + msy_get_be32(bytes + at + 1)) {
+        crc = msy_crc32c(msy_crc32c(crc, bytes + at, 5), bytes + at + 9,
+                         msy_get_be32(bytes + at + 1));
+        msy_put_be32(bytes + at + 5, crc);
+    }
+    assert_int_equal(pwrite(fd, bytes, len, 0), len);
+    assert_int_equal(close(fd), 0);
+}
+
+static void a_valid_checksum_does_not_make_wrong_bytes_valid(void **state)
+{
+    enum { VERSION = 9, IN_LIST = 100, IN_CHUNK = 10000 };
+    static const size_t offsets[] = {VERSION, IN_LIST, IN_CHUNK};
+    (void)state;
+    join_offline(1);
+    site_put_random(0, "b", 2, LARGE, &b);
+    create("all", NULL, &whole);
+    for (size_t i = 0; i < 3; i++) {
+        alter_frames("all", offsets[i]);
+        API_FAILS(i == 0 ? MESHSYNC_E_STORE_VERSION : MESHSYNC_E_STORE_CORRUPT, apply(1, "all"));
+        assert_int_equal(site_info(1, &b, 0)->local_bytes, 0);
+        alter_frames("all", offsets[i]);
+    }
+    API_OK(apply(1, "all"));
+}
+
 static meshsync_status restore(int site, const char *name, const char *content_path)
 {
     return meshsync_restore_with(sites_scratch(name), sites[site].path, content_path, NULL, &saved,
@@ -319,6 +355,7 @@ int main(void)
         ARCHIVE_TEST(a_one_way_link_carries_tags_and_each_content_once),
         ARCHIVE_TEST(rules_and_erasure_decide_what_is_stored),
         ARCHIVE_TEST(damage_and_a_full_disk_are_reported),
+        ARCHIVE_TEST(a_valid_checksum_does_not_make_wrong_bytes_valid),
         ARCHIVE_TEST(a_backup_with_contents_needs_no_peer),
         ARCHIVE_TEST(a_default_backup_keeps_rules_and_pins),
         ARCHIVE_TEST(rules_and_pins_outlive_the_index),
