@@ -296,8 +296,9 @@ def compat(script, *arguments):
 def undo_with_releases(context):
     """Uses the binaries that compatibility() has built, so it belongs in a later stage."""
     del context
-    return [compat(script, release)
-            for script in ("undo_with_release", "snapshots_with_release") for release in RELEASES]
+    return [compat("files_with_release", "0.2")] + [
+        compat(script, release)
+        for script in ("undo_with_release", "snapshots_with_release") for release in RELEASES]
 
 
 def tables_with_releases(context):
