@@ -60,6 +60,11 @@ meshsync_status msy_cstore_sync(struct msy_cstore *store, meshsync_error *error)
 meshsync_status msy_cstore_destroy(const char *path, meshsync_error *error);
 meshsync_status msy_cstore_disk_new(struct msy_alloc *alloc, struct msy_cstore_disk **disk);
 void msy_cstore_disk_free(struct msy_cstore_disk *disk);
+/* Copies the synced index, and optionally the data files. */
+meshsync_status msy_cstore_disk_clone(const struct msy_cstore_disk *disk, bool with_files,
+                                      struct msy_cstore_disk **copy);
+/* A frozen disk accepts no sync, so closing its store loses what a crash would. */
+void msy_cstore_disk_freeze(struct msy_cstore_disk *disk, bool is_frozen);
 
 struct msy_cstore_totals {
     uint64_t complete_count, complete_bytes; /* Including in-place copies. */

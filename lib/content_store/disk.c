@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "base/file_owner.h"
-#include "content_store/disk_faults.h"
 #include "store/store.h"
 
 /* Contents leave the smaller of these free, so that commits and other programs keep working. */

@@ -9,7 +9,7 @@
 
 #include "secure/crypto.h"
 #include "store/memtable.h"
-#include "store/memtable_flush.h"
+#include "store/store.h"
 #include "system/clock.h"
 #include "system/thread.h"
 

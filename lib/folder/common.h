@@ -13,7 +13,7 @@
 enum {
     MSY_FOLDER_CLOSED_MS = 200,       /* A closed file has settled after this time, */
     MSY_FOLDER_IDLE_MS = 1000,        /* and any file after this time without a write. */
-    MSY_FOLDER_FEW_DELETIONS = 16,    /* So many hardly count towards the delete guard. */
+    MSY_FOLDER_FEW_DELETIONS = 16,    /* A number that is far below any delete guard. */
     MSY_FOLDER_GROUP_FILES_MAX = 1000 /* Larger transactions are installed file by file. */
 };
 

@@ -169,7 +169,8 @@ enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_obser
     if (observe_moved(folder, found)) {
         return MSY_SEEN_PRESENT;
     }
-    return !seen->is_comparison && (msy_folder_is_unsettled(folder, found->local) || observe_is_fresh(folder, seen))
+    return !seen->is_comparison &&
+                   (msy_folder_is_unsettled(folder, found->local) || observe_is_fresh(folder, seen))
                ? MSY_SEEN_UNSETTLED
                : msy_folder_ingest(folder, seen);
 }

@@ -10,8 +10,8 @@ enum msy_observed { MSY_SEEN_ABSENT, MSY_SEEN_PRESENT, MSY_SEEN_UNSETTLED, MSY_S
 struct msy_observation {
     const struct msy_folder_copy *known; /* In: the file as last synced, or NULL. */
     uint32_t flags;                      /* In: enum msy_queued_flag. */
-    bool is_comparison; /* In: nothing is committed, so it need not settle. */
-struct msy_folder_copy found;        /* In: `local`. Out: the rest, if the file is present. */
+    bool is_comparison;                  /* In: nothing is committed, so it need not settle. */
+    struct msy_folder_copy found;        /* In: `local`. Out: the rest, if the file is present. */
     const char *data;                    /* The bytes of an inline content that was read. */
     const char *problem;
     bool has_entries; /* True for a directory that is not empty. */

@@ -11,7 +11,7 @@
 #include "folder/install.h"
 #include "folder/old.h"
 #include "folder/step.h"
-#include "store/memtable_flush.h"
+#include "store/store.h"
 
 /* Larger batches have neighbouring keys, so they are faster in the B-tree. */
 enum { REGISTRY_MEMTABLE_BYTES = 256 << 10 };

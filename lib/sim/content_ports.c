@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The disks of a simulated node for contents, and the queue between its mesh and its content
  * worker. A node without contents schedules no event. */
-#include "content_store/disk_faults.h"
+#include "content_store/content_store.h"
 #include "sim/cluster.h"
 
 enum { CONTENT_STEP_US_MAX = 200 };

@@ -15,8 +15,4 @@ meshsync_status msy_write_back(const struct msy_memtable *memtable, struct msy_s
  * rewrites an existing row. Returns E_IO if the disk failed, and ignores other errors. */
 meshsync_status msy_write_back_settle(struct msy_store *store);
 
-/* Lowers the size at which a store from msy_store_open_lmdb() flushes its memtable. This also
- * bounds the pages that a flush holds in memory. Call it before the first write. */
-void msy_store_limit_memtable(struct msy_store *store, uint64_t bytes);
-
 #endif

@@ -281,6 +281,10 @@ void msy_store_prefetch(meshsync_bytes bytes);
  * If it sets *worked, commit the transaction and call it again. After an error, only abort. */
 meshsync_status msy_store_repack(struct msy_store_txn *txn, struct msy_alloc *alloc, bool *worked);
 
+/* Lowers the size at which a store from msy_store_open_lmdb() flushes its memtable. This also
+ * bounds the pages that a flush holds in memory. Call it before the first write. */
+void msy_store_limit_memtable(struct msy_store *store, uint64_t bytes);
+
 /* Flushes the memtable to the B-tree, which speeds up reads. Call this when there have been no
  * writes for a while. */
 meshsync_status msy_store_flush(struct msy_store *store);

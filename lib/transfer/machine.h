@@ -308,6 +308,10 @@ static inline void xfer_owe_retry(struct xfer_peer *peer, bool for_forward)
 
 /* True if `when_us` has come. Otherwise schedules a step for then. */
 bool msy_xfer_is_due(struct msy_transfer *transfer, uint64_t when_us);
+/* Returns the most plain bytes that one piece for this peer may hold. */
+uint64_t msy_xfer_piece_bytes(const struct xfer_peer *peer);
+/* Returns how many bytes for this peer may wait in the mesh's queue. */
+uint64_t msy_xfer_queue_bytes(const struct xfer_peer *peer);
 /* Counts bytes, and the time since rate->since_us. Returns true if that completed a sample. */
 bool msy_xfer_rate_add(struct xfer_rate *rate, uint64_t bytes, uint64_t now_us, uint64_t sample_us);
 /* Returns the buffer to which one record may be appended. A failed append fails the peer. */
@@ -443,8 +447,6 @@ bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in);
 bool msy_xfer_on_cancel(struct xfer_peer *peer, struct msy_cursor *in);
 bool msy_xfer_on_corrupt(struct xfer_peer *peer, struct msy_cursor *in);
 void msy_xfer_on_sent(struct xfer_peer *peer, uint64_t bytes);
-/* Returns the most plain bytes that one piece for this peer may hold. */
-uint64_t msy_xfer_piece_bytes(const struct xfer_peer *peer);
 /* True if the space uses a content, so that members may learn of it and read it. */
 bool msy_xfer_may_serve(struct xfer_space *space, const struct msy_content_root *root,
                         struct msy_cstore_info *info);

@@ -3,10 +3,35 @@
 #include "transfer/machine.h"
 
 enum {
+    /* The mesh's queue ignores priorities, so it holds only what the link sends in 20 ms. */
+    OUTPUT_QUEUE_PER_S = 50,
+    OUTPUT_QUEUE_BYTES = 256 << 10, /* Up to this size it holds 250 ms, to outlast a busy disk. */
+    OUTPUT_QUEUE_BYTES_MIN = 16 << 10,
+    OUTPUT_QUEUE_BYTES_MAX = MSY_CONTENT_QUEUE_BYTES_MAX / 2,
+    OUTPUT_SHORT_PER_S = 2000, /* Between small writes, a piece takes half a millisecond. */
     /* A message is sent once it has this size, or half of that of a piece if it is paced. */
     OUTPUT_CONTROL_BYTES = 192 << 10,
     OUTPUT_SHARE_BYTES_MIN = 16 << 10 /* Keeps every peer sending, however many there are. */
 };
+
+uint64_t msy_xfer_queue_bytes(const struct xfer_peer *peer)
+{
+    uint64_t rate = peer->send_rate.bytes_per_s;
+    uint64_t bytes =
+        xfer_max(rate / OUTPUT_QUEUE_PER_S,
+                 rate > 0 ? xfer_min(rate / 4, OUTPUT_QUEUE_BYTES) : OUTPUT_QUEUE_BYTES / 2);
+    return xfer_max(xfer_min(bytes, xfer_room(peer->space->transfer, OUTPUT_QUEUE_BYTES_MAX)),
+                    OUTPUT_QUEUE_BYTES_MIN);
+}
+
+/* Short pieces let changes and urgent requests pass, but compress less well. */
+uint64_t msy_xfer_piece_bytes(const struct xfer_peer *peer)
+{
+    uint64_t bytes = peer->has_writes ? peer->send_rate.bytes_per_s / OUTPUT_SHORT_PER_S
+                                      : msy_xfer_queue_bytes(peer) / 2;
+    const uint64_t unit = OUTPUT_QUEUE_BYTES_MIN / 2;
+    return xfer_min(xfer_max(bytes - bytes % unit, unit), MSY_CODEC_PLAIN_BYTES_MAX);
+}
 
 bool msy_xfer_is_due(struct msy_transfer *transfer, uint64_t when_us)
 {

@@ -4,12 +4,6 @@
 #include "transfer/machine.h"
 
 enum {
-    /* The mesh's queue ignores priorities, so it holds only what the link sends in 20 ms. */
-    PIECES_QUEUE_PER_S = 50,
-    PIECES_QUEUE_BYTES = 256 << 10, /* Up to this size it holds 250 ms, to outlast a busy disk. */
-    PIECES_QUEUE_BYTES_MIN = 16 << 10,
-    PIECES_QUEUE_BYTES_MAX = MSY_CONTENT_QUEUE_BYTES_MAX / 2,
-    PIECES_SHORT_PER_S = 2000, /* Between small writes, a piece takes half a millisecond. */
     PIECES_SAMPLE_US = 20000,
     PIECES_RAW_STREAK =
         8, /* After this many incompressible small pieces, one in as many is tried. */
@@ -37,25 +31,6 @@ void msy_xfer_on_sent(struct xfer_peer *peer, uint64_t bytes)
                         (rate > PIECES_FAST_BYTES_PER_S / 4 &&
                          peer->compressed_samples++ % PIECES_PROBE_SAMPLES == 0);
     }
-}
-
-static uint64_t pieces_queue_bytes(const struct xfer_peer *peer)
-{
-    uint64_t rate = peer->send_rate.bytes_per_s;
-    uint64_t bytes =
-        xfer_max(rate / PIECES_QUEUE_PER_S,
-                 rate > 0 ? xfer_min(rate / 4, PIECES_QUEUE_BYTES) : PIECES_QUEUE_BYTES / 2);
-    return xfer_max(xfer_min(bytes, xfer_room(peer->space->transfer, PIECES_QUEUE_BYTES_MAX)),
-                    PIECES_QUEUE_BYTES_MIN);
-}
-
-/* Short pieces let changes and urgent requests pass, but compress less well. */
-uint64_t msy_xfer_piece_bytes(const struct xfer_peer *peer)
-{
-    uint64_t bytes = peer->has_writes ? peer->send_rate.bytes_per_s / PIECES_SHORT_PER_S
-                                      : pieces_queue_bytes(peer) / 2;
-    const uint64_t unit = PIECES_QUEUE_BYTES_MIN / 2;
-    return xfer_min(xfer_max(bytes - bytes % unit, unit), MSY_CODEC_PLAIN_BYTES_MAX);
 }
 
 static bool pieces_should_compress(const struct xfer_job *job)
@@ -295,13 +270,13 @@ void msy_xfer_report(struct xfer_job *watch)
 void msy_xfer_serve(struct xfer_peer *peer)
 {
     struct msy_transfer *transfer = peer->space->transfer;
-    uint64_t queue_max = pieces_queue_bytes(peer);
+    uint64_t queue_max = msy_xfer_queue_bytes(peer);
     for (uint32_t i = 0; transfer->serve_bytes == 0 && i < peer->jobs.end; i++) {
         if (peer->jobs.items[i] != NULL) {
             msy_xfer_job_end(peer->jobs.items[i], MSY_HAVE_PAUSED);
         }
     }
-    if (peer->reporting.count > 0 && peer->queued_bytes < PIECES_QUEUE_BYTES_MAX &&
+    if (peer->reporting.count > 0 && peer->queued_bytes < MSY_CONTENT_QUEUE_BYTES_MAX / 2 &&
         msy_xfer_is_due(transfer, peer->report_us)) {
         peer->report_us = transfer->now_us + PIECES_REPORT_US;
         XFER_EACH (xfer_job, watch, &peer->reporting, in_peer) {

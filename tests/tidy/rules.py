@@ -44,7 +44,7 @@ MAY_INCLUDE = {
     "folder": (*STATE, "system", "node", "api", "content/content.h",
                "content_store/content_store.h", "files/files.h"),
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h",
-            "node/files_hooks.h", "content_store/disk_faults.h", "files/files.h"),
+            "node/files_hooks.h", "content_store/content_store.h", "files/files.h"),
 }
 
 # For each subsystem of the mesh state machine, the files that may access its state directly.
