@@ -389,8 +389,7 @@ meshsync_status msy_authz_seal(struct msy_replica *replica, struct msy_space_sta
     uint8_t first[MSY_EXCLUDED_KEY_BYTES];
     struct msy_store_each row = {.txn = replica->txn, .table = MSY_TABLE_NAMES};
     row.prefix = msy_bytes(msy_key_excluded(first, space->number, 0).data, sizeof first - 8);
-    /* An install excludes no sealed change, and evaluates all changes next. */
-    while (!space->hidden && msy_store_each(&row)) {
+    while (msy_store_each(&row)) {
         row.status = row.key.len == sizeof first
                          ? update_note_sealed(&scan, msy_get_be64(row.key.data + row.prefix.len))
                          : MESHSYNC_E_STORE_CORRUPT;

@@ -9,6 +9,7 @@
 #include "replica/drop_space.h"
 
 #include "base/error.h"
+#include "replica/background.h"
 
 /* The tables from which an erased space's rows are deleted, in order. The actor index comes last.
  * Log records are found through that index and deleted together with its rows. */
@@ -171,7 +172,9 @@ meshsync_status msy_sweep_rows(struct msy_replica *replica, uint32_t rows)
 
 meshsync_status msy_sweep_tick(struct msy_replica *replica)
 {
-    struct sweep_limit limit = {{sweep_enough}, MSY_SWEEP_TICK_ROWS};
+    /* The install job deletes a replaced copy in timed steps, which are shorter than a tick's. */
+    const bool timed = (replica->jobs_due & 1u << MSY_JOB_INSTALL) != 0 && replica->hidden == NULL;
+    struct sweep_limit limit = {{sweep_enough}, timed ? MSY_SWEEP_ROWS : MSY_SWEEP_TICK_ROWS};
     return msy_sweep_background(replica, &limit.brake);
 }
 

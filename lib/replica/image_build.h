@@ -44,6 +44,20 @@ meshsync_status msy_image_describe(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_vector *cut, struct msy_buf *tips,
                                    struct msy_buf *excluded);
 
+/* The first half of msy_image_describe(). */
+meshsync_status msy_image_describe_tips(struct msy_store_txn *txn, uint32_t space,
+                                        const struct msy_vector *cut, struct msy_buf *tips);
+
+struct msy_image_listing {
+    uint64_t lsn; /* The next change, which is 0 at first. */
+    bool omits;   /* True if an excluded change was left out because it is compacted. */
+};
+/* The second half. Adds up to `count` changes to `excluded`. Returns E_BUSY if more remain. */
+meshsync_status msy_image_describe_excluded(struct msy_store_txn *txn, uint32_t space,
+                                            const struct msy_vector *cut, uint64_t count,
+                                            struct msy_image_listing *listing,
+                                            struct msy_buf *excluded);
+
 /*
  * Creates a job for an existing slot in the state MSY_SLOT_BUILDING. Only the cut, the excluded
  * changes and the flags of the slot's certificate are used. With MSY_CERT_FORCED, the dead marks of

@@ -48,14 +48,16 @@ static meshsync_status describe_exclude(struct msy_buf *excluded, const struct m
 }
 
 static meshsync_status describe_change(struct msy_store_txn *txn, uint32_t space,
-                                       const struct msy_vector *cut, uint64_t lsn,
+                                       const struct msy_vector *cut,
+                                       struct msy_image_listing *listing,
                                        struct msy_change_header *header, struct msy_buf *excluded)
 {
     struct msy_record record;
     bool covers = false;
-    meshsync_status status = msy_history_record_raw(txn, lsn, &record);
+    meshsync_status status = msy_history_record_raw(txn, listing->lsn, &record);
     /* A change that was compacted before it was excluded has had its effect, so it is sealed. */
     if (status != MESHSYNC_OK || msy_record_lacks_ops(&record)) {
+        listing->omits = true;
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     status = msy_control_header(&record, header);
@@ -73,8 +75,10 @@ static meshsync_status describe_change(struct msy_store_txn *txn, uint32_t space
                                            : status;
 }
 
-static meshsync_status describe_excluded(struct msy_store_txn *txn, uint32_t space,
-                                         const struct msy_vector *cut, struct msy_buf *excluded)
+meshsync_status msy_image_describe_excluded(struct msy_store_txn *txn, uint32_t space,
+                                            const struct msy_vector *cut, uint64_t count,
+                                            struct msy_image_listing *listing,
+                                            struct msy_buf *excluded)
 {
     uint8_t key[MSY_EXCLUDED_KEY_BYTES];
     struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_NAMES};
@@ -83,25 +87,25 @@ static meshsync_status describe_excluded(struct msy_store_txn *txn, uint32_t spa
     if (header == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    row.prefix = msy_key_excluded(key, space, 0);
-    row.prefix.len -= 8;
-    while (msy_store_each(&row)) {
-        const uint8_t *lsn = row.key.data + row.prefix.len;
-        row.status = row.key.len == sizeof key
-                         ? describe_change(txn, space, cut, msy_get_be64(lsn), header, excluded)
-                         : MESHSYNC_E_STORE_CORRUPT;
+    row.from = msy_key_excluded(key, space, listing->lsn);
+    row.prefix = msy_bytes(key, sizeof key - 8);
+    for (uint64_t i = 0; msy_store_each(&row); i++) {
+        row.status = MESHSYNC_E_STORE_CORRUPT;
+        if (row.key.len == sizeof key) {
+            listing->lsn = msy_get_be64(row.key.data + row.prefix.len);
+            row.status = i < count ? describe_change(txn, space, cut, listing, header, excluded)
+                                   : MESHSYNC_E_BUSY;
+        }
     }
     msy_free(excluded->alloc, header, sizeof *header);
     return row.status;
 }
 
-meshsync_status msy_image_describe(struct msy_store_txn *txn, uint32_t space,
-                                   const struct msy_vector *cut, struct msy_buf *tips,
-                                   struct msy_buf *excluded)
+meshsync_status msy_image_describe_tips(struct msy_store_txn *txn, uint32_t space,
+                                        const struct msy_vector *cut, struct msy_buf *tips)
 {
     meshsync_status status = cut->count > MSY_CUT_TIPS_MAX ? MESHSYNC_E_LIMIT : MESHSYNC_OK;
     msy_buf_reset(tips);
-    msy_buf_reset(excluded);
     for (uint32_t i = 0; i < cut->count && status == MESHSYNC_OK; i++) {
         struct msy_tip tip = cut->tips[i];
         status = msy_history_actor(txn, space, &cut->tips[i].actor, &tip.actor);
@@ -110,5 +114,17 @@ meshsync_status msy_image_describe(struct msy_store_txn *txn, uint32_t space,
             describe_sort_last(tips, MSY_CERT_TIP_BYTES);
         }
     }
-    return status == MESHSYNC_OK ? describe_excluded(txn, space, cut, excluded) : status;
+    return status;
+}
+
+meshsync_status msy_image_describe(struct msy_store_txn *txn, uint32_t space,
+                                   const struct msy_vector *cut, struct msy_buf *tips,
+                                   struct msy_buf *excluded)
+{
+    struct msy_image_listing listing = {0};
+    const meshsync_status status = msy_image_describe_tips(txn, space, cut, tips);
+    msy_buf_reset(excluded);
+    return status == MESHSYNC_OK
+               ? msy_image_describe_excluded(txn, space, cut, UINT64_MAX, &listing, excluded)
+               : status;
 }

@@ -17,6 +17,9 @@ enum {
     /* The copy of a change takes up to this many times its size, with its leaves and indexes. */
     INSTALL_SPACE_FACTOR = 3,
     INSTALL_UNITS_PER_CHECK = 256, /* Units of work between two checks of the free space. */
+    /* A unit of carrying a tag passes well over this many new ops, or bytes of new changes. */
+    INSTALL_TAG_OPS = 64,
+    INSTALL_TAG_BYTES = 128 << 10,
     INSTALL_PAUSE_BYTES = 2 << 20,
     INSTALL_CHECK_BYTES = 16 << 10 /* A larger change gets a check of its own. */
 };
@@ -175,10 +178,20 @@ static uint64_t install_quota(struct msy_install_job *job)
                 ops / MSY_INSTALL_SLICE_OPS);
 }
 
+/* Returns true if the copy has all changes, so that only tags remain to be carried over. */
+static bool install_has_caught_up(const struct msy_install_job *job)
+{
+    return job->phase == MSY_INSTALL_SWAP && job->change.stage == MSY_APPLY_IDLE &&
+           !msy_install_is_loading(job) && job->queued_lsn == job->replica->lsn_last;
+}
+
 static meshsync_status install_advance(struct msy_install_job *job,
                                        struct msy_replica_limiter *limiter, uint64_t *missing)
 {
     uint64_t quota = install_quota(job);
+    const uint64_t ops = job->replica->stats.ops_in + job->replica->stats.ops_local - job->seen_ops;
+    const uint64_t applied_bytes = job->applied_bytes;
+    bool replays = quota > 0;
     meshsync_status status = MESHSYNC_OK;
     bool enough = false;
     for (uint32_t units = 0; status == MESHSYNC_OK && job->problem == 0 && !enough; units++) {
@@ -189,6 +202,11 @@ static meshsync_status install_advance(struct msy_install_job *job,
         if (*missing > 0) {
             return MESHSYNC_OK;
         }
+        if (replays && install_has_caught_up(job)) { /* A tag's units are much larger. */
+            quota =
+                ops / INSTALL_TAG_OPS + (job->applied_bytes - applied_bytes) / INSTALL_TAG_BYTES;
+            replays = false;
+        }
         status = install_unit(job);
         const struct msy_install_change *change = &job->change;
         /* Writing a large log record takes milliseconds, so it starts a step. */
@@ -198,10 +216,7 @@ static meshsync_status install_advance(struct msy_install_job *job,
         const bool extra = msy_install_is_loading(job) ||
                            msy_range_is_paused(&change->pause.leaves) ||
                            (change->stage == MSY_APPLY_LOADED && change->hashing.hashed > 0);
-        /* The end of any batch may apply a pending change, which must not interrupt another. */
-        const bool whole =
-            job->pending && (change->stage != MSY_APPLY_IDLE || msy_install_is_loading(job));
-        enough = limiter != NULL && (limiter->enough(limiter) || pause) && quota == 0 && !whole;
+        enough = limiter != NULL && (limiter->enough(limiter) || pause) && quota == 0;
         quota -= quota > 0 && !extra ? 1 : 0;
     }
     job->seen_lsn = job->replica->lsn_last;

@@ -341,7 +341,8 @@ static meshsync_status apply_verify_late(struct msy_install_job *job, meshsync_s
     }
     *saved = replica->change;
     replica->change = job->change.parsed;
-    const meshsync_status status = msy_receive_admit(replica, &job->copy, wanted, &waits);
+    const meshsync_status status =
+        msy_receive_admit(replica, &job->copy, job->change.proven, wanted, &waits);
     job->change.parsed = replica->change;
     replica->change = *saved;
     replica->effects->count = effects; /* Nobody waits for an answer. */

@@ -56,6 +56,20 @@ meshsync_status msy_install_problem(struct msy_install_job *job, enum msy_instal
     return MESHSYNC_OK;
 }
 
+void msy_install_retry(struct msy_install_job *job, struct msy_pending_item *item)
+{
+    item->next = NULL;
+    *(job->ready != NULL ? &job->ready_last->next : &job->ready) = item;
+    job->ready_last = item;
+}
+
+void msy_install_pop_ready(struct msy_install_job *job)
+{
+    struct msy_pending_item *item = job->ready;
+    job->ready = item->next;
+    msy_pending_free(&job->replica->pending, item);
+}
+
 void msy_install_free(struct msy_replica *replica)
 {
     struct msy_install_job *job = replica->install != NULL ? replica->install->job : NULL;
@@ -75,6 +89,9 @@ void msy_install_free(struct msy_replica *replica)
     }
     for (uint32_t i = 0; i < job->images_count; i++) {
         msy_buf_fini(&job->images[i].bytes);
+    }
+    while (job->ready != NULL) {
+        msy_install_pop_ready(job);
     }
     msy_change_fini(&job->change.parsed);
     msy_access_scan_fini(&job->scan);

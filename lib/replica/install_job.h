@@ -90,6 +90,8 @@ struct msy_install_change {
     uint32_t next; /* The next op to apply. */
     bool optional; /* True if a staged image covers it, and no image pins it. */
     bool inner;    /* True if an image covers one of its successors. */
+    bool retried;  /* True if it is loaded from the first item of job->ready. */
+    bool proven;   /* As in struct msy_pending_item. */
     bool excluded;
     bool inert; /* True if it is applied as excluded, instead of being excluded afterwards. */
 };
@@ -121,6 +123,9 @@ struct msy_install_job {
     bool lost;   /* True if changes of the current copy contradict the images, and were left out. */
     bool redacted; /* True if a live op was redacted. */
     bool pending;  /* True if a staged change went into the pending queue. */
+    /* Owned. Changes that have left that queue, oldest first. After MSY_INSTALL_LATE, they wait
+     * for the swap. */
+    struct msy_pending_item *ready, *ready_last;
     struct msy_access_scan scan;
     uint64_t scan_changes;  /* The value of copy.changes when the scan began. */
     uint32_t verdicts_left; /* Elements of scan.marks that remain to be stored. */
@@ -183,6 +188,10 @@ uint32_t msy_install_number(struct msy_replica *replica);
 meshsync_status msy_install_sweep(struct msy_replica *replica, uint32_t number);
 /* Deletes the hidden copy of a space, if it has one. */
 meshsync_status msy_install_abandon(struct msy_replica *replica, uint32_t space);
+/* Takes over a pending change of the hidden copy that has become ready. */
+void msy_install_retry(struct msy_install_job *job, struct msy_pending_item *item);
+/* Frees the first item of job->ready. */
+void msy_install_pop_ready(struct msy_install_job *job);
 /* Frees the job, if there is one. Its rows stay. */
 void msy_install_free(struct msy_replica *replica);
 /* Deletes the copy of a space that was kept for export, if there is one. */

@@ -329,7 +329,15 @@ meshsync_status msy_install_late(struct msy_install_job *job)
     meshsync_status status = MESHSYNC_OK;
     if (!msy_install_is_loading(job)) {
         status = job->pending ? msy_receive_retry(replica) : MESHSYNC_OK;
-        status = status == MESHSYNC_OK ? msy_task_take(job, MSY_QUEUE_LATE, &task) : status;
+        change->retried = job->ready != NULL;
+        if (status == MESHSYNC_OK && !change->retried) {
+            status = msy_task_take(job, MSY_QUEUE_LATE, &task);
+        }
+    }
+    change->proven = change->retried && job->ready->proven;
+    if (change->retried) {
+        task.tip = job->ready->tip;
+        body = msy_bytes(job->ready->bytes, job->ready->len);
     }
     for (uint32_t i = 0; i < job->staged_count && status == MESHSYNC_OK && body.len == 0; i++) {
         uint8_t key[MSY_STAGED_KEY_BYTES];
@@ -346,6 +354,9 @@ meshsync_status msy_install_late(struct msy_install_job *job)
     change->old_flags = 0;
     change->hashing.hashed = 0;
     status = body.len > 0 ? replay_first(job, body) : MESHSYNC_E_STORE_CORRUPT;
+    if (change->retried && status != MESHSYNC_E_BUSY) {
+        msy_install_pop_ready(job);
+    }
     change->stage = status == MESHSYNC_OK ? MSY_APPLY_LOADED : MSY_APPLY_IDLE;
     if (status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_UNSUPPORTED) {
         change->parsing = (struct msy_parsing){0};

@@ -328,6 +328,11 @@ static void swap_memory(struct msy_install_job *job, const struct msy_space_stat
     replica->suspect.space =
         replica->suspect.space == job->old ? copy->number : replica->suspect.space;
     msy_held_clear(replica, job->old);
+    if (job->ready != NULL) {
+        *replica->pending.ready_end = job->ready;
+        replica->pending.ready_end = &job->ready_last->next;
+        job->ready = NULL;
+    }
     msy_pending_move_space(&replica->pending, job->old, copy->number);
 }
 

@@ -17,6 +17,7 @@
 #include "replica/delete_guard.h"
 #include "replica/dependencies.h"
 #include "replica/forks_detect.h"
+#include "replica/install_job.h"
 #include "replica/refusal_note.h"
 #include "replica/repair_log.h"
 #include "state/state.h"
@@ -586,13 +587,14 @@ static meshsync_status receive_one(struct msy_replica *replica, struct msy_space
 }
 
 meshsync_status msy_receive_admit(struct msy_replica *replica, struct msy_space_state *space,
-                                  bool *admitted, bool *waits)
+                                  bool proven, bool *admitted, bool *waits)
 {
     struct receive_counts counts = {0};
     struct receive_item item;
     *admitted = false;
     *waits = false;
     meshsync_status status = receive_inspect(replica, space, replica->change.bytes, &item);
+    item.proven = proven;
     if (status == MESHSYNC_OK) {
         status = receive_check_lost_fork(replica, space, &item, &counts);
     }
@@ -610,6 +612,10 @@ meshsync_status msy_receive_retry(struct msy_replica *replica)
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && (waiting = msy_pending_take(&replica->pending)) != NULL) {
         struct msy_space_state *space = msy_replica_space(replica, waiting->space);
+        if (space != NULL && space->hidden) {
+            msy_install_retry(replica->install->job, waiting);
+            continue;
+        }
         struct receive_counts counts = {0};
         /* Copy the change into the batch's arena, because leaves borrow its payloads until they are
          * written. */

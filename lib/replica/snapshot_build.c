@@ -14,6 +14,8 @@ enum { BUILD_FAILURES_MAX = 64 };
 enum { BUILD_COMPACTION_MS = 1000 };
 /* Number of pins that are deleted between two questions to the limiter. */
 enum { BUILD_RELEASE_ROWS = 16 };
+/* Number of excluded changes that are listed between two questions to the limiter. */
+enum { BUILD_LIST_CHANGES = 128 };
 
 struct build_failure {
     uint8_t id[MSY_CERT_ID_BYTES];
@@ -21,9 +23,20 @@ struct build_failure {
     enum msy_build_failure why;
 };
 
+/* The listing of the changes of the job's cut that this node excludes. */
+struct build_list {
+    struct msy_image_listing at;
+    uint64_t permissions, invalidation; /* The listing starts again if one of these changes. */
+    uint64_t unit; /* Changes per slice. Each interruption doubles it, so that the listing ends. */
+    meshsync_status status; /* E_BUSY until it is complete, and E_LIMIT if the list is too long. */
+    bool drafted;           /* True once the slot's certificate has its excluded changes. */
+};
+
 struct msy_sealing {
     struct msy_image_job *job; /* Owned; NULL if no image is being computed. */
     uint32_t space, slot;      /* The copy and the slot of `job`. */
+    struct build_list list;
+    struct msy_buf excluded; /* The result of `list`. */
     struct build_failure failures[BUILD_FAILURES_MAX];
     uint32_t failures_next;
 };
@@ -32,6 +45,9 @@ static meshsync_status build_open(struct msy_replica *replica)
 {
     if (replica->sealing == NULL) {
         replica->sealing = (struct msy_sealing *)msy_new(replica->alloc, sizeof *replica->sealing);
+        if (replica->sealing != NULL) {
+            msy_buf_init(&replica->sealing->excluded, replica->alloc, MSY_CERT_BYTES_MAX);
+        }
     }
     return replica->sealing != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
 }
@@ -40,6 +56,7 @@ void msy_build_close(struct msy_replica *replica)
 {
     if (replica->sealing != NULL) {
         msy_image_job_free(replica->sealing->job);
+        msy_buf_fini(&replica->sealing->excluded);
         msy_free(replica->alloc, replica->sealing, sizeof *replica->sealing);
         replica->sealing = NULL;
     }
@@ -155,32 +172,19 @@ static void build_sign(void *user, meshsync_bytes message,
     msy_identity_sign(((const struct msy_replica *)user)->identity, message, signature);
 }
 
-/* Sets *current if this device may still sign, and no access decision since the start of the job
+/* Returns true if this device may still sign, and no access decision since the start of the job
  * has changed which changes of the cut are excluded. */
-static meshsync_status build_is_current(struct msy_replica *replica, struct msy_space_state *space,
-                                        const struct msy_cert *cert, bool *current)
+static bool build_is_current(struct msy_replica *replica, struct msy_space_state *space,
+                             const struct msy_cert *cert)
 {
+    const struct msy_sealing *own = replica->sealing;
     const uint8_t *self = msy_identity_public(replica->identity);
     const struct msy_perms *perms = msy_track_latest_perms(space);
-    struct msy_vector cut;
-    struct msy_buf tips;
-    struct msy_buf excluded;
-    msy_vector_init(&cut, replica->alloc);
-    msy_buf_init(&tips, replica->alloc, MSY_CERT_BYTES_MAX);
-    msy_buf_init(&excluded, replica->alloc, MSY_CERT_BYTES_MAX);
-    meshsync_status status = msy_pins_cert_vector(replica->txn, space->number, cert, &cut);
-    if (status == MESHSYNC_OK) {
-        status = msy_image_describe(replica->txn, space->number, &cut, &tips, &excluded);
-    }
-    *current = status == MESHSYNC_OK && !space->perms_unsure &&
-               memcmp(cert->signer, self, sizeof cert->signer) == 0 &&
-               msy_bytes_equal(msy_buf_bytes(&excluded), cert->excluded) &&
-               (perms == NULL ||
-                msy_signer_role(msy_perms_now(perms, self), space->row.version) != MSY_SIGNER_NONE);
-    msy_buf_fini(&excluded);
-    msy_buf_fini(&tips);
-    msy_vector_fini(&cut);
-    return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
+    return own->list.status == MESHSYNC_OK && !space->perms_unsure &&
+           memcmp(cert->signer, self, sizeof cert->signer) == 0 &&
+           msy_bytes_equal(msy_buf_bytes(&own->excluded), cert->excluded) &&
+           (perms == NULL ||
+            msy_signer_role(msy_perms_now(perms, self), space->row.version) != MSY_SIGNER_NONE);
 }
 
 /* Completes and signs the certificate of the slot. Sets *accepted if it did. */
@@ -192,21 +196,22 @@ static meshsync_status build_certify(struct msy_replica *replica, struct msy_spa
     if (result->outcome != MSY_IMAGE_DONE) {
         space->seal.failed_ms = replica->now_ms;
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "cannot sign a snapshot of space %u: changes that it needs are discarded",
-                      space->first);
+                      "cannot sign a snapshot of space %u: %s", space->first,
+                      replica->sealing->list.drafted ? "changes that it needs are discarded"
+                                                     : meshsync_strerror(MESHSYNC_E_LIMIT));
         return MESHSYNC_OK;
     }
-    meshsync_status status = build_is_current(replica, space, &cert, accepted);
-    if (status != MESHSYNC_OK || !*accepted) {
+    *accepted = build_is_current(replica, space, &cert);
+    if (!*accepted) {
         space->seal.signed_lsn = 0;
         space->seal.controls = 0; /* Consider signing again. */
-        return status;
+        return MESHSYNC_OK;
     }
     cert.hlc = result->hlc;
     cert.image_bytes = result->image_bytes;
     memcpy(cert.digest, result->digest, sizeof cert.digest);
     msy_buf_init(&bytes, replica->alloc, MSY_CERT_BYTES_MAX);
-    status = msy_cert_write(&cert, build_sign, replica, &bytes);
+    meshsync_status status = msy_cert_write(&cert, build_sign, replica, &bytes);
     if (status == MESHSYNC_OK) {
         status = msy_pins_put_slot(pins, MSY_SLOT_SNAPSHOT, MSY_SLOT_BUILDING,
                                    msy_buf_bytes(&bytes), replica->alloc);
@@ -218,6 +223,89 @@ static meshsync_status build_certify(struct msy_replica *replica, struct msy_spa
                : status;
 }
 
+/* ---- Excluded changes ---- */
+
+/* Adds the list to the certificate, if this node is to sign it. */
+static meshsync_status build_draft(struct msy_replica *replica, struct msy_pins *pins,
+                                   struct msy_cert cert)
+{
+    struct msy_sealing *own = replica->sealing;
+    struct msy_buf bytes;
+    own->list.drafted = own->list.status == MESHSYNC_OK || !build_is_unsigned(&cert);
+    if (!own->list.drafted || !build_is_unsigned(&cert) ||
+        msy_bytes_equal(cert.excluded, msy_buf_bytes(&own->excluded))) {
+        return MESHSYNC_OK;
+    }
+    cert.excluded = msy_buf_bytes(&own->excluded);
+    msy_buf_init(&bytes, replica->alloc, MSY_CERT_BYTES_MAX);
+    meshsync_status status = msy_cert_write(&cert, NULL, NULL, &bytes);
+    if (status == MESHSYNC_OK) {
+        status = msy_pins_put_slot(pins, MSY_SLOT_SNAPSHOT, MSY_SLOT_BUILDING,
+                                   msy_buf_bytes(&bytes), replica->alloc);
+    }
+    msy_buf_fini(&bytes);
+    return status;
+}
+
+static meshsync_status build_list_some(struct msy_replica *replica,
+                                       struct msy_replica_limiter *limiter)
+{
+    struct msy_sealing *own = replica->sealing;
+    struct build_list *list = &own->list;
+    struct msy_pins pins = {replica->txn, own->space, own->slot};
+    struct msy_slot slot;
+    struct msy_vector cut;
+    meshsync_status status = msy_pins_get_slot(&pins, &slot);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_vector_init(&cut, replica->alloc);
+    status = msy_pins_cert_vector(pins.txn, pins.space, &slot.cert, &cut);
+    for (bool more = status == MESHSYNC_OK; more;) {
+        status = msy_image_describe_excluded(pins.txn, pins.space, &cut, list->unit, &list->at,
+                                             &own->excluded);
+        more = status == MESHSYNC_E_BUSY && (limiter == NULL || !limiter->enough(limiter));
+    }
+    msy_vector_fini(&cut);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_LIMIT) {
+        return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
+    }
+    list->status = status;
+    return list->drafted ? MESHSYNC_OK : build_draft(replica, &pins, slot.cert);
+}
+
+/* Brings the list up to date, as far as the limiter allows. */
+static meshsync_status build_list(struct msy_replica *replica, struct msy_space_state *space,
+                                  struct msy_replica_limiter *limiter)
+{
+    struct build_list *list = &replica->sealing->list;
+    struct msy_invalidation marked = {.at = 0};
+    const meshsync_status status = msy_history_invalidation(replica->txn, space->number, &marked);
+    if (list->unit == 0 || list->permissions != space->perms_generation ||
+        list->invalidation != marked.at) {
+        *list = (struct build_list){.permissions = space->perms_generation,
+                                    .invalidation = marked.at,
+                                    .unit = list->status == MESHSYNC_E_BUSY ? 2 * list->unit
+                                                                            : BUILD_LIST_CHANGES,
+                                    .status = MESHSYNC_E_BUSY,
+                                    .drafted = list->drafted};
+        msy_buf_reset(&replica->sealing->excluded);
+    }
+    return status == MESHSYNC_OK && list->status == MESHSYNC_E_BUSY
+               ? build_list_some(replica, limiter)
+               : status;
+}
+
+/* Returns false if the snapshot certainly seals no change that this node excludes. */
+static bool build_may_reinstate(const struct msy_replica *replica, const struct msy_cert *cert)
+{
+    const struct msy_sealing *own = replica->sealing;
+    return own->list.status != MESHSYNC_OK || own->list.at.omits ||
+           msy_store_forked(replica->txn) ||
+           (own->excluded.len > 0 &&
+            !msy_bytes_equal(msy_buf_bytes(&own->excluded), cert->excluded));
+}
+
 /* ---- The job ---- */
 
 static meshsync_status build_finish(struct msy_replica *replica, struct msy_space_state *space,
@@ -227,12 +315,11 @@ static meshsync_status build_finish(struct msy_replica *replica, struct msy_spac
     struct msy_slot slot;
     bool accepted = false;
     bool own = false;
+    bool reinstates = false;
     space->seal.announce = true;
-    meshsync_status status = msy_authz_update(replica, space);
+    meshsync_status status = msy_pins_get_slot(&pins, &slot);
     if (status == MESHSYNC_OK) {
-        status = msy_pins_get_slot(&pins, &slot);
-    }
-    if (status == MESHSYNC_OK) {
+        reinstates = build_may_reinstate(replica, &slot.cert);
         own = build_is_unsigned(&slot.cert);
         status = own ? build_certify(replica, space, &pins, slot.cert, result, &accepted)
                      : build_compare(replica, space, &slot.cert, result, &accepted);
@@ -241,8 +328,10 @@ static meshsync_status build_finish(struct msy_replica *replica, struct msy_spac
         return status;
     }
     space->seal.signed_lsn = accepted && !own ? 0 : space->seal.signed_lsn;
-    return accepted ? msy_seal_hold(replica, space, number)
-                    : msy_seal_release(replica, space, number);
+    status =
+        accepted ? msy_seal_hold(replica, space, number) : msy_seal_release(replica, space, number);
+    return status == MESHSYNC_OK && accepted && reinstates ? msy_authz_seal(replica, space)
+                                                           : status;
 }
 
 static meshsync_status build_advance(struct msy_replica *replica, struct msy_space_state *space,
@@ -251,7 +340,18 @@ static meshsync_status build_advance(struct msy_replica *replica, struct msy_spa
     struct msy_sealing *own = replica->sealing;
     struct msy_image_result result = {.outcome = MSY_IMAGE_MORE};
     replica->worked = true;
-    const meshsync_status status = msy_image_job_step(own->job, replica->txn, limiter, &result);
+    meshsync_status status = msy_authz_update(replica, space);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = build_list(replica, space, limiter);
+    if (status == MESHSYNC_OK && own->list.status != MESHSYNC_E_BUSY) {
+        if (own->list.drafted) {
+            status = msy_image_job_step(own->job, replica->txn, limiter, &result);
+        } else {
+            result.outcome = MSY_IMAGE_CANNOT_COMPUTE;
+        }
+    }
     if (status == MESHSYNC_OK && result.outcome == MSY_IMAGE_MORE) {
         return MESHSYNC_OK;
     }
@@ -279,6 +379,7 @@ static meshsync_status build_new_job(struct msy_replica *replica, struct msy_spa
     struct msy_sealing *own = replica->sealing;
     own->space = space->number;
     own->slot = slot;
+    own->list = (struct build_list){.unit = 0};
     own->job = msy_image_job_new(replica->alloc, space->number, slot, replica->set.hash_key);
     return own->job != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
 }

@@ -105,7 +105,7 @@ meshsync_status msy_seal_hold(struct msy_replica *replica, struct msy_space_stat
     }
     msy_repair_drop(replica);    /* A running repair reads the sums of the held snapshots. */
     space->erasure_controls = 0; /* An erasure may have waited for this snapshot. */
-    return status == MESHSYNC_OK ? msy_authz_seal(replica, space) : status;
+    return status;
 }
 
 meshsync_status msy_seal_check_void(struct msy_replica *replica, struct msy_space_state *space)

@@ -19,7 +19,7 @@ meshsync_status msy_seal_perms(struct msy_replica *replica, struct msy_space_sta
 meshsync_status msy_seal_signer_valid(struct msy_replica *replica, struct msy_space_state *space,
                                       const struct msy_cert *cert, bool *valid);
 /* Holds the snapshot in `slot`, whose pins are complete and whose cut the space covers. Marks the
- * snapshots that it contains as releasing, and authorizes the changes that it seals. */
+ * snapshots that it contains as releasing. The caller must authorize the changes that it seals. */
 meshsync_status msy_seal_hold(struct msy_replica *replica, struct msy_space_state *space,
                               uint32_t slot);
 /* Marks a slot of any kind as releasing. Background work then deletes it. */

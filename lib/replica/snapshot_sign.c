@@ -204,33 +204,30 @@ static meshsync_status sign_cut(struct msy_replica *replica, const struct msy_sp
     return status;
 }
 
+/* Writes an unsigned certificate. The job adds the excluded changes. */
 static meshsync_status sign_draft(struct msy_replica *replica, const struct msy_space_state *space,
                                   uint64_t until, struct msy_buf *draft)
 {
     struct msy_cert cert = {.flags = 0};
     struct msy_vector cut;
     struct msy_buf tips;
-    struct msy_buf excluded;
     bool unreconciled = false;
     msy_vector_init(&cut, replica->alloc);
     msy_buf_init(&tips, replica->alloc, MSY_CERT_BYTES_MAX);
-    msy_buf_init(&excluded, replica->alloc, MSY_CERT_BYTES_MAX);
     meshsync_status status = msy_history_unreconciled(replica->txn, space->number, &unreconciled);
     if (status == MESHSYNC_OK) {
         status = sign_cut(replica, space, until, &cut);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_image_describe(replica->txn, space->number, &cut, &tips, &excluded);
+        status = msy_image_describe_tips(replica->txn, space->number, &cut, &tips);
     }
     if (status == MESHSYNC_OK) {
         cert.flags = unreconciled ? MSY_CERT_FORCED : 0;
         cert.tips = msy_buf_bytes(&tips);
-        cert.excluded = msy_buf_bytes(&excluded);
         memcpy(cert.space, space->row.id, sizeof cert.space);
         memcpy(cert.signer, msy_identity_public(replica->identity), sizeof cert.signer);
         status = msy_cert_write(&cert, NULL, NULL, draft);
     }
-    msy_buf_fini(&excluded);
     msy_buf_fini(&tips);
     msy_vector_fini(&cut);
     return status;

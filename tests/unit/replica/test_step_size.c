@@ -267,6 +267,116 @@ static void test_a_staged_change_outside_the_cut_is_applied_in_small_steps(void 
     trio_close(&trio);
 }
 
+/* The node's clock is behind, so the staged changes wait. If `catches_up` is not set, they wait
+ * until after the swap. */
+static void install_with_waiting_change(bool catches_up)
+{
+    enum { AHEAD_MS = 1000000000 };
+    struct trio trio;
+    struct msy_request request;
+    struct reports reports = {0};
+    trio_open(&trio, 3);
+    write_history(&trio.hub);
+    compact(&trio.hub);
+    trio.hub.now_ms += AHEAD_MS;
+    put_keys(&trio.hub, 100, OPS, VALUE_BYTES);
+    put_keys(&trio.hub, 100 + OPS, OPS, VALUE_BYTES);
+    msy_request_init(&request, &trio.hub.alloc);
+    add_intent(&request, MSY_INTENT_CLEAR, "values", 99, 0, msy_bytes(NULL, 0));
+    OK(msy_erased_add(&request));
+    commit_request(&trio.hub, &request);
+    trio.hub.now_ms -= AHEAD_MS;
+    stage_images(&trio.node, &trio.hub, &reports);
+    trio.hub.now_ms += AHEAD_MS;
+    for (uint32_t i = 0; reports.swaps == 0; i++) {
+        assert_true(i < INSTALL_STEPS_MAX);
+        trio.plan.counted = 0;
+        if (catches_up && trio.node.machine->pending.held > 0) {
+            tick(&trio.node, AHEAD_MS, &reports);
+        }
+        (void)small_step(&trio.node, MSY_REPLICA_WORK, 0);
+        assert_in_range(trio.plan.counted, 0, OPS / 2);
+        note_effects(&trio.node, &reports);
+    }
+    assert_int_equal(digest_of(&trio.node).entries > OPS, catches_up);
+    tick(&trio.node, catches_up ? 0 : AHEAD_MS, &reports);
+    finish_work(&trio.node, &reports);
+    trio_close(&trio);
+}
+
+static void test_staged_changes_take_small_steps_after_one_had_to_wait(void **state)
+{
+    (void)state;
+    install_with_waiting_change(true);
+    install_with_waiting_change(false);
+}
+
+static void test_a_tick_leaves_the_old_copy_to_small_steps(void **state)
+{
+    struct trio trio;
+    struct reports reports = {0};
+    (void)state;
+    trio_open(&trio, 3);
+    put_keys(&trio.node, 100, OPS, 4);
+    write_history(&trio.hub);
+    compact(&trio.hub);
+    stage_images(&trio.node, &trio.hub, &reports);
+    while (reports.swaps == 0) {
+        OK(try_work(&trio.node, 1, &reports));
+    }
+    assert_int_not_equal(trio.node.machine->sweep.space, 0);
+    trio.plan.counted = 0;
+    tick(&trio.node, 1, NULL);
+    assert_in_range(trio.plan.counted, 0, OPS / 4);
+    finish_work(&trio.node, NULL);
+    assert_no_leftovers(&trio.node);
+    trio_close(&trio);
+}
+
+static void test_signing_lists_excluded_changes_in_small_steps(void **state)
+{
+    enum { CHANGES = 1500 };
+    struct fail_plan plan = {.armed = true};
+    struct msy_ticket ticket;
+    struct msy_slot slot;
+    struct kit hub;
+    struct kit member;
+    (void)state;
+    kit_open(&hub, 1, &plan);
+    const struct msy_terms terms = {.totals = true, .compactable = true, .version3 = true};
+    struct msy_replica_event create = {
+        .type = MSY_REPLICA_CREATE, .bytes = msy_key_name("s"), .version = 3, .terms = &terms};
+    OK(kit_step(&hub, &create).status);
+    kit_ticket(&hub, &ticket);
+    OK(kit_schema(&hub, "values", MESHSYNC_REGISTER, 0).status);
+    add_member(&member, 3, &hub, &ticket);
+    decide(&hub, &member, &member.machine->spaces[0].own.last, true);
+    for (uint32_t i = 0; i < CHANGES; i++) {
+        put_keys(&member, i, 1, 4);
+    }
+    send_changes(&hub, &member, 0);
+    put_keys(&hub, 0, 1, 4);
+    for (uint32_t i = 0, more = 1; more != 0; i++) {
+        if (i == 5) { /* The list is incomplete. */
+            kit_reopen(&hub);
+        }
+        plan.counted = 0;
+        more = small_step(&hub, MSY_REPLICA_COMPACT, hub.space);
+        assert_in_range(plan.counted, 0, CHANGES);
+    }
+    struct msy_pins pins = {.slot = 0};
+    pins.txn = begin_read(&hub, &pins.space);
+    OK(msy_pins_next_slot(&pins, &slot));
+    assert_true(msy_slot_seals(&slot));
+    assert_int_equal(msy_cert_ranges_count(&slot.cert), 1);
+    const struct msy_cert_range range = msy_cert_range(&slot.cert, 0);
+    assert_int_equal(range.last.seq - range.first + 1, CHANGES);
+    msy_store_abort(pins.txn);
+    assert_verifies(&hub);
+    kit_close(&member);
+    kit_close(&hub);
+}
+
 /* Supersedes an op at the key "k100" without having its change, as a faulty author may. */
 static void kill_early(struct kit *kit, const struct msy_tip *tip, uint32_t index)
 {
@@ -536,6 +646,9 @@ int main(void)
         cmocka_unit_test(test_an_install_reinstates_in_small_steps),
         cmocka_unit_test(test_an_install_evaluates_many_changes_in_small_steps),
         cmocka_unit_test(test_a_staged_change_outside_the_cut_is_applied_in_small_steps),
+        cmocka_unit_test(test_staged_changes_take_small_steps_after_one_had_to_wait),
+        cmocka_unit_test(test_a_tick_leaves_the_old_copy_to_small_steps),
+        cmocka_unit_test(test_signing_lists_excluded_changes_in_small_steps),
         cmocka_unit_test(test_a_deferred_kill_reaches_an_op_in_a_later_slice),
         cmocka_unit_test(test_a_clear_takes_small_steps_despite_a_deferred_kill),
         cmocka_unit_test(test_a_large_change_with_an_altered_value_is_refused),
