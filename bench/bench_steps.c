@@ -240,7 +240,8 @@ static const struct workload workloads[] = {
     {"reinstated", MESHSYNC_REGISTER, 32768, 16384, 64, false, false},
     {"reinstated singles", MESHSYNC_REGISTER, 10000, 1, 64, false, false},
     {"member", MESHSYNC_REGISTER, 131072, 16384, 64, false, false},
-    {"many versions", MESHSYNC_REGISTER, 500, 1, 20, false, true},
+    {"sensor", MESHSYNC_REGISTER, 20000, 1, 20, false, false}, /* All puts have one key. */
+    {"many versions", MESHSYNC_REGISTER, 250, 1, 2000, false, true},
     {"epochs", MESHSYNC_REGISTER, 1000, 1, 100, true, false},
     {"tags", MESHSYNC_REGISTER, 2000, 20, 100, false, true}};
 
@@ -254,7 +255,7 @@ static void write_key(meshsync_txn *txn, const struct workload *load, uint32_t n
     static uint8_t bytes[MESHSYNC_VALUE_BYTES_MAX];
     char key[KIT_KEY_BYTES + 1];
     meshsync_error error = {0};
-    kit_key_sorted(is_sorted(load), number, key);
+    kit_key_sorted(is_sorted(load), strcmp(load->name, "sensor") == 0 ? 0 : number, key);
     kit_value(number, bytes);
     const meshsync_bytes parts[] = {meshsync_bytes_of("all"), meshsync_bytes_of(key)};
     const meshsync_path path =
@@ -297,7 +298,7 @@ static void write_pass(struct mesh_node *node, const struct workload *load, uint
         }
         kit_ok(meshsync_txn_commit(txn, NULL, NULL, &error), &error, "commit");
         (void)snprintf(name, sizeof name, "tag-%u-%u", pass, first);
-        if (load->tags || (pass == 1 && first == 0)) {
+        if (load->tags || (pass == (strcmp(load->name, "sensor") == 0 ? 0 : 1) && first == 0)) {
             kit_ok(meshsync_tag_create(node->space, name, NULL, NULL, NULL, &error), &error, "tag");
         }
         if (load->reopens) {

@@ -11,6 +11,9 @@
 
 /* The cache takes 32 bytes per op and is emptied when it reaches this size. */
 enum { PATHLOG_BYTES_MAX = 64 << 20, PATHLOG_SLOTS = 4096 };
+/* One step must be able to free a cache that many steps have filled. A change in such a cache
+ * counts as at least this size, which limits their number. */
+enum { PATHLOG_SWAPPED_BYTES_MIN = 8192 };
 
 struct msy_pathlog_sorted {
     struct msy_pathlog_op op;
@@ -321,7 +324,9 @@ meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
     }
     change->lsn = lsn;
     change->round = back->round;
-    back->bytes_kept += change->size;
+    back->bytes_kept += back->round > 0 && change->size < PATHLOG_SWAPPED_BYTES_MIN
+                            ? PATHLOG_SWAPPED_BYTES_MIN
+                            : change->size;
     change->next = *slot;
     *slot = change;
     *out = change;

@@ -11,15 +11,15 @@ meshsync_status msy_tag_job(struct msy_replica *replica, struct msy_tag_job **ou
     struct msy_alloc *alloc = replica->alloc;
     struct msy_tag_job *job = replica->tagging;
     if (job == NULL && (job = (struct msy_tag_job *)msy_new(alloc, sizeof *job)) != NULL) {
-        struct msy_buf *bufs[] = {&job->table,  &job->rows,   &job->item,     &job->scratch,
-                                  &job->change, &job->epochs, &job->offer.ids};
+        struct msy_buf *bufs[] = {&job->table,   &job->rows,   &job->item,
+                                  &job->scratch, &job->change, &job->offer.ids};
         for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
             msy_buf_init(bufs[i], alloc, SIZE_MAX / 2); /* A path has any number of siblings. */
         }
         job->replica = replica;
-        msy_cut_init(&job->own.cut, alloc);
-        msy_cut_init(&job->carried.cut, alloc);
-        msy_cut_init(&job->fetched.cut, alloc);
+        msy_cut_search_init(&job->own.search.at, alloc);
+        msy_cut_search_init(&job->carried.search.at, alloc);
+        msy_cut_search_init(&job->search.at, alloc);
         msy_pathlog_init(&job->pathlog, alloc, NULL, 0);
         job->pathlog.copy = &job->change;
         msy_pathlog_init(&job->indexed, alloc, NULL, 0);
@@ -133,6 +133,12 @@ meshsync_status msy_tag_import(struct msy_tag_job *job, struct msy_space_state *
 
 /* ---- Tasks ---- */
 
+void msy_tag_task_close(struct msy_tag_task *task)
+{
+    msy_source_close(task->source);
+    task->source = NULL;
+}
+
 meshsync_status msy_tag_task_enter(struct msy_tag_job *job, struct msy_tag_task *task,
                                    uint32_t from, const struct msy_space_state *space,
                                    const struct msy_pinned_tag *entry)
@@ -142,7 +148,12 @@ meshsync_status msy_tag_task_enter(struct msy_tag_job *job, struct msy_tag_task 
         task->checked = entry->state == MSY_PIN_COMPUTING;
         memset(&task->position, 0, sizeof task->position);
         memset(&task->sum, 0, sizeof task->sum);
-        msy_cut_until(&task->cut, 0);
+        msy_tag_task_close(task);
+        task->repeats = false;
+        task->proven = 0;
+        task->search.at.stage = MSY_SEARCH_EPOCHS;
+        task->search.restarts = 0;
+        task->search.paused = false;
     }
     task->space = space->number;
     task->entry = *entry;
@@ -182,13 +193,19 @@ meshsync_status msy_tag_task_unit(struct msy_tag_job *job, struct msy_tag_task *
         msy_source_use_pin(of.base, &task->entry);
         status = msy_tag_export(&of, &task->position, &job->rows);
     }
+    task->repeats = status == MESHSYNC_E_BUSY;
+    status = task->repeats ? MESHSYNC_OK : status;
     if (status == MESHSYNC_OK) {
         msy_pathlog_swap(&job->indexed, &source->rewind.pathlog);
     } else {
         msy_pathlog_reset(&job->indexed);
     }
     msy_source_close(of.base);
-    msy_source_close(source);
+    if (source == task->source) {
+        msy_source_suspend(source);
+    } else {
+        msy_source_close(source);
+    }
     if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
         const meshsync_status written = msy_tag_import(
             job, space, MSY_NAME_ROW_TAG_ITEM, task->entry.number, msy_buf_bytes(&job->rows));

@@ -13,12 +13,26 @@
 /* The size of a unit of work. */
 enum { MSY_TAG_UNIT_PATHS = 256, MSY_TAG_UNIT_ROWS = 32, MSY_TAG_UNIT_BYTES = 16 << 10 };
 
+/* The search for a tag's cut, which starts again if its basis changes. */
+struct msy_tag_search {
+    struct msy_cut_search at;
+    struct msy_tag_basis {
+        uint64_t space, version, permissions, invalidation, watermark, past, forked;
+    } basis;
+    uint64_t changes;  /* The space's number of changes at the last unit. */
+    uint32_t restarts; /* Each doubles the size of a unit, so that the work ends. */
+    bool paused;       /* True if the last unit has left work that a restart would lose. */
+};
+
 /* The copying of one tag into the archive. */
 struct msy_tag_task {
     uint32_t space; /* The copy that pins the tag, or 0 if there is no task. */
     struct msy_pinned_tag entry;
     struct msy_tag tag; /* Read again in each unit. */
-    struct msy_cut cut;
+    struct msy_tag_search search;
+    struct msy_tag_source *source; /* Owned, or NULL. Suspended between units. */
+    uint64_t proven;               /* As in struct msy_cut. It outlasts a restart of the search. */
+    bool repeats;                  /* True if the path at `position` is unfinished. */
     bool checked; /* True once the digest has been checked, or if it need not be. */
     struct msy_tag_position position;
     struct msy_tag_sum sum;
@@ -62,8 +76,7 @@ struct msy_tag_job {
     struct msy_tag_set set;
     struct msy_tag_task own, fetched, carried;
     struct msy_tag_review review;
-    struct msy_buf epochs;   /* The cache of that review's cuts. */
-    uint64_t epochs_changes; /* The space's number of changes when it was filled. */
+    struct msy_tag_search search; /* For that review. */
     struct msy_tag_offer offer;
     struct msy_tag_scrub erasing, claims, carrying;
     uint32_t release_space; /* The copy whose RELEASING tags, `released`, are being removed. */
@@ -95,12 +108,14 @@ meshsync_status msy_tag_job_put_entry(struct msy_tag_job *job, struct msy_space_
  * stage come from a peer, and lack ids. */
 meshsync_status msy_tag_import(struct msy_tag_job *job, struct msy_space_state *space,
                                enum msy_archive_area area, uint32_t number, meshsync_bytes rows);
+/* Closes task->source. */
+void msy_tag_task_close(struct msy_tag_task *task);
 /* Reads the task's tag in the copy `from`. Starts the task again unless it is for `entry`. */
 meshsync_status msy_tag_task_enter(struct msy_tag_job *job, struct msy_tag_task *task,
                                    uint32_t from, const struct msy_space_state *space,
                                    const struct msy_pinned_tag *entry);
-/* Checks or copies the next paths of `source`, and closes it. Returns E_END once the tag is
- * complete, and E_PROTOCOL if the source does not match its digest. */
+/* Checks or copies the next paths of `source`. Suspends it if it is task->source, or closes it.
+ * Returns E_END once the tag is complete, and E_PROTOCOL if it does not match its digest. */
 meshsync_status msy_tag_task_unit(struct msy_tag_job *job, struct msy_tag_task *task,
                                   struct msy_space_state *space, struct msy_tag_source *source);
 /* Copies the ops of STORED items into the archive. */

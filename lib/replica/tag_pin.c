@@ -11,6 +11,42 @@
 
 enum { PIN_ERASURE_UNITS = 16 }; /* Units of work in one slice of an erasure. */
 enum { PIN_UNIT_TAGS = 16 };     /* Tags, aliases and excluded changes in one unit of a pass. */
+enum { PIN_UNIT_CHANGES = 256 }; /* Changes or epochs that one unit reads: about 1 ms. */
+enum { PIN_DOUBLINGS_MAX = 23 }; /* Keeps the size of a unit within 32 bits. */
+
+/* Gives a search the budget of one unit, and starts it again if its progress may be wrong. */
+static meshsync_status pin_search_enter(struct msy_replica *replica,
+                                        const struct msy_space_state *space,
+                                        struct msy_tag_search *search)
+{
+    struct msy_invalidation marked = {.at = 0};
+    struct msy_watermark watermark = {.lsn = 0};
+    meshsync_status status = msy_history_invalidation(replica->txn, space->number, &marked);
+    status = status == MESHSYNC_OK ? msy_watermark_read(replica->txn, space->number, &watermark)
+                                   : status;
+    const struct msy_tag_basis basis = {.space = space->number,
+                                        .version = space->row.version,
+                                        .permissions = space->perms_generation,
+                                        .invalidation = marked.at,
+                                        .watermark = watermark.lsn,
+                                        .past = watermark.past,
+                                        .forked = msy_store_forked(replica->txn)};
+    /* Any change may have been a further fork, which renames chains. */
+    const bool renamed = basis.forked != 0 && search->changes != space->changes;
+    const bool moved = memcmp(&basis, &search->basis, sizeof basis) != 0;
+    if (moved || renamed) {
+        msy_buf_reset(&search->at.epochs);
+    }
+    if (moved || (renamed && search->at.stage < MSY_SEARCH_EXCLUDED)) {
+        search->at.stage = MSY_SEARCH_EPOCHS;
+        search->restarts += search->paused && search->restarts < PIN_DOUBLINGS_MAX ? 1 : 0;
+    }
+    search->basis = basis;
+    search->changes = space->changes;
+    search->at.lsn_last = replica->lsn_last;
+    search->at.left = (uint64_t)PIN_UNIT_CHANGES << search->restarts;
+    return status;
+}
 
 /* Gets a number that changes when the tag records change. */
 static meshsync_status pin_records(struct msy_store_txn *txn, uint32_t space, uint64_t *out)
@@ -61,7 +97,7 @@ struct pin_review {
     struct msy_tag_job *job;
     struct msy_space_state *space;
     struct msy_tag_review *pass;
-    struct msy_cut cut;
+    struct msy_cut_search *search;
     bool changed;
 };
 
@@ -72,8 +108,8 @@ static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag
     struct msy_tag_review *pass = at->pass;
     const uint32_t space = at->space->number;
     const bool fits = entry->number < MSY_PINNED_TAGS_MAX;
-    meshsync_status status = msy_tag_log_cut(txn, space, &pass->tag, &at->cut);
-    uint64_t from = at->cut.from;
+    meshsync_status status = msy_tag_log_cut_some(at->search, txn, space, &pass->tag);
+    uint64_t from = at->search->cut.from;
     if (status == MESHSYNC_E_FORGOTTEN && fits && !pass->tag.dormant) {
         entry->bound = pass->tag.lsn;
         return pin_want(at->job, space, entry);
@@ -85,8 +121,8 @@ static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag
         return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
                                                                                 : status;
     }
-    status = msy_cut_in_log(&at->cut, txn, space, MSY_WATERMARKS_HIGHEST);
-    entry->bound = status == MESHSYNC_OK ? at->cut.last : pass->tag.lsn;
+    status = msy_cut_in_log(&at->search->cut, txn, space, MSY_WATERMARKS_HIGHEST);
+    entry->bound = status == MESHSYNC_OK ? at->search->cut.last : pass->tag.lsn;
     if (status == MESHSYNC_E_FORGOTTEN) {
         entry->state = fits ? MSY_PIN_PROVING : MSY_PIN_FREE;
         return MESHSYNC_OK;
@@ -98,7 +134,8 @@ static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag
     return status;
 }
 
-/* Reviews the next `count` tags. Returns E_END once the pass is complete. */
+/* Reviews the next `count` tags. Returns E_END once the pass is complete, and E_BUSY if the
+ * search for a cut has paused. */
 static meshsync_status pin_review_tags(struct pin_review *at, uint64_t count)
 {
     struct msy_tag_review *pass = at->pass;
@@ -107,6 +144,7 @@ static meshsync_status pin_review_tags(struct pin_review *at, uint64_t count)
     uint8_t id[MSY_TAG_ID_BYTES];
     meshsync_status status = MESHSYNC_OK;
     for (; count > 0 && status == MESHSYNC_OK; count--) {
+        const struct msy_tag before = pass->tag;
         status = msy_tag_step(replica->txn, at->space->number, &pass->tag, id);
         if (status != MESHSYNC_OK) {
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -116,6 +154,7 @@ static meshsync_status pin_review_tags(struct pin_review *at, uint64_t count)
         if (entry.state == MSY_PIN_FREE && !pass->tag.clash) {
             entry.serial = replica->lsn_last;
             status = pin_classify(at, &entry);
+            pass->tag = status == MESHSYNC_E_BUSY ? before : pass->tag;
             if (status == MESHSYNC_OK && entry.state != MSY_PIN_FREE) {
                 at->changed = true;
                 status = msy_tag_table_set(&job->table, &entry);
@@ -159,16 +198,19 @@ static meshsync_status pin_review_run(struct msy_tag_job *job, struct msy_space_
     struct msy_store_txn *txn = job->replica->txn;
     struct pin_review at = {.job = job, .space = space, .pass = pass};
     const bool sliced = pass == &job->review;
-    msy_cut_init(&at.cut, job->replica->alloc);
-    if (!sliced || job->epochs_changes != space->changes) {
-        msy_buf_reset(&job->epochs);
-    }
-    job->epochs_changes = sliced ? space->changes : 0;
-    at.cut.epochs = &job->epochs;
+    struct msy_cut_search whole;
+    msy_cut_search_init(&whole, job->replica->alloc);
+    whole.lsn_last = job->replica->lsn_last;
+    at.search = sliced ? &job->search.at : &whole;
     meshsync_status status = msy_tag_table_copy(txn, space->number, &job->table);
+    if (status == MESHSYNC_OK && sliced) {
+        status = pin_search_enter(job->replica, space, &job->search);
+    }
     status =
         status == MESHSYNC_OK ? pin_review_tags(&at, sliced ? PIN_UNIT_TAGS : UINT64_MAX) : status;
-    msy_cut_fini(&at.cut);
+    msy_cut_search_fini(&whole);
+    job->search.paused = sliced ? status == MESHSYNC_E_BUSY : job->search.paused;
+    status = status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
     if (status == MESHSYNC_E_END) {
         space->tags.needed_lsn = pass->needed_lsn;
         pass->space = 0;
@@ -244,7 +286,9 @@ static meshsync_status pin_review(struct msy_tag_job *job, struct msy_space_stat
         pass->space != 0 ? msy_replica_space(job->replica, pass->space) : NULL;
     if (owner == NULL || owner->erased) {
         pin_review_begin(pass, space, end);
-        job->epochs_changes = 0;
+        job->search.basis.space = 0;
+        job->search.restarts = 0;
+        job->search.paused = false;
     } else if (owner != space) { /* Spaces that take turns must not undo each other's progress. */
         status = pin_notice(job, owner, changed);
         if (status == MESHSYNC_OK && pass->space != 0) {
@@ -320,28 +364,65 @@ static meshsync_status pin_find_unfinished(struct msy_store_txn *txn, uint32_t s
     return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
 }
 
-/* Makes a source read the task's tag in the copy `from`. Returns E_FORGOTTEN if it cannot. */
-static meshsync_status pin_choose(struct msy_tag_task *task, uint32_t from,
-                                  struct msy_tag_source *source)
+/* Finds the task's cut in the copy `from`. Closes task->source if it cannot go on. */
+static meshsync_status pin_find_cut(struct msy_replica *replica, struct msy_tag_task *task,
+                                    uint32_t from)
 {
-    struct msy_store_txn *txn = source->rewind.pathlog.txn;
-    struct msy_pinned_tag held;
-    meshsync_status status = msy_tag_table_lookup(txn, from, task->entry.id, &held);
-    if (status != MESHSYNC_OK || held.state == MSY_PIN_HELD) {
-        msy_source_use_pin(source, &held);
+    struct msy_store_txn *txn = replica->txn;
+    struct msy_cut_search *search = &task->search.at;
+    meshsync_status status =
+        pin_search_enter(replica, msy_replica_space(replica, from), &task->search);
+    if (status == MESHSYNC_OK && search->stage != MSY_SEARCH_DONE) {
+        msy_tag_task_close(task);
+        status = msy_tag_log_cut_some(search, txn, from, &task->tag);
+    }
+    if (status != MESHSYNC_OK) {
         return status;
     }
-    status = task->cut.tagged ? msy_tag_excluded_compare(txn, from, &task->cut)
-                              : msy_tag_log_cut(txn, from, &task->tag, &task->cut);
-    status = status == MESHSYNC_OK ? msy_cut_in_log(&task->cut, txn, from, MSY_WATERMARKS_HIGHEST)
-                                   : status;
-    if (status == MESHSYNC_E_FORGOTTEN && task->cut.tagged) { /* Only the digest can tell. */
-        task->checked = false;
-        memset(&task->position, 0, sizeof task->position);
-        memset(&task->sum, 0, sizeof task->sum);
-        status = msy_cut_trust(&task->cut, txn, from);
+    search->cut.proven = task->proven;
+    status = msy_cut_in_log(&search->cut, txn, from, MSY_WATERMARKS_HIGHEST);
+    if (status != MESHSYNC_E_FORGOTTEN) {
+        return status;
     }
-    return status == MESHSYNC_OK ? msy_source_use_history(source, &task->cut) : status;
+    msy_tag_task_close(task);
+    task->checked = false; /* Only the digest can tell. */
+    task->repeats = false;
+    memset(&task->position, 0, sizeof task->position);
+    memset(&task->sum, 0, sizeof task->sum);
+    status = msy_cut_trust(&search->cut, txn, from);
+    task->proven = search->cut.proven;
+    return status == MESHSYNC_OK ? msy_cut_in_log(&search->cut, txn, from, MSY_WATERMARKS_HIGHEST)
+                                 : status;
+}
+
+/* Makes task->source read the task's tag in the copy `from`. Returns E_BUSY if that takes more
+ * units, and E_FORGOTTEN if it cannot. */
+static meshsync_status pin_choose(struct msy_replica *replica, struct msy_tag_task *task,
+                                  uint32_t from)
+{
+    struct msy_pinned_tag held;
+    meshsync_status status = msy_tag_table_lookup(replica->txn, from, task->entry.id, &held);
+    const bool pinned = status == MESHSYNC_OK && held.state == MSY_PIN_HELD;
+    if (task->source != NULL && (pinned || task->source->pinned)) {
+        msy_tag_task_close(task);
+    }
+    status = status == MESHSYNC_OK && !pinned ? pin_find_cut(replica, task, from) : status;
+    if (status == MESHSYNC_OK && task->source == NULL) {
+        status = msy_source_open(replica->alloc, replica->txn, from, &task->source);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_source_resume(task->source, replica->txn, (uint32_t)task->search.at.left,
+                                   task->repeats);
+    }
+    if (status == MESHSYNC_OK && pinned) {
+        msy_source_use_pin(task->source, &held);
+    } else if (status == MESHSYNC_OK) {
+        status = msy_source_use_history_some(task->source, &task->search.at.cut);
+    }
+    if (status == MESHSYNC_E_BUSY && task->source != NULL) {
+        msy_source_suspend(task->source);
+    }
+    return status;
 }
 
 /* Continues pinning the first unfinished tag of `space` from the copy `from`. */
@@ -349,22 +430,19 @@ static meshsync_status pin_some(struct msy_tag_job *job, struct msy_tag_task *ta
                                 struct msy_space_state *space, bool computing)
 {
     struct msy_replica *replica = job->replica;
-    struct msy_tag_source *source = NULL;
     struct msy_pinned_tag entry;
     meshsync_status status = pin_find_unfinished(replica->txn, space->number, computing, &entry);
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_tag_task_enter(job, task, from, space, &entry);
-    if (status == MESHSYNC_OK) {
-        status = msy_source_open(replica->alloc, replica->txn, from, &source);
+    status = status == MESHSYNC_OK ? pin_choose(replica, task, from) : status;
+    status = status == MESHSYNC_OK ? msy_tag_task_unit(job, task, space, task->source) : status;
+    task->search.paused = status == MESHSYNC_E_BUSY || task->repeats;
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_BUSY) {
+        return MESHSYNC_OK;
     }
-    status = status == MESHSYNC_OK ? pin_choose(task, from, source) : status;
-    if (status == MESHSYNC_OK) {
-        status = msy_tag_task_unit(job, task, space, source);
-    } else {
-        msy_source_close(source);
-    }
+    msy_tag_task_close(task);
     if (status == MESHSYNC_E_END) {
         entry.state = MSY_PIN_HELD;
         status = MESHSYNC_OK;
@@ -639,14 +717,16 @@ void msy_tags_close(struct msy_replica *replica)
     if (job == NULL) {
         return;
     }
-    struct msy_buf *bufs[] = {&job->table,  &job->rows,   &job->item,     &job->scratch,
-                              &job->change, &job->epochs, &job->offer.ids};
+    struct msy_buf *bufs[] = {&job->table,   &job->rows,   &job->item,
+                              &job->scratch, &job->change, &job->offer.ids};
     for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
         msy_buf_fini(bufs[i]);
     }
-    msy_cut_fini(&job->own.cut);
-    msy_cut_fini(&job->carried.cut);
-    msy_cut_fini(&job->fetched.cut);
+    msy_tag_task_close(&job->own);
+    msy_tag_task_close(&job->carried);
+    msy_cut_search_fini(&job->own.search.at);
+    msy_cut_search_fini(&job->carried.search.at);
+    msy_cut_search_fini(&job->search.at);
     msy_pathlog_fini(&job->pathlog);
     msy_pathlog_fini(&job->indexed);
     msy_loader_fini(&job->loader);

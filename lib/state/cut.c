@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts between the two forms of a cut (a causally closed set of changes). One form is a list of
- * tips, which is valid on every node. The other is a set of LSNs in this node's log. */
+/* Converts a cut (a causally closed set of changes) from a list of tips, which is valid on every
+ * node, into a set of LSNs in this node's log. */
 #include "state/cut.h"
-
-#include <stdlib.h>
 
 #include "base/limits.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "log/log.h"
 #include "secure/crypto.h"
+#include "state/tag_slices.h"
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
 
-enum { CUT_GAPS_BYTES_MAX = 1 << 30, CUT_PREFIX_BYTES = 8 };
+enum { CUT_GAPS_BYTES_MAX = 1 << 30 };
 /* The `touched` filter has 32 bits per op. It is not built if the changes missing from the cut have
  * this many ops or more. */
 enum { CUT_TOUCHED_OPS_MAX = 16384, CUT_TOUCHED_BYTES = CUT_TOUCHED_OPS_MAX * 4 };
@@ -265,6 +264,7 @@ struct cut_lacking {
         *epochs; /* If not NULL, the search skips intact epochs after the LSN `after`, and
                                ends once `forgotten` is set. */
     uint64_t after;
+    struct msy_cut_search *search; /* If not NULL, receives the gaps as runs. */
 };
 
 /* Gets the highest sequence number from `low` to tip->seq that the vector covers in the chain of
@@ -286,17 +286,23 @@ static meshsync_status cut_covered(const struct cut_lacking *at, const struct ms
     return status;
 }
 
-/* Visits the changes of a chain after sequence number `covered`, up to `tip`. */
-static meshsync_status cut_lacks(struct cut_lacking *at, const struct msy_tip *tip,
-                                 uint64_t covered)
+/* The changes of a chain from `seq` up to `tip`. */
+struct cut_run {
+    struct msy_tip tip;
+    uint64_t seq;
+};
+
+static meshsync_status cut_visit(struct cut_lacking *at, struct cut_run *run, uint64_t *left)
 {
-    uint64_t floor = 0;
-    meshsync_status status = msy_history_floor(at->txn, at->space, &tip->actor, &floor);
-    at->forgotten = at->forgotten || floor > covered;
-    for (uint64_t seq = covered + 1; status == MESHSYNC_OK; seq++) {
+    meshsync_status status = MESHSYNC_OK;
+    for (; status == MESHSYNC_OK; run->seq++) {
         uint64_t lsn = 0;
-        status = msy_history_stored_from(at->txn, at->space, &tip->actor, &seq, &lsn);
-        if (status != MESHSYNC_OK || seq > tip->seq) {
+        if (*left == 0) {
+            return MESHSYNC_E_BUSY;
+        }
+        *left -= 1;
+        status = msy_history_stored_from(at->txn, at->space, &run->tip.actor, &run->seq, &lsn);
+        if (status != MESHSYNC_OK || run->seq > run->tip.seq) {
             break;
         }
         at->first = lsn < at->first ? lsn : at->first;
@@ -306,6 +312,23 @@ static meshsync_status cut_lacks(struct cut_lacking *at, const struct msy_tip *t
         status = lsn >= at->cut->from ? cut_mark(at->cut, at->txn, lsn) : MESHSYNC_E_FORGOTTEN;
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Visits the changes of a chain after sequence number `covered`, up to `tip`. */
+static meshsync_status cut_lacks(struct cut_lacking *at, const struct msy_tip *tip,
+                                 uint64_t covered)
+{
+    uint64_t floor = 0;
+    meshsync_status status = msy_history_floor(at->txn, at->space, &tip->actor, &floor);
+    at->forgotten = at->forgotten || floor > covered;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct cut_run run = {*tip, covered + 1};
+    uint64_t left = UINT64_MAX;
+    return at->cut != NULL && at->search != NULL
+               ? msy_buf_append(&at->search->gaps, &run, sizeof run)
+               : cut_visit(at, &run, &left);
 }
 
 /* Follows a device's chains backwards from `tip`, until the vector covers a change. */
@@ -338,6 +361,7 @@ struct cut_epoch {
     struct msy_tip tip;
     uint64_t lsn;  /* Of its first change. 0 if not read yet, and 1 if it is never skipped. */
     size_t before; /* Index of its predecessor. */
+    bool newest;   /* True for an item of the version vector. */
 };
 
 static struct cut_epoch *cut_epoch_at(const struct cut_lacking *at, size_t index)
@@ -350,6 +374,12 @@ static meshsync_status cut_read_epoch(const struct cut_lacking *at, size_t index
     struct cut_epoch *item = cut_epoch_at(at, index);
     struct msy_epoch epoch = {.has_predecessor = false};
     uint64_t floor = 0;
+    if (at->search != NULL) {
+        if (at->search->left == 0) {
+            return MESHSYNC_E_BUSY;
+        }
+        at->search->left -= 1;
+    }
     item->lsn = 1;
     meshsync_status status = msy_history_floor(at->txn, at->space, &item->tip.actor, &floor);
     if (status == MESHSYNC_OK && floor == 0) {
@@ -367,14 +397,21 @@ static meshsync_status cut_read_epoch(const struct cut_lacking *at, size_t index
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
 
-/* Moves each tip back over the epochs that cannot affect the cut. */
+/* Replaces `now` with the version vector at the time that the cache was begun, and moves each tip
+ * back over the epochs that cannot affect the cut. */
 static meshsync_status cut_skip_epochs(const struct cut_lacking *at, struct msy_vector *now)
 {
+    const size_t cached = at->epochs->len / sizeof(struct cut_epoch);
     meshsync_status status = MESHSYNC_OK;
-    for (size_t i = at->epochs->len / sizeof(struct cut_epoch);
-         i < now->count && status == MESHSYNC_OK; i++) {
-        const struct cut_epoch item = {.tip = now->tips[i]};
+    for (uint32_t i = 0; cached == 0 && i < now->count && status == MESHSYNC_OK; i++) {
+        const struct cut_epoch item = {.tip = now->tips[i], .newest = true};
         status = msy_buf_append(at->epochs, &item, sizeof item);
+    }
+    if (cached > 0) {
+        msy_vector_reset(now);
+    }
+    for (size_t i = 0; i < cached && cut_epoch_at(at, i)->newest && status == MESHSYNC_OK; i++) {
+        status = msy_vector_raise(now, &cut_epoch_at(at, i)->tip);
     }
     for (uint32_t i = 0; i < now->count && status == MESHSYNC_OK; i++) {
         for (size_t index = i; status == MESHSYNC_OK; index = cut_epoch_at(at, index)->before) {
@@ -405,9 +442,9 @@ static meshsync_status cut_find_lacking(struct cut_lacking *at)
 /* Marks the changes up to cut->last that are not in the cut. Returns E_FORGOTTEN unless the cut has
  * every change before the watermark. */
 static meshsync_status cut_find_gaps(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
-                                     const struct msy_vector *tips)
+                                     const struct msy_vector *tips, struct msy_cut_search *search)
 {
-    struct cut_lacking at = {.txn = txn, .space = space, .tips = tips};
+    struct cut_lacking at = {.txn = txn, .space = space, .tips = tips, .search = search};
     struct msy_watermark watermark;
     meshsync_status status = msy_watermark_read(txn, space, &watermark);
     if (status == MESHSYNC_OK) {
@@ -457,8 +494,9 @@ static meshsync_status cut_find_tips(struct msy_store_txn *txn, uint32_t space,
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
-                             const struct msy_decision_list *tips, uint64_t *missing)
+static meshsync_status cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                                const struct msy_decision_list *tips, struct msy_cut_search *search,
+                                uint64_t *missing)
 {
     struct msy_vector named;
     uint64_t last = 0;
@@ -466,13 +504,60 @@ meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uin
     msy_vector_init(&named, cut->gaps.alloc);
     meshsync_status status = cut_find_tips(txn, space, *tips, &named, &last, missing);
     msy_cut_until(cut, last);
+    if (search != NULL && (search->epochs.len == 0 || last > search->epochs_lsn)) {
+        msy_buf_reset(&search->epochs);
+        search->epochs_lsn = search->lsn_last;
+    }
     if (status == MESHSYNC_OK && *missing == 0) {
-        status = cut_find_gaps(cut, txn, space, &named);
+        status = cut_find_gaps(cut, txn, space, &named, search);
     }
     if (status == MESHSYNC_OK && cut->gaps.len > 0 && cut->epochs == NULL) {
         status = cut_touch(cut, txn, space);
     }
     msy_vector_fini(&named);
+    return status;
+}
+
+meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                             const struct msy_decision_list *tips, uint64_t *missing)
+{
+    return cut_find(cut, txn, space, tips, NULL, missing);
+}
+
+void msy_cut_search_init(struct msy_cut_search *search, struct msy_alloc *alloc)
+{
+    *search = (struct msy_cut_search){.left = UINT64_MAX};
+    msy_cut_init(&search->cut, alloc);
+    msy_buf_init(&search->epochs, alloc, CUT_GAPS_BYTES_MAX);
+    msy_buf_init(&search->gaps, alloc, CUT_GAPS_BYTES_MAX);
+    search->cut.epochs = &search->epochs;
+}
+
+void msy_cut_search_fini(struct msy_cut_search *search)
+{
+    msy_cut_fini(&search->cut);
+    msy_buf_fini(&search->epochs);
+    msy_buf_fini(&search->gaps);
+}
+
+meshsync_status msy_cut_find_some(struct msy_cut_search *search, struct msy_store_txn *txn,
+                                  uint32_t space, const struct msy_decision_list *tips,
+                                  uint64_t *missing)
+{
+    struct cut_lacking at = {.txn = txn, .space = space, .cut = &search->cut};
+    struct msy_buf *gaps = &search->gaps;
+    meshsync_status status = MESHSYNC_OK;
+    *missing = 0;
+    if (search->stage == MSY_SEARCH_EPOCHS) {
+        msy_buf_reset(gaps);
+        status = cut_find(&search->cut, txn, space, tips, search, missing);
+        search->stage = status == MESHSYNC_OK ? MSY_SEARCH_GAPS : search->stage;
+    }
+    while (status == MESHSYNC_OK && gaps->len > 0) {
+        struct cut_run *run = (struct cut_run *)(void *)(gaps->data + gaps->len) - 1;
+        status = cut_visit(&at, run, &search->left);
+        gaps->len -= status == MESHSYNC_OK ? sizeof *run : 0;
+    }
     return status;
 }
 
@@ -498,227 +583,5 @@ meshsync_status msy_cut_first_beyond(struct msy_store_txn *txn, struct msy_alloc
         status = msy_cut_first_lacking(txn, space, &named, lsn);
     }
     msy_vector_fini(&named);
-    return status;
-}
-
-/* ---- From LSNs to tips ---- */
-
-/* Sets *within if a change that this node has or had lies at or before LSN `last`. Returns
- * E_FORGOTTEN if the change is discarded and may have come later. */
-static meshsync_status cut_within(struct msy_store_txn *txn, uint32_t space, uint64_t last,
-                                  const struct msy_actor *chain, uint64_t seq, bool *within)
-{
-    struct msy_watermark watermark;
-    uint64_t lsn = 0;
-    meshsync_status status = msy_history_find(txn, space, chain, seq, NULL, &lsn);
-    if (status == MESHSYNC_E_FORGOTTEN) {
-        status = msy_watermark_read(txn, space, &watermark);
-        if (status == MESHSYNC_OK && watermark.past > 0 && watermark.past - 1 > last) {
-            status = MESHSYNC_E_FORGOTTEN;
-        }
-    }
-    *within = lsn <= last;
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
-}
-
-/* Moves tip back to its actor's last change at or before LSN `last`. The actor's first change must
- * be at or before that LSN. */
-static meshsync_status cut_search(struct msy_store_txn *txn, uint32_t space, uint64_t last,
-                                  uint64_t first_seq, struct msy_tip *tip)
-{
-    uint64_t low = first_seq;
-    while (low < tip->seq) {
-        const uint64_t middle = low + (tip->seq - low + 1) / 2;
-        bool within = false;
-        meshsync_status status = cut_within(txn, space, last, &tip->actor, middle, &within);
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
-        if (within) {
-            low = middle;
-        } else {
-            tip->seq = middle - 1;
-        }
-    }
-    return msy_history_hash(txn, space, tip);
-}
-
-/* Moves tip back to its device's last change at or before LSN `last`. That change may belong to an
- * earlier actor id (epoch) of the device. Sets tip->seq to 0 if there is no such change. */
-static meshsync_status cut_go_back(struct msy_store_txn *txn, uint32_t space, uint64_t last,
-                                   struct msy_tip *tip, bool *left_chain)
-{
-    for (;;) {
-        struct msy_epoch epoch;
-        bool within = false;
-        meshsync_status status = cut_within(txn, space, last, &tip->actor, tip->seq, &within);
-        if (status != MESHSYNC_OK || within) {
-            return status;
-        }
-        status = msy_history_epoch(txn, space, &tip->actor, &epoch);
-        if (status == MESHSYNC_OK) {
-            status = cut_within(txn, space, last, &tip->actor, epoch.first_seq, &within);
-        }
-        if (status != MESHSYNC_OK || within) {
-            return status == MESHSYNC_OK ? cut_search(txn, space, last, epoch.first_seq, tip)
-                                         : status;
-        }
-        *left_chain = true;
-        tip->seq = 0;
-        if (!epoch.has_predecessor) {
-            return MESHSYNC_OK;
-        }
-        *tip = epoch.predecessor;
-    }
-}
-
-static meshsync_status cut_drop_implied(struct msy_store_txn *txn, uint32_t space,
-                                        struct msy_vector *tips)
-{
-    for (uint32_t i = 0; i < tips->count && tips->count > 1;) {
-        const struct msy_tip tip = tips->tips[i];
-        bool implied = false;
-        msy_vector_drop(tips, &tip.actor);
-        meshsync_status status =
-            msy_history_covers(txn, space, tips, &tip.actor, tip.seq, &implied);
-        if (status == MESHSYNC_OK && !implied) {
-            status = msy_vector_raise(tips, &tip);
-            i++;
-        }
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
-    }
-    return MESHSYNC_OK;
-}
-
-struct cut_of_device {
-    uint8_t device[MESHSYNC_NODE_ID_BYTES];
-    struct msy_tip tip;
-};
-
-static int cut_order_devices(const void *a, const void *b)
-{
-    return memcmp(((const struct cut_of_device *)a)->device,
-                  ((const struct cut_of_device *)b)->device, MESHSYNC_NODE_ID_BYTES);
-}
-
-/* Drops every tip that is an ancestor of another tip. This happens only when a cloned device has
- * two branches with a common history. It is therefore enough to compare the tips of each device
- * with each other. */
-static meshsync_status cut_keep_greatest(struct msy_store_txn *txn, uint32_t space,
-                                         struct cut_of_device *all, uint32_t count,
-                                         struct msy_vector *tips)
-{
-    struct msy_vector own;
-    meshsync_status status = MESHSYNC_OK;
-    qsort(all, count, sizeof *all, cut_order_devices);
-    msy_vector_init(&own, tips->alloc);
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK;) {
-        const uint32_t first = i;
-        msy_vector_reset(&own);
-        for (; i < count && status == MESHSYNC_OK && cut_order_devices(&all[first], &all[i]) == 0;
-             i++) {
-            status = msy_vector_raise(&own, &all[i].tip);
-        }
-        if (status == MESHSYNC_OK) {
-            status = cut_drop_implied(txn, space, &own);
-        }
-        for (uint32_t k = 0; k < own.count && status == MESHSYNC_OK; k++) {
-            status = msy_vector_raise(tips, &own.tips[k]);
-        }
-    }
-    msy_vector_fini(&own);
-    return status;
-}
-
-static meshsync_status cut_minimize(struct msy_store_txn *txn, uint32_t space,
-                                    struct msy_vector *tips)
-{
-    const uint32_t count = tips->count;
-    struct cut_of_device *all =
-        (struct cut_of_device *)msy_new_array(tips->alloc, count + 1, sizeof *all);
-    meshsync_status status = all != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        struct msy_epoch epoch;
-        status = msy_history_epoch(txn, space, &tips->tips[i].actor, &epoch);
-        memcpy(all[i].device, epoch.device, sizeof all[i].device);
-        all[i].tip = tips->tips[i];
-    }
-    if (status == MESHSYNC_OK) {
-        msy_vector_reset(tips);
-        status = cut_keep_greatest(txn, space, all, count, tips);
-    }
-    msy_free(tips->alloc, all, (count + 1) * sizeof *all);
-    return status;
-}
-
-static meshsync_status cut_tips_at(struct msy_store_txn *txn, uint32_t space, uint64_t last,
-                                   struct msy_vector *tips)
-{
-    struct msy_vector now;
-    bool left_chain = false;
-    msy_vector_init(&now, tips->alloc);
-    meshsync_status status = msy_history_vector(txn, space, &now);
-    for (uint32_t i = 0; i < now.count && status == MESHSYNC_OK; i++) {
-        struct msy_tip tip = now.tips[i];
-        status = cut_go_back(txn, space, last, &tip, &left_chain);
-        if (status == MESHSYNC_OK && tip.seq > 0) {
-            status = msy_vector_raise(tips, &tip);
-        }
-    }
-    msy_vector_fini(&now);
-    return status == MESHSYNC_OK && left_chain ? cut_minimize(txn, space, tips) : status;
-}
-
-static int cut_order(const void *a, const void *b)
-{
-    const struct msy_tip *left = (const struct msy_tip *)a;
-    const struct msy_tip *right = (const struct msy_tip *)b;
-    const int order = msy_actor_compare(&left->actor, &right->actor);
-    if (order != 0 || left->seq == right->seq) {
-        return order != 0 ? order : memcmp(left->hash, right->hash, CUT_PREFIX_BYTES);
-    }
-    return left->seq < right->seq ? -1 : 1;
-}
-
-/* Encodes the tips, identifying each by its actor id. The local id of a fork's branch cannot be
- * used, because other nodes may know a different set of forks. */
-static meshsync_status cut_put_tips(struct msy_store_txn *txn, uint32_t space,
-                                    struct msy_vector *tips, struct msy_buf *out)
-{
-    for (uint32_t i = 0; i < tips->count; i++) {
-        struct msy_actor *actor = &tips->tips[i].actor;
-        meshsync_status status = msy_history_actor(txn, space, actor, actor);
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
-    }
-    if (tips->count > 1) {
-        qsort(tips->tips, tips->count, sizeof *tips->tips, cut_order);
-    }
-    const size_t start = msy_buf_begin(out);
-    (void)msy_mp_put_array(out, tips->count);
-    for (uint32_t i = 0; i < tips->count; i++) {
-        const struct msy_tip *tip = &tips->tips[i];
-        (void)msy_mp_put_array(out, 3);
-        (void)msy_mp_put_bin(out, msy_bytes(tip->actor.id, sizeof tip->actor.id));
-        (void)msy_mp_put_uint(out, tip->seq);
-        (void)msy_mp_put_bin(out, msy_bytes(tip->hash, CUT_PREFIX_BYTES));
-    }
-    return msy_buf_end(out, start);
-}
-
-meshsync_status msy_cut_write(struct msy_store_txn *txn, uint32_t space, uint64_t last,
-                              struct msy_buf *out)
-{
-    struct msy_vector tips;
-    msy_vector_init(&tips, out->alloc);
-    meshsync_status status = cut_tips_at(txn, space, last, &tips);
-    if (status == MESHSYNC_OK) {
-        status = tips.count <= MSY_CUT_TIPS_MAX ? cut_put_tips(txn, space, &tips, out)
-                                                : MESHSYNC_E_LIMIT;
-    }
-    msy_vector_fini(&tips);
     return status;
 }

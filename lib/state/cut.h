@@ -98,4 +98,14 @@ meshsync_status msy_cut_sum_leaves(struct msy_alloc *alloc, struct msy_store_txn
                                    uint32_t space, uint32_t collection, struct msy_lthash *sums,
                                    uint64_t *entries);
 
+/* ---- Slices (state/tag_slices.h) ---- */
+
+struct msy_cut_search;
+void msy_cut_search_init(struct msy_cut_search *search, struct msy_alloc *alloc);
+void msy_cut_search_fini(struct msy_cut_search *search);
+/* Like msy_cut_find(), for the first two stages. */
+meshsync_status msy_cut_find_some(struct msy_cut_search *search, struct msy_store_txn *txn,
+                                  uint32_t space, const struct msy_decision_list *tips,
+                                  uint64_t *missing);
+
 #endif

@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Rewinds a leaf, that is, recomputes it as if a different set of changes were in effect. The
  * rewind scans the path's history backwards and reevaluates each op. Counters are handled in
- * rewind_counter.c. */
+ * rewind_counter.c, and CLEAR ops in rewind_clear.c. */
 #include "state/rewind.h"
 
 #include <stdlib.h>
 
 #include "access/membership.h"
 #include "base/dynamic_array.h"
-#include "base/path_encoding.h"
-#include "leaf/clear.h"
 #include "leaf/control.h"
 #include "log/log.h"
+#include "state/rewind_clear.h"
 #include "state/rewind_counter.h"
 #include "wire/counter_ranges.h"
 #include "wire/msgpack_check.h"
@@ -64,21 +63,6 @@ void msy_rewind_fini(struct msy_rewind *rewind)
     msy_pathlog_fini(&rewind->pathlog);
 }
 
-int msy_rewind_lsn_order(const void *a, const void *b)
-{
-    const uint64_t left = *(const uint64_t *)a;
-    const uint64_t right = *(const uint64_t *)b;
-    return (left > right) - (left < right);
-}
-
-static bool rewind_selects(const struct msy_rewind *rewind, msy_includes_fn counts,
-                           const struct msy_pathlog_change *found, bool flipped)
-{
-    const bool holds = found->authorized != flipped || rewind->always;
-    return counts == NULL || found->lsn < rewind->from ? holds
-                                                       : counts(rewind->user, found->lsn, holds);
-}
-
 void msy_rewind_invalidate(struct msy_rewind *rewind)
 {
     msy_pathlog_reset(&rewind->pathlog);
@@ -86,21 +70,6 @@ void msy_rewind_invalidate(struct msy_rewind *rewind)
     rewind->above_down_to = UINT64_MAX;
     rewind->vector_of = NULL;
     rewind->early = MSY_REWIND_UNKNOWN;
-}
-
-bool msy_rewind_in_target(const struct msy_rewind *rewind, const struct msy_pathlog_change *found)
-{
-    uint32_t at = 0;
-    const bool flipped =
-        rewind->flipped_count > 0 &&
-        msy_array_find(rewind->flipped, rewind->flipped_count, sizeof *rewind->flipped, &found->lsn,
-                       msy_rewind_lsn_order, &at);
-    return found->lsn < rewind->until && rewind_selects(rewind, rewind->counts, found, flipped);
-}
-
-bool msy_rewind_in_source(const struct msy_rewind *rewind, const struct msy_pathlog_change *found)
-{
-    return rewind_selects(rewind, rewind->counted, found, false);
 }
 
 /* ---- Superseded dots ---- */
@@ -212,21 +181,6 @@ static meshsync_status rewind_kills(struct msy_rewind *rewind,
 
 /* ---- Breaks in the history of a path ---- */
 
-/* Finds the previous write to a path when the change at lsn has no link to it. The link is missing
- * if the change was discarded, or if compaction had deleted the path's empty leaf. */
-static meshsync_status rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path,
-                                          uint64_t lsn, uint64_t *before)
-{
-    const struct msy_writers_query of = {.txn = rewind->pathlog.txn,
-                                         .space = rewind->pathlog.space,
-                                         .collection = msy_key_name(rewind->collection),
-                                         .path = path,
-                                         .dead_too = rewind->from < rewind->watermark};
-    *before = 0;
-    return rewind->horizon > 0 ? msy_writers_before(&rewind->writers, &of, lsn, before)
-                               : MESHSYNC_OK;
-}
-
 /* Sets *remains to true if compaction has not removed a dot. Compaction removes a dot by discarding
  * its change, or by marking the dot as superseded. */
 static meshsync_status rewind_dot_available(struct msy_rewind *rewind,
@@ -273,178 +227,7 @@ static meshsync_status rewind_drop_compacted(struct msy_rewind *rewind)
     return status;
 }
 
-/* ---- CLEAR ops ---- */
-
-static meshsync_status rewind_add_clear(struct msy_rewind *rewind, struct msy_rewind_clears *clears,
-                                        const struct msy_pathlog_change *found,
-                                        meshsync_bytes vector)
-{
-    const bool counted = msy_rewind_in_source(rewind, found);
-    if (!msy_rewind_in_target(rewind, found)) {
-        clears->undone = clears->undone || counted;
-        return MESHSYNC_OK;
-    }
-    clears->done = clears->done || !counted;
-    if (!msy_array_grow(rewind->pathlog.alloc, &clears->items, &clears->cap, clears->count + 1,
-                        sizeof *clears->items)) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    clears->items[clears->count] = (struct msy_rewind_clear){.lsn = found->lsn, .vector = vector};
-    clears->count += 1;
-    return MESHSYNC_OK;
-}
-
-/* Collects the CLEAR ops in the history of one path, back to LSN down_to. */
-static meshsync_status rewind_removals_at(struct msy_rewind *rewind, meshsync_bytes key,
-                                          uint64_t down_to)
-{
-    meshsync_bytes value;
-    struct msy_leaf leaf;
-    const meshsync_bytes path = {key.data + MSY_STATE_PREFIX_BYTES,
-                                 key.len - MSY_STATE_PREFIX_BYTES};
-    uint64_t lsn = 0;
-    meshsync_status status = msy_store_get(rewind->pathlog.txn, MSY_TABLE_STATE, key, &value);
-    if (status == MESHSYNC_OK) {
-        msy_leaf_init(&leaf, rewind->pathlog.alloc);
-        status = msy_store_flag_leaf(rewind->pathlog.txn, key, msy_leaf_read(&leaf, key, value));
-        lsn = leaf.last_lsn;
-        msy_leaf_fini(&leaf);
-    } else if (status == MESHSYNC_E_NOT_FOUND) {
-        status = down_to < rewind->horizon ? rewind_cross_break(rewind, path, rewind->horizon, &lsn)
-                                           : MESHSYNC_OK;
-    }
-    while (status == MESHSYNC_OK && lsn != 0 && lsn >= down_to) {
-        struct msy_pathlog_change *found = NULL;
-        const struct msy_pathlog_op *ops = NULL;
-        uint32_t count = 0;
-        uint64_t before = 0;
-        status = msy_pathlog_change(&rewind->pathlog, lsn, &found);
-        if (status == MESHSYNC_OK) {
-            msy_pathlog_ops(found, msy_key_name(rewind->collection), path, &ops, &count);
-        }
-        for (uint32_t i = count; i > 0 && status == MESHSYNC_OK; i--) {
-            struct msy_pathlog_decoded decoded;
-            msy_pathlog_read(found, &ops[i - 1], &decoded);
-            before = ops[i - 1].before > before ? ops[i - 1].before : before;
-            if (decoded.kind == MSY_OP_CLEAR) {
-                status = rewind_add_clear(rewind, &rewind->removals, found, decoded.payload);
-            }
-        }
-        if (before == 0 && status == MESHSYNC_OK && down_to < rewind->horizon) {
-            status = rewind_cross_break(rewind, path, lsn, &before);
-        }
-        lsn = before;
-    }
-    return status;
-}
-
-/* Collects the CLEAR ops at the ancestors of the current path, back to LSN down_to. The result is
- * cached for paths with the same parent. */
-static meshsync_status rewind_load_ancestors(struct msy_rewind *rewind, meshsync_bytes key,
-                                             uint64_t down_to)
-{
-    size_t len = MSY_STATE_PREFIX_BYTES;
-    size_t next = len + msy_path_first_bytes(rewind->path);
-    size_t above_len = len;
-    while (next < key.len) {
-        above_len = next;
-        next += msy_path_first_bytes(msy_bytes(key.data + next, key.len - next));
-    }
-    bool same = rewind->above_len == above_len && memcmp(rewind->above, key.data, above_len) == 0;
-    if (same && rewind->above_down_to <= down_to) {
-        return MESHSYNC_OK;
-    }
-    memcpy(rewind->above, key.data, above_len);
-    rewind->above_len = above_len;
-    rewind->above_down_to = UINT64_MAX; /* Mark the cache as invalid until all ancestors have been
-                                           read. */
-    rewind->removals.count = 0;
-    rewind->removals.undone = false;
-    rewind->removals.done = false;
-    meshsync_status status = MESHSYNC_OK;
-    while (len < above_len && status == MESHSYNC_OK) {
-        len += msy_path_first_bytes(msy_bytes(key.data + len, key.len - len));
-        status = rewind_removals_at(rewind, msy_bytes(key.data, len), down_to);
-    }
-    rewind->above_down_to = status == MESHSYNC_OK ? down_to : UINT64_MAX;
-    return status;
-}
-
-static meshsync_status rewind_read_vector(struct msy_rewind *rewind, meshsync_bytes payload)
-{
-    if (rewind->vector_of == payload.data) {
-        return MESHSYNC_OK; /* The vector is already parsed. Adjacent paths often need the same
-                               vector. */
-    }
-    rewind->vector_of = NULL;
-    meshsync_status status = msy_clear_read_vector(payload, &rewind->vector);
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
-    }
-    rewind->vector_of = payload.data;
-    return MESHSYNC_OK;
-}
-
-static meshsync_status rewind_clears(struct msy_rewind *rewind,
-                                     const struct msy_rewind_clear *clear, uint64_t lsn,
-                                     const struct msy_tip *tip, bool *clears)
-{
-    struct msy_record record;
-    struct msy_clear past = {.txn = rewind->pathlog.txn,
-                             .space = rewind->pathlog.space,
-                             .header = rewind->header,
-                             .lsn = clear->lsn,
-                             .scratch = rewind->scratch};
-    meshsync_status status = rewind_read_vector(rewind, clear->vector);
-    if (status == MESHSYNC_OK && msy_store_forked(rewind->pathlog.txn)) {
-        status = msy_history_record(rewind->pathlog.txn, clear->lsn, &record);
-        status = status == MESHSYNC_OK ? msy_control_header(&record, rewind->header) : status;
-    }
-    if (status == MESHSYNC_OK) {
-        msy_clear_init(&past, rewind->pathlog.alloc);
-        status = msy_clear_covers(&past, &rewind->vector, tip, lsn, clears);
-        msy_clear_fini(&past);
-    }
-    return status;
-}
-
-/* Sets *cleared to true if a CLEAR op in `clears` supersedes the dots of the change at lsn. The ops
- * are tried from oldest to newest, because the first CLEAR after the change is the most likely
- * match. */
-static meshsync_status rewind_cleared(struct msy_rewind *rewind,
-                                      const struct msy_rewind_clears *clears, uint64_t lsn,
-                                      const struct msy_tip *tip, bool *cleared)
-{
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = clears->count; i > 0 && !*cleared && status == MESHSYNC_OK; i--) {
-        if (clears->items[i - 1].lsn > lsn) {
-            status = rewind_clears(rewind, &clears->items[i - 1], lsn, tip, cleared);
-        }
-    }
-    return status;
-}
-
 /* ---- Scanning the history of a path backwards ---- */
-
-/* Sets *removed to true if a CLEAR op supersedes the dots of the change at lsn. Checks the CLEAR
- * ops at the current path and at its ancestors. */
-static meshsync_status rewind_removed(struct msy_rewind *rewind, uint64_t lsn,
-                                      const struct msy_tip *tip, bool *removed)
-{
-    uint8_t key[MSY_KEY_BYTES_MAX];
-    *removed = false;
-    meshsync_status status = rewind_cleared(rewind, &rewind->own, lsn, tip, removed);
-    if (status != MESHSYNC_OK || *removed) {
-        return status;
-    }
-    /* If the change is newer than the compaction watermark, skip the CLEAR ops before the
-     * watermark. A CLEAR affects only earlier changes. */
-    status = rewind_load_ancestors(
-        rewind, msy_key_state(key, rewind->pathlog.space, rewind->collection_number, rewind->path),
-        lsn < rewind->horizon ? 0 : rewind->horizon);
-    return status == MESHSYNC_OK ? rewind_cleared(rewind, &rewind->removals, lsn, tip, removed)
-                                 : status;
-}
 
 struct msy_tip msy_rewind_tip(const struct msy_pathlog_change *found)
 {
@@ -473,7 +256,7 @@ static meshsync_status rewind_restore(struct msy_rewind *rewind, struct msy_leaf
                                    : msy_history_dead(rewind->pathlog.txn, rewind->pathlog.space,
                                                       entry.lsn, index, &removed);
     if (status == MESHSYNC_OK && !removed) {
-        status = rewind_removed(rewind, entry.lsn, &tip, &removed);
+        status = msy_rewind_removed(rewind, entry.lsn, &tip, &removed);
     }
     return status == MESHSYNC_OK && !removed ? msy_leaf_add(leaf, &entry) : status;
 }
@@ -516,7 +299,7 @@ static meshsync_status rewind_kill_rest(struct msy_rewind *rewind, struct msy_le
             const struct msy_tip tip = msy_rewind_tip(found);
             const struct msy_rewind_dot *name = msy_rewind_find(rewind, &ref, entry.index);
             dead = name != NULL && name->dead;
-            status = !dead && cleared ? rewind_removed(rewind, entry.lsn, &tip, &dead) : status;
+            status = !dead && cleared ? msy_rewind_removed(rewind, entry.lsn, &tip, &dead) : status;
         }
         if (status == MESHSYNC_OK && dead) {
             msy_leaf_remove(leaf, i - 1);
@@ -555,7 +338,7 @@ static meshsync_status rewind_op(struct msy_rewind *rewind, struct msy_leaf *lea
         return rewind->folded ? msy_rewind_folded_reset(rewind, leaf, found, op->index)
                               : msy_rewind_sum_op(rewind, found, op->index, &decoded);
     case MSY_OP_CLEAR:
-        status = rewind_add_clear(rewind, &rewind->own, found, decoded.payload);
+        status = msy_rewind_add_clear(rewind, &rewind->own, found, decoded.payload);
         rewind->all = rewind->all || rewind->own.undone;
         return status;
     default: return rewind_dot(rewind, leaf, found, op->index, &decoded);
@@ -680,7 +463,7 @@ static meshsync_status rewind_list_all(struct msy_rewind *rewind, uint64_t lsn)
             }
         }
         if (status == MESHSYNC_OK && lsn == 0) {
-            status = rewind_cross_break(rewind, rewind->path, at, &lsn);
+            status = msy_rewind_cross_break(rewind, rewind->path, at, &lsn);
         }
     }
     if (rewind->names_count > 1) {
@@ -744,47 +527,82 @@ static meshsync_status rewind_continue(struct msy_rewind *rewind, uint64_t lsn, 
     meshsync_status status = rewind_drop_compacted(rewind);
     return status != MESHSYNC_OK || (!seeks && rewind->names_open == 0)
                ? status
-               : rewind_cross_break(rewind, rewind->path, lsn, before);
+               : msy_rewind_cross_break(rewind, rewind->path, lsn, before);
 }
 
-meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct msy_leaf *leaf)
+static meshsync_status rewind_begin(struct msy_rewind *rewind, meshsync_bytes key,
+                                    const struct msy_leaf *leaf, struct msy_rewind_scan *scan)
 {
-    uint64_t lsn = leaf->last_lsn;
-    uint64_t last = 0;
-    if (rewind->pinned != NULL) {
-        return rewind->read_pinned(rewind, key, leaf);
-    }
+    const bool stale = scan->stale;
+    *scan = (struct msy_rewind_scan){
+        .left = scan->left, .stage = MSY_SCAN_ANCESTORS, .lsn = leaf->last_lsn};
     if (rewind->flipped_count > 0 && rewind->flipped[0] < rewind->from) {
         rewind->from = rewind->flipped[0];
     }
     meshsync_status status = msy_rewind_enter(rewind, key);
     rewind->newest = 0;
-    if (status == MESHSYNC_OK && lsn == 0 && rewind->from < rewind->watermark) {
+    if (status == MESHSYNC_OK && stale) {
+        rewind->early = MSY_REWIND_UNKNOWN;
+        status = msy_rewind_check_ancestors(rewind);
+    }
+    if (status == MESHSYNC_OK && scan->lsn == 0 && rewind->from < rewind->watermark) {
         /* The leaf is missing, possibly because compaction deleted it. */
-        status = rewind_cross_break(rewind, rewind->path, rewind->watermark, &lsn);
+        status = msy_rewind_cross_break(rewind, rewind->path, rewind->watermark, &scan->lsn);
     }
-    if (status == MESHSYNC_OK) {
-        status = rewind_load_ancestors(rewind, key, rewind->from);
-    }
-    if (status == MESHSYNC_OK) {
-        status = rewind_check_early(rewind);
-    }
+    return status == MESHSYNC_OK ? rewind_check_early(rewind) : status;
+}
+
+static meshsync_status rewind_prepare(struct msy_rewind *rewind, meshsync_bytes key,
+                                      struct msy_leaf *leaf, struct msy_rewind_scan *scan)
+{
+    meshsync_status status = msy_rewind_load_ancestors(rewind, key, rewind->from, scan);
     if (status == MESHSYNC_OK && rewind->early == MSY_REWIND_SOME) {
-        status = rewind_list_all(rewind, lsn);
+        status = rewind_list_all(rewind, scan->lsn);
     }
-    msy_rewind_folded_begin(rewind, leaf);
-    rewind->all = rewind->removals.undone || rewind->early == MSY_REWIND_SOME;
-    while (status == MESHSYNC_OK && !rewind_done(rewind, lsn)) {
+    if (status == MESHSYNC_OK) {
+        msy_rewind_folded_begin(rewind, leaf);
+        rewind->all = rewind->removals.undone || rewind->early == MSY_REWIND_SOME;
+        /* Restoring a dot needs the older CLEAR ops too, and cannot pause to read them. */
+        scan->stage = scan->left <= UINT32_MAX && !rewind_done(rewind, scan->lsn)
+                          ? MSY_SCAN_OLD_ANCESTORS
+                          : MSY_SCAN_PATH;
+    }
+    return status;
+}
+
+meshsync_status msy_rewind_some(struct msy_rewind *rewind, meshsync_bytes key,
+                                struct msy_leaf *leaf, struct msy_rewind_scan *scan)
+{
+    meshsync_status status =
+        scan->stage == MSY_SCAN_IDLE ? rewind_begin(rewind, key, leaf, scan) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && scan->stage == MSY_SCAN_ANCESTORS) {
+        status = rewind_prepare(rewind, key, leaf, scan);
+    }
+    if (status == MESHSYNC_OK && scan->stage == MSY_SCAN_OLD_ANCESTORS) {
+        /* Searching compacted history is costly, but a scan with `all` does so anyway. */
+        status = msy_rewind_load_ancestors(rewind, key, rewind->all ? 0 : rewind->horizon, scan);
+        scan->stage = status == MESHSYNC_OK ? MSY_SCAN_PATH : scan->stage;
+    }
+    while (status == MESHSYNC_OK && !rewind_done(rewind, scan->lsn)) {
+        const uint64_t read = rewind->pathlog.bytes_read;
         uint64_t before = 0;
         bool counts = false;
-        status = rewind_change(rewind, leaf, lsn, &before, &counts);
-        last = last == 0 && counts ? lsn : last;
-        if (status == MESHSYNC_OK && before == 0) {
-            status = rewind_continue(rewind, lsn, &before);
+        if (scan->left == 0) {
+            return MESHSYNC_E_BUSY;
         }
-        lsn = before;
+        status = rewind_change(rewind, leaf, scan->lsn, &before, &counts);
+        scan->last = scan->last == 0 && counts ? scan->lsn : scan->last;
+        if (status == MESHSYNC_OK && before == 0) {
+            status = rewind_continue(rewind, scan->lsn, &before);
+        }
+        scan->lsn = before;
+        msy_rewind_spend(scan, rewind->pathlog.bytes_read - read);
     }
-    leaf->last_lsn = last == 0 ? lsn : last;
+    if (status == MESHSYNC_E_BUSY) {
+        return status;
+    }
+    scan->stage = MSY_SCAN_IDLE;
+    leaf->last_lsn = scan->last == 0 ? scan->lsn : scan->last;
     if (status == MESHSYNC_OK) {
         status = rewind_kill_rest(rewind, leaf);
     }
@@ -796,4 +614,30 @@ meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct
     }
     leaf->has_counter = leaf->has_counter && !rewind_no_counter(rewind);
     return status;
+}
+
+meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct msy_leaf *leaf)
+{
+    struct msy_rewind_scan whole = {.left = UINT64_MAX};
+    return rewind->pinned != NULL ? rewind->read_pinned(rewind, key, leaf)
+                                  : msy_rewind_some(rewind, key, leaf, &whole);
+}
+
+static void rewind_drop_vectors(struct msy_rewind_clears *clears)
+{
+    for (uint32_t i = clears->count; i > 0 && clears->items[i - 1].vector.data != NULL; i--) {
+        clears->items[i - 1].vector = msy_bytes(NULL, 0);
+    }
+}
+
+void msy_rewind_suspend(struct msy_rewind *rewind, struct msy_leaf *leaf,
+                        struct msy_rewind_scan *scan)
+{
+    for (uint32_t i = 0; i < leaf->entries_count; i++) {
+        leaf->entries[i].payload = msy_bytes(NULL, 0);
+    }
+    rewind_drop_vectors(&rewind->own);
+    rewind_drop_vectors(&rewind->removals);
+    rewind->vector_of = NULL;
+    scan->stale = true;
 }

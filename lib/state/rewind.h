@@ -210,4 +210,12 @@ struct msy_tip msy_rewind_tip(const struct msy_pathlog_change *found);
 meshsync_status msy_rewind_superseded(struct msy_rewind *rewind, meshsync_bytes key, uint64_t lsn,
                                       const struct msy_ref *ref, uint32_t index, bool *killed);
 
+struct msy_rewind_scan; /* See state/rewind_scan.h. */
+/* Like msy_rewind(). After E_BUSY, raise scan->left and call again with the same key and leaf. */
+meshsync_status msy_rewind_some(struct msy_rewind *rewind, meshsync_bytes key,
+                                struct msy_leaf *leaf, struct msy_rewind_scan *scan);
+/* Drops all pointers into the store, except in rewind->pathlog. The leaf loses its payloads. */
+void msy_rewind_suspend(struct msy_rewind *rewind, struct msy_leaf *leaf,
+                        struct msy_rewind_scan *scan);
+
 #endif

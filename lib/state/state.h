@@ -47,6 +47,7 @@
 #include "state/snapshot_signer.h"
 #include "state/tag_excluded.h"
 #include "state/tag_lookup.h"
+#include "state/tag_slices.h"
 #include "state/tag_source.h"
 #include "state/ttl_read_filter.h"
 #include "state/undo_note.h"

@@ -6,6 +6,7 @@
 
 #include "base/dynamic_array.h"
 #include "leaf/control.h"
+#include "state/tag_slices.h"
 
 enum { EXCLUDED_SINGLES_BYTES_MAX = 1 << 30 };
 
@@ -19,11 +20,14 @@ struct excluded_scan {
     const struct msy_cut *cut;
     struct msy_rewind *rewind; /* May be NULL. */
     uint64_t flipped;          /* As in struct msy_cut. */
+    struct msy_flip_position at;
+    uint64_t left; /* Changes to visit before a pause. */
 };
 
 static meshsync_status excluded_visit(struct excluded_scan *scan, uint64_t lsn)
 {
     struct msy_record record;
+    scan->left -= 1;
     meshsync_status status = msy_history_record_raw(scan->txn, lsn, &record);
     if (status != MESHSYNC_OK || msy_record_is_stub(&record)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -39,15 +43,18 @@ static meshsync_status excluded_each(struct excluded_scan *scan)
 {
     uint8_t key[MSY_EXCLUDED_KEY_BYTES];
     struct msy_store_each row = {.txn = scan->txn, .table = MSY_TABLE_NAMES};
-    row.prefix = msy_key_excluded(key, scan->space, 0);
-    row.prefix.len -= 8;
+    row.from = msy_key_excluded(key, scan->space, scan->at.lsn);
+    row.prefix = msy_bytes(key, sizeof key - 8);
     while (msy_store_each(&row)) {
         const uint64_t lsn =
             row.key.len == sizeof key ? msy_get_be64(row.key.data + row.prefix.len) : 0;
         row.status = lsn == 0           ? MESHSYNC_E_STORE_CORRUPT
                      : lsn > scan->last ? MESHSYNC_E_END
+                     : scan->left == 0  ? MESHSYNC_E_BUSY
                                         : excluded_visit(scan, lsn);
+        scan->at.lsn = lsn;
     }
+    scan->at.lsn = row.status == MESHSYNC_OK ? UINT64_MAX : scan->at.lsn;
     return row.status;
 }
 
@@ -116,8 +123,12 @@ meshsync_status msy_tag_excluded_list(struct msy_store_txn *txn, uint32_t space,
                                       struct msy_buf *out)
 {
     struct msy_buf singles;
-    struct excluded_scan scan = {
-        .txn = txn, .space = space, .last = last, .visit = excluded_add, .out = &singles};
+    struct excluded_scan scan = {.txn = txn,
+                                 .space = space,
+                                 .last = last,
+                                 .visit = excluded_add,
+                                 .out = &singles,
+                                 .left = UINT64_MAX};
     scan.header = (struct msy_change_header *)msy_new(out->alloc, sizeof *scan.header);
     msy_buf_init(&singles, out->alloc, EXCLUDED_SINGLES_BYTES_MAX);
     msy_buf_reset(out);
@@ -204,7 +215,13 @@ static meshsync_status excluded_flip_reinstated(struct excluded_scan *scan,
                                                 const struct msy_cert_range *range)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint64_t seq = range->first; status == MESHSYNC_OK; seq++) {
+    for (uint64_t seq = scan->at.seq != 0 ? scan->at.seq : range->first; status == MESHSYNC_OK;
+         seq++) {
+        if (scan->left == 0) {
+            scan->at.seq = seq;
+            return MESHSYNC_E_BUSY;
+        }
+        scan->left -= 1;
         uint64_t lsn = 0;
         bool authorized = false;
         const uint64_t next = seq;
@@ -218,6 +235,8 @@ static meshsync_status excluded_flip_reinstated(struct excluded_scan *scan,
         }
         status = status == MESHSYNC_OK && authorized ? excluded_flip(scan, lsn) : status;
     }
+    scan->at.range += 1;
+    scan->at.seq = 0;
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
@@ -226,17 +245,23 @@ static meshsync_status excluded_flip_all(struct excluded_scan *scan)
     const struct msy_cert cert = excluded_cert(msy_buf_bytes(&scan->cut->excluded));
     scan->visit = excluded_flip_unlisted;
     meshsync_status status = msy_store_has_excluded(scan->txn) ? excluded_each(scan) : MESHSYNC_OK;
-    for (uint32_t i = 0; i < msy_cert_ranges_count(&cert) && status == MESHSYNC_OK; i++) {
-        const struct msy_cert_range range = msy_cert_range(&cert, i);
+    while (scan->at.range < msy_cert_ranges_count(&cert) && status == MESHSYNC_OK) {
+        const struct msy_cert_range range = msy_cert_range(&cert, scan->at.range);
         status = excluded_flip_reinstated(scan, &range);
     }
     return status;
 }
 
-meshsync_status msy_tag_excluded_compare(struct msy_store_txn *txn, uint32_t space,
-                                         struct msy_cut *cut)
+static meshsync_status excluded_compare(struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_cut *cut, struct msy_flip_position *position,
+                                        uint64_t *left)
 {
-    struct excluded_scan scan = {.txn = txn, .space = space, .cut = cut, .flipped = UINT64_MAX};
+    struct excluded_scan scan = {.txn = txn,
+                                 .space = space,
+                                 .cut = cut,
+                                 .flipped = cut->flipped,
+                                 .at = *position,
+                                 .left = *left};
     struct msy_watermark watermark = {.past = 0};
     meshsync_status status =
         cut->lists_excluded ? msy_watermark_read(txn, space, &watermark) : MESHSYNC_OK;
@@ -247,22 +272,51 @@ meshsync_status msy_tag_excluded_compare(struct msy_store_txn *txn, uint32_t spa
         msy_free(cut->gaps.alloc, scan.header, sizeof *scan.header);
     }
     cut->flipped = scan.flipped;
+    *position = scan.at;
+    *left = scan.left;
     return status;
 }
 
-meshsync_status msy_tag_excluded_flips(const struct msy_cut *cut, struct msy_rewind *rewind)
+meshsync_status msy_tag_excluded_compare(struct msy_store_txn *txn, uint32_t space,
+                                         struct msy_cut *cut)
+{
+    struct msy_flip_position position = {0};
+    uint64_t left = UINT64_MAX;
+    cut->flipped = UINT64_MAX;
+    return excluded_compare(txn, space, cut, &position, &left);
+}
+
+meshsync_status msy_tag_excluded_compare_some(struct msy_cut_search *search,
+                                              struct msy_store_txn *txn, uint32_t space)
+{
+    return excluded_compare(txn, space, &search->cut, &search->flips, &search->left);
+}
+
+meshsync_status msy_tag_excluded_flips_some(const struct msy_cut *cut, struct msy_rewind *rewind,
+                                            struct msy_flip_position *position, uint64_t *left)
 {
     struct excluded_scan scan = {.txn = rewind->pathlog.txn,
                                  .space = rewind->pathlog.space,
                                  .last = cut->last,
                                  .header = rewind->scratch,
                                  .cut = cut,
-                                 .rewind = rewind};
-    rewind->flipped_count = 0;
+                                 .rewind = rewind,
+                                 .at = *position,
+                                 .left = *left};
     const meshsync_status status = excluded_flip_all(&scan);
-    if (rewind->flipped_count > 1) {
+    *position = scan.at;
+    *left = scan.left;
+    if (status == MESHSYNC_OK && rewind->flipped_count > 1) {
         qsort(rewind->flipped, rewind->flipped_count, sizeof *rewind->flipped,
               msy_rewind_lsn_order);
     }
     return status;
+}
+
+meshsync_status msy_tag_excluded_flips(const struct msy_cut *cut, struct msy_rewind *rewind)
+{
+    struct msy_flip_position position = {0};
+    uint64_t left = UINT64_MAX;
+    rewind->flipped_count = 0;
+    return msy_tag_excluded_flips_some(cut, rewind, &position, &left);
 }

@@ -29,4 +29,14 @@ meshsync_status msy_tag_excluded_compare(struct msy_store_txn *txn, uint32_t spa
 /* Advances *lsn to the first change at or after it that is excluded now, or returns E_END. */
 meshsync_status msy_tag_excluded_from(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);
 
+/* ---- Slices (state/tag_slices.h) ---- */
+
+struct msy_flip_position;
+/* Like msy_tag_excluded_compare(), for the third stage. */
+meshsync_status msy_tag_excluded_compare_some(struct msy_cut_search *search,
+                                              struct msy_store_txn *txn, uint32_t space);
+/* Like msy_tag_excluded_flips(). Lowers the budget *left. */
+meshsync_status msy_tag_excluded_flips_some(const struct msy_cut *cut, struct msy_rewind *rewind,
+                                            struct msy_flip_position *position, uint64_t *left);
+
 #endif

@@ -9,6 +9,7 @@
 #include "leaf/control.h"
 #include "leaf/lww_order.h"
 #include "state/tag_excluded.h"
+#include "state/tag_slices.h"
 #include "wire/msgpack_check.h"
 
 size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name)
@@ -429,11 +430,10 @@ static meshsync_status tag_prove(struct msy_store_txn *txn, uint32_t space,
                : status;
 }
 
-meshsync_status msy_tag_log_cut(struct msy_store_txn *txn, uint32_t space,
-                                const struct msy_tag *tag, struct msy_cut *cut)
+/* Completes the cut of a tag, for which the search has given `status` and `missing`. */
+static meshsync_status tag_label_cut(const struct msy_tag *tag, meshsync_status status,
+                                     uint64_t missing, struct msy_cut *cut)
 {
-    uint64_t missing = 0;
-    meshsync_status status = msy_cut_find(cut, txn, space, &tag->tips, &missing);
     if (status != MESHSYNC_OK || missing > 0) {
         msy_cut_until(cut, 0);
         return status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
@@ -441,8 +441,45 @@ meshsync_status msy_tag_log_cut(struct msy_store_txn *txn, uint32_t space,
     cut->tagged = true;
     cut->lists_excluded = tag->lists_excluded;
     msy_tag_id(tag, cut->tag);
-    status = msy_buf_append(&cut->excluded, tag->excluded.data, tag->excluded.len);
+    return msy_buf_append(&cut->excluded, tag->excluded.data, tag->excluded.len);
+}
+
+meshsync_status msy_tag_log_cut(struct msy_store_txn *txn, uint32_t space,
+                                const struct msy_tag *tag, struct msy_cut *cut)
+{
+    uint64_t missing = 0;
+    meshsync_status status = msy_cut_find(cut, txn, space, &tag->tips, &missing);
+    status = tag_label_cut(tag, status, missing, cut);
     return status == MESHSYNC_OK ? msy_tag_excluded_compare(txn, space, cut) : status;
+}
+
+meshsync_status msy_tag_log_cut_some(struct msy_cut_search *search, struct msy_store_txn *txn,
+                                     uint32_t space, const struct msy_tag *tag)
+{
+    uint8_t id[MSY_TAG_ID_BYTES];
+    meshsync_status status = MESHSYNC_OK;
+    msy_tag_id(tag, id);
+    if (memcmp(id, search->cut.tag, sizeof id) != 0) {
+        memcpy(search->cut.tag, id, sizeof id);
+        search->stage = MSY_SEARCH_EPOCHS;
+    }
+    if (search->stage < MSY_SEARCH_EXCLUDED) {
+        uint64_t missing = 0;
+        status = msy_cut_find_some(search, txn, space, &tag->tips, &missing);
+        if (status == MESHSYNC_E_BUSY) {
+            return status;
+        }
+        status = tag_label_cut(tag, status, missing, &search->cut);
+        search->stage = MSY_SEARCH_EXCLUDED;
+        search->flips = (struct msy_flip_position){0};
+    }
+    if (status == MESHSYNC_OK && search->stage == MSY_SEARCH_EXCLUDED) {
+        status = msy_tag_excluded_compare_some(search, txn, space);
+    }
+    if (status != MESHSYNC_E_BUSY) {
+        search->stage = status == MESHSYNC_OK ? MSY_SEARCH_DONE : MSY_SEARCH_EPOCHS;
+    }
+    return status;
 }
 
 meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const struct msy_tag *tag,

@@ -72,4 +72,10 @@ meshsync_status msy_tag_context(struct msy_store_txn *txn, uint32_t space, meshs
  * tag paths. */
 size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name);
 
+/* ---- Slices (state/tag_slices.h) ---- */
+
+/* Like msy_tag_log_cut(), for all stages. Starts again if the search was for another tag. */
+meshsync_status msy_tag_log_cut_some(struct msy_cut_search *search, struct msy_store_txn *txn,
+                                     uint32_t space, const struct msy_tag *tag);
+
 #endif

@@ -6,9 +6,24 @@
 
 #include "base/dynamic_array.h"
 #include "leaf/control.h"
+#include "state/rewind_scan.h"
 #include "state/tag_excluded.h"
+#include "state/tag_slices.h"
 
 enum { CURSOR_STATE = 0, CURSOR_ARCHIVE, CURSOR_STAGED, CURSOR_COUNT };
+
+/* A source, with the state that lets it pause. */
+struct source_slices {
+    struct msy_tag_source source; /* Must be the first member. */
+    struct msy_rewind_scan scan;
+    struct msy_flip_position flips;
+    bool repeats;
+};
+
+static struct source_slices *source_slices(struct msy_tag_source *source)
+{
+    return (struct source_slices *)source;
+}
 
 static meshsync_bytes source_bytes(const struct msy_archive_key *key)
 {
@@ -23,11 +38,13 @@ static meshsync_bytes source_path(const struct msy_archive_key *key)
 meshsync_status msy_source_open(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
                                 struct msy_tag_source **out)
 {
-    struct msy_tag_source *source = (struct msy_tag_source *)msy_new(alloc, sizeof *source);
+    struct msy_tag_source *source =
+        (struct msy_tag_source *)msy_new(alloc, sizeof(struct source_slices));
     *out = source;
     if (source == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
+    source_slices(source)->scan.left = UINT64_MAX;
     msy_vector_init(&source->tips, alloc);
     msy_leaf_init(&source->leaf, alloc);
     msy_change_init(&source->parsed, alloc);
@@ -52,7 +69,7 @@ void msy_source_close(struct msy_tag_source *source)
     msy_buf_fini(&source->counter);
     msy_buf_fini(&source->op);
     msy_free(alloc, source->items, source->items_cap * sizeof *source->items);
-    msy_free(alloc, source, sizeof *source);
+    msy_free(alloc, source, sizeof(struct source_slices));
 }
 
 void msy_source_use_pin(struct msy_tag_source *source, const struct msy_pinned_tag *entry)
@@ -67,10 +84,54 @@ meshsync_status msy_source_use_history(struct msy_tag_source *source, const stru
     const struct msy_pathlog *log = &source->rewind.pathlog;
     const meshsync_status status =
         msy_cut_in_log(cut, log->txn, log->space, MSY_WATERMARKS_HIGHEST);
+    return status == MESHSYNC_OK ? msy_source_use_history_some(source, cut) : status;
+}
+
+/* ---- Slices ---- */
+
+meshsync_status msy_source_use_history_some(struct msy_tag_source *source,
+                                            const struct msy_cut *cut)
+{
+    struct source_slices *slices = source_slices(source);
+    struct msy_rewind *rewind = &source->rewind;
+    if (source->cut != NULL) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        cut->lists_excluded
+            ? msy_tag_excluded_flips_some(cut, rewind, &slices->flips, &slices->scan.left)
+            : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (cut->proven == 0 && rewind->flipped_count > 0 && rewind->flipped[0] < rewind->watermark) {
+        return MESHSYNC_E_FORGOTTEN;
+    }
     source->cut = cut;
     source->bound = UINT64_MAX;
-    source->rewind.redacted_too = true;
-    return status == MESHSYNC_OK ? msy_cut_open_history(cut, &source->rewind) : status;
+    rewind->redacted_too = true;
+    msy_cut_apply(cut, rewind);
+    return MESHSYNC_OK;
+}
+
+void msy_source_suspend(struct msy_tag_source *source)
+{
+    msy_store_iter_close(source->iter);
+    source->iter = NULL;
+    source->entered = false;
+    msy_vector_reset(&source->tips);
+    msy_pathlog_reset(&source->rewind.pathlog);
+    msy_rewind_suspend(&source->rewind, &source->leaf, &source_slices(source)->scan);
+}
+
+meshsync_status msy_source_resume(struct msy_tag_source *source, struct msy_store_txn *txn,
+                                  uint32_t budget, bool repeats)
+{
+    source_slices(source)->scan.left = budget;
+    source_slices(source)->repeats = repeats;
+    source->rewind.pathlog.txn = txn;
+    return source->iter == NULL ? msy_store_iter_open(txn, MSY_TABLE_STATE, &source->iter)
+                                : MESHSYNC_OK;
 }
 
 /* ---- The tag's cut ---- */
@@ -252,6 +313,9 @@ meshsync_status msy_source_next(struct msy_tag_source *source, struct msy_tag_so
     const struct msy_pathlog *log = &source->rewind.pathlog;
     meshsync_bytes least = {NULL, 0};
     meshsync_status status = MESHSYNC_OK;
+    if (source_slices(other != NULL ? other : source)->repeats) {
+        return MESHSYNC_OK;
+    }
     while (status == MESHSYNC_OK) {
         uint32_t number = 0;
         status = position->begun ? source_peek(source, position, &least) : MESHSYNC_OK;
@@ -326,6 +390,11 @@ static meshsync_status source_load_leaf(struct msy_tag_source *source)
     const meshsync_bytes key = source_bytes(&source->key);
     meshsync_bytes value = source->value;
     meshsync_status status = MESHSYNC_OK;
+    struct source_slices *slices = source_slices(source);
+    slices->repeats = false;
+    if (slices->scan.stage != MSY_SCAN_IDLE) {
+        return msy_rewind_some(&source->rewind, key, &source->leaf, &slices->scan);
+    }
     msy_leaf_reset(&source->leaf);
     if (!source->cursors[CURSOR_STATE].valid || source->bound == 0) {
         status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
@@ -338,7 +407,7 @@ static meshsync_status source_load_leaf(struct msy_tag_source *source)
     status = msy_store_flag_leaf(txn, key, msy_leaf_read(&source->leaf, key, value));
     if (status == MESHSYNC_OK && source->cut != NULL) {
         msy_cut_enter(source->cut, key, &source->rewind);
-        status = msy_rewind(&source->rewind, key, &source->leaf);
+        status = msy_rewind_some(&source->rewind, key, &source->leaf, &slices->scan);
     }
     return status;
 }

@@ -119,4 +119,16 @@ meshsync_status msy_tag_digest(struct msy_store_txn *txn, uint32_t space, const 
                                const struct msy_cut *cut, uint8_t digest[MESHSYNC_DIGEST_BYTES],
                                uint64_t *entries);
 
+/* ---- Slices (state/tag_slices.h) ---- */
+
+/* Gives a new or suspended source a transaction, and a budget of changes for msy_source_load(). Set
+ * `repeats` if the last load returned E_BUSY, so that msy_source_next() stays at its path once. */
+meshsync_status msy_source_resume(struct msy_tag_source *source, struct msy_store_txn *txn,
+                                  uint32_t budget, bool repeats);
+/* Like msy_source_use_history(), but the caller checks msy_cut_in_log(). */
+meshsync_status msy_source_use_history_some(struct msy_tag_source *source,
+                                            const struct msy_cut *cut);
+/* Lets a source outlive its transaction. */
+void msy_source_suspend(struct msy_tag_source *source);
+
 #endif

@@ -46,7 +46,7 @@ static void hash_view(struct msy_view *view, uint8_t hash[32])
     }
 }
 
-static void create_tag(struct kit *kit, uint32_t number, struct expected *tag)
+static void write_tag(struct kit *kit, uint32_t number, bool lists_excluded, struct expected *tag)
 {
     static struct msy_view view;
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
@@ -63,12 +63,17 @@ static void create_tag(struct kit *kit, uint32_t number, struct expected *tag)
     msy_view_fini(&view);
     msy_buf_init(&array, &kit->alloc, INSTALL_BYTES_MAX);
     msy_buf_init(&payload, &kit->alloc, INSTALL_BYTES_MAX);
-    OK(msy_mp_put_array(&array, 4));
+    OK(msy_mp_put_array(&array, lists_excluded ? 5 : 4));
     OK(msy_mp_put_uint(&array, 1));
     OK(msy_cut_write(txn, copy, UINT64_MAX, &array));
     OK(msy_collections_digest(txn, copy, digest, &entries));
     OK(msy_mp_put_bin(&array, msy_bytes(digest, sizeof digest)));
     OK(msy_mp_put_str(&array, msy_key_name("")));
+    if (lists_excluded) {
+        OK(msy_tag_excluded_list(txn, copy, UINT64_MAX, &payload));
+        OK(msy_mp_put_bin(&array, msy_buf_bytes(&payload)));
+        msy_buf_reset(&payload);
+    }
     msy_store_abort(txn);
     const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = msy_buf_bytes(&array)};
     OK(msy_value_encode(&value, &payload, NULL));
@@ -80,6 +85,11 @@ static void create_tag(struct kit *kit, uint32_t number, struct expected *tag)
     commit_request(kit, &request);
     msy_buf_fini(&array);
     msy_buf_fini(&payload);
+}
+
+static void create_tag(struct kit *kit, uint32_t number, struct expected *tag)
+{
+    write_tag(kit, number, false, tag);
 }
 
 static void delete_tag(struct kit *kit, const struct expected *tag)
@@ -555,7 +565,7 @@ static void write_many_tags(struct kit *founder, struct kit *lagging, struct fai
     kit_open(lagging, 2, plan);
     join_space(lagging, &ticket);
     for (uint32_t i = 0; i < MANY_TAGS; i++) {
-        if (i % 10 == 0) { /* Rewinding a key takes one step, so keep its history short. */
+        if (i % 10 == 0) { /* Each tag rewinds the key, so keep its history short. */
             put_keys(founder, 0, 1, 8);
         }
         create_tag(founder, 2000 + i, &tags[i]);
@@ -639,6 +649,102 @@ static void test_tags_may_change_during_a_review(void **state)
     kit_close(&founder);
 }
 
+/* Overwrites a value, replaces a map with two of three fields, and increments a counter. */
+static void write_reading(struct kit *kit, uint32_t number)
+{
+    const uint8_t value[] = {(uint8_t)(1 + number % 101)};
+    struct msy_request request;
+    msy_request_init(&request, &kit->alloc);
+    add_intent(&request, MSY_INTENT_PUT, "values", 500, 0, msy_bytes(value, 1));
+    add_intent(&request, MSY_INTENT_CLEAR, "maps", 500, 0, msy_bytes(NULL, 0));
+    add_intent(&request, MSY_INTENT_PUT, "maps", 500, 1 + number % 3, msy_bytes(value, 1));
+    add_intent(&request, MSY_INTENT_PUT, "maps", 500, 1 + (number + 1) % 3, msy_bytes(value, 1));
+    add_intent(&request, MSY_INTENT_ADD, "counts", 500, 0, msy_bytes(value, 1));
+    commit_request(kit, &request);
+}
+
+enum backlog { WRITES, EPOCHS, GAPS, EXCLUSIONS };
+
+/* A node carries a tag over an install while it goes on writing. */
+static void pin_after(enum backlog backlog, int32_t version)
+{
+    enum { CHANGES = 2000, OPERATIONS_MAX = 2500 };
+    static struct kit hub;
+    static struct kit node;
+    static struct kit member;
+    struct fail_plan plan = {.armed = true};
+    struct reports reports = {0};
+    struct msy_ticket ticket;
+    struct expected tag;
+    found_space(&hub, version, &ticket);
+    add_member(&member, 3, &hub, &ticket);
+    kit_open(&node, 2, &plan);
+    join_space(&node, &ticket);
+    send_changes(&node, &hub, 0);
+    send_changes(&hub, &node, 0);
+    decide(&hub, &member, &member.machine->spaces[0].own.last, true);
+    for (uint32_t i = 0; i < CHANGES && backlog >= GAPS; i++) {
+        put_keys(backlog == GAPS ? &node : &member, 500 + i, 1, 4);
+    }
+    send_changes(&hub, &member, 0);
+    for (uint32_t i = 0; i < 5; i++) {
+        write_reading(&hub, i);
+    }
+    write_tag(&hub, 1, version == 3, &tag);
+    send_changes(&node, &hub, 0);
+    for (uint32_t i = 0; i < CHANGES && backlog == WRITES; i++) {
+        write_reading(&node, i);
+    }
+    for (uint32_t i = 0; i < CHANGES / 2 && backlog == EPOCHS; i++) {
+        kit_reopen(&node);
+        put_keys(&node, 500 + i, 1, 4);
+    }
+    write_history(&hub);
+    compact(&hub);
+    stage_images(&node, &hub, &reports);
+    for (uint32_t i = 0; reports.swaps == 0; i++) {
+        const struct msy_tag_job *job = node.machine->tagging;
+        assert_true(i < INSTALL_STEPS_MAX);
+        if (job != NULL && job->carried.space != 0 && i % 16 == 0) {
+            write_reading(&node, i);
+        }
+        plan.counted = 0;
+        OK(try_work(&node, 1, &reports));
+        assert_in_range(plan.counted, 0, OPERATIONS_MAX);
+    }
+    assert_int_equal(entry_of(&node, &tag).state, MSY_PIN_HELD);
+    OK(check_tag(&node, &tag));
+    OK(check_tag(&hub, &tag));
+    kit_close(&member);
+    kit_close(&node);
+    kit_close(&hub);
+}
+
+static void test_a_long_history_is_rewound_in_small_steps(void **state)
+{
+    (void)state;
+    pin_after(WRITES, 3);
+    pin_after(WRITES, 2);
+}
+
+static void test_many_epochs_are_searched_in_small_steps(void **state)
+{
+    (void)state;
+    pin_after(EPOCHS, 3);
+}
+
+static void test_many_concurrent_changes_are_marked_in_small_steps(void **state)
+{
+    (void)state;
+    pin_after(GAPS, 3);
+}
+
+static void test_many_excluded_changes_are_compared_in_small_steps(void **state)
+{
+    (void)state;
+    pin_after(EXCLUSIONS, 3);
+}
+
 static void test_large_values_are_released_a_few_at_a_time(void **state)
 {
     enum { KEYS = 40, VALUE_BYTES = 4000 };
@@ -672,6 +778,10 @@ int main(void)
         cmocka_unit_test(test_many_tags_are_reviewed_in_small_steps),
         cmocka_unit_test(test_tags_may_change_during_a_review),
         cmocka_unit_test(test_no_step_is_quadratic_in_tags_and_epochs),
+        cmocka_unit_test(test_a_long_history_is_rewound_in_small_steps),
+        cmocka_unit_test(test_many_epochs_are_searched_in_small_steps),
+        cmocka_unit_test(test_many_concurrent_changes_are_marked_in_small_steps),
+        cmocka_unit_test(test_many_excluded_changes_are_compared_in_small_steps),
         cmocka_unit_test(test_large_values_are_released_a_few_at_a_time),
         cmocka_unit_test(test_random_histories)};
     return msy_crypto_init() == MESHSYNC_OK ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
