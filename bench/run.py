@@ -19,6 +19,7 @@ import tempfile
 import textwrap
 
 import nodes
+from peers import files_table
 from peers import table as table_of_peers
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -312,13 +313,13 @@ def profiles():
                                     "System calls", "Most frequent system calls"], rows)
 
 
-def peers():
+def peers(name, formatter):
     """The tables that compare meshsync with other systems, by name."""
-    path = os.path.join(HERE, "results", "peers.json")
+    path = os.path.join(HERE, "results", name + ".json")
     if not os.path.exists(path):
         return {}
     with open(path, encoding="utf-8") as file:
-        return table_of_peers.document(json.load(file))
+        return formatter.document(json.load(file))
 
 
 def conditions(results, folder):
@@ -406,7 +407,7 @@ def main():
         "conditions": textwrap.wrap(where, 98, initial_indent="> ", subsequent_indent="> "),
         **{name: table(group) for name, group in groups.items()},
         "large": table([result for name in LARGE for result in kept(name + "-large")]),
-        "profile": profiles(), **peers()})
+        "profile": profiles(), **peers("peers", table_of_peers), **peers("files", files_table)})
     for line in table(results):
         print(line)
 

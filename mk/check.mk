@@ -50,6 +50,7 @@ bench-large:
 bench-peers:
 	@$(BENCH)
 	@$(PYTHON) bench/peers/run.py --build $(O)
+	@$(PYTHON) bench/peers/files.py --build $(O)
 	@$(PYTHON) bench/run.py --build $(O) --document
 
 abi-accept:
