@@ -11,6 +11,7 @@ enum {
     PACING_SAMPLE_MS = 20,    /* Plus two round trips, in which a new limit takes effect. */
     PACING_QUEUE_US = 1000,   /* Plus an eighth of the shortest round trip. */
     PACING_DRAIN_MS = 2000,   /* Drains a queue of 250 ms. */
+    PACING_REVIEW_MS = 300,   /* A queue that lasts this long may get a second reduction. */
     PACING_REST_MS = 4000,    /* The pause after a failed attempt. */
     PACING_RAISE_PARTS = 512, /* The nth raise in a row adds n parts to the limit. */
     /* A slower link has too few packets per sample, and a faster one waits for the processor. */
@@ -18,13 +19,19 @@ enum {
     PACING_FAST_BYTES_PER_S = 50000000
 };
 
-static void pacing_slow_down(struct msy_pacing *pacing, uint64_t now_ms)
+static void pacing_slow_down(struct msy_pacing *pacing, uint64_t now_ms, uint64_t elapsed_ms)
 {
+    const uint64_t review_ms = pacing->queued_ms + PACING_REVIEW_MS;
     if (pacing->queued_ms == 0) {
         const bool is_limited = pacing->limit > 0 && pacing->limit < pacing->peak_rate;
         pacing->limit = (is_limited ? pacing->limit : pacing->peak_rate) / 8 * 7;
         pacing->queued_ms = now_ms;
         pacing->raises = 0;
+    } else if (now_ms >= review_ms && now_ms - elapsed_ms < review_ms &&
+               pacing->rate < pacing->limit / 64 * 63) {
+        /* After a loss, acknowledgements arrive in a burst, which overstates the rate. */
+        pacing->peak_rate = pacing->rate;
+        pacing->limit = pacing->peak_rate / 8 * 7;
     }
     if (pacing->limit < pacing->peak_rate / 3 * 2 || now_ms > pacing->queued_ms + PACING_DRAIN_MS) {
         *pacing =
@@ -44,7 +51,10 @@ void msy_pacing_adjust(struct msy_pacing *pacing, const struct msy_pacing_sample
     if (!is_valid) {
         return;
     }
-    const uint64_t rate = bytes * 1000 / elapsed_ms;
+    uint64_t rate = bytes * 1000 / elapsed_ms;
+    if (pacing->limit > 0 && rate > pacing->limit / 4 * 5) {
+        rate = pacing->limit / 4 * 5;
+    }
     const bool is_starting = pacing->limit == 0 && rate > pacing->rate / 4 * 5;
     pacing->rate = is_starting ? rate : (3 * pacing->rate + rate) / 4;
     if (pacing->limit == 0 || pacing->rate > pacing->peak_rate) {
@@ -54,7 +64,7 @@ void msy_pacing_adjust(struct msy_pacing *pacing, const struct msy_pacing_sample
         pacing->rate > PACING_FAST_BYTES_PER_S || pacing->limit > 2 * pacing->peak_rate) {
         pacing->limit = pacing->queued_ms = 0;
     } else if (sample->rtt_us > sample->rtt_min_us * 9 / 8 + PACING_QUEUE_US) {
-        pacing_slow_down(pacing, sample->now_ms);
+        pacing_slow_down(pacing, sample->now_ms, elapsed_ms);
     } else if (pacing->limit > 0) {
         /* An empty queue gives back half of the reduction at once. */
         pacing->limit += pacing->queued_ms > 0 ? pacing->limit / 14 : 0;

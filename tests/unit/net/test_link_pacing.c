@@ -70,11 +70,20 @@ static void test_other_delays_cost_little_throughput(void **state)
     }
 }
 
+static void test_an_overstated_rate_is_corrected(void **state)
+{
+    struct path path = {.bytes_per_ms = 12500, .rtt_us = 20000, .pacing.rate = 20000000};
+    (void)state;
+    run(&path);
+    assert_in_range(path.mean_queue_us, 0, 4000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_queue_drains_as_the_capacity_changes),
         cmocka_unit_test(test_other_delays_cost_little_throughput),
+        cmocka_unit_test(test_an_overstated_rate_is_corrected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
