@@ -130,7 +130,7 @@ def test_leave(table, press):
 
 def test_backup_restore_and_shrink(table, press, tmp_path):
     node, digest = table.space.node, table.space.digest
-    press(type(node), "_backup")
+    press(_core, "backup")
     with pytest.raises(KeyboardInterrupt):
         node.backup(tmp_path / "backup")
     assert not (tmp_path / "backup").exists()

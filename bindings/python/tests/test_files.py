@@ -302,7 +302,8 @@ def test_a_wait_says_why_and_can_be_ended(lazy, run, capsys):
     with pytest.raises(ZeroDivisionError):
         files.read("m/w.bin", progress=lambda now: 1 / 0)
     assert "interrupted" in run("""
-        import sys, meshsync as ms
+        import signal, sys, meshsync as ms
+        signal.signal(signal.SIGINT, signal.default_int_handler)  # A shell's jobs ignore it.
         file = ms.open(sys.argv[1], client=True).space("lab").files("t").open("m/w.bin")
         try:
             print(flush=True)
