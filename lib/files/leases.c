@@ -13,6 +13,7 @@
 
 enum {
     LEASE_MS = 2000,
+    LEASE_RANGE_BYTES_MIN = 64 << 10,         /* About one chunk, so less would save no room. */
     LEASE_LINGER_MS = 3 * MSY_FILES_SLICE_MS, /* Lets another caller renew the lease. */
     LEASE_RETRY_MS = 20                       /* After the disk was full. */
 };
@@ -108,10 +109,6 @@ void msy_leases_end(struct msy_files_space *own, const struct msy_content_root *
 void msy_leases_step(struct msy_files_space *own, uint64_t *due_ms)
 {
     struct msy_leases *leases = own->leases;
-    if (leases->has_made_room) {
-        leases->has_made_room = false;
-        msy_transfer_gained(own->files->transfer, own->space->number);
-    }
     if (own->files->now_ms >= leases->due_ms) {
         uint32_t kept = 0;
         leases->due_ms = UINT64_MAX;
@@ -125,7 +122,13 @@ void msy_leases_step(struct msy_files_space *own, uint64_t *due_ms)
                 msy_cstore_release(own->store, &lease.root);
             }
         }
+        /* A lease may have left no room to forward a content, so refused peers ask again. */
+        leases->has_made_room = leases->has_made_room || kept < leases->count;
         leases->count = kept;
+    }
+    if (leases->has_made_room) {
+        leases->has_made_room = false;
+        msy_transfer_gained(own->files->transfer, own->space->number);
     }
     *due_ms = msy_files_min(*due_ms, leases->due_ms);
 }
@@ -294,8 +297,12 @@ static struct msy_demand leases_fit(struct msy_files_space *own, struct msy_dema
 {
     struct msy_cstore_totals totals;
     if (demand.range.end != 0 && msy_cstore_totals(own->store, &totals) == MESHSYNC_OK) {
-        demand.range.end =
-            msy_files_min(demand.range.end, demand.range.first + 1 + totals.bytes_max / 4);
+        /* Retained contents may leave little cache. Halving keeps a repeated range the same. */
+        uint64_t bytes = totals.bytes_max / 4;
+        while (bytes > LEASE_RANGE_BYTES_MIN && bytes > totals.free_bytes / 2) {
+            bytes /= 2;
+        }
+        demand.range.end = msy_files_min(demand.range.end, demand.range.first + 1 + bytes);
         demand.ahead_bytes = msy_files_min(demand.ahead_bytes, totals.free_bytes / 8);
     }
     return demand;
