@@ -168,18 +168,32 @@ meshsync_status msy_content_pins_erase(struct msy_files_space *own,
     return status == MESHSYNC_E_END ? msy_policy_apply(own, root) : status;
 }
 
+/* False if the name of a checkout says that its files come from another directory. */
+static bool pins_may_be_of(const char *name, meshsync_bytes directory)
+{
+    char mark[sizeof ".dir-00000000"];
+    uint8_t hash[MSY_HASH_BYTES];
+    const char *found = strstr(name, ".dir-");
+    if (found == NULL || strspn(found + strlen(".dir-"), "0123456789abcdef") != 8) {
+        return true;
+    }
+    msy_hash(hash, sizeof hash, &directory, 1);
+    (void)snprintf(mark, sizeof mark, ".dir-%08x", (unsigned)msy_get_be32(hash));
+    return strncmp(found, mark, sizeof mark - 1) == 0;
+}
+
 /* True unless the checkout certainly lacks the key, with and without its leading directories. */
 static bool pins_may_have(const struct msy_files_space *own, const char *name, meshsync_bytes key)
 {
     char suffix[sizeof "/checkouts//" + MESHSYNC_NAME_BYTES_MAX + MESHSYNC_PATH_BYTES_MAX];
     char path[MSY_FILES_PATH_BYTES_MAX];
     struct stat found;
-    if (key.len > PINS_LONG_KEY_BYTES) {
-        return true; /* The key may be a shortened path. */
-    }
     for (size_t at = 0; at < key.len && memchr(key.data, 0, key.len) == NULL; at++) {
-        if (at > 0 && key.data[at - 1] != '/') {
+        if ((at > 0 && key.data[at - 1] != '/') || !pins_may_be_of(name, msy_bytes(key.data, at))) {
             continue;
+        }
+        if (key.len > PINS_LONG_KEY_BYTES) {
+            return true; /* The key may be a shortened path. */
         }
         (void)snprintf(suffix, sizeof suffix, "/checkouts/%s/%.*s", name, (int)(key.len - at),
                        (const char *)key.data + at);

@@ -22,7 +22,7 @@ from . import _core
 from ._contents import Contents, prefetched
 from ._errors import DiskFull, Error, Invalid, NotFound, ReadOnly, Timeout
 from ._file_io import COPY_BYTES, LINK, NO_SYNC, Reader
-from ._file_paths import File, encoded, key_of
+from ._file_paths import File, encoded, key_of, key_prefix
 from ._progress import Meter
 from ._space_base import SpaceBase
 from ._values import Content
@@ -187,6 +187,16 @@ def _publish(parent: str, name: str, staged: str, files: dict[str, File]) -> Non
         os.fsync(fd)
 
 
+def _directory_mark(files: dict[str, File]) -> str:
+    """Return the part of a pin's name by which erasure tells equally named files apart."""
+    name, file = next(iter(files.items()))
+    directory = file.path.removesuffix(name)
+    prefix = encoded(directory)
+    if key_prefix(directory[:-1]) != prefix:  # The keys may lack its end.
+        return ""
+    return f".dir-{hashlib.blake2b(prefix, digest_size=32).hexdigest()[:8]}"
+
+
 def checkout(space: SpaceBase, table: str, files: dict[str, File], read: Read,
              meter: Meter) -> str:
     """Return a pinned directory with the given files, creating it if necessary."""
@@ -195,7 +205,8 @@ def checkout(space: SpaceBase, table: str, files: dict[str, File], read: Read,
     for path, file in files.items():
         executable = file.content is not None and (file.content.mode or 0) & 0o100
         identity.update(digest(path, file, read) + (b"x" if executable else b"-"))
-    name = f"{re.sub('[^A-Za-z0-9]', '_', table)[:24]}-{identity.hexdigest()[:32]}"
+    name = f"{re.sub('[^A-Za-z0-9]', '_', table)[:14]}-{identity.hexdigest()[:32]}"
+    name += _directory_mark(files)
     parent, staged = os.path.join(store.status().directory, "checkouts"), f"{name}.new"
     if _is_intact(parent, name, files):
         return f"{parent}/{name}"

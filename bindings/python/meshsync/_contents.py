@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, BinaryIO, Literal, NamedTuple, TypeVar, cast
 
 from . import _core
-from ._arguments import U32_MAX, U64_MAX, flag, integer, text
+from ._arguments import U32_MAX, U64_MAX, flag, integer, text, warn
 from ._errors import Busy, Invalid, ReadOnly, Refused
 from ._file_io import DROP_CACHE, DROP_REPLACED, HOLDERS, Reader
 from ._progress import Meter, Reporter
@@ -213,8 +213,12 @@ class Contents:
     def fetch(self, contents: Iterable[Content], *, timeout: float | None = None,
               progress: Reporter = False) -> None:
         """Fetch contents ahead of all background transfers, and wait for them."""
+        contents = list(contents)
         with Meter(timeout, progress) as meter:
             _core.content_fetch(self._space, _references(contents), meter.options())
+        if not all(self.info(one).complete for one in contents):
+            warn("some of the fetched files have already left the cache: raise content_bytes_max, "
+                 "or use pin() to keep them")
 
     def prefetch(self, contents: Iterable[Content]) -> None:
         """Fetch contents into the cache in the background, in the given order."""
@@ -273,10 +277,12 @@ class Contents:
         """Add contents to a pin. They are fetched in the background, and kept until unpin()."""
         _core.content_pin(self._space, text("name", name), _references(contents))
 
-    def unpin(self, name: str) -> None:
+    def unpin(self, name: LocalPath | Pin) -> None:
         """Remove a pin. `name` may be the result of checkout(), whose directory is then deleted."""
-        parent, last = os.path.split(text("name", name))
-        if parent and parent == os.path.join(self.status().directory, "checkouts"):
+        name = text("name", name.name if isinstance(name, Pin) else os.fspath(name))
+        parent, last = os.path.split(name.rstrip("/"))
+        if parent and os.path.realpath(parent) == os.path.realpath(
+                os.path.join(self.status().directory, "checkouts")):
             name = last
         _core.content_unpin(self._space, name)
 

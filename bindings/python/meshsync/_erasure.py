@@ -3,11 +3,14 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any, NamedTuple
 
 from . import _core
 from ._arguments import warn
-from ._errors import Invalid
+from ._errors import Error, Invalid
+from ._file_paths import encoded
+from ._files import Files
 from ._history import converter
 
 
@@ -22,6 +25,24 @@ class Erased(NamedTuple):
     """The ID of an administrator whose confirmation is missing, or None if this node is done."""
     name: str
     """The name of that administrator's device."""
+
+
+def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Replace the long paths of files by their keys, and warn of directories."""
+    found = list(keys)
+    with contextlib.suppress(Error, ValueError):  # Not every table can hold files.
+        files = Files(space, table, None)
+        for at, path in enumerate(keys):
+            if not isinstance(path, str):
+                continue
+            key = _core.file_key(encoded(path))
+            if key not in (None, path) and (path in files or next(files._table.history(key), None)):
+                found[at] = key
+            first = next(files._below(path.removesuffix("/")), None)
+            if first is not None and first.content is not None:
+                warn(f"{path!r} is a directory, and its files are not erased: pass the path of "
+                     "each file")
+    return tuple(found)
 
 
 class ErasureMixin(_core.Space):
@@ -46,7 +67,7 @@ class ErasureMixin(_core.Space):
             raise ValueError(f"no keys were given: name the keys of {table!r} to erase")
         if table:
             of = converter(self, table)
-            keys = tuple(of._pack(key, True) for key in keys)
+            keys = tuple(of._pack(key, True) for key in _file_keys(self, table, keys))
         _core.sweep()  # An open snapshot would keep the erased pages.
         values, version, held_by, device, name = _core.erase(self, table, keys, why)
         return Erased(values, version, device if held_by else None, name)

@@ -6,11 +6,12 @@ from __future__ import annotations
 import io
 import operator
 import os
+import sys
 import tempfile
 import threading
 import warnings
 from collections.abc import Callable, Iterator
-from typing import Any, cast
+from typing import Any, Self, cast
 
 from . import _core
 from ._progress import Meter
@@ -213,6 +214,8 @@ class SpooledFile(_Seekable):
     def __init__(self, node: str, mode: str) -> None:
         self.mode = mode
         self._spool = Spool(node)
+        self._in_block = False
+        self._handled = sys.exception()
         self._lock = threading.RLock()
 
     def writable(self) -> bool:
@@ -260,7 +263,19 @@ class SpooledFile(_Seekable):
         self._spool.close()
         super().close()
 
+    def _may_be_failing(self) -> bool:
+        """Return true if close() must leave the decision to the end of the `with` block.
+
+        A wrapper such as io.TextIOWrapper closes the file while an exception is on its way there.
+        """
+        return self._in_block and sys.exception() not in (None, self._handled)
+
+    def __enter__(self) -> Self:
+        self._in_block = True
+        return super().__enter__()
+
     def __exit__(self, kind: Any, *args: Any) -> None:
+        self._in_block = False
         if kind is not None:
             self.discard()
         self.close()
@@ -274,6 +289,8 @@ class Writer(SpooledFile):
         self._path, self._commit, self._process = path, commit, os.getpid()
 
     def close(self) -> None:
+        if self._may_be_failing():
+            return
         with self._lock:
             try:
                 if not self.closed:
@@ -293,11 +310,15 @@ class Writer(SpooledFile):
 class Text(io.TextIOWrapper):
     """A text file that, unlike its base class, does not close an abandoned Writer."""
 
+    def __enter__(self) -> Self:
+        cast(Any, self.buffer).__enter__()
+        return self
+
     def __exit__(self, kind: Any, *args: Any) -> None:
         buffer: Any = self.buffer
-        if kind is not None and isinstance(buffer, Writer):
-            buffer.discard()
-        self.close()
+        if kind is None and not self.closed:
+            self.flush()
+        buffer.__exit__(kind, *args)
 
     def __del__(self) -> None:
         pass

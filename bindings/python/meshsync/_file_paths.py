@@ -67,6 +67,15 @@ def value_for(path: str, content: Content) -> Content:
     return Content(_core.pack(fields))
 
 
+def with_mode_of(old: File | None, content: Content) -> Content:
+    """Give new bytes the permissions of the file that they replace, as writing locally does."""
+    if old is None or old.content is None or old.kind != "file" or old.content.mode is None:
+        return content
+    fields, before = _core.unpack(content._data), _core.unpack(old.content._data)
+    fields[1], fields[5] = before[1], before[5]  # The kind and the mode.
+    return Content(_core.pack(fields))
+
+
 def relative(path: str, start: str) -> str:
     """Return a path below the directory `start`, or its last name if it is `start` itself."""
     return path.rpartition("/")[2] if path == start else path[len(start):].removeprefix("/")

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import builtins
 import contextlib
+import hashlib
 import io
 import itertools
 import os
@@ -18,10 +19,10 @@ from typing import IO, Any, cast
 from . import _checkout, _core, _file_parts, _tags
 from ._arguments import flag, text
 from ._contents import Contents, LocalPath, checked, local_path
-from ._errors import Conflict, FileNotFound, Invalid, NotFound, ReadOnly, WrongType
+from ._errors import Conflict, DiskFull, Error, FileNotFound, Invalid, NotFound, ReadOnly, WrongType
 from ._file_io import COPY_BYTES, NO_SYNC, Reader, Spool, Text, Writer
 from ._file_paths import (File, Patterns, Selection, checked_path, encoded, key_of, key_prefix,
-                          relative, size_of, value_for, walk)
+                          relative, size_of, value_for, walk, with_mode_of)
 from ._progress import Meter, Reporter
 from ._space_base import SnapshotBase
 from ._table import TableBase
@@ -33,6 +34,8 @@ _LINKS_MAX = 40  # As in Linux.
 _COMMIT_FILES_MAX = 60_000
 _COMMIT_BYTES_MAX = 7 << 20
 _OP_BYTES = 48
+_INLINE_BYTES_MAX = 128  # A file of this size is part of its reference.
+_SAMPLE_BYTES = 4096  # Enough to tell most files of one size apart.
 
 
 def _file(space: str, key: str, value: Any) -> File | None:
@@ -78,12 +81,36 @@ class Files:
 
     def __init__(self, space: TxnMixin, name: str, snapshot: SnapshotBase | None) -> None:
         self.name = name
-        self._space, self._snapshot = space, snapshot
-        self._table = TableBase._make(space, name, snapshot, None)
+        self._opened = space, snapshot, TableBase._make(space, name, snapshot, None)
+        self._process = os.getpid()
+        self._source: tuple[Callable[..., Files], tuple[Any, ...]] | None = None
         described, is_map = self._table._describe()
         if described.names or described.key or is_map:
             raise WrongType(f"table {name!r} has columns or a typed key, and cannot hold files: "
                             "use another name")
+
+    def _inheritable(self) -> Files:
+        """Let a forked process, such as a DataLoader worker, use this as if it were pickled."""
+        self._source = self.__reduce__()
+        return self
+
+    def _handles(self) -> tuple[TxnMixin, SnapshotBase | None, TableBase]:
+        if self._source is not None and self._process != os.getpid():
+            self._opened = self._source[0](*self._source[1])._opened
+            self._process = os.getpid()
+        return self._opened
+
+    @property
+    def _space(self) -> TxnMixin:
+        return self._handles()[0]
+
+    @property
+    def _snapshot(self) -> SnapshotBase | None:
+        return self._handles()[1]
+
+    @property
+    def _table(self) -> TableBase:
+        return self._handles()[2]
 
     def __repr__(self) -> str:
         return f"<meshsync files of {self._place()}>"
@@ -295,12 +322,15 @@ class Files:
         if self._space.node.read_only:
             raise ReadOnly("the node is open for reading only: open it without read_only=True")
 
-    def _check_paths(self, paths: Iterable[str], deleted: Container[str] = ()) -> None:
-        """Refuse to make a path both a file and a directory, which no checkout could show."""
+    def _before_write(self) -> Files:
         # Reading in a transaction would prevent it from creating further tables. One that has
         # deleted a file has already read.
         txn = self._space._txn()
-        files = self if txn is not None and txn.has_read else self._at(None)
+        return self if txn is not None and txn.has_read else self._at(None)
+
+    def _check_paths(self, paths: Iterable[str], deleted: Container[str] = ()) -> None:
+        """Refuse to make a path both a file and a directory, which no checkout could show."""
+        files = self._before_write()
         parents: set[str] = set()
         for path in paths:
             if any(_key(file) not in deleted for file in files._below(path)):
@@ -368,6 +398,7 @@ class Files:
         def commit(spool: Spool) -> None:
             with meter:
                 content = spool.store(self._space, meter, similar)
+            content = with_mode_of(self._before_write()._find(path), content)
             try:
                 self._commit({key: value_for(path, content)}, **condition)
             except Conflict:
@@ -395,9 +426,14 @@ class Files:
         key, txn = key_of(path), self._space._txn()
         self._check_paths([path])
         if not isinstance(data, Content):
-            piece = memoryview(data.encode() if isinstance(data, str) else data)
+            try:
+                piece = memoryview(data.encode() if isinstance(data, str) else data)
+            except TypeError:
+                raise TypeError(f"data must be bytes or str, not {type(data).__name__}: use add() "
+                                "for a local file, or open() for a stream") from None
             options = Meter().options(0 if txn is None else NO_SYNC, self._bases(base, path)(path))
             data = Content(_core.content_store(self._space, [piece], options))
+            data = with_mode_of(self._before_write()._find(path), data)
             if txn is not None:
                 cast(Any, txn).has_contents = True
         elif data._space not in ("", self._space.id):
@@ -412,6 +448,44 @@ class Files:
         return (len(values) == 1 and isinstance(old := values[0], Content)
                 and (old.id, old.kind, old.mode) == (content.id, content.kind, content.mode)
                 and self._table.due(key) is None)
+
+    def _has_copy(self, key: str, local: str, meter: Meter) -> bool:
+        """Return true if a key has the bytes and permissions of a local file on this node."""
+        old = self._table.get(key)
+        if not isinstance(old, Content):
+            return False
+        info = os.stat(local)
+        if ((old.kind, old.size, old.mode) != ("file", info.st_size, info.st_mode & 0o777)
+                or not Contents(self._space).info(old).complete):
+            return False
+        with Reader(self._space, old, Meter(0)) as stored, open(local, "rb") as file:
+            while data := file.read(COPY_BYTES):
+                try:
+                    if data != stored.read(len(data)):
+                        return False
+                except Error:  # Adding repairs a damaged copy.
+                    return False
+                meter.report(stored.tell(), old.size, 0, 1, 0, "")
+            return stored.tell() == old.size and self._is_unchanged(key, old)
+
+    def _check_room(self, sources: Iterable[tuple[str, int]]) -> None:
+        """Refuse files that can never fit. Those added before a failure would stay for a day."""
+        sizes = {local: size for local, size in sources if size > _INLINE_BYTES_MAX}
+        if len(sizes) < 2:
+            return
+        _core.content_store(self._space, [], Meter().options(NO_SYNC))  # Creates the store.
+        room = limit = Contents(self._space).status().bytes_max
+        if not 0 < limit < (total := sum(sizes.values())):
+            return
+        seen = set()  # Equal files are stored once.
+        for local, size in sizes.items():
+            with open(local, "rb") as file:
+                sample = size, hashlib.sha256(file.read(_SAMPLE_BYTES)).digest()
+            room -= 0 if sample in seen else size
+            seen.add(sample)
+            if room < 0:
+                raise DiskFull(f"the files have {total} bytes, but this node stores at most "
+                               f"{limit}: raise content_bytes_max, or add fewer files")
 
     def add(self, source: LocalPath, path: LocalPath = "", *, include: Patterns = None,
             exclude: Patterns = None, delete: bool = False, base: Content | str | None = None,
@@ -454,13 +528,20 @@ class Files:
         self._check_paths(found, deleted)
         changes: dict[str, Content | None] = {}
         compares = not self._space._in_txn()  # A transaction may give the files a TTL or a reason.
+        # A content that is added but not committed cannot be freed for a day, so unchanged files
+        # are skipped. Under other rules the stored copy may be cache, and adding retains it.
+        skips = compares and all(rule.want == "all" or rule.table not in (None, self.name)
+                                 for rule in Contents(self._space).rules())
+        self._check_room(source for name, source in found.items()
+                         if not skips or name not in self)
         with meter:
             meter.expect(sum(size for _, size in found.values()), len(found))
             for key, (name, (local, size)) in zip(keys, found.items()):
-                content = Content(_core.content_add(self._space, os.fsencode(local),
-                                                    meter.options(NO_SYNC, base_of(name))))
-                if not compares or not self._is_unchanged(key, content):
-                    changes[key] = value_for(name, content)
+                if not (skips and self._has_copy(key, local, meter)):
+                    content = Content(_core.content_add(self._space, os.fsencode(local),
+                                                        meter.options(NO_SYNC, base_of(name))))
+                    if not compares or not self._is_unchanged(key, content):
+                        changes[key] = value_for(name, content)
                 meter.advance(size)
             _core.content_sync(self._space)
         return self._commit(changes | deleted)

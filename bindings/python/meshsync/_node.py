@@ -388,7 +388,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
     def files(self, name: str) -> Files:
         """Open a table as a tree of files of any size, creating it if necessary."""
         self.table(name)
-        return Files(self, name, None)
+        return Files(self, name, None)._inheritable()
 
     @property
     def contents(self) -> Contents:
@@ -589,7 +589,7 @@ class Snapshot(SnapshotBase):
         """Return the files of a table, for reading."""
         if not isinstance(found := self[name], Table):
             raise WrongType(f"{name!r} cannot hold files: it is {found!r}")
-        return Files(self.space, name, self)
+        return Files(self.space, name, self)._inheritable()
 
     def freeze(self, table: str, folder: str | os.PathLike[str] | None = None) -> Frozen:
         """Export a table to memory-mapped files for model training.

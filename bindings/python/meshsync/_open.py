@@ -246,7 +246,7 @@ def _reopen_files(path: str, name: str, table: str, version: str | None) -> File
         except Refused:
             node = open(path, read_only=True)
     space = node.space(name, create=False)
-    return Files(space, table, None if version is None else space.at(version))
+    return Files(space, table, None if version is None else space.at(version))._inheritable()
 
 
 def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,

@@ -161,6 +161,8 @@ class _Writer(SpooledFile):
 
     def close(self) -> None:
         """Close the file. With autocommit=False outside a transaction, commit() stores it."""
+        if self._may_be_failing():
+            return
         try:
             if self._autocommit or self._pending is not None:
                 self.commit()

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Files behave like local files, commit atomically, and travel between real nodes as asked."""
 
+import contextlib
+import io
 import math
 import os
 import pickle
@@ -358,6 +360,89 @@ def test_a_small_cache_on_another_disk(tmp_path):
         there.files("t").save("", tmp_path / "copy")
         assert tree_of(tmp_path / "copy") == tree and os.listdir(tmp_path / "disk")
         assert there.contents.status().stored_bytes <= 6 * MIB
+
+
+@pytest.mark.parametrize("mode, wrap", [("wb", io.TextIOWrapper), ("w", contextlib.closing)])
+def test_a_wrapper_does_not_commit_half_a_file(files, mode, wrap):
+    files.write("a", "old")
+    with pytest.raises(InterruptedError), files.open("a", mode) as file, wrap(file) as text:
+        text.write("half")
+        raise InterruptedError
+    assert files.read("a") == b"old"
+    with files.open("a", mode) as file, contextlib.suppress(InterruptedError), wrap(file) as text:
+        text.write("handled")
+        raise InterruptedError
+    assert files.read("a") == b"handled"
+
+
+@pytest.mark.parametrize("directory", ["user", "é" * 110 + "/" + "n" * 218, "n/" * 300 + "n"],
+                         ids=["short", "longest prefix", "shortened"])
+def test_erasure_spares_the_checkouts_of_other_directories(space, files, directory):
+    for name in ("model", directory):
+        files.write(f"{name}/config.json", b"{}")
+    kept, erased = files.checkout("model"), files.checkout(directory)
+    with pytest.warns(ms.ArgumentWarning, match="directory"):
+        space.erase("t", "model")
+    files.delete(f"{directory}/config.json")
+    assert space.erase("t", f"{directory}/config.json").values == 1
+    assert os.listdir(kept) == ["config.json"] and not os.path.exists(erased)
+    space.contents.unpin(Path(kept))
+    space.contents.unpin(*space.contents.pins())
+
+
+def test_a_forked_process_uses_inherited_files(lazy, run):
+    here, there = lazy
+    there.wait(here.files("t").write("m/onnx/m.json", noise(999)))
+    assert run("""
+        import os, sys, warnings, meshsync as ms
+        warnings.simplefilter("ignore", DeprecationWarning)
+        space = ms.open(sys.argv[1], client=True).space("lab")
+        both = space.at("v1").files("t"), space.files("t")
+        if os.fork() == 0:
+            print(*(len(files.read("m/onnx/m.json")) for files in both), flush=True)
+            os._exit(0)
+        os.wait()
+        """, there.node.path).split() == ["5000", "999"]
+
+
+def test_writing_keeps_the_permissions(files, tmp_path):
+    (make(tmp_path, {"run": b"1"}) / "run").chmod(0o700)
+    files.add(tmp_path / "run")
+    files.write("run", noise(999))
+    with files.open("run", "ab") as file:
+        file.write(b"2")
+    assert files.info("run").content.mode == 0o700
+    with pytest.raises(TypeError, match="add"):
+        files.write("run", tmp_path / "run")
+
+
+def test_a_repeated_or_oversized_add_takes_no_room(tmp_path):
+    large = make(tmp_path / "large", {name: noise(MIB, name) for name in "abcde"})
+    equal = make(tmp_path / "equal", dict.fromkeys("abcde", noise(MIB)))
+    with ms.open(tmp_path / "n", network=False, content_bytes_max="4MiB") as node:
+        files, store = node.space("lab").files("t"), node.space("lab").contents
+        with pytest.raises(ms.DiskFull, match="content_bytes_max"):
+            files.add(large)
+        assert store.status().files == 0
+        files.add(equal)
+        files.add(make(equal, {"e": noise(MIB)[:-3] + b"end"}))
+        assert files.read("e").endswith(b"end")
+        files.delete("", recursive=True)
+        assert store.clean(replaced=True).files == 2
+
+
+def test_pins_leave_a_small_cache(tmp_path):
+    with (ms.open(tmp_path / "a", listen="127.0.0.1:0") as one,
+          ms.open(tmp_path / "b", content_bytes_max="8MiB") as two):
+        there = two.join(one.space("lab").invite())
+        there.contents.want("ask")
+        tree = {"pinned": noise(7 * MIB), "read": noise(3 * MIB, 1),
+                **{f"d/{name}": noise(3 * MIB, name) for name in "abc"}}
+        there.wait(one.space("lab").files("t").add(make(tmp_path / "source", tree)))
+        with pytest.warns(ms.ArgumentWarning, match="left the cache"):
+            there.files("t").fetch("d")
+        there.files("t").checkout("pinned")
+        assert there.files("t").read("read") == tree["read"]
 
 
 def test_synced_folders(pair, tmp_path):
