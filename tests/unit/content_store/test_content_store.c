@@ -13,7 +13,6 @@
 
 #include "base/entropy.h"
 #include "tries.h"
-#include "unit/vectors_folder.h"
 
 #define ABSENT(call) assert_int_equal(call, MESHSYNC_E_NOT_FOUND)
 #define SAME(a, b) assert_true((a).size == (b).size && memcmp((a).id, (b).id, sizeof(a).id) == 0)
@@ -571,8 +570,8 @@ static void the_kept_store_opens(void **state)
     for (size_t i = 0; i < 4; i++) {
         roots[i] = store_add(store_peer, bytes[i]);
     }
-    (void)snprintf(command, sizeof command, "tar -xzf '%s/contents-1.tar.gz' -C '%s'",
-                   vectors_folder() != NULL ? vectors_folder() : "tests/vectors", store_path(""));
+    (void)snprintf(command, sizeof command, "tar -xzf tests/vectors/contents-1.tar.gz -C '%s'",
+                   store_path(""));
     OK(system(command)); /* NOLINT(cert-env33-c): the test's own paths. */
     struct msy_cstore *store = store_open("kept", 0);
     store_check(store);
