@@ -235,6 +235,10 @@ static const struct workload workloads[] = {
     {"big set", MESHSYNC_SET, 30000, 10000, 0, false, false},
     {"cleared map", MESHSYNC_MAP, 30000, 10000, 20, false, false},
     {"offline clear", MESHSYNC_MAP, 30000, 10000, 20, false, false},
+    {"old map", MESHSYNC_MAP, 100000, 10000, 20, false, false},
+    {"old fields", MESHSYNC_MAP, 20000, 1, 20, false, false},
+    {"unpinned", MESHSYNC_REGISTER, 1000, 1, 100, false, true},
+    {"unpinned, reopened", MESHSYNC_REGISTER, 1000, 1, 100, true, true},
     {"revoked", MESHSYNC_REGISTER, 32768, 16384, 64, false, false},
     {"revoked singles", MESHSYNC_REGISTER, 10000, 1, 64, false, false},
     {"reinstated", MESHSYNC_REGISTER, 32768, 16384, 64, false, false},
@@ -395,9 +399,48 @@ static void reinstate(struct mesh_node *nodes)
     mesh_online(&nodes[1]);
 }
 
+/* The third node compacts a map, and then receives a tag and a write to one of the fields. */
+static void tag_old_map(struct mesh_node *nodes, const struct workload *load)
+{
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    struct workload one = *load;
+    one.keys = 1;
+    write_pass(&nodes[0], load, 0, false);
+    mesh_wait(&nodes[1], &nodes[0]);
+    mesh_wait(&nodes[2], &nodes[0]);
+    for (int i = 0; i < 3; i += 2) {
+        await_quiet();
+        kit_ok(meshsync_space_compact(nodes[i].space, NULL, &report, &error), &error, "compact");
+    }
+    kit_ok(meshsync_tag_create(nodes[0].space, "old", NULL, NULL, NULL, &error), &error, "tag");
+    write_pass(&nodes[0], &one, 0, true);
+    mesh_wait(&nodes[2], &nodes[0]);
+}
+
+/* Creates tags in a compacted space. The commit of each reviews the earlier ones. */
+static void run_unpinned(const struct workload *load)
+{
+    struct mesh_node node;
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    struct workload untagged = *load;
+    untagged.tags = false;
+    untagged.reopens = false;
+    mesh_open_all(&node, 1);
+    kit_ok(meshsync_collection_create(node.space, "load", load->type, MESHSYNC_VIEW_LWW, NULL, 0,
+                                      &error),
+           &error, "collection");
+    write_pass(&node, &untagged, 0, false);
+    write_pass(&node, &untagged, 0, false);
+    kit_ok(meshsync_space_compact(node.space, NULL, &report, &error), &error, "compact");
+    write_pass(&node, load, 0, false);
+    mesh_close(&node);
+}
+
 /* The first node writes, signs and compacts. The second adopts. The third misses all passes but
  * the first, and must install. */
-static void run(const struct workload *load, struct kit_figures figures[PHASES])
+static void run(const struct workload *load)
 {
     /* An absent peer holds compaction back until it lacks more than the image. */
     const uint32_t passes = load->type == MESHSYNC_COUNTER                            ? 12
@@ -414,6 +457,9 @@ static void run(const struct workload *load, struct kit_figures figures[PHASES])
     mesh_wait(&nodes[2], &nodes[0]);
     if (is_kind(load, "revoked") || is_kind(load, "reinstated")) {
         write_revoked(nodes, load);
+    }
+    if (is_kind(load, "old")) {
+        tag_old_map(nodes, load);
     }
     mesh_offline(&nodes[2]);
     if (is_kind(load, "member")) { /* Unlike the founder's, its changes need a permission check. */
@@ -450,6 +496,11 @@ static void run(const struct workload *load, struct kit_figures figures[PHASES])
     if (load->type == MESHSYNC_REGISTER && !load->reopens && !load->tags) {
         run_again(load);
     }
+}
+
+static void measure(const struct workload *load, struct kit_figures figures[PHASES])
+{
+    (is_kind(load, "unpinned") ? run_unpinned : run)(load);
     for (int phase = 0; phase < PHASES; phase++) {
         if (longest_ms[phase] > 0) {
             kit_add(&figures[phase], longest_ms[phase]);
@@ -473,7 +524,7 @@ int main(int argc, char **argv)
         }
         load.keys = small ? load.keys / 100 + 1 : load.keys;
         for (uint64_t round = 0; round < (small ? 1 : options.rounds); round++) {
-            run(&load, figures);
+            measure(&load, figures);
         }
         for (int phase = 0; phase < PHASES; phase++) {
             char what[96];

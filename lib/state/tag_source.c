@@ -6,6 +6,7 @@
 
 #include "base/dynamic_array.h"
 #include "leaf/control.h"
+#include "leaf/path_writers_build.h"
 #include "state/rewind_scan.h"
 #include "state/tag_excluded.h"
 #include "state/tag_slices.h"
@@ -17,6 +18,7 @@ struct source_slices {
     struct msy_tag_source source; /* Must be the first member. */
     struct msy_rewind_scan scan;
     struct msy_flip_position flips;
+    struct msy_writers_build index;
     bool repeats;
 };
 
@@ -130,6 +132,7 @@ meshsync_status msy_source_resume(struct msy_tag_source *source, struct msy_stor
     source_slices(source)->scan.left = budget;
     source_slices(source)->repeats = repeats;
     source->rewind.pathlog.txn = txn;
+    msy_writers_defer(&source->rewind.writers);
     return source->iter == NULL ? msy_store_iter_open(txn, MSY_TABLE_STATE, &source->iter)
                                 : MESHSYNC_OK;
 }
@@ -392,6 +395,14 @@ static meshsync_status source_load_leaf(struct msy_tag_source *source)
     meshsync_status status = MESHSYNC_OK;
     struct source_slices *slices = source_slices(source);
     slices->repeats = false;
+    if (msy_writers_pending(&source->rewind.writers)) {
+        /* The rewind gave up for lack of the index, and starts again once that is complete. */
+        slices->scan.stage = MSY_SCAN_IDLE;
+        slices->index.left = slices->scan.left;
+        status = msy_writers_build_some(&source->rewind.writers, txn, source->rewind.pathlog.space,
+                                        &slices->index);
+        return status == MESHSYNC_OK ? MESHSYNC_E_BUSY : status;
+    }
     if (slices->scan.stage != MSY_SCAN_IDLE) {
         return msy_rewind_some(&source->rewind, key, &source->leaf, &slices->scan);
     }

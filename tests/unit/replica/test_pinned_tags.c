@@ -2,6 +2,7 @@
 /* Tests that a tag reads as it did at its author: after compaction, across a swap, and at a node
  * that had to fetch it. Also tests what pinned tags cost, and that wrong rows are refused. */
 #include "install_pair.h"
+#include "leaf/path_writers_build.h"
 #include "replica/tag_job.h"
 
 enum { TAGS_MAX = 40, SEEDS = 8, STEPS = 90 };
@@ -745,6 +746,94 @@ static void test_many_excluded_changes_are_compared_in_small_steps(void **state)
     pin_after(EXCLUSIONS, 3);
 }
 
+/* Checks that building the index of compacted history in slices gives the same index. */
+static void check_sliced_index(struct kit *kit, uint32_t ops_min)
+{
+    struct msy_writers whole;
+    struct msy_writers sliced;
+    struct msy_writers_build build = {0};
+    struct msy_writers_query of = {.collection = msy_key_name("maps"), .path = msy_key_name("k")};
+    uint64_t lsn = 0;
+    of.txn = begin_read(kit, &of.space);
+    msy_writers_init(&whole, &kit->alloc);
+    msy_writers_init(&sliced, &kit->alloc);
+    msy_writers_defer(&sliced);
+    OK(msy_writers_before(&whole, &of, 1, &lsn));
+    assert_int_equal(msy_writers_before(&sliced, &of, 1, &lsn), MESHSYNC_E_BUSY);
+    while (msy_writers_pending(&sliced)) {
+        const uint64_t work = sliced.ops_count + build.sifted;
+        build.left = 3;
+        const meshsync_status status = msy_writers_build_some(&sliced, of.txn, of.space, &build);
+        assert_int_equal(status, msy_writers_pending(&sliced) ? MESHSYNC_E_BUSY : MESHSYNC_OK);
+        assert_in_range(sliced.ops_count + build.sifted - work, 0, 50);
+    }
+    assert_true(whole.ops_count >= ops_min);
+    assert_int_equal(sliced.ops_count, whole.ops_count);
+    assert_memory_equal(sliced.ops, whole.ops, whole.ops_count * sizeof *whole.ops);
+    msy_writers_fini(&sliced);
+    msy_writers_fini(&whole);
+    msy_store_abort(of.txn);
+}
+
+/* The tag has map fields from before a compaction, which are then overwritten or cleared. */
+static void pin_compacted_fields(bool clears)
+{
+    enum { CHANGES = 2000, OPERATIONS_MAX = 2500 };
+    static struct kit hub;
+    static struct kit node;
+    const uint8_t value[] = {77};
+    struct fail_plan plan = {.armed = true};
+    struct reports reports = {0};
+    struct msy_request request;
+    struct msy_ticket ticket;
+    struct expected tag;
+    found_space(&hub, 3, &ticket);
+    kit_open(&node, 2, &plan);
+    join_space(&node, &ticket);
+    write_history(&hub);
+    put_keys(&hub, 100, 300, 4);
+    for (uint32_t i = 0; i < CHANGES; i++) {
+        put_keys(&hub, 1000 + i, 1, 4);
+    }
+    write_reading(&hub, 0);
+    write_reading(&hub, 1);
+    write_history(&hub);
+    compact(&hub);
+    stage_images(&node, &hub, &reports);
+    finish_work(&node, &reports);
+    check_sliced_index(&node, CHANGES);
+    const uint64_t sent = hub.machine->lsn_last;
+    write_tag(&hub, 1, true, &tag);
+    send_changes(&node, &hub, sent);
+    write_history(&hub);
+    compact(&hub);
+    stage_images(&node, &hub, &reports);
+    for (uint32_t i = 0; reports.swaps < 2; i++) {
+        const struct msy_tag_job *job = node.machine->tagging;
+        assert_true(i < INSTALL_STEPS_MAX);
+        if (i == 0 || (job != NULL && job->carried.space != 0 && i % 4 == 0)) {
+            msy_request_init(&request, &node.alloc);
+            add_intent(&request, clears ? MSY_INTENT_CLEAR : MSY_INTENT_PUT, "maps", 500,
+                       clears ? 0 : 2, msy_bytes(value, clears ? 0 : 1));
+            commit_request(&node, &request);
+        }
+        plan.counted = 0;
+        OK(try_work(&node, 1, &reports));
+        assert_in_range(plan.counted, 0, OPERATIONS_MAX);
+    }
+    assert_int_equal(entry_of(&node, &tag).state, MSY_PIN_HELD);
+    OK(check_tag(&node, &tag));
+    kit_close(&node);
+    kit_close(&hub);
+}
+
+static void test_compacted_history_is_indexed_in_small_steps(void **state)
+{
+    (void)state;
+    pin_compacted_fields(false);
+    pin_compacted_fields(true);
+}
+
 static void test_large_values_are_released_a_few_at_a_time(void **state)
 {
     enum { KEYS = 40, VALUE_BYTES = 4000 };
@@ -782,6 +871,7 @@ int main(void)
         cmocka_unit_test(test_many_epochs_are_searched_in_small_steps),
         cmocka_unit_test(test_many_concurrent_changes_are_marked_in_small_steps),
         cmocka_unit_test(test_many_excluded_changes_are_compared_in_small_steps),
+        cmocka_unit_test(test_compacted_history_is_indexed_in_small_steps),
         cmocka_unit_test(test_large_values_are_released_a_few_at_a_time),
         cmocka_unit_test(test_random_histories)};
     return msy_crypto_init() == MESHSYNC_OK ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
