@@ -58,6 +58,14 @@ struct msy_tag_review {
     struct msy_tag_set used; /* The entries of the tags so far. */
 };
 
+/* The result of reviewing a tag whose history was all here. */
+struct msy_tag_known {
+    uint64_t lsn; /* Of the tag's record. */
+    uint8_t id[MSY_TAG_ID_BYTES];
+    struct msy_tag_basis basis; /* Without the watermark, which may move up to `from`. */
+    uint64_t from;              /* The tag needs the history from this LSN on. */
+};
+
 /* A pass that gives each tag of a hidden copy an entry. */
 struct msy_tag_offer {
     uint32_t space;
@@ -77,6 +85,8 @@ struct msy_tag_job {
     struct msy_tag_task own, fetched, carried;
     struct msy_tag_review review;
     struct msy_tag_search search; /* For that review. */
+    struct msy_tag_known *known;  /* Owned. A cache, sorted by LSN and id. */
+    uint32_t known_count, known_cap;
     struct msy_tag_offer offer;
     struct msy_tag_scrub erasing, claims, carrying;
     uint32_t release_space; /* The copy whose RELEASING tags, `released`, are being removed. */
@@ -122,6 +132,12 @@ meshsync_status msy_tag_task_unit(struct msy_tag_job *job, struct msy_tag_task *
 meshsync_status msy_tag_complete_some(struct msy_tag_job *job, uint32_t space);
 /* Removes RELEASING tags from the archive and the table. */
 meshsync_status msy_tag_release_some(struct msy_tag_job *job, struct msy_space_state *space);
+
+/* ---- tag_known.c ---- */
+
+/* Sets tag->from to the cached result, or to 0 if there is none for tag->basis. */
+void msy_tag_known_get(const struct msy_tag_job *job, struct msy_tag_known *tag);
+meshsync_status msy_tag_known_put(struct msy_tag_job *job, const struct msy_tag_known *tag);
 
 /* ---- tag_fetch.c ---- */
 

@@ -14,23 +14,31 @@ enum { PIN_UNIT_TAGS = 16 };     /* Tags, aliases and excluded changes in one un
 enum { PIN_UNIT_CHANGES = 256 }; /* Changes or epochs that one unit reads: about 1 ms. */
 enum { PIN_DOUBLINGS_MAX = 23 }; /* Keeps the size of a unit within 32 bits. */
 
-/* Gives a search the budget of one unit, and starts it again if its progress may be wrong. */
-static meshsync_status pin_search_enter(struct msy_replica *replica,
-                                        const struct msy_space_state *space,
-                                        struct msy_tag_search *search)
+static meshsync_status pin_basis(struct msy_replica *replica, const struct msy_space_state *space,
+                                 struct msy_tag_basis *basis)
 {
     struct msy_invalidation marked = {.at = 0};
     struct msy_watermark watermark = {.lsn = 0};
     meshsync_status status = msy_history_invalidation(replica->txn, space->number, &marked);
     status = status == MESHSYNC_OK ? msy_watermark_read(replica->txn, space->number, &watermark)
                                    : status;
-    const struct msy_tag_basis basis = {.space = space->number,
-                                        .version = space->row.version,
-                                        .permissions = space->perms_generation,
-                                        .invalidation = marked.at,
-                                        .watermark = watermark.lsn,
-                                        .past = watermark.past,
-                                        .forked = msy_store_forked(replica->txn)};
+    *basis = (struct msy_tag_basis){.space = space->number,
+                                    .version = space->row.version,
+                                    .permissions = space->perms_generation,
+                                    .invalidation = marked.at,
+                                    .watermark = watermark.lsn,
+                                    .past = watermark.past,
+                                    .forked = msy_store_forked(replica->txn)};
+    return status;
+}
+
+/* Gives a search the budget of one unit, and starts it again if its progress may be wrong. */
+static meshsync_status pin_search_enter(struct msy_replica *replica,
+                                        const struct msy_space_state *space,
+                                        struct msy_tag_search *search)
+{
+    struct msy_tag_basis basis;
+    const meshsync_status status = pin_basis(replica, space, &basis);
     /* Any change may have been a further fork, which renames chains. */
     const bool renamed = basis.forked != 0 && search->changes != space->changes;
     const bool moved = memcmp(&basis, &search->basis, sizeof basis) != 0;
@@ -98,8 +106,23 @@ struct pin_review {
     struct msy_space_state *space;
     struct msy_tag_review *pass;
     struct msy_cut_search *search;
+    struct msy_tag_basis basis;
+    uint64_t excluded_lsn; /* Of the first excluded change, or UINT64_MAX. */
     bool changed;
 };
+
+/* Fills *known for the current tag. Returns true if the cache shows that its history is safe. */
+static bool pin_recall(const struct pin_review *at, const uint8_t *id, struct msy_tag_known *known)
+{
+    *known = (struct msy_tag_known){.lsn = at->pass->tag.lsn, .basis = at->basis};
+    known->basis.watermark = 0;
+    known->basis.past = 0;
+    memcpy(known->id, id, sizeof known->id);
+    msy_tag_known_get(at->job, known);
+    return known->from != 0 && known->from >= at->basis.watermark &&
+           known->from >= at->basis.past && known->from >= at->pass->end &&
+           known->from <= at->excluded_lsn;
+}
 
 /* Decides the state of a tag that has no entry. It stays FREE while its history is safe. */
 static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag *entry)
@@ -108,6 +131,11 @@ static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag
     struct msy_tag_review *pass = at->pass;
     const uint32_t space = at->space->number;
     const bool fits = entry->number < MSY_PINNED_TAGS_MAX;
+    struct msy_tag_known known;
+    if (pin_recall(at, entry->id, &known)) {
+        pass->needed_lsn = known.from < pass->needed_lsn ? known.from : pass->needed_lsn;
+        return MESHSYNC_OK;
+    }
     meshsync_status status = msy_tag_log_cut_some(at->search, txn, space, &pass->tag);
     uint64_t from = at->search->cut.from;
     if (status == MESHSYNC_E_FORGOTTEN && fits && !pass->tag.dormant) {
@@ -131,7 +159,10 @@ static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag
     if (entry->state == MSY_PIN_FREE && from < pass->needed_lsn) {
         pass->needed_lsn = from;
     }
-    return status;
+    known.from = from;
+    return status == MESHSYNC_OK && entry->state == MSY_PIN_FREE
+               ? msy_tag_known_put(at->job, &known)
+               : status;
 }
 
 /* Reviews the next `count` tags. Returns E_END once the pass is complete, and E_BUSY if the
@@ -196,13 +227,17 @@ static meshsync_status pin_review_run(struct msy_tag_job *job, struct msy_space_
                                       struct msy_tag_review *pass, bool *changed)
 {
     struct msy_store_txn *txn = job->replica->txn;
-    struct pin_review at = {.job = job, .space = space, .pass = pass};
+    struct pin_review at = {.job = job, .space = space, .pass = pass, .excluded_lsn = UINT64_MAX};
     const bool sliced = pass == &job->review;
     struct msy_cut_search whole;
     msy_cut_search_init(&whole, job->replica->alloc);
     whole.lsn_last = job->replica->lsn_last;
     at.search = sliced ? &job->search.at : &whole;
     meshsync_status status = msy_tag_table_copy(txn, space->number, &job->table);
+    status = status == MESHSYNC_OK ? pin_basis(job->replica, space, &at.basis) : status;
+    if (status == MESHSYNC_OK && space->row.version >= 3) {
+        status = msy_tag_excluded_first(txn, space->number, msy_bytes(NULL, 0), &at.excluded_lsn);
+    }
     if (status == MESHSYNC_OK && sliced) {
         status = pin_search_enter(job->replica, space, &job->search);
     }
@@ -732,6 +767,7 @@ void msy_tags_close(struct msy_replica *replica)
     msy_loader_fini(&job->loader);
     msy_change_fini(&job->parsed);
     msy_vector_fini(&job->vector);
+    msy_free(replica->alloc, job->known, job->known_cap * sizeof *job->known);
     msy_free(replica->alloc, job, sizeof *job);
     replica->tagging = NULL;
 }

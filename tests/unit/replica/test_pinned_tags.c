@@ -607,6 +607,45 @@ static void test_many_tags_are_reviewed_in_small_steps(void **state)
     kit_close(&founder);
 }
 
+static void test_a_new_tag_does_not_search_the_other_cuts(void **state)
+{
+    enum { TAGS = 100, OPERATIONS_PER_TAG = 16 };
+    static struct kit hub;
+    static struct kit node;
+    static struct expected tags[TAGS];
+    struct fail_plan plan = {.armed = true};
+    struct msy_ticket ticket;
+    struct expected late;
+    (void)state;
+    kit_open(&hub, 1, &plan);
+    hub.space = kit_create(&hub, msy_key_name("s")).space;
+    kit_ticket(&hub, &ticket);
+    for (size_t i = 0; i < 3; i++) {
+        OK(kit_schema(&hub, collections[i], MESHSYNC_REGISTER, 0).status);
+    }
+    add_member(&node, 2, &hub, &ticket);
+    create_tag(&node, TAGS, &late);
+    write_history(&hub);
+    compact(&hub);
+    for (uint32_t i = 0; i < TAGS; i++) {
+        put_keys(&hub, 0, 1, 8);
+        plan.counted = 0;
+        create_tag(&hub, i, &tags[i]);
+    }
+    assert_in_range(plan.counted, TAGS, TAGS * OPERATIONS_PER_TAG);
+    send_changes(&hub, &node, 0); /* Waits rely on the table from this batch on. */
+    assert_int_equal(entry_of(&hub, &late).state, MSY_PIN_WANTED);
+    assert_int_equal(entry_of(&hub, &tags[0]).state, MSY_PIN_FREE);
+    write_history(&hub);
+    compact(&hub);
+    for (uint32_t i = 0; i < TAGS; i++) {
+        assert_int_equal(entry_of(&hub, &tags[i]).state, MSY_PIN_HELD);
+        OK(check_tag(&hub, &tags[i]));
+    }
+    kit_close(&node);
+    kit_close(&hub);
+}
+
 /* The names of the new tags sort before those that the passes have reached. */
 static void test_tags_may_change_during_a_review(void **state)
 {
@@ -865,6 +904,7 @@ int main(void)
         cmocka_unit_test(test_no_install_shows_an_erased_value),
         cmocka_unit_test(test_cost_follows_the_difference),
         cmocka_unit_test(test_many_tags_are_reviewed_in_small_steps),
+        cmocka_unit_test(test_a_new_tag_does_not_search_the_other_cuts),
         cmocka_unit_test(test_tags_may_change_during_a_review),
         cmocka_unit_test(test_no_step_is_quadratic_in_tags_and_epochs),
         cmocka_unit_test(test_a_long_history_is_rewound_in_small_steps),
