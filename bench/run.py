@@ -30,7 +30,7 @@ PLOT = "performance.svg"
 PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "session",
             "turns", "client", "arrow")
 LARGE = ("read", "memory", "catchup", "heal")
-SIZE_BYTES_MAX = 2 << 20
+SIZE_BYTES_MAX = 3 << 19
 SIZES = {"normal": ["--puts", "10000", "--rounds", "10"],
          "large": ["--puts", "1000000", "--batch", "10000", "--rounds", "10", "--sorted", "1"]}
 # For each result with a target: the number of the target, and the ratio to reach.
