@@ -86,6 +86,21 @@ static int main_unknown(struct cli_context *ctx, const char *word)
                : cli_usage(ctx, "unknown command '%s'; 'meshnode --help' lists the commands", word);
 }
 
+/* Prints the help of each subcommand of `word`. */
+static int main_help_group(struct cli_context *ctx, const char *word)
+{
+    const struct cli_command *command = NULL;
+    const size_t len = strlen(word);
+    bool found = false;
+    for (size_t i = 0; (command = cli_command_at(i)) != NULL; i++) {
+        if (strncmp(command->name, word, len) == 0 && command->name[len] == ' ') {
+            cli_help(command, &ctx->io);
+            found = true;
+        }
+    }
+    return found ? CLI_EXIT_DONE : main_unknown(ctx, word);
+}
+
 /* Handles 'meshnode help [COMMAND]'. */
 static int main_help(struct cli_context *ctx, int argc, char **argv)
 {
@@ -96,7 +111,7 @@ static int main_help(struct cli_context *ctx, int argc, char **argv)
         return CLI_EXIT_DONE;
     }
     if (argc > 0) {
-        return main_unknown(ctx, argv[0]);
+        return argc == 1 ? main_help_group(ctx, argv[0]) : main_unknown(ctx, argv[0]);
     }
     cli_help_all(&ctx->io);
     return CLI_EXIT_DONE;
@@ -109,7 +124,8 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
     ctx->json = main_wants_json(words->argc, words->argv);
     ctx->command = cli_find_to_run(words->argc, words->argv, &used);
     if (ctx->command == NULL) {
-        return main_unknown(ctx, first);
+        const bool wants_help = words->argc == 2 && strcmp(words->argv[1], "--help") == 0;
+        return wants_help ? main_help_group(ctx, first) : main_unknown(ctx, first);
     }
     if (!cli_parse(ctx->command, words->argc - used, words->argv + used, &ctx->args, message)) {
         return cli_usage(ctx, "%s", message);

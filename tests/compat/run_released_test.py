@@ -24,6 +24,9 @@ CORRECTED = (
     # 0.3 refuses a time before the space existed.
     r"scan \S+ registers --at 2020-01-01",
     r"(what was not there then|before the space there was nothing):",
+    # 0.3 stores a file of over 4 MiB instead of refusing it. A later backup warns of that file.
+    r"put \S+ registers k --file \S+/large.bin .*: code 0,",
+    r"backup copy-.*: standard error: got '[^']*\"1 file left out; [^'}]*}}\\n', wanted ''",
 )
 
 
