@@ -37,7 +37,8 @@ TRIES = {
     "sim/test_snapshot_schedules": 100, "unit/transfer/test_swarm": 60,
 }
 # Programs that choose their fault injection points by the seed.
-STRIDED = ("fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",
+STRIDED = ("sim/test_contents", "unit/folder/test_folder_model",
+           "fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",
            "fault/test_power_loss", "fault/test_syscalls", "fault/test_content_crash")
 # Revocation and compaction can lose data, so a campaign gives these programs many more tries.
 DEEP = ("laws/test_compact_revoke", "laws/test_compaction", "laws/test_revocation",
