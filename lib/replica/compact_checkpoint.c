@@ -178,6 +178,27 @@ static meshsync_status checkpoint_stable_lsn(const struct msy_replica *replica,
     return status;
 }
 
+/* Lowers *limit to the first unfinished erasure that no snapshot seals. A snapshot covers the
+ * changes that it excludes, but one that was reinstated since can be excluded again. */
+static meshsync_status checkpoint_unsealed_erasure(const struct msy_replica *replica,
+                                                   uint32_t space, uint64_t *limit)
+{
+    struct msy_erased erased;
+    meshsync_status status = msy_erased_init(&erased, replica->alloc, replica->txn, space);
+    while (status == MESHSYNC_OK && (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
+        if (!erased.done && erased.change->authorized && erased.change->lsn < *limit) {
+            const struct msy_tip tip = msy_rewind_tip(erased.change);
+            bool sealed = false;
+            status = msy_pins_sealed(replica->txn, space, &tip, &sealed);
+            *limit = sealed ? *limit : erased.change->lsn;
+        } else if (erased.done && !msy_store_has_excluded(replica->txn)) {
+            break; /* No older erasure can have been skipped. */
+        }
+    }
+    msy_erased_fini(&erased);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_space_state *space,
                                      uint64_t bytes, uint64_t *end)
 {
@@ -190,6 +211,9 @@ meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_spa
     }
     uint64_t sealed = 0;
     meshsync_status status = msy_seal_limit(replica->txn, replica->alloc, space->number, &sealed);
+    if (status == MESHSYNC_OK && sealed > 1) {
+        status = checkpoint_unsealed_erasure(replica, space->number, &sealed);
+    }
     if (status != MESHSYNC_OK || *end <= sealed) {
         return status;
     }

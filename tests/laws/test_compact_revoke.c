@@ -454,6 +454,13 @@ static void test_the_watermark_waits_after_an_install(void **state)
     play(1798700000188);
 }
 
+/* A snapshot excludes an erasure, which one administrator reinstates and another excludes again. */
+static void test_a_reinstated_erasure_is_not_final(void **state)
+{
+    (void)state;
+    play(1798431850280);
+}
+
 /* Two named signers answer one checkpoint with concurrent snapshots. */
 static void test_named_signers_merge(void **state)
 {
@@ -546,6 +553,7 @@ int main(void)
         cmocka_unit_test(test_all_end_equal),
         cmocka_unit_test(test_a_merged_cut_has_no_covered_tip),
         cmocka_unit_test(test_the_watermark_waits_after_an_install),
+        cmocka_unit_test(test_a_reinstated_erasure_is_not_final),
         cmocka_unit_test(test_administrators_merge)};
     const struct CMUnitTest named[] = {cmocka_unit_test(test_named_signers_merge)};
     const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
