@@ -36,7 +36,7 @@ TRIES = {
     "unit/table/test_table_model": 2, "laws/test_image": 60, "sim/test_folded_counters": 6,
     "sim/test_snapshot_schedules": 100, "unit/transfer/test_swarm": 60,
 }
-# Programs that choose their fault injection points by the seed.
+# Programs that choose their faults by the seed, and have no entry in TRIES.
 STRIDED = ("sim/test_contents", "unit/folder/test_folder_model",
            "fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",
            "fault/test_power_loss", "fault/test_syscalls", "fault/test_content_crash")

@@ -19,7 +19,7 @@ enum msy_content_message {
 };
 enum {
     MSY_CONTENT_MESSAGE_BYTES_MAX = 512 << 10, /* Fits a GET of 4,096 items. */
-    /* The mesh closes a session whose queued PIECE and HAVE messages exceed this. */
+    /* The mesh can always queue this much of PIECE and HAVE. More may close the session. */
     MSY_CONTENT_QUEUE_BYTES_MAX = 8 << 20
 };
 
