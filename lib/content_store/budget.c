@@ -85,55 +85,66 @@ static uint64_t compact_choose(struct msy_cstore *store, bool all)
     return best;
 }
 
-/* Copies the stored ranges of an entry to the current pack. */
+/* Reads an entry, with zeros for its absent ranges. Dropped chunks are included, because they may
+ * yet be salvaged. */
+static int compact_read(struct msy_cstore *store, const struct msy_cs_record *record, uint8_t *data)
+{
+    struct msy_cs_file file;
+    struct msy_cstore_range range = {0};
+    int result = msy_cs_file_open(&store->disk, record->is.file, MSY_CS_READ, &file);
+    memset(data, 0, record->root.size);
+    if (result == 0 && (record->is.flags & MSY_CS_DAMAGED) != 0) {
+        result = msy_cs_file_read(&file, record->is.offset, data, record->root.size);
+        result = result == ENODATA ? 0 : result;
+    }
+    while (result == 0 && msy_cs_range_find(store, record, range.end, &range)) {
+        result = msy_cs_file_read(&file, record->is.offset + range.first, data + range.first,
+                                  range.end - range.first);
+    }
+    msy_cs_file_close(&file);
+    return result;
+}
+
+/* Copies an entry to the current pack. One that cannot be read stays, because the error may be
+ * temporary and this may be the only copy. */
 static void compact_move(struct msy_cstore *store, struct msy_cs_record *record,
                          struct msy_buf *buffer)
 {
-    struct msy_cs_file from;
     struct msy_cs_file to;
-    struct msy_cstore_range range = {0};
-    int result = msy_cs_file_open(&store->disk, record->is.file, MSY_CS_READ, &from);
-    (void)msy_cs_check(store, msy_buf_reserve(buffer, record->root.size));
-    msy_cs_detach(store, record);
-    (void)msy_cs_open_for_writing(store, record, &to);
-    while (result == 0 && msy_cs_ok(store) && msy_cs_range_find(store, record, range.end, &range)) {
-        const meshsync_bytes bytes = {buffer->data, range.end - range.first};
-        result = msy_cs_file_read(&from, record->was.offset + range.first, buffer->data, bytes.len);
-        if (result == 0) {
-            (void)msy_cs_check_errno(
-                store, msy_cs_file_write(&to, record->is.offset + range.first, bytes));
-        }
+    if (!msy_cs_check(store, msy_buf_reserve(buffer, record->root.size))) {
+        return;
     }
-    if (result == ENOENT || result == ENODATA || result == EIO) {
+    const meshsync_bytes bytes = {buffer->data, record->root.size};
+    const int result = compact_read(store, record, buffer->data);
+    if (result == ENOENT || result == ENODATA) {
         msy_cs_drop_bytes(store, record);
         msy_cs_requeue(store, record);
-    } else {
-        (void)msy_cs_check_errno(store, result);
+    } else if (result != EIO && result != EBADMSG && msy_cs_check_errno(store, result)) {
+        msy_cs_detach(store, record);
+        if (msy_cs_open_for_writing(store, record, &to)) {
+            (void)msy_cs_check_errno(store, msy_cs_file_write(&to, record->is.offset, bytes));
+        }
+        msy_cs_file_close(&to);
     }
-    msy_cs_file_close(&from);
-    msy_cs_file_close(&to);
     msy_cs_save(store, record);
 }
 
-/* Moves the entry after *offset. If there is none, releases the pack and sets *offset to 0. */
+/* Moves the entry after *offset. If there is none, sets *offset to 0, and either releases the pack
+ * or, if entries have stayed in it, gets its state. */
 static meshsync_status compact_step(struct msy_cstore *store, uint64_t number, uint64_t *offset,
-                                    struct msy_buf *buffer)
+                                    struct msy_buf *buffer, struct msy_cs_pack *kept)
 {
     struct msy_cs_key key;
     struct msy_cs_pack pack;
-    msy_cs_key_numbered(&key, MSY_CS_ENTRIES, number);
-    msy_cs_key_add_number(&key, *offset);
-    struct msy_store_row row = {.key = msy_cs_bytes(&key)};
-    *offset = 0;
+    struct msy_cs_record record;
     msy_cs_begin_update(store);
     store->meta.pack = store->meta.pack == number ? 0 : store->meta.pack;
-    if (msy_cs_next(store, msy_bytes(key.data, key.len - 8), &row)) {
-        struct msy_content_root root;
-        struct msy_cs_record record;
-        *offset = msy_get_be64(msy_cs_tail(store, row.key, 8));
-        msy_cs_tail_root(store, row.value, &root);
-        msy_cs_load(store, &root, &record);
+    const bool has_next = msy_cs_entry_find(store, number, *offset + 1, &record);
+    *offset = has_next ? record.is.offset : 0;
+    if (has_next) {
         compact_move(store, &record, buffer);
+    } else if (msy_cs_entry_find(store, number, 0, &record)) {
+        (void)msy_cs_pack_get(store, number, kept);
     } else if (msy_cs_pack_get(store, number, &pack)) {
         store->meta.garbage_bytes -= pack.garbage_bytes;
         msy_cs_key_numbered(&key, MSY_CS_PACKS, number);
@@ -143,9 +154,37 @@ static meshsync_status compact_step(struct msy_cstore *store, uint64_t number, u
     return msy_cs_end(store);
 }
 
+/* Frees and erases the garbage around the entries that have stayed in a pack. Does nothing if the
+ * pack has more garbage than the synced index knows of. */
+static meshsync_status compact_punch(struct msy_cstore *store, uint64_t number,
+                                     const struct msy_cs_pack *synced)
+{
+    struct msy_cs_file file = {.fd = -1};
+    struct msy_cs_record record;
+    struct msy_cs_pack pack;
+    struct msy_cstore_range gap = {0};
+    msy_cs_begin_update(store);
+    if (msy_cs_pack_get(store, number, &pack) && memcmp(&pack, synced, sizeof pack) == 0 &&
+        msy_cs_check_errno(store, msy_cs_file_open(&store->disk, number, MSY_CS_WRITE, &file))) {
+        while (msy_cs_entry_find(store, number, gap.first, &record)) {
+            gap.end = record.is.offset - MSY_CS_ENTRY_HEAD_BYTES;
+            (void)msy_cs_check_errno(store, msy_cs_file_zero(&file, gap));
+            gap.first = record.is.offset + record.root.size;
+        }
+        (void)msy_cs_check_errno(store,
+                                 msy_cs_ok(store) ? msy_cs_file_resize(&file, gap.first) : 0);
+        store->meta.garbage_bytes -= pack.garbage_bytes;
+        msy_cs_pack_put(store, number, &(struct msy_cs_pack){pack.bytes - pack.garbage_bytes, 0});
+        msy_cs_mark_dirty(store, number);
+    }
+    msy_cs_file_close(&file);
+    return msy_cs_end(store);
+}
+
 meshsync_status msy_cstore_compact(struct msy_cstore *store, bool all)
 {
     struct msy_buf buffer;
+    struct msy_cs_pack kept = {0};
     uint64_t offset = 0;
     msy_cs_begin_update(store);
     if (all) {
@@ -158,10 +197,11 @@ meshsync_status msy_cstore_compact(struct msy_cstore *store, bool all)
     }
     msy_buf_init(&buffer, store->options.alloc, MSY_CSTORE_PACKED_BYTES_MAX);
     do {
-        status = compact_step(store, number, &offset, &buffer);
+        status = compact_step(store, number, &offset, &buffer, &kept);
     } while (status == MESHSYNC_OK && offset != 0);
     msy_buf_fini(&buffer);
-    return status == MESHSYNC_OK ? msy_cstore_sync(store, NULL) : status;
+    status = status == MESHSYNC_OK ? msy_cstore_sync(store, NULL) : status;
+    return status == MESHSYNC_OK && kept.bytes > 0 ? compact_punch(store, number, &kept) : status;
 }
 
 /* ---- Eviction ---- */
@@ -269,6 +309,18 @@ meshsync_status msy_cstore_demote(struct msy_cstore *store, const struct msy_con
         record.is.flags |= MSY_CSTORE_EXPENDABLE;
         msy_cs_save(store, &record);
     }
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_withdraw(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    if (record.is.adds > 0 && --record.is.adds == 0 && record.is.uses == 0) {
+        record.is.flags |= MSY_CSTORE_EXPENDABLE;
+    }
+    msy_cs_save(store, &record);
     return msy_cs_end(store);
 }
 

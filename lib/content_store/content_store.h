@@ -92,7 +92,11 @@ enum msy_cstore_flag {
     MSY_CSTORE_OWN_COPY = 2,
     MSY_CSTORE_RELEASING = 4, /* A hand-over is under way. The store only records this. */
     /* Replaced, and kept only while space allows. Adding or using the content clears it. */
-    MSY_CSTORE_EXPENDABLE = 8
+    MSY_CSTORE_EXPENDABLE = 8,
+    /* Makes msy_cstore_copy_in() verify the store's copy, which it then marks as VERIFIED at
+     * touched_ms. */
+    MSY_CSTORE_VERIFY = 16,
+    MSY_CSTORE_VERIFIED = 32
 };
 struct msy_cstore_info {
     struct msy_content_root root;
@@ -205,6 +209,9 @@ meshsync_status msy_cstore_writer_finish(struct msy_cstore_writer *writer,
                                          struct msy_cstore_added *added, meshsync_error *error);
 /* Always call this. It discards an unfinished content. Accepts NULL. */
 void msy_cstore_writer_free(struct msy_cstore_writer *writer);
+/* Takes back one add whose reference will not be committed. A content without other adds or any use
+ * becomes expendable. */
+meshsync_status msy_cstore_withdraw(struct msy_cstore *store, const struct msy_content_root *root);
 
 /* Verified reading. Damaged bytes are reported to on_damage, and then count as absent. */
 
@@ -216,6 +223,10 @@ void msy_cstore_reader_free(struct msy_cstore_reader *reader);
  * chunk. */
 meshsync_status msy_cstore_read(struct msy_cstore_reader *reader, uint64_t offset, void *buffer,
                                 size_t len, size_t *got);
+/* Like msy_cstore_verify() for all bytes, but can be cancelled. Returns E_NOT_FOUND unless the content
+ * is complete and intact. */
+meshsync_status msy_cstore_check(struct msy_cstore *store, const struct msy_content_root *root,
+                                 const struct msy_cstore_progress *progress);
 /* Writes a complete content to an empty file (with a reflink or holes) or a pipe. Does not sync. */
 meshsync_status msy_cstore_save(struct msy_cstore *store, const struct msy_content_root *root,
                                 int fd, const struct msy_cstore_progress *progress,

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "content_store/recover.h"
 #include "secure/crypto.h"
 #include "store/memtable.h"
 #include "store/store.h"
@@ -59,7 +60,7 @@ meshsync_status msy_cs_explain(const struct msy_cstore *store, meshsync_status s
     } else if (status == MESHSYNC_E_STORE_CORRUPT) {
         text = "its index is damaged; restart the node to rebuild it";
     } else if (status == MESHSYNC_E_IO) {
-        text = "reading or writing failed; check the disk and restart the node";
+        text = "reading or writing failed; check the disk, and restart the node if this persists";
     } else if (status == MESHSYNC_E_NOT_FOUND) {
         text = "this node has no complete, intact copy of the content; fetch it from a peer";
     }
@@ -358,11 +359,13 @@ void msy_cs_begin(struct msy_cstore *store)
 void msy_cs_begin_update(struct msy_cstore *store)
 {
     msy_cs_begin(store);
-    if (msy_memtable_bytes(store->batch) >= INDEX_BATCH_BYTES_MAX ||
-        (store->batch_records >= INDEX_BATCH_RECORDS &&
-         store->meta.complete_count + store->meta.queued_count > INDEX_SMALL_CONTENTS) ||
-        store->unsynced_bytes >= CSTORE_UNSYNCED_BYTES_MAX ||
-        store->dirty.len / 8 >= INDEX_DIRTY_FILES_MAX) {
+    if (store->sync_errno != 0) { /* Recovery calls this while it holds the sync lock. */
+        (void)msy_cs_check(store, MESHSYNC_E_IO);
+    } else if (msy_memtable_bytes(store->batch) >= INDEX_BATCH_BYTES_MAX ||
+               (store->batch_records >= INDEX_BATCH_RECORDS &&
+                store->meta.complete_count + store->meta.queued_count > INDEX_SMALL_CONTENTS) ||
+               store->unsynced_bytes >= CSTORE_UNSYNCED_BYTES_MAX ||
+               store->dirty.len / 8 >= INDEX_DIRTY_FILES_MAX) {
         store->has_updates = true;
         (void)msy_cs_end(store);
         const meshsync_status status = msy_cstore_sync(store, NULL);
@@ -438,6 +441,7 @@ static void index_sync_files(struct msy_cstore *store, bool unlocks)
             msy_buf_consume(&store->dirty, 8);
         } else if (result != EMFILE && result != ENFILE && result != ENOMEM) {
             store->sync_errno = result;
+            store->has_updates = true; /* So that the sync is tried again. */
         }
     }
 }
@@ -446,6 +450,7 @@ meshsync_status msy_cs_sync_data(struct msy_cstore *store)
 {
     (void)pthread_mutex_lock(&store->sync_lock);
     msy_cs_begin(store);
+    msy_cs_recover_sync(store);
     index_sync_files(store, true);
     const meshsync_status status = msy_cs_end(store);
     (void)pthread_mutex_unlock(&store->sync_lock);
@@ -525,8 +530,8 @@ meshsync_status msy_cstore_sync(struct msy_cstore *store, meshsync_error *error)
 {
     (void)pthread_mutex_lock(&store->sync_lock);
     msy_cs_begin(store);
-    if (msy_cs_check(store, store->sync_errno == 0 ? MESHSYNC_OK : MESHSYNC_E_IO) &&
-        (store->has_updates || store->obsolete.len > 0)) {
+    msy_cs_recover_sync(store);
+    if (msy_cs_ok(store) && (store->has_updates || store->obsolete.len > 0)) {
         struct msy_thread_guard guard;
         msy_thread_guard_files(&guard);
         index_sync_files(store, true);

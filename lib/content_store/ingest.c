@@ -547,6 +547,18 @@ static meshsync_status ingest_copy_in(struct msy_cs_copy *copy,
     return status;
 }
 
+static meshsync_status ingest_mark_verified(struct msy_cstore *store,
+                                            const struct msy_content_root *root)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    record.is.flags = (record.is.flags & ~(uint64_t)MSY_CSTORE_VERIFY) | MSY_CSTORE_VERIFIED;
+    msy_cs_refresh(store, &record);
+    msy_cs_save(store, &record);
+    return msy_cs_end(store);
+}
+
 meshsync_status msy_cstore_copy_in(struct msy_cstore *store, const struct msy_content_root *root,
                                    const struct msy_cstore_progress *progress,
                                    meshsync_error *error)
@@ -558,11 +570,17 @@ meshsync_status msy_cstore_copy_in(struct msy_cstore *store, const struct msy_co
     }
     meshsync_status status = msy_cstore_set_flags(store, root, MSY_CSTORE_OWN_COPY, 0);
     status = status == MESHSYNC_OK ? msy_cstore_info(store, root, &info) : status;
+    const bool verifies = status == MESHSYNC_OK && (info.flags & MSY_CSTORE_VERIFY) != 0;
+    if (verifies && info.is_stored) {
+        status = msy_cstore_check(store, root, progress);
+        status = status == MESHSYNC_OK ? msy_cstore_info(store, root, &info) : status;
+    }
     if (status == MESHSYNC_OK && !info.is_stored) {
         msy_cs_copy_init(&copy, store, root);
         status = ingest_copy_in(&copy, progress);
         msy_cs_copy_fini(&copy);
     }
+    status = status == MESHSYNC_OK && verifies ? ingest_mark_verified(store, root) : status;
     return msy_cs_explain(store, status, error);
 }
 

@@ -50,6 +50,25 @@ bool msy_cs_entry_decode(const uint8_t head[MSY_CS_ENTRY_HEAD_BYTES], struct msy
            msy_get_be32(head + MSY_CS_ROOT_BYTES) == msy_crc32c(0, head, MSY_CS_ROOT_BYTES);
 }
 
+bool msy_cs_entry_find(struct msy_cstore *store, uint64_t file, uint64_t offset,
+                       struct msy_cs_record *record)
+{
+    struct msy_cs_key key;
+    struct msy_content_root root;
+    msy_cs_key_numbered(&key, MSY_CS_ENTRIES, file);
+    const meshsync_bytes prefix = msy_cs_bytes(&key);
+    msy_cs_key_add_number(&key, offset - 1);
+    struct msy_store_row row = {.key = offset > 0 ? msy_cs_bytes(&key) : prefix};
+    if (!msy_cs_next(store, prefix, &row)) {
+        return false;
+    }
+    msy_cs_tail_root(store, row.value, &root);
+    msy_cs_load(store, &root, record);
+    return msy_cs_check(store, record->is.file == file && record->is.offset >= offset
+                                   ? MESHSYNC_OK
+                                   : MESHSYNC_E_STORE_CORRUPT);
+}
+
 static meshsync_bytes placement_entry_key(const struct msy_cs_record *record,
                                           struct msy_cs_key *key)
 {

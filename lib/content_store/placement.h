@@ -21,6 +21,9 @@ void msy_cs_pack_truncate(struct msy_cstore *store);
 /* Returns false if `head` is not the start of an entry. */
 bool msy_cs_entry_decode(const uint8_t head[MSY_CS_ENTRY_HEAD_BYTES],
                          struct msy_content_root *root);
+/* Loads the first content of a file whose bytes start at or after `offset`. */
+bool msy_cs_entry_find(struct msy_cstore *store, uint64_t file, uint64_t offset,
+                       struct msy_cs_record *record);
 
 /* Opens a content's file for writing, and first allocates one if needed. Always close `file`. */
 bool msy_cs_open_for_writing(struct msy_cstore *store, struct msy_cs_record *record,

@@ -76,9 +76,13 @@ static meshsync_status read_drop(struct msy_cstore *store, const struct msy_cs_r
                                  struct read_span *span, int result)
 {
     struct msy_cs_record record;
-    msy_cs_begin_update(store);
+    msy_cs_begin(store); /* This update is also needed to recover from a failed sync. */
+    (void)msy_cs_check(store, store->options.read_only ? MESHSYNC_E_READ_ONLY : MESHSYNC_OK);
     msy_cs_load(store, &seen->root, &record);
     if (record.is.file == seen->is.file && record.is.offset == seen->is.offset) {
+        if (store->sync_errno != 0 && msy_cs_is_new(store, &record)) {
+            store->sync_errno = ENOTRECOVERABLE; /* Its reference must not be committed. */
+        }
         if (result == ENOENT) {
             msy_cs_drop_bytes(store, &record);
         } else {
@@ -458,6 +462,16 @@ static meshsync_status save_all(struct read_saving *saving,
             status = progress->report(progress->user, offset, size);
         }
     }
+    return status;
+}
+
+meshsync_status msy_cstore_check(struct msy_cstore *store, const struct msy_content_root *root,
+                                 const struct msy_cstore_progress *progress)
+{
+    struct read_saving saving = {.is_clone = true};
+    meshsync_status status = msy_cstore_reader_new(store, root, &saving.reader);
+    status = status == MESHSYNC_OK ? save_all(&saving, progress) : status;
+    msy_cstore_reader_free(saving.reader);
     return status;
 }
 

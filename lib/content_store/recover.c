@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Recovers from a crash, and rebuilds a lost index from the data files. */
+/* Recovers from a crash or a failed sync, and rebuilds a lost index from the data files. */
 #include "content_store/recover.h"
 
 #include <errno.h>
@@ -8,6 +8,7 @@
 
 #include "content_store/copies.h"
 #include "content_store/ingest.h"
+#include "system/thread.h"
 
 /* Any entry that starts in the first half of the window ends within it. */
 enum { RECOVER_WINDOW_BYTES = 2 * (MSY_CSTORE_PACKED_BYTES_MAX + MSY_CS_ENTRY_HEAD_BYTES) };
@@ -178,4 +179,63 @@ meshsync_status msy_cs_recover(struct msy_cstore *store, bool is_new)
     }
     /* A full disk must not keep the contents from being read. */
     return status == MESHSYNC_E_STORE_FULL && !is_new ? MESHSYNC_OK : status;
+}
+
+/* ---- After a failed sync ---- */
+
+/* Syncs each window, so that a disk that still fails ends the attempt early. */
+static int recover_rewrite(struct msy_cstore *store, uint64_t number, uint8_t *window)
+{
+    struct msy_cs_file file;
+    int result = msy_cs_file_open(&store->disk, number, MSY_CS_WRITE, &file);
+    for (off_t at = 0; result == 0;) {
+        at = lseek(file.fd, at, SEEK_DATA);
+        const off_t end = at >= 0 ? lseek(file.fd, at, SEEK_HOLE) : -1;
+        if (end < 0) {
+            result = errno == ENXIO ? 0 : errno;
+            break;
+        }
+        const meshsync_bytes bytes = {window,
+                                      msy_cs_min((uint64_t)(end - at), RECOVER_WINDOW_BYTES)};
+        result = msy_cs_file_read(&file, (uint64_t)at, window, bytes.len);
+        result = result == 0 ? msy_cs_file_write(&file, (uint64_t)at, bytes) : result;
+        result = result == 0 ? msy_cs_disk_sync(&store->disk, number) : result;
+        at += (off_t)bytes.len;
+    }
+    if (!msy_cs_is_pack(number)) {
+        msy_cs_file_seal(&file);
+    }
+    msy_cs_file_close(&file);
+    return result == ENOENT ? 0 : result;
+}
+
+/* Syncing again would prove nothing: the kernel has dropped the unwritten pages, or marked them as
+ * clean. The file is therefore written again, and then verified. */
+void msy_cs_recover_sync(struct msy_cstore *store)
+{
+    struct msy_thread_guard guard;
+    struct msy_cs_record record;
+    if (store->sync_errno == 0 ||
+        !msy_cs_check_errno(store, store->sync_errno == ENOTRECOVERABLE ? EIO : 0)) {
+        return;
+    }
+    const uint64_t number = msy_get_be64(store->dirty.data);
+    (void)msy_cs_end(store);
+    msy_thread_guard_files(&guard);
+    uint8_t *window = msy_new(store->options.alloc, RECOVER_WINDOW_BYTES);
+    meshsync_status status =
+        msy_cs_status(window != NULL ? recover_rewrite(store, number, window) : ENOMEM);
+    msy_free(store->options.alloc, window, RECOVER_WINDOW_BYTES);
+    msy_thread_unguard(&guard);
+    msy_cs_begin(store);
+    for (uint64_t offset = 0;
+         msy_cs_check(store, status) && msy_cs_entry_find(store, number, offset, &record);
+         offset = record.is.offset + 1) {
+        (void)msy_cs_end(store);
+        status = msy_cstore_verify(store, &record.root, NULL, NULL);
+        msy_cs_begin(store);
+    }
+    if (msy_cs_check_errno(store, store->sync_errno == ENOTRECOVERABLE ? EIO : 0)) {
+        store->sync_errno = 0;
+    }
 }

@@ -13,6 +13,7 @@ enum {
     COLLECT_TRIM_MS = 60 * 1000,       /* Other programs may fill the disk meanwhile. */
     COLLECT_SETTLE_MS = 5000,          /* How long an add to a full store waits for reviews. */
     COLLECT_PAUSE_MS = 10,             /* Between the slices of a pass. */
+    COLLECT_VERIFIED_MS = 3600 * 1000, /* A peer that needs more copies asks again and again. */
     COLLECT_SLICE_BYTES = 16 << 20     /* More than this is copied on a thread of its own. */
 };
 
@@ -20,6 +21,7 @@ struct msy_collector {
     struct msy_files_space *own;
     uint64_t pass_at_ms, trim_at_ms;
     struct msy_content_root passed, noted; /* Positions among all contents, and the noted ones. */
+    uint64_t secured_bytes;                /* Read for hand-overs since the last step. */
     bool has_warned;
     uint32_t policies; /* A checksum of the history policies. */
 
@@ -89,7 +91,11 @@ static void *collect_copy_main(void *user)
 /* A copy that failed is tried again by the next pass, and must not hold up this one. */
 static void collect_report_copy(struct msy_files_space *own, meshsync_status status)
 {
-    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND && !own->collector->has_warned) {
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+        return;
+    }
+    own->copy_failure = status;
+    if (!own->collector->has_warned) {
         meshsync_error error;
         (void)msy_fail(&error, status,
                        "cannot keep a copy of a tagged or retained file, so editing it "
@@ -139,12 +145,22 @@ static meshsync_status collect_copy(struct collect_slice *slice,
 
 bool msy_collect_secure(struct msy_files_space *own, const struct msy_cstore_info *info)
 {
-    if (info->is_stored || info->root.size <= COLLECT_SLICE_BYTES) {
-        return msy_cstore_copy_in(own->store, &info->root, NULL, NULL) == MESHSYNC_OK;
+    const struct msy_content_root *root = &info->root;
+    if (info->is_stored && (info->flags & MSY_CSTORE_VERIFIED) != 0 &&
+        (info->flags & MSY_CSTORE_OWN_COPY) != 0 &&
+        msy_retention_now(own) - info->touched_ms < COLLECT_VERIFIED_MS) {
+        uint8_t last; /* The file may have been deleted or truncated since. */
+        return msy_cstore_read_raw(own->store, root, root->size - 1, &last, 1) == MESHSYNC_OK;
     }
-    if (msy_cstore_set_flags(own->store, &info->root, MSY_CSTORE_OWN_COPY, 0) == MESHSYNC_OK) {
-        (void)msy_policy_list_review(own, &info->root); /* Otherwise the next pass finds it. */
+    if (msy_cstore_set_flags(own->store, root, MSY_CSTORE_OWN_COPY | MSY_CSTORE_VERIFY,
+                             MSY_CSTORE_VERIFIED) != MESHSYNC_OK) {
+        return false;
     }
+    if (own->collector->secured_bytes + root->size <= COLLECT_SLICE_BYTES) {
+        own->collector->secured_bytes += root->size;
+        return msy_cstore_copy_in(own->store, root, NULL, NULL) == MESHSYNC_OK;
+    }
+    (void)msy_policy_list_review(own, root); /* Otherwise the next pass finds it. */
     return false;
 }
 
@@ -225,7 +241,8 @@ static meshsync_status collect_review(struct collect_slice *slice,
         if ((info->flags & MSY_CSTORE_EXPENDABLE) != 0) {
             status = msy_cstore_set_flags(store, &info->root, 0, MSY_CSTORE_EXPENDABLE);
         }
-        return status == MESHSYNC_OK && info->has_copies && !info->is_stored
+        return status == MESHSYNC_OK &&
+                       (info->is_stored ? (info->flags & MSY_CSTORE_VERIFY) != 0 : info->has_copies)
                    ? collect_copy(slice, &info->root)
                    : status;
     }
@@ -365,6 +382,7 @@ meshsync_status msy_collect_step(struct msy_files_space *own, uint64_t *due_ms)
 {
     struct msy_collector *collector = own->collector;
     meshsync_status status = collect_finish_copy(own);
+    collector->secured_bytes = 0;
     if (status != MESHSYNC_OK || !msy_follower_is_idle(own)) {
         return status;
     }
@@ -400,6 +418,7 @@ meshsync_status msy_collect_clean(struct msy_files_space *own, uint64_t flags,
                                   struct msy_files_state *state)
 {
     struct collect_slice slice = {.own = own, .flags = flags};
+    own->copy_failure = state->position.size == 0 ? MESHSYNC_OK : own->copy_failure;
     meshsync_status status = collect_begin(&slice);
     status = status == MESHSYNC_OK ? collect_pass(&slice, &state->position, true) : status;
     collect_end(&slice);

@@ -88,7 +88,8 @@ struct msy_files_space {
     bool settings_due;           /* As MSY_ROW_SETTINGS. */
     bool has_deferred;           /* There may be rows of MSY_ROW_DEFERRED. */
     bool has_sender;
-    uint8_t sender[32]; /* The author of the latest reference from a peer. */
+    uint8_t sender[32];           /* The author of the latest reference from a peer. */
+    meshsync_status copy_failure; /* Of copying a file out of a folder, since the latest tag. */
     uint64_t handover_count;
     bool handover_due; /* A hand-over is new, or peers may have more than at the last attempt. */
     bool review_due, policies_due; /* Contents to review, or history policies, may be new. */

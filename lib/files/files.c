@@ -321,6 +321,12 @@ static meshsync_status files_tagged(meshsync_space *space, meshsync_error *error
         status = msy_content_call_tick(&call);
     }
     status = msy_content_call_end(&call, msy_files_ended(status), "tagging", NULL);
+    if (status == MESHSYNC_E_DISK_FULL) {
+        return msy_fail(error, status,
+                        "the tag was created, but there is no room to copy its files out of their "
+                        "folders, so an edit would lose them: free disk space or raise "
+                        "content_bytes_max, and clean the contents");
+    }
     return status == MESHSYNC_OK
                ? status
                : msy_fail(error, status,

@@ -218,6 +218,7 @@ static meshsync_status call_secure(struct call *call)
     while (status == MESHSYNC_OK && !msy_collect_is_idle(own)) {
         status = msy_files_await(own, call->deadline_ms);
     }
+    status = status == MESHSYNC_OK ? own->copy_failure : status;
     call->as.state.is_done = call->must_sync = status == MESHSYNC_OK;
     return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
 }

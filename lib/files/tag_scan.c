@@ -133,6 +133,7 @@ static meshsync_status tag_scan_slice(struct msy_files_space *own, const struct 
         return MESHSYNC_E_END;
     }
     if (status == MESHSYNC_E_NOT_FOUND) { /* So that a deletion during the scan is noticed. */
+        own->copy_failure = MESHSYNC_OK;
         status = msy_files_row_put(own, MSY_ROW_TAG, key, msy_bytes(NULL, 0));
     }
     status = status == MESHSYNC_OK ? msy_references_open(own->space, tag->name, &snapshot) : status;
