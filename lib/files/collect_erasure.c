@@ -146,14 +146,14 @@ static meshsync_status eraser_mark(struct msy_files_space *own,
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
+        const meshsync_bytes collection = change->collections[change->ops[i].collection];
         struct msy_pathlog_decoded op;
         uint8_t key[ERASER_HASH_BYTES];
         msy_pathlog_read(change, &change->ops[i], &op);
-        status = msy_files_row_put(
-            own, MSY_ROW_ERASED,
-            eraser_key(change->collections[change->ops[i].collection], op.path, key),
-            msy_bytes(NULL, 0));
-        status = status == MESHSYNC_OK ? msy_content_pins_erase_path(own, op.path) : status;
+        status = msy_files_row_put(own, MSY_ROW_ERASED, eraser_key(collection, op.path, key),
+                                   msy_bytes(NULL, 0));
+        status =
+            status == MESHSYNC_OK ? msy_content_pins_erase_path(own, collection, op.path) : status;
     }
     return status;
 }

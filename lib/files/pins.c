@@ -168,28 +168,36 @@ meshsync_status msy_content_pins_erase(struct msy_files_space *own,
     return status == MESHSYNC_E_END ? msy_policy_apply(own, root) : status;
 }
 
-/* False if the name of a checkout says that its files come from another directory. */
-static bool pins_may_be_of(const char *name, meshsync_bytes directory)
+/* False if the name of a checkout says that its files come from another collection or directory. */
+static bool pins_may_be_of(const char *name, meshsync_bytes collection, meshsync_bytes directory)
 {
+    const meshsync_bytes origin[] = {collection, msy_bytes("", 1), directory};
     char mark[sizeof ".dir-00000000"];
     uint8_t hash[MSY_HASH_BYTES];
     const char *found = strstr(name, ".dir-");
     if (found == NULL || strspn(found + strlen(".dir-"), "0123456789abcdef") != 8) {
         return true;
     }
-    msy_hash(hash, sizeof hash, &directory, 1);
-    (void)snprintf(mark, sizeof mark, ".dir-%08x", (unsigned)msy_get_be32(hash));
-    return strncmp(found, mark, sizeof mark - 1) == 0;
+    for (size_t parts = 1; parts <= 3; parts += 2) { /* The mark may omit the directory. */
+        msy_hash(hash, sizeof hash, origin, parts);
+        (void)snprintf(mark, sizeof mark, ".dir-%08x", (unsigned)msy_get_be32(hash));
+        if (strncmp(found, mark, sizeof mark - 1) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* True unless the checkout certainly lacks the key, with and without its leading directories. */
-static bool pins_may_have(const struct msy_files_space *own, const char *name, meshsync_bytes key)
+static bool pins_may_have(const struct msy_files_space *own, const char *name,
+                          meshsync_bytes collection, meshsync_bytes key)
 {
     char suffix[sizeof "/checkouts//" + MESHSYNC_NAME_BYTES_MAX + MESHSYNC_PATH_BYTES_MAX];
     char path[MSY_FILES_PATH_BYTES_MAX];
     struct stat found;
     for (size_t at = 0; at < key.len && memchr(key.data, 0, key.len) == NULL; at++) {
-        if ((at > 0 && key.data[at - 1] != '/') || !pins_may_be_of(name, msy_bytes(key.data, at))) {
+        if ((at > 0 && key.data[at - 1] != '/') ||
+            !pins_may_be_of(name, collection, msy_bytes(key.data, at))) {
             continue;
         }
         if (key.len > PINS_LONG_KEY_BYTES) {
@@ -206,7 +214,8 @@ static bool pins_may_have(const struct msy_files_space *own, const char *name, m
     return false;
 }
 
-meshsync_status msy_content_pins_erase_path(struct msy_files_space *own, meshsync_bytes path)
+meshsync_status msy_content_pins_erase_path(struct msy_files_space *own, meshsync_bytes collection,
+                                            meshsync_bytes path)
 {
     meshsync_content_pin_info pin = {.size = sizeof pin};
     uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
@@ -217,7 +226,7 @@ meshsync_status msy_content_pins_erase_path(struct msy_files_space *own, meshsyn
     }
     while (status == MESHSYNC_OK &&
            (status = msy_content_pins_next(own, msy_key_name(pin.name), &pin)) == MESHSYNC_OK) {
-        if (pins_may_have(own, pin.name, key)) {
+        if (pins_may_have(own, pin.name, collection, key)) {
             status = msy_content_pins_remove_checkout(own, msy_key_name(pin.name), NULL);
         }
     }

@@ -27,6 +27,7 @@ meshsync_status msy_content_pins_erase(struct msy_files_space *own,
                                        const struct msy_content_root *root);
 /* Deletes the checkouts that have a file for an erased path. This also finds the files whose bytes
  * were in the value, and so were never pinned. */
-meshsync_status msy_content_pins_erase_path(struct msy_files_space *own, meshsync_bytes path);
+meshsync_status msy_content_pins_erase_path(struct msy_files_space *own, meshsync_bytes collection,
+                                            meshsync_bytes path);
 
 #endif

@@ -187,14 +187,14 @@ def _publish(parent: str, name: str, staged: str, files: dict[str, File]) -> Non
         os.fsync(fd)
 
 
-def _directory_mark(files: dict[str, File]) -> str:
+def _directory_mark(table: str, files: dict[str, File]) -> str:
     """Return the part of a pin's name by which erasure tells equally named files apart."""
     name, file = next(iter(files.items()))
     directory = file.path.removesuffix(name)
-    prefix = encoded(directory)
-    if key_prefix(directory[:-1]) != prefix:  # The keys may lack its end.
-        return ""
-    return f".dir-{hashlib.blake2b(prefix, digest_size=32).hexdigest()[:8]}"
+    origin = encoded(table)
+    if key_prefix(directory[:-1]) == encoded(directory):  # Otherwise the keys may lack its end.
+        origin += encoded(f"\0{directory}")
+    return f".dir-{hashlib.blake2b(origin, digest_size=32).hexdigest()[:8]}"
 
 
 def checkout(space: SpaceBase, table: str, files: dict[str, File], read: Read,
@@ -206,7 +206,7 @@ def checkout(space: SpaceBase, table: str, files: dict[str, File], read: Read,
         executable = file.content is not None and (file.content.mode or 0) & 0o100
         identity.update(digest(path, file, read) + (b"x" if executable else b"-"))
     name = f"{re.sub('[^A-Za-z0-9]', '_', table)[:14]}-{identity.hexdigest()[:32]}"
-    name += _directory_mark(files)
+    name += _directory_mark(table, files)
     parent, staged = os.path.join(store.status().directory, "checkouts"), f"{name}.new"
     if _is_intact(parent, name, files):
         return f"{parent}/{name}"

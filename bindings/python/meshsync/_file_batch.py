@@ -2,7 +2,8 @@
 """How the fsspec file system stores files, and commits a batch of changes to them atomically.
 
 A file is one bytes value, which release 0.2 and `table[key]` can read. A file that does not fit a
-value, or the rest of its commit, is stored as a content.
+value, or the rest of its commit, is stored as a content. So is a file whose path does not fit a
+key, because only a reference can hold the path.
 """
 
 from __future__ import annotations
@@ -19,12 +20,13 @@ from typing import Any, NamedTuple
 from . import _core, _file_parts
 from ._errors import Conflict, Error, Limit, NotFound, Unsupported, WrongType
 from ._file_io import COPY_BYTES, NO_SYNC, Reader, Spool
-from ._file_paths import key_of
+from ._file_paths import encoded, value_for
 from ._files import Files
 from ._node import Space, Table
 from ._progress import Meter
 from ._values import Content
 
+KEY_BYTES_MAX = 478
 VALUE_BYTES_MAX = 4 << 20
 # A commit has at most 8 MiB and 65,536 ops.
 _COMMIT_BYTES_MAX = 7 << 20
@@ -32,6 +34,10 @@ _COMMIT_FILES_MAX = 16384
 _OP_BYTES = 48  # An upper estimate of what an op takes in addition to its key and value.
 _REFERENCE_BYTES = 96
 _INLINE_BYTES_MAX = 128  # A reference to fewer bytes contains them, and so saves nothing.
+
+
+def key_fits(key: str) -> bool:
+    return len(key.encode(errors="replace")) + key.count("\0") <= KEY_BYTES_MAX
 
 
 class EmptyDirectory(FileNotFoundError):
@@ -44,6 +50,11 @@ class Path(NamedTuple):
     space: str
     table: str
     key: str
+
+    @property
+    def stored_key(self) -> str:
+        """The key in the table, which is shortened if `key` is a long, valid path."""
+        return self.key if key_fits(self.key) else _core.file_key(encoded(self.key)) or self.key
 
     def __str__(self) -> str:
         return "meshsync://" + "/".join(filter(None, self))
@@ -99,18 +110,18 @@ def joined(contents: Iterable[Source]) -> Source:
 def stored(table: Table, path: Path, timeout: float | None = None) -> Source | None:
     """Return the file at a key of a snapshot's table, or None if the key is absent."""
     def read(start: int, end: int) -> bytes:
-        with table.view(path.key) as data:
+        with table.view(path.stored_key) as data:
             return data[start:end].tobytes()
 
     try:
-        with table.view(path.key) as data:
+        with table.view(path.stored_key) as data:
             return Source(data.nbytes, read)
     except (NotFound, Limit):
         return None
     except WrongType:
         value: Any = None
         with contextlib.suppress(WrongType, Unsupported):
-            value = table.entry(path.key).value
+            value = table.entry(path.stored_key).value
         if isinstance(value, list) and value:  # The table has merge="all".
             value = value[0]
     if isinstance(value, Content):
@@ -124,7 +135,7 @@ def stored(table: Table, path: Path, timeout: float | None = None) -> Source | N
             if isinstance(error, Error) and not isinstance(error, NotFound):
                 raise
             raise WrongType(f"{path} is a symbolic link to no file of its table") from None
-        return stored(table, path._replace(key=key_of(target.path)), timeout)
+        return stored(table, path._replace(key=target.path), timeout)
     if not _file_parts.is_manifest(value):
         raise WrongType(f"{path} is not a file, because it is neither bytes nor str: read it with "
                         "table[key]")
@@ -149,7 +160,8 @@ class Change(NamedTuple):
 
 
 def _cost(path: Path, size: int) -> int:
-    return len(path.key.encode(errors="replace")) + _OP_BYTES + size
+    shortened = 0 if key_fits(path.key) else KEY_BYTES_MAX + _REFERENCE_BYTES
+    return len(path.key.encode(errors="replace")) + shortened + _OP_BYTES + size
 
 
 class _Commit:
@@ -169,11 +181,11 @@ class _Commit:
             for path, change in self._changes.items():
                 table, pieces = tables[path.table], change.pieces
                 if change.mode == "x":
-                    if path.key in table:
+                    if path.stored_key in table:
                         raise exists_error(path)
                     conditions[path] = {"if_absent": True}
                 elif change.mode == "a":
-                    conditions[path] = {"if_seen": table.entry(path.key)._replace(
+                    conditions[path] = {"if_seen": table.entry(path.stored_key)._replace(
                         value=None, values=[])}
                     if (old := stored(table, path)) is not None:
                         pieces = (old.loaded(), *pieces)
@@ -182,7 +194,7 @@ class _Commit:
                 else:
                     contents[path] = joined(pieces)
             for name, table in tables.items():
-                keys = (path.key for path in self._changes if path.table == name)
+                keys = (path.stored_key for path in self._changes if path.table == name)
                 self._writes += [(Path(self.space.name, name, part), None, {})
                                  for part in _file_parts.replaced(table, keys)]
         total = (sum(_cost(path, 0) for path, _, _ in self._writes)
@@ -193,14 +205,16 @@ class _Commit:
             value: Content | bytes
             if source.content is not None:
                 value = source.content
-            elif source.size > VALUE_BYTES_MAX or (total > _COMMIT_BYTES_MAX
-                                                   and source.size > _INLINE_BYTES_MAX):
+            elif source.size > VALUE_BYTES_MAX or not key_fits(path.key) or (
+                    total > _COMMIT_BYTES_MAX and source.size > _INLINE_BYTES_MAX):
                 value = Content(_core.content_store(self.space, source.chunks(),
                                                     Meter().options(NO_SYNC)))
                 total -= source.size - _REFERENCE_BYTES
                 must_sync = True
             else:
                 value = source.read(0, source.size)
+            if isinstance(value, Content):
+                value = value_for(path.key, value)
             self._writes.append((path, value, conditions.get(path, {})))
         if must_sync:
             _core.content_sync(self.space)
@@ -211,10 +225,10 @@ class _Commit:
             table = self._tables[path.table]
             try:
                 if value is not None:
-                    table.put(path.key, value, **condition)
+                    table.put(path.stored_key, value, **condition)
                 else:
                     with contextlib.suppress(NotFound):
-                        del table[path.key]
+                        del table[path.stored_key]
             except Limit as error:
                 raise Limit(f"no file was changed, because one commit cannot hold the changes to "
                             f"{len(self._changes)} files: use smaller transactions ({error})"

@@ -3,12 +3,14 @@
 
 from __future__ import annotations
 
+import dis
 import io
 import operator
 import os
 import sys
 import tempfile
 import threading
+import traceback
 import warnings
 from collections.abc import Callable, Iterator
 from typing import Any, Self, cast
@@ -208,6 +210,16 @@ class Spool:
             self._file.close()
 
 
+def _is_leaving_block() -> bool:
+    """Return true if the caller runs because an exception is leaving a `with` block.
+
+    A wrapper's __exit__() only calls close(), and has no frame if it is written in C. Only the
+    instruction tells it from a deliberate close() in an `except` clause.
+    """
+    return any(dis.opname[frame.f_code.co_code[frame.f_lasti]] == "WITH_EXCEPT_START"
+               for frame, _ in traceback.walk_stack(sys._getframe()))
+
+
 class SpooledFile(_Seekable):
     """A writable file whose bytes are collected locally. An exception in `with` discards them."""
 
@@ -264,11 +276,18 @@ class SpooledFile(_Seekable):
         super().close()
 
     def _may_be_failing(self) -> bool:
-        """Return true if close() must leave the decision to the end of the `with` block.
+        """Return true if close() must not store the file.
 
-        A wrapper such as io.TextIOWrapper closes the file while an exception is on its way there.
+        A wrapper such as io.TextIOWrapper also closes the file after an exception. If the file has
+        a `with` block of its own, the end of that block decides.
         """
-        return self._in_block and sys.exception() not in (None, self._handled)
+        error = sys.exception()
+        if error is None or error is self._handled or self.closed:
+            return False
+        if not self._in_block and _is_leaving_block():
+            error.add_note("meshsync discarded the unfinished file")
+            self.discard()
+        return self._in_block or self.closed
 
     def __enter__(self) -> Self:
         self._in_block = True
@@ -287,9 +306,15 @@ class Writer(SpooledFile):
     def __init__(self, node: str, path: str, mode: str, commit: Callable[[Spool], None]) -> None:
         super().__init__(node, mode)
         self._path, self._commit, self._process = path, commit, os.getpid()
+        self._skips_close = False
+
+    def _dealloc_warn(self, wrapper: object) -> None:
+        """An abandoned wrapper of the io module calls this, and then close()."""
+        self._skips_close = True
 
     def close(self) -> None:
-        if self._may_be_failing():
+        skips, self._skips_close = self._skips_close, False
+        if skips or self._may_be_failing():
             return
         with self._lock:
             try:

@@ -3,24 +3,39 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterable, Iterator
 from typing import Any
 
 from . import _file_batch
 from ._errors import WrongType
-from ._file_batch import Batch, Path, Source
+from ._file_batch import Batch, Path, Source, key_fits
+from ._file_paths import KEY_PREFIX_BYTES, encoded
+from ._files import file_of
 from ._node import Table
 from ._values import from_us
-
-KEY_BYTES_MAX = 478
 
 
 def name_of(path: Path) -> str:
     return "/".join(filter(None, path))
 
 
-def key_fits(key: str) -> bool:
-    return len(key.encode(errors="replace")) + key.count("\0") <= KEY_BYTES_MAX
+def _head(path: str) -> bytes:
+    return encoded(path)[:KEY_PREFIX_BYTES]
+
+
+def _paths(table: Table, prefix: str, start: str) -> Iterator[str]:
+    """Yield paths in order. Shortened keys are in that order only as far as their heads go."""
+    def path_of(key: str) -> str:
+        is_shortened = encoded(key).startswith(b"\1", KEY_PREFIX_BYTES)
+        file = file_of(table.space.id, key, table.get(key)) if is_shortened else None
+        return key if file is None else file.path
+
+    for head, keys in itertools.groupby(
+            table.keys(prefix=_head(prefix), start=_head(start) or None), _head):
+        yield from keys if len(head) < KEY_PREFIX_BYTES else (
+            path for path in sorted(map(path_of, keys), key=encoded)
+            if path.startswith(prefix) and encoded(path) >= encoded(start))
 
 
 class Folder:
@@ -55,7 +70,7 @@ class Folder:
         if change is not None or self.table is None:
             modified = change and change.at
         else:
-            siblings = self.table._entry(path.key, False)[1][1]
+            siblings = self.table._entry(path.stored_key, False)[1][1]
             modified = from_us((max(hlc for _, _, hlc in siblings) >> 16) * 1000)
         return {"name": name_of(path), "size": content.size, "type": "file", "mtime": modified}
 
@@ -64,8 +79,8 @@ class Folder:
         prefix = f"{folder.key}/" if folder.key else ""
         start = start or prefix
         found: Iterable[str] = ()
-        if self.table is not None and key_fits(start):
-            found = self.table.keys(prefix=prefix, start=start or None)
+        if self.table is not None and key_fits(_head(start).decode(errors="surrogateescape")):
+            found = _paths(self.table, prefix, start)
         if self._pending is None:
             return iter(found)
         return self._pending.keys(folder._replace(key=prefix), start, found)
@@ -77,10 +92,10 @@ class Folder:
         while True:
             for key in self.keys(folder, start):
                 name, below, _ = key[len(prefix):].partition("/")
-                if name and key != last:  # Paths cannot name keys with "//".
+                if name and name + below != last:  # Paths cannot name keys with "//".
                     yield folder._replace(key=prefix + name), bool(below)
-                last = key
-                if below:
+                last = name + below
+                if below and len(encoded(prefix + name)) < KEY_PREFIX_BYTES:
                     start = f"{prefix}{name}0"  # Skip the subfolder: "0" follows "/" in ASCII.
                     break
             else:

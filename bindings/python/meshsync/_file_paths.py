@@ -15,7 +15,7 @@ from ._errors import Invalid
 from ._values import Content
 
 Patterns = str | Sequence[str] | None
-_KEY_PREFIX_BYTES = 440  # The part of a long path that its key starts with.
+KEY_PREFIX_BYTES = 440  # The part of a long path that its key starts with.
 
 
 class File(NamedTuple):
@@ -53,12 +53,12 @@ def checked_path(path: str | os.PathLike[str]) -> str:
 
 
 def key_prefix(directory: str) -> bytes:
-    return encoded(f"{directory}/")[:_KEY_PREFIX_BYTES] if directory else b""
+    return encoded(f"{directory}/")[:KEY_PREFIX_BYTES] if directory else b""
 
 
 def value_for(path: str, content: Content) -> Content:
     """Return the reference to store for a path. It holds the path if the key is too short."""
-    long_path = "" if key_of(path) == path else path
+    long_path = "" if _core.file_key(encoded(path)) in (None, path) else path
     if long_path == content._path:
         return content
     fields = _core.unpack(content._data)
@@ -92,15 +92,15 @@ def _matches(pattern: list[str], names: list[str]) -> bool:
     return True
 
 
-def _parsed(name: str, patterns: str | Sequence[str]) -> list[list[str]]:
-    found = []
+def _parsed(name: str, patterns: str | Sequence[str]) -> dict[str, list[str]]:
+    found = {}
     for pattern in _arguments.texts(name, patterns):
         if not pattern.strip("/") or pattern[0] == "!":
             raise Invalid(f"invalid pattern {pattern!r} in {name}: a pattern cannot be empty or "
                           "negated")
         anywhere = [] if "/" in pattern[:-1] else ["**"]
         below = ["*"] if pattern.endswith(("/", "/**")) else []
-        found.append([*anywhere, *pattern.strip("/").split("/"), *below])
+        found[pattern] = [*anywhere, *pattern.strip("/").split("/"), *below]
     return found
 
 
@@ -109,14 +109,24 @@ class Selection:
 
     def __init__(self, include: Patterns = None, exclude: Patterns = None) -> None:
         self._include = None if include is None else _parsed("include", include)
-        self._exclude = [] if exclude is None else _parsed("exclude", exclude)
+        self._exclude = [] if exclude is None else [*_parsed("exclude", exclude).values()]
+        self._unused = self._include or {}
+
+    def warn_of_unused(self) -> None:
+        """Warn of the `include` patterns that have matched none of the paths so far."""
+        for pattern in self._unused:
+            _arguments.warn(f"the pattern {pattern!r} in include matches no file: correct or "
+                            "remove it")
 
     def excludes(self, path: str) -> bool:
         return any(_matches(pattern, path.split("/")) for pattern in self._exclude)
 
     def __contains__(self, path: str) -> bool:
+        if self._unused:
+            self._unused = {text: pattern for text, pattern in self._unused.items()
+                            if not _matches(pattern, path.split("/"))}
         return not (self._exclude and self.excludes(path)) and (self._include is None or any(
-            _matches(pattern, path.split("/")) for pattern in self._include))
+            _matches(pattern, path.split("/")) for pattern in self._include.values()))
 
 
 def size_of(path: str) -> int:

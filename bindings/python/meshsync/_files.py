@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import builtins
 import contextlib
+import difflib
 import hashlib
 import io
 import itertools
@@ -16,8 +17,8 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from errno import EEXIST, EISDIR, ELOOP, ENOTDIR
 from typing import IO, Any, cast
 
-from . import _checkout, _core, _file_parts, _tags
-from ._arguments import flag, text
+from . import _checkout, _core, _file_parts, _schema, _tags
+from ._arguments import flag, text, warn
 from ._contents import Contents, LocalPath, checked, local_path
 from ._errors import Conflict, DiskFull, Error, FileNotFound, Invalid, NotFound, ReadOnly, WrongType
 from ._file_io import COPY_BYTES, NO_SYNC, Reader, Spool, Text, Writer
@@ -38,7 +39,7 @@ _INLINE_BYTES_MAX = 128  # A file of this size is part of its reference.
 _SAMPLE_BYTES = 4096  # Enough to tell most files of one size apart.
 
 
-def _file(space: str, key: str, value: Any) -> File | None:
+def file_of(space: str, key: str, value: Any) -> File | None:
     """Return the file that a value represents, or None for another kind of value."""
     if isinstance(value, Content):
         value._space = space
@@ -79,8 +80,9 @@ class Files:
         progress: True to print the progress, or a function that receives each Progress.
     """
 
-    def __init__(self, space: TxnMixin, name: str, snapshot: SnapshotBase | None) -> None:
-        self.name = name
+    def __init__(self, space: TxnMixin, name: str, snapshot: SnapshotBase | None,
+                 is_new: bool = False) -> None:
+        self.name, self._is_new = name, is_new
         self._opened = space, snapshot, TableBase._make(space, name, snapshot, None)
         self._process = os.getpid()
         self._source: tuple[Callable[..., Files], tuple[Any, ...]] | None = None
@@ -130,7 +132,7 @@ class Files:
         """Return the files at a version, or as they are committed now."""
         snapshot = SnapshotBase(self._space, version, True)
         snapshot._opened_at = version
-        return Files(self._space, self.name, snapshot)
+        return Files(self._space, self.name, snapshot, self._is_new)
 
     def _fixed(self) -> Files:
         """Return files that other writers cannot change during a long call."""
@@ -138,14 +140,30 @@ class Files:
 
     # Listing.
 
+    def _typo_hint(self) -> str:
+        """Return the end of a message if the table is empty, and another one is probably meant.
+
+        Space.files() creates a table at once, because a transaction may be unable to do so later.
+        """
+        if self._table:
+            return ""
+        others = [one["name"] for one in self._space._collections()
+                  if one["entries"] and one["name"] not in (self.name, _schema.TABLE)]
+        meant = difflib.get_close_matches(self.name, others, cutoff=0 if self._is_new else 0.8)
+        return f"; did you mean table {' or '.join(map(repr, meant))}?" if meant else ""
+
+    def _warn_of_typo(self) -> None:
+        if hint := self._typo_hint():
+            warn(f"{self._place()} is empty{hint}")
+
     def _find(self, path: str) -> File | None:
         key = _core.file_key(encoded(path))
-        return None if key is None else _file(self._space.id, key, self._table.get(key))
+        return None if key is None else file_of(self._space.id, key, self._table.get(key))
 
     def _below(self, path: str) -> Iterator[File]:
         prefix = f"{path}/" if path else ""
         for key, value in self._table.items(prefix=key_prefix(path)):
-            file = _file(self._space.id, key, value)
+            file = file_of(self._space.id, key, value)
             if file is not None and file.path.startswith(prefix) and not key.startswith("/"):
                 yield file
 
@@ -156,14 +174,16 @@ class Files:
 
     def _select(self, path: LocalPath, include: Patterns, exclude: Patterns) -> dict[str, File]:
         """Return files by relative path. An empty result is an error, as it suggests a typo."""
-        path = checked_path(path)
-        found = [file for file in self._list(path, Selection(include, exclude))
+        path, selection = checked_path(path), Selection(include, exclude)
+        found = [file for file in self._list(path, selection)
                  if file.path != path or file.kind != "directory"]
         if not found:
             raise FileNotFound(f"{self._place()} has no file{f' at {path!r}' if path else ''}"
-                               + ("" if include is exclude is None else " that fits the patterns"))
+                               + ("" if include is exclude is None else " that fits the patterns")
+                               + self._typo_hint())
         if len(found) > 1 and found[0].path == path:
             raise Invalid(f"{path!r} is both a file and a directory: delete one")
+        selection.warn_of_unused()
         return {relative(file.path, path): file for file in found}
 
     def _contents(self, path: LocalPath, include: Patterns,
@@ -174,6 +194,7 @@ class Files:
     def list(self, path: LocalPath = "", *, include: Patterns = None,
              exclude: Patterns = None) -> builtins.list[File]:
         """Return all files in and below a directory, in key order. Nothing is fetched."""
+        self._warn_of_typo()
         return self._list(checked_path(path), Selection(include, exclude))
 
     def info(self, path: LocalPath) -> File:
@@ -185,9 +206,10 @@ class Files:
             raise IsADirectoryError(EISDIR, "is a directory: use list()", path)
         if key_of(path) in self._table:
             raise WrongType(f"the value at {path!r} is not a file: read it with table[key]")
-        raise FileNotFound(f"{self._place()} has no file {path!r}")
+        raise FileNotFound(f"{self._place()} has no file {path!r}{self._typo_hint()}")
 
     def __iter__(self) -> Iterator[str]:
+        self._warn_of_typo()
         return (file.path for file in self._below(""))
 
     def __len__(self) -> int:
@@ -362,6 +384,7 @@ class Files:
     def _commit(self, changes: dict[str, Content | None], mass: bool = False,
                 **condition: Any) -> str | None:
         """Write references and delete keys, in as few commits as possible."""
+        self._is_new = False
         changes = changes | dict.fromkeys(_file_parts.replaced(self._at(None)._table, changes))
         rest = [*reversed(changes.items())]
         while True:
@@ -406,7 +429,8 @@ class Files:
                     f"{path!r} changed while it was open: open and write it again")) from None
 
         with contextlib.ExitStack() as on_failure:
-            writer = on_failure.enter_context(Writer(self._space.node.path, path, mode, commit))
+            writer = Writer(self._space.node.path, path, mode, commit)
+            on_failure.callback(writer.discard)
             if old is not None:
                 with self._reader(old, Meter(timeout)) as reader:
                     shutil.copyfileobj(reader, writer, COPY_BYTES)
@@ -522,6 +546,7 @@ class Files:
             found = {start: (root, size)} if name in selection else {}
         if not found:  # With delete=True, an unmounted disk would otherwise delete everything.
             raise FileNotFound(f"{root} has no file to add: check the path and the patterns")
+        selection.warn_of_unused()
         keys, base_of = [key_of(name) for name in found], self._bases(base, start)
         deleted = {_key(file): None for file in (self._list(start, selection) if delete else ())
                    if file.path not in found}

@@ -387,8 +387,9 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
 
     def files(self, name: str) -> Files:
         """Open a table as a tree of files of any size, creating it if necessary."""
+        is_new = self._collection(name) is None
         self.table(name)
-        return Files(self, name, None)._inheritable()
+        return Files(self, name, None, is_new)._inheritable()
 
     @property
     def contents(self) -> Contents:

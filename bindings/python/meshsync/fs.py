@@ -13,6 +13,7 @@ import time
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 from errno import EISDIR, ENOENT, ENOTDIR, ENOTEMPTY
+from glob import has_magic
 from typing import Any, SupportsIndex
 
 from fsspec.callbacks import DEFAULT_CALLBACK
@@ -24,9 +25,9 @@ from ._arguments import DEFAULT, flag, integer, warn
 from ._erasure import Erased
 from ._errors import (Forgotten, Forked, Invalid, Limit, NotFound, ReadOnly, WrongState,
                       WrongType)
-from ._file_batch import VALUE_BYTES_MAX, Batch, Path, Source
+from ._file_batch import VALUE_BYTES_MAX, Batch, Path, Source, key_fits
 from ._file_io import COPY_BYTES, SpooledFile
-from ._file_listing import KEY_BYTES_MAX, Folder, key_fits, name_of
+from ._file_listing import Folder, name_of
 from ._file_parts import PARTS_PREFIX
 from ._node import Node, Snapshot, Space, Table
 from ._progress import Meter
@@ -457,6 +458,22 @@ class MeshFileSystem(AbstractFileSystem):
                     found = [itself]
         return found if detail else [one["name"] for one in found]
 
+    def _check_tag(self, path: str) -> None:
+        """Raise for an unknown tag, which a search would report as a version without files."""
+        space = self._path(path).space
+        if not has_magic(space) and self._split(space)[1] is not None:
+            with self._consistently() as snapshots:
+                if space not in snapshots:
+                    self._snapshot(space).close()
+
+    def glob(self, path: str, maxdepth: int | None = None, **options: Any) -> Any:
+        """Find the paths that match a pattern."""
+        _unused(options)
+        self._check_tag(path)
+        if maxdepth is not None:
+            options["maxdepth"] = integer("maxdepth", maxdepth, 1)
+        return super().glob(path, **options)
+
     def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True,
              on_error: Any = _raise_unless_missing, **options: Any) -> Any:
         """Walk a tree like os.walk(). By default, only a missing folder is skipped."""
@@ -465,6 +482,8 @@ class MeshFileSystem(AbstractFileSystem):
             maxdepth = integer("maxdepth", maxdepth, 1)
         if not callable(on_error) and on_error not in ("omit", "raise"):
             raise Invalid(f"invalid on_error={on_error!r}: expected omit, raise or a function")
+        if on_error is _raise_unless_missing:
+            self._check_tag(path)
         return super().walk(path, maxdepth, flag("topdown", topdown), on_error, **options)
 
     def find(self, path: str, maxdepth: int | None = None, withdirs: bool = False,
@@ -494,7 +513,7 @@ class MeshFileSystem(AbstractFileSystem):
         """Return when a file was first written, as far as this node's history reaches."""
         found, at = self.modified(path), self._path(path)
         with self._reading(at) as folder:
-            for change in () if folder.table is None else folder.table.history(at.key):
+            for change in () if folder.table is None else folder.table.history(at.stored_key):
                 if any(op.kind != "put" for op in change.ops):
                     break
                 found = min(found, change.at)
@@ -569,9 +588,9 @@ class MeshFileSystem(AbstractFileSystem):
                  "skip it: use single slashes")
         self._space(path.space)
         _check_table_name(path.table)
-        if not key_fits(path.key):
-            raise Limit(f"the path of {path} within its table is over {KEY_BYTES_MAX} bytes: use "
-                        "a shorter one")
+        if not key_fits(path.stored_key):
+            raise Limit(f"the path of {path} within its table is too long: use at most 4095 bytes, "
+                        'and no name that is empty, "." or ".."')
         with contextlib.suppress(FileNotFoundError), self._reading(path) as folder:
             if folder.table is not None and folder.table.columns_kinds:
                 raise WrongType(f"{path._replace(key='')} has rows with a schema and cannot hold "
@@ -742,17 +761,17 @@ class MeshFileSystem(AbstractFileSystem):
             raise WrongState("an erasure cannot be part of a transaction: erase the file after it")
         if self.isdir(path):
             raise IsADirectoryError(EISDIR, "is a folder: erase each of its files", str(at))
-        if not at.key or not key_fits(at.key):
+        if not at.key or not key_fits(at.stored_key):
             raise _missing(at)
         with self._reading(at):
             space = self._space(at.space)
         table = space.table(at.table)
-        parts = _file_parts.ever(table, _tagged(table), at.key)
+        parts = _file_parts.ever(table, _tagged(table), at.stored_key)
         if parts is None:
             raise _missing(at)
         # The manifests go last, because repeating an interrupted call needs them.
         values = space.erase(at.table, *parts, why=why).values if parts else 0
-        erased = space.erase(at.table, at.key, why=why)
+        erased = space.erase(at.table, at.stored_key, why=why)
         return erased._replace(values=erased.values + values)
 
     def _rm(self, path: str) -> None:

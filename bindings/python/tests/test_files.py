@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Files behave like local files, commit atomically, and travel between real nodes as asked."""
 
+import codecs
 import contextlib
 import io
 import math
@@ -373,6 +374,60 @@ def test_a_wrapper_does_not_commit_half_a_file(files, mode, wrap):
         text.write("handled")
         raise InterruptedError
     assert files.read("a") == b"handled"
+
+
+@pytest.mark.parametrize("wrap, data", [
+    (io.TextIOWrapper, "new"), (codecs.getwriter("utf-8"), "new"), (io.BufferedWriter, b"new"),
+    (contextlib.closing, b"new"), (lambda file: io.TextIOWrapper(io.BufferedWriter(file)), "new")])
+def test_a_wrapper_that_owns_the_file_commits_only_on_success(files, wrap, data):
+    with pytest.raises(InterruptedError), wrap(files.open("a", "wb")) as file:
+        file.write(data)
+        raise InterruptedError
+    file.close()
+    with pytest.warns(RuntimeWarning, match="never closed"):
+        wrap(files.open("a", "wb")).__enter__().write(data)
+    assert "a" not in files
+    early = wrap(files.open("b", "wb")).__enter__()
+    try:
+        raise InterruptedError
+    except InterruptedError:
+        with wrap(files.open("a", "wb")) as file:
+            file.write(data)
+        early.write(data)
+        early.close()
+    assert files.read("a") == files.read("b") == b"new"
+
+
+@pytest.mark.parametrize("directory", ["", "m/", "n/" * 300], ids=["root", "short", "shortened"])
+def test_erasure_spares_the_checkouts_of_other_tables(space, directory):
+    both = [space.files(f"the models of team {team}") for team in "ab"]
+    for files in both:
+        files.write(f"{directory}config.json", b"{}")
+    kept, erased = (files.checkout(directory) for files in both)
+    space.erase(both[1].name, f"{directory}config.json")
+    assert os.listdir(kept) == ["config.json"] and not os.path.exists(erased)
+
+
+def test_a_misspelled_table_is_reported(space):
+    space.files("models").write("a", b"1")
+    for name in "typo", "modles", "modles":
+        files = space.files(name)
+        for call in len, iter, type(files).list:
+            with pytest.warns(ms.ArgumentWarning, match="did you mean table 'models'"):
+                call(files)
+        for call in files.read, files.checkout:
+            with pytest.raises(FileNotFoundError, match="did you mean table 'models'"):
+                call("a")
+    files.write("b", b"2")
+    assert list(files) == ["b"] and files.list("absent") == []
+
+
+def test_an_include_pattern_that_matches_nothing_is_reported(files, tmp_path):
+    source = make(tmp_path / "source", {"a.json": b"{}", "w.bin": b"1"})
+    for call, *args in (files.add, source), (files.checkout,), (files.save, "", tmp_path / "out"):
+        with pytest.warns(ms.ArgumentWarning, match="'[*].bim' in include"):
+            call(*args, include=["*.json", "*.bim"])
+        call(*args, include=["*.json", "a.*"], exclude="absent")
 
 
 @pytest.mark.parametrize("directory", ["user", "é" * 110 + "/" + "n" * 218, "n/" * 300 + "n"],

@@ -515,6 +515,11 @@ def test_tags_are_read_only_folders(files, space, node):
     files.pipe("lab/t/d/a", b"new")
     assert everything(files, "lab@prod") == {"lab@prod/t/d/a": b"old", "lab@prod/t/gone": b""}
     assert not files.exists("lab@v2") and not files.exists("lab@v2/t/d/a")
+    assert files.glob("lab@v1/t/d/*") == ["lab@v1/t/d/a"] and files.glob("lab@v1/t/e/*") == []
+    for call, path in ((files.glob, "t/*"), (files.glob, "t/d/a"), (files.find, "t"),
+                       (files.walk, "t"), (files.du, "t")):
+        with pytest.raises(FileNotFoundError, match="v2"):
+            call(f"lab@v2/{path}")
     for call in (files.touch, files.rm, files.mkdir, files.erase,
                  lambda path: files.mv(path, "lab/t/b")):
         with pytest.raises(ms.ReadOnly):
@@ -525,6 +530,44 @@ def test_tags_are_read_only_folders(files, space, node):
     files.pipe("lab@home/t/a", b"1")
     node.space("lab@home").tag("v1")
     assert files.cat("lab@home@v1/t/a") == b"1"
+
+
+@pytest.mark.parametrize("mode, data", [("wb", b"half"), ("w", "half")])
+def test_an_exception_discards_a_file_that_was_opened_by_url(files, node, mode, data):
+    files.pipe("lab/t/a", b"old")
+    with (pytest.raises(InterruptedError),
+          fsspec.open("meshsync://lab/t/a", mode, node=node.path, network=False) as file):
+        file.write(data)
+        raise InterruptedError
+    assert files.cat("lab/t/a") == b"old"
+
+
+@pytest.mark.parametrize("top", ["n/" * 200 + "n", "/".join(["é" * 110] * 2), "n/" * 300 + "n"],
+                         ids=["short", "split character", "long"])
+def test_long_paths(files, space, top):
+    long, root = "x" * 99, f"lab/t/{top}"
+    tree = {f"{root}/{name}": name.encode() * 9
+            for name in ("a", long, "z", *(f"{sub}/{long}{n}" for sub in "bc" for n in range(4)))}
+    files.pipe(f"{root}2/{long}", b"beside")
+    files.pipe(dict([*tree.items()][::2]))
+    with files.transaction:
+        files.pipe(dict([*tree.items()][1::2]))
+        assert everything(files, root) == tree
+    assert files.ls(root, detail=False) == [f"{root}/{name}" for name in (*"abc", long, "z")]
+    assert {f"lab/t/{file.path}" for file in space.files("t").list(top)} == set(tree)
+    path = f"{root}/{long}"
+    with files.open(path, "ab") as file:
+        file.write(b"!")
+    with pytest.raises(FileExistsError):
+        files.open(path, "xb")
+    assert files.created(path) <= files.modified(path)
+    files.mv(path, path + "2")
+    assert space.files("t").read(f"{top}/{long}2") == tree[path] + b"!"
+    assert files.erase(path).values == 2
+    files.rm(root, recursive=True)
+    assert list(space.files("t")) == [f"{top}2/{long}"]
+    with pytest.raises(ms.Limit, match="4095"):
+        files.touch("lab/t/" + "n/" * 2048 + "n")
 
 
 def test_a_synced_folder_with_links_and_empty_directories(files, space, tmp_path):

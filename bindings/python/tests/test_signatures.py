@@ -244,6 +244,7 @@ CALLS = {
     "MeshFileSystem.exists": lambda w: dict(path="lab/files/a", options={}),
     "MeshFileSystem.isfile": lambda w: dict(path="lab/files/a"),
     "MeshFileSystem.isdir": lambda w: dict(path="lab/files"),
+    "MeshFileSystem.glob": lambda w: dict(path="lab/**", maxdepth=2, options={}),
     "MeshFileSystem.find": lambda w: dict(path="lab", maxdepth=2, withdirs=True, detail=True,
                                           options={}),
     "MeshFileSystem.walk": lambda w: dict(path="lab", maxdepth=2, topdown=True, on_error="raise",
