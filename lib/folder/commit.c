@@ -138,7 +138,7 @@ void msy_batch_commit(struct msy_folder_batch *batch)
     if (guarded > 0 && !folder->is_guard_known) {
         commit_check_guard(folder, guarded);
     }
-    /* In a transaction with real deletions, the replica counts the renames too. */
+    /* In a transaction with real deletions, the replica counts the approved ones too. */
     if (renames > MSY_FOLDER_FEW_DELETIONS || !commit_try(batch, !folder->guard_holds)) {
         (void)commit_try(batch, false);
         folder->guard_holds = folder->guard_holds || !commit_try(batch, true);

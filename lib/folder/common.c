@@ -27,6 +27,8 @@ static void folder_code_progress(struct msy_row_codec *codec, struct msy_folder_
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
         *numbers[i] = msy_row_number(codec, *numbers[i]);
     }
+    totals->open = msy_row_number(codec, totals->open);
+    progress->copy_ms = msy_row_number(codec, progress->copy_ms);
     progress->serial = msy_row_number(codec, progress->serial);
     progress->merge_ms = msy_row_number(codec, progress->merge_ms);
     progress->generation = (uint32_t)msy_row_number(codec, progress->generation);

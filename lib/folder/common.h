@@ -13,6 +13,7 @@
 enum {
     MSY_FOLDER_CLOSED_MS = 200,       /* A closed file has settled after this time, */
     MSY_FOLDER_IDLE_MS = 1000,        /* and any file after this time without a write. */
+    MSY_FOLDER_COPYING_MS = 60000,    /* An old copy is complete after this time without a file. */
     MSY_FOLDER_FEW_DELETIONS = 16,    /* A number that is far below any delete guard. */
     MSY_FOLDER_GROUP_FILES_MAX = 1000 /* Larger transactions are installed file by file. */
 };
@@ -25,6 +26,7 @@ struct msy_folder_progress {
     uint64_t next_slot;  /* Names the files in .meshsync. Its upper bits are a Unix time. */
     uint64_t serial;     /* The value of `next_slot` that .meshsync/serial has at least. */
     uint64_t merge_ms;   /* The Unix time at which the first scan began, or 0 after its end. */
+    uint64_t copy_ms;    /* The Unix time at which the directory was last synced before it, or 0. */
     uint32_t generation; /* Increases when the content store has forgotten the files. */
     bool needs_setup;    /* The collection and its guard may not exist yet. */
     bool awaits_peer;    /* The directory may be newer than the node's store. */
@@ -72,6 +74,7 @@ struct msy_folder {
     bool is_hurried;      /* A caller waits, so closed files need no time to settle, */
     uint64_t hurried_ms;  /* if they were written before this Unix time. */
     uint64_t watched_ms;  /* The Unix time up to which inotify events have been read. */
+    uint64_t copying_ms;  /* Until when an old copy may still be arriving, or 0. */
     uint64_t released;    /* Number of files released so far. */
     uint64_t directories; /* The next position for MSY_ROW_DIRECTORY. */
 
@@ -153,7 +156,8 @@ enum msy_queued_flag {
     MSY_QUEUED_MISSING = 2,  /* The file was deleted here. */
     MSY_QUEUED_APPROVED = 4, /* The delete guard does not apply. */
     MSY_QUEUED_RETRY = 8,    /* An update of the disk has just failed. */
-    MSY_QUEUED_RECOUNT = 16  /* The guard judges a held deletion again. */
+    MSY_QUEUED_RECOUNT = 16, /* The guard judges a held deletion again. */
+    MSY_QUEUED_OPEN = 32     /* The file was written to, and inotify has reported no close. */
 };
 /* Queues a key for examination. A queued row holds u8 flags and the path. A key is in at most one
  * of the queues other than MSY_ROW_LATER, so a batch examines it only once. */

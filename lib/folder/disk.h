@@ -58,6 +58,9 @@ const char *msy_disk_next(DIR *listing, int *result);
 int msy_disk_stat_at(int fd, const char *name, struct msy_disk_stamp *stamp);
 int msy_disk_stat(struct msy_disk *disk, const char *path, struct msy_disk_stamp *stamp);
 int msy_disk_is_empty(struct msy_disk *disk, const char *path, bool *is_empty);
+/* Finds out whether a program has the file open for writing. Returns `guess` if the kernel does not
+ * tell, as for another user's file. */
+bool msy_disk_is_open(struct msy_disk *disk, const char *path, bool guess);
 /* Reads at most `size` bytes of a regular file, or of the target of a link. */
 int msy_disk_read(struct msy_disk *disk, const char *path, char *out, size_t size, size_t *len);
 int msy_disk_read_link(struct msy_disk *disk, const char *path, char *out, size_t size,

@@ -17,9 +17,6 @@ enum {
     EXAMINE_MOVES_MS = 60000 /* and for all of them. */
 };
 
-/* Records are recognized by this text, so it is part of their format. */
-#define EXAMINE_OUTDATED "this file was deleted elsewhere: delete it, or touch it to sync it again"
-
 struct examine {
     struct msy_folder_batch *batch;
     struct msy_folder *folder;
@@ -28,7 +25,8 @@ struct examine {
     struct msy_folder_facts *facts;
     enum msy_row_kind queue;
     uint32_t flags;
-    bool was_held, was_outdated;
+    enum msy_folder_wait waited;
+    bool was_held;
     bool is_postponed;
     int32_t owner; /* The version that gets the key's own path, or -1. */
 };
@@ -78,6 +76,7 @@ static bool examine_file(struct examine *at, const char *local)
 {
     struct msy_folder_copy *known = msy_folder_copy_find(at->record, local);
     struct msy_observation seen = {.known = known, .flags = at->flags, .found.local = local};
+    seen.open_ms = at->waited == MSY_WAIT_OPEN ? at->record->wait_time : 0;
     /* A version can move to another name only through the content store. */
     if (known != NULL && msy_folder_is_shared(known) &&
         msy_folder_version_find(at->facts, &known->content) >= 0 &&
@@ -88,6 +87,13 @@ static bool examine_file(struct examine *at, const char *local)
     if (result == MSY_SEEN_UNSETTLED) {
         msy_folder_postpone(at->folder, at->record, at->flags, MSY_FOLDER_CLOSED_MS);
         at->is_postponed = true;
+        return false;
+    }
+    if (result == MSY_SEEN_OPEN) {
+        examine_problem(at, "a program is still writing the file: close it to sync it now", true);
+        at->record->wait = MSY_WAIT_OPEN;
+        at->record->wait_time =
+            seen.open_ms != 0 && !seen.is_growing ? seen.open_ms : msy_clock_unix_ms();
         return false;
     }
     if (result == MSY_SEEN_PROBLEM || at->facts->files_count == MSY_FOLDER_KEY_FILES) {
@@ -490,18 +496,59 @@ static bool examine_is_ignored(struct examine *at)
                                      : examine_directory_version(at) >= 0);
 }
 
-/* A directory without records may be an old copy, whose files must not undo later changes. Returns
- * false to leave a file alone: its key was deleted, but the user may have no other copy. */
+/* True if the file was in the directory at its last sync, and compaction may have discarded the
+ * version since. A file that has just been renamed is as old, but is no copy. */
+static bool examine_predates(struct examine *at, const struct msy_folder_copy *found)
+{
+    struct msy_folder *folder = at->folder;
+    uint8_t prefix[MSY_FOLDER_HINT_BYTES];
+    uint64_t horizon_ms = 0;
+    if (folder->progress.copy_ms == 0 || S_ISDIR(found->stamp.mode) ||
+        found->stamp.mtime_ns / 1000000 > (int64_t)folder->progress.copy_ms) {
+        return false;
+    }
+    folder->copying_ms = folder->copying_ms != 0 ? msy_clock_mono_ms() + MSY_FOLDER_COPYING_MS : 0;
+    struct msy_row hint = {.kind = MSY_ROW_HINT,
+                           .prefix = msy_folder_hint(&found->content, prefix)};
+    const struct msy_view *view = msy_folder_view(folder);
+    return view != NULL &&
+           msy_rows_check(&folder->rows, msy_limit_horizon_ms(view->txn, view->space, &horizon_ms),
+                          NULL) &&
+           horizon_ms != 0 && !msy_rows_next(&folder->rows, &hint);
+}
+
+/* The files of an old copy must not undo later changes. Returns false to leave a file alone,
+ * because the user may have no other copy of it. */
 static bool examine_outdated(struct examine *at)
 {
     struct msy_folder_file *file = &at->facts->files[0];
-    if ((at->folder->progress.merge_ms == 0 && !at->was_outdated) || at->facts->files_count == 0 ||
-        file->has_base || msy_folder_version_find(at->facts, &file->now) >= 0 ||
-        !msy_folder_is_earlier_version(at->folder, at->record->key, &at->entry->found[0])) {
+    const struct msy_folder_copy *found = &at->entry->found[0];
+    const bool was_outdated = at->waited == MSY_WAIT_OUTDATED;
+    if (at->facts->files_count == 0 || !file->is_present ||
+        (was_outdated ? at->record->wait_time != (uint64_t)found->stamp.mtime_ns
+                      : at->folder->progress.merge_ms == 0) ||
+        (file->has_base && at->folder->copying_ms == 0)) {
         return true;
     }
-    if (at->facts->versions_count == 0 && file->now.kind == MSY_CONTENT_FILE) {
-        examine_problem(at, EXAMINE_OUTDATED, false);
+    const bool is_suspect = was_outdated || examine_predates(at, found);
+    if (msy_folder_version_find(at->facts, &file->now) >= 0 ||
+        (file->has_base && msy_folder_content_equal(&file->base, &file->now))) {
+        return true;
+    }
+    const bool is_earlier = msy_folder_is_earlier_version(at->folder, at->record->key, found);
+    if (!is_earlier && !is_suspect) {
+        return true;
+    }
+    if (!is_earlier || (at->facts->versions_count == 0 && file->now.kind == MSY_CONTENT_FILE)) {
+        examine_problem(
+            at,
+            is_earlier ? "this file was deleted elsewhere: delete it, or touch it to sync it again"
+                       : "this file of an old copy seems deleted or replaced: delete it, or touch "
+                         "it to sync it",
+            false);
+        at->record->wait = MSY_WAIT_OUTDATED;
+        at->record->wait_time = (uint64_t)found->stamp.mtime_ns;
+        msy_folder_copy_drop(at->record, file->local); /* Deleting it must not delete the key. */
         return false;
     }
     file->has_base = true;
@@ -553,8 +600,8 @@ static void examine_key(struct msy_folder_batch *batch, struct msy_folder_entry 
                          .flags = flags};
     at.flags |= msy_folder_queued(folder, row->key, row->value, record);
     at.was_held = record->note == MESHSYNC_FOLDER_HELD && (at.flags & MSY_QUEUED_RECOUNT) == 0;
-    at.was_outdated =
-        record->note == MESHSYNC_FOLDER_PROBLEM && strcmp(record->detail, EXAMINE_OUTDATED) == 0;
+    at.waited = record->wait;
+    record->wait = MSY_WAIT_NONE;
     msy_rows_delete(&folder->rows, row->kind, row->key);
     msy_folder_read_versions(folder, entry);
     record->note = 0;

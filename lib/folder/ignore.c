@@ -21,7 +21,7 @@ static size_t ignore_trim(const uint8_t *line, size_t len)
 
 static void ignore_parse_line(const uint8_t *line, size_t len, struct msy_buf *patterns)
 {
-    len = ignore_trim(line, len - (len > 0 && line[len - 1] == '\r'));
+    len = ignore_trim(line, len);
     if (len == 0 || line[0] == '#') {
         return;
     }
@@ -42,6 +42,18 @@ static void ignore_parse_line(const uint8_t *line, size_t len, struct msy_buf *p
     }
 }
 
+/* A lone CR ends a line too, except in the two ways to write the macOS file name "Icon\r". */
+static size_t ignore_line_length(const uint8_t *line, size_t len)
+{
+    size_t at = 0;
+    while (at < len && line[at] != '\n' &&
+           (line[at] != '\r' || (at + 1 < len && line[at + 1] == ']') ||
+            (at + 2 < len && line[at + 1] == '\r' && line[at + 2] == '\n'))) {
+        at++;
+    }
+    return at;
+}
+
 meshsync_status msy_ignore_parse(meshsync_bytes text, struct msy_buf *patterns)
 {
     if (text.len > MSY_IGNORE_BYTES_MAX) {
@@ -50,8 +62,7 @@ meshsync_status msy_ignore_parse(meshsync_bytes text, struct msy_buf *patterns)
     const size_t start = msy_buf_begin(patterns);
     size_t at = text.len >= 3 && memcmp(text.data, "\xEF\xBB\xBF", 3) == 0 ? 3 : 0;
     while (at < text.len) {
-        const uint8_t *end = memchr(text.data + at, '\n', text.len - at);
-        const size_t len = (end != NULL ? (size_t)(end - text.data) : text.len) - at;
+        const size_t len = ignore_line_length(text.data + at, text.len - at);
         ignore_parse_line(text.data + at, len, patterns);
         at += len + 1;
     }

@@ -3,10 +3,18 @@
 #include "folder/observe.h"
 
 #include <fcntl.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "folder/versions.h"
 #include "folder/watch.h"
+
+enum {
+    MSY_FOLDER_OPEN_MINUTES_MAX = 10, /* Downloads time out sooner, and a log is still recent. */
+    OBSERVE_MINUTE_MS = 60000,
+    OBSERVE_GROWING_MINUTES = 24 * 60,
+    OBSERVE_COPY_BYTES = 64 << 10
+};
 
 static enum msy_observed observe_failed(struct msy_folder *folder, struct msy_observation *seen,
                                         int result)
@@ -61,6 +69,34 @@ static enum msy_observed observe_link(struct msy_folder *folder, struct msy_obse
     return observe_added(folder, seen, status, &added, &error);
 }
 
+/* Copies what a log held at `stamp` into the store, since peers cannot fetch from a changing file. */
+static meshsync_status observe_copy(struct msy_folder *folder, int fd,
+                                    const struct msy_disk_stamp *stamp,
+                                    struct msy_cstore_added *added, meshsync_error *error)
+{
+    struct msy_cstore_writer *writer = NULL;
+    struct msy_disk_stamp after;
+    uint8_t *buffer = msy_rows_take(&folder->rows, OBSERVE_COPY_BYTES);
+    meshsync_status status =
+        buffer != NULL ? msy_cstore_writer_new(folder->contents, &writer) : MESHSYNC_E_NO_MEMORY;
+    for (uint64_t left = stamp->size; left > 0 && status == MESHSYNC_OK;) {
+        const ssize_t got = read(fd, buffer, left < OBSERVE_COPY_BYTES ? left : OBSERVE_COPY_BYTES);
+        status = atomic_load(folder->is_stopping) ? MESHSYNC_E_CANCELLED
+                 : got > 0 ? msy_cstore_writer_append(writer, msy_bytes(buffer, (size_t)got), error)
+                 : got == 0 ? MESHSYNC_E_BUSY
+                            : MESHSYNC_E_IO;
+        left -= got > 0 ? (uint64_t)got : 0;
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_disk_stat_at(fd, "", &after) == 0 && after.inode == stamp->inode &&
+                         (after.size > stamp->size || msy_disk_same(&after, stamp))
+                     ? msy_cstore_writer_finish(writer, added, error)
+                     : MESHSYNC_E_BUSY;
+    }
+    msy_cstore_writer_free(writer);
+    return status;
+}
+
 enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observation *seen)
 {
     struct msy_folder_copy *found = &seen->found;
@@ -81,12 +117,14 @@ enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observ
     found->generation =
         msy_disk_is_racy(&found->stamp, msy_clock_unix_ms()) ? 0 : found->generation;
     meshsync_status status = MESHSYNC_E_BUSY;
-    if (msy_folder_ok(folder) && msy_disk_stat_at(source.fd, "", &stamp) == 0 &&
-        msy_disk_same(&stamp, &found->stamp)) {
+    if (seen->is_growing) {
+        status = observe_copy(folder, source.fd, &found->stamp, &added, &error);
+    } else if (msy_folder_ok(folder) && msy_disk_stat_at(source.fd, "", &stamp) == 0 &&
+               msy_disk_same(&stamp, &found->stamp)) {
         status = msy_cstore_add_file(folder->contents, &source, &added, &error);
     }
-    if (status == MESHSYNC_OK &&
-        (added.stamp.size != stamp.size || added.stamp.mtime_ns != stamp.mtime_ns)) {
+    if (status == MESHSYNC_OK && !seen->is_growing &&
+        (added.stamp.size != found->stamp.size || added.stamp.mtime_ns != found->stamp.mtime_ns)) {
         status = MESHSYNC_E_BUSY;
     }
     (void)close(source.fd);
@@ -118,6 +156,30 @@ static bool observe_is_fresh(const struct msy_folder *folder, const struct msy_o
            written_ms >
                (int64_t)((seen->flags & MSY_QUEUED_CLOSED) != 0 ? folder->watched_ms : 0) &&
            age_ms > -MSY_FOLDER_IDLE_MS && age_ms < MSY_FOLDER_IDLE_MS;
+}
+
+static bool observe_is_open(struct msy_folder *folder, const struct msy_observation *seen)
+{
+    const struct msy_disk_stamp *stamp = &seen->found.stamp;
+    const int64_t age_ms = (int64_t)msy_clock_unix_ms() - stamp->mtime_ns / 1000000;
+    return S_ISREG(stamp->mode) &&
+           llabs(age_ms) / OBSERVE_MINUTE_MS < MSY_FOLDER_OPEN_MINUTES_MAX &&
+           (seen->known == NULL || !msy_disk_same(&seen->known->stamp, stamp)) &&
+           msy_disk_is_open(&folder->disk, seen->found.local,
+                            (seen->flags & MSY_QUEUED_CLOSED) == 0 &&
+                                ((seen->flags & MSY_QUEUED_OPEN) != 0 || seen->open_ms != 0));
+}
+
+/* Each MiB adds a minute to the wait. A download grows faster than that, and a log more slowly. */
+static enum msy_observed observe_open(struct msy_folder *folder, struct msy_observation *seen)
+{
+    uint64_t minutes = MSY_FOLDER_OPEN_MINUTES_MAX + (seen->found.stamp.size >> 20);
+    msy_folder_due(&minutes, OBSERVE_GROWING_MINUTES);
+    seen->is_growing =
+        seen->open_ms != 0 && msy_clock_unix_ms() >= seen->open_ms + minutes * OBSERVE_MINUTE_MS;
+    const enum msy_observed result =
+        seen->is_growing ? msy_folder_ingest(folder, seen) : MSY_SEEN_OPEN;
+    return result == MSY_SEEN_UNSETTLED ? MSY_SEEN_OPEN : result;
 }
 
 /* Only a change of the permissions counts, since a file system may show any mode for all files. */
@@ -169,8 +231,9 @@ enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_obser
     if (observe_moved(folder, found)) {
         return MSY_SEEN_PRESENT;
     }
-    return !seen->is_comparison &&
-                   (msy_folder_is_unsettled(folder, found->local) || observe_is_fresh(folder, seen))
-               ? MSY_SEEN_UNSETTLED
-               : msy_folder_ingest(folder, seen);
+    return seen->is_comparison                             ? msy_folder_ingest(folder, seen)
+           : msy_folder_is_unsettled(folder, found->local) ? MSY_SEEN_UNSETTLED
+           : observe_is_open(folder, seen)                 ? observe_open(folder, seen)
+           : observe_is_fresh(folder, seen)                ? MSY_SEEN_UNSETTLED
+                                                           : msy_folder_ingest(folder, seen);
 }

@@ -5,15 +5,23 @@
 
 #include "folder/common.h"
 
-enum msy_observed { MSY_SEEN_ABSENT, MSY_SEEN_PRESENT, MSY_SEEN_UNSETTLED, MSY_SEEN_PROBLEM };
+enum msy_observed {
+    MSY_SEEN_ABSENT,
+    MSY_SEEN_PRESENT,
+    MSY_SEEN_UNSETTLED,
+    MSY_SEEN_OPEN,
+    MSY_SEEN_PROBLEM
+};
 
 struct msy_observation {
     const struct msy_folder_copy *known; /* In: the file as last synced, or NULL. */
     uint32_t flags;                      /* In: enum msy_queued_flag. */
-    bool is_comparison;                  /* In: nothing is committed, so it need not settle. */
-    struct msy_folder_copy found;        /* In: `local`. Out: the rest, if the file is present. */
-    const char *data;                    /* The bytes of an inline content that was read. */
+    uint64_t open_ms;   /* In: the Unix time since which it has waited for its writer, or 0. */
+    bool is_comparison; /* In: nothing is committed, so it need not settle. */
+    struct msy_folder_copy found; /* In: `local`. Out: the rest, if the file is present. */
+    const char *data;             /* The bytes of an inline content that was read. */
     const char *problem;
+    bool is_growing;  /* Set internally: the file is read although it is being written. */
     bool has_entries; /* True for a directory that is not empty. */
 };
 enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_observation *seen);

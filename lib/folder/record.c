@@ -46,6 +46,10 @@ static void record_code(struct msy_row_codec *codec, struct msy_folder_record *r
         record->is_retried = msy_row_number(codec, record->is_retried) != 0;
         record_code_root(codec, &record->subject);
     }
+    if (record->note == MESHSYNC_FOLDER_PROBLEM) {
+        record->wait = (enum msy_folder_wait)msy_row_number(codec, record->wait);
+        record->wait_time = msy_row_number(codec, record->wait_time);
+    }
     const uint16_t count = (uint16_t)msy_row_number(codec, record->copies_count);
     if (codec->is_decoding && count > 0) {
         record->copies = msy_rows_take(codec->rows, count * sizeof *record->copies);
@@ -126,6 +130,8 @@ static uint32_t record_count(struct msy_rows *rows, const struct msy_folder_reco
         }
     }
     totals->problems += record->note == MESHSYNC_FOLDER_PROBLEM ? one : 0;
+    totals->open +=
+        record->note == MESHSYNC_FOLDER_PROBLEM && record->wait == MSY_WAIT_OPEN ? one : 0;
     totals->held += record->note == MESHSYNC_FOLDER_HELD ? one : 0;
     totals->absent += record->note == MESHSYNC_FOLDER_ABSENT ? one : 0;
     if (record->note == MESHSYNC_FOLDER_PENDING) {

@@ -24,6 +24,13 @@ enum msy_folder_choice {
     MSY_CHOICE_IGNORED = 3 /* Was ignored when last examined, so a missing file deletes nothing. */
 };
 
+/* Problems that the next examination must recognize. These numbers are stored. */
+enum msy_folder_wait {
+    MSY_WAIT_NONE = 0,
+    MSY_WAIT_OPEN = 1,    /* For the file's writer. `wait_time` is the Unix ms when that began. */
+    MSY_WAIT_OUTDATED = 2 /* For the user. `wait_time` is the file's mtime in ns. */
+};
+
 struct msy_folder_record {
     meshsync_bytes key;
     const char *path; /* Only for display, unless it is safe and `key` is its key. */
@@ -34,12 +41,15 @@ struct msy_folder_record {
     const char *detail;              /* The reason for a problem. */
     struct msy_content_root subject; /* The content that the note is about. */
     bool is_retried;                 /* The note may end without a change to the file or key. */
-    meshsync_bytes stored;           /* The row as it was read, or empty. */
+    enum msy_folder_wait wait;
+    uint64_t wait_time;
+    meshsync_bytes stored; /* The row as it was read, or empty. */
 };
 
 struct msy_folder_totals {
     uint64_t records, copies, files, bytes, conflicts, renamed;
     uint64_t problems, held, pending, pending_bytes, absent, old_bytes;
+    uint64_t open; /* The problems with MSY_WAIT_OPEN. */
 };
 
 void msy_folder_copy_code(struct msy_row_codec *codec, struct msy_folder_copy *copy,

@@ -19,6 +19,7 @@ enum { REGISTRY_MEMTABLE_BYTES = 256 << 10 };
 #define REGISTRY_GITIGNORE MSY_FOLDER_META "/.gitignore"
 #define REGISTRY_MAP_BYTES (UINT64_C(64) << 30) /* Enough for a hundred million files. */
 
+enum { REGISTRY_OWNER_BYTES = 8 }; /* A folder's id starts like the id of its node. */
 enum { REGISTRY_READERS = 126, REGISTRY_DIRECT_COMMITS = 16 };
 
 bool msy_folders_exist(meshsync_node *node)
@@ -288,6 +289,28 @@ static void registry_set_options(struct msy_folder *folder, const meshsync_folde
     }
 }
 
+/* Two nodes would overwrite each other's marker and staged files. */
+static void registry_check_owner(struct msy_folder *folder)
+{
+    char own[2 * REGISTRY_OWNER_BYTES + 1];
+    char found[MSY_FOLDER_MARKER_BYTES] = "";
+    size_t len = 0;
+    msy_hex_encode(own, folder->id, REGISTRY_OWNER_BYTES);
+    if (msy_disk_attach(&folder->disk, folder->directory) == 0) {
+        (void)msy_disk_read(&folder->disk, MSY_FOLDER_MARKER, found, sizeof found - 1, &len);
+    }
+    msy_disk_detach(&folder->disk);
+    const char *id = strrchr(found, ' ');
+    if (msy_folder_ok(folder) && id != NULL &&
+        strspn(id + 1, "0123456789abcdef") == 2 * sizeof folder->id &&
+        memcmp(id + 1, own, sizeof own - 1) != 0) {
+        (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
+                       "the directory belongs to node %.16s: remove the folder there, or, if this "
+                       "is a copy or that node is gone, delete " MSY_FOLDER_MARKER " in it",
+                       id + 1);
+    }
+}
+
 /* Creates the directory, whose first `existing` bytes exist, and its marker. */
 static int registry_mark(struct msy_folder *folder, size_t existing)
 {
@@ -326,10 +349,12 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     folder->progress.needs_setup = true;
     memcpy(folder->space_id, request->space->id, sizeof folder->space_id);
     folders->node->entropy.fill(folders->node->entropy.user, folder->id, sizeof folder->id);
+    memcpy(folder->id, folders->node->id, REGISTRY_OWNER_BYTES);
     (void)snprintf(folder->collection, sizeof folder->collection, "%s", request->collection);
     (void)snprintf(folder->directory, sizeof folder->directory, "%s", directory);
     registry_set_options(folder, &request->options);
     registry_check_overlap(folders, folder, directory);
+    registry_check_owner(folder);
     for (uint32_t i = 0; i < folders->count && msy_folder_ok(folder); i++) {
         if (registry_has_moved(folders->slots[i]->folder, directory)) {
             (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,

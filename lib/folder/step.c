@@ -123,16 +123,37 @@ static bool step_has_met_peer(struct msy_folder *folder)
     return false;
 }
 
+/* Follows the serial, which says nothing about another collection. */
+static uint32_t step_serial_tag(const struct msy_folder *folder)
+{
+    return msy_crc32c(msy_get_be32(folder->space_id), folder->collection,
+                      strlen(folder->collection));
+}
+
+/* Returns 0 if the directory has no serial for this collection. */
+static uint64_t step_read_serial(struct msy_folder *folder)
+{
+    uint8_t serial[12] = {0};
+    size_t len = 0;
+    const int result =
+        msy_disk_read(&folder->disk, MSY_FOLDER_SERIAL, (char *)serial, sizeof serial, &len);
+    (void)msy_rows_check_errno(&folder->rows, result == ENOENT ? 0 : result,
+                               "read " MSY_FOLDER_SERIAL);
+    return msy_get_be32(serial + 8) == step_serial_tag(folder) ? msy_get_be64(serial) : 0;
+}
+
 /* Notes in the directory how far it has been synced. The rows must never get ahead of that. */
 static void step_write_serial(struct msy_folder *folder)
 {
-    uint8_t serial[8];
+    uint8_t serial[12];
     int fd = -1;
-    if (folder->progress.serial == folder->progress.next_slot || !msy_folder_ok(folder) ||
+    if (folder->progress.serial == folder->progress.next_slot ||
+        step_read_serial(folder) < folder->progress.serial || !msy_folder_ok(folder) ||
         msy_disk_open(&folder->disk, MSY_FOLDER_SERIAL, O_WRONLY | O_CREAT, &fd) != 0) {
         return;
     }
     msy_put_be64(serial, folder->progress.next_slot);
+    msy_put_be32(serial + 8, step_serial_tag(folder));
     if (msy_disk_write_all(fd, msy_bytes(serial, sizeof serial)) == 0 && fdatasync(fd) == 0 &&
         (folder->progress.serial != 0 ||
          msy_disk_sync_parents(&folder->disk, MSY_FOLDER_SERIAL) == 0)) {
@@ -145,13 +166,10 @@ static void step_write_serial(struct msy_folder *folder)
 /* If an older copy has replaced the directory, what it lacks must not count as deleted here. */
 static void step_check_serial(struct msy_folder *folder)
 {
-    uint8_t serial[8] = {0};
-    size_t len = 0;
-    const int result =
-        msy_disk_read(&folder->disk, MSY_FOLDER_SERIAL, (char *)serial, sizeof serial, &len);
-    if (msy_rows_check_errno(&folder->rows, result == ENOENT ? 0 : result,
-                             "read " MSY_FOLDER_SERIAL) &&
-        msy_get_be64(serial) < folder->progress.serial) {
+    if (step_read_serial(folder) < folder->progress.serial && msy_folder_ok(folder)) {
+        /* A running node can see the serial long before the last file of the copy. */
+        folder->copying_ms = msy_clock_mono_ms() + MSY_FOLDER_COPYING_MS;
+        folder->progress.copy_ms = folder->progress.serial >> MSY_FOLDER_SLOT_SHIFT;
         folder->progress.serial = 0;
         folder->progress.store_id = 0; /* Voids the records. */
         msy_folder_restart(folder);
@@ -174,6 +192,8 @@ static void step_check_store(struct msy_folder *folder, uint64_t store_id)
     progress->awaits_peer |= progress->store_id != 0;
     progress->store_id = store_id;
     progress->merge_ms = msy_clock_unix_ms();
+    const uint64_t serial = step_read_serial(folder);
+    progress->copy_ms = serial != 0 ? serial >> MSY_FOLDER_SLOT_SHIFT : progress->copy_ms;
     msy_folder_put_settings(folder);
 }
 
@@ -494,7 +514,12 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     step_poll_pending(folder, entry);
     msy_batch_init(&batch, folder);
     folder->has_queued |= folder->feed != NULL && msy_batch_plan(&batch, entry);
-    msy_batch_run(&batch);
+    /* If an old copy has arrived meanwhile, the next step starts again. */
+    if (batch.count > 0 && step_read_serial(folder) >= folder->progress.serial) {
+        msy_batch_run(&batch);
+    } else if (batch.count > 0) {
+        folder->has_ignore = false; /* Causes both scans. */
+    }
     msy_batch_fini(&batch);
     step_write_serial(folder);
     folder->has_queued = folder->has_queued || step_requeue(folder);
@@ -502,7 +527,10 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
         step_clean(folder, erasure);
         folder->has_queued = folder->scan_ms == 0;
     }
-    if (!folder->has_queued && folder->progress.merge_ms != 0) {
+    if (!folder->has_queued && folder->progress.merge_ms != 0 &&
+        msy_clock_mono_ms() >= folder->copying_ms) {
+        folder->copying_ms = 0;
+        folder->progress.copy_ms = 0;
         folder->progress.merge_ms = 0;
         msy_folder_put_settings(folder);
     }
@@ -540,7 +568,7 @@ uint64_t msy_folder_step(struct msy_folder *folder, struct msy_folder_entry *ent
         step_notify(folder, &folder->reported.conflicts, totals->conflicts, "conflict copies");
         step_notify(folder, &folder->reported.held, totals->held,
                     "deletions that are held until they are approved or restored");
-        step_notify(folder, &folder->reported.problems, totals->problems,
+        step_notify(folder, &folder->reported.problems, totals->problems - totals->open,
                     "paths that cannot be synced");
     }
     msy_folder_due(&due_ms, msy_clock_mono_ms() + (folder->state == MESHSYNC_FOLDER_WAITING

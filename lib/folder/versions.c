@@ -287,7 +287,7 @@ bool msy_folder_is_earlier_version(struct msy_folder *folder, meshsync_bytes key
                 change.ops[i].type == MESHSYNC_EVENT_PUT &&
                 versions_decode(folder, &change.ops[i].value, change.hlc, &version, &data) &&
                 msy_folder_content_equal(&version.content, &copy->content) &&
-                (copy->content.kind != MSY_CONTENT_FILE ||
+                (copy->content.kind != MSY_CONTENT_FILE || folder->copying_ms != 0 ||
                  (uint64_t)version.mtime_ns - (uint64_t)copy->stamp.mtime_ns <
                      VERSIONS_ROUNDING_NS);
         }

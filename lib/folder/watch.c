@@ -98,6 +98,13 @@ static void watch_note(struct msy_folder *folder, const char *local, uint32_t ma
             msy_folder_is_as_recorded(folder, local)) {
             return;
         }
+        if ((mask & IN_MODIFY) != 0 && folder->progress.totals.open > 0) {
+            struct msy_folder_record record;
+            (void)msy_folder_record_at(&folder->rows, local, &record);
+            if (record.wait == MSY_WAIT_OPEN) {
+                return; /* It is examined when it is closed, and with the other problems. */
+            }
+        }
         const size_t len = strlen(local);
         char *copy =
             watch->count < MSY_FOLDER_UNSETTLED_MAX ? msy_new(folder->alloc, len + 1) : NULL;
@@ -162,9 +169,11 @@ static void watch_read(struct msy_folder *folder)
 
 static uint64_t watch_settled_ms(const struct msy_folder *folder, const struct watch_path *path)
 {
-    uint64_t due_ms = path->last_ms + (folder->is_hurried ? 0 : MSY_FOLDER_CLOSED_MS);
+    uint64_t due_ms = path->last_ms + (path->is_open        ? MSY_FOLDER_IDLE_MS
+                                       : folder->is_hurried ? 0
+                                                            : MSY_FOLDER_CLOSED_MS);
     msy_folder_due(&due_ms, path->first_ms + WATCH_PATIENCE_MS);
-    return path->is_open ? path->last_ms + MSY_FOLDER_IDLE_MS : due_ms;
+    return due_ms;
 }
 
 /* Returns when to queue the settled paths. The first waits up to a second for the others, so that
@@ -217,7 +226,8 @@ uint64_t msy_folder_watch_step(struct msy_folder *folder)
             if (path->is_directory && !scans) {
                 msy_folder_scan(folder, path->local);
             }
-            msy_folder_check(folder, path->local, MSY_QUEUED_CLOSED);
+            msy_folder_check(folder, path->local,
+                             path->is_open ? MSY_QUEUED_OPEN : MSY_QUEUED_CLOSED);
             watch_drop(folder, i);
         }
     }

@@ -12,6 +12,8 @@
 #include "replica/common.h"
 #include "replica/leaf_range.h"
 #include "state/state.h"
+#include "wire/value.h"
+#include "wire/value_content.h"
 
 enum { GUARD_MINUTE_MS = 60000, GUARD_WINDOW_MS = MSY_GUARD_MINUTES * GUARD_MINUTE_MS };
 #define GUARD_OLD_MS (UINT64_C(7) * 24 * 60 * GUARD_MINUTE_MS)
@@ -295,6 +297,7 @@ enum guard_action { GUARD_PUTS, GUARD_ERASES, GUARD_CLEARS };
 struct guard_item {
     struct msy_guard *guard;
     meshsync_bytes path;
+    meshsync_bytes payload;
     meshsync_bytes context; /* For GUARD_ERASES, the dots to delete. If context.data is NULL, all
                                dots are deleted. */
     uint32_t kills;         /* Number of dots that a peer's op deletes, or UINT32_MAX if it deletes
@@ -321,7 +324,48 @@ struct guard_group {
     uint32_t count;
     uint32_t cleared; /* Index, in the request or change, of the range delete being counted. */
     uint64_t removed;
+    uint64_t *files; /* For each file that is put or deleted: its hash, and 1 if it is deleted. */
+    uint32_t files_count;
 };
+
+static void guard_note_file(struct guard_group *group, meshsync_bytes payload, bool is_deleted)
+{
+    struct msy_reference reference;
+    meshsync_value value;
+    if (payload.len == 0) {
+        return;
+    }
+    (void)msy_value_decode_timed(payload, &value);
+    if (value.type == MESHSYNC_VALUE_CONTENT && msy_reference_decode(value.bytes, &reference)) {
+        const uint64_t hash = reference.data.len > 0
+                                  ? msy_crc32c(0, reference.data.data, reference.data.len)
+                                  : msy_get_be64(reference.root.id);
+        group->files[group->files_count++] = hash << 1 | (is_deleted ? 1 : 0);
+    }
+}
+
+static int guard_order_files(const void *a, const void *b)
+{
+    const uint64_t left = *(const uint64_t *)a;
+    const uint64_t right = *(const uint64_t *)b;
+    return left < right ? -1 : left > right;
+}
+
+/* A file whose content is put under another key was renamed. Each put explains one deletion. */
+static void guard_discount_renames(struct guard_group *group)
+{
+    uint32_t puts = 0;
+    qsort(group->files, group->files_count, sizeof *group->files, guard_order_files);
+    for (uint32_t i = 0; i < group->files_count; i++) {
+        puts = i > 0 && group->files[i] >> 1 == group->files[i - 1] >> 1 ? puts : 0;
+        if ((group->files[i] & 1) == 0) {
+            puts++;
+        } else if (puts > 0) {
+            puts--;
+            group->removed--;
+        }
+    }
+}
 
 /* Returns true if `path` is written again after the current range delete. */
 static bool guard_put_again(const struct guard_group *group, meshsync_bytes path)
@@ -373,6 +417,9 @@ static meshsync_status guard_count_erased(struct guard_group *group, const struc
         deleted = msy_context_has(item->context, leaf->entries[i].lsn, leaf->entries[i].index);
     }
     group->removed += deleted ? 1 : 0;
+    if (deleted && leaf->entries_count > 0 && leaf->entries[0].payload.data != NULL) {
+        guard_note_file(group, leaf->entries[0].payload, true);
+    }
     return status;
 }
 
@@ -396,11 +443,15 @@ static meshsync_status guard_count(struct guard_group *group)
             }
             status = msy_range_each(group->replica, item->guard->space, item->guard->collection,
                                     item->path, guard_count_leaf, group);
-        } else if (item->what == GUARD_ERASES &&
-                   (i + 1 == group->count || !msy_bytes_equal(item[1].path, item->path))) {
+        } else if (i + 1 < group->count && msy_bytes_equal(item[1].path, item->path)) {
+            continue;
+        } else if (item->what == GUARD_ERASES) {
             status = guard_count_erased(group, item);
+        } else {
+            guard_note_file(group, item->payload, false);
         }
     }
+    guard_discount_renames(group);
     return status;
 }
 
@@ -419,7 +470,8 @@ static meshsync_status guard_each(struct msy_replica *replica, struct guard_item
             first += 1;
             group.count += 1;
         }
-        status = guard_count(&group);
+        group.files = msy_arena_take(&replica->set.arena, group.count * sizeof *group.files);
+        status = group.files != NULL ? guard_count(&group) : MESHSYNC_E_NO_MEMORY;
         if (status == MESHSYNC_OK) {
             status = each(replica, group.items[0].guard, group.removed, user);
         }
@@ -434,7 +486,11 @@ static meshsync_status guard_each(struct msy_replica *replica, struct guard_item
 static bool guard_item_of(struct msy_replica *replica, struct msy_space_state *space,
                           const struct msy_intent *intent, struct guard_item *item)
 {
-    *item = (struct guard_item){.path = intent->path, .kills = UINT32_MAX, .what = GUARD_PUTS};
+    *item = (struct guard_item){.path = intent->path,
+                                .payload = intent->type == MSY_INTENT_PUT ? intent->payload
+                                                                          : msy_bytes(NULL, 0),
+                                .kills = UINT32_MAX,
+                                .what = GUARD_PUTS};
     if (intent->collection.len == 0) {
         return false;
     }
@@ -653,6 +709,7 @@ static bool guard_item_of_op(struct msy_replica *replica, struct msy_space_state
     const meshsync_bytes name = change->collections[op->collection];
     *item = (struct guard_item){.guard = guard_find(replica, space, name),
                                 .path = op->path,
+                                .payload = op->payload,
                                 .kills = UINT32_MAX,
                                 .order = index,
                                 .what = GUARD_PUTS};

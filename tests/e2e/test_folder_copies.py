@@ -97,6 +97,23 @@ def moved(pair):
     pair.expect("a moved folder keeps its state", {"x": "5"})
 
 
+def renamed(pair):
+    for number in range(300):
+        (pair.here / "many").mkdir(exist_ok=True)
+        (pair.here / f"many/{number}").write_text(f"{number % 200}\n" * (1 + number % 2 * 99))
+    pair.send(pair.first, pair.second)
+    (pair.here / "many").rename(pair.here / "renamed")
+    pair.send(pair.first, pair.second)
+    pair.send(pair.second, pair.first)
+    log = Path(pair.second.log)
+    pair.checks.that("delete guard" not in log.read_text(), "a rename raises no alarm")
+    (pair.here / "renamed").rename(pair.here / "../deleted")
+    pair.send(pair.first, pair.second)
+    pair.first.run("folder", "approve", "lab")
+    pair.checks.that(support.until(lambda: "delete guard" in log.read_text(), 30),
+                     "a deletion does")
+
+
 def unusable_patterns(pair):
     (pair.here / ".meshignore").write_text("secret\n", encoding="utf-16")
     result = pair.first.run("folder", "sync", "lab", "--timeout", "1")
@@ -124,7 +141,7 @@ def one_file_is_stuck(pair):
 def test(checks):
     with support.Place("folder-copies") as place:
         pair = Pair(checks, place)
-        for case in (added_again, restored, moved, unusable_patterns, one_file_is_stuck):
+        for case in (added_again, restored, moved, renamed, unusable_patterns, one_file_is_stuck):
             case(pair)
 
 

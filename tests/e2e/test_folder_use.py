@@ -81,18 +81,13 @@ def download(pair):
     data = random.Random(1).randbytes(3 << 20)
     target = pair.there / "model.bin"
     sizes = set()
-    longest = 0
     with open(pair.here / target.name, "wb", buffering=0) as file:
-        times = [time.monotonic()] * 2
         (pair.here / "meanwhile").write_text("other files do not wait")
         for at in range(0, len(data), 32768):
             file.write(data[at:at + 32768])
-            time.sleep(0.03)
-            times.append(time.monotonic())
-            longest = max(longest, times[-1] - times[-3])
+            time.sleep(2.5 if at == 1 << 20 else 0.01)
             sizes |= {target.stat().st_size} if target.exists() else set()
-    # On an overloaded machine, the download really does stall.
-    pair.checks.that(not sizes or longest > 0.9, "a download in progress is not synced", sizes)
+    pair.checks.that(not sizes, "a download in progress is not synced", sizes)
     pair.arrives("a finished download")
 
 

@@ -23,21 +23,33 @@ WRAP(int, unlinkat, (int fd, const char *name, int flags));
 WRAP(int, fsync, (int fd));
 WRAP(int, fdatasync, (int fd));
 WRAP(int, syncfs, (int fd));
+WRAP(int, clock_gettime, (clockid_t clock, struct timespec *now));
 WRAP(int, inotify_add_watch, (int fd, const char *path, uint32_t mask));
 
 enum { OPENAT2 = 437, NAME_BYTES = 256 };
 
 struct shim shim;
 
+static bool shim_is_folder_thread(void)
+{
+    char thread[16] = "";
+    (void)pthread_getname_np(pthread_self(), thread, sizeof thread);
+    return strcmp(thread, "meshsync-folder") == 0;
+}
+
+int wrap_clock_gettime(clockid_t clock, struct timespec *now)
+{
+    const int result = real_clock_gettime(clock, now);
+    if (clock == CLOCK_REALTIME && shim.minutes_ahead != 0 && shim_is_folder_thread()) {
+        now->tv_sec += 60 * shim.minutes_ahead;
+    }
+    return result;
+}
+
 /* Counts a call of a folder thread that changes the disk. Returns true if it must fail. */
 static bool shim_effect(bool may_fail)
 {
-    char thread[16] = "";
-    if (shim.kill_at <= 0 && shim.fail_at <= 0) {
-        return false;
-    }
-    (void)pthread_getname_np(pthread_self(), thread, sizeof thread);
-    if (strcmp(thread, "meshsync-folder") != 0) {
+    if ((shim.kill_at <= 0 && shim.fail_at <= 0) || !shim_is_folder_thread()) {
         return false;
     }
     if (--shim.kill_at == 0) {
