@@ -78,6 +78,8 @@ struct msy_cstore {
     uint64_t reserved_bytes;             /* Written by unfinished writers. */
     uint64_t refused_bytes;
     bool has_updates, must_reopen;
+    bool has_flusher, is_flushing; /* The thread has yet to be joined, and yet to finish. */
+    pthread_t flusher;
     int sync_errno; /* After a failed sync the kernel may have dropped data, so updates stop. */
     uint64_t unchecked_bytes; /* May be stored before the disk's free space is queried again. */
     struct msy_cs_holds {

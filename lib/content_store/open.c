@@ -202,6 +202,9 @@ void msy_cstore_abandon(struct msy_cstore *store)
     if (store == NULL) {
         return;
     }
+    if (store->has_flusher) {
+        (void)pthread_join(store->flusher, NULL);
+    }
     msy_cs_end_reading(store);
     if (store->disk.memory == NULL) {
         msy_store_close(store->index);

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores the list nodes and chunks that a transfer has verified. */
 #include "content_store/budget.h"
+#include "system/thread.h"
 
 /* The disk starts writing after this many bytes, while the transfer continues. */
 enum { RECEIVE_WRITE_BACK_BYTES = 4 << 20 };
+/* Smaller contents share one sync, because the disk would flush its cache for each file. */
+enum { RECEIVE_FLUSHED_BYTES_MIN = 16 << 20 };
 
 static meshsync_bytes receive_list_key(const struct msy_cs_record *record, const uint8_t *hash,
                                        struct msy_cs_key *key)
@@ -82,6 +85,31 @@ meshsync_status msy_cstore_list_put(struct msy_cstore *store, const struct msy_c
     return msy_cs_end(store);
 }
 
+static void *receive_flush(void *user)
+{
+    struct msy_cstore *store = user;
+    (void)msy_cs_sync_data(store); /* The next sync retries, or reports the failure. */
+    msy_cs_begin(store);
+    store->is_flushing = false;
+    (void)msy_cs_end(store);
+    return NULL;
+}
+
+/* Syncs the data so far on another thread, which leaves little for the next sync to wait for.
+ * Write-back alone would stop at the disk's own cache. */
+static void receive_start_flush(struct msy_cstore *store)
+{
+    if (store->is_flushing || store->disk.memory != NULL) {
+        return;
+    }
+    if (store->has_flusher) {
+        (void)pthread_join(store->flusher, NULL);
+    }
+    store->has_flusher = msy_thread_start(&store->flusher, "msy-flush", false, receive_flush, store,
+                                          NULL) == MESHSYNC_OK;
+    store->is_flushing = store->has_flusher;
+}
+
 /* Fills a range with repetitions of `chunks`, or with a hole if that is empty. */
 static void receive_fill(struct msy_cstore *store, struct msy_cs_record *record,
                          struct msy_cstore_range range, meshsync_bytes chunks)
@@ -110,6 +138,9 @@ static void receive_fill(struct msy_cstore *store, struct msy_cs_record *record,
     if (seals ||
         unsynced / RECEIVE_WRITE_BACK_BYTES != store->unsynced_bytes / RECEIVE_WRITE_BACK_BYTES) {
         msy_cs_file_write_back(&file);
+        if (!seals && record->root.size >= RECEIVE_FLUSHED_BYTES_MIN) {
+            receive_start_flush(store);
+        }
     }
     msy_cs_file_close(&file);
     msy_cs_save(store, record);
