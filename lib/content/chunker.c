@@ -86,8 +86,21 @@ static size_t gear_cut(meshsync_bytes data, size_t first, size_t max, unsigned z
     for (size_t i = first - GEAR_WINDOW_BYTES; i < first; i++) {
         hash = 2 * hash + gear[data.data[i]];
     }
-#pragma GCC unroll 8
-    for (size_t i = first; i < end; i++) {
+    size_t i = first;
+    /* Two bytes at a time halve the chain of dependent instructions. */
+#pragma GCC unroll 4
+    for (; i < end - 1; i += 2) {
+        const uint64_t one = gear[data.data[i]];
+        const uint64_t next = (hash << 2) + ((one << 1) + gear[data.data[i + 1]]);
+        if (2 * hash + one < limit) {
+            return i + 1;
+        }
+        hash = next;
+        if (hash < limit) {
+            return i + 2;
+        }
+    }
+    for (; i < end; i++) {
         hash = 2 * hash + gear[data.data[i]];
         if (hash < limit) {
             return i + 1;

@@ -12,6 +12,7 @@
 
 enum { LANES_ROUNDS = 12, LANES_SIGMAS = 10, LANES_WORDS = 16, LANES_BLOCK_BYTES = 128 };
 enum { LANES_PARAMETERS = 0x01010000 ^ MSY_HASH_BYTES }; /* No key, and a 32-byte digest. */
+enum { LANES_BATCH = 64 };                               /* Messages, with one bit each. */
 #define LANES_TARGET __attribute__((target("avx2")))
 
 /* The IV and the message schedule, from RFC 7693, sections 2.6 and 2.7. */
@@ -161,17 +162,32 @@ static inline void lanes_advance(struct lanes *lanes, size_t k, meshsync_bytes m
     lanes->last[k] = UINT64_MAX;
 }
 
-/* A lane takes the next message when its own ends, so unequal lengths waste little. */
+/* Takes the longest message whose bit is not set in *taken. Returns `count` if there is none. */
+static size_t lanes_take(const meshsync_bytes *messages, size_t count, uint64_t *taken)
+{
+    size_t longest = count;
+    for (size_t i = 0; i < count; i++) {
+        if ((*taken >> i & 1) == 0 &&
+            (longest == count || messages[i].len > messages[longest].len)) {
+            longest = i;
+        }
+    }
+    *taken |= longest < count ? UINT64_C(1) << longest : 0;
+    return longest;
+}
+
+/* A lane takes another message when its own ends. Short ones go last, so the lanes end together. */
 static void lanes_hash_many(const meshsync_bytes *messages, size_t count,
                             uint8_t (*hashes)[MSY_HASH_BYTES])
 {
     struct lanes lanes;
+    uint64_t taken = 0;
     uint8_t tails[MSY_SHORTS][LANES_BLOCK_BYTES] = {{0}};
     size_t current[MSY_SHORTS]; /* Index of each lane's message. From `count` on, it is idle. */
     for (size_t k = 0; k < MSY_SHORTS; k++) {
         lanes_start(&lanes, k);
         lanes.block[k] = tails[k];
-        current[k] = k;
+        current[k] = lanes_take(messages, count, &taken);
     }
     for (size_t done = 0; done < count;) {
         for (size_t k = 0; k < MSY_SHORTS; k++) {
@@ -188,7 +204,8 @@ static void lanes_hash_many(const meshsync_bytes *messages, size_t count,
                 memcpy(hashes[current[k]] + 8 * i, &lanes.state[i][k], 8);
             }
             lanes_start(&lanes, k);
-            current[k] = MSY_SHORTS + done++;
+            current[k] = lanes_take(messages, count, &taken);
+            done++;
         }
     }
 }
@@ -239,7 +256,10 @@ void msy_hash_many(const meshsync_bytes *messages, size_t count, uint8_t (*hashe
 {
 #if defined(__x86_64__)
     if (count > 1 && __builtin_cpu_supports("avx2")) {
-        lanes_hash_many(messages, count, hashes);
+        for (size_t at = 0; at < count; at += LANES_BATCH) {
+            lanes_hash_many(messages + at, count - at < LANES_BATCH ? count - at : LANES_BATCH,
+                            hashes + at);
+        }
         return;
     }
 #endif
