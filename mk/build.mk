@@ -92,6 +92,10 @@ $(O)/flags: FORCE
 	@echo '$(subst ','\'',$(ALL_FLAGS))' | cmp -s - $@ || \
 	    echo '$(subst ','\'',$(ALL_FLAGS))' >$@
 
+# These copy every transferred byte. For size, gcc would use "rep movsb", which can be much slower.
+$(call objects,lib/files/worker.c lib/mesh/framing.c lib/net/inbox.c lib/sync/serve_content.c): \
+    private LIB_CFLAGS += -fno-builtin-memcpy
+
 $(O)/obj/lib/%.o: lib/%.c $(O)/flags
 	@mkdir -p $(@D)
 	$(call say,CC)$(if $(filter $<,$(FAST_SOURCES)),$(COMPILE) $(CC_FASTEST),$(COMPILE_SMALL)) \

@@ -161,7 +161,10 @@ meshsync_status msy_mesh_link_put_record(struct msy_mesh_link *link, meshsync_by
 static meshsync_status link_encrypt(struct msy_mesh_link *link)
 {
     size_t at = 0;
-    meshsync_status status = MESHSYNC_OK;
+    const size_t records = link->plain.len / MSY_RECORD_PLAIN_BYTES_MAX + 1;
+    /* Growing by doubling could pass the size up to which the buffer is kept. */
+    meshsync_status status = msy_buf_reserve(
+        &link->out, link->plain.len + records * (MSY_LINK_LENGTH_BYTES + MSY_NOISE_TAG_BYTES));
     while (at < link->plain.len && status == MESHSYNC_OK) {
         size_t n = link->plain.len - at;
         n = n < MSY_RECORD_PLAIN_BYTES_MAX ? n : MSY_RECORD_PLAIN_BYTES_MAX;

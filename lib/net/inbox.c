@@ -9,8 +9,9 @@ struct msy_post *msy_post_new(struct msy_network *net, const struct msy_mesh_eve
 {
     size_t text_size = event->text != NULL ? strlen(event->text) + 1 : 0;
     size_t size = sizeof(struct msy_post) + text_size + event->bytes.len;
-    struct msy_post *post = (struct msy_post *)msy_new(net->port.alloc, size);
+    struct msy_post *post = (struct msy_post *)msy_resize(net->port.alloc, NULL, 0, size);
     if (post != NULL) {
+        memset(post, 0, sizeof *post);
         post->event = *event;
         post->listen_fd = -1;
         post->size = size;

@@ -19,6 +19,8 @@ enum {
      * rate limit enough to delay a small write. */
     CONTENT_TOKEN_BYTES = 4096,
     CONTENT_RETRY_MS = 4,
+    /* While twice this is queued, the worker is woken only after this many sent bytes. */
+    CONTENT_REPORT_BYTES = 256 << 10,
     /* Contents can save up their share of at most this many bytes of changes. */
     CONTENT_SAVED_BYTES_MAX = 1 << 20,
     CONTENT_DAY_MS = 24 * 3600 * 1000
@@ -70,7 +72,7 @@ void msy_content_channel_down(struct msy_mesh *mesh, const struct msy_mesh_link 
     }
     state->up = state->busy = channel->transferring = false;
     state->queue_at = 0;
-    state->paid_bytes = 0;
+    state->paid_bytes = state->unreported_bytes = 0;
     msy_buf_fini(&state->queue);
 }
 
@@ -303,14 +305,18 @@ static bool content_send(struct msy_mesh *mesh, struct msy_mesh_link *link,
                          struct msy_channel *channel)
 {
     struct msy_content_channel *state = &channel->serve->content;
-    struct msy_content_link sent = {.type = MSY_CONTENT_SENT};
+    bool has_sent = false;
     for (size_t len = 0; (len = content_send_one(mesh, link, state)) > 0;) {
-        sent.count += len - CONTENT_HEAD_BYTES;
+        state->unreported_bytes += len - CONTENT_HEAD_BYTES;
+        has_sent = true;
     }
-    if (sent.count > 0) {
+    if (has_sent && (state->unreported_bytes >= CONTENT_REPORT_BYTES ||
+                     state->queue.len - state->queue_at < 2 * (size_t)CONTENT_REPORT_BYTES)) {
+        struct msy_content_link sent = {.type = MSY_CONTENT_SENT, .count = state->unreported_bytes};
         const uint64_t pushed_ms = link->serve->pushed_ms[1];
         sent.has_writes = pushed_ms > 0 && mesh->now_ms < pushed_ms + CONTENT_WRITES_MS;
         content_report(mesh, link, channel, sent);
+        state->unreported_bytes = 0;
     }
     /* Moving the rest only when it is the smaller part keeps the copying cheap. */
     if (state->queue_at > 3 * (state->queue.len - state->queue_at)) {
@@ -321,7 +327,7 @@ static bool content_send(struct msy_mesh *mesh, struct msy_mesh_link *link,
     if (!channel->transferring) {
         msy_buf_fini(&state->queue);
     }
-    return sent.count > 0;
+    return has_sent;
 }
 
 void msy_content_report_budget(struct msy_mesh *mesh)

@@ -19,7 +19,8 @@ struct msy_content_channel {
     uint64_t checked_lsn;
     struct msy_buf queue; /* Paced messages, with their headers. */
     size_t queue_at;
-    uint64_t paid_bytes; /* Of the first message, already taken from the rate limits. */
+    uint64_t unreported_bytes; /* Sent, but not yet reported to the worker. */
+    uint64_t paid_bytes;       /* Of the first message, already taken from the rate limits. */
 };
 
 struct msy_content_carrier {

@@ -7,10 +7,10 @@ enum {
     OUTPUT_QUEUE_PER_S = 50,
     OUTPUT_QUEUE_BYTES = 256 << 10, /* Up to this size it holds 250 ms, to outlast a busy disk. */
     OUTPUT_QUEUE_BYTES_MIN = 16 << 10,
-    OUTPUT_QUEUE_BYTES_MAX = MSY_CONTENT_QUEUE_BYTES_MAX / 2,
-    OUTPUT_SHORT_PER_S = 2000, /* Between small writes, a piece takes half a millisecond. */
-    /* A message is sent once it has this size, or half of that of a piece if it is paced. */
-    OUTPUT_CONTROL_BYTES = 192 << 10,
+    OUTPUT_QUEUE_BYTES_MAX = MSY_CONTENT_QUEUE_BYTES_MAX / 4,
+    OUTPUT_SHORT_PER_S = 2000,        /* Between small writes, a piece takes half a millisecond. */
+    OUTPUT_LONG_PER_S = 500,          /* Otherwise, pieces share a message of up to 2 ms. */
+    OUTPUT_MESSAGE_BYTES = 192 << 10, /* Any message is sent once it has this size. */
     OUTPUT_SHARE_BYTES_MIN = 16 << 10 /* Keeps every peer sending, however many there are. */
 };
 
@@ -85,12 +85,21 @@ static void output_send(struct xfer_peer *peer, struct xfer_output *output)
     msy_buf_reset(&output->body);
 }
 
+/* The size at which a paced message is sent. On a fast link, fewer messages save processor time. */
+static uint64_t output_paced_bytes(const struct xfer_peer *peer)
+{
+    uint64_t piece = msy_xfer_piece_bytes(peer);
+    uint64_t bytes =
+        peer->send_rate.bytes_per_s / (peer->has_writes ? OUTPUT_SHORT_PER_S : OUTPUT_LONG_PER_S);
+    return xfer_min(xfer_max(bytes, piece), OUTPUT_MESSAGE_BYTES) - piece / 2;
+}
+
 struct msy_buf *msy_xfer_record(struct xfer_peer *peer, enum msy_content_message message)
 {
     bool is_paced = message == MSY_CONTENT_PIECE || message == MSY_CONTENT_HAVE;
     struct xfer_output *output = is_paced ? &peer->paced : &peer->control;
     if (output->message != message ||
-        output->body.len >= (is_paced ? msy_xfer_piece_bytes(peer) / 2 : OUTPUT_CONTROL_BYTES)) {
+        output->body.len >= (is_paced ? output_paced_bytes(peer) : OUTPUT_MESSAGE_BYTES)) {
         output_send(peer, output);
     }
     output->message = (uint8_t)message;
