@@ -2,6 +2,8 @@
 /* Collects the actions of a batch, and writes them to the journal before they take effect. */
 #include "folder/action.h"
 
+#include <stdio.h>
+
 #include "base/dynamic_array.h"
 
 enum {
@@ -72,6 +74,17 @@ struct msy_folder_action *msy_batch_add(struct msy_folder_batch *batch,
     return msy_folder_ok(folder) ? added : NULL;
 }
 
+const char *msy_batch_slot(struct msy_folder_batch *batch, const struct msy_folder_action *action)
+{
+    char directory[48];
+    if (action->directory_slot == 0) {
+        return msy_folder_slot(batch->folder, MSY_FOLDER_NEW, action->slot);
+    }
+    (void)snprintf(directory, sizeof directory, MSY_FOLDER_NEW "/%016llx" MSY_FOLDER_STAGED_SUFFIX,
+                   (unsigned long long)action->directory_slot);
+    return msy_rows_join(&batch->folder->rows, directory, msy_file_name(action->copy.local));
+}
+
 void msy_batch_fail(struct msy_folder_batch *batch, struct msy_folder_action *action,
                     const char *problem)
 {
@@ -84,6 +97,7 @@ static void batch_code(struct msy_row_codec *codec, struct msy_folder_action *ac
     action->path = msy_row_text(codec, action->path);
     action->from = msy_row_text(codec, action->from);
     action->slot = msy_row_number(codec, action->slot);
+    action->directory_slot = msy_row_number(codec, action->directory_slot);
     action->is_release = msy_row_number(codec, action->is_release) != 0;
     action->has_previous = msy_row_number(codec, action->has_previous) != 0;
     msy_folder_copy_code(codec, &action->copy, action->path);

@@ -24,6 +24,7 @@ struct msy_folder_action {
     struct msy_folder_copy copy;     /* The file afterwards. `local` is set for every type. */
     struct msy_folder_copy previous; /* The file before, if `has_previous`. */
     uint64_t slot;
+    uint64_t directory_slot; /* If not 0, the file is staged there under its own name. */
     bool has_previous;
     bool is_release;
 
@@ -31,10 +32,12 @@ struct msy_folder_action {
     const char *data;       /* The bytes of an inline content that is committed. */
     const char *problem;    /* Why the action failed, or NULL. */
     uint32_t flags;         /* enum msy_queued_flag */
+    uint32_t together;      /* For the first file of a staged directory, how many it has. */
     bool is_guarded;
     bool keeps_content;
-    bool depends; /* On the action before it. */
-    bool is_late; /* Runs after all installs. */
+    bool depends;         /* On the action before it. */
+    bool is_late;         /* Runs after all installs. */
+    bool is_in_directory; /* It has come with its directory, which leaves its ctime as it was. */
     bool is_staged, is_moved_out, is_done;
 };
 
@@ -53,6 +56,8 @@ bool msy_batch_is_full(const struct msy_folder_batch *batch);
  * valid until the next addition, and is NULL on failure. */
 struct msy_folder_action *msy_batch_add(struct msy_folder_batch *batch,
                                         const struct msy_folder_action *action);
+/* Returns the path at which the action's file is staged. */
+const char *msy_batch_slot(struct msy_folder_batch *batch, const struct msy_folder_action *action);
 /* Marks an action as failed. */
 void msy_batch_fail(struct msy_folder_batch *batch, struct msy_folder_action *action,
                     const char *problem);

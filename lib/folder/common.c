@@ -11,6 +11,7 @@
 enum {
     FOLDER_FORMAT = 1,
     FOLDER_SAVE_WRITES = 8192,       /* Bounds the memory of a transaction of the rows. */
+    FOLDER_BULK_YIELDS = 1024,       /* A shorter step leaves the application's pages mapped. */
     FOLDER_SLOW_READ_BYTES = 1 << 20 /* No snapshot stays open while this much is read. */
 };
 
@@ -115,6 +116,12 @@ static meshsync_status folder_poll(void *user, uint64_t done_bytes, uint64_t tot
 bool msy_folder_yield(struct msy_folder *folder)
 {
     msy_rows_reset(&folder->rows);
+    if (++folder->yields > FOLDER_BULK_YIELDS && folder->space != NULL) {
+        msy_store_limit_resident(folder->rows.store, &folder->rows_resident);
+        if (folder->snapshot != NULL) {
+            msy_store_limit_resident(folder->space->node->store, &folder->node_resident);
+        }
+    }
     return msy_rows_check(&folder->rows, folder_poll(folder, 0, 0), NULL) &&
            (folder->rows.writes < FOLDER_SAVE_WRITES || msy_folder_save(folder));
 }

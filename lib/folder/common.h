@@ -8,6 +8,7 @@
 #include "files/files.h"
 #include "folder/record.h"
 #include "node/node.h"
+#include "store/resident.h"
 #include "system/clock.h"
 
 enum {
@@ -47,6 +48,8 @@ struct msy_folder {
     struct msy_alloc *alloc;
     const _Atomic bool *is_stopping;
     struct msy_rows rows;
+    struct msy_store_resident rows_resident, node_resident;
+    uint64_t yields; /* In this step. */
     struct msy_disk disk;
     struct msy_cstore *contents;
     meshsync_snapshot *snapshot; /* A handle, or NULL. Closed before anything slow. */

@@ -13,10 +13,12 @@
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "base/dynamic_array.h"
 #include "secure/crypto.h"
+#include "system/clock.h"
 
 enum {
     /* The kernel's values, which the headers of older systems lack. */
@@ -27,6 +29,7 @@ enum {
     DISK_CASEFOLD_FLAG = 0x40000000,
 
     DISK_LISTING_NAMES = 1 << 20, /* Further names are found by reading the directory again. */
+    DISK_BULK_LOOKUPS = 256,      /* Fewer are not worth keeping directories open. */
     DISK_TICK_MS = 20,            /* Twice the longest tick of the kernel's file clock. */
     DISK_COARSE_TICK_MS = 2020    /* FAT stores even seconds. */
 };
@@ -64,7 +67,9 @@ bool msy_disk_is_absent(int errno_value)
 
 static void disk_close(const struct msy_disk *disk, int fd)
 {
-    if (fd >= 0 && fd != disk->root) {
+    const struct msy_disk_parent *kept = disk->parents;
+    if (fd >= 0 && fd != disk->root && (kept[0].len == 0 || fd != kept[0].fd) &&
+        (kept[1].len == 0 || fd != kept[1].fd)) {
         (void)close(fd);
     }
 }
@@ -119,10 +124,44 @@ static int disk_directory(struct msy_disk *disk, const char *path, size_t len, b
     return result;
 }
 
+static void disk_close_parent(struct msy_disk_parent *parent)
+{
+    if (parent->len > 0) {
+        (void)close(parent->fd);
+    }
+    parent->len = 0;
+}
+
+void msy_disk_close_parents(struct msy_disk *disk)
+{
+    disk_close_parent(&disk->parents[0]);
+    disk_close_parent(&disk->parents[1]);
+}
+
+/* The descriptor outlasts one further call. */
 static int disk_parent(struct msy_disk *disk, const char *path, bool creates, int *fd)
 {
     const size_t len = (size_t)(msy_file_name(path) - path);
-    return disk_directory(disk, path, len - (len > 0), creates, fd);
+    if (++disk->lookups < DISK_BULK_LOOKUPS || len <= 1 || len > sizeof disk->parents[0].path) {
+        return disk_directory(disk, path, len - (len > 0), creates, fd);
+    }
+    const uint64_t now_ms = msy_clock_mono_ms();
+    for (unsigned i = 0; i < 2; i++) {
+        const struct msy_disk_parent *kept = &disk->parents[i];
+        if (kept->len == len && kept->opened_ms == now_ms && memcmp(kept->path, path, len) == 0) {
+            disk->latest = i;
+            *fd = kept->fd;
+            return 0;
+        }
+    }
+    struct msy_disk_parent *parent = &disk->parents[disk->latest ^= 1];
+    disk_close_parent(parent);
+    const int result = disk_directory(disk, path, len - 1, creates, fd);
+    if (result == 0) {
+        *parent = (struct msy_disk_parent){.opened_ms = now_ms, .len = len, .fd = *fd};
+        memcpy(parent->path, path, len);
+    }
+    return result;
 }
 
 int msy_disk_attach(struct msy_disk *disk, const char *directory)
@@ -147,12 +186,14 @@ void msy_disk_detach(struct msy_disk *disk)
     if (disk->root >= 0) {
         (void)close(disk->root);
     }
+    msy_disk_close_parents(disk);
+    disk->lookups = 0;
     disk->root = -1;
 }
 
 /* ---- Reading ---- */
 
-int msy_disk_open(struct msy_disk *disk, const char *path, int flags, int *fd)
+static int disk_open(struct msy_disk *disk, const char *path, int flags, uint32_t mode, int *fd)
 {
     int parent = -1;
     int result = disk_parent(disk, path, false, &parent);
@@ -160,11 +201,21 @@ int msy_disk_open(struct msy_disk *disk, const char *path, int flags, int *fd)
     if (result == 0) {
         /* The file may have been replaced by a pipe, on which opening would block. */
         *fd = openat(parent, msy_file_name(path),
-                     flags | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, 0600);
+                     flags | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, mode);
         result = disk_result(*fd);
     }
     disk_close(disk, parent);
     return result;
+}
+
+int msy_disk_open(struct msy_disk *disk, const char *path, int flags, int *fd)
+{
+    return disk_open(disk, path, flags, 0600, fd);
+}
+
+int msy_disk_create(struct msy_disk *disk, const char *path, uint32_t mode, int *fd)
+{
+    return disk_open(disk, path, O_WRONLY | O_CREAT | O_EXCL, mode, fd);
 }
 
 static int disk_list_at(int directory, DIR **listing)
@@ -516,6 +567,30 @@ int msy_disk_rename(struct msy_disk *disk, const char *from, const char *to)
     return disk_rename(disk, from, to, RENAME_NOREPLACE);
 }
 
+static bool disk_has_plain_parent(struct msy_disk *disk, const char *path)
+{
+    struct stat found;
+    int parent = -1;
+    const int fd = disk_parent(disk, path, true, &parent) == 0
+                       ? openat(parent, ".", O_RDONLY | O_CLOEXEC)
+                       : -1;
+    const bool is_plain = fd >= 0 && fstat(fd, &found) == 0 && (found.st_mode & S_ISGID) == 0 &&
+                          fgetxattr(fd, "system.posix_acl_default", NULL, 0) < 0 &&
+                          errno == ENODATA;
+    disk_close(disk, fd);
+    disk_close(disk, parent);
+    return is_plain;
+}
+
+int msy_disk_move_directory(struct msy_disk *disk, const char *from, const char *to)
+{
+    const int result = disk_has_plain_parent(disk, from) && disk_has_plain_parent(disk, to)
+                           ? msy_disk_rename(disk, from, to)
+                           : ENOTSUP;
+    msy_disk_close_parents(disk);
+    return result;
+}
+
 int msy_disk_exchange(struct msy_disk *disk, const char *a, const char *b)
 {
     return disk_rename(disk, a, b, RENAME_EXCHANGE);
@@ -530,9 +605,13 @@ int msy_disk_remove(struct msy_disk *disk, const char *path, bool is_directory)
             disk_result(unlinkat(parent, msy_file_name(path), is_directory ? AT_REMOVEDIR : 0));
     }
     disk_close(disk, parent);
+    if (is_directory && result == 0) {
+        msy_disk_close_parents(disk);
+    }
     return result;
 }
 
+/* NOLINTNEXTLINE(misc-no-recursion): the size of `staged` limits the depth. */
 int msy_disk_clear(struct msy_disk *disk, const char *path)
 {
     DIR *listing = NULL;
@@ -542,7 +621,13 @@ int msy_disk_clear(struct msy_disk *disk, const char *path)
         return result == ENOENT ? 0 : result;
     }
     while (result == 0 && (name = msy_disk_next(listing, &result)) != NULL) {
+        char staged[48];
         result = disk_result(unlinkat(dirfd(listing), name, 0));
+        if (result == EISDIR && strstr(name, MSY_FOLDER_STAGED_SUFFIX) != NULL &&
+            snprintf(staged, sizeof staged, "%s/%s", path, name) < (int)sizeof staged) {
+            result = msy_disk_clear(disk, staged);
+            (void)msy_disk_remove(disk, staged, true); /* It holds no data any more. */
+        }
         result = result == EISDIR || result == ENOENT ? 0 : result;
     }
     (void)closedir(listing);

@@ -11,6 +11,7 @@
 
 #define MSY_FOLDER_NEW MSY_FOLDER_META "/new"
 #define MSY_FOLDER_OLD MSY_FOLDER_META "/old"
+#define MSY_FOLDER_STAGED_SUFFIX ".dir" /* Of a slot that is a directory of staged files. */
 
 struct msy_disk_stamp {
     uint64_t size, inode;
@@ -41,15 +42,29 @@ struct msy_disk {
         uint64_t *hashes;
         uint32_t count, cap;
     } listings[MSY_DISK_LISTINGS];
+    /* In bulk work, the last two parent directories stay open. Each serves for
+     * at most a millisecond, which a thread can also lose between opening and using it. */
+    struct msy_disk_parent {
+        uint64_t opened_ms;
+        size_t len; /* 0 if unused. */
+        int fd;
+        char path[256];
+    } parents[2];
+    unsigned latest;
+    uint64_t lookups; /* Since the disk was attached. */
     char scratch[MESHSYNC_FILE_PATH_BYTES_MAX];
 };
 
 int msy_disk_attach(struct msy_disk *disk, const char *directory);
 void msy_disk_detach(struct msy_disk *disk);
+/* Call this on learning that directories may have been moved or removed. */
+void msy_disk_close_parents(struct msy_disk *disk);
 /* Creates the directories in .meshsync, and finds out how the file system treats names. */
 int msy_disk_prepare(struct msy_disk *disk);
 
 int msy_disk_open(struct msy_disk *disk, const char *path, int flags, int *fd);
+/* Creates a file for writing. The umask applies to `mode`. */
+int msy_disk_create(struct msy_disk *disk, const char *path, uint32_t mode, int *fd);
 /* The path "" is the folder itself. */
 int msy_disk_list(struct msy_disk *disk, const char *path, DIR **listing);
 /* Returns the next name other than "." and "..", or NULL with *result set to 0 or an error. */
@@ -77,10 +92,13 @@ int msy_disk_make_link(struct msy_disk *disk, const char *path, const char *targ
 int msy_disk_make_directory(struct msy_disk *disk, const char *path);
 /* Creates the parents of `to`, and never replaces a file. */
 int msy_disk_rename(struct msy_disk *disk, const char *from, const char *to);
+/* Like msy_disk_rename(), but returns ENOTSUP if either parent passes its group or access control
+ * list on to new directories. */
+int msy_disk_move_directory(struct msy_disk *disk, const char *from, const char *to);
 /* Returns ENOTSUP if the file system cannot exchange files. */
 int msy_disk_exchange(struct msy_disk *disk, const char *a, const char *b);
 int msy_disk_remove(struct msy_disk *disk, const char *path, bool is_directory);
-/* Removes the files of a directory in .meshsync. */
+/* Removes the files and staged directories of a directory in .meshsync. */
 int msy_disk_clear(struct msy_disk *disk, const char *path);
 /* Syncs the directories above a path, as far as they exist. */
 int msy_disk_sync_parents(struct msy_disk *disk, const char *path);

@@ -28,7 +28,7 @@ static struct install install_of(struct msy_folder_batch *batch, struct msy_fold
                             &folder->disk,
                             action,
                             action->copy.local,
-                            msy_folder_slot(folder, MSY_FOLDER_NEW, action->slot),
+                            msy_batch_slot(batch, action),
                             msy_folder_slot(folder, MSY_FOLDER_OLD, action->slot)};
 }
 
@@ -84,6 +84,10 @@ static int install_perform(const struct install *at)
     }
     if (action->copy.content.kind == MSY_CONTENT_DIRECTORY) {
         return msy_disk_make_directory(at->disk, at->local);
+    }
+    if (action->is_in_directory) {
+        /* A file that was deleted from .meshsync must not count as deleted at its path. */
+        return install_expect(at, at->local, &action->copy) == ENOENT ? ENOENT : 0;
     }
     if (action->from[0] != 0) {
         const int result = install_expect(at, action->from, &action->copy);
@@ -165,8 +169,10 @@ static void install_record_copy(const struct install *at, struct msy_folder_reco
             msy_file_name(copy.local));
     }
     (void)msy_rows_check_errno(&folder->rows, result, "list a directory");
-    (void)msy_disk_stat(at->disk, copy.local, &stamp);
-    copy.stamp.ctime_ns = stamp.ctime_ns;
+    if (!at->action->is_in_directory) {
+        (void)msy_disk_stat(at->disk, copy.local, &stamp);
+        copy.stamp.ctime_ns = stamp.ctime_ns;
+    }
     const bool is_trusted = msy_folder_share(folder, &copy, copy.local) &&
                             !msy_disk_is_racy(&copy.stamp, msy_clock_unix_ms());
     copy.generation = is_trusted && folder->is_recovered ? folder->progress.generation : 0;
@@ -206,6 +212,22 @@ static void install_record(const struct install *at, int displaced)
     }
 }
 
+/* Renames a staged directory into place. Otherwise its files follow one by one. */
+static void install_directory(const struct install *at)
+{
+    struct msy_folder_action *run = at->action;
+    const char *from = msy_folder_parent(at->folder, at->staged);
+    const char *to = msy_folder_parent(at->folder, at->local);
+    bool is_whole = msy_folder_ok(at->folder);
+    for (uint32_t i = 0; i < run->together; i++) {
+        is_whole &= run[i].problem == NULL;
+    }
+    is_whole = is_whole && msy_disk_move_directory(at->disk, from, to) == 0;
+    for (uint32_t i = 0; i < run->together; i++) {
+        run[i].is_in_directory = is_whole;
+    }
+}
+
 static void install_one(struct msy_folder_batch *batch, struct msy_folder_action *action)
 {
     const struct install at = install_of(batch, action);
@@ -214,6 +236,9 @@ static void install_one(struct msy_folder_batch *batch, struct msy_folder_action
         action->problem = action[-1].problem;
     }
     if (action->problem == NULL && msy_folder_ok(at.folder)) {
+        if (action->together > 0) {
+            install_directory(&at);
+        }
         const int result = install_perform(&at);
         action->is_done = result == 0;
         if (result == ESTALE) {

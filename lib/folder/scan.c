@@ -8,13 +8,43 @@
 #include <sys/inotify.h>
 
 #include "folder/ignore.h"
+#include "system/thread.h"
+
+enum {
+    SCAN_ENTRIES = 2048,
+    SCAN_THREAD_ENTRIES = 128, /* Fewer take hardly longer than starting a thread. */
+    SCAN_SHARE = 16            /* Entries that a thread takes at a time. */
+};
+
+/* Some entries of one directory. */
+struct scan_page {
+    int fd;
+    uint32_t count;
+    _Atomic uint32_t taken;
+    struct scan_entry {
+        const char *name;
+        int result;
+        struct msy_disk_stamp stamp;
+        struct msy_disk_stamp synced; /* With this stamp the file needs no work. May be zero. */
+    } entries[SCAN_ENTRIES];
+    size_t names_len;
+    char names[32 * SCAN_ENTRIES];
+};
 
 struct scan {
+    struct scan_page *page;
     struct msy_folder *folder;
     uint64_t directories;
     uint64_t copies;          /* Number of recorded files that were found. */
     struct msy_buf directory; /* The zero-terminated path that is being listed. */
 };
+
+/* True if the content store gave the file up while its disk or directory was away. */
+static bool scan_is_unshared(struct msy_folder *folder, const struct msy_folder_copy *copy)
+{
+    return folder->lacks_contents && msy_folder_is_shared(copy) &&
+           !msy_folder_content_info(folder, &copy->content.root).is_complete;
+}
 
 /* Compares a path with its record, given the result of stat(). `has_entries` is true for a
  * directory that needs no key. Returns true if the path has a recorded file. */
@@ -32,9 +62,7 @@ static bool scan_compare(struct msy_folder *folder, const char *local, int resul
                             : !msy_folder_is_unchanged(folder, copy, stamp) &&
                                   (copy != NULL || !has_entries))) {
         msy_folder_enqueue(folder, MSY_ROW_CHANGED, &record, flags);
-    } else if (folder->lacks_contents && copy != NULL && msy_folder_is_shared(copy) &&
-               !msy_folder_content_info(folder, &copy->content.root).is_complete) {
-        /* The store gave the file up while its disk or directory was away. */
+    } else if (copy != NULL && scan_is_unshared(folder, copy)) {
         (void)msy_folder_share(folder, copy, local);
     }
     return copy != NULL;
@@ -97,13 +125,12 @@ static void scan_watch(struct msy_folder *folder, const char *path, int fd, uint
     }
 }
 
-static void scan_entry(struct scan *scan, const char *directory, int fd, const char *name)
+static void scan_entry(struct scan *scan, const char *directory, const struct scan_entry *entry)
 {
     struct msy_folder *folder = scan->folder;
-    const char *local = msy_rows_join(&folder->rows, directory, name);
-    struct msy_disk_stamp stamp;
-    const int result = msy_disk_stat_at(fd, name, &stamp);
-    if (!msy_file_path_is_safe(name) ||
+    const char *local = msy_rows_join(&folder->rows, directory, entry->name);
+    const struct msy_disk_stamp stamp = entry->stamp;
+    if (!msy_file_path_is_safe(entry->name) ||
         (strcmp(local, MSY_FOLDER_IGNORE_FILE) != 0 &&
          msy_ignore_match_entry(msy_buf_bytes(&folder->ignore), msy_key_name(local),
                                 S_ISDIR(stamp.mode)))) {
@@ -114,9 +141,69 @@ static void scan_entry(struct scan *scan, const char *directory, int fd, const c
         msy_put_be64(key, scan->directories++);
         msy_rows_put(&folder->rows, MSY_ROW_DIRECTORY, msy_bytes(key, sizeof key),
                      msy_key_name(local));
+    } else if (entry->result == 0 && msy_disk_same(&entry->synced, &stamp) &&
+               entry->synced.ctime_ns == stamp.ctime_ns && entry->synced.mode == stamp.mode) {
+        scan->copies++;
     } else {
-        scan->copies += scan_compare(folder, local, result, &stamp, false, 0);
+        scan->copies += scan_compare(folder, local, entry->result, &stamp, false, 0);
     }
+}
+
+static void *scan_stat_entries(void *user)
+{
+    struct scan_page *page = user;
+    for (uint32_t first; (first = atomic_fetch_add(&page->taken, SCAN_SHARE)) < page->count;) {
+        for (uint32_t i = first; i < first + SCAN_SHARE && i < page->count; i++) {
+            struct scan_entry *entry = &page->entries[i];
+            entry->result = msy_disk_stat_at(page->fd, entry->name, &entry->stamp);
+        }
+    }
+    return NULL;
+}
+
+/* Compares the page's entries, and empties it. A second thread calls stat() while this one reads
+ * the records. */
+static void scan_page(struct scan *scan, const char *directory)
+{
+    struct msy_folder *folder = scan->folder;
+    struct scan_page *page = scan->page;
+    pthread_t thread;
+    atomic_store(&page->taken, 0);
+    const bool has_thread = page->count >= SCAN_THREAD_ENTRIES &&
+                            msy_thread_start(&thread, "meshsync-scan", false, scan_stat_entries,
+                                             page, NULL) == MESHSYNC_OK;
+    for (uint32_t i = 0; has_thread && folder->progress.totals.copies > 0 && i < page->count &&
+                         msy_folder_yield(folder);
+         i++) {
+        struct msy_folder_record record;
+        const struct msy_folder_copy *copy = msy_folder_record_at(
+            &folder->rows, msy_rows_join(&folder->rows, directory, page->entries[i].name), &record);
+        if (copy != NULL && record.note == 0 && record.choice != MSY_CHOICE_IGNORED &&
+            copy->generation == folder->progress.generation && !scan_is_unshared(folder, copy)) {
+            page->entries[i].synced = copy->stamp;
+        }
+    }
+    (void)scan_stat_entries(page);
+    if (has_thread) {
+        (void)pthread_join(thread, NULL);
+    }
+    for (uint32_t i = 0; i < page->count && msy_folder_yield(folder); i++) {
+        scan_entry(scan, directory, &page->entries[i]);
+    }
+    page->count = 0;
+    page->names_len = 0;
+}
+
+static void scan_add(struct scan *scan, const char *directory, const char *name)
+{
+    struct scan_page *page = scan->page;
+    const size_t size = strlen(name) + 1;
+    if (page->count == SCAN_ENTRIES || page->names_len + size > sizeof page->names) {
+        scan_page(scan, directory);
+    }
+    page->entries[page->count++] =
+        (struct scan_entry){.name = memcpy(page->names + page->names_len, name, size)};
+    page->names_len += size;
 }
 
 static void scan_directory(struct scan *scan, const char *path)
@@ -131,10 +218,12 @@ static void scan_directory(struct scan *scan, const char *path)
         scan_watch(folder, path, dirfd(listing),
                    IN_CREATE | IN_DELETE | IN_MOVE | IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE |
                        (path[0] == 0 ? IN_MOVE_SELF : 0));
-        while (msy_folder_yield(folder) && (name = msy_disk_next(listing, &result)) != NULL) {
-            scan_entry(scan, path, dirfd(listing), name);
+        scan->page->fd = dirfd(listing);
+        while (msy_folder_ok(folder) && (name = msy_disk_next(listing, &result)) != NULL) {
+            scan_add(scan, path, name);
             has_entries = true;
         }
+        scan_page(scan, path);
         (void)closedir(listing);
     }
     if (path[0] == 0 || result == EMFILE || result == ENFILE || result == ENOMEM) {
@@ -168,6 +257,25 @@ static void scan_missing(struct msy_folder *folder, enum msy_row_kind kind, mesh
     }
 }
 
+/* Compares the number of files found in a subdirectory with its records. That is conclusive only if
+ * every file is at the path of its key. */
+static bool scan_has_found_all(const struct scan *scan, const char *path, meshsync_bytes prefix)
+{
+    struct msy_folder *folder = scan->folder;
+    const struct msy_folder_totals *totals = &folder->progress.totals;
+    struct msy_folder_record record;
+    if (totals->conflicts + totals->renamed + totals->problems > 0) {
+        return false;
+    }
+    uint64_t copies = msy_folder_record_at(&folder->rows, path, &record) != NULL;
+    for (struct msy_row row = {.kind = MSY_ROW_RECORD, .prefix = prefix};
+         copies <= scan->copies && msy_folder_next(folder, &row);) {
+        msy_folder_record_get(&folder->rows, row.key, &record);
+        copies += record.copies_count;
+    }
+    return copies == scan->copies;
+}
+
 void msy_folder_scan(struct msy_folder *folder, const char *path)
 {
     struct scan scan = {.folder = folder, .directories = folder->directories};
@@ -180,6 +288,11 @@ void msy_folder_scan(struct msy_folder *folder, const char *path)
     msy_put_be64(row.bytes, scan.directories++);
     row.key = msy_bytes(row.bytes, 8);
     msy_folder_close_snapshot(folder);
+    scan.page = msy_new(folder->alloc, sizeof *scan.page);
+    if (scan.page == NULL) {
+        (void)msy_rows_check(&folder->rows, MESHSYNC_E_NO_MEMORY, NULL);
+        return;
+    }
     msy_buf_init(&scan.directory, folder->alloc, (size_t)2 * MESHSYNC_FILE_PATH_BYTES_MAX);
     scan_directory(&scan, path);
     while (msy_folder_next(folder, &row)) {
@@ -192,11 +305,14 @@ void msy_folder_scan(struct msy_folder *folder, const char *path)
         }
     }
     msy_buf_fini(&scan.directory);
+    msy_free(folder->alloc, scan.page, sizeof *scan.page);
     folder->directories = scan.directories;
     if (path[0] != 0) {
         (void)snprintf(prefix, sizeof prefix, "%s/", path);
-        scan_missing(folder, MSY_ROW_RECORD, msy_key_name(prefix));
-        scan_missing(folder, MSY_ROW_ALIAS, msy_key_name(prefix));
+        if (!scan_has_found_all(&scan, path, msy_key_name(prefix))) {
+            scan_missing(folder, MSY_ROW_RECORD, msy_key_name(prefix));
+            scan_missing(folder, MSY_ROW_ALIAS, msy_key_name(prefix));
+        }
         return;
     }
     scan_watch(folder, MSY_FOLDER_OLD, -1, IN_CLOSE_WRITE);

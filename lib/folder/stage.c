@@ -30,7 +30,7 @@ static void stage_check(struct msy_folder_batch *batch, struct msy_folder_action
     }
 }
 
-static int stage_finish(struct msy_folder *folder, struct msy_folder_action *action, int fd)
+static int stage_finish(struct msy_folder_action *action, uint32_t mode, int fd)
 {
     const int64_t second = 1000000000;
     const int64_t mtime_ns = action->copy.stamp.mtime_ns;
@@ -38,9 +38,12 @@ static int stage_finish(struct msy_folder *folder, struct msy_folder_action *act
         {.tv_nsec = UTIME_OMIT},
         {mtime_ns / second - (mtime_ns % second < 0), (mtime_ns % second + second) % second}};
     /* Some file systems support neither. The stamp records what they made of it. */
-    (void)fchmod(fd, msy_folder_local_mode(folder, action->copy.mode,
-                                           action->has_previous ? &action->previous : NULL));
     (void)futimens(fd, times);
+    if (msy_disk_stat_at(fd, "", &action->copy.stamp) == 0 &&
+        (action->copy.stamp.mode & 07777) == mode) {
+        return 0;
+    }
+    (void)fchmod(fd, mode);
     return msy_disk_stat_at(fd, "", &action->copy.stamp);
 }
 
@@ -50,12 +53,14 @@ static int stage_file(struct msy_folder_batch *batch, struct msy_folder_action *
     struct msy_folder *folder = batch->folder;
     const struct msy_content_root *root = &action->copy.content.root;
     const char *absolute = msy_rows_join(&folder->rows, folder->directory, slot);
+    const uint32_t mode = msy_folder_local_mode(folder, action->copy.mode,
+                                                action->has_previous ? &action->previous : NULL);
     int fd = -1;
     action->is_moved_out = data == NULL && root->size > MSY_CSTORE_PACKED_BYTES_MAX &&
                            msy_folder_ok(folder) &&
                            msy_cstore_move_out(folder->contents, root, absolute) == MESHSYNC_OK;
-    int result = msy_disk_open(&folder->disk, slot,
-                               action->is_moved_out ? O_RDONLY : O_WRONLY | O_CREAT | O_EXCL, &fd);
+    int result = action->is_moved_out ? msy_disk_open(&folder->disk, slot, O_RDONLY, &fd)
+                                      : msy_disk_create(&folder->disk, slot, mode | 0600, &fd);
     if (result != 0) {
         return result;
     }
@@ -67,7 +72,7 @@ static int stage_file(struct msy_folder_batch *batch, struct msy_folder_action *
         stage_check(batch, action, msy_cstore_save(folder->contents, root, fd, &progress, &error),
                     &error);
     }
-    result = result == 0 ? stage_finish(folder, action, fd) : result;
+    result = result == 0 ? stage_finish(action, mode, fd) : result;
     if (close(fd) != 0 && result == 0) {
         result = errno;
     }
@@ -83,7 +88,7 @@ void msy_batch_stage_one(struct msy_folder_batch *batch, struct msy_folder_actio
                          const char *data)
 {
     struct msy_folder *folder = batch->folder;
-    const char *slot = msy_folder_slot(folder, MSY_FOLDER_NEW, action->slot);
+    const char *slot = msy_batch_slot(batch, action);
     int result = 0;
     action->is_staged = true;
     if (!folder->has_leftovers) { /* The user may have deleted it. */
@@ -117,10 +122,49 @@ static void stage_keep(struct msy_folder_batch *batch, struct msy_folder_action 
     }
 }
 
+static bool stage_is_new_file(const struct msy_folder_action *action)
+{
+    return action->type == MSY_DO_INSTALL && action->copy.content.kind == MSY_CONTENT_FILE &&
+           action->from[0] == 0 && !action->has_previous && !action->is_staged &&
+           !action->depends && !action->is_late;
+}
+
+/* A rename costs as much as creating a file. Many files of a new directory are therefore staged in
+ * one of their own, which is renamed instead. Returns the index of the next action to consider. */
+static uint32_t stage_directory(struct msy_folder_batch *batch, uint32_t index)
+{
+    struct msy_folder *folder = batch->folder;
+    struct msy_folder_action *run = &batch->actions[index];
+    const char *local = run->copy.local;
+    const size_t len = (size_t)(msy_file_name(local) - local);
+    struct msy_disk_stamp stamp;
+    uint32_t count = 0;
+    while (index + count < batch->count && stage_is_new_file(&run[count]) &&
+           strncmp(run[count].copy.local, local, len) == 0 &&
+           strchr(run[count].copy.local + len, '/') == NULL) {
+        count++;
+    }
+    if (count > MSY_BATCH_FEW_FILES && len > 0 && !folder->disk.folds && !folder->disk.alters &&
+        msy_disk_stat(&folder->disk, msy_folder_parent(folder, local), &stamp) == ENOENT) {
+        run->directory_slot = run->slot;
+        const char *staged = msy_folder_parent(folder, msy_batch_slot(batch, run));
+        run->together = msy_folder_ok(folder) &&
+                                msy_disk_stat(&folder->disk, staged, &stamp) == ENOENT &&
+                                msy_disk_make_directory(&folder->disk, staged) == 0
+                            ? count
+                            : 0;
+        for (uint32_t i = 0; i < count; i++) {
+            run[i].directory_slot = run->together > 0 ? run->slot : 0;
+        }
+    }
+    return index + count;
+}
+
 void msy_batch_stage(struct msy_folder_batch *batch)
 {
     struct msy_folder *folder = batch->folder;
     bool has_staged = false;
+    uint32_t considered = 0;
     int result = 0;
     for (uint32_t i = 0; i < batch->count && result == 0 && msy_folder_yield(folder); i++) {
         struct msy_folder_action *action = &batch->actions[i];
@@ -130,6 +174,7 @@ void msy_batch_stage(struct msy_folder_batch *batch)
         if (action->type != MSY_DO_INSTALL || action->from[0] != 0 || action->problem != NULL) {
             continue;
         }
+        considered = i >= considered ? stage_directory(batch, i) : considered;
         if (!action->is_staged) {
             msy_batch_stage_one(batch, action, NULL);
         }

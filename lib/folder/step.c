@@ -325,6 +325,7 @@ bool msy_folder_begin(struct msy_folder *folder)
     const uint64_t inode = folder->disk.inode;
     folder->state = MESHSYNC_FOLDER_SYNCING;
     folder->has_queued = false;
+    folder->yields = 0;
     msy_error_clear(&folder->reason);
     if (!msy_folder_attach(folder)) {
         return step_pause(folder, MESHSYNC_FOLDER_UNMOUNTED,

@@ -158,6 +158,7 @@ static void watch_read(struct msy_folder *folder)
     folder->watched_ms = msy_clock_unix_ms();
     for (int i = 0; i < WATCH_READS && len > 0; i++) {
         len = read(folder->inotify, events, sizeof folder->watch->events);
+        msy_disk_close_parents(&folder->disk);
         for (size_t at = 0; (ssize_t)at < len && msy_folder_yield(folder);) {
             struct inotify_event event;
             memcpy(&event, events + at, sizeof event);

@@ -46,7 +46,7 @@ struct msy_memtable {
     struct msy_memtable_entry *last_committed; /* The last entry before the current transaction. */
     struct msy_memtable_entry *last;
     struct msy_memtable_entry *head; /* Sentinel before all entries, with the maximum height. */
-    /* For each level, the last entry that is not after `last`. Writer only. */
+    /* For each level, the last entry that is not after the last key used. Writer only. */
     struct msy_memtable_entry *path[MEMTABLE_HEIGHT_MAX];
 };
 
@@ -285,7 +285,8 @@ static uint32_t memtable_random_height(struct msy_memtable *memtable)
 /* Moves memtable->path to the entries before `target`. A commit writes its rows in key order, so
  * the search usually climbs only a few levels from the previous row instead of starting at the
  * top. */
-static void memtable_move_path(struct msy_memtable *memtable, const struct memtable_target *target)
+static inline void memtable_move_path(struct msy_memtable *memtable,
+                                      const struct memtable_target *target)
 {
     struct msy_memtable_entry **path = memtable->path;
     struct msy_memtable_entry *at = memtable->head;
@@ -335,6 +336,21 @@ uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtab
     memtable->last->after = entry;
     memtable->last = entry;
     return (uint8_t *)(entry->next + height) + row->key.len;
+}
+
+bool msy_memtable_get_near(struct msy_memtable *memtable, enum msy_table table, meshsync_bytes key,
+                           struct msy_memtable_row *row)
+{
+    const struct memtable_target target = {table, key, MSY_MEMTABLE_NEWEST};
+    memtable_move_path(memtable, &target);
+    for (const struct msy_memtable_entry *entry = entry_next(memtable->path[0], 0);
+         entry != NULL && entry_compare_key(entry, table, key) == 0; entry = entry_next(entry, 0)) {
+        if (!entry_is_dead(entry)) {
+            entry_row(entry, row);
+            return true;
+        }
+    }
+    return false;
 }
 
 void msy_memtable_commit(struct msy_memtable *memtable)

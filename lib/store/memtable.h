@@ -49,6 +49,10 @@ uint64_t msy_memtable_committed(const struct msy_memtable *memtable);
 /* Adds a row, or a deletion if row->del is set, and returns the buffer for its value. Returns NULL,
  * and changes nothing, if out of memory. */
 uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtable_row *row);
+/* Gets the newest version of a row. It searches from the last row that was put or looked for, and
+ * so does the next put. */
+bool msy_memtable_get_near(struct msy_memtable *memtable, enum msy_table table, meshsync_bytes key,
+                           struct msy_memtable_row *row);
 /* msy_memtable_commit() makes all rows since the last commit visible. msy_memtable_abort() discards
  * them. */
 void msy_memtable_commit(struct msy_memtable *memtable);

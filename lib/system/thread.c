@@ -85,10 +85,15 @@ void msy_thread_unguard(const struct msy_thread_guard *guard)
     if (guard->pipes && sigismember(&guard->signals, SIGPIPE) == 0) {
         (void)sigaddset(&raised, SIGPIPE);
     }
-    while (sigtimedwait(&raised, NULL, &now) > 0) {
+    /* A node's own threads, which guard each small file, have both signals blocked already. */
+    const bool has_blocked =
+        !guard->pipes || sigismember(&raised, SIGXFSZ) == 1 || sigismember(&raised, SIGPIPE) == 1;
+    while (has_blocked && sigtimedwait(&raised, NULL, &now) > 0) {
         /* Discard the signal. The write that raised it has failed, and that error was handled. */
     }
-    (void)pthread_sigmask(SIG_SETMASK, &guard->signals, NULL);
+    if (has_blocked) {
+        (void)pthread_sigmask(SIG_SETMASK, &guard->signals, NULL);
+    }
     (void)pthread_setcancelstate(guard->cancel, NULL);
 }
 

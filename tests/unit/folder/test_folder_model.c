@@ -6,8 +6,10 @@
  */
 #include "unit/folder/folder_kit.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 
 #include "base/entropy.h"
 #include "tries.h"
@@ -245,11 +247,120 @@ static void test_a_fault_at_every_effect(void **state)
     }
 }
 
+/* Gives the keys PARENT/0 and so on the value of the file "seed", or deletes them. */
+static void set_directory(const char *parent, int count, bool exists)
+{
+    meshsync_error error = {0};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_txn *txn = NULL;
+    meshsync_entry seed;
+    meshsync_bytes key = meshsync_bytes_of("seed");
+    const meshsync_path path = {&key, 1};
+    char name[NAME_BYTES];
+    API_OK(meshsync_snapshot_open(hosts[A].space, &snapshot, &error));
+    API_OK(meshsync_get(snapshot, "f", &path, &seed, &error));
+    API_OK(meshsync_txn_begin(hosts[A].space, &txn, &error));
+    for (int i = 0; i < count; i++) {
+        (void)snprintf(name, sizeof name, "%s/%d", parent, i);
+        key = meshsync_bytes_of(name);
+        API_OK(exists ? meshsync_txn_put(txn, "f", &path, &seed.value, NULL, &error)
+                      : meshsync_txn_delete(txn, "f", &path, NULL, &error));
+    }
+    meshsync_snapshot_close(snapshot);
+    const meshsync_commit_options options = {.size = sizeof options, .mass = 1};
+    API_OK(meshsync_txn_commit(txn, &options, NULL, &error));
+}
+
+static void begin_with_seed(void)
+{
+    hosts_begin(1);
+    user_write_sized(A, "seed", "s", 300);
+    host_sync(A);
+    host_close(A);
+    host_open(A);
+}
+
+static void test_a_fault_in_a_new_directory(void **state)
+{
+    (void)state;
+    begin_with_seed();
+    for (int at = 2, finished = 0; finished < 2; at++) {
+        set_directory("a/b", 9, true);
+        const uint64_t changes = host_changes(A);
+        if (at % 2 == 0) {
+            host_close(A);
+            finished = run_child(sync_alone, A, at / 2);
+            host_open(A);
+        } else {
+            shim.fail_at = at / 2;
+            assert_int_not_equal(meshsync_folder_sync(hosts[A].space, "f", API_WAIT_MS, NULL),
+                                 MESHSYNC_E_TIMEOUT);
+            finished += atomic_exchange(&shim.fail_at, 0) > 0;
+        }
+        (void)user_tree(A);
+        host_sync(A);
+        assert_string_equal(user_tree(A), "a/b/0=s\na/b/1=s\na/b/2=s\na/b/3=s\na/b/4=s\na/b/5=s\n"
+                                          "a/b/6=s\na/b/7=s\na/b/8=s\nseed=s\n");
+        assert_int_equal(host_changes(A), changes);
+        assert_int_equal(unlinkat(hosts[A].fd, ".meshsync/new", AT_REMOVEDIR),
+                         0); /* It is empty. */
+        set_directory("a/b", 9, false);
+        host_sync(A);
+    }
+}
+
+static _Atomic int renames_count;
+
+static void count_rename(bool is_after)
+{
+    renames_count += is_after;
+}
+
+static void take_directory(bool is_after)
+{
+    (void)is_after;
+    shim.on_rename = NULL;
+    user_write(A, "taken/mine", "m");
+}
+
+static void test_directories_of_many_files(void **state)
+{
+    struct stat found;
+    (void)state;
+    begin_with_seed();
+    set_directory("many", 300, true);
+    shim.on_rename = count_rename;
+    host_sync(A);
+    const bool inherits_nothing =
+        getxattr(hosts[A].directory, "system.posix_acl_default", NULL, 0) < 0 && errno == ENODATA;
+    assert_int_equal(renames_count, inherits_nothing ? 1 : 300);
+    set_directory("taken", 9, true);
+    shim.on_rename = take_directory;
+    host_sync(A);
+    assert_string_equal(user_read(A, "taken/mine"), "m");
+    assert_string_equal(user_read(A, "taken/8"), "s");
+    assert_int_equal(fchmodat(hosts[A].fd, "taken", 02775, 0), 0);
+    set_directory("taken/heir", 9, true);
+    host_sync(A);
+    assert_int_equal(fstatat(hosts[A].fd, "taken/heir", &found, 0), 0);
+    assert_true((found.st_mode & S_ISGID) != 0);
+    /* Only a scan can find these. */
+    host_close(A);
+    user_write_sized(A, "many/7", "t", 400);
+    user_remove(A, "many/8");
+    sync_alone(A);
+    assert_int_equal(fstatat(hosts[A].fd, "taken/mine", &found, 0), 0);
+    assert_int_equal(host_info(A).files, 319);
+    assert_int_equal(host_info(A).bytes, 317 * 303 + 403 + found.st_size);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(test_three_users, hosts_end),
         cmocka_unit_test_teardown(test_a_fault_at_every_effect, hosts_end),
+        cmocka_unit_test_teardown(test_a_fault_in_a_new_directory, hosts_end),
+        cmocka_unit_test_teardown(test_directories_of_many_files, hosts_end),
     };
     cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps work that reads much of a store from making all of it resident. */
+#ifndef MSY_STORE_RESIDENT_H
+#define MSY_STORE_RESIDENT_H
+
+#include "store/store.h"
+
+/* Belongs to one caller and one store. Starts zeroed. */
+struct msy_store_resident {
+    uint64_t floor_bytes; /* The least that the process has had mapped since the last release. */
+    uint32_t calls;
+};
+
+/* Call this for each lookup or so. Whenever the process has mapped a few MiB more, it unmaps the
+ * store's pages. They stay in the page cache, and all pointers into them stay valid. Does nothing
+ * for a store that is small, read-only or in memory. */
+void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident *resident);
+
+#endif
