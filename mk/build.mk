@@ -159,6 +159,8 @@ $(BENCHES): $(O)/bench/%: $(O)/obj/bench/%.o $(O)/bench/libsupport.a $(SIM_STATI
 # The folder tests replace the calls that their shim lists in WRAP() lines.
 $(O)/tests/unit/folder/test_folder%: TEST_WRAPS = \
     $(shell sed -n 's/^WRAP.[a-z]*, \([a-z_]*\),.*/-Wl,--wrap=\1/p' tests/unit/folder/folder_shim.c)
+$(O)/tests/unit/content_store/test_content_store: TEST_WRAPS = \
+    -Wl,--wrap=msy_cs_file_read,--wrap=msy_cs_disk_sync
 $(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) $(LD_TESTS) $(TEST_WRAPS) -o $@ $^ \

@@ -11,10 +11,11 @@
  * lock is removed after the other files, so that no other writer can open the node meanwhile. Bit i
  * of ctx->absent corresponds to entry i. */
 static const char *const creation_files[] = {
-    "data.mdb", "journal", "lock.mdb", "addresses.txt", "identity.key", "writer.lock", "."};
+    "data.mdb",      "journal",      "lock.mdb",    "addresses.txt",
+    "content.limit", "identity.key", "writer.lock", "."};
 enum {
     CREATION_STORE = 0,
-    CREATION_KEY = 4,
+    CREATION_KEY = 5,
     CREATION_FOLDER = sizeof creation_files / sizeof creation_files[0] - 1
 };
 

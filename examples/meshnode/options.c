@@ -233,9 +233,9 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                           "also remove replaced versions that no tag, pin or policy retains", 0},
     [CLI_OPT_CONTENT_PATH] = {"content-path", "DIR", "store files in this directory from now on",
                               0},
-    [CLI_OPT_CONTENT_MAX] = {"content-bytes-max", "BYTES",
-                             "disk space for each space's files (default: half of the free space)",
-                             0},
+    [CLI_OPT_CONTENT_MAX] =
+        {"content-bytes-max", "BYTES",
+         "disk space for each space's files; remembered (at first: half of the free space)", 0},
 };
 
 /* Help for options whose meaning depends on the command. */

@@ -178,6 +178,16 @@ MESHSYNC_API void meshsync_content_discard(meshsync_content_writer *writer);
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_content_sync(meshsync_space *space,
                                                                       meshsync_error *error);
+/**
+ * Give up added contents whose references will not be committed, as after an aborted transaction.
+ * Their bytes are then freed as soon as room is needed, instead of after a day. Pass each result of
+ * an add at most once. A content that is referenced, pinned or added by another call is kept.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_content_abandon(
+    meshsync_space *space, const meshsync_value *values, size_t count, meshsync_error *error);
 
 /** What a reference says about its content. */
 typedef struct meshsync_content_description {
@@ -228,7 +238,8 @@ MESHSYNC_API void meshsync_content_close(meshsync_content *content);
 
 /**
  * Fetch a content and write it to a regular file, as a reflink if possible. The file appears
- * atomically, and replaces any regular file at @p path. Its directory must exist.
+ * atomically, and replaces any regular file at @p path. Its directory must exist. Without
+ * MESHSYNC_CONTENT_LINK, the content may be larger than the cache.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TYPE  The reference is that of a directory or symbolic link.

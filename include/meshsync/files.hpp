@@ -233,6 +233,13 @@ class contents
                                           call(options), error);
         });
     }
+    result<void> abandon(const std::vector<reference> &files)
+    {
+        return detail::done([&](auto *error) {
+            return meshsync_content_abandon(space_, detail::raw_values(files).data(), files.size(),
+                                            error);
+        });
+    }
     result<void> prefetch(const std::vector<reference> &files)
     {
         return detail::done([&](auto *error) {

@@ -61,6 +61,8 @@ typedef struct meshsync_undo_report {
     uint64_t commits;  /**< Number of commits written. Each has at most MESHSYNC_TXN_OPS_MAX ops. */
     meshsync_token version; /**< The version that the last commit created, or an empty token if
                                  nothing was written. */
+    uint64_t files_missing; /**< Number of restored files whose bytes are not on this node. They
+                                 can be read only if a peer still has them. @since 0.3 */
 } meshsync_undo_report;
 
 /**

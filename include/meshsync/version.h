@@ -153,18 +153,22 @@ typedef struct meshsync_tag_report {
     uint8_t digest[MESHSYNC_DIGEST_BYTES];   /**< Digest of the data that this node reads at the
                                                   tag. */
     uint8_t expected[MESHSYNC_DIGEST_BYTES]; /**< Digest that the tag's creator recorded. */
+    uint64_t files_missing; /**< Files that were not verified, because this node's rules leave
+                                 them to its peers. @since 0.3 */
 } meshsync_tag_report;
 
 /**
  * Verify that this node reads exactly the data that was tagged. This reads every value at the tag,
- * computes their digest, and compares it with the digest stored in the tag.
+ * computes their digest, and compares it with the digest stored in the tag. It then verifies the
+ * bytes of the tagged files.
  *
  * @param[in]  name    The name of a tag or alias.
  * @param[out] report  Written on success, and also if the digests differ.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_CONFLICT   The digests differ, or two concurrent tags have this name.
- * @retval MESHSYNC_E_NOT_FOUND  This node lacks the tag or some of the tagged changes.
+ * @retval MESHSYNC_E_NOT_FOUND  This node lacks the tag, some of the tagged changes, or an intact
+ *     copy of a tagged file that its rules want.
  * @threads Any. Reads all data of the space, which takes about a second per million values.
  * @since 0.2
  */

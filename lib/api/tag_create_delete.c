@@ -481,8 +481,12 @@ meshsync_status meshsync_tag_check(meshsync_space *space, const char *name,
     if (status != MESHSYNC_OK) {
         return msy_check_forward(status, &inner, "checking the tag", error);
     }
-    status = msy_check_write_sized(report, &full, sizeof full, "report", error);
-    return status != MESHSYNC_OK || memcmp(full.digest, full.expected, sizeof full.digest) == 0
+    const bool matches = memcmp(full.digest, full.expected, sizeof full.digest) == 0;
+    status = matches ? msy_files_hooks.check_tag(space, name, &full.files_missing, error) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_check_write_sized(report, &full, sizeof full, "report", error)
+                 : status;
+    return status != MESHSYNC_OK || matches
                ? status
                : msy_fail(error, MESHSYNC_E_CONFLICT,
                           "the data at tag \"%s\" differs from what was tagged: values were erased "

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "node/files_hooks.h"
 #include "system/clock.h"
 
 enum { TXN_TIMEOUT_MS = 30000 };
@@ -119,6 +120,9 @@ static meshsync_status txn_encode(meshsync_txn *txn, const meshsync_value *value
 {
     meshsync_error inner;
     meshsync_status status = msy_txn_encode(txn, value, payload, msy_check_inner(&inner));
+    if (status == MESHSYNC_OK && value->type == MESHSYNC_VALUE_CONTENT) {
+        status = msy_files_hooks.check_put(txn->space, value, &inner);
+    }
     return msy_check_forward(status, &inner, "value", error);
 }
 

@@ -10,7 +10,9 @@
 
 #include "api/check_arguments.h"
 #include "base/callback_wrappers.h"
+#include "node/files_hooks.h"
 #include "undo/undo.h"
+#include "wire/value.h"
 
 /* UNDO_TRIES_MAX is the maximum number of consecutive retries after conflicts with other writers.
  * UNDO_NOTE_BYTES_MAX is the maximum size of the description of the undo that is stored in each
@@ -243,6 +245,20 @@ static meshsync_status undo_explain(const struct undo_run *run, meshsync_txn *tx
     return msy_txn_explain(txn, &lineage, error);
 }
 
+static uint64_t undo_count_missing(const struct undo_run *run, const struct msy_request *request)
+{
+    struct msy_intent intent;
+    uint64_t count = 0;
+    for (size_t at = 0; msy_request_next(request, &at, &intent);) {
+        meshsync_value value;
+        if (intent.collection.len > 0 && intent.payload.len > 0) {
+            (void)msy_value_decode_timed(intent.payload, &value);
+            count += msy_files_hooks.lacks(run->space, &value) ? 1 : 0;
+        }
+    }
+    return count;
+}
+
 /* Computes and commits the next part of the undo. Sets *more to true if there may be more to do.
  * Returns E_CONFLICT if another writer changed the data in the meantime. */
 static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_error *error)
@@ -261,6 +277,8 @@ static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_erro
         status = MESHSYNC_E_CANCELLED;
     }
     *more = txn->work.request.intents_count > 0;
+    const uint64_t missing =
+        status == MESHSYNC_OK ? undo_count_missing(run, &txn->work.request) : 0;
     if (status != MESHSYNC_OK || !*more || run->counting) {
         msy_txn_end(txn);
     } else {
@@ -274,6 +292,7 @@ static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_erro
     }
     if (status == MESHSYNC_OK) {
         msy_undo_done(&run->undo);
+        run->report.files_missing += missing;
     }
     return status;
 }
@@ -334,6 +353,7 @@ static meshsync_status undo_passes(struct undo_run *run, meshsync_error *error)
         return run->removals.len > 0 ? undo_check_guard(run, error) : MESHSYNC_OK;
     }
     run->counting = false;
+    run->report.files_missing = 0;
     msy_undo_restart(&run->undo);
     return undo_steps(run, error);
 }

@@ -3,10 +3,12 @@
 #include "content_store/budget.h"
 
 #include <errno.h>
+#include <sys/stat.h>
 
 enum {
     BUDGET_UNCHECKED_BYTES = 256 << 10, /* Negligible beside the reserve of the disk. */
     BUDGET_EVICTIONS_MAX = 2048,        /* In one operation, to bound the batch. */
+    BUDGET_SMALL_CACHE_BYTES = 4 << 20, /* Too small to give up any room to the index. */
     /* The latest reads are spared, because another process may be about to repeat them. */
     BUDGET_RECENT_TICKS = 32,
     /* Eviction goes on until this share of the store is garbage, which bounds the bytes that
@@ -253,6 +255,22 @@ static bool budget_evict(struct msy_cstore *store)
            budget_evict_tier(store, MSY_CS_TIER_REPLACED, 0);
 }
 
+/* Returns the room that evictable contents give up to the index. The index grows with the number of
+ * references and never shrinks, so it gets at most half, and never causes a write to fail. */
+static uint64_t budget_index_share(const struct msy_cstore *store)
+{
+    struct stat tree = {0};
+    struct stat journal = {0};
+    const int64_t room =
+        budget_allowed(store) + (int64_t)(store->meta.evictable_bytes + store->meta.garbage_bytes);
+    if (store->dir_fd < 0 || store->meta.evictable_bytes == 0 || room <= BUDGET_SMALL_CACHE_BYTES) {
+        return 0;
+    }
+    (void)fstatat(store->dir_fd, "index/data.mdb", &tree, 0); /* Stays zero if it is missing. */
+    (void)fstatat(store->dir_fd, "index/journal", &journal, 0);
+    return msy_cs_min((uint64_t)(tree.st_size + journal.st_size), (uint64_t)room / 2);
+}
+
 bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes)
 {
     bool unlocked = false;
@@ -260,7 +278,9 @@ bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes)
         store->unchecked_bytes -= bytes;
         return false;
     }
-    while (msy_cs_ok(store) && budget_free(store) < (int64_t)bytes) {
+    uint64_t wanted = bytes + budget_index_share(store);
+    while (msy_cs_ok(store) &&
+           (budget_free(store) < (int64_t)bytes || budget_allowed(store) < (int64_t)wanted)) {
         const bool has_garbage =
             store->meta.garbage_bytes > store->meta.used_bytes / BUDGET_GARBAGE_ONE_IN;
         const bool is_cheap = compact_choose(store, false) != 0;
@@ -281,6 +301,8 @@ bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes)
         } else if (budget_free(store) < (int64_t)bytes && (is_hopeless || !is_cheap)) {
             store->refused_bytes = msy_cs_max(store->refused_bytes, bytes);
             (void)msy_cs_check(store, MESHSYNC_E_STORE_FULL);
+        } else {
+            wanted = bytes;
         }
     }
     store->unchecked_bytes = msy_cs_ok(store) ? BUDGET_UNCHECKED_BYTES : 0;

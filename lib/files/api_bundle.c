@@ -163,7 +163,7 @@ static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *sp
         status = bundle_put_missing(&call->selection, &missing);
     }
     call->job.missing = msy_buf_bytes(&missing);
-    call->job.has_files = own != NULL || missing.len > 0;
+    call->job.has_files = msy_files_space_exists(space) || missing.len > 0;
     call->job.has_tail = archive->has_contents;
     call->job.written = bundle_written;
     call->job.user = call;

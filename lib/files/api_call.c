@@ -249,6 +249,7 @@ meshsync_status msy_content_call_await(struct msy_content_call *call,
     const uint64_t now_ms = msy_node_mono_ms(call->space->node);
     const uint64_t deadline_ms = call_deadline_ms(call);
     request->wait_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 1;
+    request->until_ms = deadline_ms;
     request->progress = (struct msy_cstore_progress){call_report_wait, call};
     return msy_requests_call(call->space, request, result, result_size, &call->error);
 }

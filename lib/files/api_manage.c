@@ -157,6 +157,18 @@ meshsync_status meshsync_content_prefetch(meshsync_space *space, const meshsync_
     return msy_content_call_end(&call, status, "prefetching", error);
 }
 
+meshsync_status meshsync_content_abandon(meshsync_space *space, const meshsync_value *values,
+                                         size_t count, meshsync_error *error)
+{
+    struct batch batch = {.values = values, .count = count};
+    struct msy_content_call call;
+    const struct msy_files_request request = {.op = MSY_FILES_ABANDON,
+                                              .progress = msy_content_call_work(&call)};
+    meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
+    status = status == MESHSYNC_OK ? msy_files_ended(batch_send(&call, &batch, request)) : status;
+    return msy_content_call_end(&call, status, "abandoning the files", error);
+}
+
 /* ---- Waiting ---- */
 
 static meshsync_status wait_version(struct msy_content_call *call, const meshsync_token *token)

@@ -26,6 +26,7 @@ struct meshsync_content {
     uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX];
     struct msy_cstore_reader *reader;
     bool was_read, has_lease;
+    bool may_stream;      /* If the whole content does not fit, it is read in parts instead. */
     uint64_t next_offset; /* Where a sequential read would continue. */
     uint64_t ahead_bytes, ahead_end;
 };
@@ -144,7 +145,9 @@ static meshsync_status read_fetch(struct msy_content_call *call, meshsync_conten
         request.flags = MSY_FILES_LEASED;
         call->progress.done_bytes =
             msy_files_min(before + state.done_bytes, call->progress.total_bytes);
-        status = msy_content_call_waited(call, &state);
+        status = content->may_stream && range.end == 0 && state.stall == MESHSYNC_STALL_NO_SPACE
+                     ? MESHSYNC_E_STORE_FULL
+                     : msy_content_call_waited(call, &state);
     }
     call->progress.done_bytes =
         msy_files_min(before + state.done_bytes, call->progress.total_bytes);
@@ -310,7 +313,8 @@ struct save {
     meshsync_content content;
     struct msy_reference reference;
     const char *path;
-    int mode;        /* Of the file that is replaced, or -1. */
+    int mode; /* Of the file that is replaced, or -1. */
+    bool streams;
     bool is_missing; /* E_NOT_FOUND refers to the content, not to the directory. */
     char temporary[MESHSYNC_FILE_PATH_BYTES_MAX], directory[MESHSYNC_FILE_PATH_BYTES_MAX];
 };
@@ -347,6 +351,25 @@ static meshsync_status save_link(struct save *save)
                : status;
 }
 
+/* Writes a content that does not fit in the cache, as its parts arrive. */
+static meshsync_status save_stream(struct save *save, int fd)
+{
+    struct msy_content_call *call = save->call;
+    const uint64_t size = save->content.root.size;
+    meshsync_status status = MESHSYNC_OK;
+    uint8_t *buffer = msy_content_call_scratch(call, MSY_CSTORE_PACKED_BYTES_MAX, &status);
+    for (uint64_t at = 0; status == MESHSYNC_OK && at < size; at += MSY_CSTORE_PACKED_BYTES_MAX) {
+        const size_t len = (size_t)msy_files_min(size - at, MSY_CSTORE_PACKED_BYTES_MAX);
+        status = read_stored(call, &save->content, at, buffer, len);
+        status = status == MESHSYNC_OK
+                     ? msy_content_write_all(fd, msy_bytes(buffer, len), &call->error)
+                     : status;
+        call->progress.done_bytes = at + len;
+        status = status == MESHSYNC_OK ? msy_content_call_tick(call) : status;
+    }
+    return status;
+}
+
 static meshsync_status save_copy(struct save *save)
 {
     const struct msy_reference *reference = &save->reference;
@@ -367,11 +390,12 @@ static meshsync_status save_copy(struct save *save)
     if (fd < 0) {
         return msy_files_fail_errno(error, "create", save->path);
     }
-    meshsync_status status = read_is_inline(&save->content)
-                                 ? msy_content_write_all(fd, reference->data, error)
-                                 : msy_cstore_save(save->content.common.own->store,
-                                                   &reference->root, fd, &progress, error);
-    save->is_missing = status == MESHSYNC_E_NOT_FOUND;
+    meshsync_status status =
+        read_is_inline(&save->content) ? msy_content_write_all(fd, reference->data, error)
+        : save->streams                ? save_stream(save, fd)
+                        : msy_cstore_save(save->content.common.own->store, &reference->root, fd,
+                                          &progress, error);
+    save->is_missing = status == MESHSYNC_E_NOT_FOUND && !save->streams;
     if (status == MESHSYNC_OK &&
         ((has_metadata && reference->has_mtime && futimens(fd, times) != 0) ||
          (!save_has(save, MESHSYNC_CONTENT_NO_SYNC) && fsync(fd) != 0))) {
@@ -391,8 +415,8 @@ static meshsync_status save_attempt(struct save *save)
     if (!info.is_complete && (status = read_attach(save->call, content)) == MESHSYNC_OK) {
         status = msy_cstore_info(content->common.own->store, &content->root, &info);
     }
-    save->is_missing =
-        status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && !info.is_complete);
+    save->is_missing = status == MESHSYNC_E_NOT_FOUND ||
+                       (status == MESHSYNC_OK && !info.is_complete && !save->streams);
     if (status != MESHSYNC_OK || save->is_missing) {
         return status;
     }
@@ -442,6 +466,7 @@ static meshsync_status save_run(struct save *save)
                         "\"%.160s\" is not a regular file: choose another path", save->path);
     }
     read_init(&save->content, &save->reference);
+    save->content.may_stream = !save_has(save, MESHSYNC_CONTENT_LINK);
     call->progress.total_bytes = save->reference.root.size;
     call->progress.total_count = 1;
     meshsync_status status =
@@ -453,6 +478,8 @@ static meshsync_status save_run(struct save *save)
             break;
         }
         status = read_fetch(call, &save->content, (struct msy_cstore_range){0, 0}, attempt);
+        save->streams = status == MESHSYNC_E_STORE_FULL && save->content.may_stream;
+        status = save->streams ? MESHSYNC_OK : status;
     }
     return status == MESHSYNC_OK && !save_has(save, MESHSYNC_CONTENT_NO_SYNC)
                ? save_directory(save, true)

@@ -90,7 +90,17 @@ meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, mes
     static const struct msy_files_request flush = {.op = MSY_FILES_FLUSH};
     meshsync_error *error = &archive->call.error;
     const meshsync_status status = msy_files_acquire(space, false, own, error);
-    if (status == MESHSYNC_E_NOT_FOUND) {
+    /* A failed disk for files must not prevent saving the rest. */
+    const bool skips = !archive->has_contents && status != MESHSYNC_OK &&
+                       status != MESHSYNC_E_NOT_FOUND && status != MESHSYNC_E_NO_MEMORY &&
+                       status != MESHSYNC_E_RESOURCE && status != MESHSYNC_E_CANCELLED;
+    if (skips) {
+        meshsync_error warning;
+        (void)msy_fail(&warning, status, "the rules and pins for files are left out: %.200s",
+                       error->message);
+        msy_files_notice(space->node, space->number, status, warning.message);
+    }
+    if (skips || status == MESHSYNC_E_NOT_FOUND) {
         msy_error_clear(error);
         return MESHSYNC_OK;
     }

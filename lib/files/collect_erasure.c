@@ -7,6 +7,7 @@
 #include "base/path_encoding.h"
 #include "files/collect_retention.h"
 #include "files/follower.h"
+#include "files/leases.h"
 #include "files/pins.h"
 #include "files/policy.h"
 #include "files/references.h"
@@ -299,6 +300,7 @@ static meshsync_status eraser_review(struct msy_files_space *own, struct msy_sto
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_EXISTS ? MESHSYNC_OK : status;
     }
+    msy_leases_erased(own, root);
     status = msy_content_pins_erase(own, root);
     status = status == MESHSYNC_OK ? msy_cstore_erase(own->store, root, replaced_ms) : status;
     return status == MESHSYNC_OK ? msy_retention_drop_uses(own, root) : status;

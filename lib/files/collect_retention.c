@@ -73,7 +73,11 @@ meshsync_status msy_retention_decide(struct msy_files_space *own, struct msy_sto
             *retention = MSY_RETAIN_NOT;
         }
     } else if (!info->is_used) {
-        *retention = idle_ms >= MSY_CSTORE_ADDED_SAFE_MS ? MSY_RETAIN_NOT : *retention;
+        *retention =
+            idle_ms >= MSY_CSTORE_ADDED_SAFE_MS || ((info->flags & MSY_CSTORE_EXPENDABLE) != 0 &&
+                                                    (flags & MESHSYNC_CONTENT_DROP_REPLACED) != 0)
+                ? MSY_RETAIN_NOT
+                : *retention;
     } else {
         status = retention_of_history(own, txn, &info->root, retention);
         if (!is_kept && *retention != MSY_RETAIN_NOT) {

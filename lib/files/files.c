@@ -13,7 +13,9 @@
 
 #include "base/interrupt.h"
 #include "files/api_call.h"
+#include "files/availability.h"
 #include "files/rules.h"
+#include "files/settings.h"
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "node/files_hooks.h"
@@ -191,6 +193,11 @@ static meshsync_status files_resume_all(meshsync_node *node, meshsync_error *err
 
 static meshsync_status files_open(meshsync_node *node, meshsync_error *error)
 {
+    meshsync_error warning;
+    /* The node still opens, because a lower budget is a way to free a full disk. */
+    if (msy_settings_save_budget(node, &warning) != MESHSYNC_OK) {
+        msy_files_notice(node, 0, warning.status, warning.message);
+    }
     const meshsync_status status = files_resume_all(node, error);
     return status == MESHSYNC_OK && !node->read_only && node->simulation == NULL
                ? msy_folder_hooks.open(node, error)
@@ -346,6 +353,9 @@ const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .left = files_left,
                                                 .erase = files_erase,
                                                 .tagged = files_tagged,
+                                                .lacks = msy_availability_lacks,
+                                                .check_put = msy_availability_check_put,
+                                                .check_tag = msy_availability_check_tag,
                                                 .request = msy_requests_serve};
 
 /* ---- For lib/folder ---- */

@@ -13,6 +13,7 @@
 
 enum {
     LEASE_MS = 2000,
+    LEASE_ERASED_MAX = 1024, /* Readers of contents that were erased before these time out. */
     LEASE_RANGE_BYTES_MIN = 64 << 10,         /* About one chunk, so less would save no room. */
     LEASE_LINGER_MS = 3 * MSY_FILES_SLICE_MS, /* Lets another caller renew the lease. */
     LEASE_RETRY_MS = 20                       /* After the disk was full. */
@@ -31,6 +32,8 @@ struct msy_leases {
     uint64_t due_ms;
     uint64_t failures; /* Counts the fetches that failed. */
     bool has_made_room;
+    /* The starts of erased ids. They stay in memory, because the disk must keep no trace. */
+    uint64_t erased[LEASE_ERASED_MAX], erased_count;
 };
 
 meshsync_status msy_leases_open(struct msy_files_space *own)
@@ -174,6 +177,20 @@ void msy_leases_explain(struct msy_files_space *own, const uint8_t *id,
 
 /* ---- Demands ---- */
 
+void msy_leases_erased(struct msy_files_space *own, const struct msy_content_root *root)
+{
+    own->leases->erased[own->leases->erased_count++ % LEASE_ERASED_MAX] = msy_get_be64(root->id);
+}
+
+static bool leases_is_erased(const struct msy_leases *leases, const struct msy_content_root *root)
+{
+    bool is_erased = false;
+    for (uint64_t i = 0; i < msy_files_min(leases->erased_count, LEASE_ERASED_MAX); i++) {
+        is_erased = is_erased || leases->erased[i] == msy_get_be64(root->id);
+    }
+    return is_erased;
+}
+
 /* Gets how many of the demanded bytes of a content are here. Returns E_NOT_FOUND unless all are. */
 static meshsync_status leases_measure(struct msy_files_space *own, const struct msy_demand *demand,
                                       const struct msy_content_root *root, uint64_t *bytes)
@@ -231,6 +248,9 @@ static meshsync_status leases_start(struct msy_files_space *own, const struct ms
     meshsync_status status = msy_policy_judge(own, root, &verdict);
     if (status != MESHSYNC_OK || verdict.info.is_complete) {
         return status == MESHSYNC_OK && demand->will_read ? leases_renew(own, root) : status;
+    }
+    if (!verdict.info.is_used && msy_follower_is_idle(own) && leases_is_erased(own->leases, root)) {
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "the file was erased");
     }
     if (verdict.want == MESHSYNC_WANT_NONE && !verdict.info.is_pinned && !verdict.info.is_queued) {
         return msy_fail(

@@ -24,6 +24,8 @@ meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_
                                   uint64_t deadline_ms, struct msy_files_state *state,
                                   meshsync_error *error);
 void msy_leases_end(struct msy_files_space *own, const struct msy_content_root *root);
+/* Makes demands for an erased content fail at once, until it is referenced again. */
+void msy_leases_erased(struct msy_files_space *own, const struct msy_content_root *root);
 /* Reports that bytes have arrived (OK), or that a fetch has ended. */
 void msy_leases_update(struct msy_files_space *own, const struct msy_content_root *root,
                        meshsync_status status);

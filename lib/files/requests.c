@@ -15,6 +15,7 @@
 #include "files/holders.h"
 #include "files/leases.h"
 #include "files/pins.h"
+#include "files/policy.h"
 #include "files/rules.h"
 #include "files/settings.h"
 #include "files/spaces.h"
@@ -95,6 +96,24 @@ static meshsync_status call_add(struct call *call)
     msy_collect_settle(call->own);
     msy_error_clear(call->error);
     return call_add_once(call);
+}
+
+static meshsync_status call_abandon(struct call *call)
+{
+    struct msy_files_space *own = call->own;
+    struct msy_content_root root;
+    struct msy_cursor in;
+    meshsync_status status = MESHSYNC_E_TIMEOUT;
+    /* A commit that seemed to fail may have been made. */
+    while (status == MESHSYNC_E_TIMEOUT && (status = call_yield(call)) == MESHSYNC_OK) {
+        status = msy_follower_catch_up(own, own->files->now_ms + MSY_FILES_SLICE_MS);
+    }
+    for (msy_cursor_init(&in, call->request->data);
+         status == MESHSYNC_OK && msy_root_read(&in, &root);) {
+        status = msy_cstore_withdraw(own->store, &root);
+        status = status == MESHSYNC_OK ? msy_policy_note(own, &root) : status;
+    }
+    return status;
 }
 
 static meshsync_status call_flush(struct call *call)
@@ -512,6 +531,7 @@ static const struct request_type {
     [MSY_FILES_INDEX] = {call_index, CREATES | TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_IMPORT] = {call_import, CREATES, sizeof(struct msy_files_archive_counts)},
     [MSY_FILES_SECURE] = {call_secure, TURN, sizeof(struct msy_files_state)},
+    [MSY_FILES_ABANDON] = {call_abandon, TURN | ROOTS, 0},
     [MSY_FILES_STATUS] = {call_status, TURN | QUERY, offsetof(meshsync_content_status, reason)},
     [MSY_FILES_PEER_AT] = {call_peer_at, TURN | QUERY, sizeof(meshsync_content_peer)},
 };
@@ -649,7 +669,8 @@ static meshsync_status requests_send(meshsync_space *space, const struct msy_fil
                                    .result = result,
                                    .result_size = result_size,
                                    .poll = request->progress.report != NULL ? requests_poll : NULL,
-                                   .user = request};
+                                   .user = request,
+                                   .until_ms = request->until_ms};
     return msy_client_call(space->node, &call, error);
 }
 

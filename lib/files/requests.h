@@ -31,8 +31,9 @@ enum msy_files_op {
     MSY_FILES_ERASE,     /* number (0 at first): state. */
     MSY_FILES_INDEX,     /* number (0 at first): state, which is done once all uses are known. */
     MSY_FILES_IMPORT,    /* data (records of a bundle): struct msy_files_archive_counts. */
-    MSY_FILES_SECURE, /* wait_ms: state, which is done once tagged files of folders are copied. */
-    MSY_FILES_FOLDER, /* Completes erasures in the folders. */
+    MSY_FILES_SECURE,  /* wait_ms: state, which is done once tagged files of folders are copied. */
+    MSY_FILES_ABANDON, /* Roots. */
+    MSY_FILES_FOLDER,  /* Completes erasures in the folders. */
     MSY_FILES_OPS
 };
 
@@ -54,6 +55,7 @@ struct msy_files_request {
     struct msy_cstore_range range;
     struct msy_wait_scope scope;
     meshsync_bytes name, data; /* At most MSY_FILES_SLICE_ITEMS roots. */
+    uint64_t until_ms; /* When a client stops waiting for an owner, or 0 for busy_wait_ms alone. */
     int fd;
     /* Is told the bytes done by ADD_FILE, and can cancel any operation that takes long. */
     struct msy_cstore_progress progress;

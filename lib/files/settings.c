@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/file_owner.h"
@@ -14,6 +15,8 @@
 
 #define SETTINGS_NAME "settings"
 #define SETTINGS_NEW_NAME "settings.new"
+#define BUDGET_NAME "content.limit"
+#define BUDGET_NEW_NAME "content.limit.new"
 #define SETTINGS_LABEL "the copy of the rules and pins"
 
 static meshsync_status settings_write_pin(struct msy_files_space *own, struct msy_frames *frames,
@@ -172,5 +175,59 @@ meshsync_status msy_settings_save(struct msy_files_space *own)
                  ? msy_files_row_put(own, MSY_ROW_SETTINGS, msy_bytes(NULL, 0), msy_bytes(NULL, 0))
                  : status;
     own->settings_due = status != MESHSYNC_OK;
+    return status;
+}
+
+/* ---- The budget ---- */
+
+enum { BUDGET_TEXT_BYTES = 24 };
+
+meshsync_status msy_settings_load_budget(const meshsync_node *node, uint64_t *bytes,
+                                         meshsync_error *error)
+{
+    char text[BUDGET_TEXT_BYTES] = "";
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    if (snprintf(path, sizeof path, "%s.limit", (const char *)node->files->path.data) >=
+        MSY_FILES_PATH_BYTES_MAX) {
+        return MESHSYNC_OK; /* Such a node cannot store files. */
+    }
+    struct msy_file file = {.fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
+    meshsync_status status = MESHSYNC_OK;
+    if (file.fd < 0 || read(file.fd, text, sizeof text - 1) < 0) {
+        status = errno == ENOENT ? status : msy_files_fail_errno(error, "read", path);
+    } else if (strcmp(text + strspn(text, "0123456789"), "\n") == 0) {
+        *bytes = strtoull(text, NULL, 10);
+    } else {
+        status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
+                          "%.150s/" BUDGET_NAME " is damaged: delete it, or set content_bytes_max",
+                          node->options.path);
+    }
+    msy_file_close(&file);
+    return status;
+}
+
+meshsync_status msy_settings_save_budget(const meshsync_node *node, meshsync_error *error)
+{
+    const uint64_t bytes = node->options.content_bytes_max;
+    char text[BUDGET_TEXT_BYTES];
+    uint64_t stored = 0;
+    if (bytes == 0 || node->read_only || node->simulation != NULL ||
+        (msy_settings_load_budget(node, &stored, NULL) == MESHSYNC_OK && stored == bytes)) {
+        return MESHSYNC_OK;
+    }
+    struct msy_file folder = {.fd = open(node->options.path, O_PATH | O_DIRECTORY | O_CLOEXEC)};
+    const int dir_fd = folder.fd;
+    const int len = snprintf(text, sizeof text, "%llu\n", (unsigned long long)bytes);
+    struct msy_file file = {.fd = openat(dir_fd, BUDGET_NEW_NAME,
+                                         O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
+                                         0600)};
+    const meshsync_status status =
+        file.fd >= 0 && write(file.fd, text, (size_t)len) == len && fsync(file.fd) == 0 &&
+                renameat(dir_fd, BUDGET_NEW_NAME, dir_fd, BUDGET_NAME) == 0
+            ? MESHSYNC_OK
+            : msy_files_fail_errno(error, "store content_bytes_max in", node->options.path);
+    msy_file_close(&file);
+    msy_owner_match_folder(dir_fd, BUDGET_NAME);
+    msy_file_close(&folder);
     return status;
 }

@@ -17,4 +17,10 @@ meshsync_status msy_settings_open(struct msy_files_space *own, meshsync_error *e
 /* Replaces the file if it is out of date. */
 meshsync_status msy_settings_save(struct msy_files_space *own);
 
+/* content_bytes_max is kept in the node's folder, for all spaces. These two need no turn. */
+meshsync_status msy_settings_save_budget(const meshsync_node *node, meshsync_error *error);
+/* Leaves *bytes unchanged if none is stored. */
+meshsync_status msy_settings_load_budget(const meshsync_node *node, uint64_t *bytes,
+                                         meshsync_error *error);
+
 #endif

@@ -67,7 +67,10 @@ static meshsync_status spaces_open_store(struct msy_files_space *own, meshsync_e
         return msy_fail(error, MESHSYNC_E_LIMIT,
                         "the node's path is too long for files: move its folder");
     }
-    return msy_cstore_open(&options, &own->store, error);
+    const meshsync_status status = options.bytes_max == 0 && node->simulation == NULL
+                                       ? msy_settings_load_budget(node, &options.bytes_max, error)
+                                       : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_cstore_open(&options, &own->store, error) : status;
 }
 
 meshsync_status msy_files_load_rules(struct msy_files_space *own)

@@ -27,6 +27,14 @@ struct msy_files_hooks {
     meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
     /* Waits until editing a file in a folder can no longer take it from a new tag. */
     meshsync_status (*tagged)(meshsync_space *space, meshsync_error *error);
+    /* True if the value is a reference whose bytes are not all on this node. */
+    bool (*lacks)(meshsync_space *space, const meshsync_value *value);
+    /* Refuses a reference that belongs to another space of this node. */
+    meshsync_status (*check_put)(meshsync_space *space, const meshsync_value *value,
+                                 meshsync_error *error);
+    /* Counts a tag's files without an intact copy. Returns E_NOT_FOUND if the rules want one. */
+    meshsync_status (*check_tag)(meshsync_space *space, const char *tag, uint64_t *missing,
+                                 meshsync_error *error);
     /* Executes a client's MSY_SHARE_FILES request. `fd` arrived with it, or is -1. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                int fd, struct msy_buf *reply, meshsync_error *error);

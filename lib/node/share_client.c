@@ -159,6 +159,13 @@ static meshsync_status client_reach(struct client_link *own, uint64_t until_ms,
     meshsync_status status = own->link.fd >= 0 ? MESHSYNC_OK : client_connect(own, error);
     while (status == MESHSYNC_E_UNREACHABLE && msy_clock_mono_ms() < until_ms &&
            msy_progress_sleep(&own->node->progress, CLIENT_RETRY_MS)) {
+        if (own->call != NULL && own->call->until_ms != 0 &&
+            msy_clock_mono_ms() >= own->call->until_ms) {
+            return msy_fail(
+                error, MESHSYNC_E_TIMEOUT,
+                "timed out: no process shares %.120s: start one, such as 'meshnode run'",
+                own->node->options.path);
+        }
         status = own->commits ? MESHSYNC_OK : msy_interrupt_poll(error);
         status = status == MESHSYNC_OK ? client_connect(own, error) : status;
     }

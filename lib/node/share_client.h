@@ -23,6 +23,8 @@ struct msy_client_call {
      * returning E_CANCELLED or E_TIMEOUT. */
     meshsync_status (*poll)(const void *user);
     const void *user;
+    /* With `poll`, the monotonic time at which waiting for an owner ends with E_TIMEOUT, or 0. */
+    uint64_t until_ms;
 };
 /* Returns the owner's status. Returns E_UNREACHABLE if the request was not executed, and E_IO if
  * the connection ended and a change may or may not have been made. */

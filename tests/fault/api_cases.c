@@ -963,7 +963,8 @@ const struct api_case api_cases[] = {
      " meshsync_content_add meshsync_content_get_info",
      api_case_content_local},
     {"meshsync_content_set_rules meshsync_content_rule_at meshsync_content_pin "
-     "meshsync_content_pin_next meshsync_content_unpin meshsync_content_verify "
+     "meshsync_content_abandon meshsync_content_pin_next meshsync_content_unpin "
+     "meshsync_content_verify "
      "meshsync_content_clean meshsync_content_get_status meshsync_content_peer_at",
      api_case_content_manage},
     {"meshsync_content_prefetch meshsync_content_fetch meshsync_content_wait "

@@ -77,6 +77,7 @@ meshsync_status api_case_content_manage(struct api_world *world)
     THEN(meshsync_content_pin(space, "pin", &reference.value, 1, error));
     THEN(meshsync_content_pin_next(space, "", &pin, error));
     THEN(meshsync_content_unpin(space, pin.name, error));
+    THEN(meshsync_content_abandon(space, &reference.value, 1, error));
     THEN(meshsync_content_verify(space, NULL, &report, error));
     THEN(meshsync_content_clean(space, NULL, &report, error));
     THEN(meshsync_content_get_status(space, &totals, error));

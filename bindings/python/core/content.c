@@ -365,17 +365,29 @@ static PyObject *content_fetch(PyObject *module, PyObject *args)
     return none_if(done);
 }
 
-static PyObject *content_prefetch(PyObject *module, PyObject *args)
+static PyObject *content_each(PyObject *args,
+                              meshsync_status (*function)(meshsync_space *, const meshsync_value *,
+                                                          size_t, meshsync_error *))
 {
     struct call call = {.space = NULL};
     struct references all = {NULL, 0};
-    (void)module;
     const bool done =
         PyArg_ParseTuple(args, "O!O&", core.space, &call.space, references_from, &all) &&
-        CALL(call,
-             meshsync_content_prefetch(call.space->handle, all.values, all.count, &call.error));
+        CALL(call, function(call.space->handle, all.values, all.count, &call.error));
     PyMem_Free(all.values);
     return none_if(done);
+}
+
+static PyObject *content_prefetch(PyObject *module, PyObject *args)
+{
+    (void)module;
+    return content_each(args, meshsync_content_prefetch);
+}
+
+static PyObject *content_abandon(PyObject *module, PyObject *args)
+{
+    (void)module;
+    return content_each(args, meshsync_content_abandon);
 }
 
 static PyObject *content_pin(PyObject *module, PyObject *args)
@@ -667,6 +679,7 @@ static PyMethodDef content_methods[] = {
     {"content_info", content_info, METH_VARARGS, NULL},
     {"content_ready", content_ready, METH_VARARGS, NULL},
     {"content_fetch", content_fetch, METH_VARARGS, NULL},
+    {"content_abandon", content_abandon, METH_VARARGS, NULL},
     {"content_prefetch", content_prefetch, METH_VARARGS, NULL},
     {"content_pin", content_pin, METH_VARARGS, NULL},
     {"content_unpin", content_unpin, METH_VARARGS, NULL},

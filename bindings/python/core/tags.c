@@ -62,7 +62,7 @@ static PyObject *tags_list(PyObject *module, PyObject *args)
     return all;
 }
 
-/* tag_check(space, name) -> digest */
+/* tag_check(space, name) -> (digest, files_missing) */
 static PyObject *tags_check(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -76,8 +76,10 @@ static PyObject *tags_check(PyObject *module, PyObject *args)
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_tag_check(space->handle, name, &report, &error);
     core_acquire_gil(space->node, state);
-    return status != MESHSYNC_OK ? core_raise(status, &error)
-                                 : core_hex(report.digest, sizeof report.digest);
+    return status != MESHSYNC_OK
+               ? core_raise(status, &error)
+               : Py_BuildValue("NK", core_hex(report.digest, sizeof report.digest),
+                               (unsigned long long)report.files_missing);
 }
 
 static PyMethodDef tags_methods[] = {

@@ -187,6 +187,10 @@ class Contents:
             return Content(_core.content_store(self._space, pieces, meter.options(0, base)),
                            self._space.id)
 
+    def abandon(self, contents: Iterable[Content]) -> None:
+        """Give up results of add() that will not be committed, so that their room can be reused."""
+        _core.content_abandon(self._space, _references(contents))
+
     def open(self, content: Content, *, timeout: float | None = None,
              progress: Reporter = False) -> BinaryIO:
         """Open a content for reading. `timeout` applies to each read."""

@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 from . import _core
+from ._arguments import warn
 from ._history import version_or_none
 from ._values import from_us
 
@@ -84,6 +85,11 @@ class TagsMixin(_core.Space):
     def check(self, tag: str) -> str:
         """Verify that this node's data at a tag matches the data that was originally tagged.
 
-        Reads all data at the tag and returns its digest. Raises Conflict on a mismatch.
+        Reads all data at the tag and returns its digest. Raises Conflict on a mismatch, and
+        NotFound if this node lacks an intact copy of a tagged file that its rules want.
         """
-        return _core.tag_check(self, tag)
+        digest, missing = _core.tag_check(self, tag)
+        if missing:
+            warn(f"this node does not store {missing} of the tag's files: check them on a node "
+                 "that keeps all files")
+        return digest

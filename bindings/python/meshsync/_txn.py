@@ -3,14 +3,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import contextlib
+from collections.abc import Iterator, Mapping, Sequence
 from threading import Event
 from typing import Any, NamedTuple, TypedDict, cast
 
 from . import _arguments, _core, _policy
 from ._arguments import U32_MAX, flag, integer, warn
-from ._errors import Refused, WrongState
+from ._errors import Error, Refused, WrongState
 from ._messages import counted
+from ._values import Content
 from ._wait import WaitMixin
 
 _TXN_TIMEOUT_S = 30
@@ -44,6 +46,31 @@ class Lineage(NamedTuple):
         _core.explain(txn, self.why, self.job, self.run, inputs, notes)
 
 
+def abandon(space: WaitMixin, contents: list[Content]) -> None:
+    """Give up added contents, and empty the list. If this fails, they are freed after a day."""
+    references = tuple(one._data for one in contents)
+    contents.clear()
+    with contextlib.suppress(Error):
+        if references and space.node.owner() is not None:
+            _core.content_abandon(space, references)
+
+
+@contextlib.contextmanager
+def adding(space: WaitMixin) -> Iterator[list[Content]]:
+    """Collect added contents, and abandon them if the block or its transaction fails."""
+    added: list[Content] = []
+    try:
+        yield added
+    except BaseException:
+        if space._txn() is None:
+            abandon(space, added)
+        raise
+    finally:
+        # Even after an exception, a transaction may commit what the block has written.
+        if (txn := cast("_Outermost | None", space._txn())) is not None:
+            txn.added += added
+
+
 class _Outermost(_core.Txn):
     """The library's transaction, with the state that nested blocks share."""
 
@@ -59,6 +86,8 @@ class _Outermost(_core.Txn):
         del space  # Already consumed by _core.Txn.__new__().
         self.nested: list[Txn] = []
         """The nested blocks that are open, oldest first."""
+        self.added: list[Content] = []
+        """The contents to abandon unless it commits."""
 
 
 class Txn:
@@ -168,12 +197,12 @@ class Txn:
                 block._begin(None if outer is None else outer[0])
         if failed or torn:
             core._abort()
+            abandon(self._space, core.added)
         if torn and not failed:
             raise WrongState(f"nothing was committed: {_OUTLIVED}")
         return not failed
 
-    def _commit(self, abandoned: Event | None = None) -> None:
-        core = cast(_Outermost, self._core)
+    def _write(self, core: _Outermost) -> str | None:
         if core.poisoned:
             core._abort()
             raise WrongState("nothing was committed: a nested transaction or bulk write failed "
@@ -188,7 +217,15 @@ class Txn:
             except BaseException:
                 core._abort()
                 raise
-        version = core._commit(self._mass)
+        return core._commit(self._mass)
+
+    def _commit(self, abandoned: Event | None = None) -> None:
+        core = cast(_Outermost, self._core)
+        try:
+            version = self._write(core)
+        except BaseException:
+            abandon(self._space, core.added)
+            raise
         self.version = version or self._space.version
         if self._peers > 0 and version:
             self._space._wait_version(

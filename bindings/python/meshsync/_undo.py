@@ -8,8 +8,9 @@ from typing import Any, NamedTuple, Protocol
 
 from . import _core
 from ._access import Access, device_of
-from ._arguments import flag
+from ._arguments import flag, warn
 from ._history import converter, stored_prefix, version_or_none
+from ._messages import counted
 
 
 class Undone(NamedTuple):
@@ -84,5 +85,9 @@ class UndoMixin(_core.Space):
             load = load.id
         if table and not (isinstance(prefix, str) and not prefix):
             prefix = stored_prefix(converter(self, table), prefix)
-        return Undone(*_core.undo(
-            self, (commit, to, author, since, until, table, prefix, why, dry_run), mass, load))
+        result, missing = _core.undo(
+            self, (commit, to, author, since, until, table, prefix, why, dry_run), mass, load)
+        if missing:
+            warn(f"{counted(missing, 'file')} of this undo can be read only if a peer still has "
+                 "the bytes; this node does not")
+        return Undone(*result)

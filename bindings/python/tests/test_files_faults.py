@@ -2,10 +2,12 @@
 """Files that are damaged, gone or too large for the store are reported, and nothing is lost."""
 
 import os
+import shutil
 from pathlib import Path
 
 import pytest
 from test_files import MIB, eventually, make, noise
+from test_load_keys import meshnode
 
 import meshsync as ms
 
@@ -40,3 +42,107 @@ def test_tagging_a_folder_needs_room(tmp_path):
         make(tmp_path / "data", {"f": noise(5000)})
         folder.sync()
         space.tag("v2")
+
+
+def test_undo_warns_of_files_that_are_gone(space):
+    files = space.files("t")
+    files.write("f", noise(5000))
+    version = files.delete("f")
+    space.undo(version, dry_run=True)
+    space.contents.clean(replaced=True)
+    for dry_run in (True, False):
+        with pytest.warns(ms.ArgumentWarning, match="1 file of this undo"):
+            assert space.undo(version, dry_run=dry_run).restored == 1
+
+
+def test_checking_a_tag_verifies_its_files(pair):
+    here, there = pair
+    there.contents.want("ask")
+    here.files("t").write("f", noise(5000))
+    here.tag("v1")
+    there.wait(here.alias("prod", "v1"))
+    with pytest.warns(ms.ArgumentWarning, match="does not store 1 "):
+        digest = there.check("prod")
+    assert here.check("v1") == digest
+    damage(here)
+    with pytest.raises(ms.NotFound, match="no intact copy of 1 "):
+        here.check("v1")
+
+
+def test_a_reference_stays_in_its_space(node, space):
+    other = node.space("other")
+    space.files("t").write("f", noise(5000))
+    with pytest.raises(ms.Invalid, match="another space"):
+        other.table("t")["f"] = space.table("t")["f"]
+    other.files("t").write("g", noise(5000))
+    other.table("t")["f"] = space.table("t")["f"]
+    assert other.files("t").read("f") == noise(5000)
+
+
+@pytest.mark.parametrize("want", ["ask", "all"])
+def test_saving_a_file_larger_than_the_cache(tmp_path, want):
+    with (ms.open(tmp_path / "a", listen="127.0.0.1:0") as one,
+          ms.open(tmp_path / "b", content_bytes_max="2MiB") as two):
+        there = two.join(one.space("lab").invite())
+        there.contents.want(want)
+        there.wait(one.space("lab").files("t").write("f", noise(5 * MIB + 1)))
+        there.contents.save(there.table("t")["f"], tmp_path / "f")
+    assert (tmp_path / "f").read_bytes() == noise(5 * MIB + 1)
+
+
+def test_only_abandoned_contents_make_room(tmp_path):
+    with ms.open(tmp_path / "n", network=False, content_bytes_max="4MiB") as node:
+        store = node.space("lab").contents
+        for content in [store.add(noise(MIB)), store.add(noise(MIB))]:
+            with pytest.raises(ms.DiskFull):
+                store.add(noise(3 * MIB))
+            store.abandon([content])
+        node.space("lab").table("t")["f"] = content = store.add(noise(3 * MIB))
+        store.abandon([content])
+        with pytest.raises(ms.DiskFull):
+            store.add(noise(MIB))
+
+
+def test_the_budget_is_remembered(tmp_path):
+    for size in (4 * MIB, 2 * MIB):
+        ms.open(tmp_path / "n", network=False, content_bytes_max=size).close()
+        with ms.open(tmp_path / "n", network=False) as node:
+            node.space("lab").files("t").write("f", noise(5000))
+            assert node.space("lab").contents.status().bytes_max == size
+
+
+def test_replaced_files_leave_room_for_the_index(tmp_path):
+    with ms.open(tmp_path / "n", network=False, content_bytes_max="8MiB") as node:
+        space = node.space("lab")
+        content, table = space.contents.add(noise(200)), space.table("t")
+        with space.txn():
+            for n in range(5000):
+                table[str(n)] = content
+        for n in range(9):
+            space.contents.wait(space.files("t").write("f", noise(MIB + 1, n)))
+        assert 3 * MIB < space.contents.status().stored_bytes < 7 * MIB
+
+
+def test_a_broken_content_store_does_not_prevent_a_backup(tmp_path):
+    with ms.open(tmp_path / "n", network=False) as node:
+        node.space("lab").files("t").write("f", noise(5000))
+        data = Path(node.space("lab").contents.status().directory, "data")
+    shutil.rmtree(data)
+    data.touch()
+    with ms.open(tmp_path / "n", network=False) as node:
+        with pytest.raises(ms.Error, match="content store"):
+            node.backup(tmp_path / "backup", content=True)
+        node.backup(tmp_path / "backup")
+    meshnode(tmp_path / "n", "bundle", "create", "lab", tmp_path / "bundle")
+    ms.restore(tmp_path / "backup", tmp_path / "restored")
+    with ms.open(tmp_path / "restored", network=False) as node:
+        assert list(node.space("lab").files("t")) == ["f"]
+
+
+def test_reading_an_erased_file_fails_at_once(pair):
+    here, _ = pair
+    here.files("t").write("f", noise(5000))
+    with here.files("t").open("f") as reader:
+        here.erase("t", "f")
+        with pytest.raises(ms.NotFound, match="was erased"):
+            reader.read()

@@ -300,6 +300,7 @@ CALLS = {
     "Contents.info": lambda w: dict(content=w.content, holders=False),
     "Contents.fetch": lambda w: dict(WAIT, contents=[w.content]),
     "Contents.prefetch": lambda w: dict(contents=[w.content]),
+    "Contents.abandon": lambda w: dict(contents=[w.content]),
     "Contents.wait": lambda w: dict(WAIT, version=w.version, peers=0),
     "Contents.want": lambda w: dict(want="ask", table="t", match="*", bytes_min=1, bytes_max=2,
                                     until=1),

@@ -8,6 +8,19 @@
 #include "streams.h"
 #include "values/values.h"
 
+static void backup_warn_of_rules(struct cli_context *ctx)
+{
+    meshsync_content_rule rule = {.size = sizeof rule};
+    meshsync_space *space = NULL;
+    meshsync_error error;
+    for (uint32_t i = 0; meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
+        const meshsync_status status = meshsync_content_rule_at(space, 0, &rule, &error);
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+            cli_warn(ctx, "the rules and pins for files are left out: %s", error.message);
+        }
+    }
+}
+
 int cmd_backup(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -33,6 +46,7 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
     }
     const uint64_t size = name == argv[0] ? (uint64_t)about.st_size : streams.out_bytes;
     char bytes[32];
+    backup_warn_of_rules(ctx);
     archive_warn(ctx, info.files_omitted, "left out; add --content to include the bytes of files");
     archive_warn(
         ctx, info.files_missing,

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "commands.h"
+#include "files/archive_report.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"
@@ -84,6 +85,9 @@ static int tag_check(struct cli_context *ctx, meshsync_space *space, const char 
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
+    archive_warn(ctx, report.files_missing,
+                 "not checked, which this node does not store; check the tag on a node that keeps "
+                 "all files");
     if (!ctx->json) {
         char number[32];
         io_printf(&ctx->io, "%s matches its creator's data: %s %s, digest ", name,

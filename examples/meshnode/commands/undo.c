@@ -4,6 +4,7 @@
 
 #include "commands.h"
 #include "commands/access.h"
+#include "files/archive_report.h"
 #include "lookup.h"
 #include "tables/tables.h"
 
@@ -20,6 +21,9 @@ static json_t *undo_json(const meshsync_undo_report *report)
     bool good = line != NULL;
     for (size_t i = 0; i < sizeof members / sizeof members[0] && good; i++) {
         good = json_put(line, members[i].name, json_of_u64(members[i].number));
+    }
+    if (good && report->files_missing > 0) {
+        good = json_put(line, "files_missing", json_of_u64(report->files_missing));
     }
     if (good && report->version.len > 0) {
         good = json_put(line, "version", json_of_token(&report->version));
@@ -107,6 +111,8 @@ int cmd_undo(struct cli_context *ctx, int argc, char **argv)
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
+    archive_warn(ctx, report.files_missing,
+                 "of this undo can be read only if a peer still has the bytes; this node does not");
     if (!ctx->json) {
         undo_print(ctx, &report, selection.dry_run != 0);
         return CLI_EXIT_DONE;

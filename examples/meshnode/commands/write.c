@@ -93,6 +93,11 @@ static int write_end(struct write_run *run, int code)
     } else {
         meshsync_txn_abort(run->txn);
     }
+    if (code != CLI_EXIT_DONE && run->ack.content != NULL &&
+        cli_given(&run->ctx->args, CLI_OPT_FILE) &&
+        meshsync_content_abandon(run->space, run->ack.content, 1, &run->error) != MESHSYNC_OK) {
+        cli_warn(run->ctx, "the file's bytes stay for a day: %s", run->error.message);
+    }
     field_path_fini(&run->path);
     free(run->context);
     owned_value_fini(&run->value);

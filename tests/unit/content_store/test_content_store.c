@@ -3,6 +3,7 @@
  * whatever happens to its files, and that it stays within its budget. */
 #include "unit/content_store/store_kit.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
 #include <pthread.h>
@@ -12,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/entropy.h"
+#include "content_store/disk.h"
 #include "tries.h"
 
 #define ABSENT(call) assert_int_equal(call, MESHSYNC_E_NOT_FOUND)
@@ -505,6 +507,87 @@ static void erasure_leaves_no_bytes(void **state)
     msy_cstore_close(store);
 }
 
+/* The linker redirects these two functions; see mk/build.mk. */
+#define WRAP(name)                                                                                 \
+    __typeof__(msy_cs_##name) real_##name __asm__("__real_msy_cs_" #name),                         \
+        wrap_##name __asm__("__wrap_msy_cs_" #name)
+WRAP(file_read);
+WRAP(disk_sync);
+static size_t unreadable_len = SIZE_MAX;
+static bool syncs_fail;
+
+int wrap_file_read(const struct msy_cs_file *file, uint64_t offset, void *buffer, size_t len)
+{
+    return len == unreadable_len ? EIO : real_file_read(file, offset, buffer, len);
+}
+
+int wrap_disk_sync(const struct msy_cs_disk *disk, uint64_t number)
+{
+    return syncs_fail && number != 0 ? EIO : real_disk_sync(disk, number);
+}
+
+static void compaction_keeps_an_unreadable_entry_and_still_erases(void **state)
+{
+    (void)state;
+    for (int round = 0; round < 3; round++) {
+        struct msy_cstore *store = store_open("s", 0);
+        struct msy_content_root roots[4];
+        for (size_t i = 0; i < 4; i++) {
+            roots[i] = store_add(store, store_sample(i * MIB, 5000 + i));
+            OK(i % 2 == 0 ? msy_cstore_erase(store, &roots[i], UINT64_MAX) : MESHSYNC_OK);
+        }
+        unreadable_len = 5001;
+        OK(round > 0 ? msy_cstore_verify(store, &roots[1], NULL, NULL) : MESHSYNC_OK);
+        unreadable_len = round == 2 ? SIZE_MAX : unreadable_len;
+        OK(msy_cstore_compact(store, true));
+        assert_int_equal(msy_cstore_compact(store, true), MESHSYNC_E_END);
+        unreadable_len = SIZE_MAX;
+        for (size_t i = 0; i < 4; i++) {
+            const meshsync_bytes bytes = store_sample(i * MIB, 5000 + i);
+            assert_int_equal(store_tree_has(store_path("s"), bytes), i % 2);
+            assert_int_equal(store_read(store, roots[i], bytes) == MESHSYNC_OK, i % 2);
+        }
+        store_check(store);
+        OK(msy_cstore_erase(store, &roots[1], UINT64_MAX));
+        OK(msy_cstore_compact(store, true));
+        assert_int_equal(store_tree_bytes(store_path("s/data")), store_totals(store).disk_bytes);
+        msy_cstore_close(store);
+        OK(msy_cstore_destroy(store_path("s"), NULL));
+    }
+}
+
+static void updates_resume_after_a_failed_sync_unless_an_add_was_lost(void **state)
+{
+    enum { INTACT, LOST_FETCH, LOST_ADD, KINDS };
+    (void)state;
+    for (int round = 0; round < 2 * KINDS; round++) {
+        const int kind = round % KINDS;
+        const meshsync_bytes bytes = store_sample(0, round < KINDS ? 5000 : MIB + 1);
+        struct msy_cstore *store = store_open("s", 0);
+        const struct msy_content_root root =
+            store_add(kind == LOST_FETCH ? store_peer : store, bytes);
+        OK(kind == LOST_FETCH ? store_fetch(store, root, ALL) : MESHSYNC_OK);
+        syncs_fail = true;
+        for (int i = 0; i < 2; i++) {
+            assert_int_equal(msy_cstore_sync(store, NULL), MESHSYNC_E_IO);
+        }
+        syncs_fail = false;
+        if (kind != INTACT) {
+            store_write_file(first_match("s/data/*"), 1000, msy_key_name("dropped page"));
+        }
+        for (int i = 0; i < 2; i++) {
+            assert_int_equal(msy_cstore_sync(store, NULL),
+                             kind == LOST_ADD ? MESHSYNC_E_IO : MESHSYNC_OK);
+        }
+        msy_cstore_abandon(store);
+        store = store_open("s", 0);
+        assert_int_equal(store_info(store, root).is_complete, kind == INTACT);
+        store_check(store);
+        msy_cstore_close(store);
+        OK(msy_cstore_destroy(store_path("s"), NULL));
+    }
+}
+
 struct churn {
     struct msy_cstore *store;
     size_t first;
@@ -613,6 +696,8 @@ int main(void)
         STORE_TEST(eviction_takes_cache_then_replaced_and_nothing_else),
         STORE_TEST(a_lost_or_corrupt_index_is_rebuilt),
         STORE_TEST(erasure_leaves_no_bytes),
+        STORE_TEST(compaction_keeps_an_unreadable_entry_and_still_erases),
+        STORE_TEST(updates_resume_after_a_failed_sync_unless_an_add_was_lost),
         STORE_TEST(readers_follow_compaction_by_other_threads),
         STORE_TEST(the_kept_store_opens),
     };

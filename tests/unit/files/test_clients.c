@@ -134,6 +134,18 @@ static void a_waiting_client_notices_that_the_owner_has_died(void **state)
          meshsync_content_save(sites[1].space, &b.value, sites_scratch("g"), NULL, &error));
 }
 
+static void a_timeout_ends_the_wait_for_an_owner(void **state)
+{
+    (void)state;
+    site_put_random(0, "f", 1, 5000, &a);
+    site_close(1);
+    sites[1].options.busy_wait_ms = API_WAIT_MS;
+    site_open(1);
+    owner_kill();
+    SAYS(MESHSYNC_E_TIMEOUT, "no process shares",
+         meshsync_content_fetch(sites[1].space, &a.value, 1, &hasty, &error));
+}
+
 static void a_sync_fails_if_the_owner_lost_the_files(void **state)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -254,6 +266,7 @@ static void closing_a_node_ends_its_waits(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_timeout_ends_the_wait_for_an_owner, setup, teardown),
         cmocka_unit_test_setup_teardown(a_client_reads_fetches_and_writes, setup, teardown),
         cmocka_unit_test_setup_teardown(a_waiting_client_notices_that_the_owner_has_died, setup,
                                         teardown),

@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds references without bytes in writes, undos and tags. */
+#include "files/availability.h"
+
+#include "files/api_call.h"
+#include "files/policy.h"
+#include "files/references.h"
+#include "files/spaces.h"
+#include "files/worker.h"
+
+enum { AVAILABILITY_INDEX_SLICES = 100 }; /* Ten seconds, after which a write is not refused. */
+
+static meshsync_status availability_look(meshsync_space *space, const struct msy_content_root *root,
+                                         struct msy_cstore_info *info)
+{
+    struct msy_files_space *own = NULL;
+    memset(info, 0, sizeof *info);
+    meshsync_status status = msy_files_acquire(space, false, &own, NULL);
+    status = status == MESHSYNC_OK ? msy_cstore_info(own->store, root, info) : status;
+    msy_files_release(own);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+bool msy_availability_lacks(meshsync_space *space, const meshsync_value *value)
+{
+    struct msy_reference reference;
+    struct msy_cstore_info info;
+    return msy_references_decode(value, &reference) &&
+           (availability_look(space, &reference.root, &info) != MESHSYNC_OK || !info.is_complete);
+}
+
+/* Returns E_NOT_FOUND if the space has neither stored nor referenced the content. */
+static meshsync_status availability_find(meshsync_space *space, const struct msy_content_root *root)
+{
+    struct msy_cstore_info info;
+    const meshsync_status status = availability_look(space, root, &info);
+    return status != MESHSYNC_OK || info.is_used || info.is_complete ? status
+                                                                     : MESHSYNC_E_NOT_FOUND;
+}
+
+/* A content that no space here knows is accepted, because a peer may have added it. */
+meshsync_status msy_availability_check_put(meshsync_space *space, const meshsync_value *value,
+                                           meshsync_error *error)
+{
+    static const struct msy_files_request index = {
+        .op = MSY_FILES_INDEX, .number = 1, .wait_ms = MSY_FILES_SLICE_MS};
+    struct msy_files_state state = {.is_done = false};
+    struct msy_reference reference;
+    meshsync_space *other = NULL;
+    bool is_foreign = false;
+    if (!msy_references_decode(value, &reference) ||
+        msy_node_may_block(space->node, false, NULL) != MESHSYNC_OK ||
+        availability_find(space, &reference.root) != MESHSYNC_E_NOT_FOUND) {
+        return MESHSYNC_OK;
+    }
+    for (uint32_t i = 0; !is_foreign && msy_spaces_at(space->node, i, &other, NULL) == MESHSYNC_OK;
+         i++) {
+        is_foreign = other != space && availability_find(other, &reference.root) == MESHSYNC_OK;
+    }
+    /* Both spaces may have the content, and this one's index may be behind. */
+    for (uint32_t i = 0; is_foreign && !state.is_done && i < AVAILABILITY_INDEX_SLICES; i++) {
+        is_foreign = msy_requests_have_owner(space->node) &&
+                     msy_requests_call(space, &index, &state, sizeof state, NULL) == MESHSYNC_OK;
+    }
+    return state.is_done && availability_find(space, &reference.root) == MESHSYNC_E_NOT_FOUND
+               ? msy_fail(error, MESHSYNC_E_INVALID,
+                          "the content belongs to another space, and spaces share no bytes: read "
+                          "it there, and add its bytes to this space")
+               : MESHSYNC_OK;
+}
+
+struct tag_check {
+    struct msy_content_call call;
+    struct msy_files_space own; /* Only a store, which may be NULL, a row and the rules. */
+    uint64_t missing, wanted;
+};
+
+static meshsync_status availability_visit(void *user, struct msy_view *view,
+                                          const struct msy_cstore_place *place,
+                                          const meshsync_entry *entry)
+{
+    struct tag_check *check = user;
+    const struct msy_cstore_progress progress = msy_content_call_work(&check->call);
+    struct msy_reference reference;
+    uint32_t index = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_references_next(view, entry, &index, &reference)) == MESHSYNC_OK) {
+        status = check->own.store != NULL
+                     ? msy_cstore_check(check->own.store, &reference.root, &progress)
+                     : MESHSYNC_E_NOT_FOUND;
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            check->missing += 1;
+            check->wanted +=
+                msy_policy_rule(&check->own, place, reference.root.size).want == MESHSYNC_WANT_ALL;
+            status = MESHSYNC_OK;
+        }
+    }
+    return msy_files_ended(status);
+}
+
+static meshsync_status availability_scan(struct tag_check *check, const char *tag)
+{
+    struct msy_content_call *call = &check->call;
+    struct msy_reference_scan scan = {.key_len = 0};
+    struct msy_files_space *own = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    msy_buf_init(&check->own.row, &call->space->node->alloc, MSY_RULES_BYTES_MAX);
+    meshsync_status status = msy_files_acquire(call->space, false, &own, &call->error);
+    if (status == MESHSYNC_OK) {
+        check->own.store = own->store;
+        status = call->space->node->client != NULL ? msy_content_call_refresh(call) : MESHSYNC_OK;
+    }
+    status = status == MESHSYNC_OK
+                 ? msy_files_row_get(&check->own, MSY_ROW_RULES, msy_bytes(NULL, 0))
+                 : status;
+    check->own.rules = check->own.row;
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+        msy_error_clear(&call->error);
+        status = msy_references_open(call->space, tag, &snapshot);
+    }
+    if (status == MESHSYNC_OK) {
+        while (status == MESHSYNC_OK && (status = msy_content_call_tick(call)) == MESHSYNC_OK) {
+            status = msy_references_scan(&scan, &snapshot->view, availability_visit, check);
+        }
+        msy_snapshot_free(snapshot);
+    }
+    msy_buf_fini(&check->own.row);
+    msy_files_release(own);
+    return msy_files_ended(status);
+}
+
+meshsync_status msy_availability_check_tag(meshsync_space *space, const char *tag,
+                                           uint64_t *missing, meshsync_error *error)
+{
+    struct tag_check check = {.missing = 0};
+    if (msy_node_may_block(space->node, false, NULL) != MESHSYNC_OK &&
+        !msy_files_space_exists(space)) {
+        return MESHSYNC_OK; /* A callback may check a tag in a space without files. */
+    }
+    meshsync_status status =
+        msy_content_call_begin(&check.call, (meshsync_space *)space->handle, NULL, 0);
+    status = status == MESHSYNC_OK ? availability_scan(&check, tag) : status;
+    *missing = check.missing;
+    if (status == MESHSYNC_OK && check.wanted > 0) {
+        status = msy_fail(&check.call.error, MESHSYNC_E_NOT_FOUND,
+                          "this node has no intact copy of %llu of the files at tag \"%s\": wait "
+                          "for them to arrive from a peer, or add them again",
+                          (unsigned long long)check.wanted, tag);
+    }
+    return msy_content_call_end(&check.call, status, "checking the tag's files", error);
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tells operations on values whether the bytes behind their references exist. These functions
+ * implement the hooks of node/files_hooks.h. Call them without the turn. */
+#ifndef MSY_FILES_AVAILABILITY_H
+#define MSY_FILES_AVAILABILITY_H
+
+#include "files/common.h"
+
+bool msy_availability_lacks(meshsync_space *space, const meshsync_value *value);
+meshsync_status msy_availability_check_put(meshsync_space *space, const meshsync_value *value,
+                                           meshsync_error *error);
+meshsync_status msy_availability_check_tag(meshsync_space *space, const char *tag,
+                                           uint64_t *missing, meshsync_error *error);
+
+#endif
