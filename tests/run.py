@@ -21,8 +21,10 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import plan  # noqa: E402  (in this directory)
 
 TAIL_LINES = 40
+REPEATED_FAILURES, REPEATED_LINES = 5, 12
 SKIPPED, SKIPPED_CODE = "skipped", 77  # Exit code of a test that cannot run on this machine.
 FIGURES_LINES = 80
+CASE_PASSED = "[       OK ]"
 DIAGNOSTIC = re.compile(r"^\S.*: (?:error|fatal error|warning):|undefined reference"
                         r"|multiple definition|\*\*\*")
 SANITIZER = re.compile(r"(?:WARNING|ERROR): \w+Sanitizer")
@@ -71,6 +73,9 @@ class Report:
     def finish(self):
         for name, seconds in self.groups:
             print(f"group {name:<54} {seconds:8.1f} s")
+        for name in self.failed[:REPEATED_FAILURES]:  # A CI service may keep only the log's end.
+            print(f"output of {name}:")
+            self.quote(tail(self.log_path(name))[:REPEATED_LINES])
         if self.failed:
             print("failed: " + ", ".join(self.failed))
         if self.skipped:
@@ -93,6 +98,9 @@ def tail(path):
     for at, line in enumerate(lines):
         if SANITIZER.search(line):
             return lines[at:at + TAIL_LINES]
+    # Cases that passed must not push an early failure out of view.
+    lines = [line for line, after in zip(lines, [*lines[1:], ""], strict=False)
+             if not line.startswith(CASE_PASSED) and not after.startswith(CASE_PASSED)]
     return lines[-TAIL_LINES:]
 
 
