@@ -42,8 +42,13 @@ REWORDED = {
         ('("tag", "v1"), "a tag holds")', '(None, None), "no tag holds")'),
         ('"tag v1" in said and ', ""),
         ('*compact)["held_by"], "tag",', '*compact, "--dry-run")["held_by"], None,')],
-    # New default spaces report version 3.
-    ("0.2", "tests/e2e/test_access.py"): [('(2, 2), "version 2', '(3, 2), "version 3')],
+    ("0.2", "tests/e2e/test_access.py"): [
+        # New default spaces report version 3.
+        ('(2, 2), "version 2', '(3, 2), "version 3'),
+        # An earlier decision satisfies the released wait, so the next check races with the grant.
+        ('mesh.ids[carl] in carl.json("access", "log", "shop").out',
+         " >= ".join(f'{node}.json("access", "log", "shop").out.count(mesh.ids[carl])'
+                     for node in ("carl", "anna")))],
     ("0.2", "tests/e2e/test_mistake.py"): [("is no version", "is not a version")],
     ("0.2", "bindings/python/tests/test_decide.py"): [
         ("has ended: it let in 1 of 1, to read,", "is closed: admitted 1 of 1, allowed to read,"),

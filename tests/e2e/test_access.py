@@ -140,8 +140,11 @@ def recovery(mesh, founder, key, anna, carl):
                  "Anna in the place of the founder")
     mesh.ask("access-grant", anna, "access", "grant", "shop", mesh.ids[carl], "admin", "--level", 2)
     carl.run("peer", "add", anna.address())
-    checks.that(until(lambda: mesh.ids[carl] in carl.json("access", "log", "shop").out, 20),
-                "Carl hears of it")
+
+    def mentions(node):  # Earlier decisions name Carl too.
+        return node.json("access", "log", "shop").out.count(mesh.ids[carl])
+
+    checks.that(until(lambda: mentions(carl) >= mentions(anna), 20), "Carl hears of it")
     mesh.refused(carl, "administrator of level 1", "access", "revoke", "shop", mesh.ids[anna])
 
 
