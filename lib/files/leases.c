@@ -140,6 +140,7 @@ void msy_leases_update(struct msy_files_space *own, const struct msy_content_roo
                        meshsync_status status)
 {
     struct msy_cstore_info info;
+    struct msy_cstore_totals totals;
     uint32_t at = 0;
     struct lease *lease = leases_find(own->leases, root, &at);
     if (lease != NULL) {
@@ -147,8 +148,9 @@ void msy_leases_update(struct msy_files_space *own, const struct msy_content_roo
         own->leases->failures += lease->failure != MESHSYNC_OK ? 1 : 0;
         own->files->has_news = true;
     } else if (msy_files_is_full(status) &&
-               msy_cstore_info(own->store, root, &info) == MESHSYNC_OK && !info.is_queued &&
-               info.present_bytes > 0) {
+               msy_cstore_info(own->store, root, &info) == MESHSYNC_OK && info.present_bytes > 0 &&
+               msy_cstore_totals(own->store, &totals) == MESHSYNC_OK &&
+               (!info.is_queued || root->size > totals.bytes_max)) {
         /* A content that is forwarded may be larger than the cache too. The peer asks again. */
         own->leases->has_made_room = msy_cstore_drop_partial(own->store, root) == MESHSYNC_OK;
     }

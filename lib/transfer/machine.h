@@ -32,7 +32,8 @@ enum {
     XFER_WANTS_MAX = 1024,        /* Open ranges of one content, and as many again for peers. */
     XFER_SOURCES_MAX = 32768,     /* Beyond this, searches wait for others to end. */
     XFER_PART_CHUNKS_MAX = MSY_CONTENT_PART_BYTES_MAX / MSY_CHUNK_BYTES_MIN,
-    XFER_SLOW_US = 2000000, /* After this long without an answer, other peers are asked too. */
+    XFER_WINDOW_BITS_MIN = 18, /* A hub forwards at least 256 KiB at a time. */
+    XFER_SLOW_US = 2000000,    /* After this long without an answer, other peers are asked too. */
     XFER_SECOND_US = 1000000
 };
 
@@ -163,6 +164,7 @@ struct xfer_job {
     uint64_t epoch;            /* Of the space when a FORWARD arrived. */
     uint32_t span_count;       /* Its share of peer->job_spans. */
     uint8_t distance;          /* The largest that was reported for a FORWARD. */
+    uint8_t window_bits;       /* Unless 0, a FORWARD covers only 2^window_bits bytes. */
     bool is_checked, is_cached;
 };
 

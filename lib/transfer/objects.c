@@ -329,7 +329,8 @@ void msy_xfer_job_end(struct xfer_job *job, enum msy_have_state state)
     if (state <= MSY_HAVE_PAUSED && job->get.kind < MSY_GET_HOLDS) {
         xfer_owe_retry(peer, job->get.kind == MSY_GET_FORWARD);
     }
-    msy_xfer_have(peer, job->get.number, state, has_start ? job_suggest_start(job) : 0);
+    uint8_t value = state == MSY_HAVE_FORWARDED ? job->window_bits : 0;
+    msy_xfer_have(peer, job->get.number, state, has_start ? job_suggest_start(job) : value);
     msy_xfer_job_free(job);
 }
 

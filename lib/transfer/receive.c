@@ -206,6 +206,23 @@ static void receive_holder(const struct xfer_request *request, enum msy_have_sta
     }
 }
 
+/* A hub has stored a window, or all of the span if `bits` is 0. It is asked again for whatever is
+ * still missing once the window has been fetched. */
+static void receive_forwarded(const struct xfer_request *request, uint8_t bits)
+{
+    struct xfer_source *source = request->source;
+    struct msy_byte_span span = request->range;
+    if (bits >= XFER_WINDOW_BITS_MIN && bits < 64) {
+        span.end = xfer_min(span.end, span.first + (UINT64_C(1) << bits));
+        XFER_EACH (xfer_want, want, &source->fetch->wants, in_fetch) {
+            want->stage =
+                request->in_owner.queue == &want->forwards ? XFER_ASKED_NONE : want->stage;
+        }
+    }
+    source->offer = XFER_PARTIAL;
+    receive_span(source, span);
+}
+
 /* Handles the last answer to a request that has a source. */
 static void receive_end(struct xfer_request *request, const struct msy_have_record *have)
 {
@@ -225,8 +242,7 @@ static void receive_end(struct xfer_request *request, const struct msy_have_reco
         source->position = fetch->base.size > 0 ? 0 : fetch->root.size / 256 * have->value;
     } else if (have->state == MSY_HAVE_FORWARDED && source->offer != XFER_DAMAGED &&
                source->offer != XFER_COMPLETE) {
-        source->offer = XFER_PARTIAL;
-        receive_span(source, request->range);
+        receive_forwarded(request, have->value);
     }
     /* A source that has lost some chunks may still have the others, so it is asked once more. */
     bool asks_again = rejects && have->state == MSY_HAVE_NOTHING && fetch->is_chunked &&

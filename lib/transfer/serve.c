@@ -4,6 +4,7 @@
 
 enum {
     SERVE_SPANS_MAX = 1 << 18, /* Requested spans of one peer, which take 4 MiB. */
+    SERVE_WINDOWS = 16,        /* Windows of forwarded contents that fit in the cache together. */
     SERVE_FORWARDED_MAX = MSY_TRANSFER_FETCHES_MAX /* Fetches that only peers want. */
 };
 
@@ -49,7 +50,30 @@ static bool serve_watch(struct xfer_job *job, const struct msy_cstore_info *info
     return true;
 }
 
-static bool serve_forward(struct xfer_job *job)
+/* Returns what to fetch for a FORWARD: at most a window of the cache. The peer asks for more once
+ * it has that, so a slow peer's bytes are not evicted before it gets them. */
+static struct msy_byte_span serve_window(struct xfer_job *job, const struct msy_cstore_info *info)
+{
+    const struct msy_byte_span span = job->get.hull;
+    struct msy_cstore_totals totals;
+    uint8_t bits = XFER_WINDOW_BITS_MIN;
+    if (job->get.root.size <= MSY_CONTENT_PART_BYTES_MAX) {
+        return xfer_span(0, job->get.root.size);
+    }
+    if (msy_cstore_totals(job->peer->space->store, &totals) != MESHSYNC_OK) {
+        return span;
+    }
+    while (UINT64_C(2) << bits <= (totals.free_bytes + info->present_bytes) / SERVE_WINDOWS) {
+        bits++;
+    }
+    if (xfer_length(span) <= UINT64_C(1) << bits) {
+        return span;
+    }
+    job->window_bits = bits;
+    return xfer_span(span.first, span.first + (UINT64_C(1) << bits));
+}
+
+static bool serve_forward(struct xfer_job *job, const struct msy_cstore_info *info)
 {
     struct xfer_space *space = job->peer->space;
     struct msy_transfer *transfer = space->transfer;
@@ -75,11 +99,9 @@ static bool serve_forward(struct xfer_job *job)
         fetch->has_base = true;
         memcpy(fetch->base.id, get->base.id, sizeof fetch->base.id);
     }
-    bool is_small = get->root.size <= MSY_CONTENT_PART_BYTES_MAX;
     job->fetch = fetch;
     job->epoch = space->epoch;
-    job->want = msy_xfer_want_new(fetch, is_small ? xfer_span(0, get->root.size) : get->hull,
-                                  get->priority, job);
+    job->want = msy_xfer_want_new(fetch, serve_window(job, info), get->priority, job);
     return job->want != NULL;
 }
 
@@ -135,8 +157,8 @@ bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in)
         bool may_serve = msy_xfer_may_serve(peer->space, &get.root, &info);
         if (may_serve && info.is_complete) {
             msy_xfer_job_end(job, MSY_HAVE_ALL);
-        } else if (!may_serve ||
-                   !(get.kind == MSY_GET_WATCH ? serve_watch(job, &info) : serve_forward(job))) {
+        } else if (!may_serve || !(get.kind == MSY_GET_WATCH ? serve_watch(job, &info)
+                                                             : serve_forward(job, &info))) {
             msy_xfer_job_end(job, MSY_HAVE_NOTHING);
         }
     }

@@ -481,6 +481,32 @@ static void a_file_larger_than_the_cache_can_be_streamed(void **state)
     site_settle(0, 2);
 }
 
+/* The hub could fill its cache many times over before it has passed one part on. */
+static void forward_slowly(uint32_t want)
+{
+    sites[1].options.content_bytes_max = 2 * MIB;
+    sites[1].options.send_bytes_per_s = 4 * MIB;
+    site_open(0);
+    site_join(1, 0, want);
+    site_join(2, 1, MESHSYNC_WANT_ALL);
+    site_put_random(0, "f", 1, 8 * MIB, &a);
+    site_settle(0, 2);
+    site_check(2, &a, 1, 8 * MIB);
+}
+
+static void a_small_hub_forwards_at_the_pace_of_the_requester(void **state)
+{
+    (void)state;
+    forward_slowly(MESHSYNC_WANT_ASK);
+    assert_in_range(site_status(1)->received_bytes, 8 * MIB, 12 * MIB);
+}
+
+static void a_hub_forwards_a_file_that_it_wants_but_cannot_store(void **state)
+{
+    (void)state;
+    forward_slowly(MESHSYNC_WANT_ALL);
+}
+
 static void damage_is_repaired_from_a_peer(void **state)
 {
     meshsync_content_report report = {.size = sizeof report};
@@ -664,6 +690,8 @@ int main(int argc, char **argv)
         SITE_TEST(a_node_that_lost_its_files_fetches_them_again),
         SITE_TEST(a_full_store_says_so_and_recovers),
         SITE_TEST(a_file_larger_than_the_cache_can_be_streamed),
+        SITE_TEST(a_small_hub_forwards_at_the_pace_of_the_requester),
+        SITE_TEST(a_hub_forwards_a_file_that_it_wants_but_cannot_store),
         SITE_TEST(damage_is_repaired_from_a_peer),
         SITE_TEST(a_wait_ignores_files_after_its_version),
         SITE_TEST(a_counted_copy_is_durable),
