@@ -87,11 +87,10 @@ LANES_TARGET static inline __m256i lanes_load(const void *words)
     return _mm256_loadu_si256(words);
 }
 
-/* Loads one block of each lane, and runs the rounds on the work vector `v`. */
+/* Loads one block of each lane. */
 LANES_TARGET __attribute__((always_inline)) static inline void
-lanes_rounds(__m256i v[16], const uint8_t *const block[MSY_SHORTS])
+lanes_load_blocks(__m256i m[LANES_WORDS], const uint8_t *const block[MSY_SHORTS])
 {
-    __m256i m[LANES_WORDS];
 #pragma GCC unroll 4
     for (size_t i = 0; i < LANES_WORDS; i += 4) {
 #pragma GCC unroll 4
@@ -100,17 +99,19 @@ lanes_rounds(__m256i v[16], const uint8_t *const block[MSY_SHORTS])
         }
         lanes_transpose(m + i);
     }
-    for (size_t round = 0; round < LANES_ROUNDS; round++) {
-        const uint8_t *s = lanes_sigma[round % LANES_SIGMAS];
-        lanes_mix(&v[0], &v[4], &v[8], &v[12], m[s[0]], m[s[1]]);
-        lanes_mix(&v[1], &v[5], &v[9], &v[13], m[s[2]], m[s[3]]);
-        lanes_mix(&v[2], &v[6], &v[10], &v[14], m[s[4]], m[s[5]]);
-        lanes_mix(&v[3], &v[7], &v[11], &v[15], m[s[6]], m[s[7]]);
-        lanes_mix(&v[0], &v[5], &v[10], &v[15], m[s[8]], m[s[9]]);
-        lanes_mix(&v[1], &v[6], &v[11], &v[12], m[s[10]], m[s[11]]);
-        lanes_mix(&v[2], &v[7], &v[8], &v[13], m[s[12]], m[s[13]]);
-        lanes_mix(&v[3], &v[4], &v[9], &v[14], m[s[14]], m[s[15]]);
-    }
+}
+
+LANES_TARGET __attribute__((always_inline)) static inline void
+lanes_round(__m256i v[16], const __m256i m[LANES_WORDS], const uint8_t s[LANES_WORDS])
+{
+    lanes_mix(&v[0], &v[4], &v[8], &v[12], m[s[0]], m[s[1]]);
+    lanes_mix(&v[1], &v[5], &v[9], &v[13], m[s[2]], m[s[3]]);
+    lanes_mix(&v[2], &v[6], &v[10], &v[14], m[s[4]], m[s[5]]);
+    lanes_mix(&v[3], &v[7], &v[11], &v[15], m[s[6]], m[s[7]]);
+    lanes_mix(&v[0], &v[5], &v[10], &v[15], m[s[8]], m[s[9]]);
+    lanes_mix(&v[1], &v[6], &v[11], &v[12], m[s[10]], m[s[11]]);
+    lanes_mix(&v[2], &v[7], &v[8], &v[13], m[s[12]], m[s[13]]);
+    lanes_mix(&v[3], &v[4], &v[9], &v[14], m[s[14]], m[s[15]]);
 }
 
 /* The compression function F of RFC 7693. */
@@ -124,7 +125,12 @@ LANES_TARGET static void lanes_compress(struct lanes *lanes)
     }
     v[12] = _mm256_xor_si256(v[12], lanes_load(lanes->hashed));
     v[14] = _mm256_xor_si256(v[14], lanes_load(lanes->last));
-    lanes_rounds(v, lanes->block);
+    __m256i m[LANES_WORDS];
+    lanes_load_blocks(m, lanes->block);
+#pragma GCC unroll 12
+    for (size_t round = 0; round < LANES_ROUNDS; round++) {
+        lanes_round(v, m, lanes_sigma[round % LANES_SIGMAS]);
+    }
 #pragma GCC unroll 8
     for (size_t i = 0; i < 8; i++) {
         _mm256_storeu_si256(
@@ -221,8 +227,12 @@ LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS])
     v[12] = _mm256_xor_si256(v[12], _mm256_setr_epi64x((int64_t)four[0].len, (int64_t)four[1].len,
                                                        (int64_t)four[2].len, (int64_t)four[3].len));
     v[14] = _mm256_xor_si256(v[14], _mm256_set1_epi64x(-1));
-    lanes_rounds(v,
-                 (const uint8_t *[]){four[0].bytes, four[1].bytes, four[2].bytes, four[3].bytes});
+    __m256i m[LANES_WORDS];
+    lanes_load_blocks(
+        m, (const uint8_t *[]){four[0].bytes, four[1].bytes, four[2].bytes, four[3].bytes});
+    for (size_t round = 0; round < LANES_ROUNDS; round++) {
+        lanes_round(v, m, lanes_sigma[round % LANES_SIGMAS]);
+    }
     for (size_t i = 0; i < 4; i++) {
         v[i] = _mm256_xor_si256(_mm256_xor_si256(v[i], v[i + 8]),
                                 _mm256_set1_epi64x((int64_t)lanes_iv[i]));
