@@ -151,14 +151,14 @@ static void trees_match_the_vectors(void **state)
 
 static void batched_hashes_equal_single_ones(void **state)
 {
-    meshsync_bytes messages[9];
-    uint8_t hashes[9][32], single[32];
+    meshsync_bytes messages[131];
+    uint8_t hashes[131][32], single[32];
     (void)state;
     for (size_t i = 0; i < 64; i++) {
         block(i, data + 32 * i);
     }
     for (size_t len = 0; len < 1031; len++) {
-        const size_t count = 2 + len % 8;
+        const size_t count = 2 + len % (len % 7 == 0 ? 130 : 8); /* Up to three batches. */
         for (size_t i = 0; i < count; i++) {
             messages[i] = msy_bytes(data + i, len * (i + 1) % 1031);
         }

@@ -7,9 +7,13 @@
 #include <fcntl.h>
 #include <glob.h>
 #include <pthread.h>
+#include <semaphore.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/entropy.h"
@@ -200,6 +204,37 @@ static void a_crash_loses_at_most_64_mib(void **state)
     msy_cstore_abandon(store);
     store = store_open("s", 0);
     assert_true(store_info(store, root).present_bytes > 0);
+    msy_cstore_close(store);
+}
+
+static atomic_bool fails_next_sync;
+static sem_t sync_failed;
+
+int fdatasync(int fd)
+{
+    if (!atomic_exchange(&fails_next_sync, false)) {
+        return (int)syscall(SYS_fdatasync, fd);
+    }
+    (void)sem_post(&sync_failed);
+    errno = EIO;
+    return -1;
+}
+
+/* The kernel reports a lost write only once, so a later sync would succeed. */
+static void a_failed_background_sync_is_not_forgotten(void **state)
+{
+    const struct msy_content_root root = {.size = 1 << 30};
+    struct msy_cstore *store = store_open("s", 0);
+    (void)state;
+    OK(sem_init(&sync_failed, 0, 0));
+    fails_next_sync = true;
+    OK(msy_cstore_write(store, &root, 0, store_sample(0, MIB / 8), 32, NULL));
+    OK(sem_timedwait(&sync_failed, &(struct timespec){.tv_sec = time(NULL) + 120}));
+    /* Recovery must verify the bytes, which this root makes impossible. */
+    assert_int_not_equal(msy_cstore_sync(store, NULL), MESHSYNC_OK);
+    msy_cstore_close(store);
+    store = store_open("s", 0);
+    assert_int_equal(store_info(store, root).present_bytes, 0);
     msy_cstore_close(store);
 }
 
@@ -686,6 +721,7 @@ int main(void)
         STORE_TEST(a_failed_add_leaves_nothing),
         STORE_TEST(chunks_arrive_in_any_order_across_crashes),
         STORE_TEST(a_crash_loses_at_most_64_mib),
+        STORE_TEST(a_failed_background_sync_is_not_forgotten),
         STORE_TEST(a_false_reference_does_not_harm_the_true_one),
         STORE_TEST(damage_is_dropped_queued_and_repaired),
         STORE_TEST(users_files_count_only_while_unchanged),

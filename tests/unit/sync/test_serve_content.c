@@ -92,6 +92,25 @@ static void small_writes_overtake_limited_pieces(void **state)
     assert_in_range(seen(1, MSY_CONTENT_RECEIVED), 4, 5);
 }
 
+static void a_long_queue_is_reported_in_fewer_events(void **state)
+{
+    uint64_t reported = 0;
+    (void)state;
+    rig.nodes[0].peer_rate = RATE;
+    start();
+    uint32_t events = 0;
+    for (int i = 0; i < 2000; i++) {
+        send_pieces(i < 30);
+        rig_run(&rig, 10);
+        if (events != seen(0, MSY_CONTENT_SENT)) {
+            events++;
+            reported += rig.nodes[0].content[MSY_CONTENT_SENT].count;
+        }
+    }
+    assert_int_equal(reported, 30 * PIECE);
+    assert_in_range(events, 8, 20);
+}
+
 static void check_share(void)
 {
     rig.nodes[1].lacks = MSY_FEATURE_PACKED;
@@ -177,6 +196,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(both_sides_see_the_same_peers, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_earlier_release_is_no_content_peer, set_up, tear_down),
         cmocka_unit_test_setup_teardown(small_writes_overtake_limited_pieces, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_long_queue_is_reported_in_fewer_events, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(pieces_keep_a_tenth_of_a_peers_rate, set_up, tear_down),
         cmocka_unit_test_setup_teardown(pieces_keep_a_tenth_of_the_nodes_rate, set_up, tear_down),
         cmocka_unit_test_setup_teardown(pieces_use_up_the_daily_quota, set_up, tear_down),
