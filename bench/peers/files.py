@@ -68,6 +68,10 @@ def edit(given, create, rounds=1, more=()):
     digests = {path: data.digest(path) for path in (old, new)}
 
     def send(system, path):
+        # A virtual machine returns free memory to its host after seconds, and is slow to get it
+        # back. This copy gives each system what otherwise only one after a deletion would have.
+        staged.write_bytes(path.read_bytes())
+        staged.unlink()
         os.link(path, staged)
         os.sync()
         staged.rename(system.source / "file")
