@@ -355,6 +355,7 @@ static meshsync_status save_link(struct save *save)
 static meshsync_status save_stream(struct save *save, int fd)
 {
     struct msy_content_call *call = save->call;
+    const struct msy_cstore_progress progress = msy_content_call_work(call);
     const uint64_t size = save->content.root.size;
     meshsync_status status = MESHSYNC_OK;
     uint8_t *buffer = msy_content_call_scratch(call, MSY_CSTORE_PACKED_BYTES_MAX, &status);
@@ -364,8 +365,7 @@ static meshsync_status save_stream(struct save *save, int fd)
         status = status == MESHSYNC_OK
                      ? msy_content_write_all(fd, msy_bytes(buffer, len), &call->error)
                      : status;
-        call->progress.done_bytes = at + len;
-        status = status == MESHSYNC_OK ? msy_content_call_tick(call) : status;
+        status = status == MESHSYNC_OK ? msy_files_report(&progress, at + len, size) : status;
     }
     return status;
 }

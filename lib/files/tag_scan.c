@@ -14,6 +14,7 @@ enum tag_scan_phase { TAG_SCAN_IDLE, TAG_SCAN_CHECK, TAG_SCAN_SCAN, TAG_SCAN_SWE
 struct msy_tag_scan {
     enum tag_scan_phase phase;
     bool has_changed, is_waiting, must_sweep;
+    bool is_repeat; /* An earlier generation has recorded the uses of this tag. */
     uint64_t retry_at_ms;
     uint8_t generation[TAG_SCAN_GENERATION_BYTES];
     struct msy_files_key checked;
@@ -109,8 +110,12 @@ static meshsync_status tag_scan_visit(void *user, struct msy_view *view,
     while (status == MESHSYNC_OK &&
            (status = msy_references_next(view, entry, &index, &reference)) == MESHSYNC_OK) {
         const meshsync_bytes key = msy_root_write(&reference.root, bytes);
-        if (msy_files_row_get(own, MSY_ROW_TAGGED, key) != MESHSYNC_OK || !tag_scan_is_fresh(own)) {
+        const bool is_marked = msy_files_row_get(own, MSY_ROW_TAGGED, key) == MESHSYNC_OK;
+        if (!is_marked || !tag_scan_is_fresh(own)) {
             status = tag_scan_mark(own, MSY_ROW_TAGGED, key);
+        }
+        if (is_marked && own->tags->is_repeat) {
+            continue;
         }
         status =
             status == MESHSYNC_OK ? msy_cstore_use_add(own->store, place, &reference.root) : status;
@@ -132,6 +137,7 @@ static meshsync_status tag_scan_slice(struct msy_files_space *own, const struct 
     if (status == MESHSYNC_OK && tag_scan_is_fresh(own)) {
         return MESHSYNC_E_END;
     }
+    tags->is_repeat = own->row.len > 0;
     if (status == MESHSYNC_E_NOT_FOUND) { /* So that a deletion during the scan is noticed. */
         own->copy_failure = MESHSYNC_OK;
         status = msy_files_row_put(own, MSY_ROW_TAG, key, msy_bytes(NULL, 0));

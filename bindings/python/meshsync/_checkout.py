@@ -20,12 +20,11 @@ from collections.abc import Callable, Iterator
 
 from . import _core
 from ._contents import Contents, prefetched
-from ._errors import DiskFull, Error, Invalid, NotFound, ReadOnly, Timeout
-from ._file_io import COPY_BYTES, LINK, NO_SYNC, Reader
+from ._errors import Error, Invalid, NotFound, ReadOnly
+from ._file_io import LINK, NO_SYNC
 from ._file_paths import File, encoded, key_of, key_prefix
 from ._progress import Meter
 from ._space_base import SpaceBase
-from ._values import Content
 
 Read = Callable[[File], bytes]
 _FSYNCS_MAX = 64  # For more files, one sync of the whole file system is faster.
@@ -91,39 +90,18 @@ def _directories(files: dict[str, File]) -> list[str]:
     return sorted(found)
 
 
-def _exceeds_cache(space: SpaceBase, content: Content) -> bool:
-    store = Contents(space)
-    return (content.size > COPY_BYTES and not store.info(content).complete
-            and 0 < store.status().bytes_max < 2 * content.size)
-
-
 def _write_file(space: SpaceBase, file: File, read: Read, path: str, meter: Meter,
                 flags: int) -> None:
-    content = file.content
-    if content is not None and (flags & LINK or not _exceeds_cache(space, content)):
-        try:
-            _core.content_save(space, content._data, os.fsencode(path), meter.options(flags))
-            return
-        except DiskFull:  # Saving needs room in the store for all bytes, but reading does not.
-            if flags & LINK or content.size <= COPY_BYTES or Contents(space).info(content).complete:
-                raise
+    if file.content is not None:
+        _core.content_save(space, file.content._data, os.fsencode(path), meter.options(flags))
+        return
     if os.path.lexists(path) and not stat.S_ISREG(os.lstat(path).st_mode):
         raise Invalid(f"{path} is not a regular file: choose another path")
-    mode = (content and content.mode) or (0o444 if flags & LINK else 0o666)
+    mode = 0o444 if flags & LINK else 0o666
     with (_replacing(path) as temporary,
           open(temporary, "xb", opener=lambda name, how: os.open(name, how, mode)) as out):
-        if content is None:
-            out.write(read(file))
-        else:
-            with Reader(space, content, meter.part()) as reader:
-                while data := reader.read(COPY_BYTES):
-                    out.write(data)
-                    if meter.left() == 0 and reader.tell() < content.size:
-                        raise Timeout(f"timed out after {reader.tell()} of {content.size} bytes of "
-                                      f"{file.path!r}: pass a longer timeout")
+        out.write(read(file))
         out.flush()
-        if content is not None and content.mtime_ns is not None:
-            os.utime(out.fileno(), ns=(content.mtime_ns, content.mtime_ns))
         if not flags & NO_SYNC:
             os.fsync(out.fileno())
 

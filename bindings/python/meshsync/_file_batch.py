@@ -24,6 +24,7 @@ from ._file_paths import encoded, value_for
 from ._files import Files
 from ._node import Space, Table
 from ._progress import Meter
+from ._txn import abandon, adding
 from ._values import Content
 
 KEY_BYTES_MAX = 478
@@ -70,6 +71,8 @@ class Source(NamedTuple):
     """The name of the space that has `content`."""
     lasting: bool = False
     """Whether it stays readable after its snapshot is closed."""
+    added_to: Space | None = None
+    """The space to which `content` was added for this write, if it was."""
 
     def chunks(self) -> Iterator[bytes]:
         for start in range(0, self.size, COPY_BYTES):
@@ -172,7 +175,7 @@ class _Commit:
         self._tables = {name: space.table(name) for name in {path.table for path in changes}}
         self._writes: list[tuple[Path, Any, dict[str, Any]]] = []
 
-    def prepare(self) -> None:
+    def prepare(self, added: list[Content]) -> None:
         """Work out the writes of the commit, and store the contents that they refer to."""
         contents: dict[Path, Source] = {}
         conditions: dict[Path, dict[str, Any]] = {}
@@ -209,6 +212,7 @@ class _Commit:
                     total > _COMMIT_BYTES_MAX and source.size > _INLINE_BYTES_MAX):
                 value = Content(_core.content_store(self.space, source.chunks(),
                                                     Meter().options(NO_SYNC)))
+                added.append(value)
                 total -= source.size - _REFERENCE_BYTES
                 must_sync = True
             else:
@@ -246,9 +250,9 @@ def _commit(space_of: Callable[[str], Space], changes: dict[Path, Change]) -> No
         commits = [_Commit(space_of(name), left[name]) for name in names]
         txns = [commit.space.txn() for commit in commits]
         try:
-            for commit in commits:
-                commit.prepare()
             with contextlib.ExitStack() as stack:
+                for commit in commits:
+                    commit.prepare(stack.enter_context(adding(commit.space)))
                 for commit, txn in zip(commits, txns):
                     stack.enter_context(txn)
                     commit.write()
@@ -267,15 +271,21 @@ class Batch:
         self.tables: set[Path] = set()
         """The tables that the batch creates if they are missing."""
         self._written: list[Path] = []  # Sorted. It includes files that were deleted again.
+        self._added: list[tuple[Space, Content]] = []
         self._spool = Spool(node)
         self._lock = threading.RLock()
 
     def close(self) -> None:
         self._spool.close()
+        while self._added:
+            space, content = self._added.pop()
+            abandon(space, [content])
 
     def _keep(self, path: Path, source: Source) -> Source:
         if source.content is not None and source.space == path.space:
-            return source
+            if source.added_to is not None:
+                self._added.append((source.added_to, source.content))
+            return source._replace(added_to=None)
         offset = self._spool.size
         for data in source.chunks():
             self._spool.write(self._spool.size, data)
@@ -340,4 +350,8 @@ class Batch:
                 group, size = {}, 0
             group[path] = change
             size += cost
-        _commit(space_of, group)
+        with contextlib.ExitStack() as stack:
+            while self._added:
+                space, content = self._added.pop()
+                stack.enter_context(adding(space)).append(content)
+            _commit(space_of, group)

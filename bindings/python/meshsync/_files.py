@@ -27,7 +27,7 @@ from ._file_paths import (File, Patterns, Selection, checked_path, encoded, key_
 from ._progress import Meter, Reporter
 from ._space_base import SnapshotBase
 from ._table import TableBase
-from ._txn import TxnMixin
+from ._txn import TxnMixin, adding
 from ._values import Content
 
 _LINKS_MAX = 40  # As in Linux.
@@ -419,11 +419,12 @@ class Files:
             old = self._resolve(path) if seen.values or mode[0] == "r" else None
 
         def commit(spool: Spool) -> None:
-            with meter:
-                content = spool.store(self._space, meter, similar)
-            content = with_mode_of(self._before_write()._find(path), content)
             try:
-                self._commit({key: value_for(path, content)}, **condition)
+                with adding(self._space) as added:
+                    with meter:
+                        added.append(spool.store(self._space, meter, similar))
+                    content = with_mode_of(self._before_write()._find(path), added[0])
+                    self._commit({key: value_for(path, content)}, **condition)
             except Conflict:
                 raise (FileExistsError(EEXIST, "file exists", path) if mode[0] == "x" else Conflict(
                     f"{path!r} changed while it was open: open and write it again")) from None
@@ -456,14 +457,16 @@ class Files:
                 raise TypeError(f"data must be bytes or str, not {type(data).__name__}: use add() "
                                 "for a local file, or open() for a stream") from None
             options = Meter().options(0 if txn is None else NO_SYNC, self._bases(base, path)(path))
-            data = Content(_core.content_store(self._space, [piece], options))
-            data = with_mode_of(self._before_write()._find(path), data)
-            if txn is not None:
-                cast(Any, txn).has_contents = True
-        elif data._space not in ("", self._space.id):
+            with adding(self._space) as added:
+                added.append(Content(_core.content_store(self._space, [piece], options)))
+                if txn is not None:
+                    cast(Any, txn).has_contents = True
+                data = with_mode_of(self._before_write()._find(path), added[0])
+                return self._commit({key: value_for(path, data)})
+        if data._space not in ("", self._space.id):
             raise Invalid("the Content belongs to another space, and spaces share no bytes: open "
                           "it there, and copy its bytes")
-        elif base is not None:
+        if base is not None:
             raise Invalid("base does not apply to a Content, which is already stored: remove it")
         return self._commit({key: value_for(path, data)})
 
@@ -493,7 +496,7 @@ class Files:
             return stored.tell() == old.size and self._is_unchanged(key, old)
 
     def _check_room(self, sources: Iterable[tuple[str, int]]) -> None:
-        """Refuse files that can never fit. Those added before a failure would stay for a day."""
+        """Refuse files that can never fit, before they evict the cache."""
         sizes = {local: size for local, size in sources if size > _INLINE_BYTES_MAX}
         if len(sizes) < 2:
             return
@@ -553,23 +556,25 @@ class Files:
         self._check_paths(found, deleted)
         changes: dict[str, Content | None] = {}
         compares = not self._space._in_txn()  # A transaction may give the files a TTL or a reason.
-        # A content that is added but not committed cannot be freed for a day, so unchanged files
-        # are skipped. Under other rules the stored copy may be cache, and adding retains it.
+        # Adding an unchanged file would need room for a second copy, so it is skipped. Under
+        # other rules the stored copy may be cache, and adding retains it.
         skips = compares and all(rule.want == "all" or rule.table not in (None, self.name)
                                  for rule in Contents(self._space).rules())
         self._check_room(source for name, source in found.items()
                          if not skips or name not in self)
-        with meter:
-            meter.expect(sum(size for _, size in found.values()), len(found))
-            for key, (name, (local, size)) in zip(keys, found.items()):
-                if not (skips and self._has_copy(key, local, meter)):
-                    content = Content(_core.content_add(self._space, os.fsencode(local),
-                                                        meter.options(NO_SYNC, base_of(name))))
-                    if not compares or not self._is_unchanged(key, content):
-                        changes[key] = value_for(name, content)
-                meter.advance(size)
-            _core.content_sync(self._space)
-        return self._commit(changes | deleted)
+        with adding(self._space) as added:
+            with meter:
+                meter.expect(sum(size for _, size in found.values()), len(found))
+                for key, (name, (local, size)) in zip(keys, found.items()):
+                    if not (skips and self._has_copy(key, local, meter)):
+                        content = Content(_core.content_add(self._space, os.fsencode(local),
+                                                            meter.options(NO_SYNC, base_of(name))))
+                        added.append(content)
+                        if not compares or not self._is_unchanged(key, content):
+                            changes[key] = value_for(name, content)
+                    meter.advance(size)
+                _core.content_sync(self._space)
+            return self._commit(changes | deleted)
 
     def delete(self, path: LocalPath, *, recursive: bool = False, mass: bool = False) -> str | None:
         """Delete a file, and return the version. Tags keep it; to destroy it, use Space.erase().

@@ -79,10 +79,6 @@ class Meter:
         """Return the seconds until the deadline, if there is one."""
         return self._timeout and max(self._started + self._timeout - time.monotonic(), 0)
 
-    def part(self) -> Meter:
-        """Return a meter for a series of calls that counts as one call of this meter."""
-        return Meter(self.left(), lambda now: self.report(*now[:4], now.sources, now.reason))
-
     def options(self, flags: int = 0, base: Content | None = None) -> tuple[object, ...]:
         """Return the options of the next library call."""
         left = self.left()

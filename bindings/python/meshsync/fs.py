@@ -157,6 +157,7 @@ class _Writer(SpooledFile):
                 if source.size > VALUE_BYTES_MAX and self.mode != "ab":
                     space = self.fs._space(self._path.space)
                     source = _file_batch.of_content(space, self._spool.store(space, Meter(), None))
+                    source = source._replace(added_to=space)
                 self.fs._change([(self._path, self.mode[0], source)], self._pending)
         super().close()
 

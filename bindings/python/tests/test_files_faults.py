@@ -103,6 +103,37 @@ def test_only_abandoned_contents_make_room(tmp_path):
             store.add(noise(MIB))
 
 
+@pytest.mark.parametrize("how", ["write", "open", "add", "conflict", "fsspec"])
+def test_a_failed_write_gives_up_its_room(tmp_path, how):
+    data = noise(5 * MIB)
+    with ms.open(tmp_path / "n", network=False, content_bytes_max="8MiB") as node:
+        space = node.space("lab")
+        files = space.files("t")
+        with pytest.raises((ZeroDivisionError, FileExistsError)):
+            if how == "fsspec":
+                pytest.importorskip("fsspec")
+                from meshsync.fs import MeshFileSystem
+                fs = MeshFileSystem(node.path, network=False)
+                with fs.transaction:
+                    with fs.open("lab/t/f", "wb") as file:
+                        file.write(data)
+                    raise ZeroDivisionError
+            if how == "conflict":
+                with files.open("f", "xb") as file:
+                    file.write(data)
+                    files.write("f", b"first")
+            with space.txn():
+                if how == "write":
+                    files.write("f", data)
+                elif how == "add":
+                    files.add(make(tmp_path / "source", {"f": data}))
+                else:
+                    with files.open("f", "wb") as file:
+                        file.write(data)
+                raise ZeroDivisionError
+        files.write("g", noise(5 * MIB, 1))
+
+
 def test_the_budget_is_remembered(tmp_path):
     for size in (4 * MIB, 2 * MIB):
         ms.open(tmp_path / "n", network=False, content_bytes_max=size).close()
