@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "content_store/clusters.h"
 #include "content_store/recover.h"
 #include "secure/crypto.h"
 #include "store/memtable.h"
@@ -14,12 +15,11 @@
 #include "system/clock.h"
 #include "system/thread.h"
 
-#define INDEX_TABLE MSY_TABLE_NAMES
 enum {
     INDEX_BATCH_BYTES_MAX = 6 << 20,      /* Holds the rows of several thousand contents. */
     CSTORE_UNSYNCED_BYTES_MAX = 48 << 20, /* Bounds what is fetched again after a crash. */
     INDEX_DIRTY_FILES_MAX = 256,          /* The list is searched at each write. */
-    /* In an index of more than this many contents, each changed record is on a page of its own,
+    /* In an index of more than this many contents, each changed record can be on a page of its own,
      * which a commit holds in memory. A batch is then limited to a number of records. */
     INDEX_SMALL_CONTENTS = 16384,
     INDEX_BATCH_RECORDS = 2048,
@@ -202,8 +202,8 @@ bool msy_cs_get(struct msy_cstore *store, meshsync_bytes key, meshsync_bytes *va
     if (!index_can_read(store)) {
         return false;
     }
-    if (!msy_memtable_get(store->batch, MSY_MEMTABLE_NEWEST, INDEX_TABLE, key, &row)) {
-        const meshsync_status status = msy_store_get(store->txn, INDEX_TABLE, key, &row.value);
+    if (!msy_memtable_get_near(store->batch, MSY_CS_TABLE, key, &row)) {
+        const meshsync_status status = msy_cs_synced_get(store, key, &row.value);
         row.del = status == MESHSYNC_E_NOT_FOUND || !msy_cs_check(store, status);
     }
     if (value != NULL) {
@@ -221,15 +221,15 @@ bool msy_cs_next(struct msy_cstore *store, meshsync_bytes prefix, struct msy_sto
 {
     if (!index_can_read(store) ||
         (store->iter == NULL &&
-         !msy_cs_check(store, msy_store_iter_open(store->txn, INDEX_TABLE, &store->iter)))) {
+         !msy_cs_check(store, msy_store_iter_open(store->txn, MSY_CS_TABLE, &store->iter)))) {
         return false;
     }
     const meshsync_bytes after = row->key;
     const meshsync_bytes from = msy_bytes_compare(after, prefix) > 0 ? after : prefix;
     struct msy_store_row synced = {0};
     struct msy_memtable_row batched = {0};
-    meshsync_status status = msy_store_seek(store->iter, from, &synced.key, &synced.value);
-    bool has_batched = msy_memtable_find(store->batch, MSY_MEMTABLE_NEWEST, INDEX_TABLE,
+    meshsync_status status = msy_cs_synced_seek(store, prefix, from, &synced);
+    bool has_batched = msy_memtable_find(store->batch, MSY_MEMTABLE_NEWEST, MSY_CS_TABLE,
                                          MSY_MOVE_AT_LEAST, from, &batched);
     while (status == MESHSYNC_E_END ? has_batched : msy_cs_check(store, status)) {
         int order = has_batched ? -1 : 1;
@@ -247,16 +247,34 @@ bool msy_cs_next(struct msy_cstore *store, meshsync_bytes prefix, struct msy_sto
             has_batched = msy_memtable_next(store->batch, MSY_MEMTABLE_NEWEST, &batched);
         }
         if (order >= 0) {
-            status = msy_store_next(store->iter, &synced.key, &synced.value);
+            status = msy_cs_synced_next(store, prefix, &synced);
         }
     }
     return false;
 }
 
+static struct msy_cs_slot *index_record_slot(struct msy_cstore *store, meshsync_bytes key)
+{
+    return key.len == MSY_CS_ROOT_BYTES + 2 && msy_cs_ok(store) ? msy_cs_slot(store, key) : NULL;
+}
+
+/* Caches a row if it is a record. `value` is empty if it does not exist. */
+static void index_cache(struct msy_cstore *store, meshsync_bytes key, meshsync_bytes value)
+{
+    struct msy_cs_slot *slot = index_record_slot(store, key);
+    if (slot != NULL) {
+        slot->has_record = value.len <= sizeof slot->record;
+        slot->record_len = (uint8_t)value.len;
+        if (slot->has_record && value.len > 0) {
+            memcpy(slot->record, value.data, value.len);
+        }
+    }
+}
+
 static uint8_t *index_change(struct msy_cstore *store, meshsync_bytes key, size_t len, bool del)
 {
     const struct msy_memtable_row row = {
-        .table = INDEX_TABLE, .del = del, .key = key, .value = {NULL, len}};
+        .table = MSY_CS_TABLE, .del = del, .key = key, .value = {NULL, len}};
     uint8_t *value = msy_cs_ok(store) ? msy_memtable_put(store->batch, &row) : NULL;
     store->is_changed = true;
     (void)msy_cs_check(store, value != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY);
@@ -274,11 +292,13 @@ void msy_cs_put(struct msy_cstore *store, meshsync_bytes key, meshsync_bytes val
     if (buffer != NULL && value.len > 0) {
         memcpy(buffer, value.data, value.len);
     }
+    index_cache(store, key, value);
 }
 
 void msy_cs_delete(struct msy_cstore *store, meshsync_bytes key)
 {
     (void)index_change(store, key, 0, true);
+    index_cache(store, key, msy_bytes(NULL, 0));
 }
 
 void msy_cs_delete_all(struct msy_cstore *store, meshsync_bytes prefix)
@@ -326,7 +346,14 @@ bool msy_cs_get_numbers(struct msy_cstore *store, meshsync_bytes key, void *numb
     meshsync_bytes value;
     struct msy_cursor cursor;
     memset(numbers, 0, size);
-    if (!msy_cs_get(store, key, &value)) {
+    const struct msy_cs_slot *slot = index_record_slot(store, key);
+    if (slot != NULL && slot->has_record) {
+        value = msy_bytes(slot->record, slot->record_len);
+    } else {
+        value = msy_cs_get(store, key, &value) ? value : msy_bytes(NULL, 0);
+        index_cache(store, key, value);
+    }
+    if (value.len == 0) {
         return false;
     }
     msy_cursor_init(&cursor, value);
@@ -391,6 +418,9 @@ meshsync_status msy_cs_end(struct msy_cstore *store)
         store->has_updates = true;
     } else if (status != MESHSYNC_OK) {
         msy_memtable_abort(store->batch);
+        if (store->is_changed) {
+            msy_cs_slots_free(store);
+        }
         store->meta_before.counter = store->meta.counter; /* File names are not reused. */
         store->meta = store->meta_before;
         store->obsolete.len = store->obsolete_before;
@@ -460,23 +490,16 @@ meshsync_status msy_cs_sync_data(struct msy_cstore *store)
 static meshsync_status index_write_batch(struct msy_cstore *store, struct msy_store_txn *txn)
 {
     uint8_t encoded[INDEX_NUMBERS_MAX * MSY_VARINT_BYTES_MAX];
-    struct msy_memtable_row row;
     msy_store_use_reserve(txn);
     if (msy_memtable_bytes(store->batch) >= INDEX_DIRECT_BYTES) {
         msy_store_expect_many(txn);
     }
-    meshsync_status status =
-        msy_store_put(txn, INDEX_TABLE, msy_bytes(index_meta_key, 1),
-                      index_encode(&store->meta, sizeof store->meta, encoded), MSY_PUT_ANY);
-    bool has_row = msy_memtable_find(store->batch, MSY_MEMTABLE_NEWEST, INDEX_TABLE, MSY_MOVE_FIRST,
-                                     msy_bytes(NULL, 0), &row);
-    while (has_row && status == MESHSYNC_OK) {
-        status = row.del ? msy_store_del(txn, INDEX_TABLE, row.key)
-                         : msy_store_put(txn, INDEX_TABLE, row.key, row.value, MSY_PUT_ANY);
-        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-        has_row = msy_memtable_next(store->batch, MSY_MEMTABLE_NEWEST, &row);
-    }
-    return status;
+    const meshsync_status status = msy_cs_synced_write(store, txn);
+    return status != MESHSYNC_OK
+               ? status
+               : msy_store_put(txn, MSY_CS_TABLE, msy_bytes(index_meta_key, 1),
+                               index_encode(&store->meta, sizeof store->meta, encoded),
+                               MSY_PUT_ANY);
 }
 
 /* After a failure, the batch remains for the next attempt. */
@@ -503,6 +526,9 @@ static void index_commit(struct msy_cstore *store)
         store->unsynced_bytes = 0;
         store->batch_records = 0;
         empty = NULL;
+    }
+    if (!msy_cs_ok(store)) {
+        msy_cs_slots_free(store);
     }
     store->must_reopen = store->status == MESHSYNC_E_IO && store->disk.memory == NULL;
     msy_memtable_release(empty);

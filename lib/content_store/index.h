@@ -13,7 +13,7 @@
 
 #include "base/error.h"
 #include "content_store/disk.h"
-#include "store/store.h"
+#include "store/resident.h"
 
 #define MSY_CS_REBUILD_NAME "rebuild" /* While this file exists, the index is not trusted. */
 enum { MSY_CS_ROOT_BYTES = MSY_CONTENT_ID_BYTES + 9, MSY_CS_HASH_BYTES = 16 };
@@ -21,6 +21,7 @@ enum { MSY_CS_ROOT_BYTES = MSY_CONTENT_ID_BYTES + 9, MSY_CS_HASH_BYTES = 16 };
 /* The first byte of each key. docs/internals/content-store.md describes the rows. */
 enum msy_cs_table {
     MSY_CS_CONTENTS = 'C',
+    MSY_CS_CLUSTERS = 'D',
     MSY_CS_ENTRIES = 'E',
     MSY_CS_PACKS = 'K',
     MSY_CS_LISTS = 'L',
@@ -70,6 +71,9 @@ struct msy_cstore {
     struct msy_store_txn *txn; /* Reads the synced rows, or is NULL. */
     struct msy_store_iter *iter;
     struct msy_memtable *batch;
+    struct msy_cs_slot *slots;   /* NULL until a cluster is used. */
+    uint32_t recent_clusters[2]; /* One each for the worker and a folder. */
+    struct msy_store_resident resident;
     struct msy_cs_meta meta;
     struct msy_buf dirty;    /* be64: files to sync before the batch is committed. */
     struct msy_buf obsolete; /* be64: files to unlink afterwards. */

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/file_owner.h"
+#include "content_store/clusters.h"
 #include "content_store/recover.h"
 #include "store/memtable.h"
 #include "system/thread.h"
@@ -216,6 +217,7 @@ void msy_cstore_abandon(struct msy_cstore *store)
         (void)close(store->dir_fd);
     }
     msy_memtable_release(store->batch);
+    msy_cs_slots_free(store);
     msy_buf_fini(&store->path);
     msy_buf_fini(&store->dirty);
     msy_buf_fini(&store->obsolete);

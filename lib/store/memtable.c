@@ -379,6 +379,12 @@ const struct msy_memtable_entry *msy_memtable_written(const struct msy_memtable 
     return entry;
 }
 
+bool msy_memtable_next_written(const struct msy_memtable *memtable, struct msy_memtable_row *row)
+{
+    return msy_memtable_written(memtable, row->entry != NULL ? row->entry : memtable->head, row) !=
+           NULL;
+}
+
 /* ---- Readers ---- */
 
 /* Returns the last entry that sorts before `target`, or the sentinel. *next receives the following

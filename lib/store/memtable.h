@@ -62,6 +62,9 @@ void msy_memtable_abort(struct msy_memtable *memtable);
 const struct msy_memtable_entry *msy_memtable_written(const struct msy_memtable *memtable,
                                                       const struct msy_memtable_entry *entry,
                                                       struct msy_memtable_row *row);
+/* Iterates over all versions of all rows, even aborted ones, in the order of writing. Start with a
+ * zeroed row. */
+bool msy_memtable_next_written(const struct msy_memtable *memtable, struct msy_memtable_row *row);
 
 /* ---- Readers, with a snapshot ---- */
 

@@ -396,6 +396,72 @@ static void uses_bases_and_the_queue(void **state)
     assert_int_equal(msy_cstore_use_next(store, NULL, &use), MESHSYNC_E_END);
 }
 
+enum { CLUSTERED_ROOTS = 600 };
+
+/* In ascending order. Three at a time share the start of their ids, and many a cache slot. */
+static struct msy_content_root clustered_root(uint32_t i)
+{
+    struct msy_content_root root = {.size = 500};
+    msy_put_be32(root.id, i / 3 << 10);
+    root.id[9] = (uint8_t)(i % 3);
+    return root;
+}
+
+static void clustered_check(struct msy_cstore *store, const bool *is_used)
+{
+    struct msy_cstore_info info = {0};
+    struct msy_cstore_use use = {0};
+    for (uint32_t i = 0; i < CLUSTERED_ROOTS; i++) {
+        const struct msy_content_root root = clustered_root(i);
+        assert_int_equal(store_info(store, root).is_used, is_used[i]);
+        if (is_used[i]) {
+            OK(msy_cstore_next(store, &info));
+            SAME(info.root, root);
+            OK(msy_cstore_use_next(store, NULL, &use));
+            SAME(use.root, root);
+            OK(msy_cstore_find(store, root.id, &info));
+        }
+    }
+    assert_int_equal(msy_cstore_next(store, &info), MESHSYNC_E_END);
+    assert_int_equal(msy_cstore_use_next(store, NULL, &use), MESHSYNC_E_END);
+}
+
+/* Large batches form clusters, and small ones do not. Some syncs fail. */
+static void clustered_contents_match_a_model(void **state)
+{
+    const struct msy_cstore_place place = {msy_key_name("c"), msy_key_name("k")};
+    struct msy_cstore_options options = store_options("s", 0);
+    struct msy_cstore *store = NULL;
+    bool is_used[CLUSTERED_ROOTS] = {false};
+    struct msy_prng prng;
+    (void)state;
+    msy_prng_init(&prng, 1);
+    OK(msy_cstore_disk_new(&store_alloc, &options.disk));
+    OK(msy_cstore_open(&options, &store, NULL));
+    for (int round = 0; round < 30; round++) {
+        for (int left = round % 2 == 0 ? 400 : 40; left > 0; left--) {
+            const uint32_t i = (uint32_t)(msy_prng_next(&prng) % CLUSTERED_ROOTS);
+            const struct msy_content_root root = clustered_root(i);
+            is_used[i] = msy_prng_next(&prng) % 3 == 0;
+            OK((is_used[i] ? msy_cstore_use_add : msy_cstore_use_drop)(store, &place, &root));
+        }
+        if (round % 3 == 0) {
+            msy_cstore_disk_freeze(options.disk, true);
+            assert_int_equal(msy_cstore_sync(store, NULL), MESHSYNC_E_IO);
+            msy_cstore_disk_freeze(options.disk, false);
+        }
+        clustered_check(store, is_used);
+        OK(msy_cstore_sync(store, NULL));
+        if (round % 5 == 0) {
+            msy_cstore_close(store);
+            OK(msy_cstore_open(&options, &store, NULL));
+        }
+        clustered_check(store, is_used);
+    }
+    msy_cstore_close(store);
+    msy_cstore_disk_free(options.disk);
+}
+
 static void rows_match_a_model_across_syncs(void **state)
 {
     uint8_t model[16] = {0};
@@ -727,6 +793,7 @@ int main(void)
         STORE_TEST(users_files_count_only_while_unchanged),
         STORE_TEST(a_file_moves_out_unless_retention_needs_it),
         STORE_TEST(uses_bases_and_the_queue),
+        STORE_TEST(clustered_contents_match_a_model),
         STORE_TEST(rows_match_a_model_across_syncs),
         STORE_TEST(a_cache_of_half_the_data_hits_in_a_scan),
         STORE_TEST(eviction_takes_cache_then_replaced_and_nothing_else),
