@@ -174,7 +174,8 @@ static const char pattern_details[] = PATTERN_DETAILS "The default is all paths.
 static const char folder_restore_details[] =
     PATTERN_DETAILS "Deletions that the delete guard holds back are cancelled: by default, all of\n"
                     "them. If a PATTERN matches none, its files return to the last version that a\n"
-                    "peer replaced or deleted ('folder status --list old').\n";
+                    "peer replaced or deleted ('folder status --list old'). Files that were\n"
+                    "deleted here in the last seven days are fetched from connected peers.\n";
 
 static const char want_details[] =
     "    all   fetch the files at once, and keep them (the default)\n"

@@ -51,7 +51,8 @@ typedef struct meshsync_folder_options {
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXISTS   The collection is synced with another directory, or the directory
- *                             overlaps another folder or the node's own directory.
+ *                             overlaps another folder or the node's own directory, or belongs to
+ *                             another node.
  * @retval MESHSYNC_E_TYPE     The collection is not a register collection.
  * @retval MESHSYNC_E_INVALID  An option or the name of the collection is invalid.
  * @threads Any. Blocks on the disk.
@@ -212,7 +213,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_release(meshsync
 /**
  * Bring files back. If the pattern selects held deletions, those are cancelled and the files are
  * fetched again. Otherwise each selected path gets its latest version from .meshsync/old, which is
- * then committed like a local edit. A NULL pattern only cancels held deletions.
+ * then committed like a local edit. A file that was deleted here in the last seven days is fetched
+ * instead. If no connected peer has it, the others are restored and the call returns
+ * MESHSYNC_E_NOT_FOUND. A NULL pattern only cancels held deletions.
  *
  * @param[out] count  Receives the number of files. May be NULL.
  *

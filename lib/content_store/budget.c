@@ -45,6 +45,7 @@ meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_to
     if (store->options.read_only) {
         (void)msy_cs_load_meta(store);
     }
+    const int64_t spare = msy_cs_disk_spare(&store->disk);
     *totals = (struct msy_cstore_totals){
         .complete_count = meta->complete_count,
         .complete_bytes = meta->complete_bytes,
@@ -58,6 +59,7 @@ meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_to
         .garbage_bytes = meta->garbage_bytes,
         .bytes_max = store->options.bytes_max,
         .free_bytes = budget_attainable(store),
+        .spare_bytes = spare > 0 ? (uint64_t)spare : 0,
         .refused_bytes = store->refused_bytes,
         .queue_changes = meta->queue_changes,
         .has_unsynced = store->has_updates,

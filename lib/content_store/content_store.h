@@ -74,6 +74,7 @@ struct msy_cstore_totals {
     uint64_t unread_bytes;                   /* The part of the cache that was never read. */
     uint64_t disk_bytes, garbage_bytes;      /* All files, and the unused parts of packs. */
     uint64_t bytes_max, free_bytes;          /* The budget, and what fits after eviction. */
+    uint64_t spare_bytes;                    /* What fits on the disk, whatever the budget. */
     uint64_t refused_bytes; /* The largest write refused since space was last freed. */
     uint64_t queue_changes; /* Increases whenever a content enters the queue or moves in it. */
     bool has_unsynced;
@@ -90,9 +91,11 @@ enum msy_cstore_flag {
     /* A user's file does not suffice, so the store does not give up its own copy for one. Adding a
      * copy sets it. Set it before promising a peer to retain the content. */
     MSY_CSTORE_OWN_COPY = 2,
-    MSY_CSTORE_RELEASING = 4, /* A hand-over is under way. The store only records this. */
+    MSY_CSTORE_HANDED_OVER = 4, /* Without KEEP: enough peers retain it to free a folder's file. */
     /* Replaced, and kept only while space allows. Adding or using the content clears it. */
     MSY_CSTORE_EXPENDABLE = 8,
+    /* On its way to a folder. While it is live, it is outside the budget and is not evicted. */
+    MSY_CSTORE_PASSING = 16,
     /* Makes msy_cstore_copy_in() verify the store's copy, which it then marks as VERIFIED at
      * touched_ms. */
     MSY_CSTORE_VERIFY = 16,
@@ -330,7 +333,7 @@ meshsync_status msy_cstore_check_copies(struct msy_cstore *store,
                                         const struct msy_content_root *root);
 
 /* Ordered rows for upper layers, batched with all other updates. A key starts with its owner's
- * byte: 'w' for the worker, 'f' for folders, 't' for transfers and 'c' for garbage collection. The
+ * byte: 'w' for the worker, 'f' and 's' for folders, 't' for transfers and 'c' for garbage collection. The
  * getters replace what their buffers hold. */
 
 meshsync_status msy_cstore_row_get(struct msy_cstore *store, meshsync_bytes key,

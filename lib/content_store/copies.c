@@ -266,8 +266,9 @@ meshsync_status msy_cstore_drop_duplicate(struct msy_cstore *store,
     msy_cs_load(store, root, &record);
     if (record.is.copies > 0 && copies_suffice(store, &record)) {
         msy_cs_drop_bytes(store, &record);
-        msy_cs_save(store, &record);
     }
+    record.is.flags &= ~(uint64_t)MSY_CSTORE_PASSING;
+    msy_cs_save(store, &record);
     return msy_cs_end(store);
 }
 

@@ -51,7 +51,8 @@ static void receive_make_room(struct msy_cstore *store, struct msy_cs_record *re
                               uint64_t bytes)
 {
     const struct msy_content_root root = record->root;
-    if (bytes > 0) {
+    if (bytes > 0 &&
+        (!msy_cs_is_passing(&record->is) || msy_cs_disk_spare(&store->disk) < (int64_t)bytes)) {
         const bool is_held = msy_cs_hold(store, &root);
         if (msy_cs_make_room(store, bytes)) {
             msy_cs_load(store, &root, record);

@@ -21,7 +21,8 @@ void msy_cs_load(struct msy_cstore *store, const struct msy_content_root *root,
 static enum msy_cs_tier record_tier(const struct msy_cs_fields *fields)
 {
     const uint64_t transient = MSY_CS_TRANSIENT | MSY_CS_WAS_READ;
-    if (fields->file == 0 || fields->pins > 0 || fields->position != 0) {
+    if (fields->file == 0 || fields->pins > 0 || fields->position != 0 ||
+        msy_cs_is_passing(fields)) {
         return MSY_CS_TIERS;
     }
     if ((fields->flags & MSY_CSTORE_KEEP) != 0) {
@@ -35,7 +36,7 @@ static void record_count(struct msy_cs_meta *meta, const struct msy_cs_fields *f
                          uint64_t size, uint64_t sign)
 {
     const bool is_kept = (fields->flags & MSY_CSTORE_KEEP) != 0;
-    const uint64_t disk_bytes = sign * fields->disk_bytes;
+    const uint64_t disk_bytes = msy_cs_is_passing(fields) ? 0 : sign * fields->disk_bytes;
     if ((fields->file != 0 && fields->stored_bytes == size) || fields->copies > 0) {
         meta->complete_count += sign;
         meta->complete_bytes += sign * size;

@@ -38,6 +38,10 @@ void msy_cs_load(struct msy_cstore *store, const struct msy_content_root *root,
                  struct msy_cs_record *record);
 void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record);
 void msy_cs_refresh(struct msy_cstore *store, struct msy_cs_record *record);
+static inline bool msy_cs_is_passing(const struct msy_cs_fields *fields)
+{
+    return (fields->flags & MSY_CSTORE_PASSING) != 0 && fields->live_uses > 0;
+}
 void msy_cs_dequeue(struct msy_cstore *store, struct msy_cs_record *record);
 /* Queues a content that has lost bytes, if this node is responsible for it. */
 void msy_cs_requeue(struct msy_cstore *store, struct msy_cs_record *record);

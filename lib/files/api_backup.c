@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public functions for backup and restore. lib/node copies the store, and calls back here for
  * the settings and contents of each space. */
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -54,6 +55,23 @@ static meshsync_status backup_put_contents(struct msy_files_archive *archive,
     return status == MESHSYNC_E_END ? msy_files_archive_flush(archive) : status;
 }
 
+static meshsync_status backup_put_folders(struct msy_files_space *own, struct msy_frames *frames)
+{
+    struct msy_buf key;
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_init(&key, own->alloc, MSY_CSTORE_KEY_BYTES_MAX);
+    while (status == MESHSYNC_OK &&
+           (status = msy_cstore_row_next(own->store, msy_key_name(MSY_FILES_FOLDER_ROWS), &key,
+                                         &own->row)) == MESHSYNC_OK) {
+        (void)msy_buf_append_u8(&frames->buf, (uint8_t)key.len);
+        (void)msy_buf_append(&frames->buf, key.data, key.len);
+        (void)msy_buf_append(&frames->buf, own->row.data, own->row.len);
+        status = msy_frames_put(frames, MSY_FRAME_FOLDER);
+    }
+    msy_buf_fini(&key);
+    return msy_files_ended(status);
+}
+
 static meshsync_status backup_put_space(struct msy_files_archive *archive, meshsync_space *space,
                                         struct msy_cstore *store, bool is_tail)
 {
@@ -70,6 +88,8 @@ static meshsync_status backup_put_space(struct msy_files_archive *archive, meshs
     meshsync_status status = msy_frames_put(&archive->frames, MSY_FRAME_SPACE);
     status =
         status == MESHSYNC_OK && !is_tail ? msy_settings_write(&own, &archive->frames) : status;
+    status =
+        status == MESHSYNC_OK && !is_tail ? backup_put_folders(&own, &archive->frames) : status;
     msy_buf_fini(&own.row);
     return status == MESHSYNC_OK ? backup_put_contents(archive, store, is_tail) : status;
 }
@@ -156,7 +176,7 @@ struct restore_call {
     struct msy_files_space own; /* Only a store, an allocator and a row. */
     const char *folder, *content_path;
     bool made_content_path;
-    char directory[PATH_MAX], path[PATH_MAX + 2 * MESHSYNC_SPACE_ID_BYTES + 1];
+    char directory[PATH_MAX], folders[PATH_MAX], path[PATH_MAX + 2 * MESHSYNC_SPACE_ID_BYTES + 1];
 };
 
 static meshsync_status restore_prepare(void *user)
@@ -191,6 +211,7 @@ static void restore_undo(void *user)
     if (call->directory[0] != '\0') {
         (void)msy_cstore_destroy(call->directory, NULL);
     }
+    (void)rmdir(call->folders); /* It may not exist. */
     if (call->made_content_path) {
         (void)msy_cstore_destroy(call->content_path, NULL);
     }
@@ -204,6 +225,20 @@ static meshsync_status restore_close_space(struct restore_call *call, meshsync_s
     msy_cstore_abandon(call->own.store);
     call->own.store = NULL;
     return status;
+}
+
+static meshsync_status restore_folder(struct restore_call *call, meshsync_bytes payload)
+{
+    const size_t len = payload.len > 0 ? payload.data[0] : 0;
+    if (len == 0 || len >= payload.len || payload.data[1] != (uint8_t)MSY_FILES_FOLDER_ROWS[0]) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    (void)snprintf(call->folders, sizeof call->folders, "%s/" MSY_FILES_FOLDERS, call->folder);
+    if (mkdir(call->folders, 0700) != 0 && errno != EEXIST) {
+        return msy_files_fail_errno(&call->archive.call.error, "create", call->folders);
+    }
+    return msy_cstore_row_put(call->own.store, msy_bytes(payload.data + 1, len),
+                              msy_bytes(payload.data + 1 + len, payload.len - 1 - len));
 }
 
 static meshsync_status restore_frame(struct restore_call *call, uint8_t type, bool is_tail)
@@ -233,7 +268,8 @@ static meshsync_status restore_frame(struct restore_call *call, uint8_t type, bo
         return MESHSYNC_E_PROTOCOL;
     }
     if (!is_tail) {
-        return msy_settings_read(&call->own, &archive->frames, type);
+        return type == MSY_FRAME_FOLDER ? restore_folder(call, payload)
+                                        : msy_settings_read(&call->own, &archive->frames, type);
     }
     const meshsync_status status = msy_files_archive_records(archive, type, &payload);
     return status == MESHSYNC_OK ? msy_files_archive_import(&call->own, payload, &archive->counts)

@@ -24,7 +24,7 @@ struct msy_fetch_queue {
     /* While the queue exceeds the free space, a pass over it starts only what fits. Otherwise
      * partial contents would fill the disk, and none would complete. */
     bool is_tight;
-    uint64_t free_bytes, room_bytes;
+    uint64_t free_bytes, room_bytes, spare_bytes;
     /* One content that seems not to fit is tried anyway, because it may be sparse. No other is
      * tried unless that succeeds. */
     struct msy_content_root probe;
@@ -213,8 +213,11 @@ static bool queue_admits(struct msy_files_space *own, const struct msy_content_r
     const bool is_started =
         msy_transfer_progress(own->files->transfer, own->space->number, root->id, &progress);
     const uint64_t bytes = root->size - info.present_bytes;
-    if (bytes <= queue->room_bytes) {
-        queue->room_bytes -= is_started && progress.reason == MSY_TRANSFER_NO_SOURCE ? 0 : bytes;
+    if (bytes <= queue->room_bytes ||
+        ((info.flags & MSY_CSTORE_PASSING) != 0 && bytes <= queue->spare_bytes)) {
+        const uint64_t taken = is_started && progress.reason == MSY_TRANSFER_NO_SOURCE ? 0 : bytes;
+        queue->room_bytes -= msy_files_min(taken, queue->room_bytes);
+        queue->spare_bytes -= msy_files_min(taken, queue->spare_bytes);
         return true;
     }
     if (queue->probe.size == 0 && bytes > queue->free_bytes &&
@@ -298,6 +301,7 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
         msy_fetch_queue_rewind(own);
         queue->is_tight = totals.queued_bytes > totals.free_bytes;
         queue->room_bytes = totals.free_bytes;
+        queue->spare_bytes = totals.spare_bytes;
     }
     if (!queue->is_drained || queue->seen_changes != totals.queue_changes) {
         queue->seen_changes = totals.queue_changes;

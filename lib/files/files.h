@@ -10,6 +10,11 @@
 
 struct msy_cstore;
 
+/* The subdirectory of a node that has folders. */
+#define MSY_FILES_FOLDERS "folders"
+/* The prefix of the content store's rows with the settings of folders, which backups include. */
+#define MSY_FILES_FOLDER_ROWS "s"
+
 /* How lib/files calls lib/folder, in the owning process only. */
 struct msy_folder_hooks {
     /* The node is opening. The public API is usable. */

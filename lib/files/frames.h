@@ -17,7 +17,8 @@ enum msy_frame_type {
     MSY_FRAME_RULES = 4,
     MSY_FRAME_PIN = 5,
     MSY_FRAME_DATA = 6,
-    MSY_FRAME_COUNTS = 7
+    MSY_FRAME_COUNTS = 7,
+    MSY_FRAME_FOLDER = 8
 };
 
 struct msy_frames {

@@ -236,7 +236,9 @@ static meshsync_status holders_release(struct msy_files_space *own,
     if (status == MESHSYNC_OK && msy_policy_hands_over(&verdict) && copies > 0 &&
         copies >= verdict.until) {
         own->handover_due = true;
-        status = msy_cstore_set_flags(own->store, root, 0, MSY_CSTORE_KEEP | MSY_CSTORE_OWN_COPY);
+        status =
+            msy_cstore_set_flags(own->store, root, verdict.until > 0 ? MSY_CSTORE_HANDED_OVER : 0,
+                                 MSY_CSTORE_KEEP | MSY_CSTORE_OWN_COPY | MSY_CSTORE_HANDED_OVER);
         status = status == MESHSYNC_OK ? msy_cstore_touch(own->store, root) : status;
         if (status == MESHSYNC_OK && (verdict.until > 0 || verdict.want == MESHSYNC_WANT_NONE)) {
             status = msy_cstore_remove(own->store, root);

@@ -123,7 +123,8 @@ static meshsync_status policy_stop_keeping(struct msy_cstore *store,
                                            const struct msy_content_root *root)
 {
     struct msy_cstore_info info;
-    const meshsync_status status = msy_cstore_set_flags(store, root, 0, MSY_CSTORE_KEEP);
+    const meshsync_status status =
+        msy_cstore_set_flags(store, root, 0, MSY_CSTORE_KEEP | MSY_CSTORE_HANDED_OVER);
     return msy_cstore_info(store, root, &info) == MESHSYNC_OK && !info.is_complete
                ? status
                : msy_cstore_set_flags(store, root, MSY_CSTORE_KEEP, 0);

@@ -5,9 +5,8 @@
 #include <stdio.h>
 
 #include "base/callback_wrappers.h"
-#include "folder/install.h"
-#include "folder/observe.h"
 #include "folder/old.h"
+#include "folder/restore.h"
 #include "folder/step.h"
 
 enum {
@@ -69,72 +68,6 @@ static bool commands_mark(struct msy_folder *folder, enum msy_folder_command com
     return true;
 }
 
-/* Adds a put of an old file, which supersedes the version that is now at its path. */
-static bool commands_put_old(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
-                             const struct msy_row *row)
-{
-    struct msy_folder *folder = batch->folder;
-    struct msy_folder_old old;
-    meshsync_bytes value;
-    if (!msy_rows_get(&folder->rows, MSY_ROW_OLD, row->value, &value)) {
-        return false;
-    }
-    msy_folder_old_decode(&folder->rows, row->value, value, &old);
-    struct msy_observation seen = {.found = old.copy};
-    seen.found.local = msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot);
-    if (msy_disk_stat(&folder->disk, seen.found.local, &seen.found.stamp) != 0 ||
-        msy_folder_ingest(folder, &seen) != MSY_SEEN_PRESENT) {
-        return false;
-    }
-    msy_folder_record_get(&folder->rows, row->key, &entry->record);
-    msy_folder_read_versions(folder, entry);
-    const struct msy_folder_copy *shown = msy_folder_copy_find(&entry->record, old.path);
-    const int32_t version =
-        shown != NULL ? msy_folder_version_find(&entry->facts, &shown->content) : -1;
-    if (version >= 0) {
-        entry->facts.versions[version].is_superseded = true;
-    }
-    entry->record.path = old.path;
-    entry->record.choice = MSY_CHOICE_GET;
-    msy_folder_record_put(&folder->rows, &entry->record, &folder->progress.totals);
-    const struct msy_folder_action action = {.type = MSY_DO_RESTORE,
-                                             .path = old.path,
-                                             .copy = seen.found,
-                                             .data = seen.data,
-                                             .context = msy_folder_context(folder, entry)};
-    return msy_batch_add(batch, &action) != NULL;
-}
-
-static uint64_t commands_restore_old(struct msy_folder *folder, struct msy_folder_entry *entry,
-                                     const char *pattern)
-{
-    struct msy_row row = {.kind = MSY_ROW_OLD};
-    uint64_t count = 0;
-    msy_folder_clear(folder, MSY_ROW_RESTORE);
-    while (msy_folder_next(folder, &row)) {
-        struct msy_folder_old old;
-        struct msy_file_key key;
-        msy_folder_old_decode(&folder->rows, row.key, row.value, &old);
-        if (msy_file_path_is_selected(pattern, old.path)) {
-            msy_rows_put(&folder->rows, MSY_ROW_RESTORE,
-                         msy_file_key_of(msy_key_name(old.path), &key), row.key);
-        }
-    }
-    row = (struct msy_row){.kind = MSY_ROW_RESTORE};
-    for (bool has_more = true; has_more;) {
-        struct msy_folder_batch batch;
-        msy_batch_init(&batch, folder);
-        while (!msy_batch_is_full(&batch) && msy_folder_next(folder, &row)) {
-            msy_rows_delete(&folder->rows, row.kind, row.key);
-            count += commands_put_old(&batch, entry, &row);
-        }
-        has_more = msy_batch_is_full(&batch);
-        msy_batch_run(&batch);
-        msy_batch_fini(&batch);
-    }
-    return count;
-}
-
 static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry *entry,
                              enum msy_folder_command command, const char *pattern)
 {
@@ -161,7 +94,7 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
                        " instead");
         return 0;
     }
-    return commands_restore_old(folder, entry, pattern);
+    return msy_folder_restore_versions(folder, entry, pattern);
 }
 
 meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_entry *entry,

@@ -63,14 +63,40 @@ static void folder_code_settings(struct msy_row_codec *codec, struct msy_folder 
     folder_code_progress(codec, &folder->progress);
 }
 
+void msy_folder_decode_settings(struct msy_folder *folder, meshsync_bytes value)
+{
+    struct msy_row_codec codec = msy_row_decoder(&folder->rows, value);
+    folder_code_settings(&codec, folder);
+}
+
+void msy_folder_copy_settings(struct msy_folder *folder, bool exists)
+{
+    struct msy_rows *rows = &folder->rows;
+    const meshsync_bytes key =
+        msy_key_name(msy_rows_join(rows, MSY_FILES_FOLDER_ROWS, folder->collection));
+    struct msy_row_codec codec = msy_row_encoder(rows);
+    meshsync_error error = {0};
+    if (msy_rows_ok(rows)) {
+        folder_code_settings(&codec, folder);
+    }
+    if (msy_rows_ok(rows) &&
+        msy_rows_check(rows, msy_files_store(folder->space, true, &folder->contents, &error),
+                       &error)) {
+        folder->has_shared = msy_rows_check(
+            rows,
+            exists ? msy_cstore_row_put(folder->contents, key, msy_buf_bytes(&rows->value))
+                   : msy_cstore_row_delete(folder->contents, key),
+            NULL);
+    }
+}
+
 bool msy_folder_load(struct msy_folder *folder)
 {
     meshsync_bytes value;
     if (!msy_rows_get(&folder->rows, MSY_ROW_SETTINGS, msy_key_name(""), &value)) {
         return false;
     }
-    struct msy_row_codec codec = msy_row_decoder(&folder->rows, value);
-    folder_code_settings(&codec, folder);
+    msy_folder_decode_settings(folder, value);
     folder->saved = folder->progress;
     return msy_folder_ok(folder);
 }
@@ -169,6 +195,9 @@ bool msy_folder_attach(struct msy_folder *folder)
     char expected[MSY_FOLDER_MARKER_BYTES];
     char found[MSY_FOLDER_MARKER_BYTES];
     size_t len = 0;
+    if (folder->is_restored) {
+        return false;
+    }
     msy_folder_marker(folder, expected);
     msy_disk_detach(&folder->disk);
     int result = msy_disk_attach(&folder->disk, folder->directory);
@@ -283,6 +312,10 @@ bool msy_folder_share(struct msy_folder *folder, const struct msy_folder_copy *c
         msy_folder_ok(folder) &&
         msy_cstore_copy_add(folder->contents, &copy->content.root, path, &stamp) == MESHSYNC_OK;
     if (is_added && !was_complete) {
+        /* The store has stopped keeping it meanwhile, and this may be the only copy. */
+        (void)msy_rows_check(
+            &folder->rows,
+            msy_cstore_set_flags(folder->contents, &copy->content.root, MSY_CSTORE_KEEP, 0), NULL);
         msy_files_gained(folder->space, &copy->content.root);
     }
     return is_added;
@@ -309,11 +342,26 @@ struct msy_cstore_info msy_folder_content_info(struct msy_folder *folder,
 bool msy_folder_fetch(struct msy_folder *folder, const struct msy_content_root *root)
 {
     const struct msy_cstore_info info = msy_folder_content_info(folder, root);
+    if (!info.is_complete && (info.flags & MSY_CSTORE_PASSING) == 0 &&
+        (folder->is_tight || root->size > MSY_CSTORE_PACKED_BYTES_MAX)) {
+        (void)msy_rows_check(&folder->rows,
+                             msy_cstore_set_flags(folder->contents, root, MSY_CSTORE_PASSING, 0),
+                             NULL);
+    }
     /* Until the worker has seen the reference, leave it the choice of priority and base. */
     if (!info.is_complete && info.is_live && !info.is_queued) {
         (void)msy_rows_check(&folder->rows, msy_files_request(folder->space, root), NULL);
     }
     return info.is_complete;
+}
+
+void msy_folder_stop_awaiting(struct msy_folder *folder, const struct msy_content_root *root)
+{
+    if (root->size > MSY_CONTENT_INLINE_BYTES_MAX) {
+        (void)msy_rows_check(&folder->rows,
+                             msy_cstore_set_flags(folder->contents, root, 0, MSY_CSTORE_PASSING),
+                             NULL);
+    }
 }
 
 /* ---- Queues ---- */

@@ -42,6 +42,7 @@ struct msy_folder {
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
     char directory[MESHSYNC_FILE_PATH_BYTES_MAX];
     struct msy_buf local_ignore; /* Zero-terminated text. */
+    bool is_restored;            /* Known only from a backup. It has no rows, and does nothing. */
     bool all_links, all_modes, receive_only, no_guard;
 
     struct msy_folder_progress progress, saved;
@@ -68,6 +69,7 @@ struct msy_folder {
     bool has_shared;     /* The content store has updates on which the rows depend. */
     bool lacks_contents; /* The content store was fetching something when the last scan began. */
     bool has_new_contents;
+    bool is_tight; /* The pending files may not fit into the budget of the content store. */
     bool is_guard_known, guard_holds;
     bool must_recount; /* Some held deletions have turned out to be renames. */
     bool is_settling;  /* Some changed paths are not queued yet. */
@@ -82,7 +84,7 @@ struct msy_folder {
     uint64_t directories; /* The next position for MSY_ROW_DIRECTORY. */
 
     /* Monotonic times at which work is due. */
-    uint64_t scan_ms, later_ms, pending_ms, retry_ms, old_ms;
+    uint64_t scan_ms, later_ms, pending_ms, retry_ms, old_ms, leaving_ms;
     uint64_t scan_earliest_ms, pending_earliest_ms;
 
     /* The outcome of the last step. */
@@ -103,6 +105,9 @@ static inline void msy_folder_due(uint64_t *due_ms, uint64_t at_ms)
 
 /* Reads the settings of folder rows.number. Returns false if it has none. */
 bool msy_folder_load(struct msy_folder *folder);
+void msy_folder_decode_settings(struct msy_folder *folder, meshsync_bytes value);
+/* Writes or deletes the copy of the settings in the content store, from where backups take it. */
+void msy_folder_copy_settings(struct msy_folder *folder, bool exists);
 void msy_folder_put_settings(struct msy_folder *folder);
 /* Makes the content store and the rows durable. */
 bool msy_folder_save(struct msy_folder *folder);
@@ -153,6 +158,9 @@ struct msy_cstore_info msy_folder_content_info(struct msy_folder *folder,
                                                const struct msy_content_root *root);
 /* Returns true if the content is here, and otherwise makes sure that it is being fetched. */
 bool msy_folder_fetch(struct msy_folder *folder, const struct msy_content_root *root);
+
+/* Ends the effect of msy_folder_fetch() on the budget, for a content that will not be installed. */
+void msy_folder_stop_awaiting(struct msy_folder *folder, const struct msy_content_root *root);
 
 enum msy_queued_flag {
     MSY_QUEUED_CLOSED = 1,   /* The file's writer has closed it. */

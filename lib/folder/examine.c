@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "folder/follow.h"
 #include "folder/observe.h"
 #include "folder/stage.h"
 
@@ -600,6 +601,10 @@ static void examine_key(struct msy_folder_batch *batch, struct msy_folder_entry 
                          .flags = flags};
     at.flags |= msy_folder_queued(folder, row->key, row->value, record);
     at.was_held = record->note == MESHSYNC_FOLDER_HELD && (at.flags & MSY_QUEUED_RECOUNT) == 0;
+    const uint32_t actions = batch->count;
+    const struct msy_content_root awaited = record->note == MESHSYNC_FOLDER_PENDING
+                                                ? record->subject
+                                                : (struct msy_content_root){.size = 0};
     at.waited = record->wait;
     record->wait = MSY_WAIT_NONE;
     msy_rows_delete(&folder->rows, row->kind, row->key);
@@ -614,6 +619,12 @@ static void examine_key(struct msy_folder_batch *batch, struct msy_folder_entry 
     }
     if (msy_folder_ok(folder) && !entry->is_incomplete && msy_folder_record_has_path(record)) {
         examine_compare(&at);
+    }
+    if (batch->count == actions && !at.is_postponed && record->note != MESHSYNC_FOLDER_PENDING) {
+        msy_folder_note_handover(folder, record);
+        if (!msy_rows_get(&folder->rows, MSY_ROW_LATER, record->key, NULL)) {
+            msy_folder_stop_awaiting(folder, &awaited);
+        }
     }
     if (!at.is_postponed || record->stored.len == 0) {
         msy_folder_record_put(&folder->rows, record, &folder->progress.totals);

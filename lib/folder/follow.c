@@ -8,6 +8,8 @@
 enum {
     FOLLOW_EVENTS = 65536, /* Per step. */
     FOLLOW_PAGE_KEYS = 1024,
+    FOLLOW_HANDOVER_MS = 500,
+    FOLLOW_HANDOVER_REST = 50, /* A poll is followed by a pause of this many times its time. */
     FOLLOW_GROUP_BYTES = 16
 };
 
@@ -54,6 +56,7 @@ static bool follow_key(struct msy_folder *folder, struct msy_folder_entry *entry
                        meshsync_bytes key)
 {
     follow_read(folder, entry, key);
+    msy_folder_note_handover(folder, &entry->record);
     if (follow_is_synced(folder, entry)) {
         return false;
     }
@@ -214,9 +217,41 @@ static void follow_poll_group(struct msy_folder *folder, struct msy_folder_entry
     }
 }
 
+void msy_folder_note_handover(struct msy_folder *folder, const struct msy_folder_record *record)
+{
+    if (msy_folder_handover(folder, record) != MSY_HANDOVER_NONE) {
+        msy_rows_put(&folder->rows, MSY_ROW_LEAVING, record->key, msy_key_name(""));
+    }
+}
+
+void msy_folder_poll_handovers(struct msy_folder *folder)
+{
+    const uint64_t now_ms = msy_clock_mono_ms();
+    if (now_ms < folder->leaving_ms) {
+        return;
+    }
+    for (struct msy_row row = {.kind = MSY_ROW_LEAVING}; msy_folder_next(folder, &row);) {
+        struct msy_folder_record record;
+        msy_folder_record_get(&folder->rows, row.key, &record);
+        const enum msy_handover handover = msy_folder_handover(folder, &record);
+        if (handover == MSY_HANDOVER_NONE) {
+            msy_rows_delete(&folder->rows, row.kind, row.key);
+        } else if (handover == MSY_HANDOVER_DONE && record.note == 0) {
+            msy_folder_enqueue(folder, MSY_ROW_CHANGED, &record, 0);
+        }
+    }
+    folder->leaving_ms =
+        now_ms + FOLLOW_HANDOVER_MS + FOLLOW_HANDOVER_REST * (msy_clock_mono_ms() - now_ms);
+}
+
 void msy_folder_poll_pending(struct msy_folder *folder, struct msy_folder_entry *entry)
 {
     struct msy_row row = {.kind = MSY_ROW_GROUP};
+    struct msy_cstore_totals totals;
+    folder->is_tight =
+        folder->progress.totals.pending > 0 &&
+        msy_cstore_totals(folder->contents, &totals) == MESHSYNC_OK &&
+        totals.queued_bytes + folder->progress.totals.pending_bytes > totals.free_bytes;
     while (msy_folder_next(folder, &row)) {
         follow_poll_group(folder, entry, msy_bytes(row.bytes, FOLLOW_GROUP_BYTES));
         /* Skip to the next transaction. */

@@ -13,5 +13,8 @@ bool msy_folder_follow(struct msy_folder *folder, struct msy_folder_entry *entry
 void msy_folder_poll_pending(struct msy_folder *folder, struct msy_folder_entry *entry);
 /* Makes the next step scan the collection. */
 void msy_folder_unfollow(struct msy_folder *folder);
+/* Remembers a file that waits for its hand-over. Polling queues it when that is done. */
+void msy_folder_note_handover(struct msy_folder *folder, const struct msy_folder_record *record);
+void msy_folder_poll_handovers(struct msy_folder *folder);
 
 #endif

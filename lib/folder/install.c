@@ -207,7 +207,9 @@ static void install_record(const struct install *at, int displaced)
         }
     }
     msy_folder_record_put(&folder->rows, &record, &folder->progress.totals);
-    if (action->is_done == (action->type == MSY_DO_REMOVE)) {
+    /* After a hand-over, the program that wrote the file still needs its directory. */
+    if (action->is_done == (action->type == MSY_DO_REMOVE) &&
+        (!action->is_release || record.choice == MSY_CHOICE_RELEASE)) {
         install_prune(at);
     }
 }

@@ -43,7 +43,7 @@ void msy_folder_old_add(struct msy_folder *folder, struct msy_folder_old *old)
     (void)msy_folder_share(folder, &old->copy, msy_folder_slot(folder, MSY_FOLDER_OLD, old->slot));
 }
 
-static bool old_is_expired(uint64_t slot)
+bool msy_folder_old_is_expired(uint64_t slot)
 {
     return (slot >> MSY_FOLDER_SLOT_SHIFT) + (uint64_t)MSY_FOLDER_OLD_DAYS_MAX * MSY_DAY_MS <
            msy_clock_unix_ms();
@@ -127,7 +127,7 @@ void msy_folder_old_expire(struct msy_folder *folder)
 {
     struct msy_row row = {.kind = MSY_ROW_OLD};
     while (msy_folder_next(folder, &row) &&
-           (old_is_expired(msy_get_be64(row.bytes)) ||
+           (msy_folder_old_is_expired(msy_get_be64(row.bytes)) ||
             folder->progress.totals.old_bytes >
                 msy_disk_free_bytes(&folder->disk) / OLD_FREE_SPACE_DIVISOR)) {
         old_visit(folder, &row, true);
@@ -144,7 +144,7 @@ static void old_remove_unknown(struct msy_folder *folder)
            (name = msy_disk_next(listing, &result)) != NULL) {
         uint8_t key[8];
         if (meshsync_hex_parse(name, key, sizeof key, NULL) == MESHSYNC_OK &&
-            (folder->is_erasing || old_is_expired(msy_get_be64(key))) &&
+            (folder->is_erasing || msy_folder_old_is_expired(msy_get_be64(key))) &&
             !msy_rows_get(&folder->rows, MSY_ROW_OLD, msy_bytes(key, sizeof key), NULL) &&
             msy_folder_ok(folder)) {
             result = msy_disk_remove(&folder->disk,

@@ -14,6 +14,7 @@ void msy_folder_old_decode(struct msy_rows *rows, meshsync_bytes key, meshsync_b
                            struct msy_folder_old *old);
 /* Records a file that has been moved to its slot. */
 void msy_folder_old_add(struct msy_folder *folder, struct msy_folder_old *old);
+bool msy_folder_old_is_expired(uint64_t slot);
 /* Removes the oldest files while they are too old or too many. */
 void msy_folder_old_expire(struct msy_folder *folder);
 /* Looks at every file. One that a program has written to since it was synced returns to the folder

@@ -15,7 +15,6 @@
 
 /* Larger batches have neighbouring keys, so they are faster in the B-tree. */
 enum { REGISTRY_MEMTABLE_BYTES = 256 << 10 };
-#define REGISTRY_DIRECTORY "folders"
 #define REGISTRY_GITIGNORE MSY_FOLDER_META "/.gitignore"
 #define REGISTRY_MAP_BYTES (UINT64_C(64) << 30) /* Enough for a hundred million files. */
 
@@ -25,7 +24,7 @@ enum { REGISTRY_READERS = 126, REGISTRY_DIRECT_COMMITS = 16 };
 bool msy_folders_exist(meshsync_node *node)
 {
     const int fd = open(node->options.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    const bool exists = fd >= 0 && faccessat(fd, REGISTRY_DIRECTORY, F_OK, 0) == 0;
+    const bool exists = fd >= 0 && faccessat(fd, MSY_FILES_FOLDERS, F_OK, 0) == 0;
     if (fd >= 0) {
         (void)close(fd);
     }
@@ -87,12 +86,35 @@ static void registry_insert(struct msy_folders *folders, struct msy_folder_slot 
 
 /* ---- Removing ---- */
 
+static void registry_drop(struct msy_folders *folders, struct msy_folder_slot *slot)
+{
+    uint32_t kept = 0;
+    (void)pthread_mutex_lock(&folders->lock);
+    for (uint32_t i = 0; i < folders->count; i++) {
+        folders->slots[kept] = folders->slots[i];
+        kept += folders->slots[i] != slot;
+    }
+    folders->count = kept;
+    (void)pthread_mutex_unlock(&folders->lock);
+    registry_free(folders, slot);
+}
+
 /* Deletes .meshsync and the rows. `has_space` is false if the space was erased. */
 static void registry_destroy(struct msy_folder *folder, bool has_space)
 {
     static const char *const paths[] = {MSY_FOLDER_MARKER, MSY_FOLDER_SERIAL, REGISTRY_GITIGNORE,
                                         MSY_FOLDER_NEW,    MSY_FOLDER_OLD,    MSY_FOLDER_META};
     const bool is_mounted = msy_folder_attach(folder);
+    msy_error_clear(&folder->rows.error);
+    if (has_space) {
+        msy_folder_copy_settings(folder, false);
+        for (struct msy_row row = {.kind = MSY_ROW_PENDING}; msy_folder_next(folder, &row);) {
+            struct msy_folder_record record;
+            msy_folder_record_get(&folder->rows, row.key, &record);
+            msy_folder_stop_awaiting(folder, &record.subject);
+        }
+        (void)msy_folder_save(folder);
+    }
     msy_error_clear(&folder->rows.error); /* A folder on a broken disk can be removed too. */
     msy_folder_restart(folder);
     if (is_mounted && has_space &&
@@ -131,13 +153,7 @@ meshsync_status msy_folders_remove(struct msy_folders *folders, void *user, mesh
         }
         registry_destroy(slot->folder, has_space);
         if (registry_result(&slot->folder->rows, error) == MESHSYNC_OK || !has_space) {
-            (void)pthread_mutex_lock(&folders->lock);
-            folders->count--;
-            for (uint32_t k = i; k < folders->count; k++) {
-                folders->slots[k] = folders->slots[k + 1];
-            }
-            (void)pthread_mutex_unlock(&folders->lock);
-            registry_free(folders, slot);
+            registry_drop(folders, slot);
         }
     }
     return error->status;
@@ -174,6 +190,55 @@ static meshsync_status registry_load_one(struct msy_folders *folders, uint32_t n
     return error->status;
 }
 
+/* Lists a folder that only the content store knows. The original node may still use the directory,
+ * so the folder waits for the user. */
+static meshsync_status registry_load_restored(struct msy_folders *folders, meshsync_space *space,
+                                              meshsync_bytes settings, meshsync_error *error)
+{
+    struct msy_folder_slot *slot = registry_new(folders, ++folders->last_number, error);
+    if (slot == NULL) {
+        return error->status;
+    }
+    struct msy_folder *folder = slot->folder;
+    msy_folder_decode_settings(folder, settings);
+    folder->progress = folder->saved;
+    folder->space = space;
+    folder->is_restored = true;
+    if (registry_result(&folder->rows, error) == MESHSYNC_OK) {
+        (void)msy_folder_step(folder, &folders->entry);
+        registry_insert(folders, slot);
+    } else {
+        registry_free(folders, slot);
+    }
+    return error->status;
+}
+
+static void registry_find_restored(struct msy_folders *folders, struct msy_rows *rows)
+{
+    meshsync_space *space = NULL;
+    meshsync_error error = {0};
+    struct msy_buf key;
+    msy_buf_init(&key, &folders->node->alloc, MSY_CSTORE_KEY_BYTES_MAX);
+    for (uint32_t i = 0; msy_spaces_at(folders->node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        struct msy_cstore *store = NULL;
+        (void)msy_files_store(space, false, &store, NULL); /* Its users report a broken store. */
+        msy_buf_reset(&key);
+        while (store != NULL && msy_cstore_row_next(store, msy_key_name(MSY_FILES_FOLDER_ROWS "/"),
+                                                    &key, &rows->value) == MESHSYNC_OK) {
+            const char *name =
+                msy_rows_text(rows, msy_bytes(key.data + sizeof MSY_FILES_FOLDER_ROWS,
+                                              key.len - sizeof MSY_FILES_FOLDER_ROWS));
+            if (msy_rows_ok(rows) && msy_folders_find(folders, space, name, &error) == NULL) {
+                (void)msy_rows_check(
+                    rows,
+                    registry_load_restored(folders, space, msy_buf_bytes(&rows->value), &error),
+                    &error);
+            }
+        }
+    }
+    msy_buf_fini(&key);
+}
+
 meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsync_error *error)
 {
     meshsync_node *node = folders->node;
@@ -186,7 +251,7 @@ meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsy
     msy_folder_due(&options.map_bytes, node->options.store_map_bytes);
     options.bytes_max = options.map_bytes;
     msy_rows_init(&rows, &node->alloc, NULL, MSY_TXN_READ);
-    options.path = msy_rows_join(&rows, registry_home(&rows, node), REGISTRY_DIRECTORY);
+    options.path = msy_rows_join(&rows, registry_home(&rows, node), MSY_FILES_FOLDERS);
     if (folders->store == NULL && msy_rows_ok(&rows)) {
         (void)msy_rows_check(&rows, msy_store_open_lmdb(&options, &folders->store, error), error);
         if (msy_rows_ok(&rows)) {
@@ -198,6 +263,9 @@ meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsy
     while (msy_rows_next_folder(&rows) && msy_rows_commit(&rows) &&
            msy_rows_check(&rows, registry_load_one(folders, rows.number, error), error)) {
         folders->last_number = rows.number;
+    }
+    if (msy_rows_commit(&rows)) {
+        registry_find_restored(folders, &rows);
     }
     (void)registry_result(&rows, error);
     msy_rows_fini(&rows);
@@ -249,6 +317,7 @@ static void registry_check_overlap(struct msy_folders *folders, struct msy_folde
         const char *other = i < 2 ? registry_resolve(folder, own[i], &existing)
                                   : folders->slots[i - 2]->folder->directory;
         if (msy_folder_ok(folder) && other != folder->directory &&
+            (i < 2 || !folders->slots[i - 2]->folder->is_restored) &&
             registry_overlaps(directory, other)) {
             (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
                            "the directory overlaps %s %.140s: choose a directory beside it",
@@ -356,7 +425,8 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     registry_check_overlap(folders, folder, directory);
     registry_check_owner(folder);
     for (uint32_t i = 0; i < folders->count && msy_folder_ok(folder); i++) {
-        if (registry_has_moved(folders->slots[i]->folder, directory)) {
+        if (!folders->slots[i]->folder->is_restored &&
+            registry_has_moved(folders->slots[i]->folder, directory)) {
             (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
                            "the directory is the moved folder of collection \"%s\": add it with "
                            "that collection, or remove that folder first",
@@ -396,15 +466,32 @@ static void registry_update(struct msy_folders *folders, struct msy_folder *fold
     }
 }
 
+/* A restored folder keeps its options, unless the request has any. */
+static void registry_inherit(meshsync_folder_options *options, const struct msy_folder *restored)
+{
+    if ((options->ignore == NULL || options->ignore[0] == 0) &&
+        (options->all_links | options->all_modes | options->receive_only | options->no_guard) ==
+            0) {
+        *options = (meshsync_folder_options){
+            sizeof *options,        (const char *)restored->local_ignore.data,
+            restored->all_links,    restored->all_modes,
+            restored->receive_only, restored->no_guard};
+    }
+}
+
 meshsync_status msy_folders_add(struct msy_folders *folders, void *user, meshsync_error *error)
 {
-    const struct msy_folder_request *request = user;
+    struct msy_folder_request *request = user;
     if (msy_folders_load(folders, NULL, error) != MESHSYNC_OK) {
         return error->status;
     }
     struct msy_folder_slot *slot =
         msy_folders_find(folders, request->space, request->collection, error);
-    const bool is_new = slot == NULL;
+    struct msy_folder_slot *restored = slot != NULL && slot->folder->is_restored ? slot : NULL;
+    const bool is_new = slot == NULL || restored != NULL;
+    if (restored != NULL) {
+        registry_inherit(&request->options, restored->folder);
+    }
     if (is_new && (slot = registry_new(folders, folders->last_number + 1, error)) == NULL) {
         return error->status;
     }
@@ -414,11 +501,15 @@ meshsync_status msy_folders_add(struct msy_folders *folders, void *user, meshsyn
     } else {
         registry_update(folders, folder, request);
     }
+    msy_folder_copy_settings(folder, true);
     msy_folder_put_settings(folder);
     (void)msy_folder_save(folder);
     slot->due_ms = 0;
     if (registry_result(&folder->rows, error) == MESHSYNC_OK && is_new) {
         folders->last_number++;
+        if (restored != NULL) {
+            registry_drop(folders, restored);
+        }
         registry_insert(folders, slot);
     } else if (is_new) {
         registry_free(folders, slot);

@@ -247,6 +247,7 @@ static void step_check_contents(struct msy_folder *folder)
     meshsync_status status = msy_cstore_row_get(folder->contents, key, &folder->rows.value);
     if (status == MESHSYNC_E_NOT_FOUND) {
         folder->progress.generation++;
+        msy_folder_copy_settings(folder, true);
         msy_folder_put_settings(folder);
         status = msy_folder_save(folder) ? msy_cstore_row_put(folder->contents, key, key) : status;
         folder->has_shared = true;
@@ -327,6 +328,11 @@ bool msy_folder_begin(struct msy_folder *folder)
     folder->has_queued = false;
     folder->yields = 0;
     msy_error_clear(&folder->reason);
+    if (folder->is_restored) {
+        return step_pause(
+            folder, MESHSYNC_FOLDER_UNMOUNTED,
+            "the node was restored from a backup: add the folder again to resume it, or remove it");
+    }
     if (!msy_folder_attach(folder)) {
         return step_pause(folder, MESHSYNC_FOLDER_UNMOUNTED,
                           "the directory does not have this folder's " MSY_FOLDER_MARKER
@@ -513,6 +519,7 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     folder->is_settling = due_ms != UINT64_MAX;
     folder->has_queued = msy_folder_follow(folder, entry);
     step_poll_pending(folder, entry);
+    msy_folder_poll_handovers(folder);
     msy_batch_init(&batch, folder);
     folder->has_queued |= folder->feed != NULL && msy_batch_plan(&batch, entry);
     /* If an old copy has arrived meanwhile, the next step starts again. */

@@ -50,9 +50,8 @@ void msy_folder_identify(struct msy_folder *folder, meshsync_bytes bytes,
     (void)msy_rows_check(&folder->rows, status, NULL);
 }
 
-/* Returns false if the value is not a file. Otherwise, data->data is NULL for a stored content. */
-static bool versions_decode(struct msy_folder *folder, const meshsync_value *value, uint64_t hlc,
-                            struct msy_folder_version *version, meshsync_bytes *data)
+bool msy_folder_decode(struct msy_folder *folder, const meshsync_value *value, uint64_t hlc,
+                       struct msy_folder_version *version, meshsync_bytes *data)
 {
     struct msy_reference reference = {.data = value->bytes};
     if (value->type == MESHSYNC_VALUE_CONTENT
@@ -103,7 +102,7 @@ static int32_t versions_add(struct msy_folder *folder, struct msy_folder_entry *
     struct msy_folder_version version;
     meshsync_bytes data;
     meshsync_bytes path;
-    if (!versions_decode(folder, &sibling->value, sibling->hlc, &version, &data)) {
+    if (!msy_folder_decode(folder, &sibling->value, sibling->hlc, &version, &data)) {
         entry->problem = "the key has a value that is not a file, bytes or text";
         return -1;
     }
@@ -188,6 +187,26 @@ meshsync_bytes msy_folder_context(struct msy_folder *folder, const struct msy_fo
     return msy_bytes(context, len);
 }
 
+enum msy_handover msy_folder_handover(struct msy_folder *folder,
+                                      const struct msy_folder_record *record)
+{
+    const struct msy_folder_copy *copy = record->copies;
+    if (record->choice != MSY_CHOICE_RULES || record->copies_count != 1 ||
+        !msy_folder_is_shared(copy) || strcmp(record->path, MSY_FOLDER_IGNORE_FILE) == 0 ||
+        msy_files_rule(folder->space, folder->collection, record->key, copy->content.root.size) ==
+            MESHSYNC_WANT_ALL) {
+        return MSY_HANDOVER_NONE;
+    }
+    const uint32_t flags = msy_folder_content_info(folder, &copy->content.root).flags;
+    if ((flags & (MSY_CSTORE_KEEP | MSY_CSTORE_HANDED_OVER)) == 0) {
+        return MSY_HANDOVER_NONE;
+    }
+    /* What a program writes to a released file would be lost. */
+    return (flags & MSY_CSTORE_KEEP) != 0 || msy_disk_is_open(&folder->disk, copy->local, false)
+               ? MSY_HANDOVER_AWAITED
+               : MSY_HANDOVER_DONE;
+}
+
 bool msy_folder_is_wanted(struct msy_folder *folder, const struct msy_folder_entry *entry)
 {
     const struct msy_folder_record *record = &entry->record;
@@ -195,6 +214,7 @@ bool msy_folder_is_wanted(struct msy_folder *folder, const struct msy_folder_ent
         return true;
     }
     return record->choice != MSY_CHOICE_RELEASE &&
+           msy_folder_handover(folder, record) != MSY_HANDOVER_DONE &&
            (record->choice == MSY_CHOICE_GET || record->copies_count > 0 ||
             msy_files_rule(folder->space, folder->collection, record->key,
                            entry->facts.versions[0].content.root.size) == MESHSYNC_WANT_ALL);
@@ -232,7 +252,7 @@ bool msy_folder_is_live(struct msy_folder *folder, const char *path,
         meshsync_sibling sibling;
         meshsync_bytes data;
         if (versions_sibling(folder, view, i, &sibling) &&
-            versions_decode(folder, &sibling.value, 0, &version, &data) &&
+            msy_folder_decode(folder, &sibling.value, 0, &version, &data) &&
             msy_folder_content_equal(&version.content, content)) {
             return true;
         }
@@ -256,7 +276,7 @@ bool msy_folder_is_in_history(struct msy_folder *folder, const char *path,
             struct msy_folder_version version;
             meshsync_bytes data;
             is_found |= change.ops[i].type == MESHSYNC_EVENT_PUT &&
-                        versions_decode(folder, &change.ops[i].value, 0, &version, &data) &&
+                        msy_folder_decode(folder, &change.ops[i].value, 0, &version, &data) &&
                         msy_folder_content_equal(&version.content, &copy->content) &&
                         (since_ms == 0 || (change.local && change.hlc >> 16 >= since_ms &&
                                            version.mtime_ns == copy->stamp.mtime_ns));
@@ -285,7 +305,7 @@ bool msy_folder_is_earlier_version(struct msy_folder *folder, meshsync_bytes key
             meshsync_bytes data;
             is_found |=
                 change.ops[i].type == MESHSYNC_EVENT_PUT &&
-                versions_decode(folder, &change.ops[i].value, change.hlc, &version, &data) &&
+                msy_folder_decode(folder, &change.ops[i].value, change.hlc, &version, &data) &&
                 msy_folder_content_equal(&version.content, &copy->content) &&
                 (copy->content.kind != MSY_CONTENT_FILE || folder->copying_ms != 0 ||
                  (uint64_t)version.mtime_ns - (uint64_t)copy->stamp.mtime_ns <

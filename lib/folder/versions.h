@@ -25,10 +25,17 @@ struct msy_folder_entry {
 
 /* Returns a view of the current state that shows expired values too, or NULL on failure. */
 struct msy_view *msy_folder_view(struct msy_folder *folder);
+/* Returns false if the value is not a file. Otherwise, data->data is NULL for a stored content. */
+bool msy_folder_decode(struct msy_folder *folder, const meshsync_value *value, uint64_t hlc,
+                       struct msy_folder_version *version, meshsync_bytes *data);
 /* Reads the versions of entry->record.key, and learns the record's path from them. */
 void msy_folder_read_versions(struct msy_folder *folder, struct msy_folder_entry *entry);
 /* Returns the causal context of the superseded versions. */
 meshsync_bytes msy_folder_context(struct msy_folder *folder, const struct msy_folder_entry *entry);
+enum msy_handover { MSY_HANDOVER_NONE, MSY_HANDOVER_AWAITED, MSY_HANDOVER_DONE };
+/* Says whether the key's file is here only until enough peers retain it. */
+enum msy_handover msy_folder_handover(struct msy_folder *folder,
+                                      const struct msy_folder_record *record);
 bool msy_folder_is_wanted(struct msy_folder *folder, const struct msy_folder_entry *entry);
 /* True if a path is a directory by the keys below it. */
 bool msy_folder_has_children(struct msy_folder *folder, const char *path);

@@ -71,7 +71,10 @@ def backups(checks, place, a, b, work):
     (work / "large").unlink()
     done = must(again, "restore", "-", data=plain.raw)
     checks.that("3 files not in the backup" in done.err, "a restore says what it lacks", done)
-    again.run("folder", "add", "s", str(work), "--collection", "f")
+    status = again.run("folder", "status", "s")
+    checks.that("folders are paused" in done.err and str(work) in status.out
+                and "restored from a backup" in status.out, "and which folders it had", status)
+    again.run("folder", "add", "s", str(work))
     assert again.start(peers=(b.address(),))
     checks.that(until(lambda: tree(work) == expected and read(b, "unsynced"), 30, 0.2),
                 "the folder loses and revives nothing", sorted(tree(work)))

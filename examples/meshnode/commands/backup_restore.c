@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'backup' and 'restore' commands, which copy a whole node to and from a file. */
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "commands.h"
 #include "files/archive_report.h"
@@ -87,6 +88,12 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
         cli_warn(ctx,
                  "the restored node knows no peer; unless peers connect to it, start it with 'run "
                  "--peer ADDR:PORT' or 'run --lan all'");
+    }
+    char folders[MESHSYNC_FILE_PATH_BYTES_MAX];
+    if (snprintf(folders, sizeof folders, "%s/folders", ctx->dir) < (int)sizeof folders &&
+        access(folders, F_OK) == 0) {
+        cli_warn(ctx, "the synced folders are paused; 'meshnode status' lists them, and 'meshnode "
+                      "folder add' resumes each");
     }
     archive_warn(ctx, info.files_omitted + info.files_missing,
                  "not in the backup; run the node to fetch those that it wants from its peers");

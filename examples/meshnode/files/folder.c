@@ -425,11 +425,7 @@ static int folder_apply(struct cli_context *ctx, const struct folder_action *act
         return cli_error(ctx, status, &error);
     }
     if (count == 0 && pattern != NULL) {
-        cli_warn(ctx, "no %s matches '%s' in %s%s", action->candidate, pattern, info->directory,
-                 action->call == meshsync_folder_restore
-                     ? "; if it was deleted or changed on this machine, restore it on another, or "
-                       "use 'meshnode undo'"
-                     : "");
+        cli_warn(ctx, "no %s matches '%s' in %s", action->candidate, pattern, info->directory);
     }
     *total += count;
     return CLI_EXIT_DONE;

@@ -15,6 +15,7 @@ static void host_open_node(int host)
 {
     meshsync_error error = {0};
     meshsync_options options = api_options(hosts[host].home);
+    options.content_bytes_max = hosts[host].content_bytes_max;
     options.remember = 0; /* The tests decide who connects. */
     API_OK(meshsync_node_open(&options, &hosts[host].node, &error));
 }

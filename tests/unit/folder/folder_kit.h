@@ -23,6 +23,7 @@ extern struct host {
     char home[API_PATH_BYTES_MAX], directory[API_PATH_BYTES_MAX];
     meshsync_node *node; /* NULL while it is closed. */
     meshsync_space *space;
+    uint64_t content_bytes_max;
     int fd; /* Of the directory. */
 } hosts[HOSTS];
 extern char hosts_root[API_PATH_BYTES_MAX];
@@ -36,6 +37,8 @@ extern struct shim {
     _Atomic int kill_at, fail_at;
     /* Called before and after each rename of a user's path. */
     void (*_Atomic on_rename)(bool is_after);
+    /* Called for each sync by a folder thread. `fd` is -1 for the whole file system. */
+    void (*_Atomic on_sync)(int fd);
 } shim;
 
 /* Creates connected hosts, with folders. */

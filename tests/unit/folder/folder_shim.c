@@ -155,13 +155,17 @@ int wrap_unlinkat(int fd, const char *name, int flags)
 /* These tests kill processes, not machines, so they need not wait for the disk. */
 int wrap_fsync(int fd)
 {
-    (void)fd;
+    void (*on_sync)(int) = shim.on_sync;
+    if (on_sync != NULL && shim_is_folder_thread()) {
+        on_sync(fd);
+    }
     return shim_effect(true) ? -1 : 0;
 }
 
 int wrap_syncfs(int fd)
 {
-    return wrap_fsync(fd);
+    (void)fd;
+    return wrap_fsync(-1);
 }
 
 int wrap_fdatasync(int fd)

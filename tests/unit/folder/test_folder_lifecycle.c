@@ -163,6 +163,159 @@ static void test_patterns_with_any_line_ending(void **state)
     assert_string_equal(user_tree(B), "c=1\nd=1\n");
 }
 
+static void test_restoring_own_deletions(void **state)
+{
+    uint64_t count = 0;
+    (void)state;
+    hosts_begin(2);
+    user_write(B, "d/x", "replaced");
+    hosts_settle();
+    user_write(B, "d/x", "1");
+    user_write_sized(A, "d/tiny", "2", 0);
+    user_write(A, "d/renamed", "3");
+    hosts_settle();
+    host_close(B);
+    user_write(A, "d/unsent", "4");
+    reopen(A, 0);
+    user_rename(A, "d/renamed", "new");
+    user_remove(A, "d");
+    host_sync(A);
+    host_connect(A);
+    host_connect(B);
+    expect_trees("new=3\n", NULL);
+    API_OK(meshsync_content_wait(hosts[A].space, NULL, 1, NULL, &error));
+    API_OK(meshsync_folder_restore(hosts[A].space, "f", "d/x", &count, &error));
+    assert_int_equal(count, 1);
+    API_FAILS(MESHSYNC_E_NOT_FOUND,
+              meshsync_folder_restore(hosts[A].space, "f", "d/[rtu]*", NULL, &error));
+    expect_trees("d/tiny=2\nd/x=1\nnew=3\n", NULL);
+}
+
+static void test_files_beyond_the_budget(void **state)
+{
+    const meshsync_content_rule rule = {.size = sizeof rule, .want = MESHSYNC_WANT_ASK};
+    for (int asks = 0; asks <= 1; asks++) {
+        hosts[B].content_bytes_max = 1 << 20;
+        hosts_begin(2);
+        API_OK(meshsync_content_set_rules(hosts[B].space, &rule, (size_t)asks, &error));
+        host_close(A);
+        for (char name[] = "1"; name[0] <= '4'; name[0]++) {
+            user_write_sized(A, name, name, name[0] == '1' ? 2 << 20 : 500000);
+        }
+        host_connect(A);
+        hosts_settle();
+        API_OK(meshsync_folder_get(hosts[B].space, "f", NULL, NULL, &error));
+        expect_trees("1=1\n2=2\n3=3\n4=4\n", NULL);
+        (void)hosts_end(state);
+    }
+}
+
+static void await_absent(int host, uint64_t count)
+{
+    for (int waited_ms = 0; host_info(host).absent_files < count; waited_ms += 20) {
+        assert_true(waited_ms < 6 * API_WAIT_MS);
+        (void)poll(NULL, 0, 20);
+    }
+}
+
+static void test_a_camera_frees_its_files(void **state)
+{
+    const meshsync_content_rule rules[] = {
+        {.size = sizeof *rules, .want = MESHSYNC_WANT_ASK, .pattern = "d/*", .until = 1},
+        {.size = sizeof *rules, .want = MESHSYNC_WANT_ASK, .pattern = "twice", .until = 2},
+        {.size = sizeof *rules, .want = MESHSYNC_WANT_ASK}};
+    const char *all = "asked=1\nd/x=3\ntwice=2\n";
+    (void)state;
+    hosts_begin(2);
+    API_OK(meshsync_content_set_rules(hosts[A].space, rules, 3, &error));
+    user_write(A, "asked", "1");
+    user_write(A, "twice", "2");
+    hosts_settle();
+    user_write(A, "d/x", "3");
+    await_absent(A, 1);
+    expect_trees("asked=1\nd/\ntwice=2\n", all);
+    API_OK(meshsync_folder_get(hosts[A].space, "f", NULL, NULL, &error));
+    hosts_settle();
+    user_write(A, "d/y", "4");
+    await_absent(A, 1);
+    host_sync(A);
+    assert_string_equal(user_tree(A), all);
+}
+
+static void test_a_restored_node_knows_its_folders(void **state)
+{
+    char backup[API_PATH_BYTES_MAX];
+    (void)state;
+    hosts_begin(2);
+    host_add(B, (meshsync_folder_options){.ignore = "secret"});
+    user_write(B, "secret", "1");
+    api_join(backup, hosts_root, "backup");
+    API_OK(meshsync_node_backup(hosts[B].node, backup, &error));
+    host_close(B);
+    user_remove(B, "../nb");
+    API_OK(meshsync_restore(backup, hosts[B].home, &error));
+    host_connect(B);
+    API_FAILS(MESHSYNC_E_STATE, meshsync_folder_sync(hosts[B].space, "f", API_WAIT_MS, &error));
+    host_add(B, (meshsync_folder_options){0});
+    user_write(B, "x", "2");
+    expect_trees("x=2\n", "secret=1\nx=2\n");
+    API_OK(meshsync_folder_remove(hosts[B].space, "f", &error));
+    host_close(B);
+    host_open(B);
+    API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_folder_sync(hosts[B].space, "f", 0, &error));
+}
+
+static _Atomic int installs, unsynced_installs, unsynced_renames;
+static _Atomic bool has_synced_data;
+
+static void note_rename(bool is_after)
+{
+    installs += is_after;
+    unsynced_renames += is_after;
+    unsynced_installs += !has_synced_data;
+}
+
+static void note_sync(int fd)
+{
+    char link[32];
+    char path[API_PATH_BYTES_MAX] = "/";
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    const bool is_all = readlink(link, path, sizeof path - 1) < 0;
+    has_synced_data = has_synced_data || is_all || strstr(path, "/.meshsync/new/") != NULL;
+    /* The replaced files are listed as soon as the records are saved. */
+    if ((is_all || strcmp(strrchr(path, '/'), "/d") == 0) &&
+        host_item(A, MESHSYNC_FOLDER_OLD)[0] == 0) {
+        unsynced_renames = 0;
+    }
+}
+
+/* To survive a power loss, data is synced before its rename, and the rename before its record. */
+static void test_the_order_of_syncs(void **state)
+{
+    for (int count = 1; count <= 26; count += 25) {
+        hosts_begin(1);
+        for (int round = 0; round < 2; round++) {
+            const meshsync_value value = meshsync_value_string(round == 0 ? "old" : "new");
+            host_close(A);
+            host_open(A);
+            for (char key[] = "d/a"; key[2] < 'a' + count; key[2]++) {
+                API_OK(meshsync_put(hosts[A].space, "f", meshsync_bytes_of(key), &value, NULL,
+                                    &error));
+            }
+            installs = 0;
+            has_synced_data = false;
+            shim.minutes_ahead = 1; /* No file is too recent to be replaced. */
+            shim.on_rename = note_rename;
+            shim.on_sync = note_sync;
+            host_sync(A);
+            assert_true(installs >= count);
+            assert_int_equal(unsynced_installs, 0);
+            assert_int_equal(unsynced_renames, 0);
+        }
+        (void)hosts_end(state);
+    }
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -171,6 +324,11 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_old_files_stay_for_a_week, hosts_end),
         cmocka_unit_test_teardown(test_the_directory_of_another_node, hosts_end),
         cmocka_unit_test_teardown(test_patterns_with_any_line_ending, hosts_end),
+        cmocka_unit_test_teardown(test_restoring_own_deletions, hosts_end),
+        cmocka_unit_test_teardown(test_files_beyond_the_budget, hosts_end),
+        cmocka_unit_test_teardown(test_a_camera_frees_its_files, hosts_end),
+        cmocka_unit_test_teardown(test_a_restored_node_knows_its_folders, hosts_end),
+        cmocka_unit_test_teardown(test_the_order_of_syncs, hosts_end),
     };
     cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
     return cmocka_run_group_tests(tests, NULL, NULL);

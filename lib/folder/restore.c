@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Restores what peers took away from .meshsync/old, and what was deleted here from the history. */
+#include "folder/restore.h"
+
+#include <meshsync/version.h>
+
+#include "base/path_encoding.h"
+#include "folder/install.h"
+#include "folder/observe.h"
+#include "folder/old.h"
+
+static bool restore_add(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
+                        const char *path, const struct msy_folder_copy *copy, const char *data)
+{
+    struct msy_folder *folder = batch->folder;
+    entry->record.path = path;
+    entry->record.choice = MSY_CHOICE_GET;
+    msy_folder_record_put(&folder->rows, &entry->record, &folder->progress.totals);
+    const struct msy_folder_action action = {.type = MSY_DO_RESTORE,
+                                             .path = path,
+                                             .copy = *copy,
+                                             .data = data,
+                                             .context = msy_folder_context(folder, entry)};
+    return msy_batch_add(batch, &action) != NULL;
+}
+
+/* Adds a put of an old file, which supersedes the version that is now at its path. */
+static bool restore_old(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
+                        const struct msy_row *row)
+{
+    struct msy_folder *folder = batch->folder;
+    struct msy_folder_old old;
+    meshsync_bytes value;
+    if (!msy_rows_get(&folder->rows, MSY_ROW_OLD, row->value, &value)) {
+        return false;
+    }
+    msy_folder_old_decode(&folder->rows, row->value, value, &old);
+    struct msy_observation seen = {.found = old.copy};
+    seen.found.local = msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot);
+    if (msy_disk_stat(&folder->disk, seen.found.local, &seen.found.stamp) != 0 ||
+        msy_folder_ingest(folder, &seen) != MSY_SEEN_PRESENT) {
+        return false;
+    }
+    const struct msy_folder_copy *shown = msy_folder_copy_find(&entry->record, old.path);
+    const int32_t version =
+        shown != NULL ? msy_folder_version_find(&entry->facts, &shown->content) : -1;
+    if (version >= 0) {
+        entry->facts.versions[version].is_superseded = true;
+    }
+    return restore_add(batch, entry, old.path, &seen.found, seen.data);
+}
+
+enum { RESTORE_PUT_BYTES = 8 + MSY_FOLDER_HINT_BYTES };
+
+static meshsync_bytes restore_put_key(uint64_t lsn, const struct msy_folder_content *content,
+                                      uint8_t key[RESTORE_PUT_BYTES])
+{
+    msy_put_be64(key, lsn);
+    (void)msy_folder_hint(content, key + 8);
+    return msy_bytes(key, RESTORE_PUT_BYTES);
+}
+
+static bool restore_is_recent(int32_t is_local, uint64_t hlc)
+{
+    return is_local != 0 && !msy_folder_old_is_expired(hlc >> 16 << MSY_FOLDER_SLOT_SHIFT);
+}
+
+/* Lists the keys that this node has deleted lately, and its puts, which reveal the renames. */
+static void restore_list_deleted(struct msy_folder *folder, const char *pattern)
+{
+    const meshsync_feed_options options = {.size = sizeof options,
+                                           .collection = folder->collection};
+    meshsync_event event = {.size = sizeof event};
+    meshsync_feed *feed = NULL;
+    meshsync_status status = meshsync_feed_open(folder->space->handle, &options, &feed, NULL);
+    while (status == MESHSYNC_OK && msy_folder_yield(folder) &&
+           (status = meshsync_feed_next(feed, 0, &event, NULL)) == MESHSYNC_OK) {
+        uint8_t bytes[MSY_ROW_KEY_BYTES];
+        struct msy_folder_version version;
+        meshsync_bytes key;
+        meshsync_bytes data;
+        if (!restore_is_recent(event.local, event.hlc) || !msy_path_next(&event.key, bytes, &key)) {
+            continue;
+        }
+        if (event.type == MESHSYNC_EVENT_PUT && event.ops_count > 1 &&
+            msy_folder_decode(folder, &event.value, event.hlc, &version, &data)) {
+            msy_rows_put(&folder->rows, MSY_ROW_PUT,
+                         restore_put_key(event.lsn, &version.content, bytes), msy_key_name(""));
+        } else if (event.type == MESHSYNC_EVENT_DELETE &&
+                   (key.len > MSY_FILE_KEY_PREFIX_BYTES ||
+                    msy_file_path_is_selected(pattern, msy_rows_text(&folder->rows, key)))) {
+            msy_rows_put(&folder->rows, MSY_ROW_RESTORE, key, msy_key_name(""));
+        }
+    }
+    meshsync_feed_close(feed);
+    (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status, NULL);
+}
+
+/* If the key's last change is a recent deletion here, returns its LSN and the value before it. */
+static uint64_t restore_last_value(struct msy_folder *folder, meshsync_bytes key,
+                                   meshsync_value *value)
+{
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    meshsync_status status = meshsync_history_open(folder->space->handle, folder->collection,
+                                                   &(meshsync_path){&key, 1}, &history, NULL);
+    status = status == MESHSYNC_OK ? meshsync_history_next(history, &change, NULL) : status;
+    const uint64_t lsn =
+        status == MESHSYNC_OK && restore_is_recent(change.local, change.hlc) ? change.lsn : 0;
+    while (lsn != 0 && (status = meshsync_history_next(history, &change, NULL)) == MESHSYNC_OK) {
+        if (!change.excluded && change.ops_count > 0 && change.ops[0].type == MESHSYNC_EVENT_PUT) {
+            *value = change.ops[0].value;
+            value->bytes.data = (const uint8_t *)msy_rows_text(&folder->rows, value->bytes);
+            break;
+        }
+    }
+    meshsync_history_close(history);
+    return status != MESHSYNC_E_END && msy_rows_check(&folder->rows, status, NULL) ? lsn : 0;
+}
+
+/* A reference to bytes that nobody has would stay pending on every machine. */
+static bool restore_is_available(struct msy_folder *folder, const meshsync_value *value)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .flags = MESHSYNC_CONTENT_HOLDERS};
+    meshsync_content_info *info = msy_rows_take(&folder->rows, sizeof *info);
+    if (info == NULL) {
+        return false;
+    }
+    memset(info, 0, sizeof *info);
+    info->size = sizeof *info;
+    msy_folder_close_snapshot(folder);
+    return meshsync_content_get_info(folder->space->handle, value, &options, info, NULL) ==
+               MESHSYNC_OK &&
+           info->holders_count > 0;
+}
+
+static bool restore_deleted(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
+                            const char *pattern)
+{
+    struct msy_folder *folder = batch->folder;
+    uint8_t key[RESTORE_PUT_BYTES];
+    struct msy_folder_version version;
+    meshsync_value value = {.type = MESHSYNC_VALUE_NIL};
+    meshsync_bytes data;
+    meshsync_bytes path;
+    const uint64_t lsn =
+        entry->dots_count == 0 ? restore_last_value(folder, entry->record.key, &value) : 0;
+    if (lsn == 0 ||
+        !msy_folder_decode(folder, &value, msy_clock_unix_ms() << 16, &version, &data) ||
+        !msy_file_path_of(entry->record.key, &value, &path) ||
+        msy_rows_get(&folder->rows, MSY_ROW_PUT, restore_put_key(lsn, &version.content, key),
+                     NULL)) {
+        return false;
+    }
+    const struct msy_folder_copy copy = {.local = msy_rows_text(&folder->rows, path),
+                                         .content = version.content,
+                                         .stamp.mtime_ns = version.mtime_ns,
+                                         .mode = version.mode};
+    struct msy_cstore_added added;
+    if (!msy_file_path_is_safe(copy.local) || !msy_file_path_is_selected(pattern, copy.local)) {
+        return false;
+    }
+    if (data.len > MSY_CONTENT_INLINE_BYTES_MAX) { /* A plain value becomes a content. */
+        folder->has_shared = msy_rows_check(
+            &folder->rows, msy_cstore_add_bytes(folder->contents, data, &added, NULL), NULL);
+        data.data = NULL;
+    }
+    if (data.data == NULL && !msy_folder_content_info(folder, &copy.content.root).is_complete &&
+        !restore_is_available(folder, &value)) {
+        (void)msy_fail(&folder->reason, MESHSYNC_E_NOT_FOUND,
+                       "not all files were restored, because no connected peer has \"%.120s\": "
+                       "connect one that had it",
+                       copy.local);
+        return false;
+    }
+    return restore_add(batch, entry, copy.local, &copy, (const char *)data.data);
+}
+
+uint64_t msy_folder_restore_versions(struct msy_folder *folder, struct msy_folder_entry *entry,
+                                     const char *pattern)
+{
+    struct msy_row row = {.kind = MSY_ROW_OLD};
+    uint64_t count = 0;
+    msy_folder_clear(folder, MSY_ROW_RESTORE);
+    restore_list_deleted(folder, pattern);
+    while (msy_folder_next(folder, &row)) {
+        struct msy_folder_old old;
+        struct msy_file_key key;
+        msy_folder_old_decode(&folder->rows, row.key, row.value, &old);
+        if (msy_file_path_is_selected(pattern, old.path)) {
+            msy_rows_put(&folder->rows, MSY_ROW_RESTORE,
+                         msy_file_key_of(msy_key_name(old.path), &key), row.key);
+        }
+    }
+    row = (struct msy_row){.kind = MSY_ROW_RESTORE};
+    for (bool has_more = true; has_more;) {
+        struct msy_folder_batch batch;
+        msy_batch_init(&batch, folder);
+        while (!msy_batch_is_full(&batch) && msy_folder_next(folder, &row)) {
+            msy_rows_delete(&folder->rows, row.kind, row.key);
+            msy_folder_record_get(&folder->rows, row.key, &entry->record);
+            msy_folder_read_versions(folder, entry);
+            count += restore_deleted(&batch, entry, pattern) || restore_old(&batch, entry, &row);
+        }
+        has_more = msy_batch_is_full(&batch);
+        msy_batch_run(&batch);
+        msy_batch_fini(&batch);
+    }
+    msy_folder_clear(folder, MSY_ROW_PUT);
+    return count;
+}
