@@ -99,8 +99,8 @@ static meshsync_status clusters_find(struct msy_cstore *store, struct msy_store_
 {
     const struct msy_cs_slot *slot = msy_cs_slot(store, key);
     struct msy_store_row row;
-    msy_store_limit_resident(store->index, &store->resident);
     *cluster = slot != NULL ? slot->cluster : CLUSTER_UNKNOWN;
+    msy_store_limit_resident(store->index, &store->resident, 1);
     if (*cluster != CLUSTER_UNKNOWN || !clusters_has_stem(key)) {
         return MESHSYNC_OK;
     }
@@ -113,6 +113,7 @@ static meshsync_status clusters_find(struct msy_cstore *store, struct msy_store_
         status = *cluster >= CLUSTER_FIRST ? clusters_seek(txn, *cluster, stem, &row) : status;
     }
     if (status == MESHSYNC_E_END) {
+        msy_store_limit_resident(store->index, &store->resident, MSY_RESIDENT_RANDOM);
         status = clusters_seek(txn, CLUSTER_NONE, stem, &row);
         *cluster = status == MESHSYNC_OK ? clusters_decode(store, &row) : CLUSTER_NO_ROWS;
     }
@@ -156,7 +157,11 @@ meshsync_status msy_cs_synced_seek(struct msy_cstore *store, meshsync_bytes pref
     status = msy_store_seek(store->iter, from, &row->key, &row->value);
     if (status == MESHSYNC_OK && !clusters_has_stem(prefix) && clusters_has_stem(row->key) &&
         (cluster = clusters_decode(store, row)) >= CLUSTER_FIRST) {
+        msy_store_limit_resident(store->index, &store->resident, MSY_RESIDENT_RANDOM);
         status = clusters_seek(store->txn, cluster, row->key, row);
+        if (status == MESHSYNC_OK) {
+            (void)clusters_remember(store, row->key, cluster);
+        }
         return status == MESHSYNC_E_END ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     return status;
@@ -196,6 +201,7 @@ static meshsync_status clusters_write(struct msy_cstore *store, struct msy_store
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (is_first) {
+        msy_store_limit_resident(store->index, &store->resident, MSY_RESIDENT_RANDOM);
         return msy_store_put(txn, MSY_CS_TABLE, stem, msy_bytes(key.data + 1, 4), MSY_PUT_ANY);
     }
     if (row->del && (status = clusters_seek(txn, cluster, stem, &other)) == MESHSYNC_E_END) {

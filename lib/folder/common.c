@@ -143,9 +143,9 @@ bool msy_folder_yield(struct msy_folder *folder)
 {
     msy_rows_reset(&folder->rows);
     if (++folder->yields > FOLDER_BULK_YIELDS && folder->space != NULL) {
-        msy_store_limit_resident(folder->rows.store, &folder->rows_resident);
+        msy_store_limit_resident(folder->rows.store, &folder->rows_resident, 1);
         if (folder->snapshot != NULL) {
-            msy_store_limit_resident(folder->space->node->store, &folder->node_resident);
+            msy_store_limit_resident(folder->space->node->store, &folder->node_resident, 1);
         }
     }
     return msy_rows_check(&folder->rows, folder_poll(folder, 0, 0), NULL) &&

@@ -12,8 +12,9 @@
 #include "store/lmdb_store.h"
 
 enum {
-    RESIDENT_BYTES = 8 << 20, /* Holds the pages for a batch of files. */
-    RESIDENT_CALLS = 128      /* Measuring takes as long as ten lookups. */
+    RESIDENT_BYTES = 4 << 20,       /* A synced folder uses three stores. */
+    RESIDENT_SMALL_BYTES = 6 << 20, /* A smaller store stays mapped. */
+    RESIDENT_WEIGHT = 512           /* Measuring takes as long as ten lookups. */
 };
 
 /* Returns the resident size of all mapped files, or 0 if it is unknown. */
@@ -32,9 +33,11 @@ static uint64_t resident_measure(void)
     return pages * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
-void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident *resident)
+void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident *resident,
+                              uint32_t weight)
 {
-    if (++resident->calls % RESIDENT_CALLS != 0 || store->read_only ||
+    resident->weight += weight;
+    if (resident->weight < RESIDENT_WEIGHT || store->read_only ||
         store->ops->share != msy_journaled_share) {
         return;
     }
@@ -45,8 +48,9 @@ void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident
         void *any;
     } map = {.read = tree->map};
     MDB_envinfo info;
+    resident->weight = 0;
     if (map.any == NULL || mdb_env_info(tree->env, &info) != MDB_SUCCESS ||
-        info.me_last_pgno * tree->page_bytes < RESIDENT_BYTES) {
+        info.me_last_pgno * tree->page_bytes < RESIDENT_SMALL_BYTES) {
         return;
     }
     const uint64_t bytes = resident_measure();

@@ -8,12 +8,15 @@
 /* Belongs to one caller and one store. Starts zeroed. */
 struct msy_store_resident {
     uint64_t floor_bytes; /* The least that the process has had mapped since the last release. */
-    uint32_t calls;
+    uint32_t weight;      /* Of the calls since the last measurement. */
 };
+/* The weight of a lookup that is likely to touch a new page. Others have 1. */
+enum { MSY_RESIDENT_RANDOM = 16 };
 
 /* Call this for each lookup or so. Whenever the process has mapped a few MiB more, it unmaps the
  * store's pages. They stay in the page cache, and all pointers into them stay valid. Does nothing
  * for a store that is small, read-only or in memory. */
-void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident *resident);
+void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident *resident,
+                              uint32_t weight);
 
 #endif
