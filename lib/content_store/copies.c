@@ -264,7 +264,12 @@ meshsync_status msy_cstore_drop_duplicate(struct msy_cstore *store,
     struct msy_cs_record record;
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
-    if (record.is.copies > 0 && copies_suffice(store, &record)) {
+    /* A tag or pin must not keep what has entered beside the budget, and does not fit. */
+    const bool is_excess =
+        msy_cs_is_passing(&record.is) &&
+        store->meta.used_bytes - store->meta.evictable_bytes + record.is.disk_bytes >
+            store->options.bytes_max;
+    if (record.is.copies > 0 && (is_excess || copies_suffice(store, &record))) {
         msy_cs_drop_bytes(store, &record);
     }
     record.is.flags &= ~(uint64_t)MSY_CSTORE_PASSING;

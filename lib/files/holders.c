@@ -216,7 +216,9 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
     if (question == MSY_TRANSFER_MAY_FORWARD) {
         return verdict.want != MESHSYNC_WANT_NONE;
     }
-    if (!verdict.is_current || !info->is_complete || (info->flags & MSY_CSTORE_KEEP) == 0 ||
+    if (!verdict.is_current || !info->is_complete ||
+        (info->flags & (MSY_CSTORE_KEEP | (info->is_live ? MSY_CSTORE_PASSING : 0))) !=
+            MSY_CSTORE_KEEP ||
         holders_is_releasing(own->holders, root)) {
         return false;
     }

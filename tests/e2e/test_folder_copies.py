@@ -5,6 +5,7 @@
 import json
 import os
 import shutil
+import subprocess
 from pathlib import Path
 
 import support
@@ -138,11 +139,31 @@ def one_file_is_stuck(pair):
     pair.checks.that("peer" in status.out and "connected" in status.out, "the cause", status)
 
 
+def kept_state(checks, place):
+    """A node of 0.3 that ignores *.tmp, has released one file, and has replaced another."""
+    archive = Path(support.ROOT, "tests/vectors/folders-1.tar.gz")
+    subprocess.run(["tar", "-xzf", archive, "-C", place.folder], check=True)
+    node, data = place.node("kept/node"), Path(place.path("kept/data"))
+    status, = node.json("folder", "status", "s", "--list", "old").one()["folders"]
+    checks.equal((status["files"], [item["path"] for item in status["items"]]), (4, ["replaced"]),
+                 "a kept folder state opens")
+    (data / "deleted").unlink()
+    (data / "d/edited").write_text("edited")
+    node.run("folder", "add", "s", data, "--ignore", "*.tmp")
+    status, = node.json("folder", "sync", "s").one()["folders"]
+    checks.equal((status["files"], status["items"]), (3, []), "its records prevent conflicts")
+    checks.equal([row["key"] for row in node.json("scan", "s", "data").lines()],
+                 ["d/edited", "empty", "link", "released", "replaced"], "and explain missing files")
+    node.run("folder", "get", "s")
+    checks.equal((data / "released").read_text().split()[-1], "100", "a released file returns")
+
+
 def test(checks):
     with support.Place("folder-copies") as place:
         pair = Pair(checks, place)
         for case in (added_again, restored, moved, renamed, unusable_patterns, one_file_is_stuck):
             case(pair)
+        kept_state(checks, place)
 
 
 if __name__ == "__main__":

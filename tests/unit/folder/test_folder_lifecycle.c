@@ -198,14 +198,21 @@ static void test_files_beyond_the_budget(void **state)
         hosts[B].content_bytes_max = 1 << 20;
         hosts_begin(2);
         API_OK(meshsync_content_set_rules(hosts[B].space, &rule, (size_t)asks, &error));
+        host_close(B);
         host_close(A);
         for (char name[] = "1"; name[0] <= '4'; name[0]++) {
             user_write_sized(A, name, name, name[0] == '1' ? 2 << 20 : 500000);
         }
         host_connect(A);
+        host_sync(A);
+        API_OK(meshsync_tag_create(hosts[A].space, "v1", NULL, NULL, NULL, &error));
+        host_connect(B);
         hosts_settle();
         API_OK(meshsync_folder_get(hosts[B].space, "f", NULL, NULL, &error));
         expect_trees("1=1\n2=2\n3=3\n4=4\n", NULL);
+        meshsync_content_status status = {.size = sizeof status};
+        API_OK(meshsync_content_get_status(hosts[B].space, &status, &error));
+        assert_true(status.stored_bytes < 2 << 20);
         (void)hosts_end(state);
     }
 }
