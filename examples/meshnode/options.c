@@ -258,7 +258,7 @@ static const struct {
      "C", "select the folder of this collection"},
     {CLI_OPT_LIST, ",folder status,", "KIND",
      "list all paths of one kind: conflict, problem, held, pending, absent, renamed or old"},
-    {CLI_OPT_PEERS, ",folder sync,", "K", "also wait until K peers have the space's files"},
+    {CLI_OPT_PEERS, ",folder sync,", "K", "also wait until K peers have the folder's files"},
     {CLI_OPT_FILE, ",get,mget,", "FILE", "write the exact bytes to FILE ('-' for standard output)"},
     {CLI_OPT_CONTENT, ",put,mset,", NULL,
      "store the --file input as a content even if it is small"},

@@ -122,6 +122,7 @@ typedef struct meshsync_content_options {
     const meshsync_value *base; /**< add, create: the reference of a similar content, against which
                                      peers fetch a delta. The default is the key's last value. */
     uint64_t flags;             /**< Bits of enum meshsync_content_flag. */
+    const char *collection; /**< wait: wait only for this collection's files, or NULL for all. */
 } meshsync_content_options;
 
 /**
@@ -325,7 +326,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_content_prefetch(
  * Wait until this node has a version and all contents that its rules and pins want. If @p k is not
  * 0, also wait until each content that is live or tagged is complete on @p k connected peers,
  * and durable there. A content that was written after the version counts only if it is pinned or
- * tagged, or has replaced one of the version. The progress covers all missing contents.
+ * tagged, or has replaced one of the version. The progress covers all missing contents. With
+ * the option `collection`, only that collection's files in the version and their replacements
+ * count.
  *
  * @param[in] token  The version, or NULL for this node's current state.
  *

@@ -62,6 +62,7 @@ struct content_options {
     std::chrono::milliseconds stall{0};
     value_view base;
     std::uint64_t flags = 0;
+    const char *collection = nullptr;
 };
 
 namespace detail
@@ -80,6 +81,7 @@ class content_call
         raw_.stall_ms = limit(given_.stall);
         raw_.base = given_.base.type() == MESHSYNC_VALUE_NIL ? nullptr : &given_.base.raw();
         raw_.flags = given_.flags;
+        raw_.collection = given_.collection;
     }
     content_call(const content_call &) = delete;
     content_call &operator=(const content_call &) = delete;

@@ -9,8 +9,8 @@
  *
  * A space has at most one folder per collection on each node, so the collection identifies the
  * folder. Every function that takes a collection returns MESHSYNC_E_NOT_FOUND if it has no folder.
- * Folders belong to the process that owns the node. In a read-only node or a client process, these
- * functions return MESHSYNC_E_READ_ONLY.
+ * The process that owns the node syncs the folders, and executes the calls of its clients. In a
+ * read-only node, these functions return MESHSYNC_E_READ_ONLY.
  *
  * A pattern selects paths relative to the directory. It may contain the wildcards of a .gitignore
  * file, and also selects everything below a directory that it matches. NULL selects all paths.
@@ -54,7 +54,8 @@ typedef struct meshsync_folder_options {
  *                             overlaps another folder or the node's own directory, or belongs to
  *                             another node.
  * @retval MESHSYNC_E_TYPE     The collection is not a register collection.
- * @retval MESHSYNC_E_INVALID  An option or the name of the collection is invalid.
+ * @retval MESHSYNC_E_INVALID  An option or the name of the collection is invalid, or a client and
+ *                             the owner see different directories at the path.
  * @threads Any. Blocks on the disk.
  * @since 0.3
  */
@@ -84,17 +85,19 @@ typedef enum meshsync_folder_state {
 
 /** Information about a folder. */
 typedef struct meshsync_folder_info {
-    size_t size;             /**< Set this to the sizeof of the struct. */
-    uint64_t files;          /**< Number of synced files and links in the directory. */
-    uint64_t bytes;          /**< Their total size. */
-    uint64_t pending_files;  /**< Number of files that wait for their content. */
-    uint64_t pending_bytes;  /**< Their total size. */
-    uint64_t absent_files;   /**< Number of files that are left out by a rule or were released. */
-    uint64_t conflicts;      /**< Number of conflict copies. */
-    uint64_t held_deletions; /**< Number of deletions that the delete guard holds back. */
-    uint64_t problems;       /**< Number of paths that cannot be synced. */
-    int32_t state;           /**< enum meshsync_folder_state. */
-    int32_t receive_only;    /**< 1 if local changes are not committed, by option or by role. */
+    size_t size;               /**< Set this to the sizeof of the struct. */
+    uint64_t files;            /**< Number of synced files and links in the directory. */
+    uint64_t bytes;            /**< Their total size. */
+    uint64_t pending_files;    /**< Number of files that wait for their content. */
+    uint64_t pending_bytes;    /**< Their total size. */
+    uint64_t absent_files;     /**< Number of files that are left out by a rule or were released. */
+    uint64_t conflicts;        /**< Number of conflict copies. */
+    uint64_t held_deletions;   /**< Number of deletions that the delete guard holds back. */
+    uint64_t problems;         /**< Number of paths that cannot be synced. */
+    uint64_t work_done_bytes;  /**< Bytes hashed or copied locally since the node was opened. */
+    uint64_t work_total_bytes; /**< The same, plus the rest of the file that is being read. */
+    int32_t state;             /**< enum meshsync_folder_state. */
+    int32_t receive_only;      /**< 1 if local changes are not committed, by option or by role. */
     char directory[MESHSYNC_FILE_PATH_BYTES_MAX];  /**< The absolute path of the directory. */
     char reason[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Why the folder cannot proceed, or "". */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];  /**< The name of the collection. */

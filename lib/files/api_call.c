@@ -48,10 +48,13 @@ meshsync_status msy_content_call_init(struct msy_content_call *call,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if ((call->options.flags & (~allowed | MSY_CONTENT_ALLOW_BASE)) != 0 ||
+    if ((call->options.flags &
+         (~allowed | MSY_CONTENT_ALLOW_BASE | MSY_CONTENT_ALLOW_COLLECTION)) != 0 ||
+        (call->options.collection != NULL && (allowed & MSY_CONTENT_ALLOW_COLLECTION) == 0) ||
         (call->options.base != NULL && (allowed & MSY_CONTENT_ALLOW_BASE) == 0)) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "content options: the base or a flag does not apply to this function");
+        return msy_fail(
+            error, MESHSYNC_E_INVALID,
+            "content options: the base, the collection or a flag does not apply to this function");
     }
     return MESHSYNC_OK;
 }

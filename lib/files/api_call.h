@@ -19,8 +19,9 @@ struct msy_content_call {
     uint64_t sampled_bytes, activity;
 };
 
-/* In the `allowed` flags, stands for options.base. */
+/* In the `allowed` flags, these stand for options.base and options.collection. */
 #define MSY_CONTENT_ALLOW_BASE (UINT64_C(1) << 63)
+#define MSY_CONTENT_ALLOW_COLLECTION (UINT64_C(1) << 62)
 
 /* Validates the handle and the options, and keeps the node open. Always end the call. */
 meshsync_status msy_content_call_begin(struct msy_content_call *call, const meshsync_space *handle,

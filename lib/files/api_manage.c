@@ -171,14 +171,16 @@ meshsync_status meshsync_content_abandon(meshsync_space *space, const meshsync_v
 
 /* ---- Waiting ---- */
 
-static meshsync_status wait_version(struct msy_content_call *call, const meshsync_token *token)
+static meshsync_status wait_version(struct msy_content_call *call, const meshsync_token *token,
+                                    uint32_t k)
 {
-    static const struct msy_files_state state = {.stall = MESHSYNC_STALL_VERSION};
+    const struct msy_files_state state = {.stall = k > 0 ? MESHSYNC_STALL_COPIES
+                                                         : MESHSYNC_STALL_VERSION};
     meshsync_space *handle = (meshsync_space *)call->space->handle;
-    meshsync_status status = meshsync_wait(handle, token, 0, 0, &call->error);
+    meshsync_status status = meshsync_wait(handle, token, k, 0, &call->error);
     while (status == MESHSYNC_E_TIMEOUT &&
            (status = msy_content_call_waited(call, &state)) == MESHSYNC_OK) {
-        status = meshsync_wait(handle, token, 0, MSY_FILES_SLICE_MS, &call->error);
+        status = meshsync_wait(handle, token, k, MSY_FILES_SLICE_MS, &call->error);
     }
     return status;
 }
@@ -223,15 +225,25 @@ meshsync_status meshsync_content_wait(meshsync_space *space, const meshsync_toke
 {
     struct msy_content_call call;
     struct msy_files_request request = {.op = MSY_FILES_WAIT, .number = k};
+    meshsync_token current;
     bool has_files = true;
-    meshsync_status status = msy_content_call_begin(&call, space, options, 0);
+    meshsync_status status =
+        msy_content_call_begin(&call, space, options, MSY_CONTENT_ALLOW_COLLECTION);
     if (status == MESHSYNC_OK && k > 0) {
         status = k <= MESHSYNC_CONTENT_HOLDERS_MAX
                      ? msy_node_may_wait(call.space->node, true, &call.error)
                      : msy_fail(&call.error, MESHSYNC_E_INVALID,
                                 "a wait can count at most %d peers", MESHSYNC_CONTENT_HOLDERS_MAX);
     }
-    status = status == MESHSYNC_OK && token != NULL ? wait_version(&call, token) : status;
+    status = status == MESHSYNC_OK && token != NULL ? wait_version(&call, token, 0) : status;
+    if (status == MESHSYNC_OK && token == NULL && k > 0) {
+        status = meshsync_space_version(space, &current, &call.error);
+    }
+    if (status == MESHSYNC_OK && call.options.collection != NULL) {
+        meshsync_collection_info info = {.size = sizeof info};
+        status = meshsync_collection_find(space, call.options.collection, &info, &call.error);
+        request.name = request.scope.collection = msy_key_name(call.options.collection);
+    }
     status =
         status == MESHSYNC_OK ? msy_wait_scope_find(call.space, token, &request.scope) : status;
     if (status == MESHSYNC_OK && !msy_files_space_exists(call.space)) {
@@ -243,6 +255,9 @@ meshsync_status meshsync_content_wait(meshsync_space *space, const meshsync_toke
     if (status == MESHSYNC_OK && has_files && k > 0) {
         request.op = MSY_FILES_COPIES;
         status = wait_until_done(&call, request);
+    }
+    if (status == MESHSYNC_OK && k > 0) { /* Tiny files are in the changes. */
+        status = wait_version(&call, token != NULL ? token : &current, k);
     }
     return msy_content_call_end(&call, status, "waiting for files", error);
 }

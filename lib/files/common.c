@@ -141,9 +141,12 @@ void msy_files_notice(meshsync_node *node, uint32_t space, meshsync_status statu
     const struct msy_notice notice = {
         .type = MESHSYNC_EVENT_CONTENT, .code = status, .space = space, .message = message};
     msy_notices_post(&node->notices, &notice);
-    if (status != MESHSYNC_OK) {
-        msy_log_write(&node->log, MSY_LOG_WARN, "files", "space %u: %s", (unsigned)notice.space,
-                      message);
+    meshsync_space *found = NULL;
+    if (status != MESHSYNC_OK && space != 0 &&
+        msy_spaces_by_number(node, space, &found, NULL) == MESHSYNC_OK) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "files", "space \"%s\": %s", found->name, message);
+    } else if (status != MESHSYNC_OK) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "files", "%s", message);
     }
 }
 

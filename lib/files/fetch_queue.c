@@ -276,8 +276,9 @@ static void queue_retry(struct msy_files_space *own, const struct msy_cstore_tot
     if (!queue->has_warned && queue->retry_ms > 4 * QUEUE_RETRY_FIRST_MS) {
         meshsync_error error;
         queue->has_warned = true;
-        (void)msy_fail(&error, queue->failure, "%llu files (%llu bytes) cannot be stored: %s",
+        (void)msy_fail(&error, queue->failure, "%llu file%s (%llu bytes) cannot be stored: %s",
                        (unsigned long long)totals->queued_count,
+                       totals->queued_count == 1 ? "" : "s",
                        (unsigned long long)totals->queued_bytes,
                        is_full ? MSY_FILES_FULL_REMEDY : meshsync_strerror(queue->failure));
         msy_files_notice(own->files->node, own->space->number,

@@ -8,6 +8,8 @@
 
 #include "wire/value_content.h"
 
+struct msy_share_message;
+
 struct msy_cstore;
 
 /* The subdirectory of a node that has folders. */
@@ -28,7 +30,11 @@ struct msy_folder_hooks {
     void (*rules_changed)(meshsync_space *space);
     /* Removes the files of erased values, and waits for that. */
     meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
+    /* Executes a client's MSY_SHARE_FILES request from MSY_FILES_FIRST_FOLDER_OP on. */
+    meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
+                               int fd, struct msy_buf *reply, meshsync_error *error);
 };
+enum { MSY_FILES_FIRST_FOLDER_OP = 256 };
 extern const struct msy_folder_hooks msy_folder_hooks; /* Defined by lib/folder. */
 
 /* Gets the content store of a space, which is valid until the `close` or `leave` hook returns. If

@@ -627,6 +627,9 @@ static meshsync_status requests_poll(const void *user)
 meshsync_status msy_requests_serve(meshsync_space *space, const struct msy_share_message *message,
                                    int fd, struct msy_buf *reply, meshsync_error *error)
 {
+    if (message->a >= MSY_FILES_FIRST_FOLDER_OP) {
+        return msy_folder_hooks.request(space, message, fd, reply, error);
+    }
     struct msy_files_request request = {.data = message->data, .fd = fd};
     uint64_t *const numbers[REQUEST_NUMBERS] = {
         &request.flags,     &request.number,    &request.wait_ms,   &request.range.first,
@@ -641,7 +644,7 @@ meshsync_status msy_requests_serve(meshsync_space *space, const struct msy_share
         return requests_malformed(error);
     }
     request.op = (enum msy_files_op)message->a;
-    request.name = msy_bytes(in.at, msy_cursor_left(&in));
+    request.name = request.scope.collection = msy_bytes(in.at, msy_cursor_left(&in));
     request.progress = (struct msy_cstore_progress){requests_report_remotely, &request};
     return requests_execute(space, &request, true, reply, error);
 }

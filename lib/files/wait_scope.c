@@ -74,17 +74,21 @@ bool msy_wait_scope_needs(struct msy_files_space *own, const struct msy_wait_sco
     struct msy_cstore_info info;
     meshsync_snapshot *snapshot = NULL;
     bool is_tagged = false;
-    if (msy_cstore_info(own->store, root, &info) != MESHSYNC_OK || info.is_pinned ||
-        !info.is_used || msy_policy_is_tagged(own, root, &is_tagged) != MESHSYNC_OK || is_tagged ||
+    const bool is_whole = scope->collection.len == 0;
+    if ((is_whole && (msy_cstore_info(own->store, root, &info) != MESHSYNC_OK || info.is_pinned ||
+                      !info.is_used || msy_policy_is_tagged(own, root, &is_tagged) != MESHSYNC_OK ||
+                      is_tagged)) ||
         msy_references_open(own->space, NULL, &snapshot) != MESHSYNC_OK) {
         return true;
     }
     meshsync_status status = MESHSYNC_OK;
-    bool is_needed = !scope_rewind(snapshot, scope);
+    const bool is_readable = scope_rewind(snapshot, scope);
+    bool is_needed = false;
     for (uint32_t i = 0; !is_needed && i < MSY_FILES_SLICE_ITEMS &&
                          (status = msy_cstore_use_next(own->store, root, &use)) == MESHSYNC_OK;
          i++) {
-        is_needed = scope_needs_place(own, &snapshot->view, &use.place, is_local);
+        is_needed = (is_whole || msy_bytes_equal(use.place.collection, scope->collection)) &&
+                    (!is_readable || scope_needs_place(own, &snapshot->view, &use.place, is_local));
     }
     msy_snapshot_free(snapshot);
     return status != MESHSYNC_E_END;

@@ -9,6 +9,7 @@
 /* A version as a position in this node's log. Installing a snapshot changes `copy`. */
 struct msy_wait_scope {
     uint64_t lsn, copy;
+    meshsync_bytes collection; /* If not empty, other collections, pins and tags do not count. */
 };
 
 /* `token` has arrived, or is NULL for the current state. Needs no turn. */

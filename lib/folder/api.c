@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public functions of synced folders. They check their arguments, and leave the work to the
- * folder thread. */
+ * folder thread or, in a client, to the owner. */
 #include "api/check_arguments.h"
-#include "folder/commands.h"
 #include "folder/ignore.h"
-#include "folder/registry.h"
+#include "folder/remote.h"
 
 _Static_assert(sizeof(meshsync_folder_info) == offsetof(meshsync_folder_info, reserved) +
                                                    sizeof(((meshsync_folder_info *)0)->reserved),
@@ -14,7 +13,7 @@ struct call {
     meshsync_space *space;
     struct msy_folders *folders; /* NULL if the node has none. */
     const char *collection;
-    bool has_entered;
+    bool has_entered, is_client;
     meshsync_error error;
     enum msy_folder_command command;
     const char *pattern;
@@ -29,8 +28,8 @@ static meshsync_status api_enter(struct call *call, meshsync_space *space)
         return status;
     }
     meshsync_node *node = call->space->node;
-    status = msy_node_not_client(node, "manage folders", error);
-    status = status == MESHSYNC_OK ? msy_node_not_simulated(node, "a real node", error) : status;
+    call->is_client = node->client != NULL;
+    status = msy_node_not_simulated(node, "a real node", error);
     status = status == MESHSYNC_OK ? msy_check_enter(node, error) : status;
     call->has_entered = status == MESHSYNC_OK;
     call->folders = msy_folders_of(node);
@@ -47,7 +46,7 @@ static meshsync_status api_enter_folder(struct call *call, meshsync_space *space
     if (status == MESHSYNC_OK) {
         status = msy_check_name(call->collection, "collection name", &call->error);
     }
-    if (status == MESHSYNC_OK && call->folders == NULL) {
+    if (status == MESHSYNC_OK && call->folders == NULL && !call->is_client) {
         (void)msy_folders_find(NULL, call->space, call->collection, &call->error);
         return MESHSYNC_E_NOT_FOUND;
     }
@@ -60,6 +59,12 @@ static meshsync_status api_leave(struct call *call, meshsync_status status, mesh
         msy_progress_leave(&call->space->node->progress);
     }
     return msy_check_forward(status, &call->error, "folder", error);
+}
+
+static meshsync_status api_send(struct call *call, struct msy_folder_remote remote)
+{
+    remote.collection = call->collection;
+    return msy_folder_remote_call(call->space, &remote, &call->error);
 }
 
 static meshsync_status api_check_request(const struct msy_folder_request *request,
@@ -101,6 +106,9 @@ meshsync_status meshsync_folder_add(meshsync_space *space, const char *collectio
                                       &call.error);
     }
     status = status == MESHSYNC_OK ? api_check_request(&request, &call.error) : status;
+    if (status == MESHSYNC_OK && call.is_client) {
+        return api_leave(&call, msy_folder_remote_add(&request, &call.error), error);
+    }
     status = status == MESHSYNC_OK ? msy_folders_start(call.space->node, &call.error) : status;
     if (status == MESHSYNC_OK) {
         status = msy_folders_run(msy_folders_of(call.space->node), msy_folders_add, &request,
@@ -116,9 +124,58 @@ meshsync_status meshsync_folder_remove(meshsync_space *space, const char *collec
     meshsync_status status = api_enter_folder(&call, space);
     if (status == MESHSYNC_OK) {
         struct msy_folder_request request = {.space = call.space, .collection = collection};
-        status = msy_folders_run(call.folders, msy_folders_remove, &request, &call.error);
+        status = call.is_client
+                     ? api_send(&call, (struct msy_folder_remote){.op = MSY_FOLDER_OP_REMOVE})
+                     : msy_folders_run(call.folders, msy_folders_remove, &request, &call.error);
     }
     return api_leave(&call, status, error);
+}
+
+static struct msy_folder_slot *api_folder_at(const struct call *call, uint32_t index)
+{
+    for (uint32_t i = 0; i < call->folders->count; i++) {
+        struct msy_folder_slot *slot = call->folders->slots[i];
+        if (slot->folder->space == call->space && index-- == 0) {
+            return slot;
+        }
+    }
+    return NULL;
+}
+
+static meshsync_status api_remote_info(struct call *call, uint32_t index, meshsync_folder_info *out)
+{
+    struct msy_alloc *alloc = &call->space->node->alloc;
+    const struct msy_folder_remote remote = {.op = MSY_FOLDER_OP_INFO,
+                                             .number = index,
+                                             .result = msy_new(alloc, sizeof *out),
+                                             .result_size = sizeof *out};
+    meshsync_status status = remote.result != NULL ? api_send(call, remote) : MESHSYNC_E_NO_MEMORY;
+    if (status == MESHSYNC_OK) {
+        status = msy_check_write_sized(out, remote.result, sizeof *out, "info", &call->error);
+    }
+    msy_free(alloc, remote.result, sizeof *out);
+    return status;
+}
+
+/* `index` applies if the call has no collection. */
+static meshsync_status api_info(struct call *call, uint32_t index, meshsync_folder_info *out)
+{
+    meshsync_status status = call->collection != NULL ? MESHSYNC_E_NOT_FOUND : MESHSYNC_E_END;
+    if (call->folders == NULL) {
+        return call->is_client ? api_remote_info(call, index, out) : status;
+    }
+    (void)pthread_mutex_lock(&call->folders->lock);
+    struct msy_folder_slot *slot =
+        call->collection != NULL
+            ? msy_folders_find(call->folders, call->space, call->collection, &call->error)
+            : api_folder_at(call, index);
+    if (slot != NULL) {
+        slot->info.work_done_bytes = atomic_load(&slot->folder->work_done_bytes);
+        slot->info.work_total_bytes = atomic_load(&slot->folder->work_total_bytes);
+        status = msy_check_write_sized(out, &slot->info, sizeof *out, "info", &call->error);
+    }
+    (void)pthread_mutex_unlock(&call->folders->lock);
+    return status;
 }
 
 meshsync_status meshsync_folder_get_info(meshsync_space *space, const char *collection,
@@ -127,27 +184,7 @@ meshsync_status meshsync_folder_get_info(meshsync_space *space, const char *coll
     struct call call = {.collection = collection};
     meshsync_status status = msy_check_given(info, "info", &call.error);
     status = status == MESHSYNC_OK ? api_enter_folder(&call, space) : status;
-    if (status == MESHSYNC_OK) {
-        (void)pthread_mutex_lock(&call.folders->lock);
-        const struct msy_folder_slot *slot =
-            msy_folders_find(call.folders, call.space, collection, &call.error);
-        status = slot == NULL
-                     ? call.error.status
-                     : msy_check_write_sized(info, &slot->info, sizeof *info, "info", &call.error);
-        (void)pthread_mutex_unlock(&call.folders->lock);
-    }
-    return api_leave(&call, status, error);
-}
-
-static meshsync_status api_folder_at(struct call *call, uint32_t index, meshsync_folder_info *info)
-{
-    for (uint32_t i = 0; i < call->folders->count; i++) {
-        const struct msy_folder_slot *slot = call->folders->slots[i];
-        if (slot->folder->space == call->space && index-- == 0) {
-            return msy_check_write_sized(info, &slot->info, sizeof *info, "info", &call->error);
-        }
-    }
-    return MESHSYNC_E_END;
+    return api_leave(&call, status == MESHSYNC_OK ? api_info(&call, 0, info) : status, error);
 }
 
 meshsync_status meshsync_folder_at(meshsync_space *space, uint32_t index,
@@ -157,28 +194,26 @@ meshsync_status meshsync_folder_at(meshsync_space *space, uint32_t index,
     meshsync_status status = msy_check_given(info, "info", &call.error);
     status = status == MESHSYNC_OK ? msy_check_result(info, "info", &call.error) : status;
     status = status == MESHSYNC_OK ? api_enter(&call, space) : status;
-    status = status == MESHSYNC_OK && call.folders == NULL ? MESHSYNC_E_END : status;
-    if (status == MESHSYNC_OK) {
-        (void)pthread_mutex_lock(&call.folders->lock);
-        status = api_folder_at(&call, index, info);
-        (void)pthread_mutex_unlock(&call.folders->lock);
-    }
-    return api_leave(&call, status, error);
+    return api_leave(&call, status == MESHSYNC_OK ? api_info(&call, index, info) : status, error);
 }
 
-meshsync_status meshsync_folder_list(meshsync_space *space, const char *collection, uint32_t kinds,
-                                     meshsync_folder_item_fn callback, void *user,
-                                     meshsync_error *error)
+meshsync_status msy_folder_list_from(meshsync_space *space, const char *collection,
+                                     struct msy_folder_listing *listing, meshsync_error *error)
 {
+    const uint32_t kinds = listing->position.kinds;
     struct call call = {.collection = collection};
     struct msy_rows rows;
-    if (callback == NULL || kinds == 0 || kinds >= 2 * MESHSYNC_FOLDER_OLD) {
+    if (listing->callback == NULL || kinds == 0 || kinds >= 2 * MESHSYNC_FOLDER_OLD) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "callback is NULL, or kinds is not a set of meshsync_folder_item_kind");
     }
     const meshsync_status status = api_enter_folder(&call, space);
     if (status != MESHSYNC_OK) {
         return api_leave(&call, status, error);
+    }
+    if (call.is_client) {
+        return api_leave(
+            &call, msy_folder_remote_list(call.space, collection, listing, &call.error), error);
     }
     msy_rows_init(&rows, &call.space->node->alloc, NULL, MSY_TXN_READ);
     (void)pthread_mutex_lock(&call.folders->lock);
@@ -189,10 +224,22 @@ meshsync_status meshsync_folder_list(meshsync_space *space, const char *collecti
         rows.number = slot->folder->rows.number;
     }
     (void)pthread_mutex_unlock(&call.folders->lock);
-    msy_folder_list(&rows, kinds, callback, user);
+    msy_folder_list(&rows, listing);
     call.error = rows.error;
     msy_rows_fini(&rows);
     return api_leave(&call, call.error.status, error);
+}
+
+meshsync_status meshsync_folder_list(meshsync_space *space, const char *collection, uint32_t kinds,
+                                     meshsync_folder_item_fn callback, void *user,
+                                     meshsync_error *error)
+{
+    struct msy_folder_listing listing;
+    memset(&listing, 0, sizeof listing); /* A client also sends the padding. */
+    listing.position.kinds = kinds;
+    listing.callback = callback;
+    listing.user = user;
+    return msy_folder_list_from(space, collection, &listing, error);
 }
 
 meshsync_status meshsync_folder_sync(meshsync_space *space, const char *collection,
@@ -203,7 +250,10 @@ meshsync_status meshsync_folder_sync(meshsync_space *space, const char *collecti
     status =
         status == MESHSYNC_OK ? msy_node_may_block(call.space->node, true, &call.error) : status;
     if (status == MESHSYNC_OK) {
-        status = msy_folders_sync(call.folders, call.space, collection, timeout_ms, &call.error);
+        const struct msy_folder_remote remote = {.op = MSY_FOLDER_OP_SYNC, .number = timeout_ms};
+        status = call.is_client ? api_send(&call, remote)
+                                : msy_folders_sync(call.folders, call.space, collection, timeout_ms,
+                                                   &call.error);
     }
     return api_leave(&call, status, error);
 }
@@ -226,14 +276,22 @@ static meshsync_status api_command_job(struct msy_folders *folders, void *user,
     return status;
 }
 
-static meshsync_status api_command(meshsync_space *space, const char *collection,
-                                   enum msy_folder_command command, const char *pattern,
-                                   uint64_t *count, meshsync_error *error)
+meshsync_status msy_folder_run_command(meshsync_space *space, const char *collection,
+                                       enum msy_folder_command command, const char *pattern,
+                                       uint64_t *count, meshsync_error *error)
 {
     struct call call = {.collection = collection, .command = command, .pattern = pattern};
     meshsync_status status = api_enter_folder(&call, space);
     if (status == MESHSYNC_OK) {
-        status = msy_folders_run(call.folders, api_command_job, &call, &call.error);
+        const struct msy_folder_remote remote = {
+            .op = MSY_FOLDER_OP_COMMAND,
+            .number = command,
+            .data = msy_bytes(pattern, pattern != NULL ? strlen(pattern) + 1 : 0),
+            .result = &call.count,
+            .result_size = sizeof call.count};
+        status = call.is_client
+                     ? api_send(&call, remote)
+                     : msy_folders_run(call.folders, api_command_job, &call, &call.error);
     }
     if (count != NULL) {
         *count = status == MESHSYNC_OK ? call.count : 0;
@@ -244,23 +302,23 @@ static meshsync_status api_command(meshsync_space *space, const char *collection
 meshsync_status meshsync_folder_get(meshsync_space *space, const char *collection,
                                     const char *pattern, uint64_t *count, meshsync_error *error)
 {
-    return api_command(space, collection, MSY_FOLDER_GET, pattern, count, error);
+    return msy_folder_run_command(space, collection, MSY_FOLDER_GET, pattern, count, error);
 }
 
 meshsync_status meshsync_folder_release(meshsync_space *space, const char *collection,
                                         const char *pattern, uint64_t *count, meshsync_error *error)
 {
-    return api_command(space, collection, MSY_FOLDER_RELEASE, pattern, count, error);
+    return msy_folder_run_command(space, collection, MSY_FOLDER_RELEASE, pattern, count, error);
 }
 
 meshsync_status meshsync_folder_restore(meshsync_space *space, const char *collection,
                                         const char *pattern, uint64_t *count, meshsync_error *error)
 {
-    return api_command(space, collection, MSY_FOLDER_RESTORE, pattern, count, error);
+    return msy_folder_run_command(space, collection, MSY_FOLDER_RESTORE, pattern, count, error);
 }
 
 meshsync_status meshsync_folder_approve(meshsync_space *space, const char *collection,
                                         const char *pattern, uint64_t *count, meshsync_error *error)
 {
-    return api_command(space, collection, MSY_FOLDER_APPROVE, pattern, count, error);
+    return msy_folder_run_command(space, collection, MSY_FOLDER_APPROVE, pattern, count, error);
 }

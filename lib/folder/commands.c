@@ -143,18 +143,29 @@ static bool commands_report(struct msy_rows *rows, const struct msy_row *row, in
     return goes_on;
 }
 
-void msy_folder_list(struct msy_rows *rows, uint32_t kinds, meshsync_folder_item_fn callback,
-                     void *user)
+void msy_folder_list(struct msy_rows *rows, struct msy_folder_listing *listing)
 {
+    struct msy_folder_position *position = &listing->position;
     bool goes_on = true;
     for (uint32_t bit = 0; 1u << bit <= MESHSYNC_FOLDER_OLD; bit++) {
-        const uint32_t kind = kinds & 1u << bit;
+        const uint32_t kind = position->kinds & 1u << bit;
         struct msy_row row = {.kind = kind == MESHSYNC_FOLDER_OLD
                                           ? MSY_ROW_OLD
                                           : (enum msy_row_kind)(MSY_ROW_CONFLICT + bit)};
-        while (kind != 0 && goes_on && msy_rows_next(rows, &row)) {
-            goes_on = commands_report(rows, &row, (int32_t)kind, callback, user);
-            msy_rows_reset(rows);
+        if (kind != 0 && position->key_len > 0) {
+            row.key =
+                msy_bytes(memcpy(row.bytes, position->key, position->key_len), position->key_len);
+            position->key_len = 0;
         }
+        while (kind != 0 && goes_on && msy_rows_next(rows, &row)) {
+            goes_on = commands_report(rows, &row, (int32_t)kind, listing->callback, listing->user);
+            msy_rows_reset(rows);
+            if (listing->is_full) {
+                position->key_len = (uint32_t)row.key.len;
+                memcpy(position->key, row.bytes, row.key.len);
+                return;
+            }
+        }
+        position->kinds &= ~kind;
     }
 }

@@ -17,8 +17,19 @@ meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_
                                    uint64_t *count);
 /* Runs steps until the queues are empty. It does not wait for contents. */
 meshsync_status msy_folder_drain(struct msy_folder *folder, struct msy_folder_entry *entry);
+
+struct msy_folder_position {
+    uint32_t kinds;   /* Those that remain to be listed. */
+    uint32_t key_len; /* Of the last row of the lowest kind, or 0 at its start. */
+    uint8_t key[MSY_ROW_KEY_BYTES];
+};
+struct msy_folder_listing {
+    struct msy_folder_position position;
+    meshsync_folder_item_fn callback;
+    void *user;
+    bool is_full; /* The callback sets this to stop after the current row. */
+};
 /* Implements meshsync_folder_list(), on any thread. */
-void msy_folder_list(struct msy_rows *rows, uint32_t kinds, meshsync_folder_item_fn callback,
-                     void *user);
+void msy_folder_list(struct msy_rows *rows, struct msy_folder_listing *listing);
 
 #endif

@@ -133,9 +133,13 @@ bool msy_folder_save(struct msy_folder *folder)
 
 static meshsync_status folder_poll(void *user, uint64_t done_bytes, uint64_t total_bytes)
 {
-    const struct msy_folder *folder = user;
-    (void)done_bytes;
+    struct msy_folder *folder = user;
+    const uint64_t done = folder->work_start_bytes + done_bytes;
     (void)total_bytes;
+    if (done > atomic_load(&folder->work_done_bytes) &&
+        done <= atomic_load(&folder->work_total_bytes)) {
+        atomic_store(&folder->work_done_bytes, done);
+    }
     return atomic_load(folder->is_stopping) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
 }
 
@@ -176,6 +180,8 @@ struct msy_cstore_progress msy_folder_long_call(struct msy_folder *folder, uint6
         msy_folder_close_snapshot(folder);
     }
     folder->has_shared = true;
+    folder->work_start_bytes = atomic_fetch_add(&folder->work_total_bytes, size);
+    atomic_store(&folder->work_done_bytes, folder->work_start_bytes);
     return (struct msy_cstore_progress){folder_poll, folder};
 }
 

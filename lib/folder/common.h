@@ -83,6 +83,10 @@ struct msy_folder {
     uint64_t released;    /* Number of files released so far. */
     uint64_t directories; /* The next position for MSY_ROW_DIRECTORY. */
 
+    /* See meshsync_folder_info. Other threads read these two. */
+    _Atomic uint64_t work_done_bytes, work_total_bytes;
+    uint64_t work_start_bytes; /* The total before the current file. */
+
     /* Monotonic times at which work is due. */
     uint64_t scan_ms, later_ms, pending_ms, retry_ms, old_ms, leaving_ms;
     uint64_t scan_earliest_ms, pending_earliest_ms;

@@ -2,6 +2,7 @@
 /* How the node and the content worker reach the folders, which lie above them. */
 #include "folder/commands.h"
 #include "folder/registry.h"
+#include "folder/remote.h"
 #include "folder/step.h"
 
 static meshsync_status hooks_open(meshsync_node *node, meshsync_error *error)
@@ -86,5 +87,6 @@ const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .close = msy_folders_stop,
                                                   .leave = hooks_leave,
                                                   .erase = hooks_erase,
+                                                  .request = msy_folder_remote_serve,
                                                   .completed = hooks_completed,
                                                   .rules_changed = hooks_rules_changed};

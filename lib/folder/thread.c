@@ -54,6 +54,7 @@ void msy_folders_publish(struct msy_folders *folders, struct msy_folder_slot *sl
     meshsync_folder_info *info = &slot->info;
     (void)pthread_mutex_lock(&folders->lock);
     slot->step_ms = 0;
+    atomic_store(&slot->folder->work_done_bytes, atomic_load(&slot->folder->work_total_bytes));
     info->size = sizeof *info;
     info->files = totals->files;
     info->bytes = totals->bytes;

@@ -233,7 +233,8 @@ static meshsync_status client_exchange(struct client_link *own,
         }
         msy_share_link_close(&own->link);
         if (sent && status != MESHSYNC_OK && status != MESHSYNC_E_CANCELLED &&
-            client_changes(request->code)) {
+            (client_changes(request->code) ||
+             (request->code == MSY_SHARE_FILES && request->b != 0))) {
             return msy_fail(error, MESHSYNC_E_IO,
                             "the owner of %.100s %s, so the write may or may not have been made: "
                             "read the data before you repeat it",

@@ -456,7 +456,8 @@ meshsync_status msy_share_execute(struct msy_share_session *session,
     /* Closing the owner ended the request. The client can continue it with the next owner. */
     const bool ended = result == MESHSYNC_E_CANCELLED &&
                        (request->code == MSY_SHARE_WAIT || request->code == MSY_SHARE_WAIT_SYNCED ||
-                        request->code == MSY_SHARE_COMPACT || request->code == MSY_SHARE_FILES);
+                        request->code == MSY_SHARE_COMPACT ||
+                        (request->code == MSY_SHARE_FILES && request->b == 0));
     call.reply.code = ended ? (int32_t)MSY_SHARE_GOODBYE : (int32_t)result;
     if (result == MESHSYNC_OK) {
         call.reply.data = msy_buf_bytes(&call.data);

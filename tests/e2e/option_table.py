@@ -238,7 +238,7 @@ COMMANDS = {
     "folder sync": Command("folder sync s", {
         **FOLDER, **FETCHING, "peers": Option("1", "2", "many", shown_by=FILES)}),
     "folder get": Command("folder get s", {**FOLDER, **FETCHING}),
-    "folder release": Command("folder release s", FOLDER),
+    "folder release": Command("folder release s", {**FOLDER, "verbose": PROGRESS}),
     "folder restore": Command("folder restore s", {**FOLDER, **FETCHING}),
     "folder approve": Command("folder approve s", FOLDER),
     "content want": Command("content want s r ask", {

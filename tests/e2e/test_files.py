@@ -280,7 +280,8 @@ def as_client(a, b):
     b.one("wait", "wait", "s", "--version", written["version"])
     a.checks.that(b.node.run("get", "s", "c", "asked").raw == data, "a client fetches")
     b.one("write", "put", "s", "c", "given", "--file", "-", "--ack", "1", data=LARGE + data)
-    b.fails(5, "MESHSYNC_E_READ_ONLY", "folder", "status", "s", says="owns the node")
+    status = b.node.run("folder", "status", "s")
+    a.checks.that(status.code == 0, "a client sees the folders", status)
 
 
 def full_store(a, b):

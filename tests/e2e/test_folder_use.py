@@ -142,6 +142,37 @@ def scripts(pair):
     pair.arrives("names in many scripts, in the other direction")
 
 
+def second_folder(pair, place):
+    """The peer takes no files of another collection, which must not delay this folder."""
+    (first, second), that = pair.nodes, pair.checks.that
+    second.run("content", "want", "lab", "unwanted", "none")
+    first.run("collection", "lab", "unwanted", "--type", "register")
+    put = first.run("put", "lab", "unwanted", "a", "--content", "--file", os.path.abspath(__file__))
+    that(put.code == 0, "a file in another collection", put)
+    full, empty = Path(place.path("full")), place.path("empty")
+    full.mkdir()
+    (full / "a").write_bytes(random.Random(1).randbytes(2 << 20))
+    for directory in full, empty:
+        added = first.run("folder", "add", "lab", directory)
+        that(("has no files yet" in added.err) == (directory == empty), "the name's warning", added)
+    for how in "control socket", "client":
+        if how == "client":
+            os.unlink(os.path.join(first.folder, "control.sock"))
+        synced = first.run("folder", "sync", "lab", full, "--peers", "1", seconds=SECONDS)
+        that(synced.code == 0, f"--peers waits only for the folder ({how})", synced)
+    released = first.run("folder", "release", "lab", "--collection", "full", "-v")
+    that(released.code == 0 and "releasing" in released.err, "a release shows progress", released)
+    first.run("folder", "add", "lab", place.path("unwanted"))
+    first.run("folder", "sync", "lab")
+    late = first.run("folder", "sync", "lab", "--peers", "1", "--timeout", "1")
+    that(late.code != 0, "--peers waits for each folder", late)
+    second.stop()
+    Path(empty, "tiny").write_text("1")
+    first.run("folder", "sync", "lab", empty)
+    late = first.run("folder", "sync", "lab", empty, "--peers", "1", "--timeout", "1")
+    that(late.code != 0, "--peers waits for a file that is part of its reference", late)
+
+
 def test(checks):
     with support.Place("folder-use") as place:
         pair = Pair(checks, place)
@@ -150,6 +181,7 @@ def test(checks):
         archive_and_git(pair, place)
         accident(pair, place)
         scripts(pair)
+        second_folder(pair, place)
 
 
 if __name__ == "__main__":

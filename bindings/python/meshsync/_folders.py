@@ -8,6 +8,7 @@ import math
 import os
 import time
 from collections.abc import Sequence
+from concurrent import futures
 from typing import Any, NamedTuple, cast
 
 from . import _arguments, _core
@@ -40,6 +41,10 @@ class FolderStatus(NamedTuple):
     held_deletions: int
     problems: int
     receive_only: bool
+    work_done_bytes: int
+    """The bytes that were hashed or copied locally since the node was opened."""
+    work_total_bytes: int
+    """The same, plus the rest of the file that is being read."""
 
 
 class FolderItem(NamedTuple):
@@ -50,6 +55,11 @@ class FolderItem(NamedTuple):
     detail: str
     """The reason for a problem, or the local path of a conflict copy, renamed or old file."""
     size: int
+
+
+def _report_work(meter: Meter, before: FolderStatus, now: FolderStatus) -> None:
+    first = min(before.work_done_bytes, now.work_done_bytes)  # The owner may have restarted.
+    meter.report(now.work_done_bytes - first, now.work_total_bytes - first, 0, 0, 0, "")
 
 
 class Folder:
@@ -88,7 +98,7 @@ class Folder:
         seconds = math.inf if timeout is None else _arguments.timeout("timeout", timeout)
         started = advanced = time.monotonic()
         store, last = Contents(self._space), None
-        done = 0
+        done, before = 0, self.status()
         first = store.status().received_bytes
         with Meter(None, progress) as meter:
             while True:
@@ -107,6 +117,9 @@ class Folder:
                 first -= status.size if last is None else 0
                 last, total = status, status.size + status.pending_bytes
                 done = min(max(done, status.size, fetching.received_bytes - first), total)
+                if status.work_done_bytes < status.work_total_bytes and not status.pending_files:
+                    _report_work(meter, before, status)
+                    continue
                 meter.report(done, total, status.files, status.files + status.pending_files,
                              fetching.sources, reason)
             status = self.status()
@@ -123,9 +136,22 @@ class Folder:
         """Request files that a rule leaves out or that were released. sync() waits for them."""
         return self._command(_GET, pattern)
 
-    def release(self, pattern: str | None = None) -> int:
-        """Remove files from the directory without deleting them from the table."""
-        return self._command(_RELEASE, pattern)
+    def release(self, pattern: str | None = None, *, progress: Reporter = False) -> int:
+        """Remove files from the directory without deleting them from the table.
+
+        The node first copies the files that it must keep. `progress` cannot cancel that.
+        """
+        with Meter(None, progress) as meter:
+            if meter.callback is None:
+                return self._command(_RELEASE, pattern)
+            before = self.status()
+            with futures.ThreadPoolExecutor(1) as pool:
+                call = pool.submit(self._command, _RELEASE, pattern)
+                while futures.wait([call], _SLICE_MS / 1000).not_done:
+                    _report_work(meter, before, self.status())
+            count = call.result()
+            _report_work(meter, before, self.status())
+            return count
 
     def restore(self, pattern: str | None = None) -> int:
         """Cancel held deletions or, with a pattern, bring back files from .meshsync/old."""
@@ -154,8 +180,8 @@ class FoldersMixin(SpaceBase):
                    guard: bool = True) -> Folder:
         """Keep a directory in sync with a table, in the background, whenever the node is open.
 
-        Both are created if necessary. Repeating the call replaces the options. Only the process
-        that owns the node can use folders.
+        Both are created if necessary. Repeating the call replaces the options. The process that
+        owns the node does the syncing, which continues after a client has ended.
 
         Args:
             directory: The local directory.

@@ -500,6 +500,39 @@ def test_pins_leave_a_small_cache(tmp_path):
         assert there.files("t").read("read") == tree["read"]
 
 
+def test_a_client_manages_folders(space, tmp_path, run):
+    many = {f"many/{number:0200}": b"" for number in range(700)}  # Three pages of a list.
+    make(tmp_path / "data", {"w.bin": TREE["w.bin"], "a.o": b"", **many})
+    run("""
+        import os, sys, meshsync as ms, pytest
+        space = ms.open(sys.argv[1], client=True).space("lab")
+        os.chdir(sys.argv[2])
+        assert space.folders() == {}
+        folder, reports = space.add_folder("data", ignore="*.o"), []
+        status = folder.sync()
+        assert status.files == len(space.files("data")) == 701 and not status.receive_only
+        assert status.work_done_bytes == status.work_total_bytes >= 2 << 20
+        assert folder.release("w.bin", progress=reports.append) == 1
+        assert reports[-1].done_bytes >= 2 << 20 and folder.release() == 700
+        assert [one.path for one in folder.list(["held", "absent"])] == list(space.files("data"))
+        assert folder.get("w.*") == 1 and folder.sync().files == 1
+        assert folder.approve() == folder.restore() == 0
+        with pytest.raises(ms.Error, match="overlaps"):
+            space.add_folder("data/inner")
+        with pytest.raises(ms.Invalid, match="owner sees another directory"):
+            os.chdir("data")
+            ms._core.folder_add(space, "x", b"/proc/self/task/%d/cwd" % os.getpid(), b"", *[0] * 4)
+        ms._core.folder_add(space, "other", b"../new/other", b"", False, False, True, False)
+        other = space.folders()["other"]
+        assert other.status().receive_only and os.path.samefile(other.directory, "../new/other")
+        other.remove()
+        with pytest.raises(ms.NotFound, match="no folder"):
+            other.sync()
+        """, space.node.path, tmp_path)
+    assert list(space.folders()) == ["data"]
+    assert (tmp_path / "data/w.bin").read_bytes() == TREE["w.bin"]
+
+
 def test_synced_folders(pair, tmp_path):
     here, there = pair
     near = here.add_folder(make(tmp_path / "data", {**TREE, "a.o": b""}), ignore="*.o")

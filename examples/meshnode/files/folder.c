@@ -2,10 +2,13 @@
 /* The 'folder' commands that add, remove, sync and change folders. */
 #include "files/folder.h"
 
+#include <dirent.h>
 #include <limits.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "commands.h"
@@ -18,13 +21,8 @@
 
 static int folder_find_space(struct cli_context *ctx, const char *name)
 {
-    char owner[64];
     meshsync_space *space = NULL;
-    return ctx->beside ? cli_fail(ctx, MESHSYNC_E_READ_ONLY,
-                                  "%s owns the node and its folders; manage them there, or end it "
-                                  "and use 'meshnode run'",
-                                  cli_owner_name(ctx, owner))
-                       : find_space(ctx, name, &space);
+    return find_space(ctx, name, &space);
 }
 
 /* Compares paths that need not exist, since a folder's disk may be missing. */
@@ -108,12 +106,29 @@ static int32_t folder_first_type(meshsync_snapshot *snapshot, const char *collec
     return found ? entry.value.type : -1;
 }
 
+static bool folder_has_files(const char *directory)
+{
+    DIR *listing = opendir(directory);
+    const struct dirent *entry = NULL;
+    bool found = false;
+    if (listing == NULL) {
+        return false;
+    }
+    while (!found && (entry = readdir(listing)) != NULL) {
+        found = entry->d_name[0] != '.';
+    }
+    (void)closedir(listing);
+    return found;
+}
+
 void folder_warn_of_name(struct cli_context *ctx, const char *collection)
 {
     meshsync_snapshot *snapshot = NULL;
     meshsync_collection_info other = {.size = sizeof other};
     meshsync_folder_info info = {.size = sizeof info};
     if (cli_given(&ctx->args, CLI_OPT_COLLECTION) ||
+        meshsync_folder_get_info(ctx->space, collection, &info, NULL) != MESHSYNC_OK ||
+        (!info.receive_only && folder_has_files(info.directory)) ||
         meshsync_snapshot_open(ctx->space, &snapshot, NULL) != MESHSYNC_OK) {
         return;
     }
@@ -286,6 +301,18 @@ static meshsync_content_progress folder_progress(const meshsync_folder_info *inf
     return now;
 }
 
+/* Describes the hashing and copying since the folder's count was at `first_bytes`. */
+static meshsync_content_progress folder_work(const struct progress *progress,
+                                             const meshsync_folder_info *info, uint64_t first_bytes)
+{
+    first_bytes = first_bytes <= info->work_done_bytes ? first_bytes : 0; /* The owner restarted. */
+    meshsync_content_progress now = {.done_bytes = info->work_done_bytes - first_bytes,
+                                     .total_bytes = info->work_total_bytes - first_bytes,
+                                     .reason = ""};
+    progress_estimate(progress, &now);
+    return now;
+}
+
 struct folder_patterns {
     char **patterns;
     int count;
@@ -339,6 +366,7 @@ static int folder_wait(struct progress *progress, meshsync_folder_info *info,
     struct cli_context *ctx = progress->ctx;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_content_status content = {.size = sizeof content};
+    const uint64_t first_bytes = info->work_done_bytes;
     uint64_t moved_ms = monotonic_ms();
     for (uint64_t done_bytes = 0;;) {
         const meshsync_status synced =
@@ -354,7 +382,11 @@ static int folder_wait(struct progress *progress, meshsync_folder_info *info,
             (only != NULL && folder_has_arrived(ctx->space, info->collection, only))) {
             return progress_end(progress, status, &error);
         }
-        const meshsync_content_progress now = folder_progress(info, &content);
+        /* Local work shows unless it is part of a download that is making progress. */
+        const bool is_local = info->work_done_bytes < info->work_total_bytes &&
+                              (info->pending_files == 0 || content.sources == 0);
+        const meshsync_content_progress now =
+            is_local ? folder_work(progress, info, first_bytes) : folder_progress(info, &content);
         const uint64_t now_ms = monotonic_ms();
         const bool needs_peer =
             info->state == MESHSYNC_FOLDER_WAITING ||
@@ -390,9 +422,10 @@ int cmd_folder_sync(struct cli_context *ctx, int argc, char **argv)
     for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders.count; i++) {
         code = folder_wait(&progress, &folders.infos[i], NULL);
     }
-    if (code == CLI_EXIT_DONE && peers > 0) {
+    for (uint32_t i = 0; code == CLI_EXIT_DONE && peers > 0 && i < folders.count; i++) {
         meshsync_error error = {.status = MESHSYNC_OK};
         progress.action = "sending";
+        progress.options.collection = folders.infos[i].collection;
         const meshsync_status status =
             meshsync_content_wait(ctx->space, NULL, peers, progress_options(&progress), &error);
         code = progress_end(&progress, status, &error);
@@ -413,21 +446,64 @@ struct folder_action {
     bool waits;
 };
 
-static int folder_apply(struct cli_context *ctx, const struct folder_action *action,
+struct folder_call {
+    const struct folder_action *action;
+    meshsync_space *space;
+    const char *collection, *pattern;
+    uint64_t count;
+    meshsync_status status;
+    meshsync_error error;
+};
+
+static void *folder_call_run(void *user)
+{
+    struct folder_call *call = user;
+    call->status = call->action->call(call->space, call->collection, call->pattern, &call->count,
+                                      &call->error);
+    return NULL;
+}
+
+/* The call may hash or copy large files, so it runs on a thread while this one reports. */
+static void folder_call_watch(struct progress *progress, struct folder_call *call,
+                              uint64_t first_bytes)
+{
+    meshsync_folder_info info = {.size = sizeof info};
+    struct timespec until;
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, folder_call_run, call) != 0) {
+        (void)folder_call_run(call);
+        return;
+    }
+    for (bool is_done = false; !is_done;) {
+        (void)clock_gettime(CLOCK_REALTIME, &until);
+        until.tv_nsec += WAIT_SLICE_MS * 1000000L;
+        until.tv_sec += until.tv_nsec / 1000000000;
+        until.tv_nsec %= 1000000000;
+        is_done = pthread_timedjoin_np(thread, NULL, &until) == 0;
+        if (meshsync_folder_get_info(call->space, call->collection, &info, NULL) == MESHSYNC_OK &&
+            info.work_total_bytes > first_bytes) {
+            const meshsync_content_progress now = folder_work(progress, &info, first_bytes);
+            (void)progress_report(progress, &now); /* The call cannot be cancelled. */
+        }
+    }
+    progress_clear(progress);
+}
+
+static int folder_apply(struct progress *progress, const struct folder_action *action,
                         const meshsync_folder_info *info, const char *pattern, uint64_t *total)
 {
-    meshsync_error error = {.status = MESHSYNC_OK};
-    uint64_t count = 0;
+    struct cli_context *ctx = progress->ctx;
     pattern = pattern != NULL ? folder_relative(info->directory, pattern) : NULL;
-    const meshsync_status status =
-        action->call(ctx->space, info->collection, pattern, &count, &error);
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
+    struct folder_call call = {
+        .action = action, .space = ctx->space, .collection = info->collection, .pattern = pattern};
+    folder_call_watch(progress, &call, info->work_done_bytes);
+    if (call.status != MESHSYNC_OK) {
+        return cli_error(ctx, call.status, &call.error);
     }
-    if (count == 0 && pattern != NULL) {
+    if (call.count == 0 && pattern != NULL) {
         cli_warn(ctx, "no %s matches '%s' in %s", action->candidate, pattern, info->directory);
     }
-    *total += count;
+    *total += call.count;
     return CLI_EXIT_DONE;
 }
 
@@ -443,10 +519,13 @@ static int folder_act(struct cli_context *ctx, int argc, char **argv,
             return cli_usage(ctx, "a PATTERN is empty; use '**' for all paths");
         }
     }
-    int code = progress_begin(&progress, ctx, "fetching");
+    int code = progress_begin(&progress, ctx,
+                              action->waits                             ? "fetching"
+                              : action->call == meshsync_folder_release ? "releasing"
+                                                                        : "syncing");
     code = code == CLI_EXIT_DONE ? folder_select_one(ctx, argv[0], NULL, &info) : code;
     for (int i = 1; code == CLI_EXIT_DONE && (i < argc || i == 1); i++) {
-        code = folder_apply(ctx, action, &info, i < argc ? argv[i] : NULL, &count);
+        code = folder_apply(&progress, action, &info, i < argc ? argv[i] : NULL, &count);
     }
     if (code == CLI_EXIT_DONE && action->waits) {
         const struct folder_patterns only = {argv + 1, argc - 1, info.directory, false};

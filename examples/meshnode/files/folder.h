@@ -16,7 +16,7 @@ struct folders {
  * It is an error if either is given and no folder matches. */
 int folders_select(struct cli_context *ctx, const char *space, const char *directory,
                    struct folders *folders);
-/* Warns if a folder's collection is empty while another one holds files. The usual cause is that
+/* Warns if a folder is empty while another collection holds files. The usual cause is that
  * the directory has a different name on each node. */
 void folder_warn_of_name(struct cli_context *ctx, const char *collection);
 /* Prints the folders of ctx->space with their notable paths. */
