@@ -6,11 +6,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fs.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
-#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <sys/xattr.h>
@@ -19,6 +17,7 @@
 #include "base/dynamic_array.h"
 #include "secure/crypto.h"
 #include "system/clock.h"
+#include "system/file_writers.h"
 
 enum {
     /* The kernel's values, which the headers of older systems lack. */
@@ -299,29 +298,11 @@ int msy_disk_is_empty(struct msy_disk *disk, const char *path, bool *is_empty)
     return result;
 }
 
-/* NFS, CIFS and SMB2 also refuse a lease if the server has not delegated the file. */
-static bool disk_is_remote(int fd)
-{
-    struct statfs found;
-    return fstatfs(fd, &found) != 0 || found.f_type == 0x6969 ||
-           (uint32_t)found.f_type == 0xFF534D42 || (uint32_t)found.f_type == 0xFE534D42;
-}
-
 bool msy_disk_is_open(struct msy_disk *disk, const char *path, bool guess)
 {
-    const struct f_owner_ex owner = {F_OWNER_TID, (pid_t)syscall(SYS_gettid)};
-    bool is_open = guess;
     int fd = -1;
-    /* A writer that comes during the lease causes a signal, which must not reach the program. */
-    if (msy_disk_open(disk, path, O_RDONLY, &fd) == 0 && fcntl(fd, F_SETSIG, SIGURG) == 0 &&
-        fcntl(fd, F_SETOWN_EX, &owner) == 0) {
-        if (fcntl(fd, F_SETLEASE, F_RDLCK) == 0) {
-            (void)fcntl(fd, F_SETLEASE, F_UNLCK);
-            is_open = false;
-        } else if (errno == EAGAIN && !disk_is_remote(fd)) {
-            is_open = true;
-        }
-    }
+    const bool is_open =
+        msy_disk_open(disk, path, O_RDONLY, &fd) == 0 ? msy_file_has_writers(fd, guess) : guess;
     disk_close(disk, fd);
     return is_open;
 }

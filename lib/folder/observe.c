@@ -69,7 +69,7 @@ static enum msy_observed observe_link(struct msy_folder *folder, struct msy_obse
     return observe_added(folder, seen, status, &added, &error);
 }
 
-/* Copies what a log held at `stamp` into the store, since peers cannot fetch from a changing file. */
+/* Copies what a log held at `stamp` into the store. Peers cannot fetch from a changing file. */
 static meshsync_status observe_copy(struct msy_folder *folder, int fd,
                                     const struct msy_disk_stamp *stamp,
                                     struct msy_cstore_added *added, meshsync_error *error)

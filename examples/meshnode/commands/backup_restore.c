@@ -92,8 +92,10 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
     char folders[MESHSYNC_FILE_PATH_BYTES_MAX];
     if (snprintf(folders, sizeof folders, "%s/folders", ctx->dir) < (int)sizeof folders &&
         access(folders, F_OK) == 0) {
-        cli_warn(ctx, "the synced folders are paused; 'meshnode status' lists them, and 'meshnode "
-                      "folder add' resumes each");
+        cli_warn(
+            ctx,
+            "the synced folders are paused; 'meshnode folder status' lists them, and 'meshnode "
+            "folder add' resumes each");
     }
     archive_warn(ctx, info.files_omitted + info.files_missing,
                  "not in the backup; run the node to fetch those that it wants from its peers");
