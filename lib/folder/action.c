@@ -99,6 +99,7 @@ static void batch_code(struct msy_row_codec *codec, struct msy_folder_action *ac
     action->slot = msy_row_number(codec, action->slot);
     action->directory_slot = msy_row_number(codec, action->directory_slot);
     action->is_release = msy_row_number(codec, action->is_release) != 0;
+    action->is_late = msy_row_number(codec, action->is_late) != 0;
     action->has_previous = msy_row_number(codec, action->has_previous) != 0;
     msy_folder_copy_code(codec, &action->copy, action->path);
     if (action->has_previous) {

@@ -345,7 +345,11 @@ static void install_recover(const struct install *at)
     const int displaced = install_archive(at);
     const int local = install_expect(at, at->local, &action->copy);
     if (action->type == MSY_DO_REMOVE) {
-        action->is_done = displaced != ENOENT || local != ESTALE;
+        /* A file that was only to change its name would be in MSY_FOLDER_OLD. So the user has
+         * deleted it, and perhaps with it the only copy of a live version. */
+        const bool may_vanish = action->is_release || action->is_late ||
+                                action->previous.content.kind == MSY_CONTENT_DIRECTORY;
+        action->is_done = displaced != ENOENT || (local != ESTALE && may_vanish);
     } else {
         action->is_done = local == 0 || (local == ESTALE && action->is_staged &&
                                          (displaced == 0 || !action->has_previous) &&

@@ -354,6 +354,32 @@ static void test_directories_of_many_files(void **state)
     assert_int_equal(host_info(A).bytes, 317 * 303 + 403 + found.st_size);
 }
 
+/* An edited conflict copy trades places with the original. If the user deletes both after a kill,
+ * no version may stay without its bytes. */
+static void test_deleting_files_that_were_changing_places(void **state)
+{
+    for (int at = 1, is_killed = 1; is_killed; at += 3) {
+        hosts_begin(2);
+        host_close(A);
+        user_write(B, "d/x", "1");
+        host_sync(B);
+        user_write_sized(A, "d/x", "2", 300);
+        host_connect(A);
+        hosts_settle();
+        host_close(B);
+        host_close(A);
+        host_open(A);
+        user_write_sized(A, host_item(A, MESHSYNC_FOLDER_CONFLICT), "3", 300);
+        host_close(A);
+        is_killed = !run_child(sync_alone, A, at);
+        user_remove(A, "d");
+        sync_alone(A);
+        assert_int_equal(host_info(A).problems, 0);
+        assert_true(is_killed || (at > 5 && user_tree(A)[0] == 0));
+        (void)hosts_end(state);
+    }
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -361,6 +387,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_a_fault_at_every_effect, hosts_end),
         cmocka_unit_test_teardown(test_a_fault_in_a_new_directory, hosts_end),
         cmocka_unit_test_teardown(test_directories_of_many_files, hosts_end),
+        cmocka_unit_test_teardown(test_deleting_files_that_were_changing_places, hosts_end),
     };
     cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
     return cmocka_run_group_tests(tests, NULL, NULL);
