@@ -143,7 +143,7 @@ typedef struct meshsync_options {
     const char *content_path;       /**< Directory for the bytes of files (content.h). The default,
                                          NULL, means `content` in the node's folder. */
     uint64_t content_bytes_max;     /**< Disk space for the files of each space, in bytes: 1 MiB to
-                                         1 PiB. It is stored. 0 keeps it, or at first means half of the free space. */
+                                         1 PiB. 0 means as last set, or half the free space. */
 } meshsync_options;
 
 /**

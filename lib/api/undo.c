@@ -12,7 +12,6 @@
 #include "base/callback_wrappers.h"
 #include "node/files_hooks.h"
 #include "undo/undo.h"
-#include "wire/value.h"
 
 /* UNDO_TRIES_MAX is the maximum number of consecutive retries after conflicts with other writers.
  * UNDO_NOTE_BYTES_MAX is the maximum size of the description of the undo that is stored in each
@@ -250,10 +249,8 @@ static uint64_t undo_count_missing(const struct undo_run *run, const struct msy_
     struct msy_intent intent;
     uint64_t count = 0;
     for (size_t at = 0; msy_request_next(request, &at, &intent);) {
-        meshsync_value value;
         if (intent.collection.len > 0 && intent.payload.len > 0) {
-            (void)msy_value_decode_timed(intent.payload, &value);
-            count += msy_files_hooks.lacks(run->space, &value) ? 1 : 0;
+            count += msy_files_hooks.lacks(run->space, intent.payload) ? 1 : 0;
         }
     }
     return count;

@@ -56,6 +56,8 @@ void msy_cstore_close(struct msy_cstore *store);
 void msy_cstore_abandon(struct msy_cstore *store);
 /* Makes all updates so far durable. Costs nothing if there are none. */
 meshsync_status msy_cstore_sync(struct msy_cstore *store, meshsync_error *error);
+/* The same, but first recovers from a failed sync of a data file, which stops all updates. */
+meshsync_status msy_cstore_resume(struct msy_cstore *store);
 /* Removes the directory of a closed store, with all that it holds. It need not exist. */
 meshsync_status msy_cstore_destroy(const char *path, meshsync_error *error);
 meshsync_status msy_cstore_disk_new(struct msy_alloc *alloc, struct msy_cstore_disk **disk);
@@ -212,7 +214,7 @@ meshsync_status msy_cstore_writer_finish(struct msy_cstore_writer *writer,
                                          struct msy_cstore_added *added, meshsync_error *error);
 /* Always call this. It discards an unfinished content. Accepts NULL. */
 void msy_cstore_writer_free(struct msy_cstore_writer *writer);
-/* Takes back one add whose reference will not be committed. A content without other adds or any use
+/* Cancels one add whose reference will not be committed. A content without other adds or any use
  * becomes expendable. */
 meshsync_status msy_cstore_withdraw(struct msy_cstore *store, const struct msy_content_root *root);
 
@@ -226,8 +228,8 @@ void msy_cstore_reader_free(struct msy_cstore_reader *reader);
  * chunk. */
 meshsync_status msy_cstore_read(struct msy_cstore_reader *reader, uint64_t offset, void *buffer,
                                 size_t len, size_t *got);
-/* Like msy_cstore_verify() for all bytes, but can be cancelled. Returns E_NOT_FOUND unless the content
- * is complete and intact. */
+/* Like msy_cstore_verify() for all bytes, but can be cancelled. Returns E_NOT_FOUND unless the
+ * content is complete and intact. */
 meshsync_status msy_cstore_check(struct msy_cstore *store, const struct msy_content_root *root,
                                  const struct msy_cstore_progress *progress);
 /* Writes a complete content to an empty file (with a reflink or holes) or a pipe. Does not sync. */
@@ -333,8 +335,8 @@ meshsync_status msy_cstore_check_copies(struct msy_cstore *store,
                                         const struct msy_content_root *root);
 
 /* Ordered rows for upper layers, batched with all other updates. A key starts with its owner's
- * byte: 'w' for the worker, 'f' and 's' for folders, 't' for transfers and 'c' for garbage collection. The
- * getters replace what their buffers hold. */
+ * byte: 'w' for the worker, 'f' and 's' for folders, 't' for transfers and 'c' for garbage
+ * collection. The getters replace what their buffers hold. */
 
 meshsync_status msy_cstore_row_get(struct msy_cstore *store, meshsync_bytes key,
                                    struct msy_buf *value);

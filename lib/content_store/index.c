@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "content_store/clusters.h"
-#include "content_store/recover.h"
 #include "secure/crypto.h"
 #include "store/memtable.h"
 #include "store/store.h"
@@ -480,7 +479,7 @@ meshsync_status msy_cs_sync_data(struct msy_cstore *store)
 {
     (void)pthread_mutex_lock(&store->sync_lock);
     msy_cs_begin(store);
-    msy_cs_recover_sync(store);
+    (void)msy_cs_check_errno(store, store->sync_errno != 0 ? EIO : 0);
     index_sync_files(store, true);
     const meshsync_status status = msy_cs_end(store);
     (void)pthread_mutex_unlock(&store->sync_lock);
@@ -556,7 +555,7 @@ meshsync_status msy_cstore_sync(struct msy_cstore *store, meshsync_error *error)
 {
     (void)pthread_mutex_lock(&store->sync_lock);
     msy_cs_begin(store);
-    msy_cs_recover_sync(store);
+    (void)msy_cs_check_errno(store, store->sync_errno != 0 ? EIO : 0);
     if (msy_cs_ok(store) && (store->has_updates || store->obsolete.len > 0)) {
         struct msy_thread_guard guard;
         msy_thread_guard_files(&guard);

@@ -211,7 +211,7 @@ static int recover_rewrite(struct msy_cstore *store, uint64_t number, uint8_t *w
 
 /* Syncing again would prove nothing: the kernel has dropped the unwritten pages, or marked them as
  * clean. The file is therefore written again, and then verified. */
-void msy_cs_recover_sync(struct msy_cstore *store)
+static void recover_sync(struct msy_cstore *store)
 {
     struct msy_thread_guard guard;
     struct msy_cs_record record;
@@ -238,4 +238,14 @@ void msy_cs_recover_sync(struct msy_cstore *store)
     if (msy_cs_check_errno(store, store->sync_errno == ENOTRECOVERABLE ? EIO : 0)) {
         store->sync_errno = 0;
     }
+}
+
+meshsync_status msy_cstore_resume(struct msy_cstore *store)
+{
+    (void)pthread_mutex_lock(&store->sync_lock);
+    msy_cs_begin(store);
+    recover_sync(store);
+    const meshsync_status status = msy_cs_end(store);
+    (void)pthread_mutex_unlock(&store->sync_lock);
+    return status == MESHSYNC_OK ? msy_cstore_sync(store, NULL) : status;
 }

@@ -8,8 +8,5 @@
 /* Removes what a crash left unindexed, and forgets files that are gone. If the index is new, it
  * first hashes and indexes all files. */
 meshsync_status msy_cs_recover(struct msy_cstore *store, bool is_new);
-/* Lets updates resume after a failed sync of a data file, or fails the operation. The caller holds
- * the sync lock, and has not updated anything yet. */
-void msy_cs_recover_sync(struct msy_cstore *store);
 
 #endif

@@ -591,7 +591,7 @@ meshsync_status meshsync_content_get_info(meshsync_space *space, const meshsync_
     status = status == MESHSYNC_OK ? msy_content_decode(value, &reference, &call.error) : status;
     meshsync_content_info *full =
         (meshsync_content_info *)msy_content_call_scratch(&call, sizeof *full, &status);
-    status = full != NULL ? info_local(&call, &reference.root, full) : status;
+    status = status == MESHSYNC_OK ? info_local(&call, &reference.root, full) : status;
     if (status == MESHSYNC_OK && call.options.flags != 0 && !msy_reference_is_inline(&reference)) {
         status = info_holders(&call, &reference.root, full);
     }

@@ -7,6 +7,7 @@
 #include "files/references.h"
 #include "files/spaces.h"
 #include "files/worker.h"
+#include "wire/value.h"
 
 enum { AVAILABILITY_INDEX_SLICES = 100 }; /* Ten seconds, after which a write is not refused. */
 
@@ -21,11 +22,13 @@ static meshsync_status availability_look(meshsync_space *space, const struct msy
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-bool msy_availability_lacks(meshsync_space *space, const meshsync_value *value)
+bool msy_availability_lacks(meshsync_space *space, meshsync_bytes payload)
 {
     struct msy_reference reference;
     struct msy_cstore_info info;
-    return msy_references_decode(value, &reference) &&
+    meshsync_value value;
+    (void)msy_value_decode_timed(payload, &value);
+    return msy_references_decode(&value, &reference) &&
            (availability_look(space, &reference.root, &info) != MESHSYNC_OK || !info.is_complete);
 }
 

@@ -6,7 +6,7 @@
 
 #include "files/common.h"
 
-bool msy_availability_lacks(meshsync_space *space, const meshsync_value *value);
+bool msy_availability_lacks(meshsync_space *space, meshsync_bytes payload);
 meshsync_status msy_availability_check_put(meshsync_space *space, const meshsync_value *value,
                                            meshsync_error *error);
 meshsync_status msy_availability_check_tag(meshsync_space *space, const char *tag,

@@ -8,7 +8,7 @@
 
 meshsync_status msy_collect_open(struct msy_files_space *own);
 void msy_collect_close(struct msy_files_space *own);
-/* Gives a content a verified copy in the store. Returns false if that failed, or is still under way. */
+/* Gives a content a verified copy in the store. Returns false if that failed or is under way. */
 bool msy_collect_secure(struct msy_files_space *own, const struct msy_cstore_info *info);
 /* Does a bounded amount of work, and lowers *due_ms to the time of the next step. */
 meshsync_status msy_collect_step(struct msy_files_space *own, uint64_t *due_ms);

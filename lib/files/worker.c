@@ -245,7 +245,7 @@ static meshsync_status worker_sync(struct msy_files_space *own, uint64_t *due_ms
         return MESHSYNC_OK;
     }
     own->sync_at_ms = 0;
-    return msy_cstore_sync(own->store, NULL);
+    return msy_cstore_resume(own->store);
 }
 
 /* Waits for a pause in the changes, because a large pin arrives in many requests. */

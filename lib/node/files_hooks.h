@@ -27,8 +27,8 @@ struct msy_files_hooks {
     meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
     /* Waits until editing a file in a folder can no longer take it from a new tag. */
     meshsync_status (*tagged)(meshsync_space *space, meshsync_error *error);
-    /* True if the value is a reference whose bytes are not all on this node. */
-    bool (*lacks)(meshsync_space *space, const meshsync_value *value);
+    /* True if an op's payload is a reference whose bytes are not all on this node. */
+    bool (*lacks)(meshsync_space *space, meshsync_bytes payload);
     /* Refuses a reference that belongs to another space of this node. */
     meshsync_status (*check_put)(meshsync_space *space, const meshsync_value *value,
                                  meshsync_error *error);

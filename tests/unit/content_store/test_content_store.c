@@ -670,14 +670,15 @@ static void updates_resume_after_a_failed_sync_unless_an_add_was_lost(void **sta
         OK(kind == LOST_FETCH ? store_fetch(store, root, ALL) : MESHSYNC_OK);
         syncs_fail = true;
         for (int i = 0; i < 2; i++) {
-            assert_int_equal(msy_cstore_sync(store, NULL), MESHSYNC_E_IO);
+            assert_int_equal(msy_cstore_resume(store), MESHSYNC_E_IO);
         }
         syncs_fail = false;
+        assert_int_equal(msy_cstore_sync(store, NULL), MESHSYNC_E_IO);
         if (kind != INTACT) {
             store_write_file(first_match("s/data/*"), 1000, msy_key_name("dropped page"));
         }
         for (int i = 0; i < 2; i++) {
-            assert_int_equal(msy_cstore_sync(store, NULL),
+            assert_int_equal(msy_cstore_resume(store),
                              kind == LOST_ADD ? MESHSYNC_E_IO : MESHSYNC_OK);
         }
         msy_cstore_abandon(store);
