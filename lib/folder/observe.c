@@ -43,7 +43,11 @@ static enum msy_observed observe_added(struct msy_folder *folder, struct msy_obs
         seen->data = msy_rows_text(&folder->rows, data);
         msy_folder_identify(folder, data, root);
     }
-    msy_files_gained(folder->space, root);
+    /* Otherwise the commit wakes the worker, once for the whole batch. */
+    if (root->size > MSY_CONTENT_INLINE_BYTES_MAX &&
+        msy_folder_content_info(folder, root).is_used) {
+        msy_files_gained(folder->space, root);
+    }
     folder->has_shared = true;
     folder->has_new_contents = true;
     return MSY_SEEN_PRESENT;
