@@ -13,6 +13,20 @@ enum {
 /* Where the rows of a stem are. Only numbers from CLUSTER_FIRST are stored. */
 enum { CLUSTER_UNKNOWN, CLUSTER_NO_ROWS, CLUSTER_NONE, CLUSTER_FIRST };
 
+void msy_cstore_limit_resident(struct msy_cstore *store)
+{
+    msy_cs_begin(store);
+    store->limits_resident = true;
+    (void)msy_cs_end(store);
+}
+
+static void clusters_count_lookup(struct msy_cstore *store, uint32_t weight)
+{
+    if (store->limits_resident) {
+        msy_store_limit_resident(store->index, &store->resident, weight);
+    }
+}
+
 static bool clusters_has_stem(meshsync_bytes key)
 {
     return key.len >= CLUSTERS_STEM_BYTES && key.data[0] == MSY_CS_CONTENTS;
@@ -100,7 +114,7 @@ static meshsync_status clusters_find(struct msy_cstore *store, struct msy_store_
     const struct msy_cs_slot *slot = msy_cs_slot(store, key);
     struct msy_store_row row;
     *cluster = slot != NULL ? slot->cluster : CLUSTER_UNKNOWN;
-    msy_store_limit_resident(store->index, &store->resident, 1);
+    clusters_count_lookup(store, 1);
     if (*cluster != CLUSTER_UNKNOWN || !clusters_has_stem(key)) {
         return MESHSYNC_OK;
     }
@@ -113,7 +127,7 @@ static meshsync_status clusters_find(struct msy_cstore *store, struct msy_store_
         status = *cluster >= CLUSTER_FIRST ? clusters_seek(txn, *cluster, stem, &row) : status;
     }
     if (status == MESHSYNC_E_END) {
-        msy_store_limit_resident(store->index, &store->resident, MSY_RESIDENT_RANDOM);
+        clusters_count_lookup(store, MSY_RESIDENT_RANDOM);
         status = clusters_seek(txn, CLUSTER_NONE, stem, &row);
         *cluster = status == MESHSYNC_OK ? clusters_decode(store, &row) : CLUSTER_NO_ROWS;
     }
@@ -157,7 +171,7 @@ meshsync_status msy_cs_synced_seek(struct msy_cstore *store, meshsync_bytes pref
     status = msy_store_seek(store->iter, from, &row->key, &row->value);
     if (status == MESHSYNC_OK && !clusters_has_stem(prefix) && clusters_has_stem(row->key) &&
         (cluster = clusters_decode(store, row)) >= CLUSTER_FIRST) {
-        msy_store_limit_resident(store->index, &store->resident, MSY_RESIDENT_RANDOM);
+        clusters_count_lookup(store, MSY_RESIDENT_RANDOM);
         status = clusters_seek(store->txn, cluster, row->key, row);
         if (status == MESHSYNC_OK) {
             (void)clusters_remember(store, row->key, cluster);
@@ -201,7 +215,7 @@ static meshsync_status clusters_write(struct msy_cstore *store, struct msy_store
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (is_first) {
-        msy_store_limit_resident(store->index, &store->resident, MSY_RESIDENT_RANDOM);
+        clusters_count_lookup(store, MSY_RESIDENT_RANDOM);
         return msy_store_put(txn, MSY_CS_TABLE, stem, msy_bytes(key.data + 1, 4), MSY_PUT_ANY);
     }
     if (row->del && (status = clusters_seek(txn, cluster, stem, &other)) == MESHSYNC_E_END) {

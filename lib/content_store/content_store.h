@@ -58,6 +58,8 @@ void msy_cstore_abandon(struct msy_cstore *store);
 meshsync_status msy_cstore_sync(struct msy_cstore *store, meshsync_error *error);
 /* The same, but first recovers from a failed sync of a data file, which stops all updates. */
 meshsync_status msy_cstore_resume(struct msy_cstore *store);
+/* From now on, keeps few pages of the index mapped. Lookups in random order become slower. */
+void msy_cstore_limit_resident(struct msy_cstore *store);
 /* Removes the directory of a closed store, with all that it holds. It need not exist. */
 meshsync_status msy_cstore_destroy(const char *path, meshsync_error *error);
 meshsync_status msy_cstore_disk_new(struct msy_alloc *alloc, struct msy_cstore_disk **disk);

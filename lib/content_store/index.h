@@ -74,6 +74,7 @@ struct msy_cstore {
     struct msy_cs_slot *slots;   /* NULL until a cluster is used. */
     uint32_t recent_clusters[2]; /* One each for the worker and a folder. */
     struct msy_store_resident resident;
+    bool limits_resident;
     struct msy_cs_meta meta;
     struct msy_buf dirty;    /* be64: files to sync before the batch is committed. */
     struct msy_buf obsolete; /* be64: files to unlink afterwards. */

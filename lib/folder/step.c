@@ -264,6 +264,7 @@ static void step_recover(struct msy_folder *folder)
                               "write to " MSY_FOLDER_META)) {
         return;
     }
+    msy_cstore_limit_resident(folder->contents);
     step_check_contents(folder);
     msy_folder_recover(folder);
     msy_folder_old_expire(folder); /* A full disk may be why the folder has restarted. */

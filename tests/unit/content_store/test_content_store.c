@@ -462,6 +462,37 @@ static void clustered_contents_match_a_model(void **state)
     msy_cstore_disk_free(options.disk);
 }
 
+/* Reads all rows, and returns the size of the files that the process then has resident. */
+static long mapped_after_reading(struct msy_cstore *store)
+{
+    struct msy_buf key;
+    char text[96];
+    msy_buf_init(&key, &store_alloc, MSY_CSTORE_KEY_BYTES_MAX);
+    while (msy_cstore_row_next(store, msy_key_name("t"), &key, NULL) == MESHSYNC_OK) {
+    }
+    msy_buf_fini(&key);
+    FILE *file = fopen("/proc/self/statm", "re");
+    assert_non_null(fgets(text, sizeof text, file));
+    assert_int_equal(fclose(file), 0);
+    return strtol(strchr(strchr(text, ' ') + 1, ' '), NULL, 10) * sysconf(_SC_PAGESIZE);
+}
+
+static void a_limited_index_does_not_stay_resident(void **state)
+{
+    struct msy_cstore *store = store_open("s", 0);
+    uint8_t key[5] = {'t'};
+    (void)state;
+    for (uint32_t i = 0; i < 8192; i++) {
+        msy_put_be32(key + 1, i);
+        OK(msy_cstore_row_put(store, msy_bytes(key, sizeof key), store_sample(0, 4000)));
+    }
+    OK(msy_cstore_sync(store, NULL));
+    const long unlimited = mapped_after_reading(store);
+    msy_cstore_limit_resident(store);
+    assert_true(mapped_after_reading(store) < unlimited - 16L * MIB);
+    msy_cstore_close(store);
+}
+
 static void rows_match_a_model_across_syncs(void **state)
 {
     uint8_t model[16] = {0};
@@ -795,6 +826,7 @@ int main(void)
         STORE_TEST(a_file_moves_out_unless_retention_needs_it),
         STORE_TEST(uses_bases_and_the_queue),
         STORE_TEST(clustered_contents_match_a_model),
+        STORE_TEST(a_limited_index_does_not_stay_resident),
         STORE_TEST(rows_match_a_model_across_syncs),
         STORE_TEST(a_cache_of_half_the_data_hits_in_a_scan),
         STORE_TEST(eviction_takes_cache_then_replaced_and_nothing_else),
