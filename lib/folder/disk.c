@@ -77,7 +77,7 @@ static void disk_close(const struct msy_disk *disk, int fd)
 static int disk_descend(const struct msy_disk *disk, int *fd, const char *name, bool creates)
 {
     const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
-    struct stat found;
+    struct stat found = {0};
     int next = openat(*fd, name, flags);
     if (next < 0 && errno == ENOENT && creates &&
         (mkdirat(*fd, name, 0777) == 0 || errno == EEXIST)) {
@@ -236,7 +236,7 @@ int msy_disk_list(struct msy_disk *disk, const char *path, DIR **listing)
     result = result == 0 ? disk_list_at(fd, listing) : result;
     disk_close(disk, fd);
     /* On ext4 and f2fs, a single directory can fold case. */
-    if (result == 0 && ioctl(dirfd(*listing), FS_IOC_GETFLAGS, flags) == 0) {
+    if (result == 0 && *listing != NULL && ioctl(dirfd(*listing), FS_IOC_GETFLAGS, flags) == 0) {
         disk->folds |= (flags[0] & DISK_CASEFOLD_FLAG) != 0;
     }
     return result;
@@ -358,7 +358,7 @@ static int disk_find_name(struct msy_disk *disk, int fd, struct msy_disk_listing
     bool is_found = false;
     int result = disk_list_at(fd, &listing);
     cache->count = 0;
-    if (result != 0) {
+    if (listing == NULL) {
         return result;
     }
     while ((entry = msy_disk_next(listing, &result)) != NULL) {
