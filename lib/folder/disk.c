@@ -291,7 +291,7 @@ int msy_disk_is_empty(struct msy_disk *disk, const char *path, bool *is_empty)
     DIR *listing = NULL;
     int result = msy_disk_list(disk, path, &listing);
     *is_empty = false;
-    if (result == 0) {
+    if (listing != NULL) {
         *is_empty = msy_disk_next(listing, &result) == NULL;
         (void)closedir(listing);
     }
@@ -598,7 +598,7 @@ int msy_disk_clear(struct msy_disk *disk, const char *path)
     DIR *listing = NULL;
     const char *name = NULL;
     int result = msy_disk_list(disk, path, &listing);
-    if (result != 0) {
+    if (listing == NULL) {
         return result == ENOENT ? 0 : result;
     }
     while (result == 0 && (name = msy_disk_next(listing, &result)) != NULL) {
