@@ -196,12 +196,19 @@ static uint64_t guard_recent(const struct msy_guard *guard)
     return sum;
 }
 
-static void guard_add(struct msy_guard *guard, uint64_t count)
+static void guard_add(struct msy_guard *guard)
 {
+    const uint64_t count = guard->asked;
     const uint64_t sum = guard->removed[0] + count;
     guard->removed[0] = sum < UINT32_MAX ? (uint32_t)sum : UINT32_MAX;
     guard->live_known -= count < guard->live_known ? count : guard->live_known;
     guard->dirty = true;
+    for (uint32_t i = MSY_GUARD_MINUTES; i-- > 0;) {
+        const uint64_t n =
+            guard->forgiven < guard->removed[i] ? guard->forgiven : guard->removed[i];
+        guard->removed[i] -= (uint32_t)n;
+        guard->forgiven -= n;
+    }
 }
 
 meshsync_status msy_guard_write(struct msy_replica *replica)
@@ -323,25 +330,31 @@ struct guard_group {
     const struct guard_item *items;
     uint32_t count;
     uint32_t cleared; /* Index, in the request or change, of the range delete being counted. */
-    uint64_t removed;
+    uint64_t removed, added; /* `added` counts only files. Neither counts renames. */
     uint64_t *files; /* For each file that is put or deleted: its hash, and 1 if it is deleted. */
     uint32_t files_count;
 };
 
-static void guard_note_file(struct guard_group *group, meshsync_bytes payload, bool is_deleted)
+static bool guard_is_file(meshsync_bytes payload, struct msy_reference *reference)
+{
+    meshsync_value value = {.type = MESHSYNC_VALUE_NIL};
+    if (payload.len > 0) {
+        (void)msy_value_decode_timed(payload, &value);
+    }
+    return value.type == MESHSYNC_VALUE_CONTENT && msy_reference_decode(value.bytes, reference);
+}
+
+static bool guard_note_file(struct guard_group *group, meshsync_bytes payload, bool is_deleted)
 {
     struct msy_reference reference;
-    meshsync_value value;
-    if (payload.len == 0) {
-        return;
-    }
-    (void)msy_value_decode_timed(payload, &value);
-    if (value.type == MESHSYNC_VALUE_CONTENT && msy_reference_decode(value.bytes, &reference)) {
+    const bool is_file = guard_is_file(payload, &reference);
+    if (is_file) {
         const uint64_t hash = reference.data.len > 0
                                   ? msy_crc32c(0, reference.data.data, reference.data.len)
                                   : msy_get_be64(reference.root.id);
         group->files[group->files_count++] = hash << 1 | (is_deleted ? 1 : 0);
     }
+    return is_file;
 }
 
 static int guard_order_files(const void *a, const void *b)
@@ -363,6 +376,7 @@ static void guard_discount_renames(struct guard_group *group)
         } else if (puts > 0) {
             puts--;
             group->removed--;
+            group->added -= group->added > 0;
         }
     }
 }
@@ -418,7 +432,7 @@ static meshsync_status guard_count_erased(struct guard_group *group, const struc
     }
     group->removed += deleted ? 1 : 0;
     if (deleted && leaf->entries_count > 0 && leaf->entries[0].payload.data != NULL) {
-        guard_note_file(group, leaf->entries[0].payload, true);
+        (void)guard_note_file(group, leaf->entries[0].payload, true);
     }
     return status;
 }
@@ -447,8 +461,11 @@ static meshsync_status guard_count(struct guard_group *group)
             continue;
         } else if (item->what == GUARD_ERASES) {
             status = guard_count_erased(group, item);
-        } else {
-            guard_note_file(group, item->payload, false);
+        } else if (guard_note_file(group, item->payload, false)) {
+            struct msy_ws_leaf *kept = NULL;
+            status = msy_writeset_leaf(&group->replica->set, item->guard->space,
+                                       item->guard->collection, item->path, &kept);
+            group->added += status == MESHSYNC_OK && msy_leaf_empty(&kept->leaf);
         }
     }
     guard_discount_renames(group);
@@ -456,7 +473,7 @@ static meshsync_status guard_count(struct guard_group *group)
 }
 
 typedef meshsync_status (*guard_group_fn)(struct msy_replica *replica, struct msy_guard *guard,
-                                          uint64_t removed, void *user);
+                                          const struct guard_group *group, void *user);
 
 /* Counts the deletions in each collection and calls `each` with the result. */
 static meshsync_status guard_each(struct msy_replica *replica, struct guard_item *items,
@@ -473,7 +490,7 @@ static meshsync_status guard_each(struct msy_replica *replica, struct guard_item
         group.files = msy_arena_take(&replica->set.arena, group.count * sizeof *group.files);
         status = group.files != NULL ? guard_count(&group) : MESHSYNC_E_NO_MEMORY;
         if (status == MESHSYNC_OK) {
-            status = each(replica, group.items[0].guard, group.removed, user);
+            status = each(replica, group.items[0].guard, &group, user);
         }
     }
     return status;
@@ -510,24 +527,28 @@ static bool guard_item_of(struct msy_replica *replica, struct msy_space_state *s
     return true;
 }
 
-/* Sets *removes if the request deletes anything. Also loads the policy of each collection from
- * which the request deletes. */
+/* Sets *removes if the request must be counted: it deletes without `mass`, or may make up for recent
+ * deletions. Also loads the policies of the collections concerned. */
 static meshsync_status guard_removes(struct msy_replica *replica, struct msy_space_state *space,
                                      const struct msy_request *request, bool *removes)
 {
     struct msy_intent intent;
+    struct msy_reference reference;
     meshsync_bytes last = {NULL, 0};
     meshsync_status status = MESHSYNC_OK;
     size_t position = 0;
     *removes = false;
     while (status == MESHSYNC_OK && msy_request_next(request, &position, &intent)) {
-        if (intent.type != MSY_INTENT_DELETE && intent.type != MSY_INTENT_SET_REMOVE) {
-            continue;
-        }
-        *removes = true;
-        if (!msy_bytes_equal(last, intent.collection)) {
+        const bool deletes =
+            intent.type == MSY_INTENT_DELETE || intent.type == MSY_INTENT_SET_REMOVE;
+        *removes |= deletes && !request->mass;
+        if (!msy_bytes_equal(last, intent.collection) &&
+            (deletes ||
+             (intent.type == MSY_INTENT_PUT && guard_is_file(intent.payload, &reference)))) {
             last = intent.collection;
             status = guard_load_policy(replica, space, last);
+            const struct msy_guard *guard = guard_find(replica, space, last);
+            *removes |= guard != NULL && guard_recent(guard) > 0;
         }
     }
     return status;
@@ -539,15 +560,16 @@ static const char *guard_unit(int32_t type)
 }
 
 static meshsync_status guard_allow(struct msy_replica *replica, struct msy_guard *guard,
-                                   uint64_t removed, void *user)
+                                   const struct guard_group *group, void *error)
 {
-    meshsync_error *error = (meshsync_error *)user;
+    const uint64_t removed = group->removed;
     char before[64] = "";
     uint64_t of = 0;
     guard_pass_time(guard, replica->now_ms / GUARD_MINUTE_MS);
     const uint64_t earlier = guard_recent(guard);
     meshsync_status status = guard_evaluate(replica, guard, removed, earlier, &of);
     guard->asked = removed;
+    guard->forgiven = group->added;
     if (status != MESHSYNC_E_REFUSED) {
         return status;
     }
@@ -562,6 +584,18 @@ static meshsync_status guard_allow(struct msy_replica *replica, struct msy_guard
                     (unsigned long long)gone, (unsigned long long)of, guard_unit(guard->type),
                     guard->name, before, (unsigned long long)guard->keys,
                     (unsigned long long)guard->percent);
+}
+
+/* Overriding the guard for files confirms the recent deletions too. Otherwise a folder would go on
+ * holding each single deletion after an approval. */
+static meshsync_status guard_override(struct msy_replica *replica, struct msy_guard *guard,
+                                      const struct guard_group *group, void *user)
+{
+    const meshsync_status status = guard_allow(replica, guard, group, NULL);
+    (void)user;
+    guard->asked = 0;
+    guard->forgiven += status == MESHSYNC_E_REFUSED && group->files_count > 0 ? UINT32_MAX : 0;
+    return status == MESHSYNC_E_REFUSED ? MESHSYNC_OK : status;
 }
 
 /* Checks the deletions in the intents of a request against the guards. */
@@ -588,7 +622,7 @@ static meshsync_status guard_check_intents(struct msy_replica *replica,
             count += 1;
         }
     }
-    return guard_each(replica, items, count, guard_allow, error);
+    return guard_each(replica, items, count, request->mass ? guard_override : guard_allow, error);
 }
 
 meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_state *space,
@@ -596,24 +630,25 @@ meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_st
 {
     struct msy_removal removal;
     meshsync_status status = guard_refresh(replica, space);
-    if (status != MESHSYNC_OK || !space->guarded || request->mass) {
+    if (status != MESHSYNC_OK || !space->guarded) {
         return status;
     }
     for (uint32_t i = 0; i < replica->guards_count; i++) {
-        replica->guards[i].asked = 0;
+        replica->guards[i].asked = replica->guards[i].forgiven = 0;
     }
     status = guard_check_intents(replica, space, request, error);
     for (size_t at = 0; at < request->removals.len && status == MESHSYNC_OK; at += sizeof removal) {
         memcpy(&removal, request->removals.data + at, sizeof removal);
         status = guard_load_policy(replica, space, msy_key_name(removal.collection));
         struct msy_guard *guard = guard_find(replica, space, msy_key_name(removal.collection));
-        if (status == MESHSYNC_OK && guard != NULL) {
-            status = guard_allow(replica, guard, removal.count, error);
+        if (status == MESHSYNC_OK && guard != NULL && !request->mass) {
+            const struct guard_group group = {.removed = removal.count};
+            status = guard_allow(replica, guard, &group, error);
         }
     }
     for (uint32_t i = 0; i < replica->guards_count && status == MESHSYNC_OK; i++) {
-        if (replica->guards[i].asked > 0 && !request->dry_run) {
-            guard_add(&replica->guards[i], replica->guards[i].asked);
+        if (replica->guards[i].asked + replica->guards[i].forgiven > 0 && !request->dry_run) {
+            guard_add(&replica->guards[i]);
         }
     }
     return status;
@@ -672,8 +707,9 @@ static meshsync_status guard_report(struct msy_replica *replica, const struct ms
 }
 
 static meshsync_status guard_note(struct msy_replica *replica, struct msy_guard *guard,
-                                  uint64_t removed, void *user)
+                                  const struct guard_group *group, void *user)
 {
+    const uint64_t removed = group->removed;
     const struct guard_seen *seen = (const struct guard_seen *)user;
     const uint64_t ms = msy_hlc_ms(seen->change->header.hlc);
     const uint64_t from_ms = guard->others_from_ms;
@@ -741,11 +777,8 @@ meshsync_status msy_guard_observe(struct msy_replica *replica, struct msy_space_
     for (uint32_t i = 0; i < change->collections_count && removes && status == MESHSYNC_OK; i++) {
         status = guard_load_policy(replica, space, change->collections[i]);
     }
-    if (status != MESHSYNC_OK) {
+    if (status != MESHSYNC_OK || !removes) {
         return status;
-    }
-    if (!removes) {
-        return MESHSYNC_OK;
     }
     struct guard_item *items =
         (struct guard_item *)msy_arena_take(&replica->set.arena, change->ops_count * sizeof *items);

@@ -228,6 +228,7 @@ struct msy_guard {
     uint32_t removed[MSY_GUARD_MINUTES]; /* Deletions per minute, newest first. */
     bool dirty;                          /* True if the counts must be written. */
     uint64_t asked;                      /* Deletions in the current request. */
+    uint64_t forgiven;                   /* Recent deletions that it makes up for. */
     uint64_t live_known;                 /* Lower bound on the number of live entries, or 0 if
                                             unknown. */
     /* Deletions by peers in the current window: */
