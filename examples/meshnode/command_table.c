@@ -173,9 +173,9 @@ static const char pattern_details[] = PATTERN_DETAILS "The default is all paths.
 
 static const char folder_restore_details[] =
     PATTERN_DETAILS "Deletions that the delete guard holds back are cancelled: by default, all of\n"
-                    "them. If a PATTERN matches none, its files return to the last version that a\n"
-                    "peer replaced or deleted ('folder status --list old'). Files that were\n"
-                    "deleted here in the last seven days are fetched from connected peers.\n";
+                    "them. If a PATTERN matches none, the files that it matches and that were\n"
+                    "deleted in the last seven days come back. A file that exists returns to its\n"
+                    "previous version only if PATTERN is its exact path.\n";
 
 static const char want_details[] =
     "    all   fetch the files at once, and keep them (the default)\n"

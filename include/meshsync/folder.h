@@ -215,10 +215,12 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_release(meshsync
 
 /**
  * Bring files back. If the pattern selects held deletions, those are cancelled and the files are
- * fetched again. Otherwise each selected path gets its latest version from .meshsync/old, which is
- * then committed like a local edit. A file that was deleted here in the last seven days is fetched
- * instead. If no connected peer has it, the others are restored and the call returns
- * MESHSYNC_E_NOT_FOUND. A NULL pattern only cancels held deletions.
+ * fetched again. Otherwise the selected files that were deleted in the last seven days are
+ * committed again, from .meshsync/old or a peer. If no connected peer has one, the others are
+ * restored and the call returns MESHSYNC_E_NOT_FOUND. A NULL pattern only cancels held deletions.
+ *
+ * A file that exists changes only if the pattern is its exact path. It then returns to its previous
+ * version or, if a later one has yet to arrive, is committed again in place of that one.
  *
  * @param[out] count  Receives the number of files. May be NULL.
  *

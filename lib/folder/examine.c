@@ -469,6 +469,7 @@ static void examine_updates(struct examine *at)
     if (missing >= 0 || is_grouped) {
         record->note = MESHSYNC_FOLDER_PENDING;
         record->is_retried = missing >= 0;
+        record->detail = missing >= 0 ? "" : "waits for related files";
         record->subject = missing >= 0 ? facts->versions[missing].content.root : record->subject;
     }
     /* While a save might not change the mtime, it could not be told from the synced file. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Restores what peers took away from .meshsync/old, and what was deleted here from the history. */
+/* Restores what peers took away from .meshsync/old, and what was changed here from the history. */
 #include "folder/restore.h"
 
 #include <meshsync/version.h>
@@ -9,10 +9,17 @@
 #include "folder/observe.h"
 #include "folder/old.h"
 
+/* Adds a put, which supersedes the version that is now at the path. */
 static bool restore_add(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
                         const char *path, const struct msy_folder_copy *copy, const char *data)
 {
     struct msy_folder *folder = batch->folder;
+    const struct msy_folder_copy *shown = msy_folder_copy_find(&entry->record, path);
+    const int32_t version =
+        shown != NULL ? msy_folder_version_find(&entry->facts, &shown->content) : -1;
+    if (version >= 0) {
+        entry->facts.versions[version].is_superseded = true;
+    }
     entry->record.path = path;
     entry->record.choice = MSY_CHOICE_GET;
     msy_folder_record_put(&folder->rows, &entry->record, &folder->progress.totals);
@@ -24,7 +31,15 @@ static bool restore_add(struct msy_folder_batch *batch, struct msy_folder_entry 
     return msy_batch_add(batch, &action) != NULL;
 }
 
-/* Adds a put of an old file, which supersedes the version that is now at its path. */
+static bool restore_file(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
+                         const char *path, const struct msy_folder_copy *copy)
+{
+    struct msy_observation seen = {.found = *copy};
+    return msy_disk_stat(&batch->folder->disk, copy->local, &seen.found.stamp) == 0 &&
+           msy_folder_ingest(batch->folder, &seen) == MSY_SEEN_PRESENT &&
+           restore_add(batch, entry, path, &seen.found, seen.data);
+}
+
 static bool restore_old(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
                         const struct msy_row *row)
 {
@@ -35,19 +50,8 @@ static bool restore_old(struct msy_folder_batch *batch, struct msy_folder_entry 
         return false;
     }
     msy_folder_old_decode(&folder->rows, row->value, value, &old);
-    struct msy_observation seen = {.found = old.copy};
-    seen.found.local = msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot);
-    if (msy_disk_stat(&folder->disk, seen.found.local, &seen.found.stamp) != 0 ||
-        msy_folder_ingest(folder, &seen) != MSY_SEEN_PRESENT) {
-        return false;
-    }
-    const struct msy_folder_copy *shown = msy_folder_copy_find(&entry->record, old.path);
-    const int32_t version =
-        shown != NULL ? msy_folder_version_find(&entry->facts, &shown->content) : -1;
-    if (version >= 0) {
-        entry->facts.versions[version].is_superseded = true;
-    }
-    return restore_add(batch, entry, old.path, &seen.found, seen.data);
+    old.copy.local = msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot);
+    return restore_file(batch, entry, old.path, &old.copy);
 }
 
 enum { RESTORE_PUT_BYTES = 8 + MSY_FOLDER_HINT_BYTES };
@@ -96,7 +100,7 @@ static void restore_list_deleted(struct msy_folder *folder, const char *pattern)
     (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status, NULL);
 }
 
-/* If the key's last change is a recent deletion here, returns its LSN and the value before it. */
+/* If the key's last change is a recent one of this node, returns its LSN and the value before it. */
 static uint64_t restore_last_value(struct msy_folder *folder, meshsync_bytes key,
                                    meshsync_value *value)
 {
@@ -135,22 +139,21 @@ static bool restore_is_available(struct msy_folder *folder, const meshsync_value
            info->holders_count > 0;
 }
 
-static bool restore_deleted(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
-                            const char *pattern)
+/* Adds a put of the value that this node's change `lsn` has deleted or replaced. */
+static bool restore_value(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
+                          const char *pattern, uint64_t lsn, meshsync_value value)
 {
     struct msy_folder *folder = batch->folder;
     uint8_t key[RESTORE_PUT_BYTES];
     struct msy_folder_version version;
-    meshsync_value value = {.type = MESHSYNC_VALUE_NIL};
     meshsync_bytes data;
     meshsync_bytes path;
-    const uint64_t lsn =
-        entry->dots_count == 0 ? restore_last_value(folder, entry->record.key, &value) : 0;
-    if (lsn == 0 ||
-        !msy_folder_decode(folder, &value, msy_clock_unix_ms() << 16, &version, &data) ||
+    if (!msy_folder_decode(folder, &value, msy_clock_unix_ms() << 16, &version, &data) ||
         !msy_file_path_of(entry->record.key, &value, &path) ||
-        msy_rows_get(&folder->rows, MSY_ROW_PUT, restore_put_key(lsn, &version.content, key),
-                     NULL)) {
+        msy_folder_version_find(&entry->facts, &version.content) >= 0 ||
+        (entry->dots_count == 0 &&
+         msy_rows_get(&folder->rows, MSY_ROW_PUT, restore_put_key(lsn, &version.content, key),
+                      NULL))) {
         return false;
     }
     const struct msy_folder_copy copy = {.local = msy_rows_text(&folder->rows, path),
@@ -177,16 +180,50 @@ static bool restore_deleted(struct msy_folder_batch *batch, struct msy_folder_en
     return restore_add(batch, entry, copy.local, &copy, (const char *)data.data);
 }
 
+/* A file that exists goes back only if the pattern is its path. Restoring a directory to recover
+ * one file must not revert a week of edits to the others. */
+static bool restore_key(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
+                        const struct msy_row *row, const char *pattern)
+{
+    const struct msy_folder_record *record = &entry->record;
+    const struct msy_folder_copy *shown = msy_folder_copy_find(record, pattern);
+    meshsync_value value = {.type = MESHSYNC_VALUE_NIL};
+    if (shown != NULL && record->note == MESHSYNC_FOLDER_PENDING) {
+        /* Keep the file instead of versions whose bytes may never come. */
+        for (int32_t i = 0; i < entry->facts.versions_count; i++) {
+            struct msy_folder_version *version = &entry->facts.versions[i];
+            version->is_superseded =
+                entry->facts.versions_count == 1 ||
+                (version->data == NULL &&
+                 !msy_folder_content_info(batch->folder, &version->content.root).is_complete);
+        }
+        return !S_ISDIR(shown->stamp.mode) && restore_file(batch, entry, record->path, shown);
+    }
+    if (entry->dots_count > 0 && (shown == NULL || S_ISDIR(shown->stamp.mode))) {
+        return false;
+    }
+    const uint64_t lsn = restore_last_value(batch->folder, record->key, &value);
+    if (lsn != 0 && restore_value(batch, entry, pattern, lsn, value)) {
+        return true;
+    }
+    return (lsn == 0 || entry->dots_count == 0) && restore_old(batch, entry, row);
+}
+
 uint64_t msy_folder_restore_versions(struct msy_folder *folder, struct msy_folder_entry *entry,
                                      const char *pattern)
 {
     struct msy_row row = {.kind = MSY_ROW_OLD};
     uint64_t count = 0;
+    struct msy_file_key key;
+    pattern += strncmp(pattern, "./", 2) == 0 ? 2 : pattern[0] == '/';
     msy_folder_clear(folder, MSY_ROW_RESTORE);
+    if (msy_file_path_is_valid(msy_key_name(pattern))) {
+        msy_rows_put(&folder->rows, MSY_ROW_RESTORE, msy_file_key_of(msy_key_name(pattern), &key),
+                     msy_key_name(""));
+    }
     restore_list_deleted(folder, pattern);
     while (msy_folder_next(folder, &row)) {
         struct msy_folder_old old;
-        struct msy_file_key key;
         msy_folder_old_decode(&folder->rows, row.key, row.value, &old);
         if (msy_file_path_is_selected(pattern, old.path)) {
             msy_rows_put(&folder->rows, MSY_ROW_RESTORE,
@@ -201,7 +238,7 @@ uint64_t msy_folder_restore_versions(struct msy_folder *folder, struct msy_folde
             msy_rows_delete(&folder->rows, row.kind, row.key);
             msy_folder_record_get(&folder->rows, row.key, &entry->record);
             msy_folder_read_versions(folder, entry);
-            count += restore_deleted(&batch, entry, pattern) || restore_old(&batch, entry, &row);
+            count += restore_key(&batch, entry, &row, pattern);
         }
         has_more = msy_batch_is_full(&batch);
         msy_batch_run(&batch);

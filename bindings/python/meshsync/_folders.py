@@ -154,7 +154,7 @@ class Folder:
             return count
 
     def restore(self, pattern: str | None = None) -> int:
-        """Cancel held deletions or, with a pattern, bring back files from .meshsync/old."""
+        """Cancel held deletions, bring back deleted files, or revert the file with this path."""
         return self._command(_RESTORE, pattern)
 
     def approve(self, pattern: str | None = None) -> int:

@@ -402,7 +402,8 @@ static int folder_wait(struct progress *progress, meshsync_folder_info *info,
         if (progress_is_late(progress, moved_ms)) {
             progress_clear(progress);
             return cli_fail(ctx, MESHSYNC_E_TIMEOUT,
-                            "%s is not synced yet: %s; repeat the command to keep waiting",
+                            "%s is not synced yet: %s; 'meshnode folder status' has details, and "
+                            "'meshnode folder sync' keeps waiting",
                             info->directory,
                             now.reason[0] != '\0' ? now.reason : "the time ran out");
         }
@@ -561,7 +562,7 @@ int cmd_folder_release(struct cli_context *ctx, int argc, char **argv)
 int cmd_folder_restore(struct cli_context *ctx, int argc, char **argv)
 {
     static const struct folder_action action = {meshsync_folder_restore, "restored", "file",
-                                                "held deletion or earlier version", true};
+                                                "deleted file or path of a replaced file", true};
     return folder_act(ctx, argc, argv, &action);
 }
 

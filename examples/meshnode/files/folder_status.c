@@ -23,7 +23,7 @@ static const struct listing_kind {
     {"held", "held deletions (run 'meshnode folder approve' or 'meshnode folder restore')", NULL,
      MESHSYNC_FOLDER_HELD, true},
     {"renamed", "stored under another name", " -> ", MESHSYNC_FOLDER_RENAMED, true},
-    {"pending", "to fetch", NULL, MESHSYNC_FOLDER_PENDING, false},
+    {"pending", "to fetch", ": ", MESHSYNC_FOLDER_PENDING, false},
     {"absent", "absent (fetch them with 'meshnode folder get')", NULL, MESHSYNC_FOLDER_ABSENT,
      false},
     {"old", "earlier versions (bring them back with 'meshnode folder restore')", " -> ",
@@ -119,7 +119,7 @@ static int32_t listing_add(void *user, const meshsync_folder_item *item)
     if (listing->count == 1) {
         io_printf(&ctx->io, "  %s:\n", kind->heading);
     }
-    const bool detailed = kind->separator != NULL;
+    const bool detailed = kind->separator != NULL && item->detail[0] != '\0';
     io_printf(&ctx->io, "    %s%s%s\n", item->path, detailed ? kind->separator : "",
               detailed ? item->detail : "");
     return ctx->io.broken;
@@ -137,11 +137,18 @@ static int folder_print(struct cli_context *ctx, const meshsync_folder_info *inf
     if (!ctx->json) {
         folder_print_summary(ctx, info);
     }
+    meshsync_content_status content = {.size = sizeof content};
+    const bool is_stuck =
+        info->pending_files > 0 &&
+        meshsync_content_get_status(ctx->space, &content, NULL) == MESHSYNC_OK &&
+        (content.stall == MESHSYNC_STALL_NO_SOURCE || content.stall == MESHSYNC_STALL_NO_PEER);
     for (size_t i = 0; i < LISTING_KINDS; i++) {
         const struct listing_kind *kind = &listing_kinds[i];
         struct listing listing = {
             .ctx = ctx, .kind = kind, .items = json_object_get(json, "items")};
-        if (only != NULL ? strcmp(only, kind->name) != 0 : !kind->is_default) {
+        const bool is_default =
+            kind->is_default || (is_stuck && kind->bit == MESHSYNC_FOLDER_PENDING);
+        if (only != NULL ? strcmp(only, kind->name) != 0 : !is_default) {
             continue;
         }
         const meshsync_status status = meshsync_folder_list(ctx->space, info->collection, kind->bit,
@@ -149,6 +156,12 @@ static int folder_print(struct cli_context *ctx, const meshsync_folder_info *inf
         if (status != MESHSYNC_OK || listing.failed) {
             return listing.failed ? no_memory(ctx) : cli_error(ctx, status, &error);
         }
+    }
+    if (is_stuck && only == NULL && !ctx->json) {
+        io_text(
+            &ctx->io,
+            "  connect the node that wrote these files; if it is lost, name a file in 'meshnode "
+            "folder restore'\n  to keep the version here, or in 'meshnode del' to drop it\n");
     }
     folder_warn_of_name(ctx, info->collection);
     return CLI_EXIT_DONE;

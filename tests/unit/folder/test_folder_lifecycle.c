@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <time.h>
 
+#include <meshsync/bundle.h>
 #include <meshsync/content.h>
 
 static meshsync_error error;
@@ -191,6 +192,111 @@ static void test_restoring_own_deletions(void **state)
     expect_trees("d/tiny=2\nd/x=1\nnew=3\n", NULL);
 }
 
+static uint64_t restore(int host, const char *pattern)
+{
+    uint64_t count = 0;
+    API_OK(meshsync_folder_restore(hosts[host].space, "f", pattern, &count, &error));
+    return count;
+}
+
+static void test_restoring_replaces_only_named_files(void **state)
+{
+    (void)state;
+    hosts_begin(2);
+    user_write(A, "d/x", "1");
+    user_write(A, "d/y", "1");
+    hosts_settle();
+    user_write(A, "d/x", "2");
+    user_remove(A, "d/y");
+    hosts_settle();
+    assert_int_equal(restore(B, "d"), 1);
+    expect_trees("d/x=2\nd/y=1\n", NULL);
+    assert_int_equal(restore(B, "**") + restore(B, "d/y"), 0);
+    expect_trees("d/x=2\nd/y=1\n", NULL);
+}
+
+static void test_restoring_an_own_overwrite(void **state)
+{
+    (void)state;
+    hosts_begin(2);
+    for (int i = 0; i < 3; i++) {
+        user_write(i < 2 ? A : B, "x", (char[]){(char)('1' + i), 0});
+        hosts_settle();
+    }
+    assert_int_equal(restore(B, "./x"), 1);
+    expect_trees("x=2\n", NULL);
+    assert_int_equal(restore(B, "x"), 1);
+    expect_trees("x=3\n", NULL);
+}
+
+static void test_restoring_what_a_lost_machine_replaced(void **state)
+{
+    char bundle[API_PATH_BYTES_MAX + 8];
+    (void)state;
+    hosts_begin(2);
+    (void)snprintf(bundle, sizeof bundle, "%s/bundle", hosts_root);
+    user_write(A, "x", "1");
+    user_write(A, "y", "2");
+    hosts_settle();
+    host_close(A);
+    host_close(B);
+    user_write(B, "x", "3");
+    user_write(B, "y", "4");
+    user_write_sized(B, "tiny", "5", 0);
+    host_open(B);
+    host_sync(B);
+    API_OK(meshsync_bundle_create(hosts[B].space, bundle, NULL, NULL, &error));
+    host_close(B);
+    user_write(A, "y", "6");
+    host_open(A);
+    host_sync(A);
+    API_OK(meshsync_bundle_apply(hosts[A].node, bundle, NULL, &error));
+    assert_int_equal(restore(A, "*"), 0);
+    assert_int_equal(host_info(A).pending_files, 3);
+    assert_int_equal(restore(A, "x") + restore(A, "y"), 2);
+    host_sync(A);
+    assert_string_equal(user_tree(A), "tiny=5\nx=1\ny=6\n");
+}
+
+/* Creates or deletes numbered files in one step. Returns the number of held deletions. */
+static uint64_t change_files(int first, int count, bool deletes)
+{
+    char name[16];
+    host_close(A);
+    for (int i = first; i < first + count; i++) {
+        (void)snprintf(name, sizeof name, "%d", i);
+        if (deletes) {
+            user_remove(A, name);
+        } else {
+            user_write_sized(A, name, name, 0);
+        }
+    }
+    host_open(A);
+    host_sync(A);
+    return host_info(A).held_deletions;
+}
+
+static void test_the_guard_counts_net_losses(void **state)
+{
+    (void)state;
+    hosts_begin(1);
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(change_files(0, 60, false), 0);
+        assert_int_equal(change_files(0, 60, true), 0);
+    }
+    assert_int_equal(change_files(0, 130, false), 0);
+    assert_int_equal(change_files(0, 100, true), 0);
+    /* Neither an edit nor a rename makes up for a deletion. */
+    user_write(A, "128", "edited");
+    host_close(A);
+    user_rename(A, "129", "renamed");
+    host_open(A);
+    host_sync(A);
+    assert_int_equal(change_files(100, 1, true), 1);
+    API_OK(meshsync_folder_approve(hosts[A].space, "f", NULL, NULL, &error));
+    assert_int_equal(change_files(101, 1, true), 0);
+}
+
 static void test_files_beyond_the_budget(void **state)
 {
     const meshsync_content_rule rule = {.size = sizeof rule, .want = MESHSYNC_WANT_ASK};
@@ -332,6 +438,10 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_the_directory_of_another_node, hosts_end),
         cmocka_unit_test_teardown(test_patterns_with_any_line_ending, hosts_end),
         cmocka_unit_test_teardown(test_restoring_own_deletions, hosts_end),
+        cmocka_unit_test_teardown(test_restoring_replaces_only_named_files, hosts_end),
+        cmocka_unit_test_teardown(test_restoring_an_own_overwrite, hosts_end),
+        cmocka_unit_test_teardown(test_restoring_what_a_lost_machine_replaced, hosts_end),
+        cmocka_unit_test_teardown(test_the_guard_counts_net_losses, hosts_end),
         cmocka_unit_test_teardown(test_files_beyond_the_budget, hosts_end),
         cmocka_unit_test_teardown(test_a_camera_frees_its_files, hosts_end),
         cmocka_unit_test_teardown(test_a_restored_node_knows_its_folders, hosts_end),
