@@ -210,6 +210,10 @@ meshsync_status msy_cstore_add_bytes(struct msy_cstore *store, meshsync_bytes by
                                      struct msy_cstore_added *added, meshsync_error *error);
 struct msy_cstore_writer;
 meshsync_status msy_cstore_writer_new(struct msy_cstore *store, struct msy_cstore_writer **writer);
+/* If the store is full, the writer calls `wait`, and tries again if that returns OK. */
+typedef meshsync_status (*msy_cstore_wait_fn)(void *user, uint64_t needed_bytes);
+void msy_cstore_writer_on_full(struct msy_cstore_writer *writer, msy_cstore_wait_fn wait,
+                               void *user);
 meshsync_status msy_cstore_writer_append(struct msy_cstore_writer *writer, meshsync_bytes bytes,
                                          meshsync_error *error);
 meshsync_status msy_cstore_writer_finish(struct msy_cstore_writer *writer,

@@ -38,6 +38,8 @@ struct msy_cstore_writer {
     const struct msy_content_root *expected; /* May be NULL. */
     meshsync_status status;                  /* The first failure. */
     int input_errno;
+    msy_cstore_wait_fn wait; /* May be NULL. */
+    void *wait_user;
     struct msy_tree_builder builder;
     uint64_t lists, list_bytes;
     struct msy_cs_file file; /* Its number is 0 until there is one. */
@@ -108,6 +110,13 @@ meshsync_status msy_cstore_writer_new(struct msy_cstore *store, struct msy_cstor
     return ingest_new(store, INGEST_ADD, writer);
 }
 
+void msy_cstore_writer_on_full(struct msy_cstore_writer *writer, msy_cstore_wait_fn wait,
+                               void *user)
+{
+    writer->wait = wait;
+    writer->wait_user = user;
+}
+
 /* ---- Windows ---- */
 
 static void *ingest_process(void *user)
@@ -152,11 +161,9 @@ static void ingest_collect_all(struct msy_cstore_writer *writer)
     }
 }
 
-/* Reserves room for the plain file to reach `bytes`, and creates it if needed. */
-static bool ingest_reserve(struct msy_cstore_writer *writer, uint64_t bytes)
+static meshsync_status ingest_reserve_more(struct msy_cstore_writer *writer, uint64_t more)
 {
     struct msy_cstore *store = writer->store;
-    const uint64_t more = bytes - msy_cs_min(bytes, writer->reserved_bytes);
     msy_cs_begin_update(store);
     (void)msy_cs_make_room(store, more);
     if (msy_cs_ok(store) && writer->file.number == 0) {
@@ -167,7 +174,19 @@ static bool ingest_reserve(struct msy_cstore_writer *writer, uint64_t bytes)
         store->reserved_bytes += more;
         writer->reserved_bytes += more;
     }
-    return ingest_check(writer, msy_cs_end(store));
+    return msy_cs_end(store);
+}
+
+/* Reserves room for the plain file to reach `bytes`, and creates it if needed. */
+static bool ingest_reserve(struct msy_cstore_writer *writer, uint64_t bytes)
+{
+    const uint64_t more = bytes - msy_cs_min(bytes, writer->reserved_bytes);
+    meshsync_status status = ingest_reserve_more(writer, more);
+    while (status == MESHSYNC_E_STORE_FULL && writer->wait != NULL &&
+           (status = writer->wait(writer->wait_user, more)) == MESHSYNC_OK) {
+        status = ingest_reserve_more(writer, more);
+    }
+    return ingest_check(writer, status);
 }
 
 /* Processes the whole chunks of the current window. The rest starts the next window. */

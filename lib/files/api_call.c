@@ -179,13 +179,17 @@ struct msy_cstore_progress msy_content_call_work(struct msy_content_call *call)
     return (struct msy_cstore_progress){call_report_work, call};
 }
 
+uint64_t msy_content_stall_ms(const meshsync_content_options *options)
+{
+    return options->stall_ms != 0     ? options->stall_ms
+           : options->timeout_ms != 0 ? UINT64_MAX
+                                      : CALL_STALL_MS;
+}
+
 static uint64_t call_deadline_ms(const struct msy_content_call *call)
 {
     const meshsync_content_options *options = &call->options;
-    const uint64_t stall_ms = options->stall_ms != 0     ? options->stall_ms
-                              : options->timeout_ms != 0 ? UINT64_MAX
-                                                         : CALL_STALL_MS;
-    return msy_files_min(msy_clock_after(call->advanced_ms, stall_ms),
+    return msy_files_min(msy_clock_after(call->advanced_ms, msy_content_stall_ms(options)),
                          options->timeout_ms != 0
                              ? msy_clock_after(call->started_ms, options->timeout_ms)
                              : UINT64_MAX);

@@ -49,6 +49,8 @@ meshsync_status msy_content_call_await(struct msy_content_call *call,
                                        struct msy_files_request *request, void *result,
                                        size_t result_size);
 const char *msy_content_stall_text(int32_t stall);
+/* Returns the longest wait without progress. */
+uint64_t msy_content_stall_ms(const meshsync_content_options *options);
 
 meshsync_status msy_content_decode(const meshsync_value *value, struct msy_reference *reference,
                                    meshsync_error *error);

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "files/api_call.h"
-#include "files/collect.h"
+#include "files/holders.h"
 #include "files/spaces.h"
 #include "files/worker.h"
 
@@ -17,6 +17,8 @@ struct meshsync_content_writer {
     struct msy_reference reference;
     struct msy_buf buffer;
     struct msy_cstore_writer *direct;
+    struct msy_files_request limits; /* These two are valid during one call. */
+    struct msy_handover_wait wait;
     int spool_fd;
     uint64_t size;
     meshsync_status failure;
@@ -47,6 +49,13 @@ static meshsync_status write_refer(struct msy_content_call *call,
     return msy_content_encode(call, &reference, out);
 }
 
+static void write_set_limits(struct msy_content_call *call, struct msy_files_request *request)
+{
+    request->progress = msy_content_call_work(call);
+    request->number = call->options.timeout_ms;
+    request->wait_ms = msy_content_stall_ms(&call->options);
+}
+
 static meshsync_status write_request(struct msy_content_call *call,
                                      struct msy_files_request request,
                                      struct msy_cstore_added *added)
@@ -55,7 +64,7 @@ static meshsync_status write_request(struct msy_content_call *call,
     struct msy_files_space *own = NULL;
     uint64_t none = 0;
     request.flags = (call->options.flags & MESHSYNC_CONTENT_NO_SYNC) != 0 ? 0 : MSY_FILES_DURABLE;
-    request.progress = msy_content_call_work(call);
+    write_set_limits(call, &request);
     meshsync_status status =
         msy_requests_call(call->space, &request, &result, sizeof result, &call->error);
     *added = result.content;
@@ -188,13 +197,6 @@ static meshsync_status writer_start(struct msy_content_call *call, meshsync_cont
     if (node->client == NULL) {
         const meshsync_status status =
             msy_files_acquire(call->space, true, &writer->common.own, &call->error);
-        struct msy_cstore_totals totals;
-        /* A stream cannot be repeated if it finds the store full. */
-        if (status == MESHSYNC_OK &&
-            msy_cstore_totals(writer->common.own->store, &totals) == MESHSYNC_OK &&
-            totals.free_bytes < totals.disk_bytes) {
-            msy_collect_settle(writer->common.own);
-        }
         return status == MESHSYNC_OK
                    ? msy_cstore_writer_new(writer->common.own->store, &writer->direct)
                    : status;
@@ -220,6 +222,12 @@ static meshsync_status writer_pass_on(struct msy_content_call *call,
     msy_thread_guard_files(&guard);
     meshsync_status status =
         writer->direct == NULL && writer->spool_fd < 0 ? writer_start(call, writer) : MESHSYNC_OK;
+    if (writer->direct != NULL) { /* A stream cannot be repeated if it finds the store full. */
+        write_set_limits(call, &writer->limits);
+        writer->wait =
+            (struct msy_handover_wait){.own = writer->common.own, .request = &writer->limits};
+        msy_cstore_writer_on_full(writer->direct, msy_holders_await_room, &writer->wait);
+    }
     for (size_t at = 0; status == MESHSYNC_OK && at < bytes.len; at += MSY_CONTENT_SLICE_BYTES) {
         const meshsync_bytes slice = {
             bytes.data + at, (size_t)msy_files_min(bytes.len - at, MSY_CONTENT_SLICE_BYTES)};

@@ -8,7 +8,13 @@
 #include "files/follower.h"
 #include "files/policy.h"
 
-enum { HOLDERS_BATCH = 256, HOLDERS_RETRY_FIRST_MS = 100, HOLDERS_RETRY_LAST_MS = 30000 };
+enum {
+    HOLDERS_BATCH = 256,
+    HOLDERS_RETRY_FIRST_MS = 100,
+    HOLDERS_RETRY_LAST_MS = 30000,
+    HOLDERS_REPORT_MS = 3000, /* Time for a peer to report that it wants a new content. */
+    HOLDERS_QUERY_BYTES = 64  /* More than a query has. Queries are no progress. */
+};
 
 /* A batch of queries, whose tokens are consecutive. */
 struct survey {
@@ -26,6 +32,7 @@ struct msy_holders {
     struct survey *handover;          /* One of the surveys, or NULL. */
     struct msy_content_root position; /* In the list of hand-overs. Zeros between rounds. */
     uint64_t retry_ms, round_at_ms;
+    uint64_t released_count;
 };
 
 meshsync_status msy_holders_count_handovers(struct msy_files_space *own, uint64_t *count)
@@ -237,7 +244,8 @@ static meshsync_status holders_release(struct msy_files_space *own,
     meshsync_status status = msy_policy_judge(own, root, &verdict);
     if (status == MESHSYNC_OK && msy_policy_hands_over(&verdict) && copies > 0 &&
         copies >= verdict.until) {
-        own->handover_due = true;
+        own->handover_due = own->files->has_news = true;
+        own->holders->released_count += 1;
         status =
             msy_cstore_set_flags(own->store, root, verdict.until > 0 ? MSY_CSTORE_HANDED_OVER : 0,
                                  MSY_CSTORE_KEEP | MSY_CSTORE_OWN_COPY | MSY_CSTORE_HANDED_OVER);
@@ -314,4 +322,80 @@ meshsync_status msy_holders_step(struct msy_files_space *own, uint64_t *due_ms)
     }
     *due_ms = msy_files_min(*due_ms, holders->round_at_ms);
     return own->files->now_ms >= holders->round_at_ms ? holders_offer(own) : MESHSYNC_OK;
+}
+
+/* ---- Waiting for room ---- */
+
+/* Returns how long to wait without progress, and gets the bytes sent to peers that want contents. */
+static uint64_t holders_stall_ms(const struct msy_handover_wait *wait, uint64_t *sent_bytes)
+{
+    const struct msy_files_space *own = wait->own;
+    struct msy_transfer_peer peer;
+    uint64_t ms = 0;
+    for (uint32_t i = 0; own->handover_count > 0 &&
+                         msy_transfer_peer(own->files->transfer, own->space->number, i, &peer);
+         i++) {
+        if (!peer.has_summary || peer.summary.wants_all || peer.summary.missing_contents > 0) {
+            *sent_bytes += peer.sent_bytes;
+            ms = UINT64_MAX;
+        }
+        ms = ms != 0 ? ms : HOLDERS_REPORT_MS;
+    }
+    return msy_files_min(ms, wait->request->wait_ms);
+}
+
+static meshsync_status holders_await_release(const struct msy_handover_wait *wait,
+                                             uint64_t needed_bytes)
+{
+    struct msy_files_space *own = wait->own;
+    uint64_t advanced_ms = own->files->now_ms;
+    uint64_t counted_bytes = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && own->is_attached) {
+        const uint64_t now_ms = own->files->now_ms;
+        struct msy_cstore_totals totals;
+        uint64_t sent_bytes = 0;
+        const uint64_t stall_ms = holders_stall_ms(wait, &sent_bytes);
+        if (sent_bytes < counted_bytes ||
+            sent_bytes - counted_bytes >
+                MSY_CHUNK_BYTES_MIN + HOLDERS_QUERY_BYTES * own->handover_count) {
+            counted_bytes = sent_bytes;
+            advanced_ms = now_ms;
+        }
+        if ((status = msy_cstore_totals(own->store, &totals)) != MESHSYNC_OK) {
+            return status;
+        }
+        const bool is_new = wait->seen <= own->holders->released_count;
+        if ((is_new && totals.free_bytes >= needed_bytes) || needed_bytes > totals.bytes_max ||
+            now_ms - advanced_ms >= stall_ms || now_ms >= wait->until_ms ||
+            own->files->node->simulation != NULL) {
+            return is_new ? MESHSYNC_OK : MESHSYNC_E_STORE_FULL;
+        }
+        status = msy_files_await(own, now_ms + MSY_FILES_SLICE_MS);
+        msy_files_end_turn(own->files);
+        status = status == MESHSYNC_OK ? msy_files_report(&wait->request->progress, 0, 0) : status;
+        msy_files_take_turn(own->files);
+    }
+    return status != MESHSYNC_OK ? status : MESHSYNC_E_CANCELLED;
+}
+
+meshsync_status msy_holders_await_room(void *user, uint64_t needed_bytes)
+{
+    struct msy_handover_wait *wait = (struct msy_handover_wait *)user;
+    struct msy_files_space *own = wait->own;
+    const bool is_first = wait->seen == 0;
+    if (is_first) {
+        msy_collect_settle(own);
+    }
+    msy_files_take_turn(own->files);
+    if (is_first) {
+        const uint64_t timeout_ms = wait->request->number;
+        wait->until_ms =
+            timeout_ms != 0 ? msy_clock_after(own->files->now_ms, timeout_ms) : UINT64_MAX;
+    }
+    const meshsync_status status =
+        is_first && own->is_attached ? MESHSYNC_OK : holders_await_release(wait, needed_bytes);
+    wait->seen = status == MESHSYNC_OK ? own->holders->released_count + 1 : wait->seen;
+    msy_files_end_turn(own->files);
+    return status;
 }

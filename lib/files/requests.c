@@ -68,13 +68,6 @@ static meshsync_status call_add_once(struct call *call)
 {
     const struct msy_files_request *request = call->request;
     const struct msy_cstore_source source = {.fd = request->fd, .progress = request->progress};
-    struct stat file;
-    if (request->op == MSY_FILES_ADD_FILE && fstat(request->fd, &file) != 0) {
-        return msy_files_fail_errno(call->error, "read", "the file");
-    }
-    if (request->op == MSY_FILES_ADD_FILE && !S_ISREG(file.st_mode)) {
-        return requests_malformed(call->error);
-    }
     const meshsync_status status =
         request->op == MSY_FILES_ADD_FILE
             ? msy_cstore_add_file(call->own->store, &source, &call->as.added.content, call->error)
@@ -89,13 +82,22 @@ static meshsync_status call_add_once(struct call *call)
 
 static meshsync_status call_add(struct call *call)
 {
-    const meshsync_status status = call_add_once(call);
-    if (status != MESHSYNC_E_STORE_FULL) {
-        return status;
+    const struct msy_files_request *request = call->request;
+    struct msy_handover_wait wait = {.own = call->own, .request = request};
+    struct stat file = {.st_size = (off_t)request->data.len};
+    if (request->op == MSY_FILES_ADD_FILE && fstat(request->fd, &file) != 0) {
+        return msy_files_fail_errno(call->error, "read", "the file");
     }
-    msy_collect_settle(call->own);
-    msy_error_clear(call->error);
-    return call_add_once(call);
+    if (request->op == MSY_FILES_ADD_FILE && !S_ISREG(file.st_mode)) {
+        return requests_malformed(call->error);
+    }
+    meshsync_status status = call_add_once(call);
+    while (status == MESHSYNC_E_STORE_FULL &&
+           (status = msy_holders_await_room(&wait, (uint64_t)file.st_size)) == MESHSYNC_OK) {
+        msy_error_clear(call->error);
+        status = call_add_once(call);
+    }
+    return status;
 }
 
 static meshsync_status call_abandon(struct call *call)

@@ -10,8 +10,8 @@
 
 /* Each operation, with its arguments and then its result. Roots are encoded in `data`. */
 enum msy_files_op {
-    MSY_FILES_ADD_FILE,  /* fd, flags: struct msy_files_added. */
-    MSY_FILES_ADD_BYTES, /* data, flags: struct msy_files_added. */
+    MSY_FILES_ADD_FILE,  /* fd, flags, number (timeout_ms), wait_ms (stall_ms): msy_files_added. */
+    MSY_FILES_ADD_BYTES, /* The same, with data instead of fd. */
     MSY_FILES_FLUSH,     /* number: the `opening` that the owner must have, or 0. */
     MSY_FILES_DEMAND,    /* Roots, range, number (bytes to read ahead), flags, wait_ms: state. */
     MSY_FILES_TOUCH,     /* Root, flags. The caller has read the content. */

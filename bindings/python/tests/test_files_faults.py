@@ -177,3 +177,30 @@ def test_reading_an_erased_file_fails_at_once(pair):
         here.erase("t", "f")
         with pytest.raises(ms.NotFound, match="was erased"):
             reader.read()
+
+
+@pytest.mark.parametrize(("how", "size"),
+                         [("write", 3 * MIB), ("add", 3 * MIB), ("write", 200_000)])
+def test_a_writer_with_a_full_store_waits_for_hand_overs(tmp_path, how, size):
+    tree = {str(n): noise(size, n) for n in range(12 * MIB // size)}
+    source = make(tmp_path / "source", tree)
+    with (ms.open(tmp_path / "a", listen="127.0.0.1:0") as one,
+          ms.open(tmp_path / "b", content_bytes_max="4MiB") as two):
+        here = one.space("lab")
+        there = two.join(here.invite(), wait=60)
+        there.contents.want("ask")
+        files = there.files("t")
+        here.contents.wait(files.write("first", noise(999)))
+        for name, data in tree.items():
+            version = files.add(source / name) if how == "add" else files.write(name, data)
+        here.contents.wait(version)
+        assert all(here.files("t").read(name) == data for name, data in tree.items())
+
+        eventually(lambda: there.contents.status().handover_files == 0)
+        there.contents.want("ask", until=2)  # No second peer exists.
+        files.write("kept", noise(3 * MIB, "kept"))
+        with pytest.raises(ms.DiskFull), files.open("late", "wb", timeout=0.2) as file:
+            file.write(noise(2 * MIB))
+        with (pytest.raises(ZeroDivisionError),
+              files.open("late", "wb", timeout=600, progress=lambda now: 1 / 0) as file):
+            file.write(noise(2 * MIB))
