@@ -102,8 +102,8 @@ enum msy_cstore_flag {
     MSY_CSTORE_PASSING = 16,
     /* Makes msy_cstore_copy_in() verify the store's copy, which it then marks as VERIFIED at
      * touched_ms. */
-    MSY_CSTORE_VERIFY = 16,
-    MSY_CSTORE_VERIFIED = 32
+    MSY_CSTORE_VERIFY = 32,
+    MSY_CSTORE_VERIFIED = 64
 };
 struct msy_cstore_info {
     struct msy_content_root root;
