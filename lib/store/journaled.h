@@ -63,6 +63,7 @@ struct journaled_store {
                                     space is measured again. */
     uint64_t commits_count;      /* Atomic. Number of commits so far. */
     uint64_t reserved_bytes;     /* Memtable size for which disk space is reserved. */
+    uint32_t early_flushes;      /* Atomic. How many more times to flush a small memtable. */
     uint64_t memtable_bytes_max;
     uint64_t direct_count; /* Number of initial small commits that bypass the journal. */
     uint64_t skips_count;  /* Atomic. Number of deleted rows that cursors had to skip. */

@@ -14,6 +14,7 @@
 enum {
     RESIDENT_BYTES = 4 << 20,       /* A synced folder uses three stores. */
     RESIDENT_SMALL_BYTES = 6 << 20, /* A smaller store stays mapped. */
+    RESIDENT_FLUSHES = 32,          /* Covers the commits between two batches of a folder. */
     RESIDENT_WEIGHT = 512           /* Measuring takes as long as ten lookups. */
 };
 
@@ -49,6 +50,8 @@ void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident
     } map = {.read = tree->map};
     MDB_envinfo info;
     resident->weight = 0;
+    __atomic_store_n(&((struct journaled_store *)store)->early_flushes, RESIDENT_FLUSHES,
+                     __ATOMIC_RELAXED);
     if (map.any == NULL || mdb_env_info(tree->env, &info) != MDB_SUCCESS ||
         info.me_last_pgno * tree->page_bytes < RESIDENT_SMALL_BYTES) {
         return;

@@ -14,8 +14,8 @@ struct msy_store_resident {
 enum { MSY_RESIDENT_RANDOM = 16 };
 
 /* Call this for each lookup or so. Whenever the process has mapped a few MiB more, it unmaps the
- * store's pages. They stay in the page cache, and all pointers into them stay valid. Does nothing
- * for a store that is small, read-only or in memory. */
+ * store's pages. They stay in the page cache, and all pointers into them stay valid. It also keeps
+ * the memtable small for a while. Does nothing for a store that is read-only or in memory. */
 void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident *resident,
                               uint32_t weight);
 
