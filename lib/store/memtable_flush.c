@@ -9,6 +9,8 @@
 
 #include "store/lmdb_store.h"
 
+enum { WRITE_BACK_EARLY_BYTES = 1 << 20 }; /* About one commit of a folder. */
+
 /* Reserves space for a row in the B-tree. iter is a cursor on the row's table, or NULL. */
 static meshsync_status write_back_reserve(struct msy_store_txn *tree, struct msy_store_iter *iter,
                                           const struct msy_memtable_row *row,
@@ -106,6 +108,13 @@ meshsync_status msy_write_back_settle(struct msy_store *store)
         return MESHSYNC_OK;
     }
     return msy_store_commit(tree) == MESHSYNC_E_IO ? MESHSYNC_E_IO : MESHSYNC_OK;
+}
+
+bool msy_flushes_early(struct journaled_store *store)
+{
+    return __atomic_load_n(&store->early_flushes, __ATOMIC_RELAXED) > 0 &&
+           msy_memtable_bytes(store->memtable) >= WRITE_BACK_EARLY_BYTES &&
+           __atomic_fetch_sub(&store->early_flushes, 1, __ATOMIC_RELAXED) > 0;
 }
 
 void msy_store_limit_memtable(struct msy_store *store, uint64_t bytes)

@@ -15,4 +15,8 @@ meshsync_status msy_write_back(const struct msy_memtable *memtable, struct msy_s
  * rewrites an existing row. Returns E_IO if the disk failed, and ignores other errors. */
 meshsync_status msy_write_back_settle(struct msy_store *store);
 
+struct journaled_store;
+/* True if the writer must flush now, for msy_store_limit_resident(). */
+bool msy_flushes_early(struct journaled_store *store);
+
 #endif

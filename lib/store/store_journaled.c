@@ -15,8 +15,6 @@
 
 /* Maximum size of the memtable. */
 enum { JOURNALED_BYTES_MAX = 16 << 20 };
-/* Its size while msy_store_limit_resident() is being called. */
-enum { JOURNALED_EARLY_BYTES = 1 << 20 };
 /* Worst-case ratio of a small row's space in the B-tree to its space in the memtable. Each row may
  * change or split a different page, and the pages replaced by the last commit are not free yet. */
 enum { JOURNALED_ROOM_SHARE = 256 };
@@ -205,19 +203,12 @@ static uint64_t writer_budget(const struct journaled_store *store, struct msy_st
     return room < store->memtable_bytes_max ? room : store->memtable_bytes_max;
 }
 
-static bool writer_flushes_early(struct journaled_store *store)
-{
-    return __atomic_load_n(&store->early_flushes, __ATOMIC_RELAXED) > 0 &&
-           msy_memtable_bytes(store->memtable) >= JOURNALED_EARLY_BYTES &&
-           __atomic_fetch_sub(&store->early_flushes, 1, __ATOMIC_RELAXED) > 0;
-}
-
 static meshsync_status writer_start(struct journaled_store *store, struct journaled_txn *txn)
 {
     bool empty = msy_memtable_committed(store->memtable) == 0;
     meshsync_status status = store->distrusted ? MESHSYNC_E_IO : MESHSYNC_OK;
     if (status == MESHSYNC_OK && !empty &&
-        (msy_memtable_bytes(store->memtable) >= store->room_bytes || writer_flushes_early(store) ||
+        (msy_memtable_bytes(store->memtable) >= store->room_bytes || msy_flushes_early(store) ||
          __atomic_load_n(&store->skips_count, __ATOMIC_RELAXED) >= JOURNALED_SKIPS_MAX)) {
         status = journaled_flush(store);
         empty = true;
