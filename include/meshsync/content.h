@@ -356,8 +356,8 @@ typedef struct meshsync_content_rule {
                              this many peers retain it (hand-over), and then removed. With 0,
                              one peer suffices, and under ASK the content stays cached. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];         /**< The collection, or "" for all. */
-    char pattern[MESHSYNC_CONTENT_PATTERN_BYTES_MAX + 1]; /**< A pattern for the whole key, or ""
-        for all keys. The wildcards `*`, `?`, `[]` and `**` are those of git. */
+    char pattern[MESHSYNC_CONTENT_PATTERN_BYTES_MAX + 1]; /**< A pattern for keys, as in a
+        .gitignore file, or "" for all keys. A directory stands for its files. */
 } meshsync_content_rule;
 
 /**

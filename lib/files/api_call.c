@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include <meshsync/access.h>
+
 #include "base/callback_wrappers.h"
 #include "base/interrupt.h"
 #include "files/spaces.h"
@@ -206,6 +208,19 @@ static meshsync_status call_time_out(struct msy_content_call *call, const char *
                           (unsigned long long)progress->total_bytes, reason);
 }
 
+/* To a revoked device, peers that refuse it look like absent ones. */
+static const char *call_stall_reason(const struct msy_content_call *call, int32_t stall)
+{
+    const meshsync_access_question question = {
+        .size = sizeof question, .device = call->space->node->id, .action = MESHSYNC_ACTION_READ};
+    meshsync_access own = {.size = sizeof own};
+    return meshsync_access_explain((meshsync_space *)call->space->handle, &question, &own, NULL) ==
+                       MESHSYNC_OK &&
+                   own.reason == MESHSYNC_ACCESS_REMOVED
+               ? "no peer serves a revoked device: ask an administrator"
+               : msy_content_stall_text(stall);
+}
+
 meshsync_status msy_content_call_waited(struct msy_content_call *call,
                                         const struct msy_files_state *state)
 {
@@ -230,7 +245,7 @@ meshsync_status msy_content_call_waited(struct msy_content_call *call,
     if (is_late || state->stall == MESHSYNC_STALL_OFFLINE) {
         return call_time_out(call,
                              state->stall != MESHSYNC_STALL_NONE
-                                 ? msy_content_stall_text(state->stall)
+                                 ? call_stall_reason(call, state->stall)
                                  : "the transfer is not finished; repeat the call to resume it");
     }
     const meshsync_status status = msy_node_may_block(node, true, &call->error);

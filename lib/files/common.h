@@ -162,7 +162,8 @@ static inline uint64_t msy_files_min(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
-#define MSY_FILES_FULL_REMEDY "free disk space, raise content_bytes_max, or change the rules"
+#define MSY_FILES_FULL_REMEDY                                                                      \
+    "free disk space, raise content_bytes_max, unpin files, or change the rules"
 static inline bool msy_files_is_full(meshsync_status status)
 {
     return status == MESHSYNC_E_STORE_FULL || status == MESHSYNC_E_DISK_FULL;

@@ -326,7 +326,7 @@ meshsync_status msy_holders_step(struct msy_files_space *own, uint64_t *due_ms)
 
 /* ---- Waiting for room ---- */
 
-/* Returns how long to wait without progress, and gets the bytes sent to peers that want contents. */
+/* Returns the longest wait without progress. Adds the bytes sent to peers that want contents. */
 static uint64_t holders_stall_ms(const struct msy_handover_wait *wait, uint64_t *sent_bytes)
 {
     const struct msy_files_space *own = wait->own;

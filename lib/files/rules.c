@@ -106,6 +106,31 @@ bool msy_rules_at(meshsync_bytes rules, uint64_t index, meshsync_content_rule *r
     return true;
 }
 
+/* As in a .gitignore file, a pattern without an inner slash matches at any depth, and a directory
+ * stands for its files. The pattern is not empty. */
+static bool rules_select(meshsync_bytes pattern, meshsync_bytes key)
+{
+    if (msy_glob_match(pattern, key)) { /* A key need not be a relative path. */
+        return true;
+    }
+    const size_t last_slash = pattern.data[pattern.len - 1] == '/' ? 1 : 0;
+    const size_t len = pattern.len - last_slash;
+    const uint8_t *slash = (const uint8_t *)memchr(pattern.data, '/', len);
+    const size_t root = slash == pattern.data                                 ? 1
+                        : slash == pattern.data + 1 && pattern.data[0] == '.' ? 2
+                                                                              : 0;
+    const meshsync_bytes glob = {pattern.data + root, len - root};
+    for (size_t start = 0, at = 1; at + last_slash <= key.len; at++) {
+        if (at == key.len || key.data[at] == '/') {
+            if (msy_glob_match(glob, msy_bytes(key.data + start, at - start))) {
+                return true;
+            }
+            start = slash == NULL ? at + 1 : 0;
+        }
+    }
+    return false;
+}
+
 struct msy_rule msy_rules_match(meshsync_bytes rules, meshsync_bytes collection, meshsync_bytes key,
                                 uint64_t size)
 {
@@ -115,7 +140,7 @@ struct msy_rule msy_rules_match(meshsync_bytes rules, meshsync_bytes collection,
     while (rules_read(&in, &rule)) {
         if (size >= rule.bytes_min && (rule.bytes_max == 0 || size <= rule.bytes_max) &&
             (rule.collection.len == 0 || msy_bytes_equal(rule.collection, collection)) &&
-            (rule.pattern.len == 0 || msy_glob_match(rule.pattern, key))) {
+            (rule.pattern.len == 0 || rules_select(rule.pattern, key))) {
             return rule;
         }
     }

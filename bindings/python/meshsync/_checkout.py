@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 
 from . import _core
 from ._contents import Contents, prefetched
-from ._errors import Error, Invalid, NotFound, ReadOnly
+from ._errors import DiskFull, Error, Invalid, NotFound, ReadOnly
 from ._file_io import LINK, NO_SYNC
 from ._file_paths import File, encoded, key_of, key_prefix
 from ._progress import Meter
@@ -206,8 +206,14 @@ def checkout(space: SpaceBase, table: str, files: dict[str, File], read: Read,
                 _publish(parent, name, staged, files)
             with contextlib.suppress(NotFound):
                 store.unpin(staged)
-    except BaseException:
+    except BaseException as error:
         with contextlib.suppress(Error, OSError), _locked(parent):
             store.unpin(staged)  # What has been fetched stays in the cache.
+            if isinstance(error, DiskFull):
+                error.add_note(
+                    f"The checkout has {sum(one.size for one in contents):,} bytes, and the "
+                    f"limit is {store.status().bytes_max:,}. Other checkouts and pins have "
+                    f"{sum(pin.size for pin in store.pins()):,} bytes: see contents.pins() and "
+                    "contents.unpin(). files.save() can copy more than the store holds.")
         raise
     return f"{parent}/{name}"

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import contextlib
+import difflib
 import itertools
 import os
 from collections import deque
@@ -256,7 +257,7 @@ class Contents:
             want: "all" to fetch files at once and keep them, "ask" to fetch and cache them when
                 they are read, or "none" never to fetch them.
             table: Match only the files of this table.
-            match: Match only paths that fit this pattern as a whole, such as "train/**/*.jpg".
+            match: Match only paths that fit this .gitignore pattern, such as "*.jpg" or "train/".
             bytes_min: Match only files of at least this size.
             bytes_max: Match only files of at most this size.
             until: With "ask" or "none", remove this node's copy once `until` peers retain one.
@@ -275,7 +276,14 @@ class Contents:
 
     def set_rules(self, rules: Iterable[Rule]) -> None:
         """Replace all of this node's rules."""
-        _core.content_set_rules(self._space, tuple(map(_encoded, rules)))
+        rules, known = list(rules), {None, *(rule.table for rule in self.rules())}
+        encoded = tuple(map(_encoded, rules))
+        # A rule may precede its table, so only a near miss is suspect.
+        names = [one["name"] for one in self._space._collections()]
+        for table in {rule.table for rule in rules}.difference(known, names):
+            for meant in difflib.get_close_matches(table or "", names, 1, 0.8):
+                warn(f"there is no table {table!r} for the rule yet; did you mean {meant!r}?")
+        _core.content_set_rules(self._space, encoded)
 
     def pin(self, name: str, contents: Iterable[Content]) -> None:
         """Add contents to a pin. They are fetched in the background, and kept until unpin()."""

@@ -100,7 +100,7 @@ def _parsed(name: str, patterns: str | Sequence[str]) -> dict[str, list[str]]:
                           "negated")
         anywhere = [] if "/" in pattern[:-1] else ["**"]
         below = ["*"] if pattern.endswith(("/", "/**")) else []
-        found[pattern] = [*anywhere, *pattern.strip("/").split("/"), *below]
+        found[pattern] = [*anywhere, *pattern.removeprefix("./").strip("/").split("/"), *below]
     return found
 
 

@@ -17,10 +17,11 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from errno import EEXIST, EISDIR, ELOOP, ENOTDIR
 from typing import IO, Any, cast
 
-from . import _checkout, _core, _file_parts, _schema, _tags
+from . import _access, _checkout, _core, _file_parts, _schema, _tags
 from ._arguments import flag, text, warn
 from ._contents import Contents, LocalPath, checked, local_path
-from ._errors import Conflict, DiskFull, Error, FileNotFound, Invalid, NotFound, ReadOnly, WrongType
+from ._errors import (Conflict, DiskFull, Error, FileNotFound, Invalid, NotFound, ReadOnly, Refused,
+                      WrongType)
 from ._file_io import COPY_BYTES, NO_SYNC, Reader, Spool, Text, Writer
 from ._file_paths import (File, Patterns, Selection, checked_path, encoded, key_of, key_prefix,
                           relative, size_of, value_for, walk, with_mode_of)
@@ -35,6 +36,7 @@ _LINKS_MAX = 40  # As in Linux.
 _COMMIT_FILES_MAX = 60_000
 _COMMIT_BYTES_MAX = 7 << 20
 _OP_BYTES = 48
+_PATTERN_HINT = "; a path has no wildcards, so pass the pattern as include="
 _INLINE_BYTES_MAX = 128  # A file of this size is part of its reference.
 _SAMPLE_BYTES = 4096  # Enough to tell most files of one size apart.
 
@@ -180,7 +182,7 @@ class Files:
         if not found:
             raise FileNotFound(f"{self._place()} has no file{f' at {path!r}' if path else ''}"
                                + ("" if include is exclude is None else " that fits the patterns")
-                               + self._typo_hint())
+                               + (_PATTERN_HINT if "*" in path else self._typo_hint()))
         if len(found) > 1 and found[0].path == path:
             raise Invalid(f"{path!r} is both a file and a directory: delete one")
         selection.warn_of_unused()
@@ -195,7 +197,11 @@ class Files:
              exclude: Patterns = None) -> builtins.list[File]:
         """Return all files in and below a directory, in key order. Nothing is fetched."""
         self._warn_of_typo()
-        return self._list(checked_path(path), Selection(include, exclude))
+        path = checked_path(path)
+        found = self._list(path, Selection(include, exclude))
+        if not found and "*" in path:
+            warn(f"{self._place()} has no file at {path!r}{_PATTERN_HINT}")
+        return found
 
     def info(self, path: LocalPath) -> File:
         """Return the size and the reference of a file, or raise FileNotFound."""
@@ -288,6 +294,7 @@ class Files:
         """
         if self._snapshot is not None:
             raise Invalid("a snapshot has one version of each file: call ready() on space.files()")
+        self.info(path)
         return Content(_core.content_ready(self._space, self.name, key_of(checked_path(path))))
 
     def save(self, path: LocalPath, target: LocalPath, *, include: Patterns = None,
@@ -343,6 +350,13 @@ class Files:
             raise ReadOnly(f"the files of a snapshot cannot change: use space.files({self.name!r})")
         if self._space.node.read_only:
             raise ReadOnly("the node is open for reading only: open it without read_only=True")
+
+    def _check_role(self) -> None:
+        """Refuse a reader before it produces or copies a large file. The commit checks the rest."""
+        self._check_writable()
+        access = _access.explain(self._space, self._space.node.id, "write", self.name, None)
+        if access.rights == {"read"}:
+            raise Refused(f"a reader may not write {self._place()}: ask an administrator")
 
     def _before_write(self) -> Files:
         # Reading in a transaction would prevent it from creating further tables. One that has
@@ -405,7 +419,7 @@ class Files:
 
     def _writer(self, path: str, mode: str, base: Content | str | None, timeout: float | None,
                 meter: Meter) -> Writer:
-        self._check_writable()
+        self._check_role()
         key, similar = key_of(text("path", path)), self._bases(base, path)(path)
         self._check_paths([path])
         condition: dict[str, Any] = {}
@@ -535,7 +549,7 @@ class Files:
         Returns:
             The version that has the files, or None inside a transaction.
         """
-        self._check_writable()
+        self._check_role()
         root, start, selection = local_path(source), checked_path(path), Selection(include, exclude)
         delete, meter = flag("delete", delete), Meter(None, progress)
         if os.path.isdir(root):

@@ -355,8 +355,9 @@ def test_a_small_cache_on_another_disk(tmp_path):
         there = two.join(one.space("lab").invite())
         there.contents.want("ask")
         there.wait(one.space("lab").files("t").add(make(tmp_path / "source", tree)))
-        with pytest.raises(ms.DiskFull, match="content_bytes_max"):
+        with pytest.raises(ms.DiskFull, match="content_bytes_max") as caught:
             there.files("t").checkout()
+        assert "24,582,912 bytes, and the limit is 6,291,456" in caught.value.__notes__[0]
         assert there.files("t").read("huge") == tree["huge"]
         there.files("t").save("", tmp_path / "copy")
         assert tree_of(tmp_path / "copy") == tree and os.listdir(tmp_path / "disk")
@@ -548,3 +549,55 @@ def test_synced_folders(pair, tmp_path):
     assert tree_of(far.directory) == {**TREE, "/".join(["p" * 250] * 2): b"long"}
     there.folders()["data"].remove()
     assert there.folders() == {}
+
+
+def test_rules_select_the_same_files_as_include(pair):
+    here, there = pair
+    there.contents.want("ask")
+    paths = ["a.json", "b/c.json", "b/d/e", "bb/e", "x/b", "y/b/f"]
+    for number, (pattern, expected) in enumerate({
+            "*.json": [0, 1], "/*.json": [0], "b": [1, 2, 4, 5], "b/": [1, 2, 5], "/b/": [1, 2],
+            "./b": [1, 2], "b/*": [1, 2], "b/**": [1, 2], "b/d": [2], "d/e": []}.items()):
+        files = here.files(f"t{number}")
+        with here.txn():
+            for path in paths:
+                files.write(path, noise(200, pattern + path))
+        there.contents.want("all", files.name, match=pattern)
+        there.contents.wait(here.version)
+        fetched = [one.path for one in files.list() if there.contents.info(one.content).complete]
+        assert fetched == [paths[at] for at in expected], pattern
+        assert fetched == [one.path for one in files.list(include=pattern)], pattern
+
+
+def test_mistyped_rules_and_paths_are_reported(space):
+    files = space.files("images")
+    files.write("a/b.png", b"")
+    with pytest.warns(ms.ArgumentWarning, match="did you mean 'images'"):
+        space.contents.want("ask", "image")
+    space.contents.want("ask", "later")
+    with pytest.warns(ms.ArgumentWarning, match="include="):
+        assert files.list("a/*.png") == []
+    with pytest.raises(ms.FileNotFound, match="include="):
+        files.checkout("a/*.png")
+    with pytest.raises(ms.FileNotFound, match="a/c"):
+        files.ready("a/c")
+
+
+def test_readers_and_revoked_devices_learn_why_they_fail(lazy, tmp_path):
+    here, there = lazy
+    files = there.files("t")
+    here.grant(there.node.id, "reader")
+    there.wait(here.version)
+    with pytest.raises(ms.Refused, match="administrator"):
+        files.open("new", "wb")
+    with pytest.raises(ms.Refused, match="administrator"):
+        files.add(make(tmp_path / "source", TREE))
+    assert there.contents.status().stored_bytes == 0
+    here.revoke(there.node.id)
+    eventually(lambda: not there.explain(there.node.id, "read"))
+
+    def is_explained():
+        with pytest.raises(ms.Timeout) as caught:
+            files.read("m/w.bin", timeout=0.1)
+        return "revoked" in str(caught.value)
+    eventually(is_explained)
