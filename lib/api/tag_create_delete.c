@@ -263,6 +263,9 @@ meshsync_status meshsync_tag_create(meshsync_space *space, const char *name, con
     if (status == MESHSYNC_OK) {
         status = tag_check_note(spec.note, error);
     }
+    if (status == MESHSYNC_OK && version == NULL) {
+        status = msy_files_hooks.commit_folders(space, error);
+    }
     status =
         status == MESHSYNC_OK ? draft_write(space, name, tag_fill, &spec, token, error) : status;
     return status == MESHSYNC_OK ? msy_files_hooks.tagged(space, error) : status;

@@ -4,6 +4,7 @@
 #include "files/archive_select.h"
 #include "files/spaces.h"
 #include "node/bundle_file.h"
+#include "node/files_hooks.h"
 #include "wire/message.h"
 
 struct bundle_call {
@@ -153,7 +154,9 @@ static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *sp
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_files_archive_acquire(archive, space, &own);
+    status = archive->has_contents ? msy_files_hooks.commit_folders(space, &archive->call.error)
+                                   : status;
+    status = status == MESHSYNC_OK ? msy_files_archive_acquire(archive, space, &own) : status;
     call->selection = (struct msy_selection){
         .archive = archive, .space = space, .store = own != NULL ? own->store : NULL};
     msy_selection_init(&call->selection);
@@ -243,6 +246,12 @@ static meshsync_status bundle_applied(void *user, struct msy_bundle *bundle, mes
         status = status == MESHSYNC_OK && has_files
                      ? msy_files_archive_index(archive, space, &archive->counts.missing)
                      : status;
+    }
+    if (status == MESHSYNC_OK && has_files && bundle->info.changes + bundle->info.snapshots > 0 &&
+        bundle->info.pending == 0 && !atomic_load(&space->synced)) {
+        static const struct msy_files_request request = {.op = MSY_FILES_BUNDLED,
+                                                         .flags = MSY_FILES_DURABLE};
+        status = msy_requests_call(space, &request, NULL, 0, error);
     }
     if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
         return status;

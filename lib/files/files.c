@@ -310,6 +310,20 @@ static meshsync_status files_erase(meshsync_space *space, meshsync_error *error)
     return msy_requests_call(space, &request, NULL, 0, error);
 }
 
+static meshsync_status files_commit_folders(meshsync_space *space, meshsync_error *error)
+{
+    static const struct msy_files_request request = {.op = MSY_FILES_FOLDER, .number = 1};
+    meshsync_node *node = space->node;
+    if (node->simulation != NULL || (node->read_only && !msy_files_space_exists(space)) ||
+        !msy_requests_have_owner(node) || msy_node_may_block(node, true, NULL) != MESHSYNC_OK ||
+        msy_progress_enter(&node->progress) != MESHSYNC_OK) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_requests_call(space, &request, NULL, 0, error);
+    msy_progress_leave(&node->progress);
+    return status;
+}
+
 static meshsync_status files_tagged(meshsync_space *space, meshsync_error *error)
 {
     static const struct msy_files_request request = {.op = MSY_FILES_SECURE,
@@ -352,6 +366,7 @@ const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .leaving = files_leaving,
                                                 .left = files_left,
                                                 .erase = files_erase,
+                                                .commit_folders = files_commit_folders,
                                                 .tagged = files_tagged,
                                                 .lacks = msy_availability_lacks,
                                                 .check_put = msy_availability_check_put,

@@ -16,6 +16,8 @@ struct msy_cstore;
 #define MSY_FILES_FOLDERS "folders"
 /* The prefix of the content store's rows with the settings of folders, which backups include. */
 #define MSY_FILES_FOLDER_ROWS "s"
+/* This row exists once a bundle has brought what a first sync would. */
+#define MSY_FILES_BUNDLED_ROW "b"
 
 /* How lib/files calls lib/folder, in the owning process only. */
 struct msy_folder_hooks {
@@ -30,6 +32,8 @@ struct msy_folder_hooks {
     void (*rules_changed)(meshsync_space *space);
     /* Removes the files of erased values, and waits for that. */
     meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
+    /* Scans the space's folders, and commits their changes. */
+    meshsync_status (*commit)(meshsync_space *space, meshsync_error *error);
     /* Executes a client's MSY_SHARE_FILES request from MSY_FILES_FIRST_FOLDER_OP on. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                int fd, struct msy_buf *reply, meshsync_error *error);

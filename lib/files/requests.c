@@ -498,6 +498,12 @@ static meshsync_status call_import(struct call *call)
     return msy_files_archive_import(call->own, call->request->data, &call->as.counts);
 }
 
+static meshsync_status requests_bundled(struct call *call)
+{
+    const meshsync_bytes key = msy_key_name(MSY_FILES_BUNDLED_ROW);
+    return msy_cstore_row_put(call->own->store, key, key);
+}
+
 /* ---- Dispatch ---- */
 
 enum request_trait {
@@ -533,6 +539,7 @@ static const struct request_type {
     [MSY_FILES_INDEX] = {call_index, CREATES | TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_IMPORT] = {call_import, CREATES, sizeof(struct msy_files_archive_counts)},
     [MSY_FILES_SECURE] = {call_secure, TURN, sizeof(struct msy_files_state)},
+    [MSY_FILES_BUNDLED] = {.handle = requests_bundled, .traits = CREATES},
     [MSY_FILES_ABANDON] = {call_abandon, TURN | ROOTS, 0},
     [MSY_FILES_STATUS] = {call_status, TURN | QUERY, offsetof(meshsync_content_status, reason)},
     [MSY_FILES_PEER_AT] = {call_peer_at, TURN | QUERY, sizeof(meshsync_content_peer)},
@@ -579,7 +586,8 @@ static meshsync_status requests_execute(meshsync_space *space,
                                         struct msy_buf *reply, meshsync_error *error)
 {
     if (request->op == MSY_FILES_FOLDER) {
-        return msy_folder_hooks.erase(space, error);
+        return request->number == 0 ? msy_folder_hooks.erase(space, error)
+                                    : msy_folder_hooks.commit(space, error);
     }
     const struct request_type *type = &request_types[request->op];
     const bool creates = (type->traits & CREATES) != 0;

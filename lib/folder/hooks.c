@@ -83,10 +83,40 @@ static meshsync_status hooks_erase(meshsync_space *space, meshsync_error *error)
     return folders != NULL ? msy_folders_run(folders, hooks_erase_job, space, error) : MESHSYNC_OK;
 }
 
+/* A paused folder has nothing to commit, but a failed one may. */
+static meshsync_status hooks_commit_job(struct msy_folders *folders, void *user,
+                                        meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < folders->count; i++) {
+        struct msy_folder *folder = folders->slots[i]->folder;
+        if (folder->space != user || folder->receive_only) {
+            continue;
+        }
+        folder->scan_ms = 0;
+        if (msy_folder_drain(folder, &folders->entry) != MESHSYNC_OK &&
+            folder->state == MESHSYNC_FOLDER_FAILED) {
+            status =
+                msy_fail(error, folder->reason.status, "cannot commit the folder \"%s\" first: %s",
+                         folder->collection, folder->reason.message);
+        }
+        folders->slots[i]->due_ms = 0;
+        msy_folders_publish(folders, folders->slots[i]);
+    }
+    return status;
+}
+
+static meshsync_status hooks_commit(meshsync_space *space, meshsync_error *error)
+{
+    struct msy_folders *folders = msy_folders_of(space->node);
+    return folders != NULL ? msy_folders_run(folders, hooks_commit_job, space, error) : MESHSYNC_OK;
+}
+
 const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .close = msy_folders_stop,
                                                   .leave = hooks_leave,
                                                   .erase = hooks_erase,
+                                                  .commit = hooks_commit,
                                                   .request = msy_folder_remote_serve,
                                                   .completed = hooks_completed,
                                                   .rules_changed = hooks_rules_changed};

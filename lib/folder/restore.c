@@ -100,7 +100,7 @@ static void restore_list_deleted(struct msy_folder *folder, const char *pattern)
     (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status, NULL);
 }
 
-/* If the key's last change is a recent one of this node, returns its LSN and the value before it. */
+/* If the key's last change is recent and local, returns its LSN and the value before it. */
 static uint64_t restore_last_value(struct msy_folder *folder, meshsync_bytes key,
                                    meshsync_value *value)
 {
@@ -199,7 +199,8 @@ static bool restore_key(struct msy_folder_batch *batch, struct msy_folder_entry 
         }
         return !S_ISDIR(shown->stamp.mode) && restore_file(batch, entry, record->path, shown);
     }
-    if (entry->dots_count > 0 && (shown == NULL || S_ISDIR(shown->stamp.mode))) {
+    if (entry->dots_count > 0 ? shown == NULL || S_ISDIR(shown->stamp.mode)
+                              : msy_folder_has_children(batch->folder, record->path)) {
         return false;
     }
     const uint64_t lsn = restore_last_value(batch->folder, record->key, &value);

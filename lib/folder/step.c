@@ -102,6 +102,16 @@ void msy_folder_set_up(struct msy_folder *folder)
     }
 }
 
+/* A node that gets only bundles never meets a peer, and may never learn of its admission. */
+static bool step_has_first_sync(struct msy_folder *folder)
+{
+    struct msy_cstore *contents = NULL;
+    return atomic_load(&folder->space->synced) ||
+           (msy_files_store(folder->space, false, &contents, NULL) == MESHSYNC_OK &&
+            msy_cstore_row_get(contents, msy_key_name(MSY_FILES_BUNDLED_ROW),
+                               &folder->rows.value) == MESHSYNC_OK);
+}
+
 /* True if this node has caught up with a peer, or has none. */
 static bool step_has_met_peer(struct msy_folder *folder)
 {
@@ -212,7 +222,7 @@ static bool step_check_space(struct msy_folder *folder)
         return false;
     }
     step_check_store(folder, msy_get_be64(view->store_id) | 1);
-    if (is_unreconciled || !atomic_load(&folder->space->synced) ||
+    if (is_unreconciled || !step_has_first_sync(folder) ||
         (folder->progress.awaits_peer && !step_has_met_peer(folder))) {
         return step_pause(folder, MESHSYNC_FOLDER_WAITING,
                           "waiting for the first sync with a peer: start the node and connect one");

@@ -25,6 +25,8 @@ struct msy_files_hooks {
     meshsync_status (*left)(meshsync_space *space, meshsync_error *error);
     /* Indexes all references so far, and removes the bytes of the values that were erased. */
     meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
+    /* Commits what was saved in the space's folders so far, if this process and thread can. */
+    meshsync_status (*commit_folders)(meshsync_space *space, meshsync_error *error);
     /* Waits until editing a file in a folder can no longer take it from a new tag. */
     meshsync_status (*tagged)(meshsync_space *space, meshsync_error *error);
     /* True if an op's payload is a reference whose bytes are not all on this node. */

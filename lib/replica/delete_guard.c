@@ -527,7 +527,7 @@ static bool guard_item_of(struct msy_replica *replica, struct msy_space_state *s
     return true;
 }
 
-/* Sets *removes if the request must be counted: it deletes without `mass`, or may make up for recent
+/* Sets *removes if the request must be counted: it deletes without `mass`, or may offset recent
  * deletions. Also loads the policies of the collections concerned. */
 static meshsync_status guard_removes(struct msy_replica *replica, struct msy_space_state *space,
                                      const struct msy_request *request, bool *removes)

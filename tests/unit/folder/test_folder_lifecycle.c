@@ -203,6 +203,9 @@ static void test_restoring_replaces_only_named_files(void **state)
 {
     (void)state;
     hosts_begin(2);
+    user_write(A, "d", "0");
+    hosts_settle();
+    user_remove(A, "d");
     user_write(A, "d/x", "1");
     user_write(A, "d/y", "1");
     hosts_settle();
@@ -256,6 +259,53 @@ static void test_restoring_what_a_lost_machine_replaced(void **state)
     assert_int_equal(restore(A, "x") + restore(A, "y"), 2);
     host_sync(A);
     assert_string_equal(user_tree(A), "tiny=5\nx=1\ny=6\n");
+}
+
+static void test_a_tag_has_the_saved_files(void **state)
+{
+    (void)state;
+    hosts_begin(1);
+    reopen(A, 0);
+    user_write(A, "x", "1");
+    API_OK(meshsync_tag_create(hosts[A].space, "v1", NULL, NULL, NULL, &error));
+    user_write(A, "x", "2");
+    host_sync(A);
+    const meshsync_undo_selection selection = {.size = sizeof selection, .to = "v1"};
+    API_OK(meshsync_undo(hosts[A].space, &selection, NULL, &error));
+    host_sync(A);
+    assert_string_equal(user_tree(A), "x=1\n");
+}
+
+static void test_a_folder_from_a_bundle(void **state)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .flags = MESHSYNC_ARCHIVE_CONTENT};
+    const meshsync_content_rule rules[] = {
+        {.size = sizeof *rules, .pattern = "d", .want = MESHSYNC_WANT_NONE},
+        {.size = sizeof *rules, .pattern = "e/", .want = MESHSYNC_WANT_NONE}};
+    char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    char bundle[API_PATH_BYTES_MAX];
+    (void)state;
+    hosts_begin(2);
+    host_close(B);
+    reopen(A, 0);
+    user_write(A, "d/x", "1");
+    user_write(A, "dd/x", "2");
+    user_write(A, "e/f/x", "3");
+    api_join(bundle, hosts_root, "bundle");
+    API_OK(meshsync_space_invite(hosts[A].space, 0, ticket, &error));
+    API_OK(meshsync_bundle_create_with(hosts[A].space, bundle, NULL, &options, NULL, &error));
+    /* A new device takes the place of B. */
+    user_remove(B, ".meshsync");
+    api_join(hosts[B].home, hosts_root, "new");
+    const meshsync_options node = api_options(hosts[B].home);
+    API_OK(meshsync_node_open(&node, &hosts[B].node, &error));
+    API_OK(meshsync_space_join(hosts[B].node, ticket, NULL, &hosts[B].space, &error));
+    API_OK(meshsync_content_set_rules(hosts[B].space, rules, 2, &error));
+    API_OK(meshsync_bundle_apply(hosts[B].node, bundle, NULL, &error));
+    host_add(B, (meshsync_folder_options){0});
+    host_sync(B);
+    assert_string_equal(user_tree(B), "dd/x=2\n");
 }
 
 /* Creates or deletes numbered files in one step. Returns the number of held deletions. */
@@ -441,6 +491,8 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_restoring_replaces_only_named_files, hosts_end),
         cmocka_unit_test_teardown(test_restoring_an_own_overwrite, hosts_end),
         cmocka_unit_test_teardown(test_restoring_what_a_lost_machine_replaced, hosts_end),
+        cmocka_unit_test_teardown(test_a_tag_has_the_saved_files, hosts_end),
+        cmocka_unit_test_teardown(test_a_folder_from_a_bundle, hosts_end),
         cmocka_unit_test_teardown(test_the_guard_counts_net_losses, hosts_end),
         cmocka_unit_test_teardown(test_files_beyond_the_budget, hosts_end),
         cmocka_unit_test_teardown(test_a_camera_frees_its_files, hosts_end),
