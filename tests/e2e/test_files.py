@@ -111,6 +111,10 @@ def rules(case):
     case.fails(*NOT_FOUND, "content", "want", "s", "--delete")
     want("c", "--delete", "--match", "a/**")
     case.checks.equal(want(), [("a/b/*", "none"), ("", "ask")], "the rules are stored")
+    for wide, narrow in ("d/", "d/e/**"), ("*.png", "x/y.png"), ("/p/q", "p/q/r"):
+        want("c", "none", "--match", wide)
+        case.checks.equal(want("c", "all", "--match", narrow)[-3:-1],
+                          [(narrow, "all"), (wide, "none")], "no rule hides a later, narrower one")
 
 
 def maintenance(case):

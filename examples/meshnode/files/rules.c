@@ -71,16 +71,42 @@ static bool want_same_files(const meshsync_content_rule *a, const meshsync_conte
            a->bytes_min == b->bytes_min && a->bytes_max == b->bytes_max;
 }
 
-/* Returns true if `narrow` would never apply after `wide`. Patterns are compared as if the
- * narrower one were a key. */
+static const char *want_skip_root(const char *pattern)
+{
+    return pattern + (strncmp(pattern, "./", 2) == 0 ? 2 : pattern[0] == '/');
+}
+
+static bool want_is_anchored(const char *pattern)
+{
+    const char *slash = strchr(pattern, '/');
+    return slash != NULL && slash[1] != '\0';
+}
+
+/* Compares patterns as if the narrower one were a key. */
+static bool want_pattern_covers(const char *wide, const char *narrow)
+{
+    char glob[MESHSYNC_CONTENT_PATTERN_BYTES_MAX + 2];
+    const int flags = FNM_LEADING_DIR | (strstr(wide, "**") != NULL ? 0 : FNM_PATHNAME);
+    (void)snprintf(glob, sizeof glob, "%s%s", want_skip_root(wide),
+                   wide[strlen(wide) - 1] == '/' ? "*" : "");
+    if (want_is_anchored(wide)) {
+        return want_is_anchored(narrow) && fnmatch(glob, want_skip_root(narrow), flags) == 0;
+    }
+    for (; fnmatch(glob, narrow, flags) != 0; narrow++) {
+        narrow = strchr(narrow, '/');
+        if (narrow == NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Returns true if `narrow` would never apply after `wide`. */
 static bool want_covers(const meshsync_content_rule *wide, const meshsync_content_rule *narrow)
 {
-    const bool deep = strstr(wide->pattern, "**") != NULL;
-    const bool shallow = narrow->pattern[0] != '\0' && strstr(narrow->pattern, "**") == NULL;
     return (wide->collection[0] == '\0' || strcmp(wide->collection, narrow->collection) == 0) &&
            (wide->pattern[0] == '\0' || strcmp(wide->pattern, narrow->pattern) == 0 ||
-            ((deep || shallow) &&
-             fnmatch(wide->pattern, narrow->pattern, deep ? 0 : FNM_PATHNAME) == 0)) &&
+            want_pattern_covers(wide->pattern, narrow->pattern)) &&
            wide->bytes_min <= narrow->bytes_min &&
            (wide->bytes_max == 0 ||
             (narrow->bytes_max != 0 && narrow->bytes_max <= wide->bytes_max));
