@@ -178,8 +178,12 @@ static void scan_page(struct scan *scan, const char *directory)
         struct msy_folder_record record;
         const struct msy_folder_copy *copy = msy_folder_record_at(
             &folder->rows, msy_rows_join(&folder->rows, directory, page->entries[i].name), &record);
-        if (copy != NULL && record.note == 0 && record.choice != MSY_CHOICE_IGNORED &&
-            copy->generation == folder->progress.generation && !scan_is_unshared(folder, copy)) {
+        if (copy == NULL) { /* The key of each subdirectory falls on another page. */
+            msy_store_limit_resident(folder->rows.store, &folder->rows_resident,
+                                     MSY_RESIDENT_RANDOM);
+        } else if (record.note == 0 && record.choice != MSY_CHOICE_IGNORED &&
+                   copy->generation == folder->progress.generation &&
+                   !scan_is_unshared(folder, copy)) {
             page->entries[i].synced = copy->stamp;
         }
     }

@@ -8,8 +8,12 @@
 #include <string.h>
 
 #include "store/lmdb_store.h"
+#include "store/resident.h"
 
-enum { WRITE_BACK_EARLY_BYTES = 1 << 20 }; /* About one commit of a folder. */
+enum {
+    WRITE_BACK_EARLY_BYTES = 1 << 20, /* About one commit of a folder. */
+    WRITE_BACK_RESIDENT_ROWS = 64     /* Each row may map another 64 KiB. */
+};
 
 /* Reserves space for a row in the B-tree. iter is a cursor on the row's table, or NULL. */
 static meshsync_status write_back_reserve(struct msy_store_txn *tree, struct msy_store_iter *iter,
@@ -47,7 +51,8 @@ static meshsync_status write_back_del(struct msy_store_txn *tree,
 }
 
 static meshsync_status write_back_table(const struct msy_memtable *memtable, enum msy_table table,
-                                        struct msy_store_txn *tree)
+                                        struct msy_store_txn *tree,
+                                        struct msy_store_resident *resident)
 {
     struct msy_store_iter *iter = NULL;
     struct msy_memtable_row row;
@@ -64,6 +69,9 @@ static meshsync_status write_back_table(const struct msy_memtable *memtable, enu
             iter = NULL;
         }
         status = row.del ? write_back_del(tree, &row) : write_back_put(tree, iter, &row);
+        if (resident != NULL && ++resident->weight % WRITE_BACK_RESIDENT_ROWS == 0) {
+            msy_lmdb_limit_resident(((struct msy_lmdb_txn *)tree)->store, resident);
+        }
         found = msy_memtable_next(memtable, MSY_MEMTABLE_NEWEST, &row);
     }
     if (iter != NULL) {
@@ -72,14 +80,17 @@ static meshsync_status write_back_table(const struct msy_memtable *memtable, enu
     return status;
 }
 
-meshsync_status msy_write_back(const struct msy_memtable *memtable, struct msy_store_txn *tree)
+meshsync_status msy_write_back(const struct journaled_store *store, struct msy_store_txn *tree)
 {
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)tree;
     meshsync_status status = MESHSYNC_OK;
+    struct msy_store_resident resident = {0};
+    const bool is_limited = __atomic_load_n(&store->early_flushes, __ATOMIC_RELAXED) > 0;
     /* Ignore the size limit, because there was space when these commits were accepted. */
     txn->room_bytes = UINT64_MAX;
     for (int i = 0; i < MSY_TABLE_COUNT && status == MESHSYNC_OK; i++) {
-        status = write_back_table(memtable, (enum msy_table)i, tree);
+        status = write_back_table(store->memtable, (enum msy_table)i, tree,
+                                  is_limited ? &resident : NULL);
     }
     txn->room_bytes = 0;
     return status;

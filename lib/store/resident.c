@@ -34,24 +34,13 @@ static uint64_t resident_measure(void)
     return pages * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
-void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident *resident,
-                              uint32_t weight)
+void msy_lmdb_limit_resident(const struct msy_lmdb_store *tree, struct msy_store_resident *resident)
 {
-    resident->weight += weight;
-    if (resident->weight < RESIDENT_WEIGHT || store->read_only ||
-        store->ops->share != msy_journaled_share) {
-        return;
-    }
-    const struct msy_lmdb_store *tree =
-        (const struct msy_lmdb_store *)((struct journaled_store *)store)->tree;
     const union {
         const uint8_t *read;
         void *any;
     } map = {.read = tree->map};
     MDB_envinfo info;
-    resident->weight = 0;
-    __atomic_store_n(&((struct journaled_store *)store)->early_flushes, RESIDENT_FLUSHES,
-                     __ATOMIC_RELAXED);
     if (map.any == NULL || mdb_env_info(tree->env, &info) != MDB_SUCCESS ||
         info.me_last_pgno * tree->page_bytes < RESIDENT_SMALL_BYTES) {
         return;
@@ -63,4 +52,19 @@ void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident
     } else if (bytes < resident->floor_bytes) {
         resident->floor_bytes = bytes;
     }
+}
+
+void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident *resident,
+                              uint32_t weight)
+{
+    resident->weight += weight;
+    if (resident->weight < RESIDENT_WEIGHT || store->read_only ||
+        store->ops->share != msy_journaled_share) {
+        return;
+    }
+    resident->weight = 0;
+    __atomic_store_n(&((struct journaled_store *)store)->early_flushes, RESIDENT_FLUSHES,
+                     __ATOMIC_RELAXED);
+    msy_lmdb_limit_resident((const struct msy_lmdb_store *)((struct journaled_store *)store)->tree,
+                            resident);
 }

@@ -57,7 +57,7 @@ static meshsync_status write_back_begin(struct journaled_store *store, struct ms
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_write_back(store->memtable, tree);
+    status = msy_write_back(store, tree);
     if (status != MESHSYNC_OK) {
         msy_store_abort(tree);
         return status;
