@@ -326,7 +326,7 @@ def test_options_of_the_file_system(tmp_path):
         with refused(space, ms.Invalid, "ttl is not supported"):
             files.pipe_file("lab/t/b", b"1", ttl=60)
         with refused(space, ms.Limit, "path"):
-            files.pipe_file("lab/new/" + "k" * 500, b"1")
+            files.pipe_file("lab/new/" + "k" * 4096, b"1")
         with refused(space, FileNotFoundError, "no such space"):
             files.mkdir("new/t", create_parents=False)
         with refused(space, ms.Invalid, "table name"):
