@@ -151,10 +151,10 @@ enum cli_option {
 /* How long to wait for another process to release the store's writer lock. */
 enum { CLI_BUSY_MS_MAX = 5000 };
 
-/* A set of options, as a mask of CLI_BIT() values. */
-__extension__ typedef unsigned __int128 cli_options;
-#define CLI_BIT(option) ((cli_options)1 << (option))
-_Static_assert(CLI_OPT_COUNT <= 128, "each option has a bit");
+/* A set of options, as a list that ends with CLI_OPT_COUNT. NULL is the empty set. */
+typedef const enum cli_option *cli_options;
+#define CLI_OPTIONS(...) ((const enum cli_option[]){__VA_ARGS__, CLI_OPT_COUNT})
+bool cli_options_have(cli_options options, enum cli_option option);
 
 enum cli_flag {
     CLI_WRITES = 1,         /* Opens the store for writing if no node is running. */
@@ -199,8 +199,8 @@ struct cli_args {
     int argc;
     int given_count;
     struct cli_use given[CLI_GIVEN_MAX];
-    cli_options repeated; /* Options that were repeated with the same value. */
-    char *words;          /* Storage for all argument strings; owned. */
+    bool repeated[CLI_OPT_COUNT]; /* Options that were repeated with the same value. */
+    char *words;                  /* Storage for all argument strings; owned. */
 };
 
 /* State of one command invocation. */
@@ -256,6 +256,8 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
                size_t *len);
 /* Returns the option's long name without the dashes. */
 const char *cli_option_name(enum cli_option option);
+/* Returns true if the command takes the option. All take -d, --json and --help. */
+bool cli_accepts(const struct cli_command *command, enum cli_option option);
 /* Returns true if the option takes exactly one value. */
 bool cli_option_is_single(enum cli_option option);
 void cli_help(const struct cli_command *command, struct io *io);

@@ -178,7 +178,7 @@ static int files_describe_input(struct cli_context *ctx, struct files *files, st
     char text[PATH_MAX + 64];
     if (fstat(process->in_fd, &about) != 0 || !S_ISREG(about.st_mode) ||
         about.st_size <= MESHSYNC_VALUE_BYTES_MAX || lseek(process->in_fd, 0, SEEK_CUR) != 0 ||
-        (ctx->args.repeated & CLI_BIT(CLI_OPT_FILE)) != 0) {
+        ctx->args.repeated[CLI_OPT_FILE]) {
         return CLI_EXIT_DONE;
     }
     (void)snprintf(text, sizeof text, "%ju:%ju:%ju:%s", (uintmax_t)about.st_size,

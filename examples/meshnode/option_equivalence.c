@@ -151,26 +151,31 @@ static bool same_encoding(const char *a, const char *b)
     return same;
 }
 
-#define OPT(name) CLI_BIT(CLI_OPT_##name)
-
 bool cli_same_value(enum cli_option option, const char *a, const char *b)
 {
-    const cli_options bit = CLI_BIT(option);
-    const cli_options numbers = OPT(LIMIT) | OPT(ACK) | OPT(PEERS) | OPT(SKIP_LINES) | OPT(GUARD) |
-                                OPT(SPACE_VERSION) | OPT(LEVEL) | OPT(USES) | OPT(UNTIL);
-    const cli_options sizes = OPT(RATE) | OPT(PEER_RATE) | OPT(BURST) | OPT(DAY_BYTES) |
-                              OPT(BUDGET) | OPT(MIN_SIZE) | OPT(MAX_SIZE) | OPT(CONTENT_MAX);
-    const cli_options spans = OPT(TTL) | OPT(KEEP_SPAN) | OPT(HISTORY) | OPT(RETENTION);
-    const cli_options times = OPT(AT) | OPT(TO) | OPT(SINCE_TIME) | OPT(UNTIL) | OPT(EXPIRES);
-    return strcmp(a, b) == 0 || ((bit & numbers) != 0 && same_number(a, b)) ||
-           ((bit & sizes) != 0 && same_bytes(a, b)) ||
-           ((bit & spans) != 0 && same_duration(a, b, 0)) ||
-           ((bit & (OPT(TIMEOUT) | OPT(EXPIRES))) != 0 && same_duration(a, b, 1000)) ||
-           ((bit & times) != 0 && same_time(a, b)) ||
-           ((bit & (OPT(BY) | OPT(WITHDRAW))) != 0 && same_id(a, b)) ||
-           ((bit & (OPT(KEY) | OPT(LAN_GROUP))) != 0 && strcasecmp(a, b) == 0) ||
-           ((bit & (OPT(FILE) | OPT(SINCE))) != 0 && same_path(input_path(a), input_path(b))) ||
-           ((bit & (OPT(DIR) | OPT(CONTENT_PATH))) != 0 && same_path(a, b)) ||
+    cli_options numbers =
+        CLI_OPTIONS(CLI_OPT_LIMIT, CLI_OPT_ACK, CLI_OPT_PEERS, CLI_OPT_SKIP_LINES, CLI_OPT_GUARD,
+                    CLI_OPT_SPACE_VERSION, CLI_OPT_LEVEL, CLI_OPT_USES, CLI_OPT_UNTIL);
+    cli_options sizes =
+        CLI_OPTIONS(CLI_OPT_RATE, CLI_OPT_PEER_RATE, CLI_OPT_BURST, CLI_OPT_DAY_BYTES,
+                    CLI_OPT_BUDGET, CLI_OPT_MIN_SIZE, CLI_OPT_MAX_SIZE, CLI_OPT_CONTENT_MAX);
+    cli_options spans =
+        CLI_OPTIONS(CLI_OPT_TTL, CLI_OPT_KEEP_SPAN, CLI_OPT_HISTORY, CLI_OPT_RETENTION);
+    cli_options times =
+        CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_TO, CLI_OPT_SINCE_TIME, CLI_OPT_UNTIL, CLI_OPT_EXPIRES);
+    return strcmp(a, b) == 0 || (cli_options_have(numbers, option) && same_number(a, b)) ||
+           (cli_options_have(sizes, option) && same_bytes(a, b)) ||
+           (cli_options_have(spans, option) && same_duration(a, b, 0)) ||
+           (cli_options_have(CLI_OPTIONS(CLI_OPT_TIMEOUT, CLI_OPT_EXPIRES), option) &&
+            same_duration(a, b, 1000)) ||
+           (cli_options_have(times, option) && same_time(a, b)) ||
+           (cli_options_have(CLI_OPTIONS(CLI_OPT_BY, CLI_OPT_WITHDRAW), option) && same_id(a, b)) ||
+           (cli_options_have(CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_LAN_GROUP), option) &&
+            strcasecmp(a, b) == 0) ||
+           (cli_options_have(CLI_OPTIONS(CLI_OPT_FILE, CLI_OPT_SINCE), option) &&
+            same_path(input_path(a), input_path(b))) ||
+           (cli_options_have(CLI_OPTIONS(CLI_OPT_DIR, CLI_OPT_CONTENT_PATH), option) &&
+            same_path(a, b)) ||
            (option == CLI_OPT_HOURS && same_hours(a, b)) ||
            (option == CLI_OPT_SEPARATOR && is_tab(a) && is_tab(b)) ||
            (option == CLI_OPT_ENCODING && same_encoding(a, b));

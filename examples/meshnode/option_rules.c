@@ -8,21 +8,19 @@
 #include "commands.h"
 #include "streams.h"
 
-#define OPT(name) CLI_BIT(CLI_OPT_##name)
-#define TICKET_OPTIONS (OPT(EXPIRES) | OPT(ROLE) | OPT(USES) | OPT(MINE))
+#define TICKET_OPTIONS CLI_OPT_EXPIRES, CLI_OPT_ROLE, CLI_OPT_USES, CLI_OPT_MINE
 #define COLLECTION_SETTINGS                                                                        \
-    (OPT(TYPE) | OPT(VIEW) | OPT(PRIORITY) | OPT(FIELDS) | OPT(GUARD) | OPT(TTL) |                 \
-     OPT(RETENTION) | OPT(COLUMNS) | OPT(TYPED_KEY) | OPT(BY_COLUMN))
+    CLI_OPT_TYPE, CLI_OPT_VIEW, CLI_OPT_PRIORITY, CLI_OPT_FIELDS, CLI_OPT_GUARD, CLI_OPT_TTL,      \
+        CLI_OPT_RETENTION, CLI_OPT_COLUMNS, CLI_OPT_TYPED_KEY, CLI_OPT_BY_COLUMN
 
 enum rule_verdict { RULE_REFUSE, RULE_WARN, RULE_QUIET /* Ignored without a warning. */ };
 
 /* A rule that describes an invalid use of options. It is violated if an option in the `options`
- * mask is given and the conditions in the other fields hold. */
+ * set is given and the conditions in the other fields hold. */
 struct rule {
     enum rule_verdict verdict;
     cli_options options;
-    cli_options with;    /* If nonzero, the rule applies only when one of the options in this mask
-                            is also given. */
+    cli_options with;    /* Unless NULL, the rule applies only if one of these is also given. */
     cli_options without; /* The rule applies only if none of these options is given. */
     bool (*when)(const struct cli_context *ctx, const char *text); /* Optional condition. */
     const char *message; /* Printed after the option's name. */
@@ -101,7 +99,7 @@ static bool rule_not_strict(const struct cli_context *ctx, const char *text)
 static bool rule_no_peers_awaited(const struct cli_context *ctx, const char *text)
 {
     (void)text;
-    return (ctx->command->options & OPT(ACK)) != 0 &&
+    return cli_accepts(ctx->command, CLI_OPT_ACK) &&
            (!cli_given(&ctx->args, CLI_OPT_ACK) || rule_has(ctx, CLI_OPT_ACK, "durable") ||
             (rule_has(ctx, CLI_OPT_ACK, "queued") && !ctx->json));
 }
@@ -113,76 +111,94 @@ static bool rule_queued(const struct cli_context *ctx, const char *text)
 }
 
 static const struct rule rules[] = {
-    {RULE_REFUSE, OPT(DIR), 0, 0, rule_empty, "is empty: specify the data directory"},
-    {RULE_REFUSE, OPT(DIR), 0, 0, rule_other_node,
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_DIR), 0, 0, rule_empty,
+     "is empty: specify the data directory"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_DIR), 0, 0, rule_other_node,
      "is not the data directory of this node: use the control socket in that directory"},
-    {RULE_WARN, OPT(DIR), 0, 0, rule_demo, "has no effect: the demo uses a temporary directory"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_DIR), 0, 0, rule_demo,
+     "has no effect: the demo uses a temporary directory"},
 
-    {RULE_REFUSE, OPT(CONTENT_PATH) | OPT(IGNORE), 0, 0, rule_empty, "is empty: give a value"},
-    {RULE_REFUSE, OPT(CONTENT_PATH), 0, 0, rule_node_in_use,
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONTENT_PATH, CLI_OPT_IGNORE), 0, 0, rule_empty,
+     "is empty: give a value"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONTENT_PATH), 0, 0, rule_node_in_use,
      "cannot be set while the node is in use: stop it first"},
-    {RULE_REFUSE, OPT(ROUTER), 0, OPT(MAP_PORTS), NULL, "needs --map-ports"},
-    {RULE_REFUSE, OPT(LAN_GROUP), 0, OPT(LAN), NULL, "needs --lan"},
-    {RULE_WARN, OPT(MAP_PORTS), 0, OPT(LISTEN), NULL, "has no port to map without --listen"},
-    {RULE_WARN, OPT(BURST), 0, OPT(RATE) | OPT(PEER_RATE), NULL,
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_ROUTER), 0, CLI_OPTIONS(CLI_OPT_MAP_PORTS), NULL,
+     "needs --map-ports"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_LAN_GROUP), 0, CLI_OPTIONS(CLI_OPT_LAN), NULL, "needs --lan"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_MAP_PORTS), 0, CLI_OPTIONS(CLI_OPT_LISTEN), NULL,
+     "has no port to map without --listen"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_BURST), 0, CLI_OPTIONS(CLI_OPT_RATE, CLI_OPT_PEER_RATE), NULL,
      "has no effect without --rate or --peer-rate"},
-    {RULE_WARN, OPT(RATE) | OPT(PEER_RATE) | OPT(BURST) | OPT(DAY_BYTES) | OPT(CONTENT_MAX), 0, 0,
-     rule_zero, "0 has no effect: it is the same as omitting the option"},
+    {RULE_WARN,
+     CLI_OPTIONS(CLI_OPT_RATE, CLI_OPT_PEER_RATE, CLI_OPT_BURST, CLI_OPT_DAY_BYTES,
+                 CLI_OPT_CONTENT_MAX),
+     0, 0, rule_zero, "0 has no effect: it is the same as omitting the option"},
 
-    {RULE_WARN, OPT(COMPACTABLE), 0, 0, rule_not_strict,
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_COMPACTABLE), 0, 0, rule_not_strict,
      "has no effect without --version 2: every other space is compactable"},
-    {RULE_WARN, OPT(UPGRADE_ANYWAY) | OPT(WHY), OPT(DRY_RUN), 0, NULL,
-     "has no effect in a dry run"},
-    {RULE_REFUSE, TICKET_OPTIONS, OPT(INVITES) | OPT(WITHDRAW), 0, NULL,
-     "applies only to a new ticket: omit it with --list and --withdraw"},
-    {RULE_REFUSE, OPT(WITHDRAW), OPT(INVITES), 0, NULL,
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_UPGRADE_ANYWAY, CLI_OPT_WHY), CLI_OPTIONS(CLI_OPT_DRY_RUN), 0,
+     NULL, "has no effect in a dry run"},
+    {RULE_REFUSE, CLI_OPTIONS(TICKET_OPTIONS), CLI_OPTIONS(CLI_OPT_INVITES, CLI_OPT_WITHDRAW), 0,
+     NULL, "applies only to a new ticket: omit it with --list and --withdraw"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_WITHDRAW), CLI_OPTIONS(CLI_OPT_INVITES), 0, NULL,
      "cannot be combined with --list: run two commands"},
 
-    {RULE_REFUSE, OPT(PEERS), OPT(AGREED), 0, rule_zero,
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_PEERS), CLI_OPTIONS(CLI_OPT_AGREED), 0, rule_zero,
      "0 cannot be combined with --agreed: give 1 or more, or omit --agreed"},
-    {RULE_WARN, OPT(VERSION), 0, 0, rule_empty, "is empty: there is no version to wait for"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_VERSION), 0, 0, rule_empty,
+     "is empty: there is no version to wait for"},
 
-    {RULE_REFUSE, COLLECTION_SETTINGS, OPT(DROP), 0, NULL,
+    {RULE_REFUSE, CLI_OPTIONS(COLLECTION_SETTINGS), CLI_OPTIONS(CLI_OPT_DROP), 0, NULL,
      "cannot be combined with --drop: run two commands"},
-    {RULE_REFUSE, OPT(FIELDS), OPT(COLUMNS) | OPT(TYPED_KEY) | OPT(BY_COLUMN), 0, NULL,
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_FIELDS),
+     CLI_OPTIONS(CLI_OPT_COLUMNS, CLI_OPT_TYPED_KEY, CLI_OPT_BY_COLUMN), 0, NULL,
      "cannot be combined with --columns, --key or --by-column: give the columns with --columns"},
-    {RULE_REFUSE, OPT(WIDEN), 0, OPT(COLUMNS), NULL, "needs --columns: give the wider types"},
-    {RULE_WARN, OPT(MASS), 0, OPT(DROP), rule_collection, "has no effect without --drop"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_WIDEN), 0, CLI_OPTIONS(CLI_OPT_COLUMNS), NULL,
+     "needs --columns: give the wider types"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_MASS), 0, CLI_OPTIONS(CLI_OPT_DROP), rule_collection,
+     "has no effect without --drop"},
 
-    {RULE_REFUSE, OPT(IF_ABSENT), OPT(CONTEXT) | OPT(IF_CONTEXT), 0, NULL,
-     "cannot be combined with --context or --if-context: give one condition"},
-    {RULE_REFUSE, OPT(CONTEXT), OPT(IF_CONTEXT), 0, NULL,
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_IF_ABSENT), CLI_OPTIONS(CLI_OPT_CONTEXT, CLI_OPT_IF_CONTEXT),
+     0, NULL, "cannot be combined with --context or --if-context: give one condition"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONTEXT), CLI_OPTIONS(CLI_OPT_IF_CONTEXT), 0, NULL,
      "cannot be combined with --if-context: give one condition"},
-    {RULE_REFUSE, OPT(MSGPACK), OPT(JSON_VALUE), 0, NULL,
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_MSGPACK), CLI_OPTIONS(CLI_OPT_JSON_VALUE), 0, NULL,
      "cannot be combined with --json-value: give one format"},
-    {RULE_REFUSE, OPT(MSGPACK), 0, OPT(FILE), NULL, "needs --file"},
-    {RULE_REFUSE, OPT(CONTENT) | OPT(BASE), 0, OPT(FILE), rule_write, "needs --file"},
-    {RULE_REFUSE, OPT(CONTENT) | OPT(BASE), OPT(JSON_VALUE) | OPT(MSGPACK) | OPT(UPDATE), 0, NULL,
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_MSGPACK), 0, CLI_OPTIONS(CLI_OPT_FILE), NULL, "needs --file"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONTENT, CLI_OPT_BASE), 0, CLI_OPTIONS(CLI_OPT_FILE),
+     rule_write, "needs --file"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONTENT, CLI_OPT_BASE),
+     CLI_OPTIONS(CLI_OPT_JSON_VALUE, CLI_OPT_MSGPACK, CLI_OPT_UPDATE), 0, NULL,
      "stores plain bytes: omit --json-value, --msgpack and --update"},
-    {RULE_WARN, OPT(VERBOSE), 0, OPT(FILE), rule_write, "has no effect without --file"},
-    {RULE_WARN, OPT(VERBOSE), 0, OPT(CONTENT), rule_wait, "has no effect without --content"},
-    {RULE_REFUSE, OPT(VALUE_TYPE), 0, OPT(JSON_VALUE), NULL, "needs --json-value"},
-    {RULE_WARN, OPT(MASS), 0, 0, rule_import, "has no effect: no guard refuses an import"},
-    {RULE_WARN, OPT(TIMEOUT), 0, 0, rule_no_peers_awaited,
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_VERBOSE), 0, CLI_OPTIONS(CLI_OPT_FILE), rule_write,
+     "has no effect without --file"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_VERBOSE), 0, CLI_OPTIONS(CLI_OPT_CONTENT), rule_wait,
+     "has no effect without --content"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_VALUE_TYPE), 0, CLI_OPTIONS(CLI_OPT_JSON_VALUE), NULL,
+     "needs --json-value"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_MASS), 0, 0, rule_import,
+     "has no effect: no guard refuses an import"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_TIMEOUT), 0, 0, rule_no_peers_awaited,
      "has no effect without --ack K: only the wait for peers has a time limit"},
-    {RULE_QUIET, OPT(TIMEOUT), 0, 0, rule_queued, NULL},
+    {RULE_QUIET, CLI_OPTIONS(CLI_OPT_TIMEOUT), 0, 0, rule_queued, NULL},
 };
 
-static cli_options rules_given(const struct cli_args *args)
+static bool rules_any_given(const struct cli_args *args, cli_options options)
 {
-    cli_options given = 0;
     for (int i = 0; i < args->given_count; i++) {
-        given |= CLI_BIT(args->given[i].option);
+        if (cli_options_have(options, args->given[i].option)) {
+            return true;
+        }
     }
-    return given;
+    return false;
 }
 
 static bool rule_broken(const struct cli_context *ctx, const struct rule *rule,
                         enum cli_option option, const char *text)
 {
-    const cli_options given = rules_given(&ctx->args);
-    return (rule->options & CLI_BIT(option)) != 0 &&
-           (rule->with == 0 || (given & rule->with) != 0) && (given & rule->without) == 0 &&
+    return cli_options_have(rule->options, option) &&
+           (rule->with == NULL || rules_any_given(&ctx->args, rule->with)) &&
+           !rules_any_given(&ctx->args, rule->without) &&
            (rule->when == NULL || rule->when(ctx, text));
 }
 
@@ -255,7 +271,7 @@ int cli_execute(struct cli_context *ctx)
         return code;
     }
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
-        if ((ctx->args.repeated & CLI_BIT(i)) != 0) {
+        if (ctx->args.repeated[i]) {
             rules_warn_of_repeat(ctx, (enum cli_option)i);
         }
     }

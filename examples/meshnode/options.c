@@ -18,10 +18,9 @@ enum { PARSE_NUMBER_MARK = '\001' };
 
 /* Repeatable options. PARSE_EVERY_USE keeps every occurrence, and PARSE_EVERY_VALUE keeps every
  * distinct value. All other options take at most one value. */
-#define PARSE_EVERY_USE (CLI_BIT(CLI_OPT_LISTEN) | CLI_BIT(CLI_OPT_INPUT) | CLI_BIT(CLI_OPT_IGNORE))
+#define PARSE_EVERY_USE CLI_OPT_LISTEN, CLI_OPT_INPUT, CLI_OPT_IGNORE
 #define PARSE_EVERY_VALUE                                                                          \
-    (CLI_BIT(CLI_OPT_PEER) | CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_FIELD) |                    \
-     CLI_BIT(CLI_OPT_COMMENT) | CLI_BIT(CLI_OPT_MISSING))
+    CLI_OPT_PEER, CLI_OPT_FIELDS, CLI_OPT_FIELD, CLI_OPT_COMMENT, CLI_OPT_MISSING
 
 struct parse_option {
     const char *name;
@@ -303,9 +302,25 @@ enum { PARSE_LONGS_MAX = CLI_OPT_COUNT + sizeof parse_aliases / sizeof parse_ali
  * concurrently. */
 static pthread_mutex_t parse_lock = PTHREAD_MUTEX_INITIALIZER;
 
-static cli_options parse_options_of(const struct cli_command *command)
+bool cli_options_have(cli_options options, enum cli_option option)
 {
-    return command->options | CLI_BIT(CLI_OPT_DIR) | CLI_BIT(CLI_OPT_JSON) | CLI_BIT(CLI_OPT_HELP);
+    for (; options != NULL && *options != CLI_OPT_COUNT; options++) {
+        if (*options == option) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool cli_accepts(const struct cli_command *command, enum cli_option option)
+{
+    return option == CLI_OPT_DIR || option == CLI_OPT_JSON || option == CLI_OPT_HELP ||
+           cli_options_have(command->options, option);
+}
+
+static bool parse_is_repeatable(enum cli_option option)
+{
+    return cli_options_have(CLI_OPTIONS(PARSE_EVERY_USE, PARSE_EVERY_VALUE), option);
 }
 
 /* Copies all arguments into one allocation. Adds PARSE_NUMBER_MARK before negative numbers, and
@@ -353,7 +368,6 @@ static struct option parse_long(const char *name, int option)
 static void parse_tables(const struct cli_command *command, struct option longs[PARSE_LONGS_MAX],
                          char letters[2 * CLI_OPT_COUNT + 3])
 {
-    const cli_options options = parse_options_of(command);
     char name[32];
     int count = 0;
     char *letter = letters;
@@ -362,7 +376,7 @@ static void parse_tables(const struct cli_command *command, struct option longs[
     *letter++ = ':';
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
         const struct parse_option *option = &parse_options[i];
-        if ((options & CLI_BIT(i)) == 0) {
+        if (!cli_accepts(command, (enum cli_option)i)) {
             continue;
         }
         longs[count++] = parse_long(option->name, i);
@@ -398,8 +412,7 @@ static int parse_by_code(int code)
 
 bool cli_option_is_single(enum cli_option option)
 {
-    return parse_options[option].argument != NULL &&
-           (CLI_BIT(option) & (PARSE_EVERY_USE | PARSE_EVERY_VALUE)) == 0;
+    return parse_options[option].argument != NULL && !parse_is_repeatable(option);
 }
 
 const char *cli_option_name(enum cli_option option)
@@ -412,18 +425,18 @@ const char *cli_option_name(enum cli_option option)
 static bool parse_add(const struct cli_command *command, struct cli_args *args,
                       enum cli_option option, const char *text, char message[CLI_MESSAGE_BYTES_MAX])
 {
-    const cli_options bit = CLI_BIT(option);
+    const bool every_use = cli_options_have(CLI_OPTIONS(PARSE_EVERY_USE), option);
     /* A second -v for 'run' raises the log level, so it is not a repeat. */
     int skip = option == CLI_OPT_VERBOSE && command->handler == cmd_run ? 1 : 0;
-    for (int i = 0; i < args->given_count && (bit & PARSE_EVERY_USE) == 0; i++) {
+    for (int i = 0; i < args->given_count && !every_use; i++) {
         struct cli_use *use = &args->given[i];
         if (use->option != option || skip-- > 0) {
             continue;
         }
         const bool same =
             parse_options[option].argument == NULL || cli_same_value(option, use->text, text);
-        if (same || (bit & PARSE_EVERY_VALUE) == 0) {
-            args->repeated |= bit;
+        if (same || !parse_is_repeatable(option)) {
+            args->repeated[option] = true;
             use->other = same ? use->other : use->text;
             use->text = text;
             return true;
@@ -565,7 +578,7 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
         }
         /* If the user repeated an option, send it twice, so that the running node warns about the
          * repetition. */
-        const int uses = (args->repeated & CLI_BIT(args->given[i].option)) != 0 ? 2 : 1;
+        const int uses = args->repeated[args->given[i].option] ? 2 : 1;
         for (int k = 0; k < uses; k++) {
             (void)fprintf(out, "--%s", option->name);
             if (option->argument != NULL) {
@@ -617,9 +630,8 @@ void cli_help(const struct cli_command *command, struct io *io)
         io_printf(io, "Add a subcommand to run another command: %s.\n", more);
     }
     io_text(io, "\noptions:\n");
-    const cli_options options = parse_options_of(command);
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
-        if ((options & CLI_BIT(i)) == 0) {
+        if (!cli_accepts(command, (enum cli_option)i)) {
             continue;
         }
         const struct parse_option described = option_help(command, (enum cli_option)i);
@@ -630,9 +642,7 @@ void cli_help(const struct cli_command *command, struct io *io)
                        option->argument != NULL ? option->argument : "");
         io_printf(io, "  %c%c%s %-20s %s%s\n", option->letter != 0 ? '-' : ' ',
                   option->letter != 0 ? option->letter : ' ', option->letter != 0 ? "," : " ", name,
-                  option->help,
-                  (CLI_BIT(i) & (PARSE_EVERY_USE | PARSE_EVERY_VALUE)) != 0 ? "; may be repeated"
-                                                                            : "");
+                  option->help, parse_is_repeatable((enum cli_option)i) ? "; may be repeated" : "");
     }
 }
 

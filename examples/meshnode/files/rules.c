@@ -218,7 +218,7 @@ int cmd_content_want(struct cli_context *ctx, int argc, char **argv)
     struct want_list list;
     bool edits = argc > 1;
     for (int i = 0; i < ctx->args.given_count; i++) {
-        edits = edits || (ctx->command->options & CLI_BIT(ctx->args.given[i].option)) != 0;
+        edits = edits || cli_options_have(ctx->command->options, ctx->args.given[i].option);
     }
     int code = edits ? want_parse(ctx, argc - 1, argv + 1, &rule) : CLI_EXIT_DONE;
     code = code == CLI_EXIT_DONE ? find_space(ctx, argv[0], &space) : code;
