@@ -47,7 +47,7 @@ endif
 objects = $(patsubst %.c,$(O)/obj/%.o,$(1))
 LIB_OBJECTS := $(call objects,$(LIB_SOURCES))
 SIM_OBJECTS := $(call objects,$(SIM_SOURCES))
-MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES))
+MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES)) $(O)/obj/ui_assets.o
 EXAMPLES := $(patsubst examples/%.c,$(O)/examples/%,$(EXAMPLE_SOURCES))
 BENCHES := $(patsubst bench/%.c,$(O)/bench/%,$(BENCH_SOURCES))
 TEST_PROGRAMS := $(patsubst %.c,$(O)/%,$(TESTS))
@@ -106,6 +106,13 @@ $(O)/obj/examples/%.o: examples/%.c $(O)/flags
 	@mkdir -p $(@D)
 	$(call say,CC)$(COMPILE) -Iinclude -Iexamples -Iexamples/meshnode $(DEP_CFLAGS) \
 	    $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
+
+# The dashboard's files. The folder is a prerequisite, so that deleting a file removes it too.
+UI_FILES := $(sort $(wildcard $(addprefix examples/meshnode/ui/web/*.,html css js svg)))
+$(O)/obj/ui_assets.o: mk/embed.sh examples/meshnode/ui/web $(UI_FILES) $(O)/flags
+	@mkdir -p $(@D)
+	@sh mk/embed.sh $(UI_FILES) >$(@:.o=.c)
+	$(call say,CC)$(COMPILE) -Iexamples/meshnode $(DEPFLAGS) -c $(@:.o=.c) -o $@
 
 $(O)/obj/bench/%.o: bench/%.c $(O)/flags
 	@mkdir -p $(@D)
