@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Bearer tokens of the HTTP API. The node stores only their hashes, in its local space. All
+ * functions may be called from any thread. */
+#ifndef MESHNODE_AUDIT_TOKENS_H
+#define MESHNODE_AUDIT_TOKENS_H
+
+#include "cli.h"
+
+/* Each role includes the lower ones. */
+enum token_role { TOKEN_READ = 1, TOKEN_WRITE = 2, TOKEN_ADMIN = 3 };
+
+enum { TOKEN_SECRET_BYTES = 48 /* Including the terminating zero. */, TOKEN_HASH_BYTES = 32 };
+
+struct token {
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    char space[MESHSYNC_NAME_BYTES_MAX + 1]; /* Name of the only permitted space, or "" for all. */
+    enum token_role role;
+    uint64_t created_ms;
+    uint64_t expires_ms; /* Unix time, or 0 for never. */
+};
+
+/* Looks up a secret with one hash and one read, so a revocation applies at once. Returns E_AUTH if
+ * the secret is unknown (token->name is then "") or has expired. Other errors are the store's. */
+meshsync_status token_check(meshsync_node *node, const char *secret, struct token *token);
+
+/* Stores a new token, and sets its created_ms. Returns E_EXISTS if a token that has not expired has
+ * the name. A name that ends in '-' gets a random suffix. */
+meshsync_status token_create(meshsync_node *node, struct token *token,
+                             char secret[TOKEN_SECRET_BYTES], meshsync_error *error);
+/* Returns E_NOT_FOUND if no stored token has the name. */
+meshsync_status token_revoke(meshsync_node *node, const char *name, meshsync_error *error);
+/* Gets all tokens in order of name. The caller frees *tokens, even on failure. */
+meshsync_status token_list(meshsync_node *node, struct token **tokens, size_t *count,
+                           meshsync_error *error);
+const char *token_role_name(enum token_role role);
+
+/* Reads and hashes the secret in [http] token_file. Returns false and sets message on failure. */
+bool token_file_read(const char *path, uint8_t hash[TOKEN_HASH_BYTES],
+                     char message[CLI_MESSAGE_BYTES_MAX]);
+/* Makes this process accept that secret as the admin token "token_file", in place of any earlier
+ * one. NULL withdraws it. Nothing is stored. */
+void token_provision(const uint8_t *hash);
+
+#endif
