@@ -24,6 +24,10 @@ enum cli_option {
     CLI_OPT_JSON,
     CLI_OPT_HELP,
     CLI_OPT_VERBOSE,
+    CLI_OPT_CONFIG,
+    CLI_OPT_LOG_LEVEL,
+    CLI_OPT_HTTP,
+    CLI_OPT_METRICS,
     CLI_OPT_LISTEN,
     CLI_OPT_PEER,
     CLI_OPT_LAN,
@@ -210,6 +214,7 @@ struct cli_context {
     struct io io;
     meshsync_node *node;   /* NULL for CLI_LOCAL commands, unless the handler opens a node. */
     meshsync_space *space; /* The space that the handler looked up, or NULL. */
+    struct daemon *daemon; /* NULL unless the command runs inside 'meshnode run'. */
     const char *dir;       /* Data directory. */
     char *warnings;        /* JSON warnings deferred until cli_warn_end(), or NULL. */
     uint64_t started_ms;   /* Monotonic start time of the running node, or 0 if none is running. */

@@ -70,9 +70,7 @@ int control_run_command(struct cli_context *ctx, int fd, int in_fd);
 
 /* The server, which runs each client's command on its own thread. */
 struct control_server {
-    meshsync_node *node;
-    const char *dir;
-    uint64_t started_ms;
+    struct daemon *daemon;
     int listen_fd;
     int wake[2]; /* Pipe that wakes the accepting thread at shutdown. */
     pthread_t thread;
@@ -83,7 +81,7 @@ struct control_server {
     uint32_t long_running_count; /* Number of clients that run a CLI_LONG_RUNNING command. */
 };
 /* Returns false and sets errno on failure. */
-bool control_server_start(struct control_server *server, meshsync_node *node, const char *dir);
+bool control_server_start(struct control_server *server, struct daemon *daemon);
 /* Stops accepting clients, cancels the running commands, waits for them to end and removes the
  * socket. */
 void control_server_stop(struct control_server *server);

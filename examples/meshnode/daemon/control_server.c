@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "daemon/control.h"
+#include "daemon/daemon.h"
 
 /* A client connection, served by its own thread. */
 struct control_session {
@@ -198,10 +199,7 @@ static int session_run(struct control_session *session, struct cli_context *ctx,
     ctx->io.err_is_tty = (request->flags & CONTROL_ERR_TTY) != 0;
     ctx->io.out_is_tty = (request->flags & CONTROL_OUT_TTY) != 0;
     ctx->io.confirms = (request->flags & CONTROL_CONFIRMS) != 0;
-    ctx->node = server->node;
-    ctx->dir = server->dir;
-    ctx->started_ms = server->started_ms;
-    ctx->running = true;
+    daemon_context(server->daemon, ctx);
     ctx->command = cli_find(request->words_count, request->words, &used);
     if (ctx->command == NULL || (ctx->command->flags & CLI_LOCAL) != 0) {
         return cli_fail(ctx, MESHSYNC_E_UNSUPPORTED,
@@ -328,11 +326,11 @@ static void *server_thread(void *user)
     return NULL;
 }
 
-bool control_server_start(struct control_server *server, meshsync_node *node, const char *dir)
+bool control_server_start(struct control_server *server, struct daemon *daemon)
 {
-    *server = (struct control_server){.node = node, .dir = dir, .started_ms = monotonic_ms()};
+    *server = (struct control_server){.daemon = daemon};
     atomic_init(&server->stop, false);
-    server->listen_fd = control_socket(dir, true);
+    server->listen_fd = control_socket(daemon->dir, true);
     if (server->listen_fd < 0) {
         return false;
     }
@@ -361,7 +359,7 @@ void control_server_stop(struct control_server *server)
     (void)io_write_all(server->wake[1], "", 1);
     (void)pthread_join(server->thread, NULL);
     (void)close(server->listen_fd);
-    control_remove(server->dir);
+    control_remove(server->daemon->dir);
     (void)pthread_mutex_lock(&server->lock);
     while (server->clients_count > 0) {
         (void)pthread_cond_wait(&server->client_ended, &server->lock);

@@ -3,10 +3,8 @@
  * signal stops it. */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,191 +15,20 @@
 
 #include "commands.h"
 #include "daemon/control.h"
+#include "daemon/log.h"
+#include "daemon/node_options.h"
+#include "daemon/services.h"
 #include "daemon/startup_monitor.h"
 #include "daemon/systemd_notify.h"
-#include "durations.h"
-#include "escape.h"
 #include "home_paths.h"
 #include "init_rollback.h"
-#include "values/values.h"
 
 enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* Long enough for a slow export. */
-enum { RUN_DAY_HOURS = 24 };
 #define RUN_CENTURY_MS (UINT64_C(36500) * 24 * 3600 * 1000)
-
-struct run_log {
-    bool json;
-    bool verbose;
-};
-
-static const char *const run_levels[] = {
-    [MESHSYNC_LOG_ERROR] = "error",
-    [MESHSYNC_LOG_WARN] = "warn",
-    [MESHSYNC_LOG_INFO] = "info",
-    [MESHSYNC_LOG_DEBUG] = "debug",
-};
-
-/* The log callback, which may run on any thread. Each line is a single write, so lines do not
- * interleave. */
-static void run_on_log(void *user, int32_t level, const char *component, const char *message)
-{
-    const struct run_log *log = user;
-    bool known = level >= MESHSYNC_LOG_ERROR && level <= MESHSYNC_LOG_DEBUG;
-    const char *level_name = known ? run_levels[level] : "debug";
-    struct timespec now = {.tv_sec = 0};
-    struct tm utc = {.tm_mday = 1};
-    char when[64];
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    (void)gmtime_r(&now.tv_sec, &utc);
-    if (strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%S", &utc) == 0) {
-        when[0] = '\0';
-    }
-    char *line = NULL;
-    int len = -1;
-    if (log->json) {
-        json_t *object = json_object();
-        char stamp[80];
-        (void)snprintf(stamp, sizeof stamp, "%s.%03ldZ", when, now.tv_nsec / 1000000);
-        bool good = json_put(object, "time", json_string(stamp)) &&
-                    json_put(object, "level", json_string(level_name)) &&
-                    json_put(object, "component", json_string(component)) &&
-                    json_put(object, "message", json_of_bytes(meshsync_bytes_of(message)));
-        char *text = good ? json_dumps(object, JSON_COMPACT) : NULL;
-        len = text != NULL ? asprintf(&line, "%s\n", text) : -1;
-        free(text);
-        json_decref(object);
-    } else {
-        len = asprintf(&line, "%s.%03ldZ %-5s %s: %s\n", when, now.tv_nsec / 1000000, level_name,
-                       component, message);
-    }
-    if (len > 0) {
-        char *safe = escape_line(line);
-        if (safe != NULL) {
-            (void)io_write_all(STDERR_FILENO, safe, strlen(safe)); /* Best effort. */
-        }
-        free(safe);
-        free(line);
-    }
-}
-
-/* Logs one of meshnode's own messages if -v was given. */
-__attribute__((format(printf, 2, 3))) static void run_log_info(struct run_log *log,
-                                                               const char *format, ...)
-{
-    char message[512];
-    va_list list;
-    if (!log->verbose) {
-        return;
-    }
-    va_start(list, format);
-    (void)vsnprintf(message, sizeof message, format, list);
-    va_end(list);
-    run_on_log(log, MESHSYNC_LOG_INFO, "node", message);
-}
-
-/* Parses the options that take a number of bytes. */
-static int run_rates(struct cli_context *ctx, meshsync_options *options)
-{
-    static const struct {
-        enum cli_option given;
-        const char *word;
-        const char *name;
-    } rates[] = {{CLI_OPT_RATE, "rate", "send_bytes_per_s"},
-                 {CLI_OPT_PEER_RATE, "peer-rate", "send_peer_bytes_per_s"},
-                 {CLI_OPT_BURST, "burst", "send_burst_bytes"},
-                 {CLI_OPT_DAY_BYTES, "day-bytes", "send_day_bytes"},
-                 {CLI_OPT_CONTENT_MAX, "content-bytes-max", "content_bytes_max"}};
-    meshsync_error error = {.status = MESHSYNC_OK};
-    for (size_t i = 0; i < sizeof rates / sizeof rates[0]; i++) {
-        const char *text = cli_text(&ctx->args, rates[i].given);
-        uint64_t bytes = 0;
-        char number[24];
-        if (text == NULL) {
-            continue;
-        }
-        if (!parse_bytes(text, &bytes)) {
-            return cli_usage(ctx, "--%s takes bytes such as 40kB or 2MiB, not '%s'", rates[i].word,
-                             text);
-        }
-        (void)snprintf(number, sizeof number, "%llu", (unsigned long long)bytes);
-        meshsync_status status = meshsync_options_set(options, rates[i].name, number, &error);
-        if (status != MESHSYNC_OK) {
-            /* In the error message, replace the library's prefix "option NAME: " with the
-             * command-line flag. */
-            const char *reason = strstr(error.message, ": ");
-            return cli_fail(ctx, status, "--%s, in bytes: %s", rates[i].word,
-                            reason != NULL ? reason + 2 : error.message);
-        }
-    }
-    return CLI_EXIT_DONE;
-}
-
-/* Parses --hours. The range may span midnight: "22-6" means from 22:00 to 06:00. */
-static int run_hours(struct cli_context *ctx, meshsync_options *options)
-{
-    const char *text = cli_text(&ctx->args, CLI_OPT_HOURS);
-    char *dash = NULL;
-    char *end = NULL;
-    if (text == NULL) {
-        return CLI_EXIT_DONE;
-    }
-    unsigned long from = strtoul(text, &dash, 10); /* strtoul() turns a negative number into a huge
-                                                      one, which is rejected below. */
-    unsigned long until = *dash == '-' ? strtoul(dash + 1, &end, 10) : RUN_DAY_HOURS + 1;
-    if (strspn(text, "0123456789-") != strlen(text) || dash == text || end == dash + 1 ||
-        from >= RUN_DAY_HOURS || until > RUN_DAY_HOURS || *end != '\0' ||
-        from == until % RUN_DAY_HOURS) {
-        return cli_usage(ctx, "--hours takes a range of hours such as 22-6, not '%s'", text);
-    }
-    for (unsigned long hour = from; hour != until % RUN_DAY_HOURS;
-         hour = (hour + 1) % RUN_DAY_HOURS) {
-        options->send_hours |= UINT64_C(1) << hour;
-    }
-    return CLI_EXIT_DONE;
-}
-
-static int run_history(struct cli_context *ctx, meshsync_options *options)
-{
-    const char *text = cli_text(&ctx->args, CLI_OPT_HISTORY);
-    uint64_t ms = 0;
-    char number[24];
-    if (text == NULL) {
-        return CLI_EXIT_DONE;
-    }
-    const int code = read_span(ctx, "--history", text, &ms);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    (void)snprintf(number, sizeof number, "%" PRIu64, ms);
-    return meshsync_options_set(options, "history_ms", number, NULL) == MESHSYNC_OK
-               ? CLI_EXIT_DONE
-               : cli_usage(ctx, "--history takes a duration from 1 second to 100 years, not '%s'",
-                           text);
-}
-
-/* Parses the peer discovery options --exchange and --no-remember. */
-static int run_discovery(struct cli_context *ctx, meshsync_options *options)
-{
-    static const char *const names[] = {[MESHSYNC_EXCHANGE_ALL] = "all",
-                                        [MESHSYNC_EXCHANGE_OWN] = "own",
-                                        [MESHSYNC_EXCHANGE_NONE] = "none"};
-    const char *text = cli_text(&ctx->args, CLI_OPT_EXCHANGE);
-    size_t whose = MESHSYNC_EXCHANGE_ALL;
-    while (text != NULL && whose < sizeof names / sizeof names[0] &&
-           strcmp(text, names[whose]) != 0) {
-        whose++;
-    }
-    if (whose == sizeof names / sizeof names[0]) {
-        return cli_usage(ctx, "--exchange takes all, own or none, not '%s'", text);
-    }
-    options->exchange = whose;
-    options->remember = cli_given(&ctx->args, CLI_OPT_NO_REMEMBER) ? 0 : 1;
-    return CLI_EXIT_DONE;
-}
 
 /* Logs that a new node was created, regardless of the log level. The user may have expected an
  * existing node, on a disk that is not mounted. */
-static void run_log_new_node(const struct cli_context *ctx, const struct run_log *log)
+static void run_log_new_node(const struct cli_context *ctx)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     char message[512];
@@ -211,7 +38,7 @@ static void run_log_new_node(const struct cli_context *ctx, const struct run_log
                        "If you expected an existing node, check that its disk is mounted",
                        creation_kept_key(ctx) ? "store" : "node", ctx->dir, id[0], id[1], id[2],
                        id[3]);
-        run_on_log((void *)(uintptr_t)log, MESHSYNC_LOG_INFO, "node", message);
+        log_write(MESHSYNC_LOG_INFO, "node", message);
     }
 }
 
@@ -239,7 +66,7 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error_open(ctx, status, &error);
 }
 
-static int run_open(struct cli_context *ctx, struct run_log *log, const sigset_t *signals)
+static int run_open(struct cli_context *ctx, const sigset_t *signals)
 {
     int verbose = 0;
     while (cli_text_at(&ctx->args, CLI_OPT_VERBOSE, verbose) != NULL) {
@@ -251,50 +78,15 @@ static int run_open(struct cli_context *ctx, struct run_log *log, const sigset_t
     const char *content_path = cli_text(&ctx->args, CLI_OPT_CONTENT_PATH);
     struct home_buffer expanded;
     options.content_path = content_path != NULL ? home_path(content_path, &expanded) : NULL;
-    options.log = run_on_log;
-    options.log_user = log;
+    options.log = log_from_library;
     options.log_level = verbose > 1   ? MESHSYNC_LOG_DEBUG
                         : verbose > 0 ? MESHSYNC_LOG_INFO
                                       : MESHSYNC_LOG_WARN;
-    log->verbose = verbose > 0;
+    log_set_level((int32_t)options.log_level);
     options.busy_wait_ms = CLI_BUSY_MS_MAX;
     options.snapshot_ms_max = RUN_SNAPSHOT_MS_MAX;
-    int code = run_rates(ctx, &options);
-    if (code == CLI_EXIT_DONE) {
-        code = run_hours(ctx, &options);
-    }
-    if (code == CLI_EXIT_DONE) {
-        code = run_discovery(ctx, &options);
-    }
-    if (code == CLI_EXIT_DONE) {
-        code = run_history(ctx, &options);
-    }
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    const char *metered_text = cli_text(&ctx->args, CLI_OPT_METERED);
-    meshsync_metered metered = MESHSYNC_METERED_NOT;
-    if (metered_text != NULL && !metered_by_name(metered_text, &metered)) {
-        return cli_usage(ctx, "--metered takes critical or notes, not '%s'", metered_text);
-    }
-    options.metered = metered;
-    return run_open_node(ctx, &options, signals);
-}
-
-/* Prints `label` and the address on standard output, or {key:address} with --json. */
-static int run_print_address(struct cli_context *ctx, const char *label, const char *key,
-                             const char *address)
-{
-    if (!ctx->json) {
-        io_printf(&ctx->io, "%s %s\n", label, address);
-        return CLI_EXIT_DONE;
-    }
-    json_t *line = json_object();
-    if (!json_put(line, key, json_string(address))) {
-        json_decref(line);
-        return no_memory(ctx);
-    }
-    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+    const int code = node_options_read(ctx, &options);
+    return code == CLI_EXIT_DONE ? run_open_node(ctx, &options, signals) : code;
 }
 
 static int run_map_ports(struct cli_context *ctx)
@@ -308,7 +100,7 @@ static int run_map_ports(struct cli_context *ctx)
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-static int run_lan(struct cli_context *ctx, struct run_log *log)
+static int run_lan(struct cli_context *ctx)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     const char *interface = cli_text(&ctx->args, CLI_OPT_LAN);
@@ -316,13 +108,13 @@ static int run_lan(struct cli_context *ctx, struct run_log *log)
     if (interface == NULL) {
         return CLI_EXIT_DONE;
     }
-    run_log_info(log, "looking for nodes on the local network");
+    daemon_log(MESHSYNC_LOG_INFO, "node", "looking for nodes on the local network");
     bool all = strcmp(interface, "all") == 0;
     meshsync_status status = meshsync_node_lan(ctx->node, group, all ? NULL : interface, &error);
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-static int run_connect(struct cli_context *ctx, struct run_log *log)
+static int run_connect(struct cli_context *ctx)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     struct home_buffer expanded;
@@ -334,21 +126,18 @@ static int run_connect(struct cli_context *ctx, struct run_log *log)
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
-        run_log_info(log, "listening on %s", bound);
-        int code = run_print_address(ctx, "listening on", "listening", bound);
-        if (code != CLI_EXIT_DONE) {
-            return code;
-        }
+        daemon_log(MESHSYNC_LOG_INFO, "node", "listening on %s", bound);
+        daemon_print_address(ctx->daemon, "listening on", "listening", bound);
     }
     for (int i = 0; (address = cli_text_at(&ctx->args, CLI_OPT_PEER, i)) != NULL; i++) {
-        run_log_info(log, "dialing %s", address);
+        daemon_log(MESHSYNC_LOG_INFO, "node", "dialing %s", address);
         meshsync_status status =
             meshsync_peer_add(ctx->node, home_address(address, &expanded), &error);
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
     }
-    int code = run_lan(ctx, log);
+    int code = run_lan(ctx);
     return code == CLI_EXIT_DONE ? run_map_ports(ctx) : code;
 }
 
@@ -386,7 +175,7 @@ static bool run_shares_a_space(meshsync_node *node)
     return false;
 }
 
-static void run_warn_if_isolated(const struct cli_context *ctx, struct run_log *log)
+static void run_warn_if_isolated(const struct cli_context *ctx)
 {
     const struct cli_args *args = &ctx->args;
     uint32_t known = 0;
@@ -396,9 +185,9 @@ static void run_warn_if_isolated(const struct cli_context *ctx, struct run_log *
     }
     if (known == 0 && !cli_given(args, CLI_OPT_LISTEN) && !cli_given(args, CLI_OPT_PEER) &&
         !cli_given(args, CLI_OPT_LAN) && run_shares_a_space(ctx->node)) {
-        run_on_log(log, MESHSYNC_LOG_WARN, "node",
-                   "this node knows no peer and does not listen, so it cannot sync: use 'meshnode "
-                   "peer add ADDR:PORT', or start it with --peer, --lan or --listen");
+        log_write(MESHSYNC_LOG_WARN, "node",
+                  "this node knows no peer and does not listen, so it cannot sync: use 'meshnode "
+                  "peer add ADDR:PORT', or start it with --peer, --lan or --listen");
     }
 }
 
@@ -429,54 +218,6 @@ static void run_block_signals(sigset_t *set)
     (void)signal(SIGPIPE, SIG_IGN);
 }
 
-static void run_log_files(struct run_log *log, const meshsync_event *event)
-{
-    const bool folder = event->type == MESHSYNC_EVENT_FOLDER;
-    const meshsync_bytes text = event->value.bytes;
-    char message[1024];
-    /* The library logs the failures of contents itself. */
-    if (event->space != NULL && text.len > 0 &&
-        (folder || (log->verbose && event->value.integer == MESHSYNC_OK))) {
-        (void)snprintf(message, sizeof message, "space '%s': %.*s",
-                       meshsync_space_name(event->space), (int)text.len, (const char *)text.data);
-        run_on_log(log, folder ? MESHSYNC_LOG_WARN : MESHSYNC_LOG_INFO, "files", message);
-    }
-}
-
-static void run_log_event(struct cli_context *ctx, struct run_log *log, const meshsync_event *event)
-{
-    meshsync_space_info info = {.size = sizeof info};
-    meshsync_error error;
-    if (event->type == MESHSYNC_EVENT_MAPPED || event->type == MESHSYNC_EVENT_UNMAPPED) {
-        bool mapped = event->type == MESHSYNC_EVENT_MAPPED;
-        char address[MESHSYNC_ADDRESS_BYTES_MAX];
-        (void)snprintf(address, sizeof address, "%.*s", (int)event->value.bytes.len,
-                       (const char *)event->value.bytes.data);
-        (void)run_print_address(ctx,
-                                mapped ? "the router forwards connections from"
-                                       : "the router no longer forwards connections from",
-                                mapped ? "mapped" : "unmapped",
-                                address); /* The library logs it too. */
-        io_flush(&ctx->io);
-    }
-    if (event->type == MESHSYNC_EVENT_CONTENT || event->type == MESHSYNC_EVENT_FOLDER) {
-        run_log_files(log, event);
-    }
-    if (event->type == MESHSYNC_EVENT_ALARM) {
-        const meshsync_bytes reason = event->value.bytes;
-        run_log_info(log, "alarm: %.*s", (int)reason.len,
-                     reason.len > 0 ? (const char *)reason.data : "");
-    }
-    if (!log->verbose || event->type != MESHSYNC_EVENT_SYNCED || event->space == NULL ||
-        meshsync_space_get_info(event->space, &info, &error) != MESHSYNC_OK) {
-        return; /* The library logs sessions itself. */
-    }
-    run_log_info(
-        log, "space '%s' is in sync with %02x%02x%02x%02x: %" PRIu64 " change%s, %" PRIu64 " %s",
-        info.name, event->device[0], event->device[1], event->device[2], event->device[3],
-        info.changes, plural_s(info.changes), info.entries, entries_noun(info.entries));
-}
-
 /* Opens the event queue and then starts the node, so that no event is missed. Closing the node
  * closes the queue. */
 static int run_start(struct cli_context *ctx, meshsync_queue **queue)
@@ -489,8 +230,7 @@ static int run_start(struct cli_context *ctx, meshsync_queue **queue)
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-static int run_until_signal(struct cli_context *ctx, struct run_log *log, meshsync_queue *queue,
-                            const sigset_t *signals)
+static int run_until_signal(struct cli_context *ctx, meshsync_queue *queue, const sigset_t *signals)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     int fd = signalfd(-1, signals, SFD_CLOEXEC);
@@ -499,7 +239,7 @@ static int run_until_signal(struct cli_context *ctx, struct run_log *log, meshsy
     while (fd >= 0 && (poll(fds, 2, -1) < 0 || (fds[0].revents & POLLIN) == 0)) {
         meshsync_event event = {.size = sizeof event};
         while (meshsync_queue_next(queue, 0, &event, &error) == MESHSYNC_OK) {
-            run_log_event(ctx, log, &event);
+            services_event(ctx->daemon, &event);
         }
     }
     if (fd < 0) {
@@ -508,7 +248,8 @@ static int run_until_signal(struct cli_context *ctx, struct run_log *log, meshsy
     struct signalfd_siginfo taken;
     ssize_t n = read(fd, &taken, sizeof taken); /* Consume the signal before it is unblocked. */
     (void)close(fd);
-    run_log_info(log, "stopping on signal %u", n == (ssize_t)sizeof taken ? taken.ssi_signo : 0);
+    daemon_log(MESHSYNC_LOG_INFO, "node", "stopping on signal %u",
+               n == (ssize_t)sizeof taken ? taken.ssi_signo : 0);
     return CLI_EXIT_DONE;
 }
 
@@ -519,7 +260,7 @@ static bool run_listen(struct cli_context *ctx, struct control_server *server,
 {
     const struct timespec pause = {.tv_sec = 1};
     bool warned = false;
-    while (!control_server_start(server, ctx->node, ctx->dir)) {
+    while (!control_server_start(server, ctx->daemon)) {
         if (errno != ENOSPC && errno != EDQUOT) {
             return false;
         }
@@ -536,16 +277,21 @@ static bool run_listen(struct cli_context *ctx, struct control_server *server,
     return true;
 }
 
-static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_t *signals)
+static int run_serve(struct cli_context *ctx, const sigset_t *signals)
 {
     struct control_server server;
     meshsync_queue *queue = NULL;
     int code = run_start(ctx, &queue);
     if (code == CLI_EXIT_DONE) {
-        code = run_connect(ctx, log);
+        code = run_connect(ctx);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
+    }
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_status status = services_start(ctx->daemon, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
     }
     if (!run_listen(ctx, &server, signals)) {
         return errno == EINTR ? CLI_EXIT_DONE
@@ -553,20 +299,19 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
                                          "cannot create the control socket in '%s': %s", ctx->dir,
                                          strerror(errno));
     }
-    meshsync_error error = {.status = MESHSYNC_OK};
     if (meshsync_node_share(ctx->node, 1, &error) != MESHSYNC_OK) {
         cli_warn(ctx, "other programs cannot write to this node: %s", error.message);
     }
     if (ctx->created) {
-        run_log_new_node(ctx, log);
+        run_log_new_node(ctx);
     }
     ctx->created = false; /* The node has started, so a later failure must not remove it. */
     ctx->running = true;
     run_warn_history(ctx);
     cli_warn_end(ctx, CLI_EXIT_DONE);
-    run_warn_if_isolated(ctx, log);
+    run_warn_if_isolated(ctx);
     run_print_ready(ctx);
-    code = run_until_signal(ctx, log, queue, signals);
+    code = run_until_signal(ctx, queue, signals);
     /* A second signal terminates the process immediately. */
     (void)pthread_sigmask(SIG_UNBLOCK, signals, NULL);
     (void)notify_send("STOPPING=1"); /* Best effort. */
@@ -634,13 +379,35 @@ int cmd_run(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     (void)argv;
-    struct run_log log = {.json = ctx->json};
+    struct settings settings = {
+        .args = ctx->args,
+        .metrics = cli_text(&ctx->args, CLI_OPT_METRICS),
+        .http = {.listen = cli_text(&ctx->args, CLI_OPT_HTTP), .token_role = "admin"}};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (services_check(&settings, &error) != MESHSYNC_OK) {
+        return cli_error(ctx, error.status, &error);
+    }
+    log_set_json(ctx->json);
     sigset_t signals;
     run_block_signals(&signals);
     struct run_addresses saved = run_addresses_read(ctx->dir);
-    int code = run_open(ctx, &log, &signals);
+    int code = run_open(ctx, &signals);
     if (code == CLI_EXIT_DONE) {
-        code = run_serve(ctx, &log, &signals);
+        struct timespec now = {.tv_sec = 0};
+        (void)clock_gettime(CLOCK_REALTIME, &now);
+        struct daemon daemon = {.node = ctx->node,
+                                .dir = ctx->dir,
+                                .started_ms = monotonic_ms(),
+                                .started_unix_ms =
+                                    (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000,
+                                .run = ctx,
+                                .settings = &settings,
+                                .settings_lock = PTHREAD_MUTEX_INITIALIZER,
+                                .services_lock = PTHREAD_MUTEX_INITIALIZER};
+        ctx->daemon = &daemon;
+        code = run_serve(ctx, &signals);
+        services_stop(&daemon);
+        ctx->daemon = NULL;
     }
     const bool refused = code != CLI_EXIT_DONE && ctx->node != NULL && !ctx->running;
     meshsync_status status = meshsync_node_close(ctx->node);

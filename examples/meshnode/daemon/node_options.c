@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Converts the options of 'run' to those of the library. */
+#include "daemon/node_options.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands.h"
+#include "durations.h"
+
+enum { DAY_HOURS = 24 };
+
+/* Parses the options that take a number of bytes. */
+static int node_options_rates(struct cli_context *ctx, meshsync_options *options)
+{
+    static const struct {
+        enum cli_option given;
+        const char *word;
+        const char *name;
+    } rates[] = {{CLI_OPT_RATE, "rate", "send_bytes_per_s"},
+                 {CLI_OPT_PEER_RATE, "peer-rate", "send_peer_bytes_per_s"},
+                 {CLI_OPT_BURST, "burst", "send_burst_bytes"},
+                 {CLI_OPT_DAY_BYTES, "day-bytes", "send_day_bytes"},
+                 {CLI_OPT_CONTENT_MAX, "content-bytes-max", "content_bytes_max"}};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    for (size_t i = 0; i < sizeof rates / sizeof rates[0]; i++) {
+        const char *text = cli_text(&ctx->args, rates[i].given);
+        uint64_t bytes = 0;
+        char number[24];
+        if (text == NULL) {
+            continue;
+        }
+        if (!parse_bytes(text, &bytes)) {
+            return cli_usage(ctx, "--%s takes bytes such as 40kB or 2MiB, not '%s'", rates[i].word,
+                             text);
+        }
+        (void)snprintf(number, sizeof number, "%llu", (unsigned long long)bytes);
+        meshsync_status status = meshsync_options_set(options, rates[i].name, number, &error);
+        if (status != MESHSYNC_OK) {
+            /* In the error message, replace the library's prefix "option NAME: " with the
+             * command-line flag. */
+            const char *reason = strstr(error.message, ": ");
+            return cli_fail(ctx, status, "--%s, in bytes: %s", rates[i].word,
+                            reason != NULL ? reason + 2 : error.message);
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* Parses --hours. The range may span midnight: "22-6" means from 22:00 to 06:00. */
+static int node_options_hours(struct cli_context *ctx, meshsync_options *options)
+{
+    const char *text = cli_text(&ctx->args, CLI_OPT_HOURS);
+    char *dash = NULL;
+    char *end = NULL;
+    if (text == NULL) {
+        return CLI_EXIT_DONE;
+    }
+    unsigned long from = strtoul(text, &dash, 10); /* strtoul() turns a negative number into a huge
+                                                      one, which is rejected below. */
+    unsigned long until = *dash == '-' ? strtoul(dash + 1, &end, 10) : DAY_HOURS + 1;
+    if (strspn(text, "0123456789-") != strlen(text) || dash == text || end == dash + 1 ||
+        from >= DAY_HOURS || until > DAY_HOURS || *end != '\0' || from == until % DAY_HOURS) {
+        return cli_usage(ctx, "--hours takes a range of hours such as 22-6, not '%s'", text);
+    }
+    for (unsigned long hour = from; hour != until % DAY_HOURS; hour = (hour + 1) % DAY_HOURS) {
+        options->send_hours |= UINT64_C(1) << hour;
+    }
+    return CLI_EXIT_DONE;
+}
+
+static int node_options_history(struct cli_context *ctx, meshsync_options *options)
+{
+    const char *text = cli_text(&ctx->args, CLI_OPT_HISTORY);
+    uint64_t ms = 0;
+    char number[24];
+    if (text == NULL) {
+        return CLI_EXIT_DONE;
+    }
+    const int code = read_span(ctx, "--history", text, &ms);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    (void)snprintf(number, sizeof number, "%" PRIu64, ms);
+    return meshsync_options_set(options, "history_ms", number, NULL) == MESHSYNC_OK
+               ? CLI_EXIT_DONE
+               : cli_usage(ctx, "--history takes a duration from 1 second to 100 years, not '%s'",
+                           text);
+}
+
+/* Parses the peer discovery options --exchange and --no-remember. */
+static int node_options_discovery(struct cli_context *ctx, meshsync_options *options)
+{
+    static const char *const names[] = {[MESHSYNC_EXCHANGE_ALL] = "all",
+                                        [MESHSYNC_EXCHANGE_OWN] = "own",
+                                        [MESHSYNC_EXCHANGE_NONE] = "none"};
+    const char *text = cli_text(&ctx->args, CLI_OPT_EXCHANGE);
+    size_t whose = MESHSYNC_EXCHANGE_ALL;
+    while (text != NULL && whose < sizeof names / sizeof names[0] &&
+           strcmp(text, names[whose]) != 0) {
+        whose++;
+    }
+    if (whose == sizeof names / sizeof names[0]) {
+        return cli_usage(ctx, "--exchange takes all, own or none, not '%s'", text);
+    }
+    options->exchange = whose;
+    options->remember = cli_given(&ctx->args, CLI_OPT_NO_REMEMBER) ? 0 : 1;
+    return CLI_EXIT_DONE;
+}
+
+int node_options_read(struct cli_context *ctx, meshsync_options *options)
+{
+    int code = node_options_rates(ctx, options);
+    if (code == CLI_EXIT_DONE) {
+        code = node_options_hours(ctx, options);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = node_options_discovery(ctx, options);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = node_options_history(ctx, options);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    const char *metered_text = cli_text(&ctx->args, CLI_OPT_METERED);
+    meshsync_metered metered = MESHSYNC_METERED_NOT;
+    if (metered_text != NULL && !metered_by_name(metered_text, &metered)) {
+        return cli_usage(ctx, "--metered takes critical or notes, not '%s'", metered_text);
+    }
+    options->metered = metered;
+    return CLI_EXIT_DONE;
+}

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The table of a running node's services. */
+#include "daemon/services.h"
+
+#include "daemon/event_log.h"
+
+/* Services start in this order and stop in reverse, so each may use those before it. */
+static const struct daemon_service *const services[] = {
+    &event_log_service,
+};
+enum { SERVICES_COUNT = sizeof services / sizeof services[0] };
+
+meshsync_status services_check(const struct settings *settings, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; status == MESHSYNC_OK && i < SERVICES_COUNT; i++) {
+        status = services[i]->check != NULL ? services[i]->check(settings, error) : MESHSYNC_OK;
+    }
+    return status;
+}
+
+meshsync_status services_start(struct daemon *daemon, meshsync_error *error)
+{
+    for (; daemon->services_started < SERVICES_COUNT; daemon->services_started++) {
+        const struct daemon_service *service = services[daemon->services_started];
+        const meshsync_status status =
+            service->start != NULL ? service->start(daemon, daemon->settings, error) : MESHSYNC_OK;
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static void services_roll_back(struct daemon *daemon, const struct settings *previous, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        meshsync_error error = {.status = MESHSYNC_OK};
+        if (services[i]->reload != NULL &&
+            services[i]->reload(daemon, previous, &error) != MESHSYNC_OK) {
+            daemon_log(MESHSYNC_LOG_ERROR, "config",
+                       "cannot return to the previous settings: %s; restart the node",
+                       error.message);
+        }
+    }
+}
+
+meshsync_status services_reload(struct daemon *daemon, const struct settings *previous,
+                                const struct settings *next, meshsync_error *error)
+{
+    for (size_t i = 0; i < SERVICES_COUNT; i++) {
+        const meshsync_status status =
+            services[i]->reload != NULL ? services[i]->reload(daemon, next, error) : MESHSYNC_OK;
+        if (status != MESHSYNC_OK) {
+            services_roll_back(daemon, previous, i);
+            return status;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+void services_event(struct daemon *daemon, const meshsync_event *event)
+{
+    (void)pthread_mutex_lock(&daemon->services_lock);
+    for (size_t i = 0; i < SERVICES_COUNT; i++) {
+        if (services[i]->event != NULL) {
+            services[i]->event(daemon, event);
+        }
+    }
+    (void)pthread_mutex_unlock(&daemon->services_lock);
+}
+
+void services_stop(struct daemon *daemon)
+{
+    while (daemon->services_started > 0) {
+        const struct daemon_service *service = services[--daemon->services_started];
+        if (service->stop != NULL) {
+            service->stop(daemon);
+        }
+    }
+}
