@@ -87,6 +87,16 @@ class space
         });
     }
 
+    /** The connected peers that sync this space, with their lag, clocks and digests. */
+    result<std::vector<meshsync_space_peer>> peers() const
+    {
+        return detail::all<meshsync_space_peer>([&](std::uint32_t i) {
+            return detail::give_sized<meshsync_space_peer>([&](auto *out, auto *error) {
+                return meshsync_space_peer_at(raw_, i, out, error);
+            });
+        });
+    }
+
     meshsync::contents contents() const noexcept { return meshsync::contents(raw_); }
     meshsync::folder folder(std::string_view collection) const noexcept
     {

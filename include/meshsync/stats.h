@@ -53,7 +53,11 @@ typedef enum meshsync_paused {
     X(day_bytes_out, NOW, "bytes of changes sent on the latest UTC day with any sent")             \
     X(paused, NOW, "why sending is paused (enum meshsync_paused), or 0")                           \
     X(held_until_ms, NOW, "Unix ms when the last held change will be accepted, or 0")              \
-    X(snapshots_held, NOW, "snapshots that meshsync_snapshot_hold() keeps from expiring")
+    X(snapshots_held, NOW, "snapshots that meshsync_snapshot_hold() keeps from expiring")          \
+    X(damage, TOTAL, "times that damaged data was found in the store or in a stored file")         \
+    X(changes_damaged, NOW, "damaged changes that wait for a good copy from a peer")               \
+    X(metered, NOW, "which changes sync automatically (enum meshsync_metered), or 0 for all")      \
+    X(rate_limit_bytes, NOW, "bytes per second that the rate limits allow for one peer, or 0")
 
 /** The statistics listed in MESHSYNC_STATS_MAP, each as a uint64_t. */
 typedef struct meshsync_stats {

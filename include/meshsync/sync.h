@@ -188,6 +188,47 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_peer_at(meshsync_node *
                                                                  uint32_t index,
                                                                  meshsync_peer_info *info);
 
+/** The result of comparing the content digests of a space with a peer. */
+typedef enum meshsync_agreement {
+    MESHSYNC_AGREEMENT_UNKNOWN = 0,  /**< The current version has not been compared. Peers compare
+                                          only after 2 seconds without writes. */
+    MESHSYNC_AGREEMENT_EQUAL = 1,    /**< Both nodes have the same changes and the same content. */
+    MESHSYNC_AGREEMENT_DIFFERENT = 2 /**< At the last comparison, the nodes had the same changes but
+                                          different content. */
+} meshsync_agreement;
+
+/** The replication status of one space with one connected peer. */
+typedef struct meshsync_space_peer {
+    size_t size;             /**< Set this to the sizeof of the struct. */
+    uint64_t lag_changes;    /**< Number of changes on this node that the peer has not stored
+                                  durably, or UINT64_MAX if unknown. */
+    uint64_t lag_since_ms;   /**< When the first of those changes was written, in Unix milliseconds.
+                                  0 if there is none, or if it was compacted. */
+    uint64_t behind_changes; /**< Number of changes that the peer is known to have and this node
+                                  lacks. */
+    int64_t clock_offset_ms; /**< The peer's clock minus this node's, sampled every 10 seconds. The
+                                  error is at most one round trip. */
+    int32_t has_clock;       /**< 1 if clock_offset_ms is known. */
+    int32_t agreement;       /**< enum meshsync_agreement. */
+    int32_t metered;         /**< 1 if either node is metered, so changes wait for a sync round. */
+    int32_t reserved;        /**< Always 0. */
+    uint8_t id[MESHSYNC_NODE_ID_BYTES]; /**< The peer's node id. */
+} meshsync_space_peer;
+
+/**
+ * Get a connected peer that syncs a space with this node, by its zero-based index. Each device is
+ * listed once. Refused peers are not listed. The list may change between calls.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_END  @p index is past the last peer, or the node is not started.
+ * @threads Any. Reads the store.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_peer_at(meshsync_space *space,
+                                                                       uint32_t index,
+                                                                       meshsync_space_peer *peer,
+                                                                       meshsync_error *error);
+
 /** The reason why a device is refused the data of a space. Later releases may add reasons. */
 typedef enum meshsync_refusal_reason {
     MESHSYNC_REFUSAL_NONE = 0,           /**< The device is admitted. */

@@ -131,6 +131,23 @@ meshsync_status meshsync_peer_at(meshsync_node *node, uint32_t index, meshsync_p
                                  : status;
 }
 
+meshsync_status meshsync_space_peer_at(meshsync_space *space, uint32_t index,
+                                       meshsync_space_peer *peer, meshsync_error *error)
+{
+    meshsync_space_peer full = {.size = sizeof full};
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(peer, "peer", error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_node_space_peer_at(space->node, space->number, index, &full);
+    return status == MESHSYNC_OK ? msy_check_write_sized(peer, &full, sizeof full, "peer", error)
+                                 : msy_fail(error, status, "cannot get peer %u of \"%s\": %s",
+                                            index, space->name, meshsync_strerror(status));
+}
+
 meshsync_status meshsync_peer_refusal_at(meshsync_node *node,
                                          const uint8_t peer[MESHSYNC_NODE_ID_BYTES], uint32_t index,
                                          meshsync_refusal *refusal)

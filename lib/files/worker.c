@@ -297,6 +297,7 @@ static uint64_t worker_step(struct msy_files *files)
             msy_follower_committed(own);
         }
         if (atomic_exchange(&own->has_damage, false)) {
+            (void)msy_store_count_damage(files->node->store, 1);
             own->review_due = true;
             msy_files_notice(
                 files->node, own->space->number, MESHSYNC_E_STORE_CORRUPT,

@@ -40,6 +40,9 @@ meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const st
 void msy_mesh_outdated(struct msy_mesh *mesh, uint32_t space, struct msy_outdated *outdated);
 /* Gets information about the peer at `index`. Returns E_END after the last peer. */
 meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync_peer_info *info);
+/* Like msy_mesh_peer_at(), for the devices that sync one space. *peer must be zeroed. */
+meshsync_status msy_mesh_space_peer_at(struct msy_mesh *mesh, uint32_t space, uint32_t index,
+                                       meshsync_space_peer *peer);
 /* Gets the access refusal at `index` between this node and the device in refusal->peer. Fills in
  * the refusal's reason, direction and space. Returns E_END after the last refusal. */
 meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint32_t *space,

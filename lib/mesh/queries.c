@@ -89,6 +89,25 @@ meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync
     return msy_presence_address_at(mesh, index, info);
 }
 
+meshsync_status msy_mesh_space_peer_at(struct msy_mesh *mesh, uint32_t space, uint32_t index,
+                                       meshsync_space_peer *peer)
+{
+    struct msy_mesh_space *own = msy_space_find(mesh, msy_space_current(mesh, space));
+    struct msy_mesh_link *link = NULL;
+    const struct msy_channel *channel = NULL;
+    uint32_t at = 0;
+    while (own != NULL &&
+           (channel = msy_channel_next(mesh, own->number, MSY_DIR_BOTH, &at, &link)) != NULL) {
+        if (msy_session_with(mesh, link->device, NULL) == link && index-- == 0) {
+            memcpy(peer->id, link->device, sizeof peer->id);
+            peer->has_clock = msy_peer_time_offset(link, &peer->clock_offset_ms) ? 1 : 0;
+            peer->metered = msy_link_is_metered(mesh, link) ? 1 : 0;
+            return msy_sync_progress(mesh, own, channel, peer);
+        }
+    }
+    return MESHSYNC_E_END;
+}
+
 meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint32_t *space,
                                     meshsync_refusal *refusal)
 {

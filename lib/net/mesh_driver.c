@@ -110,6 +110,16 @@ meshsync_status msy_network_peer_at(struct msy_network *net, uint32_t index,
     return status;
 }
 
+meshsync_status msy_network_space_peer_at(struct msy_network *net, uint32_t space, uint32_t index,
+                                          meshsync_space_peer *peer)
+{
+    (void)pthread_mutex_lock(&net->mesh_lock);
+    meshsync_status status =
+        net->mesh == NULL ? MESHSYNC_E_END : msy_mesh_space_peer_at(net->mesh, space, index, peer);
+    (void)pthread_mutex_unlock(&net->mesh_lock);
+    return status;
+}
+
 meshsync_status msy_network_refusal_at(struct msy_network *net, uint32_t index, uint32_t *space,
                                        meshsync_refusal *refusal)
 {

@@ -113,6 +113,8 @@ uint64_t msy_network_metered(const struct msy_network *net);
 
 meshsync_status msy_network_peer_at(struct msy_network *net, uint32_t index,
                                     meshsync_peer_info *info);
+meshsync_status msy_network_space_peer_at(struct msy_network *net, uint32_t space, uint32_t index,
+                                          meshsync_space_peer *peer);
 meshsync_status msy_network_refusal_at(struct msy_network *net, uint32_t index, uint32_t *space,
                                        meshsync_refusal *refusal);
 meshsync_status msy_network_member_at(struct msy_network *net, uint32_t index,

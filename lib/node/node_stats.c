@@ -51,6 +51,10 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
     if (!node->read_only) {
         msy_writer_get_stats(&node->writer, &replica);
         msy_network_get_stats(node->network, &mesh);
+        const uint64_t total = node->options.send_bytes_per_s;
+        const uint64_t each = node->options.send_peer_bytes_per_s;
+        stats->rate_limit_bytes = total == 0 || (each != 0 && each < total) ? each : total;
+        stats->metered = msy_network_metered(node->network);
     }
     mesh.changes_in = 0; /* Avoid double counting: the replica's changes_in already includes the
                             changes received from peers. */
@@ -60,6 +64,9 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
     stats->store_used_bytes = store.used_bytes;
     stats->store_bytes_max = store.bytes_max;
     stats->store_readers = store.readers_count;
+    stats->damage += msy_store_count_damage(node->store, 0);
+    uint64_t damaged[MSY_STORE_DAMAGED_MAX];
+    stats->changes_damaged = msy_store_damaged(node->store, damaged);
     stats_add_own(node, stats);
     return status;
 }

@@ -51,6 +51,19 @@ meshsync_status msy_node_peer_at(meshsync_node *node, uint32_t index, meshsync_p
     return status;
 }
 
+meshsync_status msy_node_space_peer_at(meshsync_node *node, uint32_t space, uint32_t index,
+                                       meshsync_space_peer *peer)
+{
+    if (node->client == NULL) {
+        return msy_network_space_peer_at(node->network, space, index, peer);
+    }
+    struct msy_client_call call = {
+        .request = {.code = MSY_SHARE_SPACE_PEER_AT, .space = space, .a = index},
+        .result = peer,
+        .result_size = sizeof *peer};
+    return msy_client_call(node, &call, NULL);
+}
+
 meshsync_status msy_node_member_at(meshsync_node *node, uint32_t index, meshsync_member_info *info)
 {
     if (node->client == NULL) {

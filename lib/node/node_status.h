@@ -11,6 +11,8 @@ meshsync_status msy_node_owner(meshsync_node *node, meshsync_owner_info *info,
 /* These return E_END if `index` is past the last item. */
 meshsync_status msy_node_peer_at(meshsync_node *node, uint32_t index, meshsync_peer_info *info);
 meshsync_status msy_node_member_at(meshsync_node *node, uint32_t index, meshsync_member_info *info);
+meshsync_status msy_node_space_peer_at(meshsync_node *node, uint32_t space, uint32_t index,
+                                       meshsync_space_peer *peer);
 /* refusal->peer selects the peer. */
 meshsync_status msy_node_refusal_at(meshsync_node *node, uint32_t index, uint32_t *space,
                                     meshsync_refusal *refusal);

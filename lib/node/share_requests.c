@@ -320,6 +320,7 @@ static meshsync_status call_query(struct call *call)
         meshsync_owner_info owner;
         meshsync_stats stats;
         meshsync_peer_info peer;
+        meshsync_space_peer space_peer;
         meshsync_refusal refusal;
         meshsync_member_info member;
         char address[MESHSYNC_ADDRESS_BYTES_MAX];
@@ -334,6 +335,11 @@ static meshsync_status call_query(struct call *call)
         as.peer.size = sizeof as.peer;
         return call_return(call, msy_node_peer_at(node, call_index(call), &as.peer), &as,
                            sizeof as.peer);
+    case MSY_SHARE_SPACE_PEER_AT:
+        return call_return(
+            call,
+            msy_node_space_peer_at(node, call->request->space, call_index(call), &as.space_peer),
+            &as, sizeof as.space_peer);
     case MSY_SHARE_MEMBER_AT:
         as.member.size = sizeof as.member;
         return call_return(call, msy_node_member_at(node, call_index(call), &as.member), &as,
@@ -435,6 +441,7 @@ static meshsync_status call_dispatch(struct call *call)
     case MSY_SHARE_OWNER:
     case MSY_SHARE_STATS:
     case MSY_SHARE_PEER_AT:
+    case MSY_SHARE_SPACE_PEER_AT:
     case MSY_SHARE_REFUSAL_AT:
     case MSY_SHARE_MEMBER_AT:
     case MSY_SHARE_LISTEN_AT: return call_query(call);

@@ -207,6 +207,13 @@ void msy_peer_time_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link, ui
     }
 }
 
+bool msy_peer_time_offset(const struct msy_mesh_link *link, int64_t *offset_ms)
+{
+    const struct msy_peer_time_vote *vote = &link->presence->peer_time;
+    *offset_ms = vote->peer_ms - vote->own_ms;
+    return vote->known || vote->at_ms != 0; /* A clock that was never set has an offset too. */
+}
+
 void msy_peer_time_get(const struct msy_mesh *mesh, struct msy_peer_time *times)
 {
     *times = mesh->presence->peer_time;

@@ -75,6 +75,8 @@ void msy_peer_time_start(const struct msy_mesh *mesh, struct msy_mesh_link *link
 /* Records the peer's clock from the reply to the last PING. */
 void msy_peer_time_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link,
                            uint64_t peer_unix_ms);
+/* Gets the peer's clock minus ours at the last sample. Returns false if there is no sample. */
+bool msy_peer_time_offset(const struct msy_mesh_link *link, int64_t *offset_ms);
 /* Copies the current time estimate to `times`. The estimate is valid until the next step of the
  * mesh state machine. */
 void msy_peer_time_get(const struct msy_mesh *mesh, struct msy_peer_time *times);

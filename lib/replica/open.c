@@ -316,6 +316,7 @@ static meshsync_status open_repair(struct msy_replica *replica, uint64_t entries
         msy_store_abort(txn);
     }
     replica->stats.alarms += repaired;
+    replica->stats.damage += repaired;
     return status == MESHSYNC_E_NO_MEMORY ? MESHSYNC_OK : status;
 }
 

@@ -10,6 +10,11 @@
 #include "base/buf.h"
 #include "store/store_ops.h"
 
+uint64_t msy_store_count_damage(struct msy_store *store, uint64_t count)
+{
+    return atomic_fetch_add(&store->damage_total, count) + count;
+}
+
 static void damage_add(struct msy_store *store, uint64_t lsn)
 {
     for (uint32_t i = 0; i < MSY_STORE_DAMAGED_MAX; i++) {
@@ -30,6 +35,7 @@ static void damage_add(struct msy_store *store, uint64_t lsn)
 meshsync_status msy_store_suspect(struct msy_store_txn *txn, uint64_t lsn, meshsync_status status)
 {
     if (status == MESHSYNC_E_STORE_CORRUPT && lsn != 0) {
+        (void)msy_store_count_damage(txn->store, 1);
         damage_add(txn->store, lsn);
     }
     return status;
@@ -94,6 +100,7 @@ meshsync_status msy_store_flag_leaf(struct msy_store_txn *txn, meshsync_bytes ke
                                     meshsync_status status)
 {
     if (status == MESHSYNC_E_STORE_CORRUPT && key.len >= 4) {
+        (void)msy_store_count_damage(txn->store, 1);
         msy_store_flag_space(txn->store, msy_get_be32(key.data));
     }
     return status;

@@ -169,6 +169,20 @@ bool msy_store_read_fails(struct msy_store_txn *txn)
     return txn->failed != MESHSYNC_OK;
 }
 
+/* Completes a read that returned `status`. */
+static inline meshsync_status store_check_read(struct msy_store_txn *txn, enum msy_table table,
+                                               meshsync_bytes key, meshsync_bytes *value,
+                                               meshsync_status status)
+{
+    if (status == MESHSYNC_OK && store_has_checksums(txn, table)) {
+        status = store_verify(txn, key, value);
+    }
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
+        (void)msy_store_count_damage(txn->store, 1);
+    }
+    return status;
+}
+
 meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes *value)
 {
@@ -180,8 +194,7 @@ meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, m
         return txn->failed;
     }
     meshsync_status status = txn->ops->get(txn, table, key, value);
-    return status == MESHSYNC_OK && store_has_checksums(txn, table) ? store_verify(txn, key, value)
-                                                                    : status;
+    return store_check_read(txn, table, key, value, status);
 }
 
 static meshsync_status store_reserve(struct msy_store_txn *txn, enum msy_table table,
@@ -304,9 +317,7 @@ static meshsync_status iter_move(struct msy_store_iter *iter, enum msy_store_mov
     iter->changes_count = iter->txn->changes_count;
     meshsync_status status = iter->ops->move(iter, move, key, found_key, value);
     iter->place = status == MESHSYNC_OK ? MSY_PLACE_ENTRY : MSY_PLACE_END;
-    return status == MESHSYNC_OK && store_has_checksums(iter->txn, iter->table)
-               ? store_verify(iter->txn, *found_key, value)
-               : status;
+    return store_check_read(iter->txn, iter->table, *found_key, value, status);
 }
 
 /* Moves a cursor one step. A new cursor moves to the first entry when stepping forward, or to the

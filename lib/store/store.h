@@ -335,6 +335,8 @@ meshsync_status msy_store_load_flags(struct msy_store_txn *txn);
  * one. */
 uint64_t msy_store_compactions(const struct msy_store *store);
 
+/* Adds to the statistic `damage`, and returns its new value. Safe on any thread. */
+uint64_t msy_store_count_damage(struct msy_store *store, uint64_t count);
 /* Asks the writer to verify a space, because its state may not match its log. Safe on any thread.
  * Only one space can be flagged at a time. A request for a second space is dropped, and is repeated
  * when the problem is next detected. */

@@ -108,6 +108,7 @@ struct msy_store {
     _Atomic uint32_t compacted; /* enum msy_store_has: whether any change was compacted. */
     uint64_t compactions;       /* Writer only. See msy_store_compactions(). */
     _Atomic uint32_t flagged;   /* Space flagged for verification, or 0; see corruption_list.c. */
+    _Atomic uint64_t damage_total; /* The statistic `damage`. */
     _Atomic uint32_t damaged_count;
     _Atomic uint64_t damaged[MSY_STORE_DAMAGED_MAX]; /* LSNs of corrupt log records, or 0 if
                                                         unused. */

@@ -148,6 +148,7 @@ static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_lin
     } else {
         compare->digest_differs = 0;
         compare->agreed_lsn = base.lsn;
+        memcpy(compare->agreed_vector, base.hash, sizeof base.hash);
         mesh->acked = true; /* Wake waiting callers. */
     }
     return MESHSYNC_OK;

@@ -4,8 +4,10 @@
 
 #include <string.h>
 
+#include "clock/hlc.h"
 #include "peer/peer.h"
 #include "sync/compare.h"
+#include "sync/compare_vector_hash.h"
 #include "sync/fetch.h"
 #include "sync/fetch_offers.h"
 #include "sync/serve_image.h"
@@ -28,6 +30,7 @@ struct lag_query {
     struct msy_store_txn *txn;
     bool cached; /* True if the cached vectors are as recent as the store. */
     struct msy_vector own;
+    uint64_t first_lsn; /* Result: the first stored change that the peer lacks, or 0. */
 };
 
 /* Adds to *lacks the number of local changes that the peer has not acknowledged. */
@@ -55,6 +58,7 @@ static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_query *query,
     status = msy_stream_plan(&stream, query->txn, space->number, &channel->durable, own->tips,
                              own->count);
     *lacks += stream.changes_left + stream.changes_lost;
+    query->first_lsn = stream.count > 0 ? stream.segments[0].next_lsn : 0;
     msy_stream_fini(&stream);
     return status;
 }
@@ -99,6 +103,51 @@ uint64_t msy_sync_behind(struct msy_mesh *mesh, const struct msy_channel *channe
         }
     }
     return behind;
+}
+
+/* Returns the Unix time at which the change at `lsn` was written, or 0 if it cannot be read. */
+static uint64_t lag_written_ms(struct msy_mesh *mesh, struct msy_store_txn *txn, uint64_t lsn)
+{
+    struct msy_record record;
+    meshsync_bytes header;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    const bool found =
+        msy_history_record_raw(txn, lsn, &record) == MESHSYNC_OK && !msy_record_is_stub(&record) &&
+        msy_change_parse_header(record.change, &mesh->header, &header, &signature, &body) ==
+            MESHSYNC_OK;
+    return found ? msy_hlc_ms(mesh->header.hlc) : 0;
+}
+
+meshsync_status msy_sync_progress(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                                  const struct msy_channel *channel, meshsync_space_peer *peer)
+{
+    const struct msy_compare_channel *compare = channel->compare;
+    struct lag_query query = {.txn = NULL};
+    struct msy_base base = {0};
+    peer->behind_changes = msy_sync_behind(mesh, channel);
+    peer->agreement =
+        compare->digest_differs > 0 ? MESHSYNC_AGREEMENT_DIFFERENT : MESHSYNC_AGREEMENT_UNKNOWN;
+    if (!channel->vector_known) {
+        peer->lag_changes = UINT64_MAX;
+        return MESHSYNC_OK;
+    }
+    msy_vector_init(&query.own, mesh->alloc);
+    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &query.txn);
+    if (status == MESHSYNC_OK) {
+        status = lag_lacks(mesh, &query, space, channel, &peer->lag_changes);
+    }
+    if (status == MESHSYNC_OK && peer->lag_changes > 0) {
+        peer->lag_since_ms = lag_written_ms(mesh, query.txn, query.first_lsn);
+    } else if (status == MESHSYNC_OK && peer->behind_changes == 0 && compare->agreed_lsn != 0) {
+        status = msy_digest_base(mesh, query.txn, space->number, &base);
+        if (memcmp(base.hash, compare->agreed_vector, sizeof base.hash) == 0) {
+            peer->agreement = MESHSYNC_AGREEMENT_EQUAL;
+        }
+    }
+    msy_store_abort(query.txn);
+    msy_vector_fini(&query.own);
+    return status;
 }
 
 /* --- idle check ------------------------------------------------------------------------------- */

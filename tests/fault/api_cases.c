@@ -758,6 +758,14 @@ static meshsync_status case_peer_at(struct api_world *world)
     return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
+static meshsync_status case_space_peer_at(struct api_world *world)
+{
+    meshsync_space_peer peer = {.size = sizeof peer};
+    world->deep = true;
+    meshsync_status status = meshsync_space_peer_at(world->spaces[0], 0, &peer, &world->error);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 static meshsync_status case_member_at(struct api_world *world)
 {
     meshsync_member_info info = {.size = sizeof info};
@@ -949,6 +957,7 @@ const struct api_case api_cases[] = {
     {"meshsync_peer_add", case_dial},
     {"meshsync_peer_at meshsync_peer_refusal_at meshsync_space_refusal meshsync_refusal_name",
      case_peer_at},
+    {"meshsync_space_peer_at", case_space_peer_at},
     {"meshsync_member_at", case_member_at},
     /* This wait comes first, so that the peer catches up before each failure would restart it. */
     {"meshsync_wait_peer", case_wait_peer},

@@ -126,6 +126,35 @@ static PyObject *space_refusal(struct core_space *self, PyObject *args)
     return refusal.reason == MESHSYNC_REFUSAL_NONE ? Py_BuildValue("") : core_refusal(&refusal);
 }
 
+/* Returns None after the last peer. */
+static PyObject *space_peer_at(struct core_space *self, PyObject *args)
+{
+    meshsync_space_peer peer = {.size = sizeof peer};
+    meshsync_error error = {.status = 0};
+    unsigned index = 0;
+    if (!PyArg_ParseTuple(args, "I", &index) || core_check(self->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(self->node);
+    const meshsync_status status = meshsync_space_peer_at(self->handle, index, &peer, &error);
+    core_acquire_gil(self->node, state);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_END ? Py_BuildValue("") : core_raise(status, &error);
+    }
+    return Py_BuildValue(
+        "{s:N,s:N,s:N,s:K,s:N,s:s,s:N}", "id", core_hex(peer.id, sizeof peer.id), "lag",
+        peer.lag_changes != UINT64_MAX ? PyLong_FromUnsignedLongLong(peer.lag_changes)
+                                       : Py_BuildValue(""),
+        "lag_since_ms",
+        peer.lag_since_ms != 0 ? PyLong_FromUnsignedLongLong(peer.lag_since_ms) : Py_BuildValue(""),
+        "behind", (unsigned long long)peer.behind_changes, "clock_offset_ms",
+        peer.has_clock ? PyLong_FromLongLong(peer.clock_offset_ms) : Py_BuildValue(""), "agreement",
+        peer.agreement == MESHSYNC_AGREEMENT_EQUAL       ? "equal"
+        : peer.agreement == MESHSYNC_AGREEMENT_DIFFERENT ? "different"
+                                                         : "unknown",
+        "metered", PyBool_FromLong(peer.metered));
+}
+
 static PyObject *space_digest(struct core_space *self, PyObject *args)
 {
     meshsync_digest digest = {.size = sizeof digest};
@@ -373,6 +402,7 @@ static PyObject *space_count_txn(struct core_space *self, PyObject *args)
 
 static PyMethodDef space_methods[] = {
     {"info", (PyCFunction)space_info, METH_NOARGS, NULL},
+    {"_peer_at", (PyCFunction)space_peer_at, METH_VARARGS, NULL},
     {"_refusal", (PyCFunction)space_refusal, METH_NOARGS, NULL},
     {"_digest", (PyCFunction)space_digest, METH_NOARGS, NULL},
     {"_version", (PyCFunction)space_version, METH_NOARGS, NULL},

@@ -40,6 +40,20 @@ class SpaceBase(_core.Space):
         """The current version of the data. Another node can pass it to wait()."""
         return self._version()
 
+    def peers(self) -> list[dict[str, Any]]:
+        """Return the connected peers that sync this space.
+
+        Each is a dict. `lag` counts the changes that the peer lacks, the first of which was written
+        at `lag_since_ms`. `behind` counts those that this node lacks. `clock_offset_ms` is the
+        peer's clock minus this node's. Unknown values are None. `agreement` compares the digests:
+        "equal", "different", or "unknown" until 2 seconds after the last write. The other keys are
+        `id` and `metered`.
+        """
+        found: list[dict[str, Any]] = []
+        while (peer := self._peer_at(len(found))) is not None:
+            found.append(peer)
+        return found
+
     def refusal(self) -> dict[str, str] | None:
         """Return why this device is not admitted to the space, or None if it is admitted.
 

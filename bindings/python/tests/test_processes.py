@@ -106,6 +106,7 @@ def test_a_script_works_beside_meshnode_run(start, folder, tmp_path):
         copy.wait(space.version, timeout=60)
         assert copy.table("t")["b"] == {"x": 3}
         assert [peer["id"] for peer in node.peers()] == [other.id]
+        assert [peer["id"] for peer in space.peers()] == [other.id]
         space.catch_up(60)
 
         other.listen("127.0.0.1:0")

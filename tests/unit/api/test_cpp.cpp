@@ -354,6 +354,7 @@ static void test_pair(meshsync::node &first, meshsync::space &home, const std::s
     CHECK(home.wait_peer(*version, first.peers()->at(0).id, seconds(30)));
     CHECK(home.wait_agreed(*version, seconds(30), 1) && !home.wait_agreed(*version, seconds(0), 2));
     CHECK(*joined->pin()->get("notes", "a/1")->as<std::string>() == "one");
+    CHECK(home.peers()->size() == 1 && home.peers()->at(0).metered == 0);
     CHECK(!first.peers()->empty() && first.members()->size() == 2 && first.stats()->sessions == 1);
     CHECK(meshsync::text(*version).size() > 10);
 }
