@@ -52,7 +52,7 @@ typedef enum meshsync_paused {
     X(lsn, NOW, "log sequence number (LSN) of the last change")                                    \
     X(day_bytes_out, NOW, "bytes of changes sent on the latest UTC day with any sent")             \
     X(paused, NOW, "why sending is paused (enum meshsync_paused), or 0")                           \
-    X(held_until_ms, NOW, "Unix ms when the last held change will be accepted, or 0")              \
+    X(held_until_ms, NOW, "Unix time when the last held change will be accepted, or 0")            \
     X(snapshots_held, NOW, "snapshots that meshsync_snapshot_hold() keeps from expiring")          \
     X(damage, TOTAL, "times that damaged data was found in the store or in a stored file")         \
     X(changes_damaged, NOW, "damaged changes that wait for a good copy from a peer")               \
