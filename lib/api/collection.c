@@ -149,7 +149,8 @@ static meshsync_status collection_find(meshsync_space *space, struct msy_store_t
         if (status == MESHSYNC_OK) {
             memcpy(at.name, schema->name, sizeof at.name);
             status = msy_schema_check_exists(txn, msy_space_in(txn, space->number), schema);
-            at.next += status == MESHSYNC_OK ? 1 : 0;
+            at.next +=
+                status == MESHSYNC_OK && !msy_collection_is_hidden(msy_key_name(at.name)) ? 1 : 0;
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
         }
     }

@@ -47,6 +47,9 @@ static int32_t query_refusal(struct msy_mesh *mesh, const struct msy_channel *ch
 static void query_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                        meshsync_peer_info *info)
 {
+    if (link->state != MSY_LINK_LIVE) {
+        msy_presence_dialled(mesh, link, info);
+    }
     info->state = query_state(link);
     info->rtt_us = link->rtt_us;
     info->last_heard_ms = link->heard_unix_ms;

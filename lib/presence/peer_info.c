@@ -49,6 +49,16 @@ meshsync_status msy_presence_address_at(struct msy_mesh *mesh, uint32_t index,
     return MESHSYNC_E_END;
 }
 
+void msy_presence_dialled(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                          meshsync_peer_info *info)
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        if (mesh->presence->addresses[i]->link == link->number) {
+            show_address(mesh->presence->addresses[i], info);
+        }
+    }
+}
+
 /* --- Members --- */
 
 _Static_assert((int)MESHSYNC_MEMBER_ALIVE == (int)MSY_SWIM_ALIVE &&

@@ -332,8 +332,7 @@ static bool feed_wants(const struct msy_feed_reader *feed, meshsync_bytes collec
     if (collection.len == 0) {
         return feed->control;
     }
-    return (feed->collection[0] == '\0' ||
-            msy_bytes_equal(collection, msy_key_name(feed->collection))) &&
+    return msy_collection_matches(collection, msy_key_name(feed->collection)) &&
            path.len >= feed->prefix_len && memcmp(path.data, feed->prefix, feed->prefix_len) == 0;
 }
 

@@ -360,6 +360,16 @@ static meshsync_status schema_read_row(const struct msy_control_row *row, void *
     return status == MESHSYNC_OK ? schema_name(row->txn, row->space, row->name, schema) : status;
 }
 
+bool msy_collection_is_hidden(meshsync_bytes name)
+{
+    return msy_bytes_equal(name, msy_key_name(MESHSYNC_SURVEY_COLLECTION));
+}
+
+bool msy_collection_matches(meshsync_bytes name, meshsync_bytes only)
+{
+    return only.len > 0 ? msy_bytes_equal(name, only) : !msy_collection_is_hidden(name);
+}
+
 meshsync_status msy_schema_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                                 struct msy_schema *schema)
 {

@@ -65,6 +65,10 @@ static inline bool msy_schema_is_mixed(const struct msy_schema *schema)
 {
     return schema->type == MESHSYNC_REGISTER && (schema->flags & MSY_SCHEMA_WAS_MAP) != 0;
 }
+/* True for the collection of survey records, which are not the user's data. */
+bool msy_collection_is_hidden(meshsync_bytes name);
+/* True if `only` names the collection, or if `only` is empty and the collection is not hidden. */
+bool msy_collection_matches(meshsync_bytes name, meshsync_bytes only);
 /* Appends the array of a schema record. */
 meshsync_status msy_schema_write(const struct msy_schema *schema, struct msy_buf *array);
 /* Encodes the control path of a collection's schema record. */

@@ -177,8 +177,7 @@ static meshsync_status diff_add_path(struct msy_diff *diff, const struct msy_dif
 
 static bool diff_wants(const struct msy_diff *diff, meshsync_bytes collection, meshsync_bytes path)
 {
-    return collection.len > 0 &&
-           (diff->collection.len == 0 || msy_bytes_equal(collection, diff->collection)) &&
+    return collection.len > 0 && msy_collection_matches(collection, diff->collection) &&
            path.len >= diff->prefix.len &&
            (diff->prefix.len == 0 || memcmp(path.data, diff->prefix.data, diff->prefix.len) == 0);
 }
@@ -379,8 +378,7 @@ static meshsync_status diff_step_whole(struct msy_diff *diff)
             : MESHSYNC_OK;
     while (status == MESHSYNC_OK) {
         const bool wanted =
-            number != 0 && (diff->collection.len == 0 ||
-                            msy_bytes_equal(msy_key_name(diff->name), diff->collection));
+            number != 0 && msy_collection_matches(msy_key_name(diff->name), diff->collection);
         status = wanted ? diff_seek(diff, number, &key) : MESHSYNC_E_END;
         if (status != MESHSYNC_E_END) {
             break;

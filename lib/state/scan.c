@@ -345,7 +345,8 @@ static meshsync_status scan_conflict(struct msy_scanner *walk, meshsync_bytes ke
     for (uint32_t i = 0; i < view->leaf.entries_count; i++) {
         values += view->leaf.entries[i].kind == MSY_OP_VALUE ? 1 : 0;
     }
-    if (status != MESHSYNC_OK || values < 2 || walk->collection_name[0] == '\0') {
+    if (status != MESHSYNC_OK || values < 2 || walk->collection_name[0] == '\0' ||
+        msy_collection_is_hidden(msy_key_name(walk->collection_name))) {
         return status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
     }
     status = msy_view_schema(view, msy_key_name(walk->collection_name), error);

@@ -316,7 +316,7 @@ static meshsync_status select_ops(struct selector *at, const struct msy_pathlog_
         const struct msy_pathlog_op *op = &change->ops[i];
         const meshsync_bytes name = change->collections[op->collection];
         struct msy_pathlog_decoded decoded;
-        if (name.len == 0 || (only.len > 0 && !msy_bytes_equal(name, only))) {
+        if (name.len == 0 || !msy_collection_matches(name, only)) {
             continue;
         }
         if (op->collection != collection) {
@@ -423,8 +423,7 @@ static meshsync_status select_whole_collections(struct selector *at)
         }
         const meshsync_bytes name = msy_key_name(schema.name);
         memcpy(after, schema.name, sizeof after);
-        if (schema.collection == 0 ||
-            (at->choice->collection.len > 0 && !msy_bytes_equal(name, at->choice->collection))) {
+        if (schema.collection == 0 || !msy_collection_matches(name, at->choice->collection)) {
             continue;
         }
         status = select_add_range(undo,
