@@ -22,6 +22,12 @@
 
 MESHSYNC_BEGIN_DECLS
 
+/**
+ * The collection through which `meshnode survey` exchanges its records. Feeds, diffs and undo
+ * include it only if it is selected by name. Lists of collections and conflicts omit it. Since 0.3.
+ */
+#define MESHSYNC_SURVEY_COLLECTION "meshsync.survey"
+
 /** Maximum size of a cursor, in bytes. */
 #define MESHSYNC_CURSOR_BYTES_MAX 32
 /** An opaque position in the change feed. meshsync_cursor_format() converts it to text. */
