@@ -2,6 +2,8 @@
 /* Reads the properties of collections from their schema records. */
 #include "state/collection_schema.h"
 
+#include <meshsync/watch.h>
+
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "leaf/digest_sums.h"
