@@ -232,6 +232,18 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_restore(const char *fil
                                                                  meshsync_error *error);
 
 /**
+ * Change the most verbose level that an open node logs; see meshsync_options.log_level.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  @p level is not an enum meshsync_log_level.
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_set_log_level(meshsync_node *node,
+                                                                            int32_t level,
+                                                                            meshsync_error *error);
+
+/**
  * Count the peer addresses that the node in a folder has saved for its next start. A node with no
  * saved address syncs only after meshsync_peer_add() or meshsync_node_lan(), or when a peer dials
  * it.

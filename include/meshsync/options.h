@@ -33,6 +33,9 @@ typedef enum meshsync_log_level {
  * Receives log messages. Any of the node's threads may call this function, and calls may be
  * concurrent. The function must not call the library. The strings component and message are
  * zero-terminated, contain no user data, and are valid only during the call.
+ *
+ * A message ends with those of " space=ID", " peer=ID", " session=ID" and " version=TOKEN" that are
+ * known, in this order. The values match across nodes, and the labels appear nowhere else.
  */
 typedef void (*meshsync_log_fn)(void *user, int32_t level, const char *component,
                                 const char *message);

@@ -159,6 +159,19 @@ meshsync_status meshsync_node_id(const meshsync_node *node, uint8_t id[MESHSYNC_
     return status;
 }
 
+meshsync_status meshsync_node_set_log_level(meshsync_node *node, int32_t level,
+                                            meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    if (status == MESHSYNC_OK && (level < MESHSYNC_LOG_ERROR || level > MESHSYNC_LOG_DEBUG)) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "the log level must be 1 to 4");
+    }
+    if (status == MESHSYNC_OK) {
+        node->log.level_max = level;
+    }
+    return status;
+}
+
 meshsync_status meshsync_node_share(meshsync_node *node, int32_t containers, meshsync_error *error)
 {
     meshsync_status status = msy_check_node(node, &node, error);

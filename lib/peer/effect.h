@@ -19,4 +19,9 @@ uint8_t *msy_effect_alloc(struct msy_mesh *mesh, size_t n);
 const char *msy_effect_text(struct msy_mesh *mesh, const char *text);
 void msy_effect_alarm(struct msy_mesh *mesh, uint32_t space, const char *message);
 
+struct msy_mesh_link;
+/* Logs with the ids of the link, which may be NULL, and of the space, which may be 0. */
+void msy_mesh_log(struct msy_mesh *mesh, int32_t level, const struct msy_mesh_link *link,
+                  uint32_t space, const char *format, ...) __attribute__((format(printf, 5, 6)));
+
 #endif

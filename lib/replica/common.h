@@ -12,6 +12,12 @@ struct msy_space_state *msy_replica_space(struct msy_replica *replica, uint32_t 
 /* Finds the current copy of the space that an event names. Returns NULL if there is none, or if the
  * space is erased. */
 struct msy_space_state *msy_replica_current(struct msy_replica *replica, uint32_t number);
+/* Logs with the id of the space. */
+void msy_replica_log(struct msy_replica *replica, int32_t level, uint32_t space, const char *format,
+                     ...) __attribute__((format(printf, 4, 5)));
+/* Logs a change with its version, at the debug level. */
+void msy_replica_log_change(struct msy_replica *replica, const struct msy_space_state *space,
+                            const struct msy_tip *tip, const char *message);
 void msy_replica_init_space(struct msy_replica *replica, const struct msy_space_row_descriptor *row,
                             uint32_t number, struct msy_space_state *space);
 meshsync_status msy_replica_add_space(struct msy_replica *replica,
