@@ -174,6 +174,7 @@ enum cli_flag {
                                output cannot be written. */
 };
 
+struct json_t;
 struct cli_context;
 typedef int (*cli_handler)(struct cli_context *ctx, int argc, char **argv);
 
@@ -205,6 +206,8 @@ struct cli_args {
     struct cli_use given[CLI_GIVEN_MAX];
     bool repeated[CLI_OPT_COUNT]; /* Options that were repeated with the same value. */
     char *words;                  /* Storage for all argument strings; owned. */
+    meshsync_bytes binary[4];     /* Arguments from HTTP that may contain zeros; see cli_bytes(). */
+    int binary_count;
 };
 
 /* State of one command invocation. */
@@ -225,6 +228,8 @@ struct cli_context {
     bool running;              /* True if the node is running, that is, connected to the network. */
     bool created;              /* True if the node did not exist before this command. */
     bool json;
+    /* Sees each line of JSON output first, and returns false to omit it. May be NULL. */
+    bool (*filter)(struct cli_context *ctx, struct json_t *line);
 };
 
 enum { CLI_MESSAGE_BYTES_MAX = 256 };
@@ -255,6 +260,8 @@ const char *cli_text(const struct cli_args *args, enum cli_option option);
 bool cli_given(const struct cli_args *args, enum cli_option option);
 /* Returns the argument of the index-th use of a repeatable option, or NULL after the last use. */
 const char *cli_text_at(const struct cli_args *args, enum cli_option option, int index);
+/* Returns the bytes of an argument that is a key or a value. NULL gives no bytes. */
+meshsync_bytes cli_bytes(const struct cli_args *args, const char *text);
 /* Serializes the command line for a running node as zero-terminated words, omitting --dir. The
  * caller frees *words. Returns false if out of memory. */
 bool cli_words(const struct cli_command *command, const struct cli_args *args, char **words,
@@ -265,6 +272,7 @@ const char *cli_option_name(enum cli_option option);
 bool cli_accepts(const struct cli_command *command, enum cli_option option);
 /* Returns true if the option takes exactly one value. */
 bool cli_option_is_single(enum cli_option option);
+const char *cli_option_help(const struct cli_command *command, enum cli_option option);
 void cli_help(const struct cli_command *command, struct io *io);
 void cli_help_all(struct io *io);
 

@@ -568,6 +568,16 @@ const char *cli_text_at(const struct cli_args *args, enum cli_option option, int
     return NULL;
 }
 
+meshsync_bytes cli_bytes(const struct cli_args *args, const char *text)
+{
+    for (int i = 0; i < args->binary_count; i++) {
+        if (args->binary[i].data == (const uint8_t *)text) {
+            return args->binary[i];
+        }
+    }
+    return text != NULL ? meshsync_bytes_of(text) : (meshsync_bytes){NULL, 0};
+}
+
 bool cli_words(const struct cli_command *command, const struct cli_args *args, char **words,
                size_t *len)
 {
@@ -623,6 +633,11 @@ static struct parse_option option_help(const struct cli_command *command, enum c
         }
     }
     return described;
+}
+
+const char *cli_option_help(const struct cli_command *command, enum cli_option option)
+{
+    return option_help(command, option).help;
 }
 
 void cli_help(const struct cli_command *command, struct io *io)

@@ -288,7 +288,7 @@ static bool members_print(struct cli_context *ctx, meshsync_bytes element, int m
 
 static int members_list(struct reading *reading, const char *collection, const char *key_text)
 {
-    const meshsync_bytes key = meshsync_bytes_of(key_text);
+    const meshsync_bytes key = cli_bytes(&reading->ctx->args, key_text);
     const meshsync_scan_options options = {.size = sizeof options, .below = {&key, 1}};
     struct cli_context *ctx = reading->ctx;
     meshsync_scan *scan = NULL;

@@ -54,7 +54,7 @@ int reading_collection(struct reading *reading, const char *name, meshsync_colle
 int reading_key(struct reading *reading, const char *collection, const char *text, enum key_use use,
                 struct table_key *key)
 {
-    const meshsync_bytes given = text != NULL ? meshsync_bytes_of(text) : (meshsync_bytes){NULL, 0};
+    const meshsync_bytes given = cli_bytes(&reading->ctx->args, text);
     meshsync_status status = key_from_text(&reading->tables, collection, given, use, key);
     return status == MESHSYNC_OK ? CLI_EXIT_DONE
                                  : cli_error(reading->ctx, status, &reading->tables.error);

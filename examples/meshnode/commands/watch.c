@@ -96,7 +96,7 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
     struct cli_context *ctx = run->ctx;
     uint64_t begin_ms = monotonic_ms();
     uint64_t lines = 0;
-    while (lines < limit) {
+    while (lines < limit && !ctx->io.broken) {
         meshsync_event event = {.size = sizeof event};
         meshsync_error error = {.status = MESHSYNC_OK};
         meshsync_status status = meshsync_feed_next(run->feed, 0, &event, &error);

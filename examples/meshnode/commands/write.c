@@ -163,7 +163,7 @@ static int write_value(struct write_run *run, const char *text)
         return code == CLI_EXIT_DONE ? bytes_receive(ctx, run->collection, out) : code;
     }
     uint8_t *data = NULL;
-    size_t len = text != NULL ? strlen(text) : 0;
+    size_t len = cli_bytes(&ctx->args, text).len;
     if (file) {
         int code = json ? read_text(ctx, MESHSYNC_VALUE_BYTES_MAX, (char **)&data, &len)
                         : read_input(ctx, MESHSYNC_VALUE_BYTES_MAX, &data, &len);

@@ -93,7 +93,7 @@ int key_argument(struct cli_context *ctx, const char *collection, const char *te
                  enum key_use use, struct table_key *key)
 {
     struct tables tables = {.space = ctx->space};
-    key->bytes = text != NULL ? meshsync_bytes_of(text) : (meshsync_bytes){NULL, 0};
+    key->bytes = cli_bytes(&ctx->args, text);
     if (collection == NULL || text == NULL) {
         return CLI_EXIT_DONE;
     }

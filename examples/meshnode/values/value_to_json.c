@@ -187,13 +187,20 @@ static void json_to_io(void *user, const void *data, size_t len)
     io_textn(user, data, len);
 }
 
+void json_print(struct io *io, const json_t *json)
+{
+    json_write(json, JSON_ONE_LINE, json_to_io, io);
+}
+
 bool json_line(struct cli_context *ctx, json_t *line)
 {
     if (line == NULL) {
         return false;
     }
-    json_write(line, JSON_ONE_LINE, json_to_io, &ctx->io);
-    io_text(&ctx->io, "\n");
+    if (ctx->filter == NULL || ctx->filter(ctx, line)) {
+        json_print(&ctx->io, line);
+        io_text(&ctx->io, "\n");
+    }
     json_decref(line);
     return true;
 }

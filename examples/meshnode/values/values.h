@@ -47,6 +47,8 @@ bool json_set_value(json_t *object, const meshsync_value *value);
 /* Returns the parts of an encoded path from index `first` onward, as a possibly empty array. */
 json_t *json_of_parts(meshsync_bytes key, uint32_t first);
 json_t *json_of_part(meshsync_bytes key, uint32_t index); /* NULL if the part does not exist. */
+/* Prints JSON without a line ending. */
+void json_print(struct io *io, const json_t *json);
 /* Prints line and releases the reference. Returns false if line is NULL. */
 bool json_line(struct cli_context *ctx, json_t *line);
 /* Adds a member and takes the reference to it. Returns false on failure, or if member is NULL. */
