@@ -149,6 +149,14 @@ enum cli_option {
     CLI_OPT_REPLACED,
     CLI_OPT_CONTENT_PATH,
     CLI_OPT_CONTENT_MAX,
+    CLI_OPT_SPACE,
+    CLI_OPT_KIND,
+    CLI_OPT_WHO,
+    CLI_OPT_COMMAND,
+    CLI_OPT_DIGEST,
+    CLI_OPT_INTO,
+    CLI_OPT_CHANGES,
+    CLI_OPT_ALLOW_GAPS,
     CLI_OPT_COUNT
 };
 
@@ -228,6 +236,8 @@ struct cli_context {
     bool running;              /* True if the node is running, that is, connected to the network. */
     bool created;              /* True if the node did not exist before this command. */
     bool json;
+    meshsync_status status; /* The last error that the command reported. */
+    meshsync_token version; /* The version of the command's last commit, if known. */
     /* Sees each line of JSON output first, and returns false to omit it. May be NULL. */
     bool (*filter)(struct cli_context *ctx, struct json_t *line);
 };

@@ -100,6 +100,14 @@ int cmd_tag(struct cli_context *ctx, int argc, char **argv);
 /* Returns true if the command does not write to the store with these arguments. */
 bool cmd_tag_reads(const struct cli_args *args);
 
+/* audit/ */
+int cmd_token_create(struct cli_context *ctx, int argc, char **argv);
+int cmd_token_list(struct cli_context *ctx, int argc, char **argv);
+int cmd_token_revoke(struct cli_context *ctx, int argc, char **argv);
+int cmd_audit_log(struct cli_context *ctx, int argc, char **argv);
+int cmd_audit_export(struct cli_context *ctx, int argc, char **argv);
+int cmd_audit_verify(struct cli_context *ctx, int argc, char **argv);
+
 /* Each of these handlers is in a file named after its command. */
 int cmd_txn(struct cli_context *ctx, int argc, char **argv);
 int cmd_import(struct cli_context *ctx, int argc, char **argv);

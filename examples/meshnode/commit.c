@@ -87,6 +87,7 @@ int commit_only(struct cli_context *ctx, meshsync_txn *txn, const struct write_a
                                              .ack = ack->ack,
                                              .mass = cli_given(&ctx->args, CLI_OPT_MASS) ? 1 : 0};
     meshsync_status status = meshsync_txn_commit(txn, &options, token, &error);
+    ctx->version = status == MESHSYNC_OK ? *token : ctx->version;
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 

@@ -80,6 +80,7 @@ static void report_json(struct cli_context *ctx, meshsync_status status, const c
 int cli_error_token(struct cli_context *ctx, meshsync_status status, const char *message,
                     const meshsync_token *token)
 {
+    ctx->status = status;
     if (ctx->json) {
         io_discard(&ctx->io); /* A failed command prints nothing on standard output. */
         report_json(ctx, status, message, token);

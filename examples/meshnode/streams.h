@@ -35,6 +35,8 @@ struct files {
 int files_open(struct cli_context *ctx, struct files *files);
 /* Publishes the file of 'get --file' if `code` means success. Returns the final exit code. */
 int files_close(struct cli_context *ctx, struct files *files, int code);
+/* Refuses a name from which no bundle can be read. Returns an exit code. */
+int files_check_input(struct cli_context *ctx, const char *name);
 /* Reports that IO_DATA could not be written. Returns the exit code. */
 int files_output_failed(struct cli_context *ctx, int errno_value);
 

@@ -50,6 +50,10 @@ typedef struct meshsync_bundle_info {
                                  as unreferenced or unwanted. Since 0.3. */
     uint64_t files_missing; /**< Contents left out because the creator lacks them, or still wanted
                                  after applying. Since 0.3. */
+    uint64_t redacted;      /**< Number of changes, outside snapshots, that have erased
+                                 values. Since 0.3. */
+    uint8_t digest[MESHSYNC_DIGEST_BYTES]; /**< Creating: the meshsync_digest.digest of the state
+                                                that the bundle was taken from. Since 0.3. */
 } meshsync_bundle_info;
 
 /** The contents (see content.h) in a backup. */
@@ -188,6 +192,28 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_create_with(
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply_with(
     meshsync_node *node, const char *file, const meshsync_content_options *options,
     meshsync_bundle_info *info, meshsync_error *error);
+
+/**
+ * Create a space from a bundle, without a ticket, and apply the bundle. This lets a third party
+ * verify and read an exported history (see docs/guides/audit.md).
+ *
+ * The space is reported as left: this node is not a member and does not sync it. Unlike other left
+ * spaces, it accepts further bundles. Anyone can make a bundle, so compare the space's id and
+ * digest with values from a source that you trust. If applying fails partway, the space remains.
+ *
+ * @param[in]  name     The local name for the space.
+ * @param[in]  options  As for meshsync_bundle_apply_with(), or NULL.
+ * @param[out] info     Receives the counts. May be NULL.
+ *
+ * @retval MESHSYNC_E_INVALID    The bundle lacks the space's first change, as one with a base does.
+ * @retval MESHSYNC_E_EXISTS     This node already has the space, or another space with that name.
+ * @retval MESHSYNC_E_READ_ONLY  The node is read-only or a client.
+ * @threads Any, but not in a callback. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_adopt(
+    meshsync_node *node, const char *file, const char *name,
+    const meshsync_content_options *options, meshsync_bundle_info *info, meshsync_error *error);
 
 /**
  * Like meshsync_node_backup(), with options. MESHSYNC_ARCHIVE_CONTENT adds the contents that the

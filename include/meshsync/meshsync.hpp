@@ -498,6 +498,18 @@ class node
             return meshsync_space_join(raw(), ticket.c_str(), given, out, error);
         });
     }
+    /** Creates a space from a bundle, without a ticket; see meshsync_bundle_adopt(). */
+    result<space> adopt_bundle(const std::string &file, std::string_view name,
+                               const meshsync_content_options *options = nullptr,
+                               meshsync_bundle_info *info = nullptr)
+    {
+        const detail::name own(name);
+        return detail::give<space, meshsync_space *>([&](auto *out, auto *error) {
+            const meshsync_status adopted =
+                meshsync_bundle_adopt(raw(), file.c_str(), own, options, info, error);
+            return adopted == MESHSYNC_OK ? meshsync_space_find(raw(), own, out, error) : adopted;
+        });
+    }
     result<std::vector<space>> spaces() const
     {
         return detail::all<space>([&](std::uint32_t i) {

@@ -116,6 +116,36 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_at(meshsync_node 
                                                                   meshsync_space **space);
 
 /**
+ * Find a local space by name, and create it if it does not exist.
+ *
+ * A local space holds state of this node alone, such as feed cursors. It is read, written,
+ * compacted and erased like any version 1 space, and is part of backups. It never syncs, and has no
+ * tickets, bundles, files or background compaction. meshsync_space_find(), meshsync_space_at(), the
+ * statistics of changes and commits, and earlier releases do not see it, so an ordinary space may
+ * have the same name. `meshnode` uses the names that begin with an underscore.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_READ_ONLY  The space does not exist, and the node is read-only.
+ * @threads Any. Blocks on the disk if the space does not exist.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_local_ensure(meshsync_node *node,
+                                                                      const char *name,
+                                                                      meshsync_space **space,
+                                                                      meshsync_error *error);
+
+/**
+ * Get a local space by its zero-based index, in order of creation. Returns MESHSYNC_E_END if
+ * @p index is past the last one.
+ *
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_local_at(meshsync_node *node,
+                                                                  uint32_t index,
+                                                                  meshsync_space **space);
+
+/**
  * Get the local name of a space without reading the store.
  *
  * @return A zero-terminated string that is valid until the node is closed, or NULL if the handle is

@@ -58,6 +58,8 @@ meshsync_status msy_history_tips(struct msy_store_txn *txn, enum msy_table table
                                  struct msy_vector *vector);
 /* Gets the last LSN that was assigned, or 0. It never decreases, and its record may be gone. */
 meshsync_status msy_history_last_lsn(struct msy_store_txn *txn, uint64_t *lsn);
+/* Given the last LSN, lowers it past the changes of local spaces at the end of the log. */
+meshsync_status msy_history_skip_local(struct msy_store_txn *txn, uint64_t *lsn);
 /* Reads a log record and verifies its checksum. Returns E_NOT_FOUND or E_STORE_CORRUPT. */
 meshsync_status msy_history_record(struct msy_store_txn *txn, uint64_t lsn,
                                    struct msy_record *record);

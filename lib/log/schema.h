@@ -40,6 +40,8 @@ enum {
     "removed"                    /* + be32 space, be32 collection -> recent deletions
                                     (replica/delete_guard.c) */
 #define MSY_META_ERASED "erased" /* + be32 space -> 1, while the space is being erased. */
+/* Two be64: the LSN of the last local space's change, and of the last other change before it. */
+#define MSY_META_LOCAL_LSN "local"
 
 /* Row types of the SPACES table. The key is be32 space, then the type. */
 enum msy_space_row {
@@ -52,6 +54,7 @@ enum msy_space_row {
     MSY_SPACE_ROW_ACCESS = 6, /* be64: the log's last LSN at the latest access update. Version 2
                                  spaces only. */
     MSY_SPACE_ROW_SWEEP = 13, /* struct msy_sweep_progress (log/compact_sweep.h). */
+    MSY_SPACE_ROW_LOCAL = 16, /* The descriptor of a local space. Earlier releases skip it. */
     MSY_SPACE_ROW_REFUSAL =
         7 /* struct msy_refusal_note (access/refusal_reasons.h); usually absent. */
 };
@@ -241,7 +244,9 @@ struct msy_space_row_descriptor {
     uint64_t created_lsn;
     bool joining; /* True after joining with a ticket, until the member record is written. */
     bool left;
-    bool totals; /* True if the stored digests hash counter totals instead of individual
+    bool local;    /* True for a local space, which is always detached. */
+    bool detached; /* True if the space is local or adopted: it works, but never syncs. */
+    bool totals;   /* True if the stored digests hash counter totals instead of individual
                     increments. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };

@@ -17,6 +17,7 @@ struct msy_bundle;
 /* The options of one call, and the part that lib/files plays in it. */
 struct msy_bundle_job {
     enum msy_bundle_content content;
+    const char *adopt_as; /* Unless NULL, create the bundle's space under this name. */
     bool trusted;
     bool has_files;         /* This node has a content store for the space. */
     bool has_tail;          /* Contents follow the checksum. */

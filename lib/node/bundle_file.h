@@ -45,6 +45,7 @@ struct msy_bundle {
     struct msy_buf wanted;     /* The tags that the file requests or has (bundle_tags.c). */
     struct msy_alloc *alloc;
     const struct msy_bundle_job *job; /* NULL for a base. */
+    struct msy_ticket *origin; /* When adopting, receives what the genesis record says. Owned. */
     meshsync_error *error;
 };
 

@@ -7,6 +7,9 @@
 
 #include "node/common.h"
 
+/* The argument `b` of an MSY_SHARE_CREATE request for a local space. */
+enum { MSY_ADMIN_CREATE_LOCAL = 4 };
+
 /*
  * Creates a space. If `plan` is NULL, uses the default settings. If `key` is NULL, the space has no
  * recovery key. Otherwise `key` is a buffer of MESHSYNC_RECOVERY_KEY_BYTES bytes that receives the
@@ -17,6 +20,12 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                                  meshsync_error *error);
 meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char *name,
                                meshsync_space **space, meshsync_error *error);
+/* Finds or creates a local space. */
+meshsync_status msy_admin_local(meshsync_node *node, const char *name, meshsync_space **space,
+                                meshsync_error *error);
+/* Creates an empty, detached copy of the space that `origin` identifies. */
+meshsync_status msy_admin_adopt(meshsync_node *node, const struct msy_ticket *origin,
+                                const char *name, meshsync_space **space, meshsync_error *error);
 meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_error *error);
 
 #endif

@@ -26,6 +26,7 @@ struct meshsync_space {
     uint32_t number;     /* First number of the space. To read the store, use msy_space_in(). */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    bool local;          /* True for a local space, which lookups by name and index skip. */
     _Atomic bool synced; /* True if the initial sync is complete, that is, this node has caught up
                             with a peer once. */
     _Atomic bool erased; /* True if the space was erased. The object is kept, so that later calls
@@ -71,5 +72,8 @@ void msy_spaces_synced(meshsync_node *node, uint32_t number);
  * one. */
 meshsync_status msy_spaces_at(meshsync_node *node, uint32_t index, meshsync_space **space,
                               meshsync_error *error);
+/* Like msy_spaces_at(), among the local spaces. */
+meshsync_status msy_spaces_local_at(meshsync_node *node, uint32_t index, meshsync_space **space,
+                                    meshsync_error *error);
 
 #endif

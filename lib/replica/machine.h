@@ -293,9 +293,10 @@ struct msy_replica {
     uint32_t spaces_count, spaces_cap;
     uint32_t collection_next;
     uint32_t space_next;
-    bool numbers_dirty;   /* collection_next or space_next must be written. */
-    uint64_t kills_count; /* Number of rows in the kills table. */
-    uint64_t peers_count; /* Number of rows in the peers table; cached, as counting is slow. */
+    uint32_t local_changes; /* Changes of local spaces in this batch. */
+    bool numbers_dirty;     /* collection_next or space_next must be written. */
+    uint64_t kills_count;   /* Number of rows in the kills table. */
+    uint64_t peers_count;   /* Number of rows in the peers table; cached, as counting is slow. */
     struct msy_writeset set;
     struct msy_change change; /* The change being applied. */
     struct msy_change_builder builder;

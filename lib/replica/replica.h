@@ -131,6 +131,8 @@ struct msy_replica_event {
      * CREATE, JOIN: the space's name. */
     meshsync_bytes bytes;
     const struct msy_ticket *ticket; /* JOIN: borrowed. */
+    /* CREATE: find or create a local space. JOIN: adopt the space; the ticket has no secrets. */
+    bool detached;
     /* For COMPACT: 1 for an application's request, which seals any number of changes. Otherwise
      * the node signs when that is worthwhile, or requests a checkpoint for at least this many
      * bytes of changes. If 0, it does neither. */

@@ -24,13 +24,22 @@ struct audit_access {
     const meshsync_token *version;
 };
 
-/* Queues a record. Reads are skipped unless audit_set_reads() has enabled them. */
+/* Queues a record. Reads are skipped unless audit_reads is set. */
 void audit_record(const struct audit_access *access);
 /* Records a command that has ended with exit code `code`. `who` has the token or user, the address
  * and the HTTP status. Its other members, unless set, are derived from ctx and its arguments. */
 void audit_command(const struct cli_context *ctx, int code, const struct audit_access *who);
-void audit_set_reads(bool enabled);
+/* Records a command of a Unix user, or a refused connection if ctx is NULL. */
+void audit_user(const struct cli_context *ctx, int code, uid_t uid);
+/* Records and stores a command that has opened the node itself. */
+void audit_direct(struct cli_context *ctx, int code);
+/* Returns false if records of this kind are skipped. */
+bool audit_wants(enum audit_kind kind);
+/* Stores the queued records, and waits for the disk. After a failure they stay queued. */
+meshsync_status audit_flush(meshsync_node *node, meshsync_error *error);
 /* Returns the number of records that this process could not store. */
 uint64_t audit_lost(void);
+
+extern const struct daemon_service audit_service;
 
 #endif

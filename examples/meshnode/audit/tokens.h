@@ -9,7 +9,7 @@
 /* Each role includes the lower ones. */
 enum token_role { TOKEN_READ = 1, TOKEN_WRITE = 2, TOKEN_ADMIN = 3 };
 
-enum { TOKEN_SECRET_BYTES = 48 /* Including the terminating zero. */, TOKEN_HASH_BYTES = 32 };
+enum { TOKEN_SECRET_BYTES = 48 /* Including the terminating zero. */ };
 
 struct token {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
@@ -33,12 +33,10 @@ meshsync_status token_revoke(meshsync_node *node, const char *name, meshsync_err
 meshsync_status token_list(meshsync_node *node, struct token **tokens, size_t *count,
                            meshsync_error *error);
 const char *token_role_name(enum token_role role);
+bool token_role_parse(const char *name, enum token_role *role);
+bool token_expired(const struct token *token);
 
-/* Reads and hashes the secret in [http] token_file. Returns false and sets message on failure. */
-bool token_file_read(const char *path, uint8_t hash[TOKEN_HASH_BYTES],
-                     char message[CLI_MESSAGE_BYTES_MAX]);
-/* Makes this process accept that secret as the admin token "token_file", in place of any earlier
- * one. NULL withdraws it. Nothing is stored. */
-void token_provision(const uint8_t *hash);
+/* Makes a running node accept the secret in [http] token_file. */
+extern const struct daemon_service tokens_service;
 
 #endif
