@@ -44,7 +44,7 @@ all:
 # Dependencies are probed into $(O)/config.mk, once and again after packages are installed. The
 # goals below skip the probe, because they must work before any dependency is installed.
 BARE_GOALS := help deps check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint tidy \
-    format clean dist uninstall abi-accept
+    format clean dist uninstall abi-accept packaging
 # The library needs no jansson, and only tests need cmocka.
 LIB_GOALS := lib pc install-lib
 GOALS := $(filter-out $(BARE_GOALS),$(or $(MAKECMDGOALS),all))
@@ -68,6 +68,7 @@ include mk/flags.mk
 include mk/tests.mk
 include mk/build.mk
 include mk/install.mk
+include mk/deploy.mk
 include mk/python.mk
 include mk/check.mk
 
@@ -87,6 +88,9 @@ help:
 	@echo '  python       build the Python package in $(O)/python; python-check tests it'
 	@echo '  install      install into $$DESTDIR$$PREFIX (PREFIX=$(PREFIX)); uninstall reverses it'
 	@echo '  install-lib  install only the libraries, headers and manual'
+	@echo '  deb          build Debian packages in $(O)/deb'
+	@echo '  image        build the OCI image $(O)/image/meshnode.tar'
+	@echo '  packaging    test the packages, the image and the Helm chart; needs root'
 	@echo '  dist         create the reproducible archive $(O)/meshsync-$(VERSION).tar.gz'
 	@echo '  deps         install missing Debian packages with apt-get'
 	@echo '  asan, ubsan, tsan, valgrind   run the tests under that tool'

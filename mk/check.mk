@@ -8,7 +8,7 @@ SOURCES_TO_FORMAT = $(sort $(shell find include lib examples tests bench -name '
     -o -name '*.[ch]pp' 2>/dev/null))
 
 .PHONY: deps demo check campaign soak asan ubsan tsan valgrind fuzz coverage lint tidy format \
-    bench bench-large bench-peers abi-accept
+    bench bench-large bench-peers abi-accept packaging
 deps:
 	@sh mk/deps.sh campaign
 
@@ -19,13 +19,13 @@ demo:
 	@$(SUBMAKE) meshnode >$(O)/demo.log 2>&1 || { tail -n 40 $(O)/demo.log; exit 1; }
 	@$(O)/meshnode demo
 
-check campaign:
+check campaign packaging:
 	@sh mk/deps.sh $@
 	@$(RUN) $@ $(MAKEOVERRIDES)
 
 # HOURS=0, or none: until it is interrupted.
 soak:
-	@sh mk/deps.sh campaign
+	@sh mk/deps.sh packaging
 	@$(PYTHON) tests/soak.py --make '$(MAKE)' --jobs $(JOBS) --hours $(or $(HOURS),0) \
 	    $(MAKEOVERRIDES)
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Installs the Debian packages that a purpose needs and that are missing; asks the network nothing
 # when all of them are there.
-# usage: mk/deps.sh build|bench|demo|check|campaign|python
+# usage: mk/deps.sh build|bench|demo|check|campaign|packaging|python
 set -u
 purpose=${1:-build}
 
@@ -13,16 +13,18 @@ demo="$build iso-codes"
 check="$demo git g++ cmake binutils clang python3 libcmocka-dev
     python3-dev python3-pytest python3-numpy python3-hypothesis"
 campaign="$check clang-format clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
-    e2fsprogs xfsprogs btrfs-progs
+    e2fsprogs xfsprogs btrfs-progs debhelper systemd
     python3-venv"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"
+packaging="$campaign lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2 procps openssl"
 case $purpose in
 build) packages=$build ;;
 bench) packages=$bench ;;
 demo) packages=$demo ;;
 check) packages=$check ;;
 campaign) packages=$campaign ;;
+packaging) packages=$packaging ;;
 python) packages=$python ;;
 *)
     echo "deps: unknown purpose '$purpose'" >&2

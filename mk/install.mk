@@ -9,16 +9,19 @@ FILL = sed -e 's|@PREFIX@|$(abspath $(PREFIX))|' -e 's|@LIBDIR@|$(abspath $(libd
 PC_FILES := meshsync.pc $(if $(SIM_SOURCES),meshsync-sim.pc)
 CMAKE_FILES := meshsync-config.cmake meshsync-config-version.cmake
 CMAKE_DIR := cmake/meshsync
+# The folder for the files that depend on PREFIX. The package build uses one of its own.
+GENERATED := $(O)
 
 # Regenerated when PREFIX or another installation folder changes.
-$(O)/%.pc: pkgconfig/%.pc.in $(O)/config.mk FORCE
+$(GENERATED)/%.pc: pkgconfig/%.pc.in $(O)/config.mk FORCE
 	@$(FILL) $< | cmp -s - $@ || $(FILL) $< >$@
-$(O)/$(CMAKE_DIR)/%.cmake: cmake/%.cmake.in $(O)/config.mk FORCE
+$(GENERATED)/$(CMAKE_DIR)/%.cmake: cmake/%.cmake.in $(O)/config.mk FORCE
 	@mkdir -p $(@D)
 	@$(FILL) $< | cmp -s - $@ || $(FILL) $< >$@
 
 .PHONY: pc install install-lib uninstall dist
-pc: $(addprefix $(O)/,$(PC_FILES)) $(addprefix $(O)/$(CMAKE_DIR)/,$(CMAKE_FILES))
+pc: $(addprefix $(GENERATED)/,$(PC_FILES)) \
+    $(addprefix $(GENERATED)/$(CMAKE_DIR)/,$(CMAKE_FILES))
 
 # Installed with the repository's layout, so that the README's links work.
 DOCUMENTS := README.md CHANGELOG.md CONTRIBUTING.md LICENSE \
@@ -33,19 +36,19 @@ install-lib: lib pc
 	$(INSTALL) -m 755 $(O)/$(SHARED_FILE) $(DESTDIR)$(libdir)
 	ln -sf $(SHARED_FILE) $(DESTDIR)$(libdir)/$(SONAME)
 	ln -sf $(SONAME) $(DESTDIR)$(libdir)/libmeshsync.so
-	$(INSTALL) -m 644 $(addprefix $(O)/,$(PC_FILES)) $(DESTDIR)$(pkgconfigdir)
-	$(INSTALL) -m 644 $(addprefix $(O)/$(CMAKE_DIR)/,$(CMAKE_FILES)) \
+	$(INSTALL) -m 644 $(addprefix $(GENERATED)/,$(PC_FILES)) $(DESTDIR)$(pkgconfigdir)
+	$(INSTALL) -m 644 $(addprefix $(GENERATED)/$(CMAKE_DIR)/,$(CMAKE_FILES)) \
 	    $(DESTDIR)$(libdir)/$(CMAKE_DIR)
 	@for file in $(DOCUMENTS); do \
 	    $(INSTALL) -m 644 $$file $(DESTDIR)$(docdir)/$$file || exit 1; done
 	@if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" -eq 0 ]; then ldconfig 2>/dev/null || :; fi
 
-install: install-lib meshnode $(O)/meshnode.1
+install: install-lib meshnode $(GENERATED)/meshnode.1
 	$(INSTALL) -d $(DESTDIR)$(bindir) $(DESTDIR)$(mandir)/man1
 	$(INSTALL) -m 755 $(O)/meshnode $(DESTDIR)$(bindir)
-	$(INSTALL) -m 644 $(O)/meshnode.1 $(DESTDIR)$(mandir)/man1
+	$(INSTALL) -m 644 $(GENERATED)/meshnode.1 $(DESTDIR)$(mandir)/man1
 
-$(O)/meshnode.1: docs/reference/cli.md mk/man.awk FORCE
+$(GENERATED)/meshnode.1: docs/reference/cli.md mk/man.awk FORCE
 	@awk -v version=$(VERSION) -v docs=$(docdir) -f mk/man.awk $< >$@
 
 uninstall:

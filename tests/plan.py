@@ -294,6 +294,15 @@ def compat(script, *arguments):
                environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
 
 
+def packaging(context):
+    """The packages, the image and the chart with the real tools, and rolling upgrades."""
+    del context
+    return [*(Job("packaging " + os.path.basename(path)[:-3], [sys.executable, path], 1800,
+                  environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
+              for path in sorted(glob.glob("tests/packaging/test_*.py"))),
+            *(compat("rolling_upgrade", release) for release in RELEASES)]
+
+
 def undo_with_releases(context):
     """Uses the binaries that compatibility() has built, so it belongs in a later stage."""
     del context
@@ -521,6 +530,7 @@ BUILD_FUZZ = build("fuzz", "fuzzers", "CC=clang")
 COVERAGE = (build("coverage", "tests"),
             Stage("tests, coverage", tests("coverage", timeout_s=900, **LESS_COVERAGE)),
             Stage("coverage", coverage_report))
+PACKAGING = (build("plain", "deb", "image"), Stage("packaging", packaging))
 
 PLANS = {
     # Jobs begin in the order given, so the long ones come first.
@@ -540,6 +550,7 @@ PLANS = {
                                     tables_with_releases, tsan_sample,
                                     asan_sample, fuzz_replay, lint(ANALYSED_SHARE),
                                     valgrind_sample, bench_small))),
+    "packaging": Plan(60, *PACKAGING),
     "tests": Plan(30, BUILD_PLAIN, Stage("tests", tests("plain"))),
     "asan": Plan(60, BUILD_ASAN, ASAN_TESTS, REPLAY),
     "ubsan": Plan(60, build("ubsan", "tests"),

@@ -4,7 +4,7 @@
 injection, kills of the real binary, the Python model and the fuzzers. A soak of two hours or more
 first runs in full everything that a campaign only samples. It stops when the time is up or on a
 signal, and exits with 1 if anything failed. Add any seed that finds a bug to its test as a fixed
-case."""
+case. The packaging tests run once, before the clock starts."""
 
 import argparse
 import os
@@ -80,6 +80,9 @@ def round_stages(seed, share):
 
 
 def soak(report, context, scratch, hours, seed):
+    for stage in plan.PACKAGING:
+        if not report.stopping.is_set():
+            run.run_stage(stage, context, report, scratch, time.monotonic() + FOREVER)
     begin = time.monotonic()
     end = begin + (hours * 3600 if hours > 0 else FOREVER)
     for stage in PROOFS if hours == 0 or hours >= PROOFS_HOURS_MIN else ():

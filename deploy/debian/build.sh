@@ -1,0 +1,43 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+# Packs the result of 'make lib meshnode' into Debian packages. It compiles nothing, and leaves the
+# build as it is. DEBFULLNAME and DEBEMAIL name the packager, and DEB_REVISION numbers rebuilds.
+# usage: deploy/debian/build.sh BUILD OUT
+set -eu
+umask 022
+root=$(realpath "$(dirname "$0")/../..")
+build=$(realpath "${1:?usage: build.sh BUILD OUT}")
+out=${2:?usage: build.sh BUILD OUT}
+if ! command -v dh >/dev/null; then
+    echo "deb: debhelper is missing; run 'sudo apt-get install debhelper'" >&2
+    exit 1
+fi
+version=$(sed -n 's/.*VERSION_STRING "\(.*\)"/\1/p' "$root/include/meshsync/export.h")
+packager="${DEBFULLNAME:-Local build} <${DEBEMAIL:-nobody@unknown.invalid}>"
+: "${SOURCE_DATE_EPOCH:=$(git -C "$root" log -1 --format=%ct 2>/dev/null ||
+    stat -c %Y "$root/CHANGELOG.md")}"
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+mkdir -p "$out" "$work/source"
+debian=$work/source/debian
+cp -R "$root/deploy/debian" "$debian"
+{
+    echo "Source: meshsync"
+    echo "Maintainer: $packager"
+    cat "$debian/control.in"
+} >"$debian/control"
+cat >"$debian/changelog" <<END
+meshsync ($version-${DEB_REVISION:-1}) unstable; urgency=medium
+
+  * Package meshsync $version.
+
+ -- $packager  $(date -u -R -d "@$SOURCE_DATE_EPOCH")
+END
+unset MAKEFLAGS MFLAGS MAKELEVEL
+export MESHSYNC_ROOT="$root" MESHSYNC_BUILD="$build" DEB_RULES_REQUIRES_ROOT=no DH_QUIET=1
+(cd "$work/source" && make -s -f debian/rules binary >/dev/null)
+for package in "$work"/*.deb; do
+    mv "$package" "$out"
+    echo "$out/${package##*/}"
+done

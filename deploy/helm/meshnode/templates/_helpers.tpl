@@ -1,0 +1,78 @@
+{{/* Kubernetes appends 11 characters to a StatefulSet's name, in a label of at most 63. */}}
+{{- define "meshnode.name" -}}
+{{- $name := contains .Chart.Name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) -}}
+{{- $name | trunc 52 | trimSuffix "-" -}}
+{{- end -}}
+
+{{- define "meshnode.selector" -}}
+app.kubernetes.io/name: {{ .Chart.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "meshnode.metadata" -}}
+namespace: {{ .Release.Namespace | quote }}
+labels:
+  {{- include "meshnode.selector" . | nindent 2 }}
+  app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+  app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end -}}
+
+{{/* The text of meshnode.conf. */}}
+{{- define "meshnode.conf" -}}
+{{- $name := include "meshnode.name" . -}}
+{{- $domain := printf "%s.svc.%s" .Release.Namespace .Values.clusterDomain -}}
+[node]
+listen = {{ .Values.listenAddress }}:7001
+metrics = {{ .Values.listenAddress }}:9701
+peer = {{ $name }}-peers.{{ $domain }}:7001
+{{- range .Values.peers }}
+peer = {{ . }}
+{{- end }}
+{{- range $key, $value := .Values.node }}
+{{- if has $key (list "dir" "listen" "metrics" "http") }}
+{{- fail (printf "the chart sets node.%s itself; remove it from your values" $key) }}
+{{- else if kindIs "bool" $value }}
+{{ $key }} = {{ ternary "yes" "no" $value }}
+{{- else if kindIs "string" $value }}
+{{ $key }} = {{ $value }}
+{{- else }}
+{{ $key }} = {{ int64 $value }}
+{{- end }}
+{{- end }}
+{{- range .Values.spaces }}
+
+[space {{ .name }}]
+ticket_file = /run/meshnode/{{ .name }}.ticket
+{{- else }}
+{{- fail "pods only join spaces: set spaces[0].name and spaces[0].ticketSecret" }}
+{{- end }}
+{{- with .Values.http }}
+{{- if .enabled }}
+{{- if eq (empty .tlsSecret) (not .plaintext) }}
+{{- fail "set either http.tlsSecret, or http.plaintext if a proxy provides TLS" }}
+{{- end }}
+
+[http]
+listen = {{ $.Values.listenAddress }}:8701
+token_file = /run/meshnode/token
+token_role = {{ .tokenRole }}
+audit_reads = {{ ternary "yes" "no" .auditReads }}
+{{- if .plaintext }}
+plaintext = yes
+{{- else }}
+cert_file = /run/meshnode/tls.crt
+key_file = /run/meshnode/tls.key
+{{- end }}
+hosts = {{ $name }}
+hosts = {{ $name }}.{{ $.Release.Namespace }}
+hosts = {{ $name }}.{{ $.Release.Namespace }}.svc
+hosts = {{ $name }}.{{ $domain }}
+{{- range .hosts }}
+hosts = {{ . }}
+{{- end }}
+{{- range .origins }}
+origins = {{ . }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end -}}

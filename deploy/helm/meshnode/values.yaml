@@ -1,0 +1,59 @@
+# See docs/guides/deploying.md. image.repository and spaces are required.
+image:
+  repository: "" # Where you pushed the result of 'make image'.
+  tag: "" # The default is the chart's appVersion.
+  pullPolicy: IfNotPresent
+  pullSecrets: [] # Names of Secrets.
+
+replicas: 3
+
+# The spaces that each pod joins. Each Secret holds a ticket under the key "ticket".
+#   - name: lab
+#     ticketSecret: lab-ticket
+spaces: []
+
+# Nodes outside this release, as HOST:PORT.
+peers: []
+
+# Further keys of the configuration's [node] section, such as "history: 30d".
+node:
+  log_level: info
+  json: true
+
+http:
+  enabled: false
+  tokenSecret: "" # A Secret that holds a bearer token under the key "token".
+  tokenRole: write # read, write or admin
+  tlsSecret: "" # A Secret of the type kubernetes.io/tls.
+  plaintext: false # Serve without TLS, because a proxy or service mesh provides it.
+  hosts: [] # Host names other than the Service's, such as that of an Ingress.
+  origins: []
+  auditReads: false
+
+# The Service in front of the ready pods, for HTTP clients and for peers outside the cluster.
+service:
+  type: ClusterIP
+  annotations: {}
+  # Keeps a client on one pod, so that it reads its own writes and can resume an event stream.
+  sessionAffinity: ClientIP
+
+# Use block storage. Kubernetes cannot change these values in an existing StatefulSet.
+storage:
+  size: 10Gi
+  className: ""
+
+clusterDomain: cluster.local
+listenAddress: 0.0.0.0 # Use "[::]" in an IPv6 cluster.
+# The time that a pod may take to check its store after a crash.
+startupSeconds: 1800
+
+resources:
+  requests:
+    cpu: 100m
+    memory: 128Mi
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+affinity: {} # The default prefers a different machine for each pod.
+priorityClassName: ""

@@ -1,0 +1,74 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+# Packs BUILD/linked/meshnode and this machine's copies of its libraries into the OCI archive
+# OUT/meshnode.tar. It downloads nothing. OUT/context remains for other builders, such as Docker.
+# usage: deploy/image/build.sh BUILD OUT
+set -eu
+umask 022
+source=$(realpath "$(dirname "$0")/../..")
+build=${1:?usage: build.sh BUILD OUT}
+out=${2:?usage: build.sh BUILD OUT}
+version=$(sed -n 's/.*VERSION_STRING "\(.*\)"/\1/p' "$source/include/meshsync/export.h")
+root=$out/context/root
+
+# Prints the libraries that ldd cannot see: those for port mappings, and glibc's own plugins. Before
+# version 2.34, glibc needs two of them for host names.
+loaded_later() {
+    for name in $(grep -o 'SONAME=[^ ]*' "$build/config.mk" | cut -d= -f2) \
+        libgcc_s.so.1 libnss_dns.so.2 libnss_files.so.2; do
+        path=$(${CC:-cc} -print-file-name="$name")
+        [ ! -e "$path" ] || echo "$(realpath "${path%/*}")/$name"
+    done
+}
+
+# Adds the licence of a library, and the package record that vulnerability scanners read.
+describe() {
+    real=$(realpath "$1")
+    package=$(dpkg-query -S "$real" "${real#/usr}" 2>/dev/null | sed -n '/^diversion/!s/: .*//p')
+    if [ -z "$package" ]; then
+        echo "image: $1 is not from a Debian package; add its licence before you distribute it" >&2
+        return
+    fi
+    name=${package%%:*}
+    dpkg-query -s "$package" >"$root/var/lib/dpkg/status.d/$name"
+    install -D -m 644 "/usr/share/doc/$name/copyright" "$root/usr/share/doc/$name/copyright"
+}
+
+rm -rf "$out/context" "$out/meshnode.tar"
+mkdir -p "$root/etc" "$root/var/lib/dpkg/status.d" "$out/context/volume/data"
+cp "$source/deploy/image/Containerfile" "$out/context"
+install -D -s "$build/linked/meshnode" "$root/usr/bin/meshnode"
+install -D -m 644 "$source/LICENSE" "$root/usr/share/doc/meshnode/LICENSE"
+[ ! -d /usr/share/common-licenses ] || cp -R /usr/share/common-licenses "$root/usr/share"
+later=$(loaded_later)
+# shellcheck disable=SC2086
+for library in $later $(ldd "$build/linked/meshnode" $later |
+    sed -n 's|.*[[:space:]]\(/[^ ]*\) (0x.*|\1|p' | sort -u); do
+    install -D "$library" "$root$library"
+    describe "$library"
+done
+cp -L /etc/os-release "$root/etc"
+echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
+# Without this, a name in /etc/hosts would resolve only to its first address.
+echo 'multi on' >"$root/etc/host.conf"
+printf '%s\n' root:x:0:0::/:/sbin/nologin meshnode:x:65532:65532::/data:/sbin/nologin \
+    >"$root/etc/passwd"
+printf '%s\n' root:x:0: meshnode:x:65532: >"$root/etc/group"
+
+if ! command -v buildah >/dev/null; then
+    echo "image: buildah is missing; install it, or run 'docker build -t meshnode:$version" \
+        "--build-arg VERSION=$version -f $out/context/Containerfile $out/context'" >&2
+    exit 1
+fi
+: "${SOURCE_DATE_EPOCH:=$(git -C "$source" log -1 --format=%ct 2>/dev/null ||
+    stat -c %Y "$source/CHANGELOG.md")}"
+storage=$(mktemp -d)
+builder() {
+    buildah --storage-driver vfs --root "$storage/root" --runroot "$storage/run" "$@" >/dev/null
+}
+# Without root, only buildah can remove the files that belong to the image's user.
+trap 'builder rmi --all --force; rm -rf "$storage"' EXIT
+builder bud --quiet --pull-never --isolation chroot --timestamp "$SOURCE_DATE_EPOCH" \
+    --build-arg "VERSION=$version" --tag meshnode "$out/context"
+builder push --quiet localhost/meshnode "oci-archive:$out/meshnode.tar:localhost/meshnode:$version"
+echo "$out/meshnode.tar"

@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: Apache-2.0
+# The Debian packages and the container image. Both reuse the build in $(O).
+
+.PHONY: deb image
+deb: lib meshnode
+	@rm -f $(O)/deb/*.deb
+	@sh deploy/debian/build.sh $(O) $(O)/deb
+
+image: $(O)/linked/meshnode
+	@CC='$(CC)' sh deploy/image/build.sh $(O) $(O)/image
