@@ -283,6 +283,14 @@ bool cli_accepts(const struct cli_command *command, enum cli_option option);
 /* Returns true if the option takes exactly one value. */
 bool cli_option_is_single(enum cli_option option);
 const char *cli_option_help(const struct cli_command *command, enum cli_option option);
+struct cli_option_info {
+    const char *name;
+    const char *argument; /* Placeholder for --help, or NULL if the option takes no argument. */
+    const char *help;
+    char letter; /* Short option, or 0. */
+};
+struct cli_option_info cli_option_describe(const struct cli_command *command,
+                                           enum cli_option option);
 void cli_help(const struct cli_command *command, struct io *io);
 void cli_help_all(struct io *io);
 
@@ -293,6 +301,8 @@ bool cli_same_value(enum cli_option option, const char *a, const char *b);
 
 /* Rejects options that contradict each other or cannot apply. Returns an exit code. */
 int cli_check(struct cli_context *ctx);
+/* Warns about options that have no effect. */
+void cli_warn_of_useless(struct cli_context *ctx);
 /* Checks the options, warns about those that have no effect, and calls the handler. */
 int cli_execute(struct cli_context *ctx);
 

@@ -9,6 +9,9 @@
 int cmd_init(struct cli_context *ctx, int argc, char **argv);
 int cmd_id(struct cli_context *ctx, int argc, char **argv);
 int cmd_version(struct cli_context *ctx, int argc, char **argv);
+int cmd_config_check(struct cli_context *ctx, int argc, char **argv);
+int cmd_reload(struct cli_context *ctx, int argc, char **argv);
+int cmd_completion(struct cli_context *ctx, int argc, char **argv);
 int cmd_meter(struct cli_context *ctx, int argc, char **argv);
 int cmd_sync(struct cli_context *ctx, int argc, char **argv);
 /* Parses "off", "critical" or "notes". Returns false for any other name. */
@@ -45,6 +48,9 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_list(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_info(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_join(struct cli_context *ctx, int argc, char **argv);
+/* Like meshsync_space_join(), for a ticket that may be quoted, wrapped or inside JSON. */
+meshsync_status space_join_pasted(meshsync_node *node, const char *text, const char *name,
+                                  meshsync_space **space, meshsync_error *error);
 int cmd_space_leave(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_compact(struct cli_context *ctx, int argc, char **argv);
 /* Returns true if the command does not write to the store with these arguments. */

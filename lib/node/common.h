@@ -171,5 +171,7 @@ void msy_node_report_guard(meshsync_node *node, const struct msy_replica_effect 
 /* Reports an alarm from the replica state machine. An alarm with the status E_TYPE goes to
  * msy_node_report_clash(). */
 void msy_node_alarm(meshsync_node *node, uint32_t space, const meshsync_error *error);
+/* Returns the id of the space for a log message, or NULL. Does not read the store. */
+const uint8_t *msy_node_space_id(meshsync_node *node, uint32_t number);
 
 #endif
