@@ -32,7 +32,7 @@ def members(case):
         for name in names.split():
             case.refused("txn s", f'line 2: "{name}"',
                          data=f"{json.dumps(put)}\n{json.dumps({**op, name: 5})}")
-    for extra in ({"by": "ann", "source": 1}, {"ttl": None}, {"if_absent": False}):
+    for extra in ({"by": "ann", "source": 1}, {"ttl": None}, {"mass": False}):
         answer = case.node.json("txn", "s", data=f"{json.dumps({**put, **extra})}\n" * 2)
         case.checks.that(answer.code == 0 and len(warnings(answer)) == 1, f"{extra} warns", answer)
     case.do("txn s", data=json.dumps({**case.do("get s r k"), **put}))

@@ -89,10 +89,9 @@ static int txn_check_members(struct cli_context *ctx, json_t *line, uint64_t num
         if (txn_member_is_known(line, op, name)) {
             continue;
         }
-        /* A JSON member that is null has no effect, and neither does "if_absent":false. */
+        /* A JSON member that is null has no effect, and neither does "mass":false. */
         const bool unset =
-            json_is_null(value) ||
-            (json_is_false(value) && (strcmp(name, "if_absent") == 0 || strcmp(name, "mass") == 0));
+            json_is_null(value) || (json_is_false(value) && strcmp(name, "mass") == 0);
         const char *remedy = unset ? NULL : txn_member_remedy(op, name);
         if (remedy != NULL) {
             return cli_fail(ctx, MESHSYNC_E_INVALID,

@@ -31,9 +31,10 @@ static const struct {
     {NULL, "duems expires expiry expiresat expiresms expiresin expiration",
      "ttl ttlms ttls ttlsec ttlseconds timetolive due dueat",
      "give \"due_ms\" in Unix milliseconds, or --ttl for all lines"},
-    {NULL, "ifabsent ifcontext ifexists ifnotexists ifmissing ifpresent ifmatch ifversion",
+    {NULL,
+     "ifabsent ifcontext withcontext ifexists ifnotexists ifmissing ifpresent ifmatch ifversion",
      "context if ifseen ifvalue unless condition nx overwrite replace",
-     "txn has no conditions, so use put, mset or del with --if-absent, --if-context or --context"},
+     "give the condition as \"if_absent\":true, \"if_context\":C or \"with_context\":C"},
     {NULL, "", "ack peers timeout mass why job run input inputs",
      "give it as an option of the command, for all lines ('meshnode txn --help')"},
     {NULL, "update", "", "give \"update\":true to change only the given columns"},
@@ -79,7 +80,8 @@ bool txn_member_is_known(const json_t *line, const char *op, const char *name)
         return strcmp(op, "del") != 0;
     }
     return listed("op collection key field value type delta due_ms space actor hlc version cursor "
-                  "unpacked conflict conflicts siblings change before after row error update",
+                  "unpacked conflict conflicts siblings change before after row error update "
+                  "if_absent if_context with_context",
                   name, false);
 }
 

@@ -39,8 +39,8 @@ static bool row_put(struct row_target *target, const struct field_path *fields,
     const meshsync_path path = field_path_get(fields);
     bool before = false;
     target->ops_count++;
-    meshsync_status status =
-        meshsync_txn_put(target->txn, target->collection, &path, value, NULL, &failure);
+    meshsync_status status = meshsync_txn_put(target->txn, target->collection, &path, value,
+                                              &target->condition, &failure);
     if (status == MESHSYNC_OK && target->seen != NULL) {
         status = duplicates_add(target->seen, &path, &before, &failure);
     }
@@ -140,9 +140,10 @@ static bool row_delete(struct row_target *target, const struct field_path *field
     meshsync_error failure = {.status = MESHSYNC_OK};
     const meshsync_path path = field_path_get(fields);
     target->ops_count++;
-    return row_check(error,
-                     meshsync_txn_delete(target->txn, target->collection, &path, NULL, &failure),
-                     &failure);
+    return row_check(
+        error,
+        meshsync_txn_delete(target->txn, target->collection, &path, &target->condition, &failure),
+        &failure);
 }
 
 /* Writes the members of an object as map fields, recursing into nested objects. */
@@ -367,6 +368,7 @@ static bool row_route_op(struct tables *tables, struct row_target *target, enum 
     const struct row_write write = {.collection = target->collection,
                                     .path = field_path_get(path),
                                     .value = json_object_get(line, "value"),
+                                    .condition = target->condition,
                                     .update = json_is_true(update)};
     const char *type = json_string_value(json_object_get(line, "type"));
     const bool puts = op == ROW_PUT || (op == ROW_MSET && path->count > 1);
@@ -384,6 +386,40 @@ static bool row_route_op(struct tables *tables, struct row_target *target, enum 
         return row_check(error, row_write_apply(tables, target->txn, &write), &tables->error);
     }
     return row_run_op(target, op, path, line, error);
+}
+
+/* Reads the condition of a line of 'txn'. The caller frees *memory. */
+static bool row_condition(const json_t *line, enum row_op op, meshsync_condition *condition,
+                          uint8_t **memory, struct row_error *error)
+{
+    static const char *const names[] = {[MESHSYNC_IF_ABSENT] = "if_absent",
+                                        [MESHSYNC_IF_CONTEXT] = "if_context",
+                                        [MESHSYNC_WITH_CONTEXT] = "with_context"};
+    for (int32_t kind = MESHSYNC_IF_ABSENT; kind <= MESHSYNC_WITH_CONTEXT; kind++) {
+        const json_t *json = json_object_get(line, names[kind]);
+        const bool absent = kind == MESHSYNC_IF_ABSENT;
+        if (json == NULL || json_is_null(json) || (absent && json_is_false(json))) {
+            continue;
+        }
+        if (condition->kind != MESHSYNC_IF_ANY) {
+            return row_fail(error, names[kind], "is a second condition: give only one");
+        }
+        if (op != ROW_PUT && op != ROW_MSET && (absent || (op != ROW_DEL && op != ROW_MDEL))) {
+            return row_fail(error, names[kind],
+                            absent ? "applies only to put and mset"
+                                   : "applies only to put, mset, del and mdel");
+        }
+        if (absent ? !json_is_true(json)
+                   : !json_is_text(json) ||
+                         !base64_parse(json_string_value(json), json_string_length(json), memory,
+                                       &condition->context.len)) {
+            return row_fail(error, names[kind],
+                            absent ? "must be true or false" : "must be the context of a read");
+        }
+        condition->kind = kind;
+        condition->context.data = *memory;
+    }
+    return true;
 }
 
 bool row_apply_op(struct tables *tables, meshsync_txn *txn, uint64_t ttl_ms, const json_t *line,
@@ -416,9 +452,13 @@ bool row_apply_op(struct tables *tables, meshsync_txn *txn, uint64_t ttl_ms, con
     field_path_init(&path, key.bytes);
     const json_t *field = json_object_get(line, "field");
     const char *problem = field != NULL ? field_path_add_json(&path, field) : NULL;
-    bool good = problem == NULL ? row_route_op(tables, &target, (enum row_op)op, &path, line, error)
-                                : row_fail(error, "field", problem);
+    uint8_t *context = NULL;
+    bool good = problem == NULL
+                    ? row_condition(line, (enum row_op)op, &target.condition, &context, error) &&
+                          row_route_op(tables, &target, (enum row_op)op, &path, line, error)
+                    : row_fail(error, "field", problem);
     field_path_fini(&path);
     owned_bytes_fini(&given);
+    free(context);
     return good;
 }

@@ -21,6 +21,7 @@ struct row_target {
     uint64_t ops_count;      /* Incremented for every write. */
     struct duplicates *seen; /* Paths written so far, or NULL to skip the duplicate check. */
     bool repeated;           /* True if a put has overwritten an earlier put to the same path. */
+    meshsync_condition condition; /* For puts and deletes. */
 };
 
 /* Sets *error to a message that starts with the member's name, and returns false. */
