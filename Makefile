@@ -36,6 +36,8 @@ AR := ar
 endif
 # The checks set this. It is off by default because a newer compiler may have new warnings.
 WERROR ?= 0
+# 0 builds meshnode without its HTTP API, dashboard and metrics, and so without libmicrohttpd.
+HTTP ?= 1
 JOBS ?= $(shell nproc 2>/dev/null || echo 2)
 
 .PHONY: all
@@ -49,6 +51,7 @@ BARE_GOALS := help deps check campaign soak demo asan ubsan tsan coverage fuzz v
 LIB_GOALS := lib pc install-lib
 GOALS := $(filter-out $(BARE_GOALS),$(or $(MAKECMDGOALS),all))
 NEEDED := $(if $(filter-out $(LIB_GOALS),$(GOALS)),jansson) \
+    $(if $(filter-out $(LIB_GOALS),$(GOALS)),$(if $(filter 0,$(HTTP)),,libmicrohttpd)) \
     $(if $(filter tests $(O)/tests/%,$(GOALS)),cmocka)
 ifneq ($(GOALS),)
 include $(O)/config.mk
@@ -103,6 +106,7 @@ help:
 	@echo '  clean        remove build/'
 	@echo 'Variables: CC CFLAGS CPPFLAGS LDFLAGS PKG_CONFIG PREFIX DESTDIR libdir includedir O JOBS'
 	@echo '           V=1 (show commands) WERROR=0|1 FLAVOUR=plain|asan|ubsan|tsan|coverage|fuzz'
+	@echo '           HTTP=0 (meshnode without its HTTP server)'
 
 .PHONY: clean
 clean:

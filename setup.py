@@ -12,7 +12,7 @@ from setuptools.command.build_ext import build_ext
 
 ROOT = os.path.dirname(os.path.abspath(__file__))
 NEEDED = ("gcc make pkg-config python3-dev libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev "
-          "libzstd-dev libjansson-dev")
+          "libzstd-dev libjansson-dev libmicrohttpd-dev")
 
 
 class Make(build_ext):
@@ -23,7 +23,7 @@ class Make(build_ext):
         if out is None:
             out = os.path.abspath(os.path.join(self.build_temp, "make"))
             argv = ["make", f"-j{os.cpu_count() or 1}", f"O={out}", f"PYTHON={sys.executable}",
-                    "WERROR=0", "python", "meshnode"]
+                    "WERROR=0", "python", f"{out}/linked/meshnode"]
             try:
                 subprocess.run(argv, cwd=ROOT, check=True)
             except (OSError, subprocess.CalledProcessError):
@@ -34,7 +34,7 @@ class Make(build_ext):
         folder = os.path.dirname(target)
         os.makedirs(folder, exist_ok=True)
         shutil.copy(os.path.join(out, "python", "meshsync", "_core.abi3.so"), target)
-        shutil.copy(os.path.join(out, "meshnode"), folder)
+        shutil.copy(os.path.join(out, "linked", "meshnode"), folder)
         subprocess.run(["strip", target, os.path.join(folder, "meshnode")], check=False)
 
 

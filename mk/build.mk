@@ -9,6 +9,10 @@ SIM_SOURCES := $(sort $(wildcard lib/sim/*.c))
 READER_SOURCES := $(sort $(wildcard examples/reader/*.c))
 MESHNODE_SOURCES := $(sort $(wildcard examples/meshnode/*.c examples/meshnode/*/*.c)) \
     $(READER_SOURCES)
+# HTTP=0 replaces the server with functions that report its absence.
+HTTP_OMITTED := $(if $(filter 0,$(HTTP)),$(filter-out %/disabled.c %/syntax.c, \
+    $(wildcard examples/meshnode/http/*.c)),examples/meshnode/http/disabled.c)
+MESHNODE_SOURCES := $(filter-out $(HTTP_OMITTED),$(MESHNODE_SOURCES))
 EXAMPLE_SOURCES := $(sort $(wildcard examples/*.c))
 BENCH_SOURCES := $(sort $(wildcard bench/bench_*.c))
 BENCH_SUPPORT_SOURCES := $(sort $(filter-out $(BENCH_SOURCES),$(wildcard bench/*.c)))
@@ -47,7 +51,7 @@ endif
 objects = $(patsubst %.c,$(O)/obj/%.o,$(1))
 LIB_OBJECTS := $(call objects,$(LIB_SOURCES))
 SIM_OBJECTS := $(call objects,$(SIM_SOURCES))
-MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES)) $(O)/obj/ui_assets.o
+MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES)) $(O)/obj/ui_assets.o $(O)/obj/shapes.o
 EXAMPLES := $(patsubst examples/%.c,$(O)/examples/%,$(EXAMPLE_SOURCES))
 BENCHES := $(patsubst bench/%.c,$(O)/bench/%,$(BENCH_SOURCES))
 TEST_PROGRAMS := $(patsubst %.c,$(O)/%,$(TESTS))
@@ -114,6 +118,16 @@ $(O)/obj/ui_assets.o: mk/embed.sh examples/meshnode/ui/web $(UI_FILES) $(O)/flag
 	@sh mk/embed.sh $(UI_FILES) >$(@:.o=.c)
 	$(call say,CC)$(COMPILE) -Iexamples/meshnode $(DEPFLAGS) -c $(@:.o=.c) -o $@
 
+# The JSON samples for the OpenAPI document. Through the stamp, changing HTTP relinks meshnode.
+$(O)/obj/shapes.o: mk/shapes.awk docs/reference/cli.md $(O)/flags $(O)/http-setting
+	@mkdir -p $(@D)
+	@awk -f mk/shapes.awk docs/reference/cli.md >$(@:.o=.c)
+	$(call say,CC)$(COMPILE) -Iinclude -Iexamples -Iexamples/meshnode $(DEPFLAGS) \
+	    -c $(@:.o=.c) -o $@
+$(O)/http-setting: FORCE
+	@echo $(HTTP) | cmp -s - $@ || echo $(HTTP) >$@
+$(O)/obj/examples/meshnode/http/%.o: private DEP_CFLAGS += $(LIBMICROHTTPD_CFLAGS)
+
 $(O)/obj/bench/%.o: bench/%.c $(O)/flags
 	@mkdir -p $(@D)
 	$(call say,CC)$(COMPILE) -Iinclude -Ilib -Ibench $(DEP_CFLAGS) $(DEPFLAGS) -c $< -o $@
@@ -149,8 +163,14 @@ $(SHARED): $(O)/$(SHARED_FILE)
 	@ln -sf $(SONAME) $@
 
 # Programs. All link the static library, so that they run where they are.
-$(O)/meshnode: $(MESHNODE_OBJECTS) $(STATIC)
-	$(call say,LD)$(LINK) -o $@ $(MESHNODE_OBJECTS) $(STATIC) $(JANSSON_LIBS) $(DEP_LIBS) -lm
+# meshnode loads libmicrohttpd on demand. linked/meshnode links it, for the tools that bundle a
+# binary's libraries.
+$(O)/linked/meshnode: HTTP_LIBS = \
+    -Wl,--no-as-needed $(if $(filter 0,$(HTTP)),,$(LIBMICROHTTPD_LIBS))
+$(O)/meshnode $(O)/linked/meshnode: $(MESHNODE_OBJECTS) $(STATIC)
+	@mkdir -p $(@D)
+	$(call say,LD)$(LINK) -o $@ $(MESHNODE_OBJECTS) $(STATIC) $(JANSSON_LIBS) $(DEP_LIBS) -lm \
+	    $(HTTP_LIBS)
 
 $(EXAMPLES): $(O)/examples/%: $(O)/obj/examples/%.o $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)

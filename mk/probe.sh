@@ -3,7 +3,7 @@
 # Writes to standard output what the makefiles need to know of this machine: the kind of compiler
 # and the flags of the libraries. Fails, naming all that is missing, when there is too little to
 # build the library, or one of the libraries that are named is not there.
-# usage: mk/probe.sh COMPILER PKG_CONFIG [jansson] [cmocka]
+# usage: mk/probe.sh COMPILER PKG_CONFIG [jansson] [cmocka] [libmicrohttpd]
 set -u
 cc=$1
 pkg_config=$2
@@ -51,6 +51,7 @@ if [ -n "$missing" ]; then
     echo "    On Debian and Ubuntu: sudo apt-get install$packages" >&2
     case " $missing " in
     *" jansson "*) echo "    Only meshnode needs jansson: 'make install-lib' goes without." >&2 ;;
+    *" libmicrohttpd "*) echo "    HTTP=0 builds meshnode without its HTTP server." >&2 ;;
     esac
     exit 1
 fi
@@ -127,7 +128,7 @@ UV_PRIVATE_PC := $uv_private
 DEP_CFLAGS := $(cflags_of $core)$gateways
 DEP_LIBS := $(libs_of $core) -ldl
 END
-for name in jansson cmocka; do
+for name in jansson cmocka libmicrohttpd; do
     upper=$(echo "$name" | tr '[:lower:]' '[:upper:]')
     if exists "$name"; then
         echo "FOUND += $name"

@@ -66,14 +66,14 @@ $(PYTHON_VENV_FEAST)/packages:
 	@$(PYTHON_VENV_FEAST)/bin/pip install -q --no-compile pytest feast && touch $@
 
 # A wheel that has the libraries inside, for machines without a compiler.
-wheel: python meshnode $(PYTHON_VENV)/tools
+wheel: python meshnode $(O)/linked/meshnode $(PYTHON_VENV)/tools
 	@rm -rf $(O)/wheel build/lib.*
 	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_VENV)/bin/pip wheel -q --no-build-isolation \
 	    --no-deps -w $(O)/wheel/plain .
 	@PATH=$(abspath $(PYTHON_VENV)/bin):$$PATH auditwheel repair -w $(O)/wheel/bundled \
 	    $(O)/wheel/plain/*.whl 2>$(O)/wheel.log || { cat $(O)/wheel.log; exit 1; }
 	@$(PYTHON_VENV)/bin/python mk/wheel_licenses.py $(O)/wheel/bundled/*.whl $(O)/wheel \
-	    $(PYTHON_CORE) $(O)/meshnode
+	    $(PYTHON_CORE) $(O)/linked/meshnode
 	@rm -rf $(O)/wheel/plain $(O)/wheel/bundled && ls $(O)/wheel/*.whl
 
 # Types, rules, and all tests on the installed wheel, where no compiler is in PATH. None is skipped.
@@ -111,7 +111,7 @@ python-sdist: $(PYTHON_VENV)/tools
 # What was committed installs with the command of the manual, and works. python-sdist has shown
 # that pip can compile the sources, so this takes the binaries that are already built.
 .PHONY: python-git
-python-git: python meshnode
+python-git: python $(O)/linked/meshnode
 	@rm -rf $(O)/venv-git
 	@$(PYTHON_TESTED) -m venv $(O)/venv-git
 	@MESHSYNC_BUILD=$(abspath $(O)) $(O)/venv-git/bin/pip install -q git+file://$(CURDIR)

@@ -88,6 +88,8 @@ TEST_LINES_MAX = 1000
 LINE_COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70
 PARAMETERS_MAX = 6
+# Callbacks whose parameters another library prescribes.
+FOREIGN_SIGNATURES = ("listener_step",)
 LEVELS_MAX = 4
 
 # Calls that nothing in the tree makes, in any folder.

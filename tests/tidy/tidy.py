@@ -232,7 +232,8 @@ def function_shape(source, paths):
         # The error output and a callback's user pointer are not counted.
         count = sum(1 for text in function.parameters()
                     if not text.endswith(("*error", "*user")))
-        if count > rules.PARAMETERS_MAX and not source.path.startswith("tests/"):
+        if (count > rules.PARAMETERS_MAX and not source.path.startswith("tests/")
+                and function.name() not in rules.FOREIGN_SIGNATURES):
             yield function.line, (f"{function.name()} has {count} parameters, "
                                   f"over {rules.PARAMETERS_MAX}")
         if function.levels() > rules.LEVELS_MAX:

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Parsers for the parts of a request that libmicrohttpd leaves to the application. */
+#ifndef MESHNODE_HTTP_SYNTAX_H
+#define MESHNODE_HTTP_SYNTAX_H
+
+#include <netinet/in.h>
+
+#include "cli.h"
+
+enum {
+    HTTP_SEGMENTS_MAX = 7,   /* The longest route. Its last segment is a key. */
+    HTTP_PARAMETERS_MAX = 48 /* Below CLI_GIVEN_MAX, since headers add options too. */
+};
+
+/* Decoded text. A zero follows it, but it may also contain zeros. */
+struct http_text {
+    char *data;
+    size_t len;
+};
+
+struct http_target {
+    struct http_text segments[HTTP_SEGMENTS_MAX]; /* The last possible one may contain slashes. */
+    size_t segments_count;
+    struct http_parameter {
+        struct http_text name, value;
+    } parameters[HTTP_PARAMETERS_MAX];
+    size_t parameters_count;
+};
+
+/* Splits a path with its query, and then decodes the parts in place. Returns an error message, or
+ * NULL on success. */
+const char *http_target_parse(char *text, struct http_target *target);
+bool http_text_is(struct http_text text, const char *word);
+
+enum http_range { HTTP_RANGE_IGNORED, HTTP_RANGE_VALID, HTTP_RANGE_OUTSIDE };
+/* Parses a Range header. Only a valid one sets *first and *count. */
+enum http_range http_range_parse(const char *text, uint64_t size, uint64_t *first, uint64_t *count);
+/* Returns true if an If-Match or If-None-Match header matches a tag, which includes its quotes. */
+bool http_etag_listed(const char *list, const char *tag, bool weak);
+/* Returns the length of the name in "NAME" or "NAME:PORT", or 0 if the text has another form. */
+size_t http_host_length(const char *host);
+/* Returns true for localhost and IP literals, which DNS cannot rebind. */
+bool http_host_is_literal(const char *name, size_t len);
+
+union http_address {
+    struct sockaddr any;
+    struct sockaddr_in v4;
+    struct sockaddr_in6 v6;
+};
+bool http_address_parse(const char *text, union http_address *address);
+
+#endif

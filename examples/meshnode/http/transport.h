@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Access to libmicrohttpd. It is loaded with the first listener, because linking it and GnuTLS
+ * would slow the start of every command. */
+#ifndef MESHNODE_HTTP_TRANSPORT_H
+#define MESHNODE_HTTP_TRANSPORT_H
+
+#include <microhttpd.h>
+
+#include "http/listener.h"
+
+enum {
+    HTTP_CONNECTIONS_MAX = 256, /* Each has a thread. */
+    HTTP_HEADERS_BYTES_MAX = 16 * 1024,
+    HTTP_IDLE_S_MAX = 10
+};
+
+#define HTTP_FUNCTIONS(X)                                                                          \
+    X(start_daemon)                                                                                \
+    X(quiesce_daemon) X(stop_daemon) X(get_connection_values) X(lookup_connection_value)           \
+        X(get_connection_info) X(set_connection_option) X(create_response_from_buffer)             \
+            X(create_response_from_callback) X(add_response_header) X(queue_response)              \
+                X(destroy_response)
+#define HTTP_FUNCTION_MEMBER(name) __typeof__(MHD_##name) *(name);
+extern struct http_functions {
+    HTTP_FUNCTIONS(HTTP_FUNCTION_MEMBER)
+} mhd;
+
+/* A call of the handler: first for the headers, then for each part of the body, then at its end. */
+struct http_call {
+    struct MHD_Connection *connection;
+    const char *method;
+    const char *version;
+    meshsync_bytes body;
+};
+
+struct http_handler {
+    /* Returns the state of a new request, or NULL. The target has not been decoded. */
+    void *(*begin)(void *user, const char *target);
+    /* Returns false to close the connection. */
+    bool (*step)(void *state, const struct http_call *call);
+    void (*end)(void *state);
+    void *user;
+    const char *cert; /* PEM text, or NULL for plain HTTP. Both must outlive the listener. */
+    const char *key;
+};
+
+/* Like http_listen_pages(). If `previous` is not NULL, the new listener shares its socket. */
+struct http_listener *http_listen(const char *address, const struct http_listener *previous,
+                                  const struct http_handler *handler,
+                                  char message[CLI_MESSAGE_BYTES_MAX]);
+/* Checks that the library is installed and, unless they are NULL, accepts the certificate and
+ * key. */
+bool http_transport_check(const char *cert, const char *key, char message[CLI_MESSAGE_BYTES_MAX]);
+/* Returns true if the connection exceeded HTTP_CONNECTIONS_MAX when it arrived. */
+bool http_connection_is_surplus(struct MHD_Connection *connection);
+/* Restarts the idle timer, so that the client is not blamed for time that the node took. */
+void http_connection_touch(struct MHD_Connection *connection);
+
+#endif
