@@ -529,6 +529,9 @@ def whole(case, space):
     case.checks.equal(case.one("wait", "wait", space, "--version", token).get("version"), token,
                       "wait for a version")
     case.one("wait", "wait", space)
+    case.checks.equal(len(case.node.json("wait", space, space).lines()), 2, "wait for two spaces")
+    case.checks.that("no space 'nowhere'" in case.node.run("wait", space, "nowhere").err, "or fail")
+    case.fails(2, "MESHSYNC_E_INVALID", "wait", space, space, "--version", token, says="one space")
     case.fails(2, "MESHSYNC_E_INVALID", "wait", space, "--version", "nonsense!")
     code, name = (1, "MESHSYNC_E_TIMEOUT") if case.running else (3, "MESHSYNC_E_UNREACHABLE")
     case.fails(code, name, "wait", space, "--peers", "1", "--timeout", "0.3")

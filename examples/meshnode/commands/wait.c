@@ -20,9 +20,8 @@ static int wait_for_contents(struct progress *progress, const meshsync_token *to
                : progress_end(progress, status, &error);
 }
 
-int cmd_wait(struct cli_context *ctx, int argc, char **argv)
+static int wait_in_space(struct cli_context *ctx, const char *name)
 {
-    (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
     uint64_t timeout_ms = 0;
@@ -32,7 +31,7 @@ int cmd_wait(struct cli_context *ctx, int argc, char **argv)
     const char *version_text = cli_text(&ctx->args, CLI_OPT_VERSION);
     int code = read_timeout(ctx, 30000, &timeout_ms);
     if (code == CLI_EXIT_DONE) {
-        code = find_space(ctx, argv[0], &space);
+        code = find_space(ctx, name, &space);
     }
     code = code == CLI_EXIT_DONE ? read_peers(ctx, &peers) : code;
     code = code == CLI_EXIT_DONE ? progress_begin(&progress, ctx, "syncing") : code;
@@ -67,11 +66,23 @@ int cmd_wait(struct cli_context *ctx, int argc, char **argv)
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
-    if (!json_put(line, "space", json_string(argv[0])) ||
+    if (!json_put(line, "space", json_string(name)) ||
         !json_put(line, "version", json_of_token(&token)) ||
         !json_put(line, "peers", json_of_u64(peers))) {
         json_decref(line);
         return no_memory(ctx);
     }
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+int cmd_wait(struct cli_context *ctx, int argc, char **argv)
+{
+    if (argc > 1 && cli_given(&ctx->args, CLI_OPT_VERSION)) {
+        return cli_usage(ctx, "a version belongs to one space; name only that space");
+    }
+    int code = CLI_EXIT_DONE;
+    for (int i = 0; i < argc && code == CLI_EXIT_DONE; i++) {
+        code = wait_in_space(ctx, argv[i]);
+    }
+    return code;
 }

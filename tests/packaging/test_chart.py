@@ -1,0 +1,252 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that a kube-apiserver accepts the Helm chart at the restricted Pod Security level, and that
+the pods that it stores form a mesh and survive a rolling update and the loss of a volume."""
+
+import contextlib
+import http.client
+import json
+import os
+import secrets
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+from pathlib import Path
+
+from pods import Cluster, Pod
+from tools import (DOWNLOADS, ROOT, SECONDS, attempt, isolate, load_image, need_root,
+                   network_namespaces, run, support)
+
+CHART = ROOT / "deploy/helm/meshnode"
+NAME = "lab-meshnode"
+HOST = NAME + ".mesh.svc"
+SPACES = ("lab", "2026")  # YAML must not turn the second name into a number.
+TOKEN = secrets.token_hex(32)
+MINIMAL = {"image": {"repository": "localhost/meshnode"},
+           "spaces": [{"name": name, "ticketSecret": name} for name in SPACES]}
+FULL = {**MINIMAL, "image": {**MINIMAL["image"], "pullSecrets": ["pull"]},
+        "http": {"enabled": True, "tokenSecret": "token", "tlsSecret": "tls", "hosts": ["a.test"],
+                 "origins": ["https://a.test"]},
+        "node": {"rate": 50000000, "history": "30d"}, "storage": {"className": "fast"},
+        "podLabels": {"team": "a"}, "podAnnotations": {"note": "b"}, "nodeSelector": {"disk": "ssd"},
+        "tolerations": [{"operator": "Exists"}]}
+
+
+def install_tools():
+    prefix = DOWNLOADS / "kubernetes"
+    os.environ["PATH"] = f"{prefix}/bin:{os.environ['PATH']}"
+    if all(map(shutil.which, ("kube-apiserver", "kubectl", "helm"))):
+        return
+    if not shutil.which("micromamba"):
+        sys.exit("put kube-apiserver, kubectl and helm on PATH, or micromamba to install them")
+    run("micromamba", "create", "-y", "-p", prefix, "-c", "conda-forge", "kubernetes-server=1.34",
+        "kubernetes-client=1.34", "kubernetes-helm=4")
+
+
+class Api:
+    """A kube-apiserver with its etcd, and the commands that talk to it."""
+
+    def __init__(self, place, cleanup):
+        self.place = place
+        self.cert, self.key = place.path("tls.crt"), place.path("tls.key")
+        run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=test",
+            "-addext", f"subjectAltName=IP:127.0.0.1,DNS:{HOST}", "-keyout", self.key,
+            "-out", self.cert)
+        token = secrets.token_hex()
+        etcd = "http://127.0.0.1:2379"
+        log = cleanup.enter_context(open(place.path("api.log"), "wb"))
+        for argv in (["etcd", "--data-dir", place.path("etcd"), "--listen-client-urls", etcd,
+                      "--advertise-client-urls", etcd],
+                     ["kube-apiserver", "--etcd-servers", etcd, "--bind-address=127.0.0.1",
+                      "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
+                      "--tls-cert-file", self.cert, "--tls-private-key-file", self.key,
+                      "--token-auth-file", place.write("tokens", f"{token},test,1,system:masters\n"),
+                      "--service-account-key-file", self.key,
+                      "--service-account-signing-key-file", self.key,
+                      "--service-account-issuer=https://127.0.0.1",
+                      "--service-cluster-ip-range=10.0.0.0/24"]):
+            server = cleanup.enter_context(subprocess.Popen(argv, stdout=log, stderr=log))
+            cleanup.callback(server.kill)
+        config = place.write("kubeconfig", json.dumps({
+            "apiVersion": "v1", "kind": "Config", "current-context": "test",
+            "clusters": [{"name": "test", "cluster": {"server": "https://127.0.0.1:6443",
+                                                      "certificate-authority": self.cert}}],
+            "users": [{"name": "test", "user": {"token": token}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}))
+        os.chmod(config, 0o600)
+        flags = ("--kubeconfig", config, "--namespace", "mesh")
+        self.kubectl = ("kubectl", *flags, "--warnings-as-errors")
+        self.helm = ("helm", *flags)
+        assert support.until(lambda: attempt(*self.kubectl, "get", "--raw=/readyz").returncode == 0,
+                             SECONDS, 3), Path(log.name).read_text()[-3000:]
+        run(*self.kubectl, "create", "namespace", "mesh")
+        run(*self.kubectl, "label", "namespace", "mesh",
+            *(f"pod-security.kubernetes.io/{mode}=restricted" for mode in ("enforce", "warn")))
+        run(*self.kubectl, "create", "serviceaccount", "default")
+        self.objects = {}
+
+    def change(self, *words, values=None):
+        """Runs helm, and returns the resulting StatefulSet."""
+        run(*self.helm, *words, data=json.dumps(values))
+        found = run(*self.kubectl, "get", "statefulset,service,configmap,secret,pdb", "-o", "json")
+        self.objects = {(one["kind"].lower(), one["metadata"]["name"]): one
+                        for one in json.loads(found)["items"]}
+        return self.get("statefulset", NAME)
+
+    def get(self, kind, name):
+        return self.objects[kind, name]
+
+    def validate(self, text):
+        return attempt(*self.kubectl, "apply", "--dry-run=server", "--validate=strict", "-f", "-",
+                       data=text)
+
+
+def manifests(checks, api):
+    def render(values, release="lab"):
+        return attempt(*api.helm, "template", release, CHART, "-f", "-", data=json.dumps(values))
+
+    run(*api.helm, "lint", "--strict", CHART, "-f", "-", data=json.dumps(FULL))
+    plaintext = {"enabled": True, "tokenSecret": "token", "plaintext": True}
+    for values, release in ((MINIMAL, "x" * 53), (FULL, "lab"), ({**MINIMAL, "http": plaintext}, "n")):
+        rendered = render(values, release)
+        done = api.validate(rendered.stdout)
+        checks.that(done.returncode == 0, f"{values} is valid", rendered.stderr + done.stderr)
+    for wrong, message in (({"spaces": []}, "only join"), ({"image": {}}, "image.repository"),
+                           ({"replica": 5}, "replica"), ({"node": {"dir": "/x"}}, "node.dir"),
+                           ({"http": {**plaintext, "plaintext": False}}, "http.tlsSecret"),
+                           ({"http": {**plaintext, "tokenSecret": ""}}, "http.tokenSecret")):
+        done = render({**MINIMAL, **wrong})
+        checks.that(done.returncode != 0 and message in done.stderr, f"{wrong} is refused", done)
+
+
+def admission(checks, api, stateful_set):
+    """Pod Security enforces its level only on pods, so submit the one that a controller would."""
+    pod = {"apiVersion": "v1", "kind": "Pod", **json.loads(json.dumps(stateful_set["spec"]["template"]))}
+    pod["metadata"]["name"] = NAME + "-0"
+    pod["spec"]["volumes"].append({"name": "data", "persistentVolumeClaim": {"claimName": "data"}})
+    done = api.validate(json.dumps(pod))
+    checks.that(done.returncode == 0, "the restricted level admits the pod", done.stderr)
+    del pod["spec"]["containers"][0]["securityContext"]
+    checks.that("violates PodSecurity" in api.validate(json.dumps(pod)).stderr, "it is enforced")
+    budget = api.get("poddisruptionbudget", NAME)["spec"]
+    checks.equal(budget["maxUnavailable"], 1, "the disruption budget")
+    for selector in (budget["selector"]["matchLabels"], api.get("service", NAME)["spec"]["selector"],
+                     api.get("service", NAME + "-peers")["spec"]["selector"]):
+        checks.that(selector.items() <= pod["metadata"]["labels"].items(), "a selector matches")
+
+
+def request(api, pod, method, space, key, token=TOKEN):
+    """Returns the status of a request that reaches the pod under the name of the Service."""
+    with contextlib.closing(http.client.HTTPConnection(HOST, pod.port("api"))) as connection:
+        connection.sock = ssl.create_default_context(cafile=api.cert).wrap_socket(
+            socket.create_connection((pod.address, pod.port("api")), SECONDS), server_hostname=HOST)
+        connection.request(method, f"/v1/spaces/{space}/collections/notes/keys/{key}",
+                           "text" if method == "PUT" else None,
+                           {"Authorization": "Bearer " + token, "Content-Type": "text/plain"})
+        return connection.getresponse().status
+
+
+def identity(pod):
+    return json.loads(pod.execute("meshnode", "id", "--json").stdout)["id"]
+
+
+def form_mesh(checks, pods, when):
+    ids = [identity(pod) for pod in pods]
+
+    def links():
+        return [sorted({peer["id"] for peer in json.loads(
+            pod.execute("meshnode", "status", "--json").stdout)["peers"] if peer["state"] == "live"})
+                for pod in pods]
+
+    wanted = [sorted(set(ids) - {own}) for own in ids]
+    checks.that(support.until(lambda: links() == wanted, SECONDS, 1), f"a mesh {when}", links())
+    return ids
+
+
+def lifecycle(checks, api, founder, pods):
+    for pod in pods:
+        pod.start(api.get("statefulset", NAME))
+    for pod in pods:
+        checks.equal((pod.probe("liveness"), pod.probe("readiness")), (200, 503), "before a sync")
+    # The founder never listens, so the pods can learn of each other only through DNS.
+    founder.start(listen=(), peers=(f"{pods[0].address}:{pods[0].port('mesh')}",),
+                  extra=("--exchange", "none"))
+    checks.that(all(pod.becomes_ready() for pod in pods), "one contact makes all pods ready")
+    founder.stop()
+    ids = form_mesh(checks, pods, "at first")
+    checks.equal(request(api, pods[0], "PUT", "lab", "k", "0" * 64), 401, "a wrong token")
+    written = []
+
+    def replace(pod, stateful_set, keep_volume=True):
+        for space in SPACES:
+            written.append((space, f"k{len(written)}"))
+            checks.equal(request(api, pod, "PUT", *written[-1]), 200, "a write over TLS")
+        checks.equal(pod.stop(), (0, 0), "preStop and the node succeed")
+        if not keep_volume:
+            shutil.rmtree(pod.folder / "data")
+        pod.start(stateful_set)
+        checks.that(pod.becomes_ready(), "the replacement becomes ready")
+
+    before = api.get("statefulset", NAME)
+    after = api.change("upgrade", "lab", CHART, "--reuse-values", "--set", "node.history=60d")
+    checks.that(before["spec"]["template"] != after["spec"]["template"], "a setting rolls the pods")
+    for pod in reversed(pods):
+        replace(pod, after)
+    checks.equal(form_mesh(checks, pods, "on new addresses"), ids, "the pods keep their identities")
+    for pod in pods:
+        checks.that(support.until(lambda pod=pod: pod.execute("meshnode", "doctor").returncode == 0,
+                                  60, 2), "no findings", pod.execute("meshnode", "doctor").stdout)
+    replace(pods[0], api.change("rollback", "lab"), keep_volume=False)
+    checks.that(form_mesh(checks, pods, "after a lost volume")[0] not in ids, "a new identity")
+    checks.that(support.until(lambda: all(request(api, pod, "GET", *write) == 200
+                                          for pod in pods for write in written), SECONDS, 1),
+                "every pod has every write")
+    for pod in pods[1:]:
+        pod.stop()
+    checks.equal(request(api, pods[0], "PUT", SPACES[-1], "alone"), 200, "a lone pod takes writes")
+    checks.equal(pods[0].stop(), (1, 0), "preStop waits for the last space too")
+    pods[0].start(before)
+    checks.that(pods[0].becomes_ready(), "a pod that has synced before is ready without peers")
+    pods[1].start(before)
+    checks.equal(pods[0].stop(), (0, 0), "the write reaches the next pod that returns")
+    pods[1].stop()
+
+
+def test(checks):
+    with contextlib.ExitStack() as cleanup:
+        place = cleanup.enter_context(support.Place("chart"))
+        # The user's own clusters, plugins and proxies must play no part.
+        path = os.environ["PATH"]
+        os.environ.clear()
+        os.environ.update(PATH=path, HOME=place.folder)
+        os.umask(0o022)
+        buildah = load_image(place)
+        api = Api(place, cleanup)
+        manifests(checks, api)
+        founder = place.node("founder")
+        create = (*api.kubectl, "create", "secret")
+        for space in SPACES:
+            founder.run("space", "create", space)
+            founder.run("collection", space, "notes", "--type", "register")
+            run(*create, "generic", space, "--from-file=ticket=/dev/stdin",
+                data=founder.run("space", "invite", space).out)
+        run(*create, "generic", "token", "--from-file=token=/dev/stdin", data=TOKEN)
+        run(*create, "tls", "tls", "--cert", api.cert, "--key", api.key)
+        stateful_set = api.change("install", "lab", CHART, "-f", "-", values=FULL)
+        admission(checks, api, stateful_set)
+        cluster = Cluster(place, cleanup.enter_context(network_namespaces.Networks()), api.get,
+                          run(*buildah, "mount", "node").strip(),
+                          json.loads(run(*buildah, "inspect", "node"))["OCIv1"]["config"])
+        pods = [Pod(cluster, number) for number in range(stateful_set["spec"]["replicas"])]
+        lifecycle(checks, api, founder, pods)
+        if checks.failed:
+            print((pods[0].folder / "log").read_text()[-8000:])
+
+
+if __name__ == "__main__":
+    need_root()
+    install_tools()
+    isolate()
+    support.main(test)

@@ -1,0 +1,101 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# Uses the installed service as an administrator would. test_debian.py runs this in its virtual
+# machine, beside the blocks of docs/guides/deploying.md that are marked as tested.
+grep -q systemd.unit=test.service /proc/cmdline || { echo 'run test_debian.py instead'; exit 1; }
+cd /root || exit 1
+export MESHNODE_DIR=/var/lib/meshnode SYSTEMD_PAGER= SYSTEMD_COLORS=0
+conf=/etc/meshnode/meshnode.conf
+override=/etc/systemd/system/meshnode.service.d/override.conf
+
+check() {
+    if eval "$2" >out 2>&1; then echo "ok: $1"; else echo "not ok: $1" && cat out; fi
+}
+eventually() {
+    local end=$((SECONDS + 120))
+    until eval "$1"; do
+        [ $SECONDS -lt $end ] || return 1
+        sleep 1
+    done
+}
+pid() { systemctl show --value -p MainPID meshnode; }
+peer() { meshnode -d /root/peer "$@"; }
+as_alice() { setpriv --reuid alice --regid alice --init-groups sh -ec "$1"; }
+get() (
+    exec 3<>"/dev/tcp/127.0.0.1/$1" &&
+        printf 'GET %s HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n\r\n' "$2" "$3" >&3 &&
+        grep '^HTTP/1.. 200' <&3
+)
+
+id=$(sha256sum $MESHNODE_DIR/identity.key)
+check 'the service starts at boot' 'systemctl is-active meshnode'
+check 'it is confined' 'grep -P "^Seccomp:\t2" /proc/$(pid)/status &&
+    grep -P "^CapBnd:\t0+$" /proc/$(pid)/status'
+check 'it opens no port' '! grep " 0A " /proc/net/tcp /proc/net/tcp6'
+
+{
+    useradd --create-home alice
+    mkdir -p shared/a/b notes "${override%/*}"
+    head -c 300000 /dev/urandom >shared/a/b/large
+    echo first >notes/note
+    peer space create lab
+    peer folder add lab shared
+    peer folder add lab notes
+    peer space invite lab >lab.ticket
+    peer run --listen 127.0.0.1:7002 &
+} >/dev/null
+sed -i -e 's/^#\([a-z[]\)/\1/' -e 's/other-host:7001/localhost:7002/' $conf
+check 'all examples of the configuration work' 'sh -e configure.sh'
+check 'the node syncs with a peer that it finds by name' 'eventually "get 9701 /readyz"'
+check 'metrics' 'get 9701 /metrics'
+token=$(meshnode token create test --role read 2>/dev/null)
+check 'the HTTP API' 'get 8701 /v1/status "$token"'
+
+before=$(pid)
+install -m 640 -g meshnode tls.crt tls.key /etc/meshnode
+sed -i 's|^\[http\]|&\ncert_file = /etc/meshnode/tls.crt\nkey_file = /etc/meshnode/tls.key|' $conf
+check 'a reload turns TLS on' 'systemctl reload meshnode && meshnode ui | grep https://'
+echo 'nonsense = 1' >>$conf
+check 'the reload of an invalid file fails' '! systemctl reload meshnode'
+sed -i '$d' $conf
+check 'the node runs on' '[ "$(pid)" = "$before" ] && meshnode status'
+
+check 'a backup' 'sh -e backup.sh && meshnode -d restored restore /var/backups/meshnode.backup'
+check 'a backup to /tmp exists or fails' '! meshnode backup /tmp/copy || [ -s /tmp/copy ]'
+cat out
+install -d -o meshnode /srv/closed
+check 'other directories are read-only' 'meshnode folder add lab /srv/closed 2>&1 | tee /dev/stderr |
+    grep -i read-only'
+cat out
+cp shared.conf $override
+check 'a shared folder' 'sh -e shared.sh && eventually "cmp shared/a/b/large /srv/shared/a/b/large"'
+check 'a user edits it' 'as_alice "cd /srv/shared; echo x >>a/b/large; mkdir a/c; echo y >a/c/new" &&
+    eventually "diff -r -x .meshsync shared /srv/shared"'
+check "a peer replaces the user's file" 'echo z >shared/a/c/new && rm -r shared/a/b &&
+    eventually "diff -r -x .meshsync shared /srv/shared" && as_alice "echo w >>/srv/shared/a/c/new"'
+cat home.conf >>$override
+as_alice 'mkdir /home/alice/notes; echo mine >/home/alice/notes/old'
+check 'a folder in a home directory' 'sed "/^mkdir/d; s|/srv/shared|/home/alice/notes|" shared.sh |
+    sh -e && eventually "diff -r -x .meshsync notes /home/alice/notes"'
+check 'maintenance' 'meshnode verify lab && meshnode space compact lab && meshnode audit log'
+check 'doctor finds nothing' 'eventually "meshnode doctor"'
+
+before=$(pid)
+check 'the service restarts after a crash' 'systemctl kill -s KILL meshnode &&
+    eventually "[ \$(pid) != $before ] && systemctl is-active meshnode"'
+before=$(pid)
+check 'an upgrade restarts it, and keeps the configuration' 'dpkg -i meshnode_*.deb &&
+    [ "$(pid)" != "$before" ] && get 9701 /readyz'
+check 'it stops cleanly' 'systemctl stop meshnode && ! systemctl is-failed meshnode'
+check 'root maintains the stopped node' 'meshnode shrink && meshnode folder sync lab &&
+    ! find $MESHNODE_DIR ! -user meshnode | grep .'
+mv $MESHNODE_DIR /var/lib/moved
+check 'a missing node is not replaced' '! systemctl start meshnode && systemctl stop meshnode &&
+    [ ! -e $MESHNODE_DIR/identity.key ]'
+rm -r $MESHNODE_DIR && mv /var/lib/moved $MESHNODE_DIR
+check 'a purge stops the service, and says where the data is' 'systemctl start meshnode &&
+    dpkg --purge meshnode | grep "remain in $MESHNODE_DIR" && [ "$(pid)" = 0 ] && [ ! -e $conf ]'
+check 'a new installation resumes the node' 'dpkg -i meshnode_*.deb && systemctl is-active meshnode &&
+    sha256sum -c <<<"$id" && meshnode get lab notes note | grep first'
+journalctl -u meshnode -o cat | grep -v ' info '
+echo finished
