@@ -97,6 +97,8 @@ enum cli_option {
     CLI_OPT_VERSION,
     CLI_OPT_PEERS,
     CLI_OPT_AGREED,
+    CLI_OPT_MESH,
+    CLI_OPT_CACHED,
     CLI_OPT_KEEP,
     CLI_OPT_SINCE,
     CLI_OPT_AT,

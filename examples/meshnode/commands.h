@@ -27,6 +27,12 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv);
 int cmd_status(struct cli_context *ctx, int argc, char **argv);
 int cmd_peers(struct cli_context *ctx, int argc, char **argv);
 
+/* Diagnosis. */
+int cmd_doctor(struct cli_context *ctx, int argc, char **argv);
+/* Takes the place of cmd_doctor() if the store is too damaged to open. */
+int cmd_doctor_unreadable(struct cli_context *ctx, const meshsync_error *error);
+int cmd_survey(struct cli_context *ctx, int argc, char **argv);
+
 /* Access queries. */
 int cmd_access(struct cli_context *ctx, int argc, char **argv);
 int cmd_access_explain(struct cli_context *ctx, int argc, char **argv);

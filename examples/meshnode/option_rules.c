@@ -76,6 +76,12 @@ static bool rule_write(const struct cli_context *ctx, const char *text)
     return ctx->command->handler == cmd_put || ctx->command->handler == cmd_mset;
 }
 
+static bool rule_doctor(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return ctx->command->handler == cmd_doctor;
+}
+
 static bool rule_wait(const struct cli_context *ctx, const char *text)
 {
     (void)text;
@@ -180,6 +186,10 @@ static const struct rule rules[] = {
      "has no effect: no guard refuses an import"},
     {RULE_WARN, CLI_OPTIONS(CLI_OPT_TIMEOUT), 0, 0, rule_no_peers_awaited,
      "has no effect without --ack K: only the wait for peers has a time limit"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_TIMEOUT), 0, CLI_OPTIONS(CLI_OPT_MESH), rule_doctor,
+     "has no effect without --mesh"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_TIMEOUT), CLI_OPTIONS(CLI_OPT_CACHED), 0, NULL,
+     "has no effect with --cached"},
     {RULE_QUIET, CLI_OPTIONS(CLI_OPT_TIMEOUT), 0, 0, rule_queued, NULL},
 };
 

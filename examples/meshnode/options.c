@@ -153,6 +153,8 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                          0},
     [CLI_OPT_PEERS] = {"peers", "K", "wait until K peers have stored the version durably", 0},
     [CLI_OPT_AGREED] = {"agreed", NULL, "also wait until the peers' digests match this node's", 0},
+    [CLI_OPT_MESH] = {"mesh", NULL, "also ask the other nodes for their findings", 0},
+    [CLI_OPT_CACHED] = {"cached", NULL, "show the stored answers, without asking or waiting", 0},
     [CLI_OPT_SINCE] = {"since", "BUNDLE",
                        "omit the changes that the creator of BUNDLE had ('-' for standard input)",
                        0},
