@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Counts the conflicts that need a decision. That takes a scan of the space, and the dashboard
+ * repeats the check every few seconds, so the results of long scans are reused. */
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "doctor/checks.h"
+
+enum {
+    CONFLICTS_SCAN_MS_MAX = 2000,         /* Enough for several million keys. */
+    CONFLICTS_CACHED_ENTRIES_MIN = 50000, /* A smaller space is scanned in a few milliseconds. */
+    CONFLICTS_REST_FACTOR = 50, /* Scans of a changing space take at most 2% of the time. */
+    CONFLICTS_CACHED_MAX = 64   /* Number of spaces with a cached result. */
+};
+
+struct tally {
+    uint8_t space[MESHSYNC_SPACE_ID_BYTES];
+    uint64_t changes; /* Of the space, before the scan. */
+    uint64_t begin_ms;
+    uint64_t took_ms;
+    uint64_t count;
+    uint64_t recent; /* Conflicts on keys that are still being written, which are not counted. */
+    bool complete;
+    char first[MESHSYNC_NAME_BYTES_MAX + 1]; /* The collection of the first conflict. */
+};
+
+static pthread_mutex_t cache_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct tally cache[CONFLICTS_CACHED_MAX];
+
+/* Returns the entry of a space, or else the oldest entry. */
+static struct tally *conflicts_slot(const uint8_t *space)
+{
+    struct tally *oldest = cache;
+    for (struct tally *slot = cache; slot < cache + CONFLICTS_CACHED_MAX; slot++) {
+        if (memcmp(slot->space, space, sizeof slot->space) == 0) {
+            return slot;
+        }
+        oldest = slot->begin_ms < oldest->begin_ms ? slot : oldest;
+    }
+    return oldest;
+}
+
+static int32_t conflicts_is_late(void *user)
+{
+    const struct tally *tally = user;
+    return monotonic_ms() - tally->begin_ms > CONFLICTS_SCAN_MS_MAX;
+}
+
+static bool conflicts_equal(const meshsync_value *a, const meshsync_value *b)
+{
+    return a->type == b->type && a->integer == b->integer && a->real <= b->real &&
+           a->real >= b->real && a->bytes.len == b->bytes.len &&
+           (a->bytes.len == 0 || memcmp(a->bytes.data, b->bytes.data, a->bytes.len) == 0);
+}
+
+/* Counts the entry that was read last, unless all its siblings have the same value. */
+static void conflicts_count(struct probe *probe, meshsync_snapshot *snapshot,
+                            const meshsync_entry *entry, struct tally *tally)
+{
+    meshsync_sibling sibling;
+    bool differs = false;
+    bool recent = false;
+    for (uint32_t i = 0; i < entry->siblings_count &&
+                         probe_ok(probe, meshsync_sibling_at(snapshot, i, &sibling, &probe->error));
+         i++) {
+        differs = differs || !conflicts_equal(&sibling.value, &entry->value);
+        recent = recent || probe_age_ms(sibling.hlc >> 16) < PROBE_SETTLE_MS;
+    }
+    if (differs) {
+        *(recent && probe->connected_count > 0 ? &tally->recent : &tally->count) += 1;
+    }
+}
+
+/* True if a merge function or a synced folder deals with the collection's concurrent values. */
+static bool conflicts_are_handled(struct probe *probe, meshsync_snapshot *snapshot,
+                                  const char *name)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_folder_info folder = {.size = sizeof folder};
+    return (probe_ok(probe, meshsync_snapshot_collection(snapshot, name, &info, &probe->error)) &&
+            info.view == MESHSYNC_VIEW_CUSTOM) ||
+           meshsync_folder_get_info(probe->space, name, &folder, NULL) == MESHSYNC_OK;
+}
+
+static meshsync_status conflicts_walk(struct probe *probe, meshsync_snapshot *snapshot,
+                                      meshsync_scan *scan, struct tally *tally)
+{
+    char name[MESHSYNC_NAME_BYTES_MAX + 1] = "";
+    bool handled = false;
+    while (conflicts_is_late(tally) == 0) {
+        meshsync_entry entry;
+        const meshsync_status status = meshsync_scan_next(scan, &entry, &probe->error);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (strcmp(name, meshsync_scan_collection(scan)) != 0) {
+            (void)snprintf(name, sizeof name, "%s", meshsync_scan_collection(scan));
+            handled = conflicts_are_handled(probe, snapshot, name);
+        }
+        if (tally->count == 0) {
+            memcpy(tally->first, name, sizeof name);
+        }
+        if (!handled) {
+            conflicts_count(probe, snapshot, &entry, tally);
+        }
+    }
+    return MESHSYNC_E_CANCELLED;
+}
+
+/* Returns false if a read failed. */
+static bool conflicts_scan(struct probe *probe, struct tally *tally)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    *tally = (struct tally){.changes = probe->info.changes, .begin_ms = monotonic_ms()};
+    memcpy(tally->space, probe->info.id, sizeof tally->space);
+    meshsync_status status = meshsync_snapshot_open(probe->space, &snapshot, &probe->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_conflicts_open(snapshot, &scan, &probe->error);
+    }
+    if (status == MESHSYNC_OK) {
+        meshsync_set_interrupt(conflicts_is_late, tally);
+        status = conflicts_walk(probe, snapshot, scan, tally);
+        meshsync_set_interrupt(NULL, NULL);
+    }
+    meshsync_scan_close(scan);
+    meshsync_snapshot_close(snapshot);
+    tally->complete = status == MESHSYNC_E_END;
+    tally->took_ms = monotonic_ms() - tally->begin_ms;
+    return tally->complete || status == MESHSYNC_E_CANCELLED || probe_ok(probe, status);
+}
+
+static struct tally conflicts_tally(struct probe *probe)
+{
+    (void)pthread_mutex_lock(&cache_lock);
+    struct tally tally = *conflicts_slot(probe->info.id);
+    (void)pthread_mutex_unlock(&cache_lock);
+    const bool large = probe->info.entries >= CONFLICTS_CACHED_ENTRIES_MIN;
+    const bool cached = large && memcmp(tally.space, probe->info.id, sizeof tally.space) == 0;
+    const uint64_t age_ms = monotonic_ms() - tally.begin_ms;
+    if (cached && tally.changes == probe->info.changes && tally.recent == 0) {
+        return tally;
+    }
+    if (cached && age_ms < tally.took_ms * CONFLICTS_REST_FACTOR) {
+        report_note(probe->report, "space '%s': conflicts were last counted %" PRIu64 " s ago",
+                    probe->info.name, age_ms / 1000);
+    } else if (conflicts_scan(probe, &tally) && large) {
+        (void)pthread_mutex_lock(&cache_lock);
+        *conflicts_slot(probe->info.id) = tally;
+        (void)pthread_mutex_unlock(&cache_lock);
+    }
+    return tally;
+}
+
+void check_conflicts(struct probe *probe)
+{
+    struct report *report = probe->report;
+    const struct tally tally = conflicts_tally(probe);
+    if (tally.count > 0) {
+        report_add(report, &probe->origin, FINDING_CONFLICTS, NULL,
+                   "%s%" PRIu64 " %s conflicting values", tally.complete ? "" : "at least ",
+                   tally.count, tally.count == 1 ? "key has" : "keys have");
+        report_evidence(report,
+                        "the first is in the collection '%s'; all concurrent values are kept, but "
+                        "a read may show only one",
+                        tally.first);
+    }
+    if (!tally.complete || tally.recent > 0) {
+        report_note(report, "space '%s': %s; 'meshnode conflicts' lists them all", probe->info.name,
+                    tally.complete ? "conflicts of the last few seconds were not counted"
+                                   : "only a part was searched for conflicts");
+    }
+    if (probe->info.clashes > 0) {
+        report_add(report, &probe->origin, FINDING_COLLECTION_CLASH, NULL,
+                   "nodes disagree on the type or view of a collection");
+        report_evidence(report, "collections with conflicting definitions: %" PRIu64,
+                        probe->info.clashes);
+    }
+}

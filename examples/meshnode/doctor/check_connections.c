@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks which members cannot be reached, and why. An address that fails is no finding while its
+ * node is reached in another way, such as through a relay. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "doctor/checks.h"
+
+struct connections {
+    struct probe *probe;
+    size_t addresses; /* Number of addresses that may lead to a member. */
+    size_t missing;   /* Number of members that are neither alive nor known to have stopped. */
+    bool refused;     /* A session exists, but one side refuses the space. */
+};
+
+static const char *connection_address(const struct probe *probe, const meshsync_peer_info *peer)
+{
+    return probe->subject->hides_addresses ? "an undisclosed address" : peer->address;
+}
+
+static void connection_refusal(struct probe *probe, const meshsync_peer_info *peer,
+                               const meshsync_refusal *refusal)
+{
+    struct report *report = probe->report;
+    char label[PROBE_LABEL_BYTES];
+    const bool here = refusal->direction == MESHSYNC_REFUSED_HERE;
+    (void)probe_label(probe, peer->id, label);
+    if (here && refusal->reason == MESHSYNC_REFUSAL_OUTDATED) {
+        report_add(report, &probe->origin, FINDING_PEER_TOO_OLD, peer->id,
+                   "the release of %s is too old", label);
+    } else if (probe->refusal.reason != MESHSYNC_REFUSAL_NONE ||
+               (here && refusal->reason == MESHSYNC_REFUSAL_REMOVED)) {
+        return; /* The first is already reported, and the second is intended. */
+    } else if (here) {
+        report_add(report, &probe->origin, FINDING_PEER_NOT_ADMITTED, peer->id,
+                   "%s is connected, but is not admitted to the space", label);
+    } else {
+        report_add(report, &probe->origin, FINDING_NOT_ADMITTED, peer->id, "%s refuses this device",
+                   label);
+    }
+    report_evidence(report, "%s: %s", meshsync_refusal_name(refusal->reason), refusal->message);
+}
+
+static void connection_session(struct connections *all, const meshsync_peer_info *peer)
+{
+    struct probe *probe = all->probe;
+    const struct device *device = probe_device(probe, peer->id);
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    char label[PROBE_LABEL_BYTES];
+    for (uint32_t i = 0;
+         i < peer->refusals &&
+         probe_ok(probe, meshsync_peer_refusal_at(probe->subject->node, peer->id, i, &refusal));
+         i++) {
+        if (strcmp(refusal.space, probe->info.name) == 0) {
+            all->refused = all->refused || refusal.reason != MESHSYNC_REFUSAL_REMOVED;
+            connection_refusal(probe, peer, &refusal);
+        }
+    }
+    all->addresses += device != NULL ? 1 : 0;
+    if (peer->state == MESHSYNC_PEER_LIVE && peer->refusals == 0 &&
+        (device != NULL
+             ? !device->connected
+             : peer->spaces == 0 && peer->outbound != 0 && probe->connected_count == 0)) {
+        all->addresses++;
+        report_add(probe->report, &probe->origin, FINDING_WRONG_PEER, peer->id,
+                   "%s is connected, but does not have the space",
+                   probe_label(probe, peer->id, label));
+        report_evidence(probe->report,
+                        "the node at %s has left it or never joined it; a space that it created "
+                        "with the same name is a different space",
+                        connection_address(probe, peer));
+    }
+}
+
+static void connection_address_failed(struct probe *probe, const meshsync_peer_info *peer)
+{
+    struct report *report = probe->report;
+    const uint8_t *id = peer->has_id != 0 ? peer->id : NULL;
+    const char *address = connection_address(probe, peer);
+    const meshsync_status status = peer->last_error;
+    char label[PROBE_LABEL_BYTES];
+    if (status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_AUTH ||
+        status == MESHSYNC_E_UNSUPPORTED || strstr(peer->last_error_text, "handshake") != NULL) {
+        report_add(report, &probe->origin, FINDING_HANDSHAKE_FAILED, id,
+                   "%s accepts connections, but no session can be established", address);
+    } else {
+        report_add(report, &probe->origin, FINDING_DIAL_FAILED, id, "cannot connect to %s",
+                   address);
+    }
+    const bool detailed = peer->last_error_text[0] != '\0' && !probe->subject->hides_addresses;
+    report_evidence(report, "last error: %s",
+                    detailed ? peer->last_error_text : meshsync_strerror(status));
+    if (id != NULL) {
+        report_evidence(report, "the address belongs to %s", probe_label(probe, id, label));
+    }
+}
+
+static void connection_address_check(struct connections *all, const meshsync_peer_info *peer)
+{
+    struct probe *probe = all->probe;
+    const struct device *device = peer->has_id != 0 ? probe_device(probe, peer->id) : NULL;
+    if (peer->has_id != 0 && device == NULL && probe->refusal.reason == MESHSYNC_REFUSAL_NONE) {
+        return; /* A node of another space, or a revoked device. */
+    }
+    all->addresses++;
+    const bool alone = probe->connected_count == 0;
+    const bool needed = device != NULL ? device->state != MESHSYNC_MEMBER_LEFT &&
+                                             (alone || device->state != MESHSYNC_MEMBER_ALIVE)
+                                       : all->missing > 0 || probe->stats.sessions == 0 ||
+                                             probe->refusal.reason == MESHSYNC_REFUSAL_NOT_SYNCED;
+    if (needed && peer->last_error != MESHSYNC_OK) {
+        connection_address_failed(probe, peer);
+    }
+}
+
+static void connection_member(struct probe *probe, const struct device *device)
+{
+    struct report *report = probe->report;
+    const uint64_t age_s = probe_age_ms(device->since_ms) / 1000;
+    const bool dead = device->state == MESHSYNC_MEMBER_DEAD;
+    char label[PROBE_LABEL_BYTES];
+    (void)probe_label(probe, device->id, label);
+    if (device->state == 0) {
+        report_note(report,
+                    "space '%s': the member %s was not checked, because this node has not heard of "
+                    "it since starting, or for days",
+                    probe->info.name, label);
+    } else if (device->state == MESHSYNC_MEMBER_LEFT && !device->connected) {
+        report_add(report, &probe->origin, FINDING_NODE_STOPPED, device->id, "%s was stopped",
+                   label);
+        report_evidence(report, "it announced its shutdown %" PRIu64 " s ago", age_s);
+    } else if (dead || (device->state == MESHSYNC_MEMBER_SUSPECT && !device->connected)) {
+        report_add(report, &probe->origin, FINDING_NODE_UNREACHABLE, device->id,
+                   "%s is down, or cut off from this node by a partition", label);
+        report_evidence(report, "it has been %s for %" PRIu64 " s%s%s", dead ? "dead" : "suspect",
+                        age_s, device->reason[0] != '\0' ? ": " : "", device->reason);
+    }
+}
+
+static void connection_isolated(const struct connections *all)
+{
+    struct probe *probe = all->probe;
+    const bool joining = probe->refusal.reason != MESHSYNC_REFUSAL_NONE;
+    if (all->addresses == 0 && (joining || probe->devices_count > 0)) {
+        report_add(probe->report, &probe->origin, FINDING_NO_PEER_ADDRESS, NULL,
+                   "this node knows no address of another member");
+        report_evidence(probe->report,
+                        "no member is connected to it either; give it an address with "
+                        "'meshnode peer add', --peer or --lan");
+    }
+    if (!joining && probe->devices_count > 0) {
+        report_add(probe->report, &probe->origin, FINDING_ISOLATED, NULL,
+                   "this node is cut off from all other members");
+        report_evidence(probe->report,
+                        "it syncs with 0 of %zu other member%s, so its writes stay on this node",
+                        probe->devices_count, plural_s(probe->devices_count));
+    }
+}
+
+void check_connections(struct probe *probe)
+{
+    struct connections all = {.probe = probe};
+    char label[PROBE_LABEL_BYTES];
+    for (size_t i = 0; i < probe->devices_count; i++) {
+        const int32_t state = probe->devices[i].state;
+        all.missing += state != MESHSYNC_MEMBER_ALIVE && state != MESHSYNC_MEMBER_LEFT ? 1 : 0;
+        connection_member(probe, &probe->devices[i]);
+    }
+    for (size_t i = 0; i < probe->peers_count; i++) {
+        const meshsync_peer_info *peer = &probe->peers[i];
+        if (peer->state >= MESHSYNC_PEER_SYNCING) {
+            connection_session(&all, peer);
+        } else if (peer->outbound != 0) {
+            connection_address_check(&all, peer);
+        }
+    }
+    if (probe->info.outdated_peers > 0) {
+        report_add(probe->report, &probe->origin, FINDING_PEER_TOO_OLD, probe->info.outdated_peer,
+                   "the release of %s is too old",
+                   probe_label(probe, probe->info.outdated_peer, label));
+        report_evidence(probe->report,
+                        "%" PRIu64 " peer%s cannot sync compacted history, which needs release 0.3",
+                        probe->info.outdated_peers, plural_s(probe->info.outdated_peers));
+    }
+    if (probe->connected_count == 0 && !all.refused) {
+        connection_isolated(&all);
+    }
+}

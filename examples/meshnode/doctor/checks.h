@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The checks, which turn a probe's observations into findings in its report. */
+#ifndef MESHNODE_DOCTOR_CHECKS_H
+#define MESHNODE_DOCTOR_CHECKS_H
+
+#include "doctor/probe.h"
+
+/* Runs all checks of a space. The findings name no other space and none of its devices. */
+void check_space(struct probe *probe);
+
+/* Parts of check_space(). */
+void check_connections(struct probe *probe);
+void check_conflicts(struct probe *probe);
+
+#endif

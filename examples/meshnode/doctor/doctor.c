@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The 'doctor' command, which explains why a node or a whole mesh is not in sync. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands.h"
+#include "doctor/checks.h"
+#include "doctor/survey.h"
+#include "lookup.h"
+
+struct doctor {
+    struct cli_context *ctx;
+    struct subject subject;
+    struct report report;
+    struct probe *probes; /* One for each space; owned. */
+    size_t count;
+};
+
+static void doctor_check_process(struct doctor *doctor)
+{
+    const struct cli_context *ctx = doctor->ctx;
+    const struct finding_origin origin = {.node = doctor->subject.id, .dir = doctor->subject.dir};
+    struct report *report = &doctor->report;
+    char owner[64];
+    if (ctx->running) {
+        return;
+    }
+    if (!ctx->beside) {
+        report_add(report, &origin, FINDING_NOT_RUNNING, NULL, "the node is not running");
+        report_evidence(report, "no process owns the data directory; if the node is a service or "
+                                "needs options, start it in its usual way");
+    } else if (ctx->owner.shared != 0) {
+        report_add(report, &origin, FINDING_NETWORK_OFF, NULL, "the node's network is off");
+        report_evidence(report, "%s owns the data directory, but has not started the node",
+                        cli_owner_name(ctx, owner));
+    } else {
+        report_add(report, &origin, FINDING_OWNER_SILENT, NULL,
+                   "the node's connections cannot be checked");
+        report_evidence(report, "%s owns the data directory, but does not share it with this user",
+                        cli_owner_name(ctx, owner));
+    }
+}
+
+static void doctor_add_space(struct doctor *doctor, meshsync_space *space)
+{
+    struct probe *grown = realloc(doctor->probes, (doctor->count + 1) * sizeof *grown);
+    if (grown == NULL) {
+        report_fail(&doctor->report, MESHSYNC_E_NO_MEMORY, NULL);
+        return;
+    }
+    doctor->probes = grown;
+    probe_init(&grown[doctor->count++], &doctor->subject, space, &doctor->report);
+}
+
+static void doctor_add_all_spaces(struct doctor *doctor)
+{
+    meshsync_space *space = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; (status = meshsync_space_at(doctor->ctx->node, i, &space)) == MESHSYNC_OK;
+         i++) {
+        meshsync_space_info info = {.size = sizeof info};
+        if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left != 0) {
+            report_note(&doctor->report, "space '%s' was left, so it does not sync", info.name);
+        } else {
+            doctor_add_space(doctor, space);
+        }
+    }
+    if (status != MESHSYNC_E_END) {
+        report_fail(&doctor->report, status, NULL);
+    } else if (doctor->count == 0) {
+        report_note(
+            &doctor->report,
+            "this node has no space to sync; use 'meshnode space create' or 'meshnode space join'");
+    }
+}
+
+static void doctor_merge(struct probe *probe, const struct device *device, const json_t *row)
+{
+    const json_t *findings = json_object_get(row, "findings");
+    const char *answer = json_text_at(row, "answer");
+    char label[PROBE_LABEL_BYTES];
+    (void)probe_label(probe, device->id, label);
+    if (strcmp(answer, "fresh") == 0) {
+        for (size_t i = 0; i < json_array_size(findings); i++) {
+            report_insert(probe->report, json_incref(json_array_get(findings, i)));
+        }
+    } else if (strcmp(answer, "invalid") == 0) {
+        report_add(probe->report, &probe->origin, FINDING_INVALID_ANSWER, device->id,
+                   "the survey record of %s was ignored", label);
+        report_evidence(probe->report, "%s", json_text_at(row, "reason"));
+    } else if (device->state != 0) {
+        report_note(probe->report, "space '%s': %s is known only through its neighbours: %s",
+                    probe->info.name, label, json_text_at(row, "reason"));
+    }
+}
+
+static void doctor_survey(struct doctor *doctor, struct patience *patience)
+{
+    struct inquiry *inquiries = calloc(doctor->count + 1, sizeof *inquiries);
+    if (inquiries == NULL) {
+        report_fail(&doctor->report, MESHSYNC_E_NO_MEMORY, NULL);
+        return;
+    }
+    for (size_t i = 0; i < doctor->count; i++) {
+        survey_ask(&doctor->probes[i], &inquiries[i]);
+    }
+    patience->begin_ms = monotonic_ms();
+    for (size_t i = 0; i < doctor->count; i++) {
+        struct probe *probe = &doctor->probes[i];
+        if (inquiries[i].request == 0) {
+            report_note(&doctor->report, "space '%s': the other nodes were not asked: %s",
+                        probe->origin.space, inquiries[i].not_asked);
+            continue;
+        }
+        survey_wait(probe, &inquiries[i], patience);
+        json_t *result = survey_result(probe, &inquiries[i]);
+        for (size_t d = 0; d < probe->devices_count; d++) {
+            doctor_merge(probe, &probe->devices[d],
+                         json_array_get(json_object_get(result, "nodes"), d + 1));
+        }
+        json_decref(result);
+    }
+    free(inquiries);
+}
+
+static void doctor_print_finding(struct io *io, const json_t *finding, const json_t *id)
+{
+    const json_t *evidence = json_object_get(finding, "evidence");
+    const bool remote = json_equal(json_object_get(finding, "node"), id) == 0;
+    io_printf(io, "%s %s", json_text_at(finding, "severity"), json_text_at(finding, "code"));
+    if (json_text_at(finding, "space")[0] != '\0') {
+        io_printf(io, " in space '%s'", json_text_at(finding, "space"));
+    }
+    if (remote) {
+        io_printf(io, ", reported by %.8s", json_text_at(finding, "node"));
+    }
+    io_printf(io, ": %s\n", json_text_at(finding, "summary"));
+    for (size_t i = 0; i < json_array_size(evidence); i++) {
+        io_printf(io, "  evidence: %s\n", json_string_value(json_array_get(evidence, i)));
+    }
+    io_printf(io, "  next%s %s\n  runbook:  %s\n\n", remote ? ", on that node:" : ":    ",
+              json_text_at(finding, "next"), json_text_at(finding, "runbook"));
+}
+
+static int doctor_print(const struct doctor *doctor)
+{
+    struct cli_context *ctx = doctor->ctx;
+    const struct report *report = &doctor->report;
+    const size_t count = json_array_size(report->findings);
+    if (report->error.status != MESHSYNC_OK) {
+        return cli_error(ctx, report->error.status, &report->error);
+    }
+    json_t *id =
+        ctx->node != NULL ? json_of_hex(doctor->subject.id, MESHSYNC_NODE_ID_BYTES) : json_null();
+    bool good = id != NULL;
+    if (ctx->json) {
+        good = json_line(ctx, json_pack("{s:O,s:b,s:O,s:O}", "id", id, "healthy", count == 0,
+                                        "findings", report->findings, "notes", report->notes));
+    } else if (good) {
+        char number[32];
+        for (size_t i = 0; i < count; i++) {
+            doctor_print_finding(&ctx->io, json_array_get(report->findings, i), id);
+        }
+        for (size_t i = 0; i < json_array_size(report->notes); i++) {
+            io_printf(&ctx->io, "note: %s\n", json_string_value(json_array_get(report->notes, i)));
+        }
+        io_printf(&ctx->io, "%s finding%s\n", count > 0 ? group_digits(count, number) : "no",
+                  plural_s(count));
+    }
+    json_decref(id);
+    return !good ? no_memory(ctx) : count > 0 ? CLI_EXIT_NEGATIVE : CLI_EXIT_DONE;
+}
+
+int cmd_doctor(struct cli_context *ctx, int argc, char **argv)
+{
+    struct doctor doctor = {.ctx = ctx};
+    meshsync_space *space = NULL;
+    struct patience patience;
+    int code = survey_patience(ctx, &patience);
+    code = code == CLI_EXIT_DONE && argc > 0 ? find_space(ctx, argv[0], &space) : code;
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    subject_of_command(&doctor.subject, ctx);
+    report_init(&doctor.report);
+    doctor_check_process(&doctor);
+    if (space != NULL) {
+        doctor_add_space(&doctor, space);
+    } else {
+        doctor_add_all_spaces(&doctor);
+    }
+    probes_settle(doctor.probes, doctor.count);
+    for (size_t i = 0; i < doctor.count; i++) {
+        check_space(&doctor.probes[i]);
+    }
+    if (cli_given(&ctx->args, CLI_OPT_MESH)) {
+        doctor_survey(&doctor, &patience);
+    }
+    code = doctor_print(&doctor);
+    for (size_t i = 0; i < doctor.count; i++) {
+        probe_fini(&doctor.probes[i]);
+    }
+    free(doctor.probes);
+    report_fini(&doctor.report);
+    return code;
+}
+
+int cmd_doctor_unreadable(struct cli_context *ctx, const meshsync_error *error)
+{
+    struct doctor doctor = {.ctx = ctx};
+    const struct finding_origin origin = {.dir = doctor.subject.dir};
+    subject_of_command(&doctor.subject, ctx);
+    report_init(&doctor.report);
+    report_add(&doctor.report, &origin, FINDING_STORE_UNREADABLE, NULL,
+               "the store is damaged and does not open");
+    report_evidence(&doctor.report, "%s", error->message);
+    const int code = doctor_print(&doctor);
+    report_fini(&doctor.report);
+    io_flush(&ctx->io);
+    return code;
+}

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The kinds of findings, and the report that collects them. */
+#ifndef MESHNODE_DOCTOR_FINDINGS_H
+#define MESHNODE_DOCTOR_FINDINGS_H
+
+#include "values/values.h"
+
+enum { FINDING_TEXT_BYTES_MAX = 400 }; /* Holds a library message and its introduction. */
+
+/* In the order of the output: causes come before their effects. */
+enum finding_kind {
+    FINDING_STORE_UNREADABLE,
+    FINDING_NOT_RUNNING,
+    FINDING_NETWORK_OFF,
+    FINDING_OWNER_SILENT,
+    FINDING_DISK_FULL,
+    FINDING_STORE_FULL,
+    FINDING_STORE_DAMAGED,
+    FINDING_NEVER_SYNCED,
+    FINDING_NOT_ADMITTED,
+    FINDING_DEVICE_REMOVED,
+    FINDING_SPACE_LEFT,
+    FINDING_NO_PEER_ADDRESS,
+    FINDING_DIAL_FAILED,
+    FINDING_HANDSHAKE_FAILED,
+    FINDING_WRONG_PEER,
+    FINDING_PEER_TOO_OLD,
+    FINDING_PEER_NOT_ADMITTED,
+    FINDING_ISOLATED,
+    FINDING_NODE_UNREACHABLE,
+    FINDING_NODE_STOPPED,
+    FINDING_CLOCK_WRONG,
+    FINDING_CHANGES_HELD,
+    FINDING_MISSING_CAUSES,
+    FINDING_PAUSED,
+    FINDING_METERED,
+    FINDING_PEER_METERED,
+    FINDING_RATE_LIMITED,
+    FINDING_CATCHING_UP,
+    FINDING_PEER_BEHIND,
+    FINDING_DIGESTS_DIFFER,
+    FINDING_FILES_STALLED,
+    FINDING_FOLDER_BLOCKED,
+    FINDING_CONFLICTS,
+    FINDING_FOLDER_CONFLICTS,
+    FINDING_COLLECTION_CLASH,
+    FINDING_INVALID_ANSWER,
+    FINDING_UNKNOWN /* A code of a later release. */
+};
+
+/* Where a finding was made. All strings are borrowed. */
+struct finding_origin {
+    const uint8_t *node;   /* NULL if the store does not open. */
+    const char *dir;       /* That node's data directory. */
+    const char *space;     /* The space's name on this node, or NULL. */
+    const char *its_space; /* The space's name on that node. */
+    bool remote;
+};
+
+/* The first failure is kept in `error`, so that callers check only once, at the end. */
+struct report {
+    json_t *findings;
+    json_t *notes;    /* What could not be checked. */
+    json_t *evidence; /* Of the finding that was added last. */
+    meshsync_error error;
+};
+
+void report_init(struct report *report);
+void report_fini(struct report *report);
+/* Records a failure. error may be NULL. */
+void report_fail(struct report *report, meshsync_status status, const meshsync_error *error);
+/* Appends `item` and takes the reference to it. NULL counts as a lack of memory. */
+void report_append(struct report *report, json_t *array, json_t *item);
+/* Inserts a finding in order, unless it repeats one. Takes the reference to it. */
+void report_insert(struct report *report, json_t *finding);
+/* Adds a finding with this summary. peer may be NULL. */
+void report_add(struct report *report, const struct finding_origin *origin, enum finding_kind kind,
+                const uint8_t *peer, const char *format, ...) __attribute__((format(printf, 5, 6)));
+void report_evidence(struct report *report, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+void report_note(struct report *report, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Returns a finding as cli.md shows it, or NULL if out of memory. Borrows its arguments. */
+json_t *finding_new(const struct finding_origin *origin, const char *code, json_t *peer,
+                    json_t *summary, json_t *evidence);
+enum finding_kind finding_kind_of(const json_t *finding);
+
+/* Returns a string for any bytes, escaped as in escape.h. */
+json_t *json_of_text(const char *text);
+/* Returns a string member, or "" if there is none. */
+const char *json_text_at(const json_t *object, const char *name);
+
+#endif
