@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+// The file transfers view: what this node and its peers still lack, and the synced folders.
+import { use } from "./api.js";
+import { h } from "./dom.js";
+import { count, encode, label, number, quote, size, span } from "./format.js";
+import {
+  badge, card, command, empty, figures, loaded, muted, notice, sentence, table, tag,
+} from "./widgets.js";
+/** @import {Resource} from "./api.js" */
+/** @import {Contents, Folder, Page} from "./shapes.js" */
+
+/** @param {string} name @param {number} done @param {number} left */
+const progress = (name, done, left) =>
+  h("progress", { "aria-label": name, value: left > 0 ? done / (done + left) : 1 });
+
+/** The node reports only what is missing, so progress counts from the most that the page saw. */
+let transfer = { path: "", bytes: 0 };
+
+/** @param {Page} page @param {Contents} contents */
+function incoming(page, { missing, missing_bytes: left, bytes_per_s: rate, reason, sources }) {
+  const continues = missing > 0 && transfer.path === page.path;
+  transfer = { path: page.path, bytes: Math.max(left, continues ? transfer.bytes : 0) };
+  return missing > 0 && card("Incoming",
+    reason ? badge("warn", "Waiting") : badge("busy", `Fetching from ${count(sources, "peer")}`),
+    reason && notice("warn", "Files are not arriving.", sentence(reason)),
+    h("div.padded", {}, progress("Incoming files", transfer.bytes - left, left),
+      muted(`${size(left)} of ${count(missing, "file")} left`,
+        !reason && rate > 0 && ` · ${size(rate)}/s · about ${span(1000 * left / rate)}`)));
+}
+
+/** @param {Page} page @param {Folder} folder */
+function folderItem(page, folder) {
+  const { collection, state, items } = folder;
+  const troubles = folder.conflicts + folder.problems + folder.held_deletions;
+  const totals = [count(folder.files, "file"), size(folder.bytes),
+    folder.pending_files && `${number(folder.pending_files)} pending`,
+    folder.absent_files && `${number(folder.absent_files)} left out`,
+    folder.conflicts && count(folder.conflicts, "conflict"),
+    folder.problems && count(folder.problems, "problem"),
+    folder.held_deletions && count(folder.held_deletions, "held deletion")];
+  return h("li", { key: encode(folder.directory) },
+    h("div.line", {},
+      h("a.name", { href: page.link("data", { collection }) }, label(collection)),
+      h("code.muted.grow", {}, label(folder.directory)), folder.receive_only && tag("receive only"),
+      state !== "idle"
+        ? badge(state === "syncing" ? "busy" : state === "waiting" ? "warn" : "bad",
+          state[0].toUpperCase() + state.slice(1))
+        : troubles > 0 ? badge("warn", "Needs attention")
+          : folder.pending_files > 0 ? badge("warn", "Waiting") : badge("good", "Up to date")),
+    progress(label(collection), folder.bytes, folder.pending_bytes),
+    muted(totals.filter(Boolean).join(" · ")), folder.reason && h("p", {}, sentence(folder.reason)),
+    items.length > 0 && table(`Files of ${label(collection)}`, ["File", "State", "Detail", "Size"],
+      items.map((item) => [item.kind + encode(item.path), h("code", {}, label(item.path)),
+        tag(item.kind), item.detail && h("span.wrap", {}, label(item.detail)), size(item.bytes)]),
+      [3]));
+}
+
+/** @param {Page} page */
+function peerCard(page) {
+  const rows = (page.status?.peers ?? []).flatMap(({ id, contents = [] }) => contents
+    .filter(({ space }) => space === page.space.name)
+    .map((each) => ({ ...each, id: id ?? "", name: page.nameOf(id ?? "") })))
+    .sort((a, b) => a.name.localeCompare(b.name));
+  return rows.length > 0 && card("Peers", muted("Since each connected"), table("Peers",
+    ["Peer", "State", "Wants", "Still needs", "Sent to it", "Received from it"],
+    rows.map((row) => [row.id, h("strong", {}, row.name),
+      row.missing > 0 ? badge("busy", `Lacks ${count(row.missing, "file")}`)
+        : badge("good", "Up to date"),
+      row.wants_all ? "all files" : "some files",
+      size(row.missing_bytes), size(row.sent_bytes), size(row.received_bytes)]), [3, 4, 5]));
+}
+
+/** @param {Page} page */
+export function files(page) {
+  /** @type {Resource<Contents>} */
+  const totals = use(`${page.path}/content`);
+  /** @type {Resource<{folders: Folder[]}>} */
+  const list = use(`${page.path}/folders`);
+  const hasFolders = list.error ? list.error.status !== 404 : list.lines[0]?.folders.length > 0;
+  return loaded(totals, ([contents]) => {
+    if (contents.count + contents.missing + contents.stored_bytes === 0 && !hasFolders) {
+      return h("div.card", {}, empty("files", "No files on this node", "To sync a directory, run:",
+        command(`meshnode folder add ${quote(page.space.name)} DIRECTORY`)));
+    }
+    return [
+      figures([
+        ["Files here", number(contents.count), `${size(contents.stored_bytes)} outside folders`],
+        ["To fetch", size(contents.missing_bytes), count(contents.missing, "file")],
+        ["Received", size(contents.received_bytes), "since the node started"],
+        ["Sent", size(contents.sent_bytes), "since the node started"],
+      ]),
+      incoming(page, contents),
+      hasFolders && card("Folders", null, loaded(list, ([{ folders }]) =>
+        h("ul.folders", {}, folders.map((folder) => folderItem(page, folder))))),
+      peerCard(page),
+    ];
+  });
+}

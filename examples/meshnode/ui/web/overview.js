@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+// The overview: whether the nodes agree, and the findings of 'meshnode doctor'.
+import { use } from "./api.js";
+import { useConflicts } from "./conflicts.js";
+import { h } from "./dom.js";
+import { count, number, quote, size, visible } from "./format.js";
+import { condition, isLost, linkOf, membersOf, reported, roundTrip, surveyTools } from "./mesh.js";
+import {
+  badge, card, command, empty, figures, icon, loaded, muted, table, tag,
+} from "./widgets.js";
+/** @import {Resource} from "./api.js" */
+/** @import {Content} from "./dom.js" */
+/** @import {Finding, Member, Page} from "./shapes.js" */
+/** @import {Tone} from "./widgets.js" */
+
+/** @param {Page} page @param {Member[]} members @param {Finding[]} findings
+ * @returns {[Tone, string, Content]} */
+function verdict(page, [self, ...others], findings) {
+  const all = others.map((member) => ({ ...condition(self, member), id: member.id }));
+  const open = all.filter(({ tone }) => tone !== "good");
+  const text = open.slice(0, 4).map((each) => `${page.nameOf(each.id)}: ${each.text.toLowerCase()}`)
+    .join(" · ") + (open.length > 4 ? ` · and ${open.length - 4} more` : "");
+  const share = `${all.length - open.length + 1} of ${all.length + 1} nodes`;
+  /** @param {Tone} tone */
+  const any = (tone) => open.some((each) => each.tone === tone);
+  const error = findings.find(({ severity }) => severity === "error");
+  if (page.space.left) {
+    return ["plain", "This node has left the space", "It keeps the data, but no longer syncs it."];
+  }
+  if (any("bad") || any("warn")) {
+    return [any("bad") ? "bad" : "warn", `${share} in sync`, text];
+  }
+  if (error) {
+    return ["bad", "This node needs attention", visible(error.summary)];
+  }
+  if (all.length === 0) {
+    return ["plain", "This is the only node", ["To add another, create a ticket with ",
+      command(`meshnode space invite ${quote(page.space.name)}`)]];
+  }
+  return any("busy") ? ["busy", "Syncing", text]
+    : any("plain") ? ["plain", `${share} known to be in sync`, text]
+      : ["good", `All ${all.length + 1} nodes are in sync`, "They all have the same changes."];
+}
+
+/** @param {Page} page @param {Finding} finding @param {Member} [origin] Another node. */
+function findingItem(page, finding, origin) {
+  const tone = finding.severity === "error" ? "bad" : "warn";
+  return h("li", { key: `${finding.node} ${finding.code} ${finding.peer}` },
+    h("div.line", {}, badge(tone, tone === "bad" ? "Error" : "Warning"),
+      h("strong", {}, visible(finding.summary)), tag(visible(finding.code)),
+      origin && muted(`on ${page.nameOf(origin.id)}, ${reported(origin)}`)),
+    h("ul.evidence", {}, finding.evidence.map((line) => h("li", {}, visible(line)))),
+    h("div.line", {}, muted("Next"), command(finding.next),
+      muted("Runbook ", h("code", {}, finding.runbook))));
+}
+
+/** @param {Page} page @param {Member[]} members @param {Finding[]} own */
+function findingList(page, members, own) {
+  // Conflicts replicate, so this node's own finding covers them.
+  const remote = members.filter(({ answer }) => answer === "fresh").flatMap((member) =>
+    member.findings.filter(({ code }) => code !== "conflicts")
+      .map((finding) => findingItem(page, finding, member)));
+  return [
+    own.length > 0 ? h("ul.findings", {}, own.map((finding) => findingItem(page, finding)))
+      : empty("good", "No findings", "Every check passed on this node."),
+    remote.length > 0 && h("details.remote", {},
+      h("summary", {}, `${count(remote.length, "finding")} on other nodes at the last survey`),
+      h("ul.findings", {}, remote)),
+  ];
+}
+
+/** @param {Page} page @param {Member[]} members */
+function memberTable(page, members) {
+  return table("Nodes", ["Node", "State", "Detail", "Address", "Round trip", "Release"],
+    members.map((member) => {
+      const { tone, text, detail } = condition(members[0], member);
+      const link = linkOf(members[0], member);
+      return [member.id,
+        h("a.name", { href: page.link("topology", { node: member.id }) }, page.nameOf(member.id)),
+        badge(tone, text), muted(detail), h("code", {}, visible(link?.address ?? "")),
+        roundTrip(link), visible(member.release ?? "")];
+    }), [4, 5]);
+}
+
+/** @param {Page} page */
+export function overview(page) {
+  /** @type {Resource<{findings: Finding[]}>} */
+  const doctor = use(`${page.path}/doctor`);
+  const conflicts = useConflicts(page);
+  const stats = page.status?.stats;
+  const members = page.survey.lines[0] ? membersOf(page, page.survey.lines[0]) : [];
+  const summary = loaded(page.survey, ([survey]) => {
+    const [tone, title, text] = verdict(page, members, doctor.lines[0]?.findings ?? []);
+    const reachable = members.filter((member) => !isLost(members[0], member));
+    return [
+      h(`div.verdict.${tone}`, { key: "verdict" }, h("span.disc", {}, icon(tone)),
+        h("div", {}, h("h2", { "aria-live": "polite" }, title), h("p", {}, text))),
+      figures([
+        ["Nodes reachable", `${reachable.length} of ${members.length}`,
+          count(members[0].peers.length, "direct connection")],
+        ["Entries", number(page.space.entries), `from ${count(page.space.changes, "change")}`],
+        ["Conflicts",
+          conflicts.loadedMs ? conflicts.lines.length + (conflicts.more ? "+" : "") : "–",
+          conflicts.lines.length > 0 ? h("a", { href: page.link("conflicts") }, "Compare values")
+            : "keys with several values"],
+        ["Store", stats ? size(stats.store_used_bytes) : "–", "all spaces, without files"],
+      ]),
+      card("Agreement", surveyTools(page, survey), memberTable(page, members)),
+    ];
+  });
+  const findings = card("Doctor", null,
+    loaded(doctor, ([own]) => findingList(page, members, own.findings)));
+  // In a large mesh, the list of nodes would push the findings out of sight.
+  summary.splice(members.length > 6 ? -1 : summary.length, 0, findings);
+  return summary;
+}
