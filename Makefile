@@ -47,10 +47,10 @@ all:
 # goals below skip the probe, because they must work before any dependency is installed.
 BARE_GOALS := help deps check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint tidy \
     format clean dist uninstall abi-accept packaging
-# The library needs no jansson, and only tests need cmocka.
+# The library needs no jansson or inih, and only tests need cmocka.
 LIB_GOALS := lib pc install-lib
 GOALS := $(filter-out $(BARE_GOALS),$(or $(MAKECMDGOALS),all))
-NEEDED := $(if $(filter-out $(LIB_GOALS),$(GOALS)),jansson) \
+NEEDED := $(if $(filter-out $(LIB_GOALS),$(GOALS)),jansson inih) \
     $(if $(filter-out $(LIB_GOALS),$(GOALS)),$(if $(filter 0,$(HTTP)),,libmicrohttpd)) \
     $(if $(filter tests $(O)/tests/%,$(GOALS)),cmocka)
 ifneq ($(GOALS),)

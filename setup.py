@@ -12,7 +12,7 @@ from setuptools.command.build_ext import build_ext
 
 ROOT = os.path.dirname(os.path.abspath(__file__))
 NEEDED = ("gcc make pkg-config python3-dev libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev "
-          "libzstd-dev libjansson-dev libmicrohttpd-dev")
+          "libzstd-dev libjansson-dev libinih-dev libmicrohttpd-dev")
 
 
 class Make(build_ext):

@@ -52,6 +52,7 @@ objects = $(patsubst %.c,$(O)/obj/%.o,$(1))
 LIB_OBJECTS := $(call objects,$(LIB_SOURCES))
 SIM_OBJECTS := $(call objects,$(SIM_SOURCES))
 MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES)) $(O)/obj/ui_assets.o $(O)/obj/shapes.o
+MESHNODE_LIBS = $(JANSSON_LIBS) $(INIH_LIBS) $(DEP_LIBS) -lm
 EXAMPLES := $(patsubst examples/%.c,$(O)/examples/%,$(EXAMPLE_SOURCES))
 BENCHES := $(patsubst bench/%.c,$(O)/bench/%,$(BENCH_SOURCES))
 TEST_PROGRAMS := $(patsubst %.c,$(O)/%,$(TESTS))
@@ -109,7 +110,7 @@ $(O)/obj/lib/%.o: lib/%.c $(O)/flags
 $(O)/obj/examples/%.o: examples/%.c $(O)/flags
 	@mkdir -p $(@D)
 	$(call say,CC)$(COMPILE) -Iinclude -Iexamples -Iexamples/meshnode $(DEP_CFLAGS) \
-	    $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
+	    $(JANSSON_CFLAGS) $(INIH_CFLAGS) $(DEPFLAGS) -c $< -o $@
 
 # The dashboard's files. The folder is a prerequisite, so that deleting a file removes it too.
 UI_FILES := $(sort $(wildcard $(addprefix examples/meshnode/ui/web/*.,html css js svg)))
@@ -169,7 +170,7 @@ $(O)/linked/meshnode: HTTP_LIBS = \
     -Wl,--no-as-needed $(if $(filter 0,$(HTTP)),,$(LIBMICROHTTPD_LIBS))
 $(O)/meshnode $(O)/linked/meshnode: $(MESHNODE_OBJECTS) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $(MESHNODE_OBJECTS) $(STATIC) $(JANSSON_LIBS) $(DEP_LIBS) -lm \
+	$(call say,LD)$(LINK) -o $@ $(MESHNODE_OBJECTS) $(STATIC) $(MESHNODE_LIBS) \
 	    $(HTTP_LIBS)
 
 $(EXAMPLES): $(O)/examples/%: $(O)/obj/examples/%.o $(SIM_STATIC) $(STATIC)
@@ -206,13 +207,13 @@ endif
 $(FUZZERS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/fuzz/libsupport.a $(O)/libmeshnode.a \
     $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -fsanitize=fuzzer -o $@ $^ $(JANSSON_LIBS) $(DEP_LIBS) -lm
+	$(call say,LD)$(LINK) -fsanitize=fuzzer -o $@ $^ $(MESHNODE_LIBS)
 
 # The same targets without the fuzzer: they replay the corpus once.
 $(FUZZ_REPLAYS): $(O)/tests/replay/%: $(O)/obj/tests/fuzz/%.o $(O)/obj/tests/fuzz/replay.o \
     $(O)/tests/fuzz/libsupport.a $(O)/libmeshnode.a $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $^ $(JANSSON_LIBS) $(DEP_LIBS) -lm
+	$(call say,LD)$(LINK) -o $@ $^ $(MESHNODE_LIBS)
 
 # Test programs of more than one process bring a helper binary of their own.
 E2E_HELPERS := $(patsubst %.c,$(O)/%,$(E2E_SOURCES))

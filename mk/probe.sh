@@ -3,7 +3,7 @@
 # Writes to standard output what the makefiles need to know of this machine: the kind of compiler
 # and the flags of the libraries. Fails, naming all that is missing, when there is too little to
 # build the library, or one of the libraries that are named is not there.
-# usage: mk/probe.sh COMPILER PKG_CONFIG [jansson] [cmocka] [libmicrohttpd]
+# usage: mk/probe.sh COMPILER PKG_CONFIG [jansson] [inih] [cmocka] [libmicrohttpd]
 set -u
 cc=$1
 pkg_config=$2
@@ -41,6 +41,7 @@ for name in libuv lmdb libsodium libzstd "$@"; do
     libuv) package=libuv1-dev ;;
     lmdb) package=liblmdb-dev ;;
     jansson) package=libjansson-dev ;;
+    inih) package=libinih-dev ;;
     cmocka) package=libcmocka-dev ;;
     *) package=$name-dev ;;
     esac
@@ -128,7 +129,7 @@ UV_PRIVATE_PC := $uv_private
 DEP_CFLAGS := $(cflags_of $core)$gateways
 DEP_LIBS := $(libs_of $core) -ldl
 END
-for name in jansson cmocka libmicrohttpd; do
+for name in jansson inih cmocka libmicrohttpd; do
     upper=$(echo "$name" | tr '[:lower:]' '[:upper:]')
     if exists "$name"; then
         echo "FOUND += $name"

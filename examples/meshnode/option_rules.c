@@ -128,6 +128,8 @@ static const struct rule rules[] = {
      "is empty: give a value"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONTENT_PATH), 0, 0, rule_node_in_use,
      "cannot be set while the node is in use: stop it first"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_VERBOSE), CLI_OPTIONS(CLI_OPT_LOG_LEVEL), 0, NULL,
+     "cannot be combined with --log-level: give one of them"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_ROUTER), 0, CLI_OPTIONS(CLI_OPT_MAP_PORTS), NULL,
      "needs --map-ports"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_LAN_GROUP), 0, CLI_OPTIONS(CLI_OPT_LAN), NULL, "needs --lan"},
@@ -215,6 +217,9 @@ static bool rule_broken(const struct cli_context *ctx, const struct rule *rule,
 /* Reports the violated rules that have this verdict. Returns an exit code. */
 static int rules_apply(struct cli_context *ctx, enum rule_verdict verdict)
 {
+    if (cli_given(&ctx->args, CLI_OPT_CONFIG)) {
+        return CLI_EXIT_DONE; /* The rules apply once the options are merged with the file. */
+    }
     for (size_t r = 0; r < sizeof rules / sizeof rules[0]; r++) {
         const struct rule *rule = &rules[r];
         for (int i = 0; rule->verdict == verdict && i < ctx->args.given_count; i++) {
@@ -258,6 +263,11 @@ int cli_check(struct cli_context *ctx)
     return rules_apply(ctx, RULE_REFUSE);
 }
 
+void cli_warn_of_useless(struct cli_context *ctx)
+{
+    (void)rules_apply(ctx, RULE_WARN); /* Warnings never fail. */
+}
+
 static void rules_warn_of_repeat(struct cli_context *ctx, enum cli_option option)
 {
     if (cli_option_is_single(option)) {
@@ -285,7 +295,7 @@ int cli_execute(struct cli_context *ctx)
             rules_warn_of_repeat(ctx, (enum cli_option)i);
         }
     }
-    (void)rules_apply(ctx, RULE_WARN); /* Warnings never fail. */
+    cli_warn_of_useless(ctx);
     code = ctx->command->handler(ctx, ctx->args.argc, ctx->args.argv);
     /* 'erase' commits its write but exits with CLI_EXIT_NEGATIVE if an administrator has yet to
      * confirm the erasure. Treat that case as a successful write. */

@@ -22,14 +22,7 @@ enum { PARSE_NUMBER_MARK = '\001' };
 #define PARSE_EVERY_VALUE                                                                          \
     CLI_OPT_PEER, CLI_OPT_FIELDS, CLI_OPT_FIELD, CLI_OPT_COMMENT, CLI_OPT_MISSING
 
-struct parse_option {
-    const char *name;
-    const char *argument; /* Placeholder for --help, or NULL if the option takes no argument. */
-    const char *help;
-    char letter; /* Short option, or 0. */
-};
-
-static const struct parse_option parse_options[CLI_OPT_COUNT] = {
+static const struct cli_option_info parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_DIR] = {"dir", "DIR", "data directory (default: $MESHNODE_DIR, or ./meshnode-data)",
                      'd'},
     [CLI_OPT_JSON] = {"json", NULL, "print results and errors as JSON", 0},
@@ -398,7 +391,7 @@ static void parse_tables(const struct cli_command *command, struct option longs[
                         positional argument. */
     *letter++ = ':';
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
-        const struct parse_option *option = &parse_options[i];
+        const struct cli_option_info *option = &parse_options[i];
         if (!cli_accepts(command, (enum cli_option)i)) {
             continue;
         }
@@ -605,7 +598,7 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
     }
     (void)fputc('\0', out);
     for (int i = 0; i < args->given_count; i++) {
-        const struct parse_option *option = &parse_options[args->given[i].option];
+        const struct cli_option_info *option = &parse_options[args->given[i].option];
         if (args->given[i].option == CLI_OPT_DIR) {
             continue;
         }
@@ -635,9 +628,10 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
     return true;
 }
 
-static struct parse_option option_help(const struct cli_command *command, enum cli_option option)
+struct cli_option_info cli_option_describe(const struct cli_command *command,
+                                           enum cli_option option)
 {
-    struct parse_option described = parse_options[option];
+    struct cli_option_info described = parse_options[option];
     char name[32];
     (void)snprintf(name, sizeof name, ",%s,", command->name);
     for (size_t i = 0; i < sizeof parse_variants / sizeof parse_variants[0]; i++) {
@@ -652,7 +646,7 @@ static struct parse_option option_help(const struct cli_command *command, enum c
 
 const char *cli_option_help(const struct cli_command *command, enum cli_option option)
 {
-    return option_help(command, option).help;
+    return cli_option_describe(command, option).help;
 }
 
 void cli_help(const struct cli_command *command, struct io *io)
@@ -672,8 +666,8 @@ void cli_help(const struct cli_command *command, struct io *io)
         if (!cli_accepts(command, (enum cli_option)i)) {
             continue;
         }
-        const struct parse_option described = option_help(command, (enum cli_option)i);
-        const struct parse_option *option = &described;
+        const struct cli_option_info described = cli_option_describe(command, (enum cli_option)i);
+        const struct cli_option_info *option = &described;
         char name[64];
         (void)snprintf(name, sizeof name, "--%s%s%s", option->name,
                        option->argument != NULL ? " " : "",

@@ -242,27 +242,26 @@ static char *space_ticket_form(const char *text, int index)
     return ticket;
 }
 
-static int space_join_text(struct cli_context *ctx, const char *text)
+meshsync_status space_join_pasted(meshsync_node *node, const char *text, const char *name,
+                                  meshsync_space **space, meshsync_error *error)
 {
-    const char *as = cli_text(&ctx->args, CLI_OPT_AS);
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_space *space = NULL;
+    struct json_syntax_error problem;
+    json_t *json = json_read(text, strlen(text), &problem); /* From 'space invite --json'. */
+    const char *member = json_string_value(json_object_get(json, "ticket"));
     meshsync_status status = MESHSYNC_E_INVALID;
     for (int i = 0; i < 2 && status == MESHSYNC_E_INVALID; i++) {
-        char *ticket = space_ticket_form(text, i);
-        if (ticket == NULL) {
-            return no_memory(ctx);
-        }
-        meshsync_error later = {.status = MESHSYNC_OK};
-        status = meshsync_space_join(ctx->node, ticket, as, &space, &later);
+        char *ticket = space_ticket_form(member != NULL ? member : text, i);
+        meshsync_error later = {.status = MESHSYNC_E_NO_MEMORY, .message = "out of memory"};
+        status =
+            ticket != NULL ? meshsync_space_join(node, ticket, name, space, &later) : later.status;
         free(ticket);
         if (i == 0 || (status != MESHSYNC_E_INVALID && status != MESHSYNC_E_UNSUPPORTED)) {
-            error = later; /* If both ways of extracting the ticket give a malformed ticket, keep
+            *error = later; /* If both ways of extracting the ticket give a malformed ticket, keep
                               the first error, which is more useful. */
         }
     }
-    return status == MESHSYNC_OK ? space_print_result(ctx, space, "joined", "")
-                                 : cli_error(ctx, error.status, &error);
+    json_decref(json);
+    return status == MESHSYNC_OK ? status : error->status;
 }
 
 int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
@@ -270,18 +269,18 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     char *text = NULL;
     size_t len = 0;
-    struct json_syntax_error problem;
     int code = CLI_EXIT_DONE;
     if (strcmp(argv[0], "-") == 0) {
         code = read_text(ctx, SPACE_TICKET_FILE_BYTES_MAX, &text, &len);
     }
     if (code == CLI_EXIT_DONE) {
-        const char *given = text != NULL ? text : argv[0];
-        json_t *json = json_read(given, strlen(given), &problem); /* The input may be the output of
-                                                                     'space invite --json'. */
-        const char *ticket = json_string_value(json_object_get(json, "ticket"));
-        code = space_join_text(ctx, ticket != NULL ? ticket : given);
-        json_decref(json);
+        meshsync_error error = {.status = MESHSYNC_OK};
+        meshsync_space *space = NULL;
+        const meshsync_status status =
+            space_join_pasted(ctx->node, text != NULL ? text : argv[0],
+                              cli_text(&ctx->args, CLI_OPT_AS), &space, &error);
+        code = status == MESHSYNC_OK ? space_print_result(ctx, space, "joined", "")
+                                     : cli_error(ctx, status, &error);
     }
     free(text);
     return code;

@@ -4,17 +4,26 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "values/values.h"
 
 const struct settings *daemon_settings_hold(struct daemon *daemon)
 {
-    return daemon->settings;
+    (void)pthread_mutex_lock(&daemon->settings_lock);
+    struct settings *settings = daemon->settings;
+    atomic_fetch_add(&settings->holders, 1);
+    (void)pthread_mutex_unlock(&daemon->settings_lock);
+    return settings;
 }
 
 void daemon_settings_release(const struct settings *settings)
 {
-    (void)settings;
+    struct settings *own = (struct settings *)(uintptr_t)settings;
+    if (own != NULL && atomic_fetch_sub(&own->holders, 1) == 1) {
+        config_fini(&own->file);
+        free(own);
+    }
 }
 
 void daemon_context(struct daemon *daemon, struct cli_context *ctx)

@@ -23,7 +23,8 @@ struct daemon {
     struct survey *survey;
     struct http_server *http;
 
-    struct settings *settings; /* Use daemon_settings_hold(). */
+    const struct cli_args *flags; /* The command line of 'run'. */
+    struct settings *settings;    /* Use daemon_settings_hold(). */
     pthread_mutex_t settings_lock;
     pthread_mutex_t services_lock; /* Held during a reload and while an event is delivered. */
     size_t services_started;

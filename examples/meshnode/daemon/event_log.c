@@ -7,6 +7,42 @@
 
 #include "daemon/log.h"
 
+enum { EVENT_ID_BYTES = 8 }; /* The prefix of an id that the library logs too. */
+
+static meshsync_bytes event_log_id(const uint8_t *id, char out[2 * EVENT_ID_BYTES + 1])
+{
+    for (size_t i = 0; i < EVENT_ID_BYTES; i++) {
+        (void)snprintf(out + 2 * i, 3, "%02x", id[i]);
+    }
+    return meshsync_bytes_of(out);
+}
+
+/* Logs a message with the ids of the event. */
+static void event_log_write(int32_t level, const char *component, const char *message,
+                            const meshsync_event *event)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_token token = {.len = 0};
+    struct log_ids ids = {0};
+    char space[2 * EVENT_ID_BYTES + 1];
+    char peer[sizeof space];
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    if (!log_enabled(level)) {
+        return;
+    }
+    if (event->space != NULL && meshsync_space_get_info(event->space, &info, NULL) == MESHSYNC_OK) {
+        ids.text[LOG_SPACE] = event_log_id(info.id, space);
+    }
+    if (event->type == MESHSYNC_EVENT_SYNCED) {
+        ids.text[LOG_PEER] = event_log_id(event->device, peer);
+        if (meshsync_space_version(event->space, &token, NULL) == MESHSYNC_OK) {
+            meshsync_token_format(&token, version);
+            ids.text[LOG_VERSION] = meshsync_bytes_of(version);
+        }
+    }
+    log_write_ids(level, component, meshsync_bytes_of(message), &ids);
+}
+
 static void event_log_files(const meshsync_event *event)
 {
     const bool folder = event->type == MESHSYNC_EVENT_FOLDER;
@@ -17,7 +53,7 @@ static void event_log_files(const meshsync_event *event)
         (folder || (log_enabled(MESHSYNC_LOG_INFO) && event->value.integer == MESHSYNC_OK))) {
         (void)snprintf(message, sizeof message, "space '%s': %.*s",
                        meshsync_space_name(event->space), (int)text.len, (const char *)text.data);
-        log_write(folder ? MESHSYNC_LOG_WARN : MESHSYNC_LOG_INFO, "files", message);
+        event_log_write(folder ? MESHSYNC_LOG_WARN : MESHSYNC_LOG_INFO, "files", message, event);
     }
 }
 
@@ -25,6 +61,7 @@ static void event_log(struct daemon *daemon, const meshsync_event *event)
 {
     meshsync_space_info info = {.size = sizeof info};
     meshsync_error error;
+    char message[1024];
     if (event->type == MESHSYNC_EVENT_MAPPED || event->type == MESHSYNC_EVENT_UNMAPPED) {
         bool mapped = event->type == MESHSYNC_EVENT_MAPPED;
         char address[MESHSYNC_ADDRESS_BYTES_MAX];
@@ -41,18 +78,21 @@ static void event_log(struct daemon *daemon, const meshsync_event *event)
     }
     if (event->type == MESHSYNC_EVENT_ALARM) {
         const meshsync_bytes reason = event->value.bytes;
-        daemon_log(MESHSYNC_LOG_INFO, "node", "alarm: %.*s", (int)reason.len,
-                   reason.len > 0 ? (const char *)reason.data : "");
+        (void)snprintf(message, sizeof message, "alarm: %.*s", (int)reason.len,
+                       reason.len > 0 ? (const char *)reason.data : "");
+        event_log_write(MESHSYNC_LOG_INFO, "node", message, event);
     }
     if (!log_enabled(MESHSYNC_LOG_INFO) || event->type != MESHSYNC_EVENT_SYNCED ||
         event->space == NULL ||
         meshsync_space_get_info(event->space, &info, &error) != MESHSYNC_OK) {
         return; /* The library logs sessions itself. */
     }
-    daemon_log(MESHSYNC_LOG_INFO, "node",
-               "space '%s' is in sync with %02x%02x%02x%02x: %" PRIu64 " change%s, %" PRIu64 " %s",
-               info.name, event->device[0], event->device[1], event->device[2], event->device[3],
-               info.changes, plural_s(info.changes), info.entries, entries_noun(info.entries));
+    (void)snprintf(
+        message, sizeof message,
+        "space '%s' is in sync with %02x%02x%02x%02x: %" PRIu64 " change%s, %" PRIu64 " %s",
+        info.name, event->device[0], event->device[1], event->device[2], event->device[3],
+        info.changes, plural_s(info.changes), info.entries, entries_noun(info.entries));
+    event_log_write(MESHSYNC_LOG_INFO, "node", message, event);
 }
 
 const struct daemon_service event_log_service = {.event = event_log};

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "commands.h"
+#include "daemon/log.h"
 #include "durations.h"
 
 enum { DAY_HOURS = 24 };
@@ -131,5 +132,10 @@ int node_options_read(struct cli_context *ctx, meshsync_options *options)
         return cli_usage(ctx, "--metered takes critical or notes, not '%s'", metered_text);
     }
     options->metered = metered;
+    options->log_level = log_level_of(&ctx->args);
+    if (options->log_level == 0) {
+        return cli_usage(ctx, "--log-level takes error, warn, info or debug, not '%s'",
+                         cli_text(&ctx->args, CLI_OPT_LOG_LEVEL));
+    }
     return CLI_EXIT_DONE;
 }

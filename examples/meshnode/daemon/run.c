@@ -14,6 +14,8 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "config/reload.h"
+#include "config/spaces.h"
 #include "daemon/control.h"
 #include "daemon/log.h"
 #include "daemon/node_options.h"
@@ -68,10 +70,6 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
 
 static int run_open(struct cli_context *ctx, const sigset_t *signals)
 {
-    int verbose = 0;
-    while (cli_text_at(&ctx->args, CLI_OPT_VERBOSE, verbose) != NULL) {
-        verbose++;
-    }
     meshsync_options options;
     meshsync_options_init(&options, sizeof options);
     options.path = ctx->dir;
@@ -79,10 +77,6 @@ static int run_open(struct cli_context *ctx, const sigset_t *signals)
     struct home_buffer expanded;
     options.content_path = content_path != NULL ? home_path(content_path, &expanded) : NULL;
     options.log = log_from_library;
-    options.log_level = verbose > 1   ? MESHSYNC_LOG_DEBUG
-                        : verbose > 0 ? MESHSYNC_LOG_INFO
-                                      : MESHSYNC_LOG_WARN;
-    log_set_level((int32_t)options.log_level);
     options.busy_wait_ms = CLI_BUSY_MS_MAX;
     options.snapshot_ms_max = RUN_SNAPSHOT_MS_MAX;
     const int code = node_options_read(ctx, &options);
@@ -129,10 +123,10 @@ static int run_connect(struct cli_context *ctx)
         daemon_log(MESHSYNC_LOG_INFO, "node", "listening on %s", bound);
         daemon_print_address(ctx->daemon, "listening on", "listening", bound);
     }
-    for (int i = 0; (address = cli_text_at(&ctx->args, CLI_OPT_PEER, i)) != NULL; i++) {
-        daemon_log(MESHSYNC_LOG_INFO, "node", "dialing %s", address);
-        meshsync_status status =
-            meshsync_peer_add(ctx->node, home_address(address, &expanded), &error);
+    const struct settings_list *peers = &ctx->daemon->settings->peers;
+    for (size_t i = 0; i < peers->count; i++) {
+        daemon_log(MESHSYNC_LOG_INFO, "node", "dialing %s", peers->items[i]);
+        meshsync_status status = meshsync_peer_add(ctx->node, peers->items[i], &error);
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
@@ -175,7 +169,7 @@ static bool run_shares_a_space(meshsync_node *node)
     return false;
 }
 
-static void run_warn_if_isolated(const struct cli_context *ctx)
+static void run_warn_if_isolated(const struct cli_context *ctx, const struct settings *first)
 {
     const struct cli_args *args = &ctx->args;
     uint32_t known = 0;
@@ -183,11 +177,11 @@ static void run_warn_if_isolated(const struct cli_context *ctx)
         meshsync_known_peers(ctx->dir, &known, NULL) != MESHSYNC_OK) {
         return; /* The library has already logged the failure. */
     }
-    if (known == 0 && !cli_given(args, CLI_OPT_LISTEN) && !cli_given(args, CLI_OPT_PEER) &&
+    if (known == 0 && !cli_given(args, CLI_OPT_LISTEN) && first->peers.count == 0 &&
         !cli_given(args, CLI_OPT_LAN) && run_shares_a_space(ctx->node)) {
-        log_write(MESHSYNC_LOG_WARN, "node",
-                  "this node knows no peer and does not listen, so it cannot sync: use 'meshnode "
-                  "peer add ADDR:PORT', or start it with --peer, --lan or --listen");
+        daemon_log(MESHSYNC_LOG_WARN, "node",
+                   "this node knows no peer and does not listen, so it cannot sync: use 'meshnode "
+                   "peer add ADDR:PORT', or start it with --peer, --lan or --listen");
     }
 }
 
@@ -208,13 +202,17 @@ static void run_print_ready(struct cli_context *ctx)
 }
 
 /* Blocks the shutdown signals in this thread and in all threads that it starts, and returns them in
- * *set. */
-static void run_block_signals(sigset_t *set)
+ * *set. Also blocks SIGHUP if there is a file to reload; otherwise a hangup ends the process. */
+static void run_block_signals(sigset_t *set, bool reloads)
 {
     (void)sigemptyset(set);
     (void)sigaddset(set, SIGTERM);
     (void)sigaddset(set, SIGINT);
-    (void)pthread_sigmask(SIG_BLOCK, set, NULL);
+    sigset_t blocked = *set;
+    if (reloads) {
+        (void)sigaddset(&blocked, SIGHUP);
+    }
+    (void)pthread_sigmask(SIG_BLOCK, &blocked, NULL);
     (void)signal(SIGPIPE, SIG_IGN);
 }
 
@@ -232,24 +230,29 @@ static int run_start(struct cli_context *ctx, meshsync_queue **queue)
 
 static int run_until_signal(struct cli_context *ctx, meshsync_queue *queue, const sigset_t *signals)
 {
-    meshsync_error error = {.status = MESHSYNC_OK};
-    int fd = signalfd(-1, signals, SFD_CLOEXEC);
-    struct pollfd fds[2] = {{.fd = fd, .events = POLLIN},
-                            {.fd = meshsync_queue_fd(queue), .events = POLLIN}};
-    while (fd >= 0 && (poll(fds, 2, -1) < 0 || (fds[0].revents & POLLIN) == 0)) {
-        meshsync_event event = {.size = sizeof event};
-        while (meshsync_queue_next(queue, 0, &event, &error) == MESHSYNC_OK) {
-            services_event(ctx->daemon, &event);
-        }
+    sigset_t awaited = *signals;
+    if (cli_given(ctx->daemon->flags, CLI_OPT_CONFIG)) {
+        (void)sigaddset(&awaited, SIGHUP);
     }
+    const int fd = signalfd(-1, &awaited, SFD_CLOEXEC);
     if (fd < 0) {
         return cli_fail(ctx, MESHSYNC_E_RESOURCE, "cannot wait for signals: %s", strerror(errno));
     }
-    struct signalfd_siginfo taken;
-    ssize_t n = read(fd, &taken, sizeof taken); /* Consume the signal before it is unblocked. */
+    struct pollfd fds[2] = {{.fd = fd, .events = POLLIN},
+                            {.fd = meshsync_queue_fd(queue), .events = POLLIN}};
+    struct signalfd_siginfo taken = {.ssi_signo = 0};
+    while (taken.ssi_signo == 0 || taken.ssi_signo == SIGHUP) {
+        meshsync_event event = {.size = sizeof event};
+        while (meshsync_queue_next(queue, 0, &event, NULL) == MESHSYNC_OK) {
+            services_event(ctx->daemon, &event);
+        }
+        if (poll(fds, 2, -1) > 0 && (fds[0].revents & POLLIN) != 0 &&
+            read(fd, &taken, sizeof taken) == (ssize_t)sizeof taken && taken.ssi_signo == SIGHUP) {
+            (void)config_reload(ctx->daemon, NULL); /* It logs the outcome. */
+        }
+    }
     (void)close(fd);
-    daemon_log(MESHSYNC_LOG_INFO, "node", "stopping on signal %u",
-               n == (ssize_t)sizeof taken ? taken.ssi_signo : 0);
+    daemon_log(MESHSYNC_LOG_INFO, "node", "stopping on signal %u", taken.ssi_signo);
     return CLI_EXIT_DONE;
 }
 
@@ -281,7 +284,11 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
 {
     struct control_server server;
     meshsync_queue *queue = NULL;
-    int code = run_start(ctx, &queue);
+    const struct settings *first = ctx->daemon->settings;
+    int code = config_spaces_join(ctx, first);
+    if (code == CLI_EXIT_DONE) {
+        code = run_start(ctx, &queue);
+    }
     if (code == CLI_EXIT_DONE) {
         code = run_connect(ctx);
     }
@@ -305,12 +312,14 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
     if (ctx->created) {
         run_log_new_node(ctx);
     }
+    (void)pthread_mutex_lock(&ctx->daemon->services_lock); /* An early reload may print too. */
     ctx->created = false; /* The node has started, so a later failure must not remove it. */
     ctx->running = true;
     run_warn_history(ctx);
     cli_warn_end(ctx, CLI_EXIT_DONE);
-    run_warn_if_isolated(ctx);
+    run_warn_if_isolated(ctx, first);
     run_print_ready(ctx);
+    (void)pthread_mutex_unlock(&ctx->daemon->services_lock);
     code = run_until_signal(ctx, queue, signals);
     /* A second signal terminates the process immediately. */
     (void)pthread_sigmask(SIG_UNBLOCK, signals, NULL);
@@ -375,23 +384,11 @@ static void run_addresses_restore(const struct run_addresses *saved)
     free(temporary);
 }
 
-int cmd_run(struct cli_context *ctx, int argc, char **argv)
+static int run_node(struct cli_context *ctx, struct settings *first, const struct cli_args *flags,
+                    const sigset_t *signals)
 {
-    (void)argc;
-    (void)argv;
-    struct settings settings = {
-        .args = ctx->args,
-        .metrics = cli_text(&ctx->args, CLI_OPT_METRICS),
-        .http = {.listen = cli_text(&ctx->args, CLI_OPT_HTTP), .token_role = "admin"}};
-    meshsync_error error = {.status = MESHSYNC_OK};
-    if (services_check(&settings, &error) != MESHSYNC_OK) {
-        return cli_error(ctx, error.status, &error);
-    }
-    log_set_json(ctx->json);
-    sigset_t signals;
-    run_block_signals(&signals);
     struct run_addresses saved = run_addresses_read(ctx->dir);
-    int code = run_open(ctx, &signals);
+    int code = run_open(ctx, signals);
     if (code == CLI_EXIT_DONE) {
         struct timespec now = {.tv_sec = 0};
         (void)clock_gettime(CLOCK_REALTIME, &now);
@@ -401,12 +398,15 @@ int cmd_run(struct cli_context *ctx, int argc, char **argv)
                                 .started_unix_ms =
                                     (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000,
                                 .run = ctx,
-                                .settings = &settings,
+                                .flags = flags,
+                                .settings = first,
                                 .settings_lock = PTHREAD_MUTEX_INITIALIZER,
                                 .services_lock = PTHREAD_MUTEX_INITIALIZER};
         ctx->daemon = &daemon;
-        code = run_serve(ctx, &signals);
+        (void)daemon_settings_hold(&daemon);
+        code = run_serve(ctx, signals);
         services_stop(&daemon);
+        daemon_settings_release(daemon.settings);
         ctx->daemon = NULL;
     }
     const bool refused = code != CLI_EXIT_DONE && ctx->node != NULL && !ctx->running;
@@ -418,4 +418,37 @@ int cmd_run(struct cli_context *ctx, int argc, char **argv)
     free(saved.path);
     free(saved.text);
     return code != CLI_EXIT_DONE || status == MESHSYNC_OK ? code : cli_error(ctx, status, NULL);
+}
+
+int cmd_run(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    (void)argv;
+    static char dir[PATH_MAX + 1]; /* main() needs it to remove a node that failed to start. */
+    const struct cli_args flags = ctx->args;
+    const char *path = cli_text(&flags, CLI_OPT_CONFIG);
+    sigset_t signals;
+    run_block_signals(&signals, path != NULL);
+    struct settings *settings = settings_load(path, &flags);
+    if (settings == NULL) {
+        return no_memory(ctx);
+    }
+    ctx->json = cli_given(&settings->args, CLI_OPT_JSON);
+    int code = config_report(&settings->file, ctx);
+    if (code == CLI_EXIT_DONE) {
+        ctx->args = settings->args;
+        if (!cli_given(&flags, CLI_OPT_DIR) && cli_given(&ctx->args, CLI_OPT_DIR)) {
+            (void)snprintf(dir, sizeof dir, "%s", cli_text(&ctx->args, CLI_OPT_DIR));
+            ctx->dir = dir;
+        }
+        if (path != NULL) {
+            cli_warn_of_useless(ctx);
+        }
+        log_set_json(ctx->json);
+        log_set_level(settings->log_level);
+        code = run_node(ctx, settings, &flags, &signals);
+        ctx->args = flags;
+    }
+    daemon_settings_release(settings);
+    return code;
 }

@@ -3,7 +3,12 @@
 #ifndef MESHNODE_DAEMON_SETTINGS_H
 #define MESHNODE_DAEMON_SETTINGS_H
 
-#include "cli.h"
+#include <stdatomic.h>
+
+#include "config/config_file.h"
+
+/* The file that the packaged service reads. */
+#define SETTINGS_SYSTEM_PATH "/etc/meshnode/meshnode.conf"
 
 struct settings_list {
     const char **items;
@@ -38,12 +43,32 @@ struct settings_space {
 
 /* Settings never change once they are loaded. A reload replaces them. */
 struct settings {
-    const char *path;     /* The configuration file, or NULL. */
-    struct cli_args args; /* The options of 'run', from the command line and from [node]. */
-    const char *metrics;  /* --metrics as given, which may be a bare port; NULL means off. */
+    struct config_file file; /* Owns the strings. Its path is NULL without --config. */
+    atomic_uint holders;
+    struct cli_args args;           /* The options of 'run' at the start, except for --peer. */
+    bool overridden[CLI_OPT_COUNT]; /* Options of the file that the command line replaces. */
+    struct settings_list peers;
+    int32_t log_level;
+    const char *metrics; /* --metrics as given, which may be a bare port; NULL means off. */
     struct settings_http http;
     struct settings_space *spaces;
     size_t spaces_count;
 };
+
+/* Loads the file at `path`, if it is not NULL. `flags` must outlive the result. Check the result
+ * with config_report(), and free it with daemon_settings_release(). NULL means out of memory. */
+struct settings *settings_load(const char *path, const struct cli_args *flags);
+/* The part of settings_load() that interprets the text of the file. */
+void settings_parse(struct settings *settings, char *text);
+
+enum { SETTINGS_KEY_BYTES = 32 };
+/* Spells an option as a key. Returns out. */
+const char *settings_key(enum cli_option option, char out[SETTINGS_KEY_BYTES]);
+/* Records a problem if the value is neither yes nor no. */
+bool settings_boolean(struct settings *settings, const struct config_entry *entry);
+bool settings_list_has(const struct settings_list *list, const char *item);
+void settings_list_add(struct settings *settings, struct settings_list *list, const char *item);
+/* Returns the path of a *_file key for a message, unless it looks like a pasted secret. */
+const char *settings_shown_path(const char *path);
 
 #endif

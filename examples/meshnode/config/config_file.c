@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The memory, input and problem reports of a configuration file. */
+#include "config/config_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "home_paths.h"
+#include "reader/encoding.h"
+
+struct config_block {
+    struct config_block *next;
+    size_t bytes;
+    max_align_t data[];
+};
+
+void *config_alloc(struct config_file *file, size_t bytes)
+{
+    struct config_block *block = calloc(1, sizeof *block + bytes);
+    if (block == NULL) {
+        file->no_memory = true;
+        return NULL;
+    }
+    block->next = file->blocks;
+    block->bytes = bytes;
+    file->blocks = block;
+    return block->data;
+}
+
+void config_fini(struct config_file *file)
+{
+    while (file->blocks != NULL) {
+        struct config_block *block = file->blocks;
+        file->blocks = block->next;
+        explicit_bzero(block->data, block->bytes); /* It may hold a key, a token or a ticket. */
+        free(block);
+    }
+}
+
+char *config_format(struct config_file *file, const char *format, ...)
+{
+    va_list list;
+    va_start(list, format);
+    const int len = vsnprintf(NULL, 0, format, list);
+    va_end(list);
+    const size_t bytes = len > 0 ? (size_t)len + 1 : 1;
+    char *text = config_alloc(file, bytes);
+    if (text != NULL) {
+        va_start(list, format);
+        (void)vsnprintf(text, bytes, format, list);
+        va_end(list);
+    }
+    return text;
+}
+
+const char *config_path(struct config_file *file, const char *path)
+{
+    struct home_buffer expanded;
+    const char *slash = strrchr(file->path, '/');
+    path = home_path(path, &expanded);
+    const int dir_len = path[0] != '/' && slash != NULL ? (int)(slash + 1 - file->path) : 0;
+    return config_format(file, "%.*s%s", dir_len, file->path, path);
+}
+
+static ssize_t config_input(void *self, void *data, size_t len)
+{
+    return read(*(const int *)self, data, len);
+}
+
+static char *config_decode(struct config_file *file, int fd, size_t bytes, const char **reason)
+{
+    enum { SPARE_BYTES = 16 };                /* source_read() needs space for a whole character. */
+    const size_t len_max = bytes + bytes / 2; /* Two bytes of UTF-16 need up to three of UTF-8. */
+    char *text = config_alloc(file, len_max + SPARE_BYTES + 1);
+    struct source source;
+    size_t len = 0;
+    ssize_t n = 0;
+    *reason = "out of memory";
+    if (text == NULL) {
+        return NULL;
+    }
+    source_init(&source, (struct reader_input){.read = config_input, .self = &fd}, NULL);
+    while (len <= len_max &&
+           (n = source_read(&source, text + len, len_max + SPARE_BYTES - len)) > 0) {
+        len += (size_t)n;
+    }
+    source_fini(&source);
+    *reason = n > 0 ? "it grew while it was read; try again" : "it is not text; save it as UTF-8";
+    return n == 0 && memchr(text, '\0', len) == NULL ? text : NULL;
+}
+
+char *config_read(struct config_file *file, const char *path, const char **reason)
+{
+    struct stat about;
+    char *text = NULL;
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* A pipe must not block. */
+    if (fd < 0 || fstat(fd, &about) != 0) {
+        *reason = strerror(errno);
+    } else if (!S_ISREG(about.st_mode)) { /* A reload would find a pipe empty. */
+        *reason = "it is not a regular file";
+    } else if (about.st_size > CONFIG_BYTES_MAX) {
+        *reason = "it is larger than 1 MiB";
+    } else {
+        text = config_decode(file, fd, (size_t)about.st_size, reason);
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return text;
+}
+
+void config_problem(struct config_file *file, unsigned line, const char *format, ...)
+{
+    char text[1024];
+    va_list list;
+    if (file->problems_count == CONFIG_PROBLEMS_MAX) {
+        return;
+    }
+    va_start(list, format);
+    (void)vsnprintf(text, sizeof text, format, list);
+    va_end(list);
+    const char *message = file->path == NULL ? config_format(file, "%s", text)
+                          : line == 0        ? config_format(file, "%s: %s", file->path, text)
+                                      : config_format(file, "%s:%u: %s", file->path, line, text);
+    if (message == NULL) {
+        return;
+    }
+    size_t at = file->problems_count++;
+    for (; at > 0 && file->problems[at - 1].line > line; at--) {
+        file->problems[at] = file->problems[at - 1];
+    }
+    file->problems[at] = (struct config_problem){line, message};
+}
+
+bool config_is_valid(const struct config_file *file)
+{
+    return file->problems_count == 0 && !file->no_memory;
+}
+
+int config_report(struct config_file *file, struct cli_context *ctx)
+{
+    const char *all = "";
+    int code = CLI_EXIT_DONE;
+    for (size_t i = 0; i < file->problems_count && all != NULL; i++) {
+        if (ctx->json) { /* A command prints one JSON error at most. */
+            all = config_format(file, "%s%s%s", all, i > 0 ? "\n" : "", file->problems[i].message);
+        } else {
+            code = cli_fail(ctx, MESHSYNC_E_INVALID, "%s", file->problems[i].message);
+        }
+    }
+    if (file->no_memory || all == NULL) {
+        return no_memory(ctx);
+    }
+    return all[0] != '\0' ? cli_fail(ctx, MESHSYNC_E_INVALID, "%s", all) : code;
+}

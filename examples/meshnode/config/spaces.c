@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Joins configured spaces. A member ignores its ticket file, which may expire or be deleted. */
+#include "config/spaces.h"
+
+#include <string.h>
+
+#include "commands.h"
+#include "daemon/daemon.h"
+
+static meshsync_status spaces_use_ticket(meshsync_node *node, const struct settings_space *wanted,
+                                         meshsync_error *error)
+{
+    struct config_file scratch = {.path = NULL};
+    meshsync_space *space = NULL;
+    const char *reason = NULL;
+    const char *text = config_read(&scratch, wanted->ticket_path, &reason);
+    const meshsync_status status = text != NULL
+                                       ? space_join_pasted(node, text, wanted->name, &space, error)
+                                       : daemon_fail(error, MESHSYNC_E_INVALID, "%s", reason);
+    config_fini(&scratch);
+    return status;
+}
+
+static int spaces_join(struct cli_context *ctx, const struct settings_space *wanted)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_space *space = NULL;
+    meshsync_status status = meshsync_space_find(ctx->node, wanted->name, &space, &error);
+    const bool absent = status == MESHSYNC_E_NOT_FOUND;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_space_get_info(space, &info, &error);
+    }
+    if (status != MESHSYNC_OK && !absent) {
+        return cli_fail(ctx, status, "[space %s]: %s", wanted->name, error.message);
+    }
+    if (info.left != 0 || (absent && wanted->ticket_path == NULL)) {
+        daemon_log(MESHSYNC_LOG_WARN, "config",
+                   "[space %s]: %s; use 'meshnode space join', or remove the section", wanted->name,
+                   absent ? "this node has no such space and no ticket_file"
+                          : "this node has left the space");
+        return CLI_EXIT_DONE;
+    }
+    if (info.joined != 0 || wanted->ticket_path == NULL) {
+        return CLI_EXIT_DONE;
+    }
+    /* A node that is not admitted yet tries too, because a new ticket replaces a refused one. */
+    status = spaces_use_ticket(ctx->node, wanted, &error);
+    const char *path = settings_shown_path(wanted->ticket_path);
+    if (status == MESHSYNC_OK) {
+        daemon_log(MESHSYNC_LOG_INFO, "config", "joined space '%s'", wanted->name);
+    } else if (absent) {
+        return cli_fail(ctx, status, "[space %s]: cannot join with ticket_file %s: %s",
+                        wanted->name, path, error.message);
+    } else if (status != MESHSYNC_E_EXISTS) {
+        daemon_log(MESHSYNC_LOG_WARN, "config",
+                   "[space %s]: keeping the earlier ticket, not %s: %s", wanted->name, path,
+                   error.message);
+    }
+    return CLI_EXIT_DONE;
+}
+
+int config_spaces_join(struct cli_context *ctx, const struct settings *settings)
+{
+    int code = CLI_EXIT_DONE;
+    for (size_t i = 0; code == CLI_EXIT_DONE && i < settings->spaces_count; i++) {
+        code = spaces_join(ctx, &settings->spaces[i]);
+    }
+    return code;
+}
+
+void config_spaces_check(struct cli_context *ctx, const struct settings *settings)
+{
+    for (size_t i = 0; i < settings->spaces_count; i++) {
+        const struct settings_space *wanted = &settings->spaces[i];
+        struct config_file scratch = {.path = NULL};
+        const char *reason = NULL;
+        if (wanted->ticket_path == NULL) {
+            continue;
+        }
+        const char *text = config_read(&scratch, wanted->ticket_path, &reason);
+        if (text == NULL || strstr(text, "mst") == NULL) {
+            cli_warn(ctx,
+                     "[space %s]: cannot use ticket_file %s: %s; the node starts only if it "
+                     "already has the space",
+                     wanted->name, settings_shown_path(wanted->ticket_path),
+                     text == NULL ? reason : "it holds no ticket");
+        }
+        config_fini(&scratch);
+    }
+}
