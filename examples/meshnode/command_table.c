@@ -77,6 +77,10 @@ static const char bundle_details[] = FILE_OUT_DETAILS
     "request' or 'bundle create') or, on a one-way link, the last bundle that you\n"
     "sent. Bundles are not encrypted.\n";
 
+static const char audit_verify_details[] =
+    "Give the full export first, and then the incremental ones in order. Exits with 1\n"
+    "if the history is altered or incomplete. See docs/guides/audit.md.\n";
+
 static const char repair_details[] =
     "A store that opens and passes verification is not changed. A damaged store is\n"
     "renamed to data.mdb.damaged-N. Nothing is deleted, and the node keeps its key\n"
@@ -391,6 +395,23 @@ static const struct cli_command commands[] = {
      CLI_FILE_1, 2, 2, cmd_bundle_request},
     {"bundle apply", "FILE", "Verify and apply the changes in a bundle", file_in_details,
      CLI_OPTIONS(CLI_OPT_TRUST, CLI_OPT_VERBOSE), CLI_WRITES | CLI_FILE_0, 1, 1, cmd_bundle_apply},
+    {"token create", "NAME", "Create a token for the HTTP API, and print its secret once", NULL,
+     CLI_OPTIONS(CLI_OPT_ROLE, CLI_OPT_SPACE, CLI_OPT_EXPIRES), CLI_WRITES, 1, 1, cmd_token_create},
+    {"token list", "", "List the API tokens, without their secrets", NULL, 0, CLI_PRINTS, 0, 0,
+     cmd_token_list},
+    {"token revoke", "NAME", "Revoke an API token at once", NULL, 0, CLI_WRITES, 1, 1,
+     cmd_token_revoke},
+    {"audit log", "", "Show who accessed this node, newest first", NULL,
+     CLI_OPTIONS(CLI_OPT_SINCE_TIME, CLI_OPT_UNTIL, CLI_OPT_KIND, CLI_OPT_WHO, CLI_OPT_COMMAND,
+                 CLI_OPT_SPACE, CLI_OPT_COLLECTION, CLI_OPT_PREFIX, CLI_OPT_LIMIT),
+     CLI_LONG_RUNNING | CLI_PRINTS, 0, 0, cmd_audit_log},
+    {"audit export", "SPACE FILE", "Write the signed history for a third party to verify",
+     file_out_details, CLI_OPTIONS(CLI_OPT_SINCE, CLI_OPT_VERBOSE, CLI_OPT_CONTENT),
+     CLI_FILE_1 | CLI_PRINTS, 2, 2, cmd_audit_export},
+    {"audit verify", "FILE...", "Verify exported history, without a node or a network",
+     audit_verify_details,
+     CLI_OPTIONS(CLI_OPT_SPACE, CLI_OPT_DIGEST, CLI_OPT_CHANGES, CLI_OPT_INTO, CLI_OPT_ALLOW_GAPS),
+     CLI_LOCAL | CLI_ANY_ARGS | CLI_PRINTS, 1, 1, cmd_audit_verify},
     {"restore", "FILE", "Restore a backup into an empty or new data directory", file_in_details,
      CLI_OPTIONS(CLI_OPT_CONTENT_PATH, CLI_OPT_VERBOSE), CLI_LOCAL, 1, 1, cmd_restore},
     {"shrink", "", "Return the store's free space to the disk (the node must be stopped)", NULL, 0,
@@ -494,6 +515,9 @@ bool cli_prints_secret(const struct cli_context *ctx)
     if (ctx->command->handler == cmd_space_create) { /* A space of format version 1 has no recovery
                                                         key to print. */
         return version == NULL || !cli_same_value(CLI_OPT_SPACE_VERSION, version, "1");
+    }
+    if (ctx->command->handler == cmd_token_create) {
+        return true;
     }
     return ctx->command->handler == cmd_space_invite && !cli_given(args, CLI_OPT_INVITES) &&
            !cli_given(args, CLI_OPT_WITHDRAW);

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "audit/audit.h"
 #include "commands.h"
 #include "daemon/control.h"
 #include "home_paths.h"
@@ -164,6 +165,7 @@ static meshsync_status dispatch_open(struct cli_context *ctx, meshsync_error *er
 static int dispatch_on_store(struct cli_context *ctx)
 {
     int code = cli_run(ctx);
+    audit_direct(ctx, code);
     meshsync_status status = meshsync_node_close(ctx->node);
     ctx->node = NULL;
     return code != CLI_EXIT_DONE || status == MESHSYNC_OK ? code : cli_error(ctx, status, NULL);

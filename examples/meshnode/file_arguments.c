@@ -148,6 +148,17 @@ static int files_read(struct cli_context *ctx, struct files *files, const char *
     return code == CLI_EXIT_DONE ? files_rename(ctx, files, stream, path, name) : code;
 }
 
+int files_check_input(struct cli_context *ctx, const char *name)
+{
+    struct stat about;
+    const int fd = files_descriptor(name, STDIN_FILENO);
+    if ((fd >= 0 ? fstat(fd, &about) : stat(name, &about)) != 0) {
+        return files_fail(ctx, name, errno);
+    }
+    return S_ISDIR(about.st_mode) ? files_is_directory(ctx, MESHSYNC_E_IO, name)
+                                  : files_refuse_closed(ctx, fd);
+}
+
 /* Returns the name of the file from which the command reads text or a value, or NULL. */
 static const char *files_text_input(const struct cli_context *ctx)
 {

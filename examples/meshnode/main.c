@@ -140,9 +140,9 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    if ((ctx->args.repeated & CLI_BIT(CLI_OPT_DIR)) != 0) { /* Warn here, because --dir is not sent
+    if (ctx->args.repeated[CLI_OPT_DIR]) { /* Warn here, because --dir is not sent
                                                                to a running node. */
-        ctx->args.repeated &= ~CLI_BIT(CLI_OPT_DIR);
+        ctx->args.repeated[CLI_OPT_DIR] = false;
         cli_warn(ctx, "--dir is repeated, which has no further effect");
     }
     code = cli_dispatch(ctx);

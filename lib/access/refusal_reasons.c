@@ -293,7 +293,7 @@ meshsync_status msy_refusal_own(struct msy_perms_cache *cache, struct msy_store_
     *refusal = (meshsync_refusal){.size = refusal->size, .direction = MESHSYNC_REFUSED_HERE};
     meshsync_status status = msy_access_row(txn, space, &at.row);
     memcpy(refusal->space, at.row.name, sizeof refusal->space);
-    if (status == MESHSYNC_OK && at.row.left) {
+    if (status == MESHSYNC_OK && (at.row.left || at.row.detached)) {
         refusal->reason = MESHSYNC_REFUSAL_LEFT;
         (void)snprintf(refusal->message, sizeof refusal->message,
                        "this device has left \"%s\"; join it with a ticket to sync again",

@@ -38,8 +38,8 @@ meshsync_status meshsync_space_create(meshsync_node *node, const char *name, mes
     return status;
 }
 
-meshsync_status meshsync_space_find(meshsync_node *node, const char *name, meshsync_space **space,
-                                    meshsync_error *error)
+static meshsync_status space_by_name(meshsync_node *node, bool local, const char *name,
+                                     meshsync_space **space, meshsync_error *error)
 {
     meshsync_status status = msy_check_given(space, "space", error);
     if (status != MESHSYNC_OK) {
@@ -52,13 +52,33 @@ meshsync_status meshsync_space_find(meshsync_node *node, const char *name, meshs
     }
     if (status == MESHSYNC_OK) {
         meshsync_space *found = NULL;
-        status = msy_spaces_by_name(node, name, &found, error);
+        if (!local) {
+            status = msy_spaces_by_name(node, name, &found, error);
+        } else if ((status = msy_progress_enter(&node->progress)) == MESHSYNC_OK) {
+            status = msy_admin_local(node, name, &found, error);
+            msy_progress_leave(&node->progress);
+        } else {
+            (void)msy_fail(error, status, "the node is closing");
+        }
         *space = space_handle(found);
     }
     return status;
 }
 
-meshsync_status meshsync_space_at(meshsync_node *node, uint32_t index, meshsync_space **space)
+meshsync_status meshsync_space_find(meshsync_node *node, const char *name, meshsync_space **space,
+                                    meshsync_error *error)
+{
+    return space_by_name(node, false, name, space, error);
+}
+
+meshsync_status meshsync_local_ensure(meshsync_node *node, const char *name, meshsync_space **space,
+                                      meshsync_error *error)
+{
+    return space_by_name(node, true, name, space, error);
+}
+
+static meshsync_status space_by_index(meshsync_node *node, bool local, uint32_t index,
+                                      meshsync_space **space)
 {
     meshsync_status status = msy_check_given(space, "space", NULL);
     if (status != MESHSYNC_OK) {
@@ -68,10 +88,21 @@ meshsync_status meshsync_space_at(meshsync_node *node, uint32_t index, meshsync_
     status = msy_check_node(node, &node, NULL);
     if (status == MESHSYNC_OK) {
         meshsync_space *found = NULL;
-        status = msy_spaces_at(node, index, &found, NULL);
+        status = local ? msy_spaces_local_at(node, index, &found, NULL)
+                       : msy_spaces_at(node, index, &found, NULL);
         *space = space_handle(found);
     }
     return status;
+}
+
+meshsync_status meshsync_space_at(meshsync_node *node, uint32_t index, meshsync_space **space)
+{
+    return space_by_index(node, false, index, space);
+}
+
+meshsync_status meshsync_local_at(meshsync_node *node, uint32_t index, meshsync_space **space)
+{
+    return space_by_index(node, true, index, space);
 }
 
 const char *meshsync_space_name(const meshsync_space *space)

@@ -264,11 +264,12 @@ static meshsync_status bundle_applied(void *user, struct msy_bundle *bundle, mes
                                               : meshsync_strerror(status));
 }
 
-meshsync_status meshsync_bundle_apply_with(meshsync_node *node, const char *file,
-                                           const meshsync_content_options *options,
-                                           meshsync_bundle_info *info, meshsync_error *error)
+static meshsync_status bundle_apply(meshsync_node *node, const char *file, const char *adopt_as,
+                                    const meshsync_content_options *options,
+                                    meshsync_bundle_info *info, meshsync_error *error)
 {
-    struct bundle_call call = {.job = {.applied = bundle_applied, .user = &call.archive}};
+    struct bundle_call call = {
+        .job = {.adopt_as = adopt_as, .applied = bundle_applied, .user = &call.archive}};
     meshsync_error *inner = &call.archive.call.error;
     meshsync_status status =
         msy_files_archive_begin(&call.archive, file, options, MESHSYNC_ARCHIVE_TRUSTED);
@@ -281,6 +282,21 @@ meshsync_status meshsync_bundle_apply_with(meshsync_node *node, const char *file
     status =
         status == MESHSYNC_OK ? msy_bundle_apply(node, file, &call.job, &call.info, inner) : status;
     return bundle_end(&call, status, error);
+}
+
+meshsync_status meshsync_bundle_apply_with(meshsync_node *node, const char *file,
+                                           const meshsync_content_options *options,
+                                           meshsync_bundle_info *info, meshsync_error *error)
+{
+    return bundle_apply(node, file, NULL, options, info, error);
+}
+
+meshsync_status meshsync_bundle_adopt(meshsync_node *node, const char *file, const char *name,
+                                      const meshsync_content_options *options,
+                                      meshsync_bundle_info *info, meshsync_error *error)
+{
+    const meshsync_status status = msy_check_name(name, "space name", error);
+    return status == MESHSYNC_OK ? bundle_apply(node, file, name, options, info, error) : status;
 }
 
 meshsync_status meshsync_bundle_apply(meshsync_node *node, const char *file,

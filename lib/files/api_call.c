@@ -70,6 +70,9 @@ meshsync_status msy_content_call_begin(struct msy_content_call *call, const mesh
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (call->space->local) {
+        return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "a local space cannot hold files");
+    }
     meshsync_node *node = call->space->node;
     status = msy_node_may_block(node, false, error);
     if (status == MESHSYNC_OK && msy_progress_enter(&node->progress) != MESHSYNC_OK) {

@@ -27,6 +27,9 @@ static meshsync_status api_enter(struct call *call, meshsync_space *space)
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (call->space->local) {
+        return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "a local space cannot hold files");
+    }
     meshsync_node *node = call->space->node;
     call->is_client = node->client != NULL;
     status = msy_node_not_simulated(node, "a real node", error);

@@ -22,7 +22,8 @@ meshsync_status msy_history_next_space(struct msy_store_txn *txn, uint32_t *spac
     }
     status = msy_store_seek(iter, msy_key_space(key, *space + 1, MSY_SPACE_ROW_DESCRIPTOR), &found,
                             &value);
-    while (status == MESHSYNC_OK && found.len == 5 && found.data[4] != MSY_SPACE_ROW_DESCRIPTOR) {
+    while (status == MESHSYNC_OK && found.len == 5 && found.data[4] != MSY_SPACE_ROW_DESCRIPTOR &&
+           found.data[4] != MSY_SPACE_ROW_LOCAL) {
         status = msy_store_next(iter, &found, &value);
     }
     if (status == MESHSYNC_OK && found.len != 5) {
@@ -97,6 +98,17 @@ meshsync_status msy_history_heads(struct msy_store_txn *txn, uint32_t space,
                                   struct msy_vector *vector)
 {
     return history_chains(txn, MSY_TABLE_HEADS, space, vector);
+}
+
+meshsync_status msy_history_skip_local(struct msy_store_txn *txn, uint64_t *lsn)
+{
+    meshsync_bytes value;
+    const meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_LOCAL_LSN), &value);
+    if (status == MESHSYNC_OK && value.len == 16 && msy_get_be64(value.data) == *lsn) {
+        *lsn = msy_get_be64(value.data + 8);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_history_last_lsn(struct msy_store_txn *txn, uint64_t *lsn)

@@ -10,6 +10,8 @@ enum {
     DESCRIPTOR_SPACE_V2 = 4, /* The space has version 2 or later. */
     DESCRIPTOR_TOTALS = 8,
     DESCRIPTOR_SPACE_V3 = 16,
+    DESCRIPTOR_LOCAL = 32,
+    DESCRIPTOR_DETACHED = 64, /* Set together with LEFT, which is how earlier releases read it. */
     RECORD_VERSION_MIN = 1
 };
 
@@ -20,6 +22,8 @@ void msy_space_row_write(const struct msy_space_row_descriptor *row, struct msy_
         (uint8_t)((row->joining ? DESCRIPTOR_JOINING : 0) | (row->left ? DESCRIPTOR_LEFT : 0) |
                   (row->version >= 2 ? DESCRIPTOR_SPACE_V2 : 0) |
                   (row->version >= 3 ? DESCRIPTOR_SPACE_V3 : 0) |
+                  (row->local ? DESCRIPTOR_LOCAL : 0) |
+                  (row->detached ? DESCRIPTOR_DETACHED | DESCRIPTOR_LEFT : 0) |
                   (row->totals ? DESCRIPTOR_TOTALS : 0));
     size_t name_len = strlen(row->name);
     (void)msy_buf_append_u8(out, DESCRIPTOR_VERSION);
@@ -56,7 +60,9 @@ meshsync_status msy_space_row_read(meshsync_bytes value, struct msy_space_row_de
     }
     (void)msy_cursor_copy(&cursor, row->name, name_len);
     row->joining = (flags & DESCRIPTOR_JOINING) != 0;
-    row->left = (flags & DESCRIPTOR_LEFT) != 0;
+    row->local = (flags & DESCRIPTOR_LOCAL) != 0;
+    row->detached = (flags & DESCRIPTOR_DETACHED) != 0;
+    row->left = (flags & DESCRIPTOR_LEFT) != 0 && !row->detached;
     row->totals = (flags & DESCRIPTOR_TOTALS) != 0;
     row->version = (flags & DESCRIPTOR_SPACE_V3) != 0   ? 3
                    : (flags & DESCRIPTOR_SPACE_V2) != 0 ? 2

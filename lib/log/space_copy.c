@@ -82,6 +82,10 @@ meshsync_status msy_space_descriptor(struct msy_store_txn *txn, uint32_t number,
         status = msy_store_get(txn, MSY_TABLE_SPACES,
                                msy_key_space(key, number, MSY_SPACE_ROW_HIDDEN), &value);
     }
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        status = msy_store_get(txn, MSY_TABLE_SPACES,
+                               msy_key_space(key, number, MSY_SPACE_ROW_LOCAL), &value);
+    }
     return status == MESHSYNC_OK ? msy_space_row_read(value, row) : status;
 }
 

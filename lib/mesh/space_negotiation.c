@@ -148,7 +148,7 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
         struct msy_mesh_space *space = NULL;
         status = only != 0 && number >= only ? MESHSYNC_E_END
                                              : msy_history_next_space(txn, &number, &row);
-        if (status != MESHSYNC_OK || row.left || (only != 0 && number != only)) {
+        if (status != MESHSYNC_OK || row.left || row.detached || (only != 0 && number != only)) {
             continue;
         }
         status = spaces_enter(mesh, txn, number, &space, changed);

@@ -125,6 +125,7 @@ static meshsync_status bundle_put_message(struct msy_bundle *bundle, struct msy_
         }
         if (status == MESHSYNC_OK) {
             bundle->info.changes += 1;
+            bundle->info.redacted += msy_record_full(&record) ? 0 : 1;
             status = msy_stream_advance(stream, txn);
         }
     }
@@ -373,6 +374,12 @@ static meshsync_status bundle_fill(struct msy_bundle *bundle, meshsync_space *sp
     status = bundle_put_all(bundle, &stream, txn,
                             content == MSY_BUNDLE_CHANGES ? &base->vector : NULL, &after);
     status = status == MESHSYNC_OK ? msy_bundle_put_tags(bundle, txn, stream.space, base) : status;
+    if (status == MESHSYNC_OK) {
+        meshsync_digest digest = {.size = sizeof digest};
+        status = msy_space_digest(txn, stream.space, &digest);
+        status = status == MESHSYNC_OK ? status : bundle_unreadable(bundle, status);
+        memcpy(bundle->info.digest, digest.digest, sizeof digest.digest);
+    }
     msy_node_end_read(txn);
     msy_vector_fini(&after);
     msy_stream_fini(&stream);
@@ -411,6 +418,10 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
     struct msy_bundle theirs;
     struct msy_bundle bundle;
     meshsync_status status = MESHSYNC_OK;
+    if (space->local) {
+        return msy_fail(error, MESHSYNC_E_STATE, "this node never shares the local space \"%s\"",
+                        space->name);
+    }
     msy_bundle_init(&theirs, &space->node->alloc, error);
     msy_bundle_init(&bundle, &space->node->alloc, error);
     bundle.job = job;

@@ -3,6 +3,7 @@
 #include "node/bundle_file.h"
 #include "node/bundle_install.h"
 #include "node/bundle_tags.h"
+#include "node/space_create_join_leave.h"
 #include "secure/crypto.h"
 #include "wire/message_snapshot.h"
 
@@ -43,6 +44,58 @@ static meshsync_status bundle_space(const struct msy_bundle *bundle, meshsync_no
     return left ? msy_fail(bundle->error, MESHSYNC_E_STATE, "this node has left space \"%s\"",
                            (*space)->name)
                 : status;
+}
+
+/* Fills in bundle->origin if the change has the genesis record. The space id is a hash of the
+ * record's founder and nonce, so these need no signature. The replica checks the change later. */
+static meshsync_status bundle_find_origin(struct msy_bundle *bundle, meshsync_bytes bytes)
+{
+    struct msy_ticket *origin = bundle->origin;
+    struct msy_change *change = bundle->change;
+    struct msy_cursor in;
+    struct msy_terms terms;
+    meshsync_bytes array, founder, nonce, rest;
+    uint32_t count = 0;
+    if (origin == NULL || origin->version != 0 || bytes.len == 0) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_change_parse(change, bytes, NULL);
+    if (status != MESHSYNC_OK || change->ops_count != 1 ||
+        !msy_control_is(change->ops[0].path, "genesis") ||
+        !msy_control_array(change->ops[0].payload, &array)) {
+        return status == MESHSYNC_E_NO_MEMORY ? msy_fail(bundle->error, status, "out of memory")
+                                              : MESHSYNC_OK;
+    }
+    msy_cursor_init(&in, array);
+    if (!msy_mp_array(&in, &count) || !msy_mp_raw(&in, &rest) || !msy_mp_bin(&in, &founder) ||
+        !msy_mp_bin(&in, &nonce) || founder.len != sizeof origin->founder ||
+        nonce.len != sizeof origin->nonce) {
+        return MESHSYNC_OK;
+    }
+    const bool has_terms = count > 3 && msy_mp_bin(&in, &rest) && msy_terms_read(rest, &terms);
+    memcpy(origin->founder, founder.data, founder.len);
+    memcpy(origin->nonce, nonce.data, nonce.len);
+    if (has_terms) {
+        msy_terms_nonce(rest, origin->nonce);
+    }
+    msy_space_id(origin->space, origin->founder, origin->nonce);
+    if (memcmp(origin->space, bundle->info.space, sizeof origin->space) == 0) {
+        origin->version = !has_terms ? 1 : terms.version3 ? 3 : 2;
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status bundle_seek_origin(struct msy_bundle *bundle)
+{
+    bundle->origin = (struct msy_ticket *)msy_new(bundle->alloc, sizeof *bundle->origin);
+    bundle->change = bundle->origin != NULL
+                         ? (struct msy_change *)msy_new(bundle->alloc, sizeof *bundle->change)
+                         : NULL;
+    if (bundle->change == NULL) {
+        return msy_fail(bundle->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    msy_change_init(bundle->change, bundle->alloc);
+    return MESHSYNC_OK;
 }
 
 /* Submits the changes collected in *work to the writer thread, and updates the counts in
@@ -97,6 +150,10 @@ static meshsync_status bundle_precheck(struct msy_bundle *bundle, meshsync_bytes
                                               : MSY_FORM_FULL; /* If the change is malformed, the
                                                                   replica rejects it later. */
         bundle->info.changes += 1;
+        bundle->info.redacted += form == MSY_FORM_REDACTED ? 1 : 0;
+        if (bundle_find_origin(bundle, change) != MESHSYNC_OK) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
         if (form == MSY_FORM_PARTIAL) {
             return msy_bundle_malformed(bundle);
         }
@@ -223,6 +280,15 @@ static meshsync_status bundle_on_image(struct msy_bundle *bundle, const meshsync
         (pass == BUNDLE_CHECK && !bundle_check_rows(at, &message))) {
         return msy_bundle_malformed(bundle);
     }
+    struct msy_image_row row;
+    struct msy_cursor rows;
+    msy_cursor_init(&rows, message.rows);
+    while (bundle->origin != NULL && bundle->origin->version == 0 && msy_cursor_left(&rows) > 0 &&
+           msy_image_row_read(&rows, &row) == MESHSYNC_OK) {
+        if (bundle_find_origin(bundle, row.body) != MESHSYNC_OK) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+    }
     const bool first = message.after.len == 0;
     bundle->info.snapshots += pass == BUNDLE_CHECK && first ? 1 : 0;
     meshsync_status status =
@@ -303,11 +369,7 @@ static meshsync_status bundle_read_snapshots(struct msy_bundle *bundle, const me
 static meshsync_status bundle_apply_all(struct msy_bundle *bundle, const meshsync_space *space)
 {
     bool waits = false;
-    /* Check first, so that a refused bundle has no effect. */
-    meshsync_status status = bundle_read_snapshots(bundle, space, BUNDLE_CHECK, &waits);
-    status = status == MESHSYNC_OK ? bundle_read_all(bundle, NULL) : status;
-    status = status == MESHSYNC_OK ? bundle_read_snapshots(bundle, space, BUNDLE_INSTALL, &waits)
-                                   : status;
+    meshsync_status status = bundle_read_snapshots(bundle, space, BUNDLE_INSTALL, &waits);
     if (status == MESHSYNC_OK && waits) { /* A later image may have brought the erasure. */
         status = bundle_read_snapshots(bundle, space, BUNDLE_FINISH, &waits);
     }
@@ -326,7 +388,20 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
     bundle.job = job;
     meshsync_status status = msy_bundle_open(&bundle, node, path);
     if (status == MESHSYNC_OK) {
-        status = bundle_space(&bundle, node, &space);
+        status = job->adopt_as != NULL ? bundle_seek_origin(&bundle)
+                                       : bundle_space(&bundle, node, &space);
+    }
+    /* Check first, so that a refused bundle has no effect. */
+    bool waits = false;
+    status = status == MESHSYNC_OK ? bundle_read_snapshots(&bundle, space, BUNDLE_CHECK, &waits)
+                                   : status;
+    status = status == MESHSYNC_OK ? bundle_read_all(&bundle, NULL) : status;
+    if (status == MESHSYNC_OK && bundle.origin != NULL) {
+        status = bundle.origin->version != 0
+                     ? msy_admin_adopt(node, bundle.origin, job->adopt_as, &space, error)
+                     : msy_fail(error, MESHSYNC_E_INVALID,
+                                "the bundle lacks the first change of its space: begin with a "
+                                "bundle that is not incremental");
     }
     status = status == MESHSYNC_OK ? bundle_apply_all(&bundle, space) : status;
     status = status == MESHSYNC_OK ? job->applied(job->user, &bundle, space) : status;

@@ -29,6 +29,7 @@ void msy_bundle_fini(struct msy_bundle *bundle)
         msy_change_fini(bundle->change);
         msy_free(bundle->alloc, bundle->change, sizeof *bundle->change);
     }
+    msy_free(bundle->alloc, bundle->origin, sizeof *bundle->origin);
     msy_buf_fini(&bundle->hashes);
     msy_buf_fini(&bundle->wanted);
     msy_buf_fini(&bundle->buf);

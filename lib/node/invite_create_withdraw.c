@@ -50,8 +50,9 @@ static meshsync_status invites_read(meshsync_space *space, struct invites_facts 
     }
     status = invites_read_facts(space, txn, facts);
     msy_node_end_read(txn);
-    if (status == MESHSYNC_OK && facts->row.left) {
-        return msy_fail(error, MESHSYNC_E_STATE, "this node has left space \"%s\"", space->name);
+    if (status == MESHSYNC_OK && (facts->row.left || facts->row.detached)) {
+        return msy_fail(error, MESHSYNC_E_STATE, "this node %s space \"%s\"",
+                        space->local ? "never shares the local" : "has left", space->name);
     }
     return status == MESHSYNC_OK ? status
                                  : msy_fail(error, status, "space \"%s\": %s", space->name,

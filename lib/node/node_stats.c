@@ -46,6 +46,7 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
     }
     if (status == MESHSYNC_OK) {
         status = msy_history_last_lsn(txn, &stats->lsn);
+        status = status == MESHSYNC_OK ? msy_history_skip_local(txn, &stats->lsn) : status;
         msy_node_end_read(txn);
     }
     if (!node->read_only) {

@@ -173,11 +173,14 @@ static meshsync_status call_create(struct call *call)
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     char key[MESHSYNC_RECOVERY_KEY_BYTES] = "";
     meshsync_space *space = NULL;
-    if (!call_name(request->text, name) || name[0] == '\0' || request->a > 2 || request->b > 3) {
+    if (!call_name(request->text, name) || name[0] == '\0' || request->a > 2 ||
+        request->b > MSY_ADMIN_CREATE_LOCAL) {
         return call_malformed(call);
     }
     meshsync_status status = msy_buf_reserve(&call->data, sizeof key);
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && request->b == MSY_ADMIN_CREATE_LOCAL) {
+        status = msy_admin_local(call->node, name, &space, &call->error);
+    } else if (status == MESHSYNC_OK) {
         status = msy_admin_create(call->node, name, &plan, (request->b & 2) != 0 ? key : NULL,
                                   &space, &call->error);
     }

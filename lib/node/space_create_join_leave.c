@@ -5,6 +5,7 @@
 #include "base/interrupt.h"
 #include "node/files_hooks.h"
 #include "node/maintenance_throttle.h"
+#include "node/node.h"
 #include "node/share_client.h"
 #include "secure/recovery_key.h"
 
@@ -98,6 +99,44 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
         msy_wipe(seed, sizeof seed);
     }
     return status;
+}
+
+meshsync_status msy_admin_local(meshsync_node *node, const char *name, meshsync_space **space,
+                                meshsync_error *error)
+{
+    const struct msy_replica_event event = {.type = MSY_REPLICA_CREATE, .detached = true};
+    struct msy_answer answer = {.space = 0};
+    struct msy_client_call call = {.request = {.code = MSY_SHARE_CREATE,
+                                               .b = MSY_ADMIN_CREATE_LOCAL,
+                                               .text = msy_key_name(name)}};
+    meshsync_status status = msy_spaces_local_at(node, 0, space, error);
+    for (uint32_t i = 1; status == MESHSYNC_OK && strcmp((*space)->name, name) != 0; i++) {
+        status = msy_spaces_local_at(node, i, space, error);
+    }
+    if (status != MESHSYNC_E_END) {
+        return status;
+    }
+    if (node->client != NULL) {
+        return admin_in_owner(node, &call, space, error);
+    }
+    status = msy_node_may_write(node, error);
+    status = status == MESHSYNC_OK ? msy_node_may_block(node, false, error) : status;
+    status = status == MESHSYNC_OK ? admin_call(node, &event, name, &answer, error) : status;
+    return status == MESHSYNC_OK ? msy_spaces_by_number(node, answer.space, space, error) : status;
+}
+
+meshsync_status msy_admin_adopt(meshsync_node *node, const struct msy_ticket *origin,
+                                const char *name, meshsync_space **space, meshsync_error *error)
+{
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_JOIN, .ticket = origin, .detached = true};
+    struct msy_answer answer = {.space = 0};
+    if (node->client != NULL) {
+        return msy_fail(error, MESHSYNC_E_READ_ONLY,
+                        "a client cannot adopt a bundle: use the folder's owner, or a new node");
+    }
+    const meshsync_status status = admin_call(node, &event, name, &answer, error);
+    return status == MESHSYNC_OK ? msy_spaces_by_number(node, answer.space, space, error) : status;
 }
 
 static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *ticket)
@@ -200,7 +239,7 @@ meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_erro
     struct msy_answer answer = {.space = 0};
     struct msy_client_call call = {
         .request = {.code = MSY_SHARE_LEAVE, .space = space->number, .a = erase ? 1 : 0}};
-    if (erase) {
+    if (erase && !space->local) {
         msy_files_hooks.leaving(space);
     }
     meshsync_status status = space->node->client != NULL
@@ -210,6 +249,6 @@ meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_erro
         return status;
     }
     atomic_store(&space->erased, true);
-    status = msy_files_hooks.left(space, error);
+    status = space->local ? MESHSYNC_OK : msy_files_hooks.left(space, error);
     return status == MESHSYNC_OK ? admin_sweep(space->node, &answer, error) : status;
 }

@@ -105,7 +105,7 @@ static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_t
     memcpy(info->founder, row.founder, sizeof info->founder);
     memcpy(info->name, row.name, sizeof info->name);
     info->joined = row.joining ? 0 : 1;
-    info->left = row.left ? 1 : 0;
+    info->left = row.left || row.detached ? 1 : 0;
     info->space_version = row.version;
     msy_wipe(&row, sizeof row);
     status = msy_space_digest(txn, msy_space_in(txn, space->number), &digest);

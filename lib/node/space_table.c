@@ -112,6 +112,7 @@ static meshsync_status spaces_add(meshsync_node *node, uint32_t number,
     }
     space->node = node;
     space->number = number;
+    space->local = row->local;
     memcpy(space->id, row->id, sizeof space->id);
     memcpy(space->name, row->name, sizeof space->name);
     bool earlier = !row->joining && row->created_lsn <= spaces->lsn_opened;
@@ -187,7 +188,8 @@ meshsync_status msy_spaces_by_name(meshsync_node *node, const char *name, meshsy
     (void)pthread_mutex_lock(&spaces->lock);
     meshsync_status status = spaces_refresh(node, error);
     for (uint32_t i = 0; i < spaces->count && status == MESHSYNC_OK && *space == NULL; i++) {
-        if (!atomic_load(&spaces->items[i]->erased) && strcmp(spaces->items[i]->name, name) == 0) {
+        if (!atomic_load(&spaces->items[i]->erased) && !spaces->items[i]->local &&
+            strcmp(spaces->items[i]->name, name) == 0) {
             *space = spaces->items[i];
         }
     }
@@ -213,8 +215,8 @@ meshsync_status msy_spaces_by_number(meshsync_node *node, uint32_t number, meshs
     return status;
 }
 
-meshsync_status msy_spaces_at(meshsync_node *node, uint32_t index, meshsync_space **space,
-                              meshsync_error *error)
+static meshsync_status spaces_at(meshsync_node *node, bool local, uint32_t index,
+                                 meshsync_space **space, meshsync_error *error)
 {
     struct msy_spaces *spaces = &node->spaces;
     uint32_t at = 0;
@@ -222,13 +224,25 @@ meshsync_status msy_spaces_at(meshsync_node *node, uint32_t index, meshsync_spac
     (void)pthread_mutex_lock(&spaces->lock);
     meshsync_status status = spaces_refresh(node, error);
     for (uint32_t i = 0; i < spaces->count && status == MESHSYNC_OK && *space == NULL; i++) {
-        if (!atomic_load(&spaces->items[i]->erased)) {
+        if (!atomic_load(&spaces->items[i]->erased) && spaces->items[i]->local == local) {
             *space = at == index ? spaces->items[i] : NULL;
             at += 1;
         }
     }
     (void)pthread_mutex_unlock(&spaces->lock);
     return status == MESHSYNC_OK && *space == NULL ? MESHSYNC_E_END : status;
+}
+
+meshsync_status msy_spaces_at(meshsync_node *node, uint32_t index, meshsync_space **space,
+                              meshsync_error *error)
+{
+    return spaces_at(node, false, index, space, error);
+}
+
+meshsync_status msy_spaces_local_at(meshsync_node *node, uint32_t index, meshsync_space **space,
+                                    meshsync_error *error)
+{
+    return spaces_at(node, true, index, space, error);
 }
 
 void msy_spaces_synced(meshsync_node *node, uint32_t number)

@@ -47,7 +47,7 @@ static meshsync_status upgrade_read_facts(meshsync_space *space, struct upgrade_
     status = msy_access_row(txn, msy_space_in(txn, space->number), &row);
     if (status == MESHSYNC_OK) {
         facts->done = row.version >= facts->version;
-        facts->left = row.left;
+        facts->left = row.left || row.detached;
         facts->founder = memcmp(row.founder, space->node->id, sizeof row.founder) == 0;
         status = upgrade_find_old(space, txn, facts);
     }

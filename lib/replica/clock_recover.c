@@ -48,7 +48,7 @@ static meshsync_status recover_suspect(struct msy_replica *replica)
          i++) {
         const struct msy_space_state *space = &replica->spaces[i];
         uint64_t stamp = 0;
-        if (!space->erased && !space->row.left && space->has_own) {
+        if (!space->erased && !space->row.left && !space->row.detached && space->has_own) {
             status = msy_skew_timestamp(replica, space->number, &space->own.last, &stamp);
         }
         if (stamp > limit) {

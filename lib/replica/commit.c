@@ -345,6 +345,21 @@ static meshsync_status commit_identify(struct msy_replica *replica,
     return commit_choose_tag(replica, space->number);
 }
 
+/* Notes the change of a local space at `lsn`, so that the statistics can leave it out. */
+static meshsync_status commit_note_local(struct msy_replica *replica, uint64_t lsn)
+{
+    uint8_t value[16];
+    uint64_t before = lsn - 1;
+    const meshsync_status status = msy_history_skip_local(replica->txn, &before);
+    replica->local_changes += 1;
+    msy_put_be64(value, lsn);
+    msy_put_be64(value + 8, before);
+    return status == MESHSYNC_OK
+               ? msy_store_put(replica->txn, MSY_TABLE_META, msy_key_name(MSY_META_LOCAL_LSN),
+                               msy_bytes(value, sizeof value), MSY_PUT_ANY)
+               : status;
+}
+
 static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
 {
     struct msy_replica *replica = at->replica;
@@ -392,6 +407,9 @@ static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
     status = msy_track_change(replica, space, msy_identity_public(replica->identity), at->lsn);
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (space->row.local) {
+        return commit_note_local(replica, at->lsn);
     }
     replica->stats.changes_local += 1;
     replica->stats.changes_bytes += replica->change.bytes.len;

@@ -146,11 +146,12 @@ meshsync_status msy_replica_put_row(struct msy_replica *replica,
     }
     if (status == MESHSYNC_OK) {
         msy_space_row_write(&space->row, &row);
-        status = msy_store_put(
-            replica->txn, MSY_TABLE_SPACES,
-            msy_key_space(key, space->number,
-                          space->hidden ? MSY_SPACE_ROW_HIDDEN : MSY_SPACE_ROW_DESCRIPTOR),
-            msy_buf_bytes(&row), MSY_PUT_ANY);
+        status = msy_store_put(replica->txn, MSY_TABLE_SPACES,
+                               msy_key_space(key, space->number,
+                                             space->hidden      ? MSY_SPACE_ROW_HIDDEN
+                                             : space->row.local ? MSY_SPACE_ROW_LOCAL
+                                                                : MSY_SPACE_ROW_DESCRIPTOR),
+                               msy_buf_bytes(&row), MSY_PUT_ANY);
         msy_wipe(row.data, row.len);
     }
     msy_buf_fini(&row);

@@ -81,6 +81,10 @@ meshsync_status msy_sweep_add(struct msy_replica *replica, uint32_t space)
     if (status == MESHSYNC_OK) {
         status = msy_store_del(replica->txn, MSY_TABLE_SPACES,
                                msy_key_space(key, space, MSY_SPACE_ROW_DESCRIPTOR));
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            status = msy_store_del(replica->txn, MSY_TABLE_SPACES,
+                                   msy_key_space(key, space, MSY_SPACE_ROW_LOCAL));
+        }
         status =
             status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It is not a visible copy. */
     }

@@ -313,6 +313,7 @@ static void swap_memory(struct msy_install_job *job, const struct msy_space_stat
         memcpy(copy->row.invite_seed, old->row.invite_seed, sizeof copy->row.invite_seed);
     }
     copy->row.left = copy->row.left || old->row.left;
+    copy->row.detached = old->row.detached && !copy->row.left;
     copy->warned = old->warned;
     copy->erasure_hold_ms = old->erasure_hold_ms;
     copy->dirty = true;

@@ -118,6 +118,7 @@ meshsync_status msy_seal_check_void(struct msy_replica *replica, struct msy_spac
         return status;
     }
     space->row.left = true;
+    space->row.detached = false;
     msy_replica_space_changed(replica, space);
     status = msy_replica_put_row(replica, space);
     return status == MESHSYNC_OK

@@ -3,6 +3,7 @@
  * record. */
 #include "replica/space_create_join_leave.h"
 
+#include "base/dynamic_array.h"
 #include "base/error.h"
 #include "base/path_encoding.h"
 #include "replica/access_update.h"
@@ -31,10 +32,12 @@ static bool spaces_name_valid(meshsync_bytes name)
            memchr(name.data, 0, name.len) == NULL;
 }
 
-static struct msy_space_state *spaces_by_name(struct msy_replica *replica, const char *name)
+static struct msy_space_state *spaces_by_name(struct msy_replica *replica,
+                                              const struct msy_space_row_descriptor *row)
 {
     for (uint32_t i = 0; i < replica->spaces_count; i++) {
-        if (!replica->spaces[i].erased && strcmp(replica->spaces[i].row.name, name) == 0) {
+        if (!replica->spaces[i].erased && replica->spaces[i].row.local == row->local &&
+            strcmp(replica->spaces[i].row.name, row->name) == 0) {
             return &replica->spaces[i];
         }
     }
@@ -82,6 +85,16 @@ static meshsync_status spaces_new(struct msy_replica *replica,
         number = replica->space_next; /* Never reuse the number of an erased space. */
     }
     replica->space_next = number + 1;
+    /* Logs rotate through local spaces, and every batch visits every entry of the table. */
+    while (count-- > 0) {
+        struct msy_space_state *old = &replica->spaces[count];
+        if (old->erased && old->row.local) {
+            msy_vector_fini(&old->heads);
+            msy_vector_fini(&old->heads_stored);
+            msy_authz_fini(replica, old);
+            msy_array_close_gap(replica->spaces, replica->spaces_count--, count, sizeof *old);
+        }
+    }
     meshsync_status status = msy_replica_add_space(replica, row, number, space);
     if (status != MESHSYNC_OK) {
         return status;
@@ -163,7 +176,13 @@ meshsync_status msy_spaces_create(struct msy_replica *replica,
     memset(&row, 0, sizeof row);
     memset(&tip, 0, sizeof tip);
     memcpy(row.name, event->bytes.data, event->bytes.len);
-    if (spaces_by_name(replica, row.name) != NULL) {
+    row.local = event->detached;
+    row.detached = event->detached;
+    space = spaces_by_name(replica, &row);
+    if (space != NULL && row.local) {
+        return msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, space->number, NULL, NULL);
+    }
+    if (space != NULL) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
                              "a space of that name already exists");
     }
@@ -276,8 +295,13 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
     struct msy_tip tip;
     memset(&tip, 0, sizeof tip);
     int32_t reason = MESHSYNC_REFUSAL_NONE;
+    if (event->detached || space->row.local) {
+        return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
+                             "this space already exists here: apply the bundle instead");
+    }
+    const bool left = space->row.left || space->row.detached;
     meshsync_status status =
-        space->row.left ? MESHSYNC_OK : spaces_refused(replica, space, event->ticket, &reason);
+        left ? MESHSYNC_OK : spaces_refused(replica, space, event->ticket, &reason);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -287,7 +311,7 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
             "this device or its inviter has lost access, and a new ticket does not "
             "restore it: ask an administrator to grant it a role");
     }
-    if (!space->row.left && (!space->row.joining || reason <= MESHSYNC_REFUSAL_NOT_SYNCED)) {
+    if (!left && (!space->row.joining || reason <= MESHSYNC_REFUSAL_NOT_SYNCED)) {
         return spaces_refuse(
             replica, event->id, MESHSYNC_E_EXISTS,
             "this space already exists here: check its status instead of joining again");
@@ -298,6 +322,11 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
                              "or erase the local copy first");
     }
     space->row.left = false;
+    space->row.detached = false;
+    static const uint8_t unknown[sizeof space->row.discovery]; /* As in an adopted space. */
+    if (memcmp(space->row.discovery, unknown, sizeof unknown) == 0) {
+        memcpy(space->row.discovery, event->ticket->discovery, sizeof unknown);
+    }
     msy_replica_space_changed(replica, space);
     if (space->row.joining) {
         memcpy(space->row.invite_seed, event->ticket->invite_seed, sizeof space->row.invite_seed);
@@ -335,7 +364,7 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
             return spaces_rejoin(replica, event, other);
         }
     }
-    if (spaces_by_name(replica, row.name) != NULL) {
+    if (spaces_by_name(replica, &row) != NULL) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
                              "a space of that name already exists: give another name");
     }
@@ -347,8 +376,9 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
     memcpy(row.invite_seed, ticket->invite_seed, sizeof row.invite_seed);
     row.created_lsn = replica->lsn_last + 1;
     row.joining = memcmp(row.founder, device, sizeof row.founder) != 0;
+    row.detached = event->detached;
     meshsync_status status = spaces_new(replica, &row, &space);
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !row.detached) {
         status = spaces_apply(replica, space, ticket, &tip);
     }
     msy_wipe(&row, sizeof row);
@@ -438,7 +468,8 @@ meshsync_status msy_spaces_leave(struct msy_replica *replica, const struct msy_r
         return spaces_refuse(replica, event->id, MESHSYNC_E_NOT_FOUND, "there is no such space");
     }
     msy_replica_space_changed(replica, space);
-    space->row.left = true;
+    space->row.left = !space->row.local;
+    space->row.detached = space->row.local;
     msy_wipe(space->row.invite_seed, sizeof space->row.invite_seed);
     meshsync_status status =
         event->erase != 0 ? spaces_erase(replica, space) : msy_replica_put_row(replica, space);

@@ -558,7 +558,9 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
                                  uint64_t now_ms, msy_replica_early_fn early, void *user,
                                  struct msy_replica_effects *effects)
 {
+    const uint64_t lsn_before = replica->lsn_last;
     bool wrote = false;
+    replica->local_changes = 0;
     replica->effects = effects;
     replica->now_ms = now_ms;
     replica->spaces_changed = false;
@@ -591,7 +593,9 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
     }
     if (status == MESHSYNC_OK && wrote) {
         status = msy_store_commit(replica->txn);
-        replica->stats.commits += status == MESHSYNC_OK ? 1 : 0;
+        const bool local =
+            replica->local_changes > 0 && replica->local_changes == replica->lsn_last - lsn_before;
+        replica->stats.commits += status == MESHSYNC_OK && !local ? 1 : 0;
     } else {
         msy_store_abort(replica->txn);
     }

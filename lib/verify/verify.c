@@ -653,8 +653,9 @@ static meshsync_status verify_all(struct msy_alloc *alloc, struct msy_store_txn 
                                 .log_index = trail,
                                 .skip_signatures = true};
         status = verify_space(&at, error);
+        /* Damage in a local space must not keep the replicated data from opening. */
         if (status == MESHSYNC_E_STORE_CORRUPT &&
-            report.damaged_changes + report.damaged_indexes == 0) {
+            (row.local || report.damaged_changes + report.damaged_indexes == 0)) {
             *repaired += report.damaged_leaves;
             status = MESHSYNC_OK;
         }

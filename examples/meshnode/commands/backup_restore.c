@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "audit/tokens.h"
 #include "commands.h"
 #include "files/archive_report.h"
 #include "print.h"
@@ -66,6 +67,25 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
     return archive_print_json(ctx, &info, line);
 }
 
+/* A token that was revoked after the backup is valid again. */
+static void restore_warn_of_tokens(struct cli_context *ctx)
+{
+    meshsync_options options;
+    meshsync_node *node = NULL;
+    struct token *tokens = NULL;
+    size_t count = 0;
+    meshsync_options_init(&options, sizeof options);
+    options.path = ctx->dir;
+    options.mode = MESHSYNC_MODE_READ;
+    if (meshsync_node_open(&options, &node, NULL) == MESHSYNC_OK &&
+        token_list(node, &tokens, &count, NULL) == MESHSYNC_OK && count > 0) {
+        cli_warn(ctx, "the API tokens in the backup are valid again, even if they were revoked "
+                      "since; check them with 'meshnode token list'");
+    }
+    free(tokens);
+    (void)meshsync_node_close(node); /* Nothing was written. */
+}
+
 int cmd_restore(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -89,6 +109,7 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
                  "the restored node knows no peer; unless peers connect to it, start it with 'run "
                  "--peer ADDR:PORT' or 'run --lan all'");
     }
+    restore_warn_of_tokens(ctx);
     char folders[MESHSYNC_FILE_PATH_BYTES_MAX];
     if (snprintf(folders, sizeof folders, "%s/folders", ctx->dir) < (int)sizeof folders &&
         access(folders, F_OK) == 0) {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'repair' command, which moves a damaged store aside so that peers can rebuild it. */
+#include "audit/local.h"
 #include "commands.h"
 #include "print.h"
 #include "remedies.h"
@@ -32,11 +33,18 @@ int cmd_repair(struct cli_context *ctx, int argc, char **argv)
     options.create = 0;
     meshsync_status status = meshsync_node_open(&options, &node, &error);
     bool sound = status == MESHSYNC_OK && repair_is_intact(node);
+    uint32_t discarded = 0;
+    if (sound) {
+        status = local_repair(ctx, node, &discarded, &error);
+        sound = status == MESHSYNC_OK;
+    }
     if (node != NULL) {
-        (void)meshsync_node_close(node); /* Nothing was written, so errors do not matter. */
+        (void)meshsync_node_close(node); /* Any write is already durable. */
     }
     if (sound) {
-        return print_result(ctx, "sound", ctx->dir, "nothing to repair in");
+        return print_result(ctx, "sound", ctx->dir,
+                            discarded > 0 ? "the replicated data is intact in"
+                                          : "nothing to repair in");
     }
     /* Do not repair if the key file is damaged or missing. That error has the same status as a
      * damaged store, but moving the store aside would not fix it. */

@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "audit/audit.h"
 #include "daemon/control.h"
 #include "daemon/daemon.h"
 
@@ -189,6 +190,13 @@ static int session_command(struct control_session *session, struct cli_context *
     return code;
 }
 
+static uid_t server_peer_uid(int fd)
+{
+    struct ucred peer;
+    socklen_t len = sizeof peer;
+    return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) == 0 ? peer.uid : (uid_t)-1;
+}
+
 /* Parses and runs the request. Returns the exit code. */
 static int session_run(struct control_session *session, struct cli_context *ctx,
                        struct control_request *request)
@@ -210,6 +218,9 @@ static int session_run(struct control_session *session, struct cli_context *ctx,
                           &ctx->args, message);
     ctx->json = cli_given(&ctx->args, CLI_OPT_JSON);
     int code = good ? session_command(session, ctx) : cli_usage(ctx, "%s", message);
+    if (good && !cli_given(&ctx->args, CLI_OPT_HELP)) {
+        audit_user(ctx, code, server_peer_uid(session->fd));
+    }
     cli_args_fini(&ctx->args);
     return code;
 }
@@ -257,10 +268,12 @@ static void *session_thread(void *user)
 /* Only the node's own user and root may connect. */
 static bool server_peer_allowed(int fd)
 {
-    struct ucred peer;
-    socklen_t len = sizeof peer;
-    return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) == 0 &&
-           (peer.uid == geteuid() || peer.uid == 0);
+    const uid_t uid = server_peer_uid(fd);
+    const bool allowed = uid == geteuid() || uid == 0;
+    if (!allowed) {
+        audit_user(NULL, CLI_EXIT_REFUSED, uid);
+    }
+    return allowed;
 }
 
 static bool server_spawn(struct control_server *server, int fd)

@@ -2,11 +2,15 @@
 /* The table of a running node's services. */
 #include "daemon/services.h"
 
+#include "audit/audit.h"
+#include "audit/tokens.h"
 #include "daemon/event_log.h"
 
 /* Services start in this order and stop in reverse, so each may use those before it. */
 static const struct daemon_service *const services[] = {
     &event_log_service,
+    &tokens_service,
+    &audit_service,
 };
 enum { SERVICES_COUNT = sizeof services / sizeof services[0] };
 

@@ -88,6 +88,7 @@ static int import_commit(struct import *import, int32_t ack)
     }
     import->rows += import->rows_pending;
     import->txns++;
+    import->ctx->version = import->token;
     import->rows_pending = 0;
     import->line_committed = import->line;
     import_progress(import, false);

@@ -1,0 +1,345 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Queues audit records, and stores them in batches: once a second in a running node, and otherwise
+ * when the command ends. */
+#include "audit/audit.h"
+
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "audit/local.h"
+#include "audit/segments.h"
+#include "daemon/daemon.h"
+#include "values/values.h"
+
+enum {
+    AUDIT_TEXT_BYTES_MAX = 512,      /* Of one field. Every valid key fits. */
+    AUDIT_BATCH_BYTES = 64 << 10,    /* A larger commit would delay those of users. */
+    AUDIT_QUEUE_BYTES_MAX = 8 << 20, /* Of one kind: about 60,000 records. */
+    AUDIT_RETRY_S = 10,              /* Pause after the store has refused a batch. */
+    AUDIT_TRIM_S = 3600,             /* How often an idle node looks for expired segments. */
+    /* In each window, the first denials of the first sources are recorded, and the rest counted. */
+    AUDIT_WINDOW_MS = 60 * 1000,
+    AUDIT_SOURCES_MAX = 32,
+    AUDIT_DENIALS_MAX = 60
+};
+
+struct audit_lines {
+    char *text;
+    size_t len, cap;
+};
+
+struct audit_source {
+    char token[MESHSYNC_NAME_BYTES_MAX + 1], user[64], address[64];
+    uint64_t recorded, counted;
+};
+
+static struct {
+    atomic_bool reads;
+    _Atomic uint64_t total_bytes, lost_total;
+    pthread_t thread;
+
+    pthread_mutex_t lock; /* Guards this group of members. Never held during a commit. */
+    pthread_cond_t wake;
+    struct audit_lines queued[AUDIT_KINDS];
+    struct audit_source sources[AUDIT_SOURCES_MAX + 1]; /* The last stands for all others. */
+    size_t sources_count;
+    uint64_t window_ms;
+    uint64_t lost; /* Records that the log has yet to report as lost. */
+    bool dirty, urgent, stopping;
+
+    pthread_mutex_t store_lock;
+    struct audit_lines storing[AUDIT_KINDS]; /* After a failure, what remains to be stored. */
+} audit = {.lock = PTHREAD_MUTEX_INITIALIZER,
+           .wake = PTHREAD_COND_INITIALIZER,
+           .store_lock = PTHREAD_MUTEX_INITIALIZER};
+
+static json_t *audit_bytes(meshsync_bytes bytes)
+{
+    bytes.len = bytes.len < AUDIT_TEXT_BYTES_MAX ? bytes.len : AUDIT_TEXT_BYTES_MAX;
+    return bytes.data != NULL ? json_of_bytes(bytes) : json_integer(0);
+}
+
+static json_t *audit_text(const char *text)
+{
+    return text != NULL && text[0] != '\0' ? audit_bytes(meshsync_bytes_of(text)) : json_integer(0);
+}
+
+/* Returns the fields of enum audit_field as a string to free, or NULL if out of memory. */
+static char *audit_encode(const struct audit_access *access, uint64_t count)
+{
+    const bool wrote = access->version != NULL && access->version->len > 0;
+    json_t *fields = json_pack(
+        "[IooooooooiioI]", (json_int_t)local_now_us(), audit_text(access->token),
+        audit_text(access->user), audit_text(access->address), audit_text(access->command),
+        audit_text(access->space), audit_text(access->collection), audit_bytes(access->key),
+        audit_text(access->detail), (int)access->status, (int)access->http_status,
+        wrote ? json_of_token(access->version) : json_integer(0), (json_int_t)count);
+    char *line = json_dumps(fields, JSON_COMPACT);
+    json_decref(fields);
+    return line;
+}
+
+static void audit_raise(bool *flag)
+{
+    if (!*flag) {
+        *flag = true;
+        (void)pthread_cond_signal(&audit.wake);
+    }
+}
+
+/* Queues and frees a line. The caller holds the lock. */
+static void audit_enqueue(enum audit_kind kind, char *line)
+{
+    struct audit_lines *queue = &audit.queued[kind];
+    const size_t len = line != NULL ? strlen(line) + 1 : 0;
+    const size_t cap = queue->cap > 0 ? queue->cap * 2 : AUDIT_BATCH_BYTES;
+    if (queue->len + len > queue->cap && cap <= AUDIT_QUEUE_BYTES_MAX) {
+        char *text = realloc(queue->text, cap);
+        queue->text = text != NULL ? text : queue->text;
+        queue->cap = text != NULL ? cap : queue->cap;
+    }
+    if (line != NULL && queue->len + len <= queue->cap) {
+        line[len - 1] = '\n';
+        memcpy(queue->text + queue->len, line, len);
+        queue->len += len;
+    } else {
+        audit.lost++;
+        (void)atomic_fetch_add(&audit.lost_total, 1);
+    }
+    free(line);
+    audit_raise(&audit.dirty);
+    if (queue->len >= 4 * (size_t)AUDIT_BATCH_BYTES) {
+        audit_raise(&audit.urgent);
+    }
+}
+
+/* Queues the counts of denials and of lost records. The caller holds the lock. */
+static void audit_summarize(void)
+{
+    for (size_t i = 0; i <= AUDIT_SOURCES_MAX; i++) {
+        struct audit_source *source = &audit.sources[i];
+        const struct audit_access access = {.token = source->token,
+                                            .user = source->user,
+                                            .address = source->address,
+                                            .detail = "further denials",
+                                            .status = MESHSYNC_E_REFUSED};
+        if (source->counted > 0) {
+            audit_enqueue(AUDIT_DENIED, audit_encode(&access, source->counted));
+            source->counted = 0;
+        }
+    }
+    if (audit.lost > 0 && audit.queued[AUDIT_ADMIN].len < AUDIT_BATCH_BYTES) {
+        const struct audit_access access = {
+            .command = "audit", .detail = "records were lost", .status = MESHSYNC_E_LIMIT};
+        char *line = audit_encode(&access, audit.lost);
+        audit.lost = 0;
+        audit_enqueue(AUDIT_ADMIN, line);
+    }
+}
+
+/* Returns false if a denial is only counted. */
+static bool audit_admit_denial(const struct audit_access *access)
+{
+    struct audit_source own = {.recorded = 0};
+    (void)snprintf(own.token, sizeof own.token, "%s", access->token != NULL ? access->token : "");
+    (void)snprintf(own.user, sizeof own.user, "%s", access->user != NULL ? access->user : "");
+    (void)snprintf(own.address, sizeof own.address, "%s",
+                   access->address != NULL ? access->address : "");
+    (void)pthread_mutex_lock(&audit.lock);
+    if (monotonic_ms() - audit.window_ms >= AUDIT_WINDOW_MS) {
+        audit_summarize();
+        memset(audit.sources, 0, sizeof audit.sources);
+        audit.sources_count = 0;
+        audit.window_ms = monotonic_ms();
+    }
+    struct audit_source *source = audit.sources;
+    const struct audit_source *end = source + audit.sources_count;
+    while (source < end &&
+           (strcmp(source->address, own.address) != 0 || strcmp(source->token, own.token) != 0 ||
+            strcmp(source->user, own.user) != 0)) {
+        source++;
+    }
+    if (source == end && audit.sources_count < AUDIT_SOURCES_MAX) {
+        audit.sources[audit.sources_count++] = own;
+    }
+    const bool admitted = source->recorded < AUDIT_DENIALS_MAX;
+    source->recorded += admitted ? 1 : 0;
+    source->counted += admitted ? 0 : 1;
+    audit_raise(&audit.dirty);
+    (void)pthread_mutex_unlock(&audit.lock);
+    return admitted;
+}
+
+uint64_t audit_lost(void)
+{
+    return atomic_load(&audit.lost_total);
+}
+
+bool audit_wants(enum audit_kind kind)
+{
+    return kind != AUDIT_READ || atomic_load(&audit.reads);
+}
+
+void audit_record(const struct audit_access *access)
+{
+    if (audit_wants(access->kind) && (access->kind != AUDIT_DENIED || audit_admit_denial(access))) {
+        char *line = audit_encode(access, 0);
+        (void)pthread_mutex_lock(&audit.lock);
+        audit_enqueue(access->kind, line);
+        (void)pthread_mutex_unlock(&audit.lock);
+    }
+}
+
+static meshsync_status audit_trim(meshsync_node *node, enum audit_kind kind, meshsync_error *error)
+{
+    bool early = false;
+    char detail[96];
+    const meshsync_status status = segments_trim(node, kind, &early, error);
+    if (early) {
+        (void)snprintf(detail, sizeof detail,
+                       "the oldest %s records were discarded to stay within audit_max",
+                       audit_kind_names[kind]);
+        audit_record(&(struct audit_access){
+            .kind = kind, .command = "audit", .detail = detail, .status = MESHSYNC_E_LIMIT});
+    }
+    return status;
+}
+
+/* Stores audit.storing[kind]. The caller holds store_lock. */
+static meshsync_status audit_store(meshsync_node *node, enum audit_kind kind, meshsync_error *error)
+{
+    struct audit_lines *lines = &audit.storing[kind];
+    const uint64_t segment_bytes =
+        lines->len > 0 ? segments_size(node, kind, atomic_load(&audit.total_bytes)) : 0;
+    const size_t good =
+        segment_bytes / 4 < AUDIT_BATCH_BYTES ? segment_bytes / 4 : AUDIT_BATCH_BYTES;
+    meshsync_status status = MESHSYNC_OK;
+    size_t at = 0;
+    while (status == MESHSYNC_OK && at < lines->len) {
+        size_t end = at + good < lines->len ? at + good + 1 : lines->len;
+        while (lines->text[end - 1] != '\n') {
+            end++;
+        }
+        const meshsync_bytes batch = {(const uint8_t *)lines->text + at, end - at};
+        status = segments_append(node, kind, batch, segment_bytes, error);
+        at = status == MESHSYNC_OK ? end : at;
+    }
+    if (at < lines->len) {
+        memmove(lines->text, lines->text + at, lines->len - at);
+        lines->len -= at;
+    } else {
+        free(lines->text);
+        *lines = (struct audit_lines){.len = 0};
+    }
+    return status;
+}
+
+static meshsync_status audit_flush_kind(meshsync_node *node, enum audit_kind kind,
+                                        meshsync_error *error)
+{
+    /* Trim first, because that frees space in a full store and may add a record. */
+    const meshsync_status trimmed = audit_trim(node, kind, error);
+    meshsync_status status = audit_store(node, kind, error);
+    if (status == MESHSYNC_OK) {
+        (void)pthread_mutex_lock(&audit.lock);
+        audit.storing[kind] = audit.queued[kind];
+        audit.queued[kind] = (struct audit_lines){.len = 0};
+        (void)pthread_mutex_unlock(&audit.lock);
+        status = audit_store(node, kind, error);
+    }
+    return status == MESHSYNC_OK ? trimmed : status;
+}
+
+meshsync_status audit_flush(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    (void)pthread_mutex_lock(&audit.store_lock);
+    (void)pthread_mutex_lock(&audit.lock);
+    audit_summarize();
+    audit.dirty = audit.urgent = false;
+    (void)pthread_mutex_unlock(&audit.lock);
+    for (int kind = 0; kind < AUDIT_KINDS; kind++) {
+        meshsync_error inner = {.status = MESHSYNC_OK};
+        const meshsync_status stored = audit_flush_kind(node, (enum audit_kind)kind, &inner);
+        if (stored != MESHSYNC_OK) {
+            status =
+                daemon_fail(error, stored, "cannot write the audit log: %s",
+                            inner.status == stored ? inner.message : meshsync_strerror(stored));
+        }
+    }
+    if (status != MESHSYNC_OK) {
+        (void)pthread_mutex_lock(&audit.lock);
+        audit_raise(&audit.dirty);
+        (void)pthread_mutex_unlock(&audit.lock);
+    }
+    (void)pthread_mutex_unlock(&audit.store_lock);
+    return status;
+}
+
+/* ---- The service of a running node ---- */
+
+/* Waits until the flag is set or the time has passed. Returns false if the node is stopping. */
+static bool audit_wait(const bool *flag, time_t seconds)
+{
+    struct timespec deadline;
+    int late = 0;
+    (void)clock_gettime(CLOCK_MONOTONIC, &deadline);
+    deadline.tv_sec += seconds;
+    (void)pthread_mutex_lock(&audit.lock);
+    while (!*flag && !audit.stopping && late == 0) {
+        late = pthread_cond_clockwait(&audit.wake, &audit.lock, CLOCK_MONOTONIC, &deadline);
+    }
+    const bool stopping = audit.stopping;
+    (void)pthread_mutex_unlock(&audit.lock);
+    return !stopping;
+}
+
+static void *audit_main(void *node)
+{
+    bool failing = false;
+    for (bool running = true; running;) {
+        meshsync_error error = {.status = MESHSYNC_OK};
+        running = failing ? audit_wait(&audit.stopping, AUDIT_RETRY_S)
+                          : audit_wait(&audit.dirty, AUDIT_TRIM_S) && audit_wait(&audit.urgent, 1);
+        const bool failed = audit_flush(node, &error) != MESHSYNC_OK;
+        if (failed && (!failing || !running)) {
+            daemon_log(MESHSYNC_LOG_WARN, "audit", "%s; the latest records are %s", error.message,
+                       running ? "kept in memory until that is fixed" : "lost");
+        }
+        failing = failed;
+    }
+    return NULL;
+}
+
+static meshsync_status audit_configure(struct daemon *daemon, const struct settings *settings,
+                                       meshsync_error *error)
+{
+    (void)daemon;
+    (void)error;
+    atomic_store(&audit.reads, settings->http.audit_reads);
+    return MESHSYNC_OK;
+}
+
+static meshsync_status audit_start(struct daemon *daemon, const struct settings *settings,
+                                   meshsync_error *error)
+{
+    const int failure = pthread_create(&audit.thread, NULL, audit_main, daemon->node);
+    return failure == 0 ? audit_configure(daemon, settings, error)
+                        : daemon_fail(error, MESHSYNC_E_RESOURCE,
+                                      "cannot start the audit log's thread: %s", strerror(failure));
+}
+
+static void audit_stop(struct daemon *daemon)
+{
+    (void)daemon;
+    (void)pthread_mutex_lock(&audit.lock);
+    audit_raise(&audit.stopping);
+    (void)pthread_mutex_unlock(&audit.lock);
+    (void)pthread_join(audit.thread, NULL);
+}
+
+const struct daemon_service audit_service = {
+    .start = audit_start, .reload = audit_configure, .stop = audit_stop};

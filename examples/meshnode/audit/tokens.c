@@ -1,0 +1,349 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Stores API tokens in the local space "_local". One collection maps the hash of a secret to its
+ * token, and another maps a name to that hash. Secrets are random, so a fast hash suffices. */
+#include "audit/tokens.h"
+
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "audit/local.h"
+#include "daemon/daemon.h"
+
+#define TOKENS_SPACE "_local"
+#define TOKENS_BY_HASH "tokens"
+#define TOKENS_BY_NAME "token_names"
+#define TOKENS_PROVISIONED "token_file"
+#define TOKENS_PREFIX "msk_" /* Lets secret scanners recognize a token. */
+#define TOKENS_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
+
+enum {
+    TOKEN_HASH_BYTES = 32,
+    TOKEN_HEAD_BYTES = 17,      /* Role, creation time and expiry. The name and the space follow. */
+    TOKEN_FILE_BYTES_MIN = 16,  /* A shorter secret could be guessed. */
+    TOKEN_FILE_BYTES_MAX = 512, /* A longer text is probably the wrong file. */
+    TOKENS_COUNT_MAX = 4096,    /* Creating a token reads all others. */
+    /* Compaction ends rollback to release 0.2, so it waits for this many changes. */
+    TOKENS_COMPACT_CHANGES = 1024
+};
+
+static struct {
+    pthread_mutex_t lock;
+    meshsync_node *node;
+    meshsync_space *space;          /* The local space of `node`, once it is known. */
+    uint8_t hash[TOKEN_HASH_BYTES]; /* Of the secret in token_file. */
+    struct token provisioned;       /* Its role is 0 without token_file. */
+} shared = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+static const char *const role_names[] = {"", "read", "write", "admin"};
+
+const char *token_role_name(enum token_role role)
+{
+    return role_names[role];
+}
+
+bool token_role_parse(const char *name, enum token_role *role)
+{
+    for (int i = TOKEN_READ; i <= TOKEN_ADMIN; i++) {
+        if (strcmp(name, role_names[i]) == 0) {
+            *role = (enum token_role)i;
+            return true;
+        }
+    }
+    return false;
+}
+
+bool token_expired(const struct token *token)
+{
+    return token->expires_ms != 0 && token->expires_ms <= local_now_us() / 1000;
+}
+
+static void token_hash(const char *secret, uint8_t hash[TOKEN_HASH_BYTES])
+{
+    (void)crypto_generichash(hash, TOKEN_HASH_BYTES, (const uint8_t *)secret, strlen(secret), NULL,
+                             0);
+}
+
+static meshsync_status token_decode(meshsync_bytes bytes, struct token *token)
+{
+    if (bytes.len < TOKEN_HEAD_BYTES + sizeof token->name + sizeof token->space ||
+        bytes.data[0] < TOKEN_READ || bytes.data[0] > TOKEN_ADMIN) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    *token = (struct token){.role = (enum token_role)bytes.data[0],
+                            .created_ms = local_get_u64(bytes.data + 1),
+                            .expires_ms = local_get_u64(bytes.data + 9)};
+    memcpy(token->name, bytes.data + TOKEN_HEAD_BYTES, MESHSYNC_NAME_BYTES_MAX);
+    memcpy(token->space, bytes.data + TOKEN_HEAD_BYTES + sizeof token->name,
+           MESHSYNC_NAME_BYTES_MAX);
+    return MESHSYNC_OK;
+}
+
+/* Returns E_NOT_FOUND if the node has never had a token. */
+static meshsync_status tokens_space(meshsync_node *node, meshsync_space **space)
+{
+    meshsync_status status = MESHSYNC_OK;
+    (void)pthread_mutex_lock(&shared.lock);
+    *space = shared.node == node ? shared.space : NULL;
+    for (uint32_t i = 0; *space == NULL && status == MESHSYNC_OK; i++) {
+        status = meshsync_local_at(node, i, space);
+        if (status == MESHSYNC_OK && strcmp(meshsync_space_name(*space), TOKENS_SPACE) != 0) {
+            *space = NULL;
+        }
+    }
+    shared.node = node;
+    shared.space = *space;
+    (void)pthread_mutex_unlock(&shared.lock);
+    return status == MESHSYNC_E_END ? MESHSYNC_E_NOT_FOUND : status;
+}
+
+static meshsync_status token_find(meshsync_node *node, meshsync_bytes hash, struct token *token)
+{
+    meshsync_space *space = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    meshsync_status status = tokens_space(node, &space);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, NULL) : status;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_get(snapshot, TOKENS_BY_HASH, &(meshsync_path){&hash, 1}, &entry, NULL);
+        status = status == MESHSYNC_OK ? token_decode(entry.value.bytes, token) : status;
+    }
+    meshsync_snapshot_close(snapshot);
+    return status;
+}
+
+meshsync_status token_check(meshsync_node *node, const char *secret, struct token *token)
+{
+    uint8_t hash[TOKEN_HASH_BYTES];
+    token_hash(secret, hash);
+    (void)pthread_mutex_lock(&shared.lock);
+    const bool provisioned =
+        shared.provisioned.role != 0 && sodium_memcmp(hash, shared.hash, sizeof hash) == 0;
+    *token = provisioned ? shared.provisioned : (struct token){.name = ""};
+    (void)pthread_mutex_unlock(&shared.lock);
+    const meshsync_status status =
+        provisioned ? MESHSYNC_OK : token_find(node, (meshsync_bytes){hash, sizeof hash}, token);
+    return status == MESHSYNC_E_NOT_FOUND || token_expired(token) ? MESHSYNC_E_AUTH : status;
+}
+
+static int token_compare(const void *a, const void *b)
+{
+    return strcmp(((const struct token *)a)->name, ((const struct token *)b)->name);
+}
+
+meshsync_status token_list(meshsync_node *node, struct token **tokens, size_t *count,
+                           meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    uint64_t stored = 0;
+    meshsync_status status = tokens_space(node, &space);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, error) : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_snapshot_count(snapshot, TOKENS_BY_HASH, &stored, error)
+                 : status;
+    *count = 0;
+    *tokens = calloc(stored + 1, sizeof **tokens);
+    if (*tokens == NULL) {
+        meshsync_snapshot_close(snapshot);
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    status = status == MESHSYNC_OK
+                 ? meshsync_scan_open(snapshot, TOKENS_BY_HASH, NULL, &scan, error)
+                 : status;
+    while (status == MESHSYNC_OK && *count < stored &&
+           (status = meshsync_scan_next(scan, &entry, error)) == MESHSYNC_OK) {
+        status = token_decode(entry.value.bytes, &(*tokens)[(*count)++]);
+    }
+    meshsync_scan_close(scan);
+    meshsync_snapshot_close(snapshot);
+    (void)pthread_mutex_lock(&shared.lock);
+    if (shared.provisioned.role != 0) {
+        (*tokens)[(*count)++] = shared.provisioned;
+    }
+    (void)pthread_mutex_unlock(&shared.lock);
+    qsort(*tokens, *count, sizeof **tokens, token_compare);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Commits the transaction if `status` is OK, and aborts it otherwise. */
+static meshsync_status tokens_commit(meshsync_space *space, meshsync_txn *txn,
+                                     meshsync_status status, meshsync_error *error)
+{
+    meshsync_digest digest = {.size = sizeof digest};
+    if (status != MESHSYNC_OK) {
+        meshsync_txn_abort(txn);
+        return status;
+    }
+    status = meshsync_txn_commit(txn, NULL, NULL, error);
+    if (status == MESHSYNC_OK && meshsync_space_digest(space, &digest, NULL) == MESHSYNC_OK &&
+        digest.changes % TOKENS_COMPACT_CHANGES == 0) {
+        const meshsync_status compacted = meshsync_space_compact(space, NULL, NULL, NULL);
+        (void)compacted; /* The next compaction makes up for a failure. */
+    }
+    return status;
+}
+
+/* Deletes a token. If `if_expired`, one that is valid is kept. */
+static meshsync_status token_delete(meshsync_node *node, const char *name, bool if_expired,
+                                    meshsync_error *error)
+{
+    const meshsync_bytes key = meshsync_bytes_of(name);
+    const meshsync_path path = {&key, 1};
+    meshsync_space *space = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_txn *txn = NULL;
+    meshsync_entry entry = {.kind = 0};
+    struct token token = {.name = ""};
+    meshsync_status status = tokens_space(node, &space);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_get(snapshot, TOKENS_BY_NAME, &path, &entry, error)
+                                   : status;
+    if (status == MESHSYNC_OK && if_expired) {
+        status = token_find(node, entry.value.bytes, &token);
+        status = status == MESHSYNC_OK && !token_expired(&token) ? MESHSYNC_E_NOT_FOUND : status;
+    }
+    const meshsync_condition unchanged = {.context = entry.context, .kind = MESHSYNC_IF_CONTEXT};
+    const meshsync_path hash = {&entry.value.bytes, 1};
+    status = status == MESHSYNC_OK ? meshsync_txn_begin(space, &txn, error) : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_txn_delete(txn, TOKENS_BY_NAME, &path, &unchanged, error)
+                 : status;
+    status = status == MESHSYNC_OK ? meshsync_txn_delete(txn, TOKENS_BY_HASH, &hash, NULL, error)
+                                   : status;
+    meshsync_snapshot_close(snapshot);
+    status = tokens_commit(space, txn, status, error);
+    return status == MESHSYNC_E_CONFLICT ? MESHSYNC_E_NOT_FOUND : status;
+}
+
+meshsync_status token_revoke(meshsync_node *node, const char *name, meshsync_error *error)
+{
+    if (strcmp(name, TOKENS_PROVISIONED) == 0) {
+        return daemon_fail(error, MESHSYNC_E_STATE,
+                           "this token comes from the configuration; change or remove token_file, "
+                           "and run 'meshnode reload'");
+    }
+    const meshsync_status status = token_delete(node, name, false, error);
+    /* The message omits the argument, which may be a secret that was given by mistake. */
+    return status == MESHSYNC_E_NOT_FOUND
+               ? daemon_fail(error, status,
+                             "no token has this name; 'meshnode token list' shows the names")
+               : status;
+}
+
+/* Deletes the expired tokens, and checks that another one fits. */
+static meshsync_status tokens_prune(meshsync_node *node, meshsync_error *error)
+{
+    struct token *tokens = NULL;
+    size_t count = 0;
+    size_t valid = 0;
+    meshsync_status status = token_list(node, &tokens, &count, error);
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        if (token_expired(&tokens[i])) {
+            status = token_delete(node, tokens[i].name, true, error);
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        } else {
+            valid++;
+        }
+    }
+    free(tokens);
+    return status == MESHSYNC_OK && valid >= TOKENS_COUNT_MAX
+               ? daemon_fail(error, MESHSYNC_E_LIMIT,
+                             "the node already has %zu tokens; revoke some", valid)
+               : status;
+}
+
+static meshsync_status token_store(meshsync_space *space, const struct token *token,
+                                   const char *secret, meshsync_error *error)
+{
+    uint8_t hash[TOKEN_HASH_BYTES];
+    uint8_t bytes[TOKEN_HEAD_BYTES + sizeof token->name + sizeof token->space] = {
+        (uint8_t)token->role};
+    token_hash(secret, hash);
+    local_put_u64(bytes + 1, token->created_ms);
+    local_put_u64(bytes + 9, token->expires_ms);
+    memcpy(bytes + TOKEN_HEAD_BYTES, token->name, strlen(token->name) + 1);
+    memcpy(bytes + TOKEN_HEAD_BYTES + sizeof token->name, token->space, strlen(token->space) + 1);
+    const char *const collections[] = {TOKENS_BY_NAME, TOKENS_BY_HASH};
+    const meshsync_bytes keys[] = {meshsync_bytes_of(token->name), {hash, sizeof hash}};
+    const meshsync_value values[] = {meshsync_value_bytes(hash, sizeof hash),
+                                     meshsync_value_bytes(bytes, sizeof bytes)};
+    const meshsync_condition absent = {.kind = MESHSYNC_IF_ABSENT};
+    meshsync_txn *txn = NULL;
+    meshsync_status status = meshsync_txn_begin(space, &txn, error);
+    for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+        status = meshsync_txn_put(txn, collections[i], &(meshsync_path){&keys[i], 1}, &values[i],
+                                  &absent, error);
+    }
+    status = tokens_commit(space, txn, status, error);
+    return status == MESHSYNC_E_CONFLICT
+               ? daemon_fail(error, MESHSYNC_E_EXISTS,
+                             "the token '%s' already exists; revoke it, or choose another name",
+                             token->name)
+               : status;
+}
+
+meshsync_status token_create(meshsync_node *node, struct token *token,
+                             char secret[TOKEN_SECRET_BYTES], meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    const size_t len = strlen(token->name);
+    if (len == 0 || strspn(token->name, TOKENS_LETTERS "._@-") != len ||
+        strcmp(token->name, TOKENS_PROVISIONED) == 0) {
+        return daemon_fail(error, MESHSYNC_E_INVALID,
+                           "invalid token name: use 1 to %d ASCII letters, digits or the "
+                           "characters ._@- (the name " TOKENS_PROVISIONED " is reserved)",
+                           MESHSYNC_NAME_BYTES_MAX);
+    }
+    if (token->name[len - 1] == '-') {
+        (void)snprintf(token->name + len, sizeof token->name - len, "%08x", randombytes_random());
+    }
+    memcpy(secret, TOKENS_PREFIX, sizeof TOKENS_PREFIX);
+    for (size_t i = strlen(TOKENS_PREFIX); i < TOKEN_SECRET_BYTES - 1; i++) { /* 256 bits. */
+        secret[i] = TOKENS_LETTERS[randombytes_uniform(sizeof TOKENS_LETTERS - 1)];
+    }
+    secret[TOKEN_SECRET_BYTES - 1] = '\0';
+    token->created_ms = local_now_us() / 1000;
+    meshsync_status status = local_ensure(node, TOKENS_SPACE, TOKENS_BY_HASH, &space, error);
+    status = status == MESHSYNC_OK ? local_ensure(node, TOKENS_SPACE, TOKENS_BY_NAME, &space, error)
+                                   : status;
+    status = status == MESHSYNC_OK ? tokens_prune(node, error) : status;
+    return status == MESHSYNC_OK ? token_store(space, token, secret, error) : status;
+}
+
+/* ---- The token in [http] token_file, which is never stored ---- */
+
+static meshsync_status tokens_check_settings(const struct settings *settings, meshsync_error *error)
+{
+    const char *text = settings->http.token.text;
+    const size_t len = text != NULL ? strlen(text) : 0;
+    return text == NULL || (len >= TOKEN_FILE_BYTES_MIN && len <= TOKEN_FILE_BYTES_MAX &&
+                            strspn(text, TOKENS_LETTERS "-._~+/=") == len)
+               ? MESHSYNC_OK
+               : daemon_fail(error, MESHSYNC_E_INVALID,
+                             "token_file must hold one line of %d to %d ASCII letters, digits or "
+                             "the characters -._~+/=; create it with 'openssl rand -hex 32'",
+                             TOKEN_FILE_BYTES_MIN, TOKEN_FILE_BYTES_MAX);
+}
+
+static meshsync_status tokens_apply_settings(struct daemon *daemon, const struct settings *settings,
+                                             meshsync_error *error)
+{
+    const char *text = settings->http.token.text;
+    struct token token = {.name = TOKENS_PROVISIONED, .created_ms = daemon->started_unix_ms};
+    if (text != NULL && !token_role_parse(settings->http.token_role, &token.role)) {
+        return daemon_fail(error, MESHSYNC_E_INVALID, "token_role must be read, write or admin");
+    }
+    (void)pthread_mutex_lock(&shared.lock);
+    token_hash(text != NULL ? text : "", shared.hash);
+    shared.provisioned = token;
+    (void)pthread_mutex_unlock(&shared.lock);
+    return MESHSYNC_OK;
+}
+
+const struct daemon_service tokens_service = {.check = tokens_check_settings,
+                                              .start = tokens_apply_settings,
+                                              .reload = tokens_apply_settings};
