@@ -82,7 +82,8 @@ static bool dispatch_asks_owner(const struct cli_context *ctx)
 {
     const cli_handler handler = ctx->command->handler;
     return (ctx->command->flags & CLI_RUNNING) != 0 || handler == cmd_status || handler == cmd_id ||
-           handler == cmd_wait || handler == cmd_content_info;
+           handler == cmd_wait || handler == cmd_content_info || handler == cmd_doctor ||
+           handler == cmd_survey;
 }
 
 static bool dispatch_has_file(const struct cli_context *ctx, const char *name)
@@ -182,6 +183,9 @@ static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
                             : "there is no node in '%s'; create one with 'meshnode init', or "
                               "select another directory with -d DIR",
                         ctx->dir);
+    }
+    if (status == MESHSYNC_E_STORE_CORRUPT && ctx->command->handler == cmd_doctor) {
+        return cmd_doctor_unreadable(ctx, error);
     }
     if (status == MESHSYNC_E_STORE_LOCKED) {
         char owner[64];

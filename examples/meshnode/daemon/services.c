@@ -5,10 +5,12 @@
 #include "audit/audit.h"
 #include "audit/tokens.h"
 #include "daemon/event_log.h"
+#include "doctor/responder.h"
 
 /* Services start in this order and stop in reverse, so each may use those before it. */
 static const struct daemon_service *const services[] = {
     &event_log_service,
+    &survey_service,
     &tokens_service,
     &audit_service,
 };
