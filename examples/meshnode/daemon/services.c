@@ -6,6 +6,7 @@
 #include "audit/tokens.h"
 #include "daemon/event_log.h"
 #include "doctor/responder.h"
+#include "metrics/metrics.h"
 
 /* Services start in this order and stop in reverse, so each may use those before it. */
 static const struct daemon_service *const services[] = {
@@ -13,6 +14,7 @@ static const struct daemon_service *const services[] = {
     &survey_service,
     &tokens_service,
     &audit_service,
+    &metrics_service,
 };
 enum { SERVICES_COUNT = sizeof services / sizeof services[0] };
 

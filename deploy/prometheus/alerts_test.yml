@@ -1,0 +1,342 @@
+# SPDX-License-Identifier: Apache-2.0
+# For 'promtool test rules': each alert waits, fires and clears, and normal operation fires none.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: a node stops and returns
+    interval: 1m
+    input_series:
+      - series: 'up{job="meshnode"}'
+        values: 0x9 1x9
+    promql_expr_test:
+      - {eval_time: 4m, expr: &firing 'count by (alertname) (ALERTS{alertstate="firing"})'}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="NodeDown"}', value: 1}]
+      - {eval_time: 10m, expr: *firing}
+
+  - name: all peers are lost
+    interval: 1m
+    input_series:
+      - series: 'meshsync_space_peers{space="s"}'
+        values: 0x9 1x9
+      - series: 'meshsync_space_devices{space="s"}'
+        values: 3x19
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="Isolated"}', value: 1}]
+      - {eval_time: 10m, expr: *firing}
+
+  - name: a new node reaches no member
+    interval: 1m
+    input_series:
+      - series: 'meshsync_space_peers{space="s"}'
+        values: 0x9 1x9
+      - series: 'meshsync_space_devices{space="s"}'
+        values: 0x19
+      - series: 'meshsync_space_admitted{space="s"}'
+        values: 0x19
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="Isolated"}', value: 1}]
+      - {eval_time: 10m, expr: *firing}
+
+  - name: a node is the only device
+    interval: 1m
+    input_series:
+      - series: 'meshsync_space_peers{space="s"}'
+        values: 0x60
+      - series: 'meshsync_space_devices{space="s"}'
+        values: 1x60
+      - series: 'meshsync_space_admitted{space="s"}'
+        values: 1x60
+    promql_expr_test:
+      - {eval_time: 60m, expr: &ever 'count_over_time(ALERTS{alertstate="firing"}[2h])'}
+
+  - name: the lag stays
+    interval: 1m
+    input_series:
+      - series: 'meshsync_peer_lag_changes{space="s",peer="p"}'
+        values: 5x14 0x9
+      - series: 'meshsync_peer_lag_seconds{space="s",peer="p"}'
+        values: 60+60x14 0x9
+    promql_expr_test:
+      - {eval_time: 9m, expr: *firing}
+      - eval_time: 10m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="PeerStuck"}', value: 1}]
+      - {eval_time: 15m, expr: *firing}
+
+  - name: a lag of unknown age grows
+    interval: 1m
+    input_series:
+      - series: 'meshsync_peer_lag_changes{space="s",peer="p"}'
+        values: 5+9x14 0x9
+    promql_expr_test:
+      - {eval_time: 9m, expr: *firing}
+      - eval_time: 10m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="PeerStuck"}', value: 1}]
+      - {eval_time: 15m, expr: *firing}
+
+  - name: a busy peer has a constant lag
+    interval: 1m
+    input_series:
+      - series: 'meshsync_peer_lag_changes{space="s",peer="p"}'
+        values: 5x60
+      - series: 'meshsync_peer_lag_seconds{space="s",peer="p"}'
+        values: 0.1x60
+    promql_expr_test:
+      - {eval_time: 60m, expr: *ever}
+
+  - name: a peer catches up
+    interval: 1m
+    input_series:
+      - series: 'meshsync_peer_lag_changes{space="s",peer="p"}'
+        values: 9000-100x60
+      - series: 'meshsync_peer_lag_seconds{space="s",peer="p"}'
+        values: 86400x60
+    promql_expr_test:
+      - {eval_time: 60m, expr: *ever}
+
+  - name: a peer downloads a snapshot
+    interval: 1m
+    input_series:
+      - series: 'meshsync_peer_lag_changes{space="s",peer="p"}'
+        values: 9000x60
+      - series: 'meshsync_node_info{instance="b",id="p",release="r"}'
+        values: 1x60
+      - series: 'meshsync_space_install_bytes{instance="b",space="t"}'
+        values: 0+1000x60
+    promql_expr_test:
+      - {eval_time: 60m, expr: *ever}
+
+  - name: a link is metered
+    interval: 1m
+    input_series:
+      - series: 'meshsync_peer_lag_changes{space="s",peer="p"}'
+        values: 5x60
+      - series: 'meshsync_peer_metered{space="s",peer="p"}'
+        values: 1x60
+    promql_expr_test:
+      - {eval_time: 60m, expr: *ever}
+
+  - name: sending is paused
+    interval: 1m
+    input_series:
+      - series: 'meshsync_peer_lag_changes{space="s",peer="p"}'
+        values: 5x60
+      - series: 'meshsync_paused'
+        values: 1x60
+    promql_expr_test:
+      - {eval_time: 60m, expr: *ever}
+
+  - name: a tenth of the changes is slow
+    interval: 1m
+    input_series:
+      - series: 'meshsync_replication_latency_seconds_bucket{le="1.0"}'
+        values: 0+90x20 1900+100x20
+      - series: 'meshsync_replication_latency_seconds_bucket{le="5.0"}'
+        values: 0+90x20 1900+100x20
+      - series: 'meshsync_replication_latency_seconds_bucket{le="15.0"}'
+        values: 0+100x41
+      - series: 'meshsync_replication_latency_seconds_bucket{le="+Inf"}'
+        values: 0+100x41
+    promql_expr_test:
+      - {eval_time: 15m, expr: *firing}
+      - eval_time: 16m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="ReplicationSlow"}', value: 1}]
+      - {eval_time: 26m, expr: *firing}
+
+  - name: one burst is slow
+    interval: 1m
+    input_series:
+      - series: 'meshsync_replication_latency_seconds_bucket{le="1.0"}'
+        values: 0+100x60
+      - series: 'meshsync_replication_latency_seconds_bucket{le="5.0"}'
+        values: 0+100x60
+      - series: 'meshsync_replication_latency_seconds_bucket{le="15.0"}'
+        values: 0 9000+100x59
+      - series: 'meshsync_replication_latency_seconds_bucket{le="+Inf"}'
+        values: 0 9000+100x59
+    promql_expr_test:
+      - {eval_time: 60m, expr: *ever}
+
+  - name: digests differ
+    interval: 1m
+    input_series:
+      - series: 'meshsync_peer_diverged{space="s",peer="p"}'
+        values: 1x9 0x9
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="Diverged"}', value: 1}]
+      - {eval_time: 10m, expr: *firing}
+
+  - name: a clock is behind
+    interval: 1m
+    input_series:
+      - series: 'meshsync_peer_clock_offset_seconds{peer="p"}'
+        values: -31x9 29x9
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="ClockSkew"}', value: 1}]
+      - {eval_time: 10m, expr: *firing}
+
+  - name: changes are held
+    interval: 1m
+    input_series:
+      - series: 'meshsync_changes_held'
+        values: 1x9 0x9
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="ClockSkew"}', value: 1}]
+      - {eval_time: 10m, expr: *firing}
+
+  - name: damage is found
+    interval: 1m
+    input_series:
+      - series: 'meshsync_errors_total{kind="damage"}'
+        values: 0x4 1x90
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="Errors"}', value: 1}]
+      - {eval_time: 66m, expr: *firing}
+
+  - name: damage is found at the start
+    interval: 1m
+    input_series:
+      - series: 'meshsync_errors_total{kind="damage"}'
+        values: _ 1x90
+      - series: 'meshsync_uptime_seconds'
+        values: _ 0+60x90
+    promql_expr_test:
+      - {eval_time: 0m, expr: *firing}
+      - eval_time: 1m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="Errors"}', value: 1}]
+      - {eval_time: 62m, expr: *firing}
+
+  - name: damage stays unrepaired
+    interval: 1m
+    input_series:
+      - series: 'meshsync_errors_total{kind="damage"}'
+        values: 0 1x120
+      - series: 'meshsync_changes_damaged'
+        values: 0 1x99 0x9
+    promql_expr_test:
+      - {eval_time: 0m, expr: *firing}
+      - eval_time: 99m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="Errors"}', value: 1}]
+      - {eval_time: 101m, expr: *firing}
+
+  - name: an audit record is lost
+    interval: 1m
+    input_series:
+      - series: 'meshsync_errors_total{kind="audit"}'
+        values: 0x4 1x90
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="Errors"}', value: 1}]
+      - {eval_time: 66m, expr: *firing}
+
+  - name: a port scanner connects
+    interval: 1m
+    input_series:
+      - series: 'meshsync_errors_total{kind="handshake"}'
+        values: 0+9x60
+    promql_expr_test:
+      - {eval_time: 60m, expr: *ever}
+
+  - name: the disk fills steadily
+    interval: 1m
+    input_series:
+      - series: 'meshsync_store_free_bytes'
+        values: 9e9-1e7x90 8.1e9x60
+    promql_expr_test:
+      - {eval_time: 60m, expr: *firing}
+      - eval_time: 61m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="DiskFilling"}', value: 1}]
+      - {eval_time: 115m, expr: *firing}
+
+  - name: the disk is full
+    interval: 1m
+    input_series:
+      - series: 'meshsync_store_free_bytes'
+        values: 0x9 9e9x9
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="DiskFilling"}', value: 1}]
+      - {eval_time: 10m, expr: *firing}
+
+  - name: an import takes half an hour
+    interval: 1m
+    input_series:
+      - series: 'meshsync_store_free_bytes'
+        values: 9e9-1e8x30 6e9x120
+    promql_expr_test:
+      - {eval_time: 120m, expr: *ever}
+
+  - name: the first sync takes two hours
+    interval: 1m
+    input_series:
+      - series: 'meshsync_store_free_bytes'
+        values: 9e9-1e7x120
+      - series: 'meshsync_space_synced{space="s"}'
+        values: 0x120
+    promql_expr_test:
+      - {eval_time: 120m, expr: *ever}
+
+  - name: files do not fit
+    interval: 1m
+    input_series:
+      - series: 'meshsync_files_stalled{space="s",reason="no_space"}'
+        values: 1x19 stale
+    promql_expr_test:
+      - {eval_time: 14m, expr: *firing}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="FilesStalled"}', value: 1}]
+      - {eval_time: 20m, expr: *firing}
+
+  - name: files wait for a schedule
+    interval: 1m
+    input_series:
+      - series: 'meshsync_files_stalled{space="s",reason="paused"}'
+        values: 1x60
+    promql_expr_test:
+      - {eval_time: 60m, expr: *ever}
+
+  - name: deletions are held
+    interval: 1m
+    input_series:
+      - series: 'meshsync_folder_failed'
+        values: 0x30
+      - series: 'meshsync_folder_problems'
+        values: 0x30
+      - series: 'meshsync_folder_held_deletions'
+        values: 200x19 0x9
+    promql_expr_test:
+      - {eval_time: 14m, expr: *firing}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="FolderBlocked"}', value: 1}]
+      - {eval_time: 20m, expr: *firing}

@@ -1,0 +1,339 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Defines the metrics that are read at each scrape. docs/reference/metrics.md lists them. */
+#include "metrics/collect.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <time.h>
+
+#include "audit/audit.h"
+
+/* Maximum number of values of the metric label `peer`. The last, "other", stands for all further
+ * peers. */
+#define METRICS_PEERS_MAX 64u
+
+enum { ID_LABEL_BYTES = 9, STORE_RESERVE_BYTES = 1 << 20 };
+
+struct scrape {
+    const struct daemon *daemon;
+    struct latency *latency;
+    struct exposition *page;
+    uint64_t errors;
+    struct {
+        char label[ID_LABEL_BYTES];
+        bool has_clock;
+        int64_t clock_offset_ms;
+    } peers[METRICS_PEERS_MAX];
+};
+
+/* The worst values among the peers of a space that share a label. */
+struct peer_row {
+    bool connected, has_lag, diverged, metered, has_unknown_age;
+    uint64_t lag, behind;
+    double lag_seconds;
+};
+
+static bool scrape_ok(struct scrape *scrape, meshsync_status status)
+{
+    scrape->errors += status != MESHSYNC_OK && status != MESHSYNC_E_END ? 1 : 0;
+    return status == MESHSYNC_OK;
+}
+
+static void label_of_id(const uint8_t *id, char label[ID_LABEL_BYTES])
+{
+    (void)snprintf(label, ID_LABEL_BYTES, "%02x%02x%02x%02x", id[0], id[1], id[2], id[3]);
+}
+
+static void label_one(struct exposition *page, const char *name, const char *value)
+{
+    exposition_label(page, (struct labels){.name = name, .value = value});
+}
+
+static uint64_t remaining(uint64_t total, uint64_t used)
+{
+    return total > used ? total - used : 0;
+}
+
+/* ---- The node ---- */
+
+/* Prometheus wants seconds where the library has milliseconds. */
+static void collect_statistic(struct exposition *page, const char *name, uint64_t value,
+                              const char *help)
+{
+    char renamed[64];
+    const char *suffix = strrchr(name, '_');
+    if (suffix != NULL && strcmp(suffix, "_ms") == 0) {
+        (void)snprintf(renamed, sizeof renamed, "%.*s_seconds", (int)(suffix - name), name);
+        exposition_real(page, renamed, (double)value / 1e3, help);
+    } else {
+        exposition_count(page, name, value, help);
+    }
+}
+
+/* Writes fail at 95% of the limit. The data file's unused pages count as free disk space. */
+static void collect_free_space(struct scrape *scrape, const meshsync_stats *stats)
+{
+    char path[PATH_MAX];
+    struct statvfs disk;
+    struct stat file;
+    (void)snprintf(path, sizeof path, "%s/data.mdb", scrape->daemon->dir);
+    if (statvfs(path, &disk) != 0 || stat(path, &file) != 0) {
+        scrape->errors += 1;
+        return;
+    }
+    const uint64_t allocated = (uint64_t)file.st_blocks * 512;
+    const uint64_t below_limit =
+        remaining(stats->store_bytes_max - stats->store_bytes_max / 20, stats->store_used_bytes);
+    const uint64_t on_disk = remaining((uint64_t)disk.f_bavail * disk.f_frsize +
+                                           remaining(allocated, stats->store_used_bytes),
+                                       STORE_RESERVE_BYTES);
+    exposition_count(scrape->page, "store_free_bytes",
+                     disk.f_blocks > 0 && on_disk < below_limit ? on_disk : below_limit,
+                     "bytes that the store can add before its limit or the disk is reached");
+}
+
+static void collect_statistics(struct scrape *scrape)
+{
+    struct exposition *page = scrape->page;
+    meshsync_stats stats = {.size = sizeof stats};
+    if (!scrape_ok(scrape, meshsync_node_stats(scrape->daemon->node, &stats))) {
+        return;
+    }
+    label_one(page, NULL, NULL);
+#define SUFFIX_TOTAL "_total"
+#define SUFFIX_NOW ""
+#define COLLECT(name, kind, help) collect_statistic(page, #name SUFFIX_##kind, stats.name, help);
+    MESHSYNC_STATS_MAP(COLLECT)
+    collect_free_space(scrape, &stats);
+    const struct {
+        const char *kind;
+        uint64_t count;
+    } errors[] = {{"damage", stats.damage},
+                  {"rejected", stats.changes_rejected},
+                  {"handshake", stats.handshakes_failed},
+                  {"audit", audit_lost()}};
+    for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
+        label_one(page, "kind", errors[i].kind);
+        exposition_count(page, "errors_total", errors[i].count,
+                         "damage, rejected changes, failed handshakes and lost audit records");
+    }
+}
+
+static void collect_process(struct scrape *scrape)
+{
+    struct exposition *page = scrape->page;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
+    char label[ID_LABEL_BYTES];
+    struct timespec cpu = {0};
+    (void)scrape_ok(scrape, meshsync_node_id(scrape->daemon->node, id));
+    (void)clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu);
+    label_of_id(id, label);
+    exposition_label(page, (struct labels){"id", label, "release", meshsync_version()});
+    exposition_count(page, "node_info", 1, "the node's id and release");
+    label_one(page, NULL, NULL);
+    exposition_real(page, "uptime_seconds",
+                    (double)(monotonic_ms() - scrape->daemon->started_ms) / 1e3,
+                    "time since the node started");
+    exposition_real(page, "cpu_seconds_total", (double)cpu.tv_sec + (double)cpu.tv_nsec / 1e9,
+                    "processor time of the process");
+}
+
+static void collect_members(struct scrape *scrape)
+{
+    static const char *const states[] = {NULL, "alive", "suspect", "dead", "left"};
+    uint64_t counts[MESHSYNC_MEMBER_LEFT + 1] = {0};
+    meshsync_member_info member = {.size = sizeof member};
+    for (uint32_t i = 0; scrape_ok(scrape, meshsync_member_at(scrape->daemon->node, i, &member));
+         i++) {
+        if (member.self == 0 && member.state > 0 && member.state <= MESHSYNC_MEMBER_LEFT) {
+            counts[member.state] += 1;
+        }
+    }
+    for (size_t state = MESHSYNC_MEMBER_ALIVE; state <= MESHSYNC_MEMBER_LEFT; state++) {
+        label_one(scrape->page, "state", states[state]);
+        exposition_count(scrape->page, "members", counts[state], "other nodes of the mesh");
+    }
+}
+
+/* ---- Peers ---- */
+
+static size_t peer_slot(struct scrape *scrape, const uint8_t *id)
+{
+    char label[ID_LABEL_BYTES];
+    size_t slot = 0;
+    label_of_id(id, label);
+    while (slot < METRICS_PEERS_MAX - 1 && scrape->peers[slot].label[0] != '\0' &&
+           strcmp(scrape->peers[slot].label, label) != 0) {
+        slot++;
+    }
+    (void)snprintf(scrape->peers[slot].label, ID_LABEL_BYTES, "%s",
+                   slot < METRICS_PEERS_MAX - 1 ? label : "other");
+    return slot;
+}
+
+static void peer_merge(struct scrape *scrape, struct peer_row *rows,
+                       const meshsync_space_peer *peer)
+{
+    const size_t slot = peer_slot(scrape, peer->id);
+    struct peer_row *row = &rows[slot];
+    row->connected = true;
+    row->diverged = row->diverged || peer->agreement == MESHSYNC_AGREEMENT_DIFFERENT;
+    row->behind = peer->behind_changes > row->behind ? peer->behind_changes : row->behind;
+    if (peer->lag_changes != UINT64_MAX && peer->lag_changes >= row->lag) {
+        row->has_lag = true;
+        row->lag = peer->lag_changes;
+        row->metered = peer->metered != 0;
+        row->has_unknown_age = peer->lag_changes > 0 && peer->lag_since_ms == 0;
+        row->lag_seconds = peer->lag_since_ms != 0 ? latency_seconds_since(peer->lag_since_ms) : 0;
+    }
+    if (peer->has_clock != 0 &&
+        llabs(peer->clock_offset_ms) >= llabs(scrape->peers[slot].clock_offset_ms)) {
+        scrape->peers[slot].has_clock = true;
+        scrape->peers[slot].clock_offset_ms = peer->clock_offset_ms;
+    }
+}
+
+static void collect_peers(struct scrape *scrape, meshsync_space *space, const char *name)
+{
+    struct exposition *page = scrape->page;
+    struct peer_row rows[METRICS_PEERS_MAX] = {{.connected = false}};
+    meshsync_space_peer peer = {.size = sizeof peer};
+    uint32_t count = 0;
+    for (; scrape_ok(scrape, meshsync_space_peer_at(space, count, &peer, NULL)); count++) {
+        peer_merge(scrape, rows, &peer);
+    }
+    label_one(page, "space", name);
+    exposition_count(page, "space_peers", count, "connected peers that sync the space");
+    for (size_t slot = 0; slot < METRICS_PEERS_MAX; slot++) {
+        const struct peer_row *row = &rows[slot];
+        exposition_label(page, (struct labels){"space", name, "peer", scrape->peers[slot].label});
+        if (row->connected) {
+            exposition_count(page, "peer_behind_changes", row->behind,
+                             "changes that the peer has and this node lacks");
+            exposition_count(page, "peer_diverged", row->diverged,
+                             "1 if the peer has the same changes but different content");
+        }
+        if (row->has_lag) {
+            exposition_count(page, "peer_lag_changes", row->lag, "changes that the peer lacks");
+            exposition_count(page, "peer_metered", row->metered, "1 if either node is metered");
+        }
+        if (row->has_lag && !row->has_unknown_age) {
+            exposition_real(page, "peer_lag_seconds", row->lag_seconds,
+                            "age of the first change that the peer lacks");
+        }
+    }
+}
+
+/* ---- Spaces, files and folders ---- */
+
+static void collect_files(struct scrape *scrape, meshsync_space *space, const char *name)
+{
+    struct exposition *page = scrape->page;
+    meshsync_content_status files = {.size = sizeof files};
+    if (!scrape_ok(scrape, meshsync_content_get_status(space, &files, NULL)) ||
+        (files.bytes_max == 0 && files.count == 0 && files.missing_count == 0)) {
+        return;
+    }
+    label_one(page, "space", name);
+    exposition_count(page, "files_stored", files.count, "complete file contents");
+    exposition_count(page, "files_stored_bytes", files.stored_bytes, "bytes in the content store");
+    exposition_count(page, "files_limit_bytes", files.bytes_max, "size limit of the content store");
+    exposition_count(page, "files_missing", files.missing_count, "wanted but incomplete contents");
+    exposition_count(page, "files_missing_bytes", files.missing_bytes, "bytes left to fetch");
+    exposition_count(page, "files_handover", files.handover_count,
+                     "contents that are kept only until peers retain them");
+    exposition_count(page, "files_received_bytes_total", files.received_bytes,
+                     "bytes received for file transfers");
+    exposition_count(page, "files_sent_bytes_total", files.sent_bytes,
+                     "bytes sent for file transfers");
+    const char *reason = NULL;
+    switch (files.stall) {
+    case MESHSYNC_STALL_NO_PEER: reason = "no_peer"; break;
+    case MESHSYNC_STALL_NO_SOURCE: reason = "no_source"; break;
+    case MESHSYNC_STALL_NO_SPACE: reason = "no_space"; break;
+    case MESHSYNC_STALL_DAMAGED: reason = "damaged"; break;
+    case MESHSYNC_STALL_PAUSED:
+    case MESHSYNC_STALL_METERED: reason = "paused"; break;
+    default: return;
+    }
+    exposition_label(page, (struct labels){"space", name, "reason", reason});
+    exposition_count(page, "files_stalled", 1, "1 while missing contents cannot be fetched");
+}
+
+static void collect_folders(struct scrape *scrape, meshsync_space *space, const char *name)
+{
+    struct exposition *page = scrape->page;
+    meshsync_folder_info folder = {.size = sizeof folder};
+    for (uint32_t i = 0; scrape_ok(scrape, meshsync_folder_at(space, i, &folder, NULL)); i++) {
+        exposition_label(page, (struct labels){"space", name, "folder", folder.collection});
+        exposition_count(page, "folder_files", folder.files, "synced files and links");
+        exposition_count(page, "folder_bytes", folder.bytes, "size of the synced files");
+        exposition_count(page, "folder_pending_files", folder.pending_files,
+                         "files that wait for their content");
+        exposition_count(page, "folder_pending_bytes", folder.pending_bytes,
+                         "size of the files that wait for their content");
+        exposition_count(page, "folder_conflicts", folder.conflicts, "conflict copies");
+        exposition_count(page, "folder_held_deletions", folder.held_deletions,
+                         "deletions that wait for approval");
+        exposition_count(page, "folder_problems", folder.problems, "paths that cannot be synced");
+        exposition_count(page, "folder_failed",
+                         folder.state == MESHSYNC_FOLDER_UNMOUNTED ||
+                             folder.state == MESHSYNC_FOLDER_FAILED,
+                         "1 if the directory is missing or an error stopped the folder");
+    }
+}
+
+static void collect_space(struct scrape *scrape, meshsync_space *space)
+{
+    struct exposition *page = scrape->page;
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    if (!scrape_ok(scrape, meshsync_space_get_info(space, &info, NULL)) || info.left != 0) {
+        return;
+    }
+    const struct histogram latency = latency_of(scrape->latency, space);
+    label_one(page, "space", info.name);
+    exposition_count(page, "space_changes", info.changes, "changes that this node has");
+    exposition_count(page, "space_entries", info.entries, "live values and control records");
+    exposition_count(page, "space_devices", info.members, "admitted devices, including this one");
+    exposition_count(page, "space_synced",
+                     meshsync_space_wait_synced(space, 0, NULL) == MESHSYNC_OK,
+                     "1 once the first sync is complete");
+    exposition_count(page, "space_install_bytes", info.install_bytes,
+                     "downloaded bytes of a signed snapshot that is not yet installed");
+    if (scrape_ok(scrape, meshsync_space_refusal(space, &refusal, NULL))) {
+        exposition_count(page, "space_admitted", refusal.reason == MESHSYNC_REFUSAL_NONE,
+                         "1 if this device is admitted to the space");
+    }
+    exposition_histogram(page, "replication_latency_seconds", &latency,
+                         "time from a write on another node to its arrival, sampled");
+    collect_peers(scrape, space, info.name);
+    collect_files(scrape, space, info.name);
+    collect_folders(scrape, space, info.name);
+}
+
+void metrics_collect(const struct daemon *daemon, struct latency *latency, struct exposition *page)
+{
+    struct scrape scrape = {.daemon = daemon, .latency = latency, .page = page};
+    meshsync_space *space = NULL;
+    collect_process(&scrape);
+    collect_statistics(&scrape);
+    collect_members(&scrape);
+    for (uint32_t i = 0; scrape_ok(&scrape, meshsync_space_at(daemon->node, i, &space)); i++) {
+        collect_space(&scrape, space);
+    }
+    for (size_t slot = 0; slot < METRICS_PEERS_MAX; slot++) {
+        if (scrape.peers[slot].has_clock) {
+            label_one(page, "peer", scrape.peers[slot].label);
+            exposition_real(page, "peer_clock_offset_seconds",
+                            (double)scrape.peers[slot].clock_offset_ms / 1e3,
+                            "the peer's clock minus this node's");
+        }
+    }
+    label_one(page, NULL, NULL);
+    exposition_count(page, "scrape_errors", scrape.errors, "reads that failed during this scrape");
+}

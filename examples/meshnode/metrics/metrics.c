@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Serves metrics and health probes, and keeps the histograms of HTTP requests. */
+#include "metrics/metrics.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "http/listener.h"
+#include "metrics/collect.h"
+
+/* More than the API's routes times its status codes. */
+enum { REQUEST_SERIES_MAX = 1024 };
+
+struct metrics {
+    struct daemon *daemon;
+    struct http_listener *listener;
+    struct latency *latency;
+};
+
+static struct request_series {
+    const char *route;
+    unsigned code;
+    struct histogram histogram;
+} requests[REQUEST_SERIES_MAX];
+static pthread_mutex_t requests_lock = PTHREAD_MUTEX_INITIALIZER;
+/* Scrapes need no token, so they take turns, and together use at most one core. */
+static pthread_mutex_t scrape_lock = PTHREAD_MUTEX_INITIALIZER;
+
+void metrics_observe_http(const char *route, unsigned code, uint64_t duration_us)
+{
+    (void)pthread_mutex_lock(&requests_lock);
+    for (struct request_series *at = requests; at < requests + REQUEST_SERIES_MAX; at++) {
+        if (at->route == NULL || (at->code == code && strcmp(at->route, route) == 0)) {
+            at->route = route;
+            at->code = code;
+            histogram_observe(&at->histogram, (double)duration_us / 1e6);
+            break;
+        }
+    }
+    (void)pthread_mutex_unlock(&requests_lock);
+}
+
+static void metrics_add_requests(struct exposition *page)
+{
+    for (size_t i = 0; i < REQUEST_SERIES_MAX; i++) {
+        char code[16];
+        (void)pthread_mutex_lock(&requests_lock);
+        const struct request_series series = requests[i];
+        (void)pthread_mutex_unlock(&requests_lock);
+        if (series.route == NULL) {
+            return;
+        }
+        (void)snprintf(code, sizeof code, "%u", series.code);
+        exposition_label(page, (struct labels){"route", series.route, "code", code});
+        exposition_histogram(page, "http_request_duration_seconds", &series.histogram,
+                             "time to answer a request to the HTTP API");
+    }
+}
+
+static void serve_metrics(const struct metrics *metrics, const char *accept, struct http_page *page)
+{
+    const bool openmetrics = exposition_prefers_openmetrics(accept);
+    *page = (struct http_page){
+        .status = 200,
+        .type = openmetrics ? "application/openmetrics-text; version=1.0.0; charset=utf-8"
+                            : "text/plain; version=0.0.4; charset=utf-8"};
+    (void)pthread_mutex_lock(&scrape_lock);
+    struct exposition *exposition = exposition_new(openmetrics);
+    if (exposition != NULL) {
+        metrics_collect(metrics->daemon, metrics->latency, exposition);
+        metrics_add_requests(exposition);
+        page->body = exposition_finish(exposition, &page->len);
+    }
+    (void)pthread_mutex_unlock(&scrape_lock);
+}
+
+static void serve_text(struct http_page *page, unsigned status, const char *text)
+{
+    *page = (struct http_page){status, "text/plain; charset=utf-8", strdup(text), strlen(text)};
+}
+
+static void serve_readiness(struct daemon *daemon, struct http_page *page)
+{
+    char reason[CLI_MESSAGE_BYTES_MAX] = "";
+    const struct settings *settings = daemon_settings_hold(daemon);
+    for (size_t i = 0; i < settings->spaces_count && reason[0] == '\0'; i++) {
+        const char *name = settings->spaces[i].name;
+        meshsync_space *space = NULL;
+        if (meshsync_space_find(daemon->node, name, &space, NULL) != MESHSYNC_OK ||
+            meshsync_space_wait_synced(space, 0, NULL) != MESHSYNC_OK) {
+            (void)snprintf(reason, sizeof reason,
+                           "space '%s' has not had its first sync; run 'meshnode doctor'\n", name);
+        }
+    }
+    daemon_settings_release(settings);
+    serve_text(page, reason[0] == '\0' ? 200 : 503, reason[0] == '\0' ? "ok\n" : reason);
+}
+
+static void metrics_serve(void *user, const char *path, const char *accept, struct http_page *page)
+{
+    const struct metrics *metrics = user;
+    if (strcmp(path, "/metrics") == 0) {
+        serve_metrics(metrics, accept, page);
+    } else if (strcmp(path, "/livez") == 0) {
+        serve_text(page, 200, "ok\n");
+    } else if (strcmp(path, "/readyz") == 0) {
+        serve_readiness(metrics->daemon, page);
+    } else {
+        serve_text(page, 404, "this address serves only /metrics, /livez and /readyz\n");
+    }
+}
+
+/* ---- The service ---- */
+
+static meshsync_status metrics_check(const struct settings *settings, meshsync_error *error)
+{
+    char message[CLI_MESSAGE_BYTES_MAX];
+    bool loopback = false;
+    return settings->metrics == NULL || http_address_check(settings->metrics, &loopback, message)
+               ? MESHSYNC_OK
+               : daemon_fail(error, MESHSYNC_E_INVALID, "--metrics: %s", message);
+}
+
+static void metrics_stop(struct daemon *daemon)
+{
+    if (daemon->metrics != NULL) {
+        http_listener_close(daemon->metrics->listener);
+        latency_close(daemon->metrics->latency);
+        free(daemon->metrics);
+        daemon->metrics = NULL;
+    }
+}
+
+static meshsync_status metrics_start(struct daemon *daemon, const struct settings *settings,
+                                     meshsync_error *error)
+{
+    char text[CLI_MESSAGE_BYTES_MAX] = "out of memory, threads or file descriptors";
+    if (settings->metrics == NULL) {
+        return MESHSYNC_OK;
+    }
+    struct metrics *metrics = malloc(sizeof *metrics);
+    daemon->metrics = metrics;
+    if (metrics != NULL) {
+        *metrics = (struct metrics){.daemon = daemon, .latency = latency_open(daemon->node)};
+        if (metrics->latency != NULL) {
+            metrics->listener = http_listen_pages(settings->metrics, metrics_serve, metrics, text);
+        }
+    }
+    if (metrics == NULL || metrics->listener == NULL) {
+        metrics_stop(daemon);
+        return daemon_fail(error, MESHSYNC_E_RESOURCE, "--metrics: %s", text);
+    }
+    (void)snprintf(text, sizeof text, "http://%s", http_listener_address(metrics->listener));
+    daemon_print_address(daemon, "metrics on", "metrics", text);
+    return MESHSYNC_OK;
+}
+
+static void metrics_event(struct daemon *daemon, const meshsync_event *event)
+{
+    if (daemon->metrics != NULL && event->type == MESHSYNC_EVENT_MEMBER) {
+        latency_note_member(daemon->metrics->latency, event);
+    }
+}
+
+const struct daemon_service metrics_service = {
+    .check = metrics_check, .start = metrics_start, .event = metrics_event, .stop = metrics_stop};
