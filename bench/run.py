@@ -19,7 +19,7 @@ import tempfile
 import textwrap
 
 import nodes
-from peers import files_table
+from peers import files_table, http_table
 from peers import table as table_of_peers
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -407,7 +407,8 @@ def main():
         "conditions": textwrap.wrap(where, 98, initial_indent="> ", subsequent_indent="> "),
         **{name: table(group) for name, group in groups.items()},
         "large": table([result for name in LARGE for result in kept(name + "-large")]),
-        "profile": profiles(), **peers("peers", table_of_peers), **peers("files", files_table)})
+        "profile": profiles(), **peers("peers", table_of_peers), **peers("files", files_table),
+        **peers("http", http_table)})
     for line in table(results):
         print(line)
 

@@ -1,0 +1,325 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Turns a request into the arguments and options of a command. No command line is parsed, so no
+ * text of a client can become an option. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands.h"
+#include "http/request.h"
+#include "lookup.h"
+
+static void add_option(struct request *request, enum cli_option option, const char *text)
+{
+    struct cli_args *args = &request->ctx.args;
+    args->given[args->given_count++] = (struct cli_use){.option = option, .text = text};
+}
+
+static void add_argument(struct request *request, char *text)
+{
+    if (text != NULL) {
+        request->argv[request->ctx.args.argc++] = text;
+    }
+}
+
+/* Lets cli_bytes() find the length of a text that contains zeros. */
+static void add_binary(struct request *request, struct http_text text)
+{
+    struct cli_args *args = &request->ctx.args;
+    args->binary[args->binary_count++] = (meshsync_bytes){(const uint8_t *)text.data, text.len};
+}
+
+static bool check_text(struct request *request, const char *what, struct http_text text)
+{
+    return strlen(text.data) == text.len ||
+           request_refuse(request, 400, "%s contains %%00, which only keys may contain", what);
+}
+
+static bool parameter_option(struct request *request, enum cli_option option,
+                             struct http_text value)
+{
+    const char *name = cli_option_name(option);
+    if (option == CLI_OPT_PREFIX || option == CLI_OPT_FROM_KEY || option == CLI_OPT_BASE) {
+        add_binary(request, value);
+    } else if (!check_text(request, name, value)) {
+        return false;
+    }
+    if (cli_option_is_single(option) || option == CLI_OPT_INPUT) {
+        /* A client that reconnects repeats the URL, so the header takes precedence. */
+        if (option != CLI_OPT_FROM_CURSOR || !cli_given(&request->ctx.args, option)) {
+            add_option(request, option, value.data);
+        }
+    } else if (value.len == 0 || http_text_is(value, "true") || http_text_is(value, "1")) {
+        add_option(request, option, NULL);
+    } else if (!http_text_is(value, "false") && !http_text_is(value, "0")) {
+        return request_refuse(request, 400, "%s takes true or false, not '%.64s'", name,
+                              value.data);
+    }
+    return true;
+}
+
+/* The parameters that become positional arguments. */
+struct positions {
+    char *from, *to;
+    bool key;
+};
+
+static bool parameter_apply(struct request *request, const struct http_parameter *parameter,
+                            struct positions *positions)
+{
+    const struct http_text name = parameter->name;
+    const struct {
+        const char *name;
+        uint32_t flag;
+        char **text;
+    } named[] = {{"after", ROUTE_AFTER, &request->after},
+                 {"field", ROUTE_FIELD, &request->field},
+                 {"from", ROUTE_VERSIONS, &positions->from},
+                 {"to", ROUTE_VERSIONS, &positions->to}};
+    for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
+        if ((request->flags & named[i].flag) != 0 && http_text_is(name, named[i].name)) {
+            *named[i].text = parameter->value.data;
+            return check_text(request, name.data, parameter->value);
+        }
+    }
+    if ((request->flags & ROUTE_AFTER) != 0 && http_text_is(name, "timeout")) {
+        return parameter_option(request, CLI_OPT_TIMEOUT, parameter->value);
+    }
+    struct http_text *key = &request->target.segments[HTTP_SEGMENTS_MAX - 1];
+    if (http_text_is(name, "key") && http_route_has_key(request->route) && key->len == 0) {
+        *key = parameter->value;
+        positions->key = true;
+        return true;
+    }
+    for (cli_options at = request->route->options; at != NULL && *at != CLI_OPT_COUNT; at++) {
+        if (http_text_is(name, cli_option_name(*at))) {
+            return parameter_option(request, *at, parameter->value);
+        }
+    }
+    return request_refuse(
+        request, 400, "this route has no parameter '%.64s'; /openapi.json lists them", name.data);
+}
+
+static bool arguments_of_url(struct request *request)
+{
+    const struct http_target *target = &request->target;
+    struct positions positions = {.key = false};
+    for (size_t i = 0; i < target->parameters_count; i++) {
+        const struct http_text name = target->parameters[i].name;
+        for (size_t k = 0; k < i; k++) {
+            if (http_text_is(name, target->parameters[k].name.data) &&
+                !http_text_is(name, "input")) {
+                return request_refuse(request, 400, "%s is repeated; give it once", name.data);
+            }
+        }
+        if (!parameter_apply(request, &target->parameters[i], &positions)) {
+            return false;
+        }
+    }
+    /* After /v1/spaces, every second segment is a placeholder. */
+    for (size_t i = 2; i < target->segments_count; i += 2) {
+        const struct http_text segment = target->segments[i];
+        if (i + 1 < HTTP_SEGMENTS_MAX) {
+            if (!check_text(request, "a name", segment)) {
+                return false;
+            }
+        } else if (segment.len == 0 && !positions.key) {
+            return request_refuse(request, 400, "the key is missing; append it to the path");
+        } else {
+            add_binary(request, segment);
+        }
+        add_argument(request, segment.data);
+    }
+    add_argument(request, request->field);
+    add_argument(request, positions.from);
+    add_argument(request, positions.to);
+    return (request->flags & ROUTE_VERSIONS) == 0 || positions.from != NULL ||
+           request_refuse(request, 400, "from is missing; give a tag, a version or a time");
+}
+
+static bool arguments_of_conditions(struct request *request)
+{
+    const char *match = request->headers[HEADER_IF_MATCH];
+    const char *none = request->headers[HEADER_IF_NONE_MATCH];
+    if (match == NULL && none == NULL) {
+        return true;
+    }
+    if ((request->flags & ROUTE_CONDITION) == 0) {
+        return request_refuse(request, 400,
+                              "only keys and files take If-Match and If-None-Match; in a "
+                              "transaction, give a line if_context or if_absent");
+    }
+    if (none != NULL) {
+        add_option(request, CLI_OPT_IF_ABSENT, NULL);
+        return (strcmp(none, "*") == 0 && match == NULL && (request->flags & ROUTE_BODY) != 0) ||
+               request_refuse(request, 400,
+                              "this condition is not supported; use either 'If-None-Match: *' "
+                              "with PUT, or If-Match");
+    }
+    if (match[0] != '"' || strchr(match + 1, '"') != match + strlen(match) - 1) {
+        return request_refuse(request, 400, "If-Match takes the ETag of one read, with its quotes");
+    }
+    uint8_t *bytes = NULL;
+    size_t len = 0;
+    const bool possible = base64_parse(match + 1, strlen(match) - 2, &bytes, &len) && len > 0;
+    free(bytes);
+    if (!possible) {
+        return request_refuse(request, 412, "this node never sent that ETag; read the value again");
+    }
+    request->condition = strndup(match + 1, strlen(match) - 2);
+    add_option(request, CLI_OPT_IF_CONTEXT, request->condition);
+    return request->condition != NULL || request_check(request, no_memory(&request->ctx));
+}
+
+static bool arguments_of_scan(struct request *request)
+{
+    const char *text = cli_text(&request->ctx.args, CLI_OPT_LIMIT);
+    uint64_t limit = 0;
+    request->unlimited = text == NULL;
+    if (request->unlimited) { /* One more row shows whether the scan is complete. */
+        (void)snprintf(request->option_text, sizeof request->option_text, "%d",
+                       HTTP_SCAN_ROWS_MAX + 1);
+        add_option(request, CLI_OPT_LIMIT, request->option_text);
+        return true;
+    }
+    return (parse_u64(text, HTTP_SCAN_ROWS_MAX, &limit) && limit > 0) ||
+           request_refuse(request, 400, "limit takes 1 to %d; use from to read further pages",
+                          HTTP_SCAN_ROWS_MAX);
+}
+
+static bool arguments_of_write(struct request *request)
+{
+    const char *coding = request->headers[HEADER_CONTENT_ENCODING];
+    if (coding != NULL && strcasecmp(coding, "identity") != 0) {
+        return request_refuse(request, 415, "Content-Encoding is not supported; send plain bytes");
+    }
+    if (request->headers[HEADER_CONTENT_RANGE] != NULL) {
+        return request_refuse(request, 400, "a part cannot be written; send the whole value");
+    }
+    const char *type = request->headers[HEADER_CONTENT_TYPE];
+    if (type != NULL &&
+        strncasecmp(type, "multipart/form-data", strlen("multipart/form-data")) == 0) {
+        return request_refuse(request, 415, "forms are not supported; send the bytes as the body");
+    }
+    if ((request->flags & ROUTE_FILE) != 0) {
+        add_option(request, CLI_OPT_FILE, "-");
+        add_option(request, CLI_OPT_CONTENT, NULL);
+    }
+    if (request->field != NULL) {
+        request->ctx.command = http_command((request->flags & ROUTE_BODY) != 0 ? "mset" : "mdel");
+    }
+    return arguments_of_conditions(request);
+}
+
+bool request_arguments(struct request *request)
+{
+    const char *cursor = request->headers[HEADER_LAST_EVENT_ID];
+    request->ctx.command = http_command(request->route->command);
+    if ((request->flags & ROUTE_EVENTS) != 0 && cursor != NULL && cursor[0] != '\0') {
+        add_option(request, CLI_OPT_FROM_CURSOR, cursor);
+    }
+    if ((request->flags & ROUTE_CACHED) != 0) {
+        add_option(request, CLI_OPT_CACHED, NULL);
+    }
+    return arguments_of_url(request) &&
+           (request->ctx.command->handler != cmd_scan || arguments_of_scan(request)) &&
+           (strcmp(request->method, "GET") == 0 || arguments_of_write(request));
+}
+
+static bool type_is(const char *header, const char *type)
+{
+    return strcspn(header, "; \t") == strlen(type) && strncasecmp(header, type, strlen(type)) == 0;
+}
+
+/* Content-Type selects how the body is stored. */
+static bool arguments_of_value(struct request *request)
+{
+    const char *header = request->headers[HEADER_CONTENT_TYPE];
+    const char *type = header != NULL ? header : "";
+    const bool text = strncasecmp(type, "text/", strlen("text/")) == 0;
+    struct http_buffer *body = &request->body;
+    if (!http_buffer_append(body, "", 0)) {
+        return request_check(request, no_memory(&request->ctx));
+    }
+    if (text && !utf8_valid((const uint8_t *)body->data, body->len)) {
+        return request_refuse(request, 400,
+                              "the text is not UTF-8; convert it, or send it as "
+                              "application/octet-stream");
+    }
+    /* curl and other clients declare a form unless they are told a type. */
+    if (text || type[0] == '\0' || type_is(type, "application/x-www-form-urlencoded")) {
+        add_binary(request, (struct http_text){body->data, body->len});
+        add_argument(request, body->data);
+        return true;
+    }
+    add_option(request, CLI_OPT_FILE, "-");
+    if (type_is(type, "application/json")) {
+        add_option(request, CLI_OPT_JSON_VALUE, NULL);
+    } else if (type_is(type, "application/msgpack") || type_is(type, "application/vnd.msgpack")) {
+        add_option(request, CLI_OPT_MSGPACK, NULL);
+    }
+    return true;
+}
+
+/* Selects the command for the collection's type. 'get' reports a collection that is missing. */
+static void arguments_of_read(struct request *request, meshsync_space *space)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    const bool found =
+        meshsync_collection_find(space, request->argv[1], &info, NULL) == MESHSYNC_OK;
+    if (request->field != NULL || (found && info.type == MESHSYNC_MAP)) {
+        request->ctx.command = http_command("mget");
+    } else if (found && info.type == MESHSYNC_SET) {
+        request->ctx.command = http_command("members");
+        request->flags |= ROUTE_LIST;
+    }
+}
+
+/* Fixes the start of the stream, so that the client can resume even before the first event. */
+static bool arguments_of_events(struct request *request, meshsync_space *space)
+{
+    const char *from = cli_text(&request->ctx.args, CLI_OPT_FROM_CURSOR);
+    meshsync_feed_options options = {.size = sizeof options};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status = from == NULL ? meshsync_space_cursor(space, &options.from, &error)
+                             : strcmp(from, "start") == 0
+                                 ? MESHSYNC_OK
+                                 : meshsync_cursor_parse(from, &options.from, &error);
+    if (status != MESHSYNC_OK) {
+        return request_check(request, cli_error(&request->ctx, status, &error));
+    }
+    meshsync_cursor_format(&options.from, request->option_text);
+    if (options.from.len == 0) {
+        (void)snprintf(request->option_text, sizeof request->option_text, "start");
+    }
+    if (from == NULL) {
+        add_option(request, CLI_OPT_FROM_CURSOR, request->option_text);
+    }
+    meshsync_feed *feed = NULL;
+    status = meshsync_feed_open(space, &options, &feed, NULL);
+    meshsync_feed_close(feed);
+    return status != MESHSYNC_E_INVALID ||
+           request_refuse(request, 410,
+                          "the cursor is not from this space on this node; connect without it, "
+                          "and read the data again");
+}
+
+bool request_complete_arguments(struct request *request)
+{
+    const cli_handler handler = request->ctx.command->handler;
+    meshsync_space *space = NULL;
+    if (handler == cmd_put || handler == cmd_mset) {
+        return arguments_of_value(request);
+    }
+    if (handler != cmd_get && handler != cmd_watch) {
+        return true;
+    }
+    if (!request_check(request, find_space(&request->ctx, request->argv[0], &space))) {
+        return false;
+    }
+    if (handler == cmd_watch) {
+        return arguments_of_events(request, space);
+    }
+    arguments_of_read(request, space);
+    return true;
+}

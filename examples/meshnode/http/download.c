@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sends a file or one range of it. Bytes are verified as they are read, and missing ones are
+ * fetched from peers. */
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands/read_snapshot.h"
+#include "commit.h"
+#include "http/request.h"
+
+enum {
+    DOWNLOAD_PART_BYTES = 1 << 20,
+    DOWNLOAD_NAME_BYTES_MAX = 255, /* The limit of file systems. */
+    DOWNLOAD_DISPOSITION_BYTES = 3 * DOWNLOAD_NAME_BYTES_MAX + 32
+};
+
+struct download {
+    struct owned_value file;
+    meshsync_content *content; /* NULL for a plain value. */
+    uint64_t first, count;
+};
+
+void download_free(struct download *download)
+{
+    if (download != NULL) {
+        meshsync_content_close(download->content);
+        owned_value_fini(&download->file);
+        free(download);
+    }
+}
+
+static bool download_has_bytes(const meshsync_value *value)
+{
+    meshsync_content_description about = {.size = sizeof about};
+    if (value->type == MESHSYNC_VALUE_CONTENT) {
+        return meshsync_content_describe(value, &about, NULL) == MESHSYNC_OK &&
+               about.kind != MESHSYNC_CONTENT_DIRECTORY && about.kind != MESHSYNC_CONTENT_SYMLINK;
+    }
+    return value->type == MESHSYNC_VALUE_BYTES || value->type == MESHSYNC_VALUE_STRING ||
+           value->type == MESHSYNC_VALUE_JSON || value->type == MESHSYNC_VALUE_MSGPACK;
+}
+
+static int download_get(struct request *request, struct reading *reading, struct field_path *fields)
+{
+    struct cli_context *ctx = &request->ctx;
+    const char *field = request->field;
+    const char *problem =
+        field != NULL ? field_path_add_dotted(fields, field, strlen(field)) : NULL;
+    if (problem != NULL) {
+        return cli_usage(ctx, "field '%s' %s", field, problem);
+    }
+    const meshsync_path path = field_path_get(fields);
+    meshsync_entry entry;
+    const meshsync_status status =
+        meshsync_get(reading->snapshot, request->argv[1], &path, &entry, &reading->error);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND
+                   ? cli_fail(ctx, status, "'%s' is not in collection '%s'", request->argv[2],
+                              request->argv[1])
+                   : reading_fail(reading, status);
+    }
+    if (entry.kind != ENTRY_VALUE || !download_has_bytes(&entry.value)) {
+        return cli_fail(ctx, MESHSYNC_E_TYPE,
+                        "the value is not a file, bytes or text; read it under keys/");
+    }
+    char *context = base64_text(entry.context.data, entry.context.len);
+    const bool good = (entry.context.len == 0 || request_set_etag(request, context)) &&
+                      owned_value_copy(&request->download->file, &entry.value);
+    free(context);
+    return good ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+/* Copies the value, since a long transfer would outlive the snapshot. */
+static int download_find(struct request *request)
+{
+    struct reading reading;
+    struct table_key key;
+    int code = reading_open(&reading, &request->ctx, request->argv[0]);
+    if (code == CLI_EXIT_DONE) {
+        code = reading_key(&reading, request->argv[1], request->argv[2], KEY_WHOLE, &key);
+    }
+    if (code == CLI_EXIT_DONE) {
+        struct field_path fields;
+        field_path_init(&fields, key.bytes);
+        code = download_get(request, &reading, &fields);
+        field_path_fini(&fields);
+    }
+    reading_close(&reading);
+    return code;
+}
+
+static int32_t download_progress(void *user, const meshsync_content_progress *progress)
+{
+    (void)progress;
+    return io_alive(user) ? 0 : 1;
+}
+
+/* Reads the first byte too, so that an unavailable file gets an error status. */
+static int download_open(struct request *request)
+{
+    struct cli_context *ctx = &request->ctx;
+    struct download *download = request->download;
+    meshsync_content_options options = {
+        .size = sizeof options, .progress = download_progress, .user = &ctx->io};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    uint8_t byte = 0;
+    size_t got = 0;
+    const int code = read_timeout(ctx, 30000, &options.stall_ms);
+    if (code != CLI_EXIT_DONE || download->file.value.type != MESHSYNC_VALUE_CONTENT) {
+        return code;
+    }
+    options.stall_ms += options.stall_ms == 0 ? 1 : 0; /* 0 would select the default. */
+    meshsync_status status = meshsync_content_open(ctx->space, &download->file.value, &options,
+                                                   &download->content, &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_content_read(download->content, download->first, &byte, 1, &got, &error);
+    }
+    return status == MESHSYNC_OK ? code : cli_error(ctx, status, &error);
+}
+
+static ssize_t download_more(void *user, uint64_t position, char *data, size_t len)
+{
+    struct request *request = user;
+    const struct download *download = request->download;
+    const uint64_t offset = download->first + position;
+    size_t got = len < download->count - position ? len : (size_t)(download->count - position);
+    if (!io_alive(&request->ctx.io) || !request_authenticate(request)) {
+        return MHD_CONTENT_READER_END_WITH_ERROR;
+    }
+    if (download->file.value.type != MESHSYNC_VALUE_CONTENT) {
+        memcpy(data, download->file.value.bytes.data + offset, got);
+    } else if (meshsync_content_read(download->content, offset, data, got, &got, NULL) !=
+               MESHSYNC_OK) {
+        got = 0;
+    }
+    http_connection_touch(request->connection);
+    return got > 0 ? (ssize_t)got : MHD_CONTENT_READER_END_WITH_ERROR;
+}
+
+/* Names the attachment after the last part of the key, encoded as in RFC 8187. */
+static const char *download_disposition(const char *key, char text[DOWNLOAD_DISPOSITION_BYTES])
+{
+    const char *slash = strrchr(key, '/');
+    const uint8_t *name = (const uint8_t *)(slash != NULL ? slash + 1 : key);
+    const size_t len = strlen((const char *)name);
+    if (len == 0 || len > DOWNLOAD_NAME_BYTES_MAX || !utf8_valid(name, len)) {
+        return "attachment";
+    }
+    char *end = stpcpy(text, "attachment; filename*=UTF-8''");
+    for (size_t i = 0; i < len; i++) {
+        const bool plain = name[i] < 0x80 && (isalnum(name[i]) || strchr("._-", name[i]) != NULL);
+        end += snprintf(end, sizeof "%00", plain ? "%c" : "%%%02X", name[i]);
+    }
+    return text;
+}
+
+/* Selects the bytes to send. Returns 200, 206 or 416, and sets the Content-Range header. */
+static unsigned download_range(struct request *request, char header[80])
+{
+    struct download *download = request->download;
+    const char *range = request->headers[HEADER_RANGE];
+    const char *tag = request->headers[HEADER_IF_RANGE];
+    const uint64_t size = download->count;
+    if (range == NULL ||
+        (tag != NULL && (request->etag == NULL || strcmp(tag, request->etag) != 0))) {
+        return 200;
+    }
+    const enum http_range kind = http_range_parse(range, size, &download->first, &download->count);
+    if (kind == HTTP_RANGE_OUTSIDE) {
+        (void)snprintf(header, 80, "bytes */%" PRIu64, size);
+        (void)request_refuse(request, 416, "the range is outside the file of %" PRIu64 " bytes",
+                             size);
+        return 416;
+    }
+    (void)snprintf(header, 80, "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, download->first,
+                   download->first + download->count - 1, size);
+    return kind == HTTP_RANGE_VALID ? 206 : 200;
+}
+
+bool respond_file(struct request *request)
+{
+    struct download *download = calloc(1, sizeof *download);
+    char range[80];
+    char disposition[DOWNLOAD_DISPOSITION_BYTES];
+    request->download = download;
+    if (download == NULL || !request_check(request, download_find(request))) {
+        return download != NULL && respond_result(request);
+    }
+    download->count = value_length(&download->file.value);
+    unsigned status = respond_condition(request);
+    status = status == 200 ? download_range(request, range) : status;
+    if (status == 416) {
+        return respond(
+            request, status,
+            mhd.create_response_from_buffer(request->err.len, request->err.data,
+                                            MHD_RESPMEM_PERSISTENT),
+            (const char *[]){"Content-Type", "application/json", "Content-Range", range, NULL});
+    }
+    const bool sends = status != 304 && !request->head;
+    if (status == 412 || (sends && !request_check(request, download_open(request)))) {
+        return respond_result(request);
+    }
+    const size_t part =
+        download->count < DOWNLOAD_PART_BYTES ? (size_t)download->count + 1 : DOWNLOAD_PART_BYTES;
+    return respond(
+        request, status,
+        mhd.create_response_from_callback(download->count, part, download_more, request, NULL),
+        (const char *[]){"Content-Type", "application/octet-stream", "Content-Disposition",
+                         download_disposition(request->argv[2], disposition), "Content-Range",
+                         status == 206 ? range : NULL, "Accept-Ranges", "bytes", "ETag",
+                         request->etag, NULL});
+}

@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the command of a request. A command with bounded input and output runs on the connection's
+ * thread. Lists, events and uploads run on a second thread, behind a channel. */
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands.h"
+#include "commit.h"
+#include "http/request.h"
+#include "lookup.h"
+
+enum {
+    EXECUTE_CHECK_MS = 100,     /* How often a long command checks its token and its client. */
+    EXECUTE_HEARTBEAT_MS = 5000 /* Keeps proxies from closing a quiet event stream. */
+};
+
+static bool execute_count_stream(struct request *request)
+{
+    if (!request->is_stream && ++request->server->streams > HTTP_STREAMS_MAX) {
+        request->server->streams--;
+        return request_refuse(request, 503,
+                              "the node is serving %d streams and waits; end some, or try again",
+                              HTTP_STREAMS_MAX);
+    }
+    request->is_stream = true;
+    return true;
+}
+
+bool request_reserve(struct request *request)
+{
+    const char *ack = cli_text(&request->ctx.args, CLI_OPT_ACK);
+    uint64_t peers = 0;
+    const bool waits = (request->flags & ROUTE_WAITS) != 0 || request->after != NULL ||
+                       (ack != NULL && parse_u64(ack, UINT64_MAX, &peers));
+    return !waits || execute_count_stream(request);
+}
+
+/* Returns false, from then on, if the node stops, the client leaves or the token ends. */
+static bool execute_may_continue(struct request *request)
+{
+    const uint64_t now_ms = monotonic_ms();
+    struct pollfd client = {.fd = request->fd, .events = POLLRDHUP};
+    if (request->interrupted) {
+        return false;
+    }
+    if (request->server->stopping) {
+        request->interrupted = !request_refuse(request, 503, "the server is stopping; try again");
+    } else if (now_ms - request->checked_ms >= EXECUTE_CHECK_MS) {
+        request->checked_ms = now_ms;
+        request->interrupted = request->is_stream && poll(&client, 1, 0) > 0
+                                   ? !request_refuse(request, 400, "the client has disconnected")
+                                   : !request_authenticate(request);
+    }
+    return !request->interrupted;
+}
+
+static bool execute_send(struct request *request, const void *data, size_t len)
+{
+    /* Checking the token here ensures that nothing written after a revocation is sent. */
+    request->interrupted = !execute_may_continue(request) || !request_authenticate(request) ||
+                           !execute_count_stream(request) ||
+                           !channel_write(&request->channel, data, len);
+    request->sent_ms = monotonic_ms();
+    return !request->interrupted;
+}
+
+static bool execute_write(void *self, enum io_stream stream, const void *data, size_t len)
+{
+    struct request *request = self;
+    if (stream == IO_ERR) {
+        return http_buffer_append(&request->err, data, len);
+    }
+    return (request->flags & (ROUTE_LIST | ROUTE_EVENTS)) != 0
+               ? execute_send(request, data, len)
+               : http_buffer_append(&request->out, data, len);
+}
+
+static ssize_t execute_read(void *self, void *data, size_t len)
+{
+    struct request *request = self;
+    if ((request->flags & ROUTE_FILE) != 0) {
+        const ssize_t got = channel_read(&request->channel, data, len);
+        return execute_may_continue(request) && (got != 0 || request_authenticate(request)) ? got
+                                                                                            : -1;
+    }
+    const size_t left = request->body.len - request->body_read;
+    const size_t part = len < left ? len : left;
+    if (part > 0) {
+        memcpy(data, request->body.data + request->body_read, part);
+        request->body_read += part;
+    }
+    return (ssize_t)part;
+}
+
+static bool execute_alive(void *self)
+{
+    struct request *request = self;
+    if ((request->flags & ROUTE_EVENTS) != 0 && request->sent_ms != 0 &&
+        monotonic_ms() - request->sent_ms >= EXECUTE_HEARTBEAT_MS) {
+        return execute_send(request, ":\n\n", strlen(":\n\n")); /* 'watch' has just flushed. */
+    }
+    return execute_may_continue(request);
+}
+
+const struct io_ops request_io_ops = {execute_write, execute_read, execute_alive};
+
+bool request_set_etag(struct request *request, const char *context)
+{
+    request->etag = context != NULL ? malloc(strlen(context) + sizeof "\"\"") : NULL;
+    if (request->etag != NULL) {
+        (void)stpcpy(stpcpy(stpcpy(request->etag, "\""), context), "\"");
+    }
+    return request->etag != NULL;
+}
+
+static void execute_event_id(struct io *io, const char *cursor)
+{
+    io_text(io, "id: ");
+    io_text(io, cursor);
+    io_text(io, "\n");
+}
+
+bool request_filter(struct cli_context *ctx, json_t *line)
+{
+    struct request *request = ctx->io.self;
+    if ((request->flags & ROUTE_EVENTS) != 0) {
+        execute_event_id(&ctx->io, json_string_value(json_object_get(line, "cursor")));
+        io_text(&ctx->io, "data: ");
+        json_print(&ctx->io, line);
+        io_text(&ctx->io, "\n\n");
+        return false;
+    }
+    if (request->unlimited && ++request->lines > HTTP_SCAN_ROWS_MAX) {
+        io_text(&ctx->io, "{\"next\":");
+        json_print(&ctx->io, json_object_get(line, "key"));
+        io_text(&ctx->io, "}\n");
+        return false;
+    }
+    if (ctx->command->handler == cmd_space_list && request->token.space[0] != '\0') {
+        return strcmp(json_string_value(json_object_get(line, "name")), request->token.space) == 0;
+    }
+    /* A counter has no siblings, and its context does not change with its value. */
+    const char *context = json_string_value(json_object_get(line, "context"));
+    if ((request->flags & ROUTE_CONDITION) != 0 &&
+        json_array_size(json_object_get(line, "siblings")) > 0 &&
+        !request_set_etag(request, context)) {
+        ctx->io.broken = true;
+    }
+    return true;
+}
+
+bool request_await_version(struct request *request)
+{
+    struct cli_context *ctx = &request->ctx;
+    uint64_t timeout_ms = 0;
+    if (!request_check(request, read_timeout(ctx, 30000, &timeout_ms)) || request->after == NULL) {
+        return request->code == CLI_EXIT_DONE;
+    }
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    meshsync_token token;
+    if (!request_check(request, find_space(ctx, request->argv[0], &space))) {
+        return false;
+    }
+    meshsync_status status = meshsync_token_parse(request->after, &token, &error);
+    if (status == MESHSYNC_OK) {
+        status = wait_in_slices(ctx, space, &token, 0, timeout_ms, &error);
+    }
+    if (status == MESHSYNC_E_TIMEOUT) {
+        return request_check(request, cli_fail(ctx, status,
+                                               "the version has not reached this node; increase "
+                                               "timeout, or see 'meshnode doctor'"));
+    }
+    return status == MESHSYNC_OK ? request_authenticate(request)
+                                 : request_check(request, cli_error(ctx, status, &error));
+}
+
+void request_run(struct request *request)
+{
+    struct cli_context *ctx = &request->ctx;
+    const int code = cli_execute(ctx);
+    if (ctx->status != MESHSYNC_OK) {
+        request->code = cli_exit_code(ctx->status);
+    } else if (ctx->io.broken || code > CLI_EXIT_NEGATIVE) {
+        request->code = no_memory(ctx);
+    } /* A negative result without an error, such as a difference, is a success. */
+}
+
+static void *execute_thread(void *user)
+{
+    struct request *request = user;
+    struct io *io = &request->ctx.io;
+    const bool events = (request->flags & ROUTE_EVENTS) != 0;
+    if (events) {
+        execute_event_id(io, request->option_text);
+        io_text(io, "\n");
+    }
+    request_run(request);
+    if (io->flushed || events) { /* Otherwise the output is sent as a whole. */
+        io_flush(io);
+    }
+    const bool complete = request->code == CLI_EXIT_DONE && !request->interrupted;
+    channel_close(&request->channel, complete ? CHANNEL_ENDED : CHANNEL_FAILED);
+    return NULL;
+}
+
+void request_spawn(struct request *request)
+{
+    request->threaded = pthread_create(&request->thread, NULL, execute_thread, request) == 0;
+    if (!request->threaded) {
+        (void)request_refuse(request, 503, "the node cannot start a thread; try again");
+    } else if (!channel_await_use(&request->channel)) {
+        request_join(request, CHANNEL_FAILED);
+    }
+}
+
+void request_join(struct request *request, enum channel_state state)
+{
+    if (request->threaded) {
+        channel_close(&request->channel, state);
+        (void)pthread_join(request->thread, NULL);
+        request->threaded = false;
+    }
+}

@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The state of one request, and the stages through which request.c takes it:
+ *
+ *     admit.c -> arguments.c -> the body -> execute.c or download.c -> respond.c
+ *
+ * A stage that returns false has reported an error on the request's command context, and the later
+ * stages before respond.c are skipped.
+ */
+#ifndef MESHNODE_HTTP_REQUEST_H
+#define MESHNODE_HTTP_REQUEST_H
+
+#include <stdatomic.h>
+
+#include "daemon/daemon.h"
+#include "http/channel.h"
+#include "http/routes.h"
+#include "http/transport.h"
+#include "values/values.h"
+
+enum {
+    HTTP_STREAMS_MAX = 192, /* Leaves 64 connections for short requests. */
+    HTTP_BODY_BYTES_MAX = 16 << 20,
+    HTTP_BODIES_BYTES_MAX = 256 << 20 /* Memory for the bodies of all requests together. */
+};
+
+/* One listener of the API. A reload that changes the address or certificate replaces it. */
+struct http_server {
+    struct daemon *daemon;
+    struct http_listener *listener;
+    char *address, *cert, *key;
+    char *openapi;
+    atomic_bool stopping;
+    atomic_int commands; /* Requests that a stop should let finish. */
+    atomic_int streams;
+    atomic_size_t bodies_bytes;
+};
+
+enum http_header {
+    HEADER_HOST,
+    HEADER_AUTHORIZATION,
+    HEADER_ORIGIN,
+    HEADER_CONTENT_LENGTH,
+    HEADER_TRANSFER_ENCODING,
+    HEADER_CONTENT_TYPE,
+    HEADER_CONTENT_ENCODING,
+    HEADER_CONTENT_RANGE,
+    HEADER_EXPECT,
+    HEADER_IF_MATCH,
+    HEADER_IF_NONE_MATCH,
+    HEADER_RANGE,
+    HEADER_IF_RANGE,
+    HEADER_LAST_EVENT_ID,
+    HEADER_COUNT
+};
+
+/* Bytes that a zero follows. `data` is owned, and NULL until something is appended. */
+struct http_buffer {
+    char *data;
+    size_t len, capacity;
+};
+
+struct request {
+    struct http_server *server;
+    struct MHD_Connection *connection; /* NULL until the headers have arrived. */
+    int fd;
+    uint64_t begin_us;
+    char method[16]; /* HEAD is stored as GET. */
+    bool head;
+    bool cross_origin; /* Origin is one of the listed origins. */
+    bool closes;       /* The response does not wait for the body, and ends the connection. */
+    const char *headers[HEADER_COUNT];
+    const char *secret;
+    struct token token;
+    struct http_target target;
+    const struct http_route *route; /* NULL for a page or a preflight request. */
+    uint32_t flags;                 /* Those of the route, adapted to the collection's type. */
+
+    struct cli_context ctx;
+    char *argv[6];
+    char *field, *after, *condition;                 /* Only `condition` is owned. */
+    char option_text[2 * MESHSYNC_CURSOR_BYTES_MAX]; /* A default --from or --limit. */
+    bool unlimited;                                  /* A scan without ?limit. */
+    struct http_buffer body;
+    size_t body_read;
+    uint64_t received_bytes;
+
+    /* While `threaded` is true, the command's thread owns ctx and these members. */
+    int code;
+    unsigned refusal; /* The status of the error, or 0 to derive it from ctx.status. */
+    struct http_buffer out, err;
+    uint64_t lines;
+    uint64_t checked_ms, sent_ms;
+    bool interrupted; /* The command was told to stop, so its output may be incomplete. */
+    bool is_stream;   /* It counts against HTTP_STREAMS_MAX. */
+    char *etag;
+
+    bool threaded;
+    bool counted; /* It counts in server->commands. */
+    bool recorded;
+    pthread_t thread;
+    struct channel channel;
+    struct download *download;
+    unsigned status; /* The status that was sent, or 0. */
+    char text[];     /* The request target. */
+};
+
+/* ---- request.c ---- */
+void *request_begin(void *server, const char *target);
+bool request_step(void *state, const struct http_call *call);
+void request_end(void *state);
+/* Reports an error with an HTTP status, and returns false. */
+bool request_refuse(struct request *request, unsigned status, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Keeps the exit code of a command's step, and returns true if it means success. */
+bool request_check(struct request *request, int code);
+/* Adds the request to the metrics and the audit log, once. */
+void request_record(struct request *request);
+bool http_buffer_append(struct http_buffer *buffer, const void *data, size_t len);
+
+/* ---- admit.c ---- */
+/* Checks the headers and the token, and finds the route. */
+bool request_admit(struct request *request, const char *version);
+/* Checks the token again, since it may have expired or been revoked. */
+bool request_authenticate(struct request *request);
+
+/* ---- arguments.c ---- */
+/* Builds the command line from the URL and the headers. */
+bool request_arguments(struct request *request);
+/* Completes the command line with what depends on the body or on stored data. */
+bool request_complete_arguments(struct request *request);
+
+/* ---- execute.c ---- */
+extern const struct io_ops request_io_ops;
+/* The line filter of the command context. */
+bool request_filter(struct cli_context *ctx, json_t *line);
+/* Waits for the version in ?after, if there is one. */
+bool request_await_version(struct request *request);
+/* Counts the request as a stream if it may block for long. */
+bool request_reserve(struct request *request);
+/* Runs the command on this thread. */
+void request_run(struct request *request);
+/* Starts the command on its own thread. `threaded` stays true only if it uses the channel. */
+void request_spawn(struct request *request);
+/* Closes the channel, and waits for the command's thread if there is one. */
+void request_join(struct request *request, enum channel_state state);
+bool request_set_etag(struct request *request, const char *context);
+
+/* ---- respond.c and download.c. These return false if the connection must be closed. ---- */
+/* Sends the command's output or error. */
+bool respond_result(struct request *request);
+/* Sends a page, or the answer to a preflight request. */
+bool respond_page(struct request *request);
+bool respond_file(struct request *request);
+/* Adds the common headers, and sends and releases a response, which may be NULL. `headers` holds
+ * names and values in turn, and ends with NULL. A header whose value is NULL is omitted. */
+bool respond(struct request *request, unsigned status, struct MHD_Response *response,
+             const char *const *headers);
+/* Evaluates the conditions of a read. Returns 200, 304, or 412 after reporting the error. */
+unsigned respond_condition(struct request *request);
+void download_free(struct download *download);
+
+#endif
