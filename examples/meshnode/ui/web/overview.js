@@ -6,11 +6,11 @@ import { h } from "./dom.js";
 import { count, number, quote, size, visible } from "./format.js";
 import { condition, isLost, linkOf, membersOf, reported, roundTrip, surveyTools } from "./mesh.js";
 import {
-  badge, card, command, empty, figures, icon, loaded, muted, table, tag,
+  badge, card, command, empty, figures, icon, loaded, muted, sentence, table, tag,
 } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
 /** @import {Content} from "./dom.js" */
-/** @import {Finding, Member, Page} from "./shapes.js" */
+/** @import {Diagnosis, Finding, Member, Page} from "./shapes.js" */
 /** @import {Tone} from "./widgets.js" */
 
 /** @param {Page} page @param {Member[]} members @param {Finding[]} findings
@@ -54,15 +54,16 @@ function findingItem(page, finding, origin) {
       muted("Runbook ", h("code", {}, finding.runbook))));
 }
 
-/** @param {Page} page @param {Member[]} members @param {Finding[]} own */
-function findingList(page, members, own) {
+/** @param {Page} page @param {Member[]} members @param {Diagnosis} diagnosis */
+function findingList(page, members, { findings: own, notes }) {
   // Conflicts replicate, so this node's own finding covers them.
   const remote = members.filter(({ answer }) => answer === "fresh").flatMap((member) =>
     member.findings.filter(({ code }) => code !== "conflicts")
       .map((finding) => findingItem(page, finding, member)));
   return [
     own.length > 0 ? h("ul.findings", {}, own.map((finding) => findingItem(page, finding)))
-      : empty("good", "No findings", "Every check passed on this node."),
+      : empty("good", "No findings", "The checks found no problem on this node."),
+    ...notes.map((note) => h("p.outdated", {}, sentence(note))),
     remote.length > 0 && h("details.remote", {},
       h("summary", {}, `${count(remote.length, "finding")} on other nodes at the last survey`),
       h("ul.findings", {}, remote)),
@@ -84,7 +85,7 @@ function memberTable(page, members) {
 
 /** @param {Page} page */
 export function overview(page) {
-  /** @type {Resource<{findings: Finding[]}>} */
+  /** @type {Resource<Diagnosis>} */
   const doctor = use(`${page.path}/doctor`);
   const conflicts = useConflicts(page);
   const stats = page.status?.stats;
@@ -109,7 +110,7 @@ export function overview(page) {
     ];
   });
   const findings = card("Doctor", null,
-    loaded(doctor, ([own]) => findingList(page, members, own.findings)));
+    loaded(doctor, ([own]) => findingList(page, members, own)));
   // In a large mesh, the list of nodes would push the findings out of sight.
   summary.splice(members.length > 6 ? -1 : summary.length, 0, findings);
   return summary;

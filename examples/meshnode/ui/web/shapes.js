@@ -34,6 +34,7 @@
  *
  * @typedef {{code: string, severity: string, node: string | null, peer: string | null,
  *   summary: string, evidence: string[], next: string, runbook: string}} Finding
+ * @typedef {{findings: Finding[], notes: string[]}} Diagnosis
  * @typedef {{id: string, address: string, state: string, rtt_us: number, lag: number | null,
  *   behind: number, digests: string}} Link
  * @typedef {{id: string, name: string | null, state: string, answer: string,
