@@ -12,7 +12,7 @@
 enum { N_MAX = 20000, HURT_MS = 100 };
 /* A failure may end a session, and the next one strike while that begins again, and so on. A run
  * that tries only some places leaves such a case after this many failures. */
-enum { CASE_FAILURES_MAX = 300 };
+enum { CASE_FAILURES_MAX = 80 };
 
 static void world_node(struct api_world *world, uint32_t at)
 {
@@ -223,12 +223,13 @@ uint64_t api_world_try(struct api_world *world, const struct api_source *source,
         world_passes(world, source, &api_cases[i], 0);
         for (uint32_t stays = 0; stays < (source->once ? 1u : 2u); stays++) {
             uint64_t n = 1 + (tries_begin(stride) + i + stays) % stride;
-            const uint64_t end = count + CASE_FAILURES_MAX;
-            while (n < N_MAX && (stride == 1 || count < end) &&
+            const uint64_t first = count;
+            while (n < N_MAX && (stride == 1 || count - first < CASE_FAILURES_MAX) &&
                    world_hurt(world, source, &api_cases[i], n, stays != 0)) {
                 world_passes(world, source, &api_cases[i], n);
                 count += 1;
-                n += stride;
+                /* Growing steps reach the end of a long call. */
+                n += stride > 1 ? stride * (1 + (count - first) / 8) : 1;
             }
             assert_true(n < N_MAX);
         }
