@@ -65,8 +65,22 @@ int cli_run(struct cli_context *ctx)
     return code;
 }
 
+static bool dispatch_has_file(const struct cli_context *ctx, const char *name)
+{
+    char *path = NULL;
+    if (asprintf(&path, "%s/%s", ctx->dir, name) < 0) {
+        return false;
+    }
+    bool has = access(path, F_OK) == 0;
+    free(path);
+    return has;
+}
+
 static bool dispatch_reads(const struct cli_context *ctx)
 {
+    if (ctx->command->handler == cmd_bundle_create) { /* Folders first commit their changes. */
+        return !cli_given(&ctx->args, CLI_OPT_CONTENT) || !dispatch_has_file(ctx, "folders");
+    }
     if (ctx->command->handler == cmd_wait) { /* Only the owner finds out which files are missing. */
         return !cli_given(&ctx->args, CLI_OPT_CONTENT);
     }
@@ -82,17 +96,6 @@ static bool dispatch_asks_owner(const struct cli_context *ctx)
     const cli_handler handler = ctx->command->handler;
     return (ctx->command->flags & CLI_RUNNING) != 0 || handler == cmd_status || handler == cmd_id ||
            handler == cmd_wait || handler == cmd_content_info;
-}
-
-static bool dispatch_has_file(const struct cli_context *ctx, const char *name)
-{
-    char *path = NULL;
-    if (asprintf(&path, "%s/%s", ctx->dir, name) < 0) {
-        return false;
-    }
-    bool has = access(path, F_OK) == 0;
-    free(path);
-    return has;
 }
 
 /* Opens the node as a client. Returns E_NOT_FOUND if no program shares the folder. */

@@ -316,6 +316,7 @@ meshsync_content_fetch(meshsync_space *space, const meshsync_value *values, size
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_BUSY  65,536 prefetches are waiting, so not all of these were queued.
+ * @retval MESHSYNC_E_REFUSED  The rule for one of the contents is none.
  * @threads Any. Blocks on the disk.
  * @since 0.3
  */

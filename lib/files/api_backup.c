@@ -11,6 +11,7 @@
 #include "files/archive.h"
 #include "files/settings.h"
 #include "files/spaces.h"
+#include "node/files_hooks.h"
 
 static meshsync_status backup_report(struct msy_files_archive *archive, meshsync_backup_info *info)
 {
@@ -140,6 +141,16 @@ static meshsync_status backup_tail(void *user, const struct msy_file *file, uint
     return status;
 }
 
+/* A failed folder must not prevent a backup. Its changed files are reported as missing. */
+static void backup_commit_folders(meshsync_node *node)
+{
+    meshsync_space *space = NULL;
+    meshsync_error ignored;
+    for (uint32_t i = 0; msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        (void)msy_files_hooks.commit_folders(space, &ignored);
+    }
+}
+
 meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
                                           const meshsync_content_options *options,
                                           meshsync_backup_info *info, meshsync_error *error)
@@ -159,6 +170,9 @@ meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
     status = status == MESHSYNC_OK ? msy_node_not_simulated(node, "meshsync_sim_backup()", inner)
                                    : status;
     status = status == MESHSYNC_OK ? msy_files_archive_enter(&archive, node) : status;
+    if (status == MESHSYNC_OK && archive.has_contents) {
+        backup_commit_folders(node);
+    }
     status = status == MESHSYNC_OK ? msy_backup_write(node, file, &job, inner) : status;
     status = status == MESHSYNC_OK ? backup_report(&archive, info) : status;
     return msy_files_archive_end(&archive, status, "backup", error);

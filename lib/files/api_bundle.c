@@ -253,6 +253,9 @@ static meshsync_status bundle_applied(void *user, struct msy_bundle *bundle, mes
                                                          .flags = MSY_FILES_DURABLE};
         status = msy_requests_call(space, &request, NULL, 0, error);
     }
+    if (status == MESHSYNC_OK && has_files) { /* Folders install the files, also while offline. */
+        status = msy_files_hooks.commit_folders(space, error);
+    }
     if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
         return status;
     }

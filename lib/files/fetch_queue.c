@@ -64,10 +64,28 @@ void msy_fetch_queue_close(struct msy_files_space *own)
 
 /* ---- Prefetches ---- */
 
+static bool queue_is_refused(struct msy_files_space *own, meshsync_bytes roots)
+{
+    struct msy_policy_verdict verdict;
+    struct msy_content_root root;
+    struct msy_cursor in;
+    msy_cursor_init(&in, roots);
+    while (own->rules.len > 0 && msy_root_read(&in, &root)) {
+        /* The queue judges each content again, and reports a failure then. */
+        if (msy_policy_judge(own, &root, &verdict) == MESHSYNC_OK && msy_policy_refuses(&verdict)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 meshsync_status msy_fetch_queue_prefetch(struct msy_files_space *own, meshsync_bytes roots,
                                          meshsync_error *error)
 {
     struct msy_fetch_queue *queue = own->queue;
+    if (queue_is_refused(own, roots)) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, MSY_POLICY_REFUSAL);
+    }
     msy_buf_consume(&queue->prefetches,
                     roots.len == 0 ? queue->prefetches.len : queue->prefetch_at);
     queue->prefetch_at = 0;

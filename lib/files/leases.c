@@ -254,10 +254,8 @@ static meshsync_status leases_start(struct msy_files_space *own, const struct ms
     if (!verdict.info.is_used && msy_follower_is_idle(own) && leases_is_erased(own->leases, root)) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "the file was erased");
     }
-    if (verdict.want == MESHSYNC_WANT_NONE && !verdict.info.is_pinned && !verdict.info.is_queued) {
-        return msy_fail(
-            error, MESHSYNC_E_REFUSED,
-            "this node's rule for the file is \"none\": change the rule, or pin the file");
+    if (msy_policy_refuses(&verdict)) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, MSY_POLICY_REFUSAL);
     }
     status = leases_renew(own, root);
     struct lease *lease = leases_find(own->leases, root, &at);

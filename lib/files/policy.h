@@ -38,4 +38,13 @@ meshsync_status msy_policy_list_review(struct msy_files_space *own,
 /* The same if the content is replaced, or needs a copy in the store. Part of msy_policy_apply(). */
 meshsync_status msy_policy_note(struct msy_files_space *own, const struct msy_content_root *root);
 
+/* Returns true if the content is missing, and the rules forbid fetching it. */
+static inline bool msy_policy_refuses(const struct msy_policy_verdict *verdict)
+{
+    return verdict->want == MESHSYNC_WANT_NONE && !verdict->info.is_complete &&
+           !verdict->info.is_pinned && !verdict->info.is_queued;
+}
+#define MSY_POLICY_REFUSAL                                                                         \
+    "this node's rule for the file is \"none\": change the rule, or pin the file"
+
 #endif

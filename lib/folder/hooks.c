@@ -90,15 +90,14 @@ static meshsync_status hooks_commit_job(struct msy_folders *folders, void *user,
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < folders->count; i++) {
         struct msy_folder *folder = folders->slots[i]->folder;
-        if (folder->space != user || folder->receive_only) {
+        if (folder->space != user) {
             continue;
         }
         folder->scan_ms = 0;
         if (msy_folder_drain(folder, &folders->entry) != MESHSYNC_OK &&
-            folder->state == MESHSYNC_FOLDER_FAILED) {
-            status =
-                msy_fail(error, folder->reason.status, "cannot commit the folder \"%s\" first: %s",
-                         folder->collection, folder->reason.message);
+            folder->state == MESHSYNC_FOLDER_FAILED && !folder->receive_only) {
+            status = msy_fail(error, folder->reason.status, "cannot sync the folder \"%s\": %s",
+                              folder->collection, folder->reason.message);
         }
         folders->slots[i]->due_ms = 0;
         msy_folders_publish(folders, folders->slots[i]);

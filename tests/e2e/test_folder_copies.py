@@ -158,12 +158,35 @@ def kept_state(checks, place):
     checks.equal((data / "released").read_text().split()[-1], "100", "a released file returns")
 
 
+def offline_archives(checks, place):
+    source, target, copy = (place.node(name) for name in ("source", "target", "copy"))
+    here, there = Path(place.path("source-data")), Path(place.path("target-data"))
+    source.run("space", "create", "s")
+    target.run("space", "join", source.run("space", "invite", "s").out.strip())
+    source.run("folder", "add", "s", here, "--collection", "data")
+    for number in range(3):
+        (here / "file").write_text(str(number) * 1000)
+        source.run("bundle", "create", "s", place.path(f"{number}.bundle"), "--content")
+        result = target.run("bundle", "apply", place.path(f"{number}.bundle"))
+        if number == 0:
+            target.run("folder", "add", "s", there, "--collection", "data", "--receive-only")
+        else:
+            checks.that((there / "file").read_text() == str(number) * 1000,
+                        "a bundle carries the saved file into the other folder", result)
+    (here / "file").write_text("last" * 1000)
+    source.run("backup", place.path("offline.backup"), "--content")
+    copy.run("restore", place.path("offline.backup"))
+    copy.run("get", "s", "data", "file", "--file", place.path("restored"))
+    checks.equal(Path(place.path("restored")).read_text(), "last" * 1000, "so does a backup")
+
+
 def test(checks):
     with support.Place("folder-copies") as place:
         pair = Pair(checks, place)
         for case in (added_again, restored, moved, renamed, unusable_patterns, one_file_is_stuck):
             case(pair)
         kept_state(checks, place)
+        offline_archives(checks, place)
 
 
 if __name__ == "__main__":

@@ -287,6 +287,8 @@ def test_files_are_fetched_only_when_asked_for(lazy):
     assert store.rules() == [ms.Rule("none", "t", "m/*"), ms.Rule("all")]
     with pytest.raises(ms.Refused, match="rule"):
         files.read("m/w.bin")
+    with pytest.raises(ms.Refused, match="rule"):
+        files.prefetch("m")
     files.pin("trip", "m/w.bin")
     store.wait()
     assert store.pins() == [("trip", 1, 999)] and files.ready("m/w.bin").size == 999
