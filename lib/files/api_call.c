@@ -171,6 +171,12 @@ static meshsync_status call_report_work(void *user, uint64_t done_bytes, uint64_
 {
     struct msy_content_call *call = (struct msy_content_call *)user;
     (void)total_bytes;
+    if (done_bytes == MSY_FILES_AWAITS_HANDOVER && call->progress.total_bytes != done_bytes) {
+        call->progress.stall = MESHSYNC_STALL_NO_SPACE;
+        const meshsync_status status = msy_content_call_tick(call);
+        call->progress.stall = MESHSYNC_STALL_NONE;
+        return status;
+    }
     call->progress.done_bytes =
         done_bytes > call->progress.done_bytes ? done_bytes : call->progress.done_bytes;
     return msy_content_call_tick(call);

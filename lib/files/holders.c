@@ -373,7 +373,9 @@ static meshsync_status holders_await_release(const struct msy_handover_wait *wai
         }
         status = msy_files_await(own, now_ms + MSY_FILES_SLICE_MS);
         msy_files_end_turn(own->files);
-        status = status == MESHSYNC_OK ? msy_files_report(&wait->request->progress, 0, 0) : status;
+        status = status == MESHSYNC_OK
+                     ? msy_files_report(&wait->request->progress, MSY_FILES_AWAITS_HANDOVER, 0)
+                     : status;
         msy_files_take_turn(own->files);
     }
     return status != MESHSYNC_OK ? status : MESHSYNC_E_CANCELLED;

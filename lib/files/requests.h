@@ -62,6 +62,10 @@ struct msy_files_request {
     struct msy_cstore_progress progress;
 };
 
+/* Reported instead of the bytes done while adding waits for a hand-over. A client learns only this
+ * one number, and real progress is never a single byte. */
+enum { MSY_FILES_AWAITS_HANDOVER = 1 };
+
 /* Executes a request here or in the owner. `result` must have the size of the operation's result.
  * An operation that needs no content store returns E_END if there is none. */
 meshsync_status msy_requests_call(meshsync_space *space, const struct msy_files_request *request,

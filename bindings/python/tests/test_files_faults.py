@@ -202,5 +202,6 @@ def test_a_writer_with_a_full_store_waits_for_hand_overs(tmp_path, how, size):
         with pytest.raises(ms.DiskFull), files.open("late", "wb", timeout=0.2) as file:
             file.write(noise(2 * MIB))
         with (pytest.raises(ZeroDivisionError),
-              files.open("late", "wb", timeout=600, progress=lambda now: 1 / 0) as file):
+              files.open("late", "wb", timeout=60,
+                         progress=lambda now: "no room" in str(now.reason) and 1 / 0) as file):
             file.write(noise(2 * MIB))
