@@ -18,6 +18,7 @@ import sys
 import tempfile
 import textwrap
 
+import monitored
 import nodes
 from peers import files_table, http_table
 from peers import table as table_of_peers
@@ -28,7 +29,7 @@ DOCUMENT = os.path.join(ROOT, "docs", "reference", "performance.md")
 MARKS = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- figures end -->)", re.DOTALL)
 PLOT = "performance.svg"
 PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "session",
-            "turns", "client", "arrow")
+            "turns", "client", "arrow", "monitored")
 LARGE = ("read", "memory", "catchup", "heal")
 SIZE_BYTES_MAX = 3 << 19
 SIZES = {"normal": ["--puts", "10000", "--rounds", "10"],
@@ -79,6 +80,7 @@ TARGETS = {
     "client: single": ("19", 0.8),
     "client: batched": ("19", 0.8),
     "client: 64 threads singly": ("19", 0.8),
+    "monitored: replication": ("20", 0.95),
 }
 
 # The tables of the manual. Each maps the name of a result to its title and its baseline.
@@ -116,6 +118,7 @@ TABLES = {
             ("Replication, single puts, 64 threads", "meshsync, 100 batches in flight"),
         "replicate: put to visible": ("Replication latency, median", "Copy loop"),
         "replicate: put to visible, p99": ("Replication latency, p99", "Copy loop"),
+        "monitored: replication": ("Replication with metrics and audit", "meshnode without them"),
     },
     "network": {
         "replicate: wire, batches of 64": ("Bytes per put, batches of 64", "Payload size"),
@@ -367,9 +370,12 @@ def measure_all(given):
     results = []
     for name in names:
         program = os.path.join(given.build, "bench", "bench_" + name)
+        if name == "monitored":
+            program = os.path.join(given.build, "unaudited", "meshnode")
         if not os.access(program, os.X_OK):
             sys.exit(f"{program} does not exist: run 'make benches'")
-        found = measure(program, given.dir, options)
+        found = (monitored.measure(given.build, given.dir) if name == "monitored"
+                 else measure(program, given.dir, options))
         if name == "memory" and not given.large:
             found.append(size(given.build, found[0]))
         if name == "idle" and not given.large:

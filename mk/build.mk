@@ -81,7 +81,7 @@ fuzz-list:
 fuzz-replays: $(FUZZ_REPLAYS)
 replay-list:
 	@printf '%s\n' $(FUZZ_REPLAYS)
-benches: $(BENCHES)
+benches: $(BENCHES) $(O)/unaudited/meshnode
 bench-list:
 	@printf '%s\n' $(BENCHES)
 example-list:
@@ -168,7 +168,10 @@ $(SHARED): $(O)/$(SHARED_FILE)
 # binary's libraries.
 $(O)/linked/meshnode: HTTP_LIBS = \
     -Wl,--no-as-needed $(if $(filter 0,$(HTTP)),,$(LIBMICROHTTPD_LIBS))
-$(O)/meshnode $(O)/linked/meshnode: $(MESHNODE_OBJECTS) $(STATIC)
+# unaudited/meshnode is the baseline of bench/monitored.py.
+$(O)/unaudited/meshnode: HTTP_LIBS = $(O)/obj/bench/unaudited.o -Wl,--wrap=audit_wants
+$(O)/unaudited/meshnode: $(O)/obj/bench/unaudited.o
+$(O)/meshnode $(O)/linked/meshnode $(O)/unaudited/meshnode: $(MESHNODE_OBJECTS) $(STATIC)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) -o $@ $(MESHNODE_OBJECTS) $(STATIC) $(MESHNODE_LIBS) \
 	    $(HTTP_LIBS)

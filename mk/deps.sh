@@ -8,12 +8,12 @@ purpose=${1:-build}
 
 build="gcc libc6-dev make pkg-config libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev
     libzstd-dev libjansson-dev libinih-dev libminiupnpc-dev libnatpmp-dev libmicrohttpd-dev"
-bench="$build python3"
+bench="$build python3 wrk"
 demo="$build iso-codes"
 check="$demo git g++ cmake binutils clang python3 libcmocka-dev
     python3-dev python3-pytest python3-numpy python3-hypothesis"
 campaign="$check clang-format clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
-    e2fsprogs xfsprogs btrfs-progs debhelper systemd
+    e2fsprogs xfsprogs btrfs-progs libfaketime prometheus debhelper systemd
     zsh fish python3-venv curl openssl nodejs"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"

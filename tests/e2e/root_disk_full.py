@@ -10,6 +10,7 @@ import shutil
 import subprocess
 import sys
 
+from scrape import samples
 from support import MESHNODE, Place, main, until
 
 MIB = 1 << 20
@@ -99,7 +100,8 @@ def one(checks, place, kind):
     node.run("collection", "s", "c", "--type", "register")
     node.run("space", "create", "t")
     node.run("collection", "t", "c", "--type", "register")
-    checks.that(node.start(), f"{kind}: it starts")
+    checks.that(node.start(extra=["--metrics", "0"]), f"{kind}: it starts")
+    checks.that(8 * MIB < samples(node)["store_free_bytes"] < KINDS[kind][0], f"{kind}: free space")
     checks.equal(node.run("import", "t", "c", rows, "--key", "key").code, 0, f"{kind}: rows")
     taken = [f"k{i}" for i in range(40)]
     for key in taken:
@@ -107,6 +109,7 @@ def one(checks, place, kind):
     filler = os.path.join(disk, "filler")
     fill(filler)
     taken += refused(checks, node, kind, "first")
+    checks.that(samples(node)["store_free_bytes"] < 4 * MIB, f"{kind}: the metric shows it")
     goes_on(checks, node, taken, kind, "full")
     node.kill()
     fill(filler)

@@ -14,6 +14,25 @@ import pytest
 import meshsync as ms
 
 
+def test_peers_of_a_space(pair):
+    here, there = pair
+    there.wait(here.table("notes").put("a", 1), timeout=60)
+    deadline = time.monotonic() + 60
+    while [(p["agreement"], p["clock_offset_ms"] is None) for p in here.peers()] != [("equal", 0)]:
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+    other = here.node.space("other")
+    other.table("notes")["a"] = 1
+    (peer,) = here.peers()
+    assert abs(peer.pop("clock_offset_ms")) <= 5000 and other.peers() == []
+    assert peer == {"id": there.node.id, "lag": 0, "lag_since_ms": None, "behind": 0,
+                    "agreement": "equal", "metered": False}
+    began = time.monotonic()
+    with here.txn(peers=1):
+        here.table("notes")["a"] = 2
+    assert here.peers()[0]["agreement"] == "unknown" or time.monotonic() - began > 1.9
+
+
 def test_one_table_at_two_nodes(pair):
     here, there = pair
     assert here.id == there.id and here.node.id != there.node.id
