@@ -100,6 +100,7 @@ enum cli_option {
     CLI_OPT_MESH,
     CLI_OPT_CACHED,
     CLI_OPT_KEEP,
+    CLI_OPT_UI,
     CLI_OPT_SINCE,
     CLI_OPT_AT,
     CLI_OPT_BY,

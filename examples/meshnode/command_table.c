@@ -192,12 +192,14 @@ static const char pin_details[] =
 
 static const struct cli_command commands[] = {
     {"demo", "", "Run a three-node demo with a partition, a crash and large files", NULL,
-     CLI_OPTIONS(CLI_OPT_KEEP), CLI_LOCAL, 0, 0, cmd_demo},
+     CLI_OPTIONS(CLI_OPT_KEEP, CLI_OPT_UI), CLI_LOCAL, 0, 0, cmd_demo},
     {"init", "", "Create a node in the data directory", NULL,
      CLI_OPTIONS(CLI_OPT_ANYWAY, CLI_OPT_CONTENT_PATH), CLI_WRITES | CLI_CREATES, 0, 0, cmd_init},
     {"id", "", "Print the node's ID", NULL, 0, CLI_PRINTS, 0, 0, cmd_id},
     {"status", "", "Show the node's spaces, statistics and peers", NULL, 0, CLI_PRINTS, 0, 0,
      cmd_status},
+    {"ui", "", "Print a link to the web dashboard, valid for 12 hours", NULL, 0,
+     CLI_RUNNING | CLI_PRINTS, 0, 0, cmd_ui},
     {"version", "", "Print the versions of meshnode and its libraries", NULL, 0,
      CLI_LOCAL | CLI_PRINTS, 0, 0, cmd_version},
     {"run", "", "Run the node and sync with peers until it is stopped", run_details,

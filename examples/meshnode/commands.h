@@ -129,6 +129,7 @@ int cmd_diff(struct cli_context *ctx, int argc, char **argv);
 int cmd_history(struct cli_context *ctx, int argc, char **argv);
 int cmd_undo(struct cli_context *ctx, int argc, char **argv);
 int cmd_run(struct cli_context *ctx, int argc, char **argv);
+int cmd_ui(struct cli_context *ctx, int argc, char **argv);
 int cmd_demo(struct cli_context *ctx, int argc, char **argv);
 
 #endif

@@ -223,6 +223,7 @@ static const struct cli_option_info parse_options[CLI_OPT_COUNT] = {
          "'off' (each node decides)",
          0},
     [CLI_OPT_KEEP] = {"keep", NULL, "keep the data directories afterwards", 0},
+    [CLI_OPT_UI] = {"ui", NULL, "keep the nodes running, and print a link to the dashboard", 0},
     [CLI_OPT_IGNORE] = {"ignore", "PATTERN",
                         "on this node, skip the paths that match this .gitignore line", 0},
     [CLI_OPT_LINKS] = {"links", "WHICH",

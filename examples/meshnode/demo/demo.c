@@ -62,6 +62,13 @@ int cmd_demo(struct cli_context *ctx, int argc, char **argv)
             }
         }
     }
+    if (!demo.failed && cli_given(&ctx->args, CLI_OPT_UI)) {
+        demo.failed = !demo_serve_ui(&demo); /* The user may stop or kill nodes meanwhile. */
+    } else {
+        for (size_t i = 0; i < DEMO_NODES && !demo.failed; i++) {
+            demo.failed = !demo_node_stop(&demo, &demo.nodes[i]);
+        }
+    }
     demo_folder_end(&demo);
     return demo_end(&demo);
 }

@@ -86,6 +86,8 @@ bool demo_part_kill(struct demo *demo);
 bool demo_part_heal(struct demo *demo);
 bool demo_part_folder(struct demo *demo);
 bool demo_part_verify(struct demo *demo);
+/* Prints a link to the dashboard, and returns when the user interrupts the demo. */
+bool demo_serve_ui(struct demo *demo);
 /* Returns one of the statistics that 'status' reports. */
 uint64_t demo_stat(struct demo *demo, const struct demo_node *node, const char *name);
 /* Waits until all nodes have the same digest, and sets *ms to the time that took. */

@@ -37,6 +37,7 @@ bool demo_folder_make(struct demo *demo)
     (void)sigemptyset(&action.sa_mask);
     (void)sigaction(SIGINT, &action, NULL);
     (void)sigaction(SIGTERM, &action, NULL);
+    (void)sigaction(SIGHUP, &action, NULL);
     (void)signal(SIGPIPE, SIG_IGN);
     int len = snprintf(demo->folder, sizeof demo->folder, "%s/meshnode-demo-XXXXXX",
                        base != NULL && base[0] != '\0' ? base : "/tmp");
@@ -313,6 +314,10 @@ bool demo_node_start(struct demo *demo, struct demo_node *node, const char *list
         words[count++] = "--listen";
         words[count++] = listen;
     }
+    if (node == &demo->nodes[0] && cli_given(&demo->ctx->args, CLI_OPT_UI)) {
+        words[count++] = "--http";
+        words[count++] = "0";
+    }
     for (int i = 0; i < 2 && peers[i] != NULL; i++) {
         words[count++] = "--peer";
         words[count++] = peers[i];
@@ -332,8 +337,7 @@ bool demo_node_start(struct demo *demo, struct demo_node *node, const char *list
     node->pid = 0;
     (void)close(node->out_fd);
     node->out_fd = -1;
-    int code = 0;
-    json_decref(demo_collect(demo, &child, &code));
+    json_decref(demo_collect(demo, &child, NULL)); /* Reports the node's error message. */
     return demo_fail(demo, "node %s did not start", node->name);
 }
 

@@ -487,9 +487,6 @@ bool demo_part_verify(struct demo *demo)
                  digest);
         json_decref(lines);
     }
-    for (size_t i = 0; i < DEMO_NODES; i++) {
-        good = demo_node_stop(demo, &demo->nodes[i]) && good;
-    }
     return good;
 }
 
