@@ -104,6 +104,7 @@ TESTS := \
     tests/unit/api/test_backup.c \
     tests/unit/api/test_bundle.c \
     tests/unit/api/test_bundle_snapshots.c \
+    tests/unit/api/test_local.c \
     tests/unit/api/test_compact.c \
     tests/unit/api/test_compacted_reads.c \
     tests/unit/api/test_diff.c \

@@ -160,6 +160,7 @@ enum cli_option {
     CLI_OPT_INTO,
     CLI_OPT_CHANGES,
     CLI_OPT_ALLOW_GAPS,
+    CLI_OPT_AUDIT_MAX,
     CLI_OPT_COUNT
 };
 

@@ -167,6 +167,8 @@ static const struct cli_option_info parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_INTO] = {"into", "DIR", "keep the verified data as a node in this new directory", 0},
     [CLI_OPT_CHANGES] = {"changes", NULL, "also list who changed what, oldest first", 0},
     [CLI_OPT_ALLOW_GAPS] = {"allow-gaps", NULL, "accept compacted history and erased values", 0},
+    [CLI_OPT_AUDIT_MAX] = {"audit-max", "BYTES", "size limit of the access log (default: 512MiB)",
+                           0},
     [CLI_OPT_TRUST] = {"trust", NULL, "accept the bundle's claim that values in it were erased", 0},
     [CLI_OPT_FIELD] = {"field", "FIELD", "erase only this field of each key in a map", 0},
     [CLI_OPT_WHY] = {"why", "TEXT", "record a reason, which 'history' shows", 0},

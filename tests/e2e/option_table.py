@@ -79,6 +79,8 @@ def rate(shown_by):
 LAN = "tests/e2e/test_lan.py"
 PORTS = "tests/e2e/test_port_mapping.py"
 CLI = "tests/e2e/test_cli.py"
+AUDIT = "tests/e2e/test_audit.py"
+EXPORT = "tests/e2e/test_audit_export.py"
 PUT_LINE = '{"op":"put","collection":"r","key":"k1","value":"x"}\n'
 CSV = "import s r - --format csv"
 
@@ -100,6 +102,7 @@ COMMANDS = {
         "no-remember": Option(shown_by=LAN),
         "no-create": Option(shown_by="tests/e2e/test_start.py"),
         "content-path": CONTENT_PATH,
+        "audit-max": Option("2MB", "3MB", "1", shown_by=AUDIT + " audit_max"),
         "content-bytes-max": Option("2MB", "3MB", "1", shown_by=FILES),
         "rate": rate(CLI), "day-bytes": rate(CLI),
         "peer-rate": rate("tests/e2e/test_options.py"),
@@ -266,6 +269,23 @@ COMMANDS = {
     "bundle apply": Command("bundle apply request", {
         "trust": Option(shown_by="tests/e2e/test_erase.py"), "verbose": PROGRESS}),
     "restore": Command("restore five", {"content-path": CONTENT_PATH, "verbose": PROGRESS}),
+    "token create": Command("token create t --role read", {
+        "role": Option("read", "write", "king", base="token create t", shown_by=AUDIT),
+        "space": Option("s", "v1", "missing", shown_by=AUDIT),
+        "expires": replace(SPAN, shown_by=AUDIT)}),
+    "token list": Command("token list"),
+    "token revoke": Command("token revoke t"),
+    "audit log": Command("audit log", {
+        name: replace(option, shown_by=AUDIT) for name, option in {
+            "since": SPAN, "until": SPAN, "kind": Option("write", "admin", "all"), "limit": LIMIT,
+            **dict.fromkeys(("who", "command", "space", "collection", "prefix"), PREFIX)}.items()}),
+    "audit export": Command("audit export s out", {
+        "since": Option("request", "five", "five"), "content": Option(shown_by=EXPORT),
+        "verbose": PROGRESS}),
+    "audit verify": Command("audit verify request", {
+        name: replace(option, shown_by=EXPORT) for name, option in {
+            "space": Option("0" * 32, "1" * 32, "s"), "digest": Option("0" * 64, "1" * 64, "0"),
+            "into": Option("new", "other"), "changes": FLAG, "allow-gaps": FLAG}.items()}),
     "shrink": Command("shrink"),
     "repair": Command("repair"),
 }

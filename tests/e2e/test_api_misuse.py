@@ -31,6 +31,7 @@ scan_close:scan space_join:name collection_create:merge_name node_listen:bound n
 node_lan:interface node_map_ports:gateway node_sync:report wait:token feed_open:options
 feed_close:feed watch_start:options watch_stop:watch txn_put:condition txn_delete:condition
 txn_commit:options txn_commit:token txn_commit_async:options txn_abort:txn txn_explain:lineage
+bundle_adopt:options bundle_adopt:info
 shrink:freed_bytes bundle_apply_trusted:info erase:erasure erase:report
 history_close:history diff_open:before diff_open:after diff_open:options diff_close:diff
 undo:report tag_create:version tag_create:note tag_create:token tag_alias:token tag_delete:token

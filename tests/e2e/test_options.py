@@ -275,7 +275,8 @@ def refused(trials, name, table, running):
             answer = trials.run(folder, f"{line} --json", data, node)
             checks.that(answer.code > 0 and says in answer.error().get("message", "") and
                         answer.error() and answer.out == "", f"{line} is refused", answer)
-        if name not in ("demo", "run", "version", "restore", "shrink", "repair") and (
+        if name not in ("demo", "run", "version", "restore", "shrink", "repair",
+                        "audit verify") and (
                 says or not data and "--file" not in line) and not line.startswith("-d"):
             answer = ask(running.folder, [*trials.words(line), "--json"])
             checks.that(answer.code > 0 and says in answer.err, f"{line}, by the socket", answer)

@@ -51,6 +51,7 @@ class World:
         node.run("put", "s", "r", "large", "--file", place.write("value", LARGE))
         node.run("mset", "s", "m", "large", "f", "--content", "--file", place.path("value"))
         self.changes = node.json("bundle", "create", "s", place.path("bundle")).one()["changes"]
+        self.export = node.json("audit", "export", "s", place.path("export")).one()
         node.run("backup", place.path("backup"))
         place.write("rows", "".join(json.dumps({"key": f"k{i}", "value": "v" * 999}) + "\n"
                                     for i in range(100)))
@@ -61,10 +62,13 @@ class World:
                         ("get", "--file"): ["get", "s", "r", "large", "--file", FILE],
                         ("mget", "--file"): ["mget", "s", "m", "large", "f", "--file", FILE],
                         ("bundle create", None): ["bundle", "create", "s", FILE],
+                        ("audit export", None): ["audit", "export", "s", FILE],
                         ("bundle request", None): ["bundle", "request", "s", FILE]}
         self.readers = {
             ("put", "--file"): ("text", self.put), ("mset", "--file"): ("text", self.mset),
             ("import", None): ("rows", self.load), ("restore", None): ("backup", self.restore),
+            ("audit verify", None): ("export", self.verify),
+            ("audit export", "--since"): ("export", lambda: self.since(("audit", "export"))),
             ("bundle apply", None): ("bundle", self.apply),
             ("bundle create", "--since"): ("bundle", self.since)}
 
@@ -96,8 +100,12 @@ class World:
         return self.node, ["bundle", "apply", FILE], lambda answer: (
             answer.one()["changes"] == answer.one()["duplicate"] == self.changes)
 
-    def since(self):
-        return self.node, ["bundle", "create", "s", self.fresh(), "--since", FILE], lambda answer: (
+    def verify(self):
+        return self.node, ["audit", "verify", FILE, "--space", self.export["space"], "--digest",
+                           self.export["digest"]], lambda answer: answer.one()["verified"]
+
+    def since(self, name=("bundle", "create")):
+        return self.node, [*name, "s", self.fresh(), "--since", FILE], lambda answer: (
             answer.one()["changes"] ==
             self.node.json("space", "info", "s").one()["changes"] - self.changes)
 
@@ -196,7 +204,7 @@ def test(checks):
             for words in world.writers.values():
                 writing(world, words, os.ttyname(terminal))
             for source, make in world.readers.values():
-                if not (running and make == world.restore):  # It never involves a running node.
+                if not (running and make in (world.restore, world.verify)):  # These use no node.
                     reading(world, source, make, os.ttyname(terminal))
             pipelines(world)
             if not running:

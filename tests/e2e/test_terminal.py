@@ -104,6 +104,13 @@ def cases(world):
                           quiet(SPACE, "/dev/stdout", raw=True)],
         "bundle request": [quiet(SPACE, "request"), quiet(SPACE, "-", raw=True)],
         "bundle apply": [quiet(world["bundle"]), quiet(world["stranger"])],
+        "token create": [quiet("t", "--role", "read", "--space", SPACE)],
+        "token list": [Case()],
+        "token revoke": [quiet("t"), quiet(EVIL)],
+        "audit log": [Case()],
+        "audit export": [Case(SPACE, EVIL.replace("/", ""))],
+        "audit verify": [Case(world["export"]["file"], "--space", world["export"]["space"],
+                              "--digest", world["export"]["digest"], "--changes", "--allow-gaps")],
         "restore": [quiet("backup")],
         "put": [Case(SPACE, COUNTERS, EVIL, EVIL), quiet(SPACE, VALUES, EVIL, "v", "--if-absent")],
         "incr": [Case(SPACE, VALUES, EVIL)],
@@ -206,6 +213,7 @@ def make_world(place, here, other):
     must(here.run("bundle", "apply", world["bundle"]))
     world["here"], world["other"] = (must(node.run("id")).out.strip() for node in (here, other))
     must(here.run("access", "grant", SPACE, world["other"], "member"))
+    world["export"] = must(here.json("audit", "export", SPACE, place.path("export"))).one()
     return world
 
 

@@ -15,6 +15,7 @@ from support import Place, main
 
 # A valid command line for each command that has such an option.
 LINES = {
+    "token create": "t --role read", "audit log": "",
     "put": "s r k2 v", "get": "s r k", "del": "s r k2", "scan": "s r", "incr": "s n k",
     "add": "s e k2 x", "remove": "s e k2 x", "members": "s e k", "mset": "s m k2 f v",
     "mget": "s m k", "mdel": "s m k2 f", "txn": "s", "import": "s r -", "export": "s r",
@@ -49,13 +50,15 @@ def versions(checks, node, uses, seconds):
     texts = forms(seconds)
     device = node.json("id").one()["id"]
     for name, option in uses:
-        more = ("--by", device) if option == "--until" else ()
+        more = ("--by", device) if (name, option) == ("undo", "--until") else ()
         wanted = ask(node, name, option, f"time:{seconds * 1000}", *more)
         checks.that(wanted.code <= 1 and not wanted.error(), f"{name} {option}", wanted)
         for text in texts:
             answer = ask(node, name, option, text, *more)
             checks.that((answer.code, answer.out) == (wanted.code, wanted.out),
                         f"{name} {option} {text}", answer)
+        if name == "audit log":  # It concerns no single space.
+            continue
         for text, hint in ((f"time:{seconds}", "seconds"), ("2016-07-01T12:00Z", "before")):
             answer = ask(node, name, option, text, *more)
             checks.that(answer.code == 2 and hint in answer.err and

@@ -10,6 +10,7 @@ meshsync_status case_folder(struct api_world *world);
 
 /* api_cases_space.c */
 meshsync_status case_space(struct api_world *world);
+meshsync_status case_local(struct api_world *world);
 meshsync_status case_space_join(struct api_world *world);
 meshsync_status case_space_look(struct api_world *world);
 meshsync_status case_space_at(struct api_world *world);

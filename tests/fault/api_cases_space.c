@@ -17,6 +17,15 @@ meshsync_status case_space(struct api_world *world)
     return status;
 }
 
+meshsync_status case_local(struct api_world *world)
+{
+    meshsync_space *space = NULL;
+    meshsync_status status = meshsync_local_ensure(world->nodes[0], "l", &space, &world->error);
+    status = status == MESHSYNC_OK ? meshsync_local_at(world->nodes[0], 0, &space) : status;
+    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &world->error)
+                                 : status;
+}
+
 meshsync_status case_space_join(struct api_world *world)
 {
     char name[32];

@@ -230,6 +230,9 @@ static void apply(meshsync_node *node, const char *path)
     meshsync_status status = meshsync_bundle_apply(node, path, &info, &error);
     kit_must(status != MESHSYNC_E_INTERNAL && error.status == status);
     kit_must(status == MESHSYNC_OK || error.message[0] != 0);
+    /* Adopting searches the file for the genesis record, and then finds the name taken. */
+    status = meshsync_bundle_adopt(node, path, "s", NULL, NULL, &error);
+    kit_must(status != MESHSYNC_OK && status != MESHSYNC_E_INTERNAL && error.status == status);
     check_value(node, VALUE_BACKED);
 }
 

@@ -653,6 +653,20 @@ static PyObject *archive_apply(PyObject *module, PyObject *args)
                : NULL;
 }
 
+static PyObject *archive_adopt(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    meshsync_bundle_info info = {.size = sizeof info};
+    const char *file = NULL, *name = NULL;
+    (void)module;
+    return PyArg_ParseTuple(args, "O!ssO&", core.node, &call.node, &file, &name, options_from,
+                            &call) &&
+                   CALL(call, meshsync_bundle_adopt(call.node->handle, file, name, &call.options,
+                                                    &info, &call.error))
+               ? bundle_to(&info)
+               : NULL;
+}
+
 static PyObject *archive_request(PyObject *module, PyObject *args)
 {
     struct call call = {.space = NULL};
@@ -666,6 +680,7 @@ static PyMethodDef content_methods[] = {
     {"backup", archive_backup, METH_VARARGS, NULL},
     {"restore", archive_restore, METH_VARARGS, NULL},
     {"bundle_create", archive_create, METH_VARARGS, NULL},
+    {"bundle_adopt", archive_adopt, METH_VARARGS, NULL},
     {"bundle_apply", archive_apply, METH_VARARGS, NULL},
     {"bundle_request", archive_request, METH_VARARGS, NULL},
     {"content_describe", content_describe, METH_O, NULL},

@@ -18,10 +18,11 @@ from datetime import datetime, timedelta
 from html import escape
 from typing import Any, TypeVar
 
-from . import _access, _arguments, _core, _diff, _schema, _tags
+from . import _access, _archives, _arguments, _core, _diff, _schema, _tags
 from ._arguments import DEFAULT, flag, integer, warn
 from ._bundles import BundlesMixin
 from ._compaction import CompactionMixin
+from ._progress import Meter, Reporter
 from ._conflicts import Contested, Written
 from ._contents import Contents
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
@@ -144,6 +145,25 @@ class Node(NodeBase):
         key = _access.RecoveryKey(
             _core.access_create(self, name, 2 if strict else 0, strict and compacts))
         return self.space(name, create=False), key
+
+    def adopt_bundle(self, file: str | os.PathLike[str], name: str, *, trust: bool = False,
+                     progress: Reporter = False) -> Space:
+        """Create a space from a bundle, without a ticket, to verify and read its history.
+
+        The space never syncs, but apply_bundle() adds later bundles to it. Anyone can make a
+        bundle, so compare the space's id and digest with values from a source that you trust.
+
+        Args:
+            name: The local name for the space.
+            trust: Accept the bundle's claim that values in it were erased.
+            progress: True to print the progress, or a function that receives it.
+        """
+        flags = _archives.TRUSTED if flag("trust", trust) else 0
+        with Meter(progress=progress) as meter:
+            report = _archives.BundleReport(
+                *_core.bundle_adopt(self, os.path.expanduser(file), name, meter.options(flags)))
+        _archives.warn(report.files_missing, "not in the bundle; create it with content=True")
+        return self.space(name, create=False)
 
     def join(self, ticket: str, name: str | None = None, *, wait: float | None = None) -> Space:
         """Join a space with a ticket, and return the space.

@@ -81,6 +81,19 @@ def test_a_backup_has_files_only_on_request(node, space, tmp_path, caplog):
         assert restored.space("lab").files("f").read("model") == data
 
 
+def test_a_stranger_adopts_bundles(tmp_path):
+    with ms.open(tmp_path / "a", network=False) as a, ms.open(tmp_path / "b", network=False) as b:
+        ours = a.space("lab")
+        ours.create_bundle(tmp_path / "1")
+        ours.table("t")["k"] = 1
+        ours.create_bundle(tmp_path / "2", since=tmp_path / "1")
+        with pytest.raises(ms.Error, match="incremental"):
+            b.adopt_bundle(tmp_path / "2", "copy")
+        copy = b.adopt_bundle(tmp_path / "1", "copy")
+        b.apply_bundle(tmp_path / "2")
+        assert (copy.table("t")["k"], copy.digest()) == (1, ours.digest())
+
+
 def test_bundles_carry_files_between_offline_nodes(tmp_path, caplog):
     with ms.open(tmp_path / "a", network=False) as a, ms.open(tmp_path / "b", network=False) as b:
         ours = a.space("lab")

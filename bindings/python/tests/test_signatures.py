@@ -96,6 +96,11 @@ class World:
         self.Files.save("d", self.folder / "local")
         return self.folder / "local"
 
+    def bundle(self):
+        with ms.open(self.folder / "exporter", network=False) as node:
+            node.space("exported").create_bundle(self.folder / "exported")
+        return self.folder / "exported"
+
     def request(self):
         self.Space.request_bundle(self.folder / "request")
         return self.folder / "request"
@@ -158,6 +163,7 @@ CALLS = {
     "Node.add_peer": lambda w: dict(address=w.Node.addresses[0]),
     "Node.remove_peer": lambda w: dict(address=w.dialled()),
     "Node.backup": lambda w: dict(file=w.folder / "backup", content=True, progress=False),
+    "Node.adopt_bundle": lambda w: dict(file=w.bundle(), name="new", trust=False, progress=False),
     "Node.apply_bundle": lambda w: dict(file=w.request(), trust=False, progress=False),
     "Space.request_bundle": lambda w: dict(file=w.folder / "request"),
     "Space.create_bundle": lambda w: dict(file=w.folder / "bundle", since=w.request(), content=True,

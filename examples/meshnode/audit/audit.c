@@ -18,6 +18,7 @@ enum {
     AUDIT_TEXT_BYTES_MAX = 512,      /* Of one field. Every valid key fits. */
     AUDIT_BATCH_BYTES = 64 << 10,    /* A larger commit would delay those of users. */
     AUDIT_QUEUE_BYTES_MAX = 8 << 20, /* Of one kind: about 60,000 records. */
+    AUDIT_BYTES_MIN = 1 << 20,       /* Leaves room for several records in each segment. */
     AUDIT_RETRY_S = 10,              /* Pause after the store has refused a batch. */
     AUDIT_TRIM_S = 3600,             /* How often an idle node looks for expired segments. */
     /* In each window, the first denials of the first sources are recorded, and the rest counted. */
@@ -38,7 +39,8 @@ struct audit_source {
 
 static struct {
     atomic_bool reads;
-    _Atomic uint64_t total_bytes, lost_total;
+    _Atomic uint64_t lost_total;
+    uint64_t total_bytes;
     pthread_t thread;
 
     pthread_mutex_t lock; /* Guards this group of members. Never held during a commit. */
@@ -213,7 +215,7 @@ static meshsync_status audit_store(meshsync_node *node, enum audit_kind kind, me
 {
     struct audit_lines *lines = &audit.storing[kind];
     const uint64_t segment_bytes =
-        lines->len > 0 ? segments_size(node, kind, atomic_load(&audit.total_bytes)) : 0;
+        lines->len > 0 ? segments_size(node, kind, audit.total_bytes) : 0;
     const size_t good =
         segment_bytes / 4 < AUDIT_BATCH_BYTES ? segment_bytes / 4 : AUDIT_BATCH_BYTES;
     meshsync_status status = MESHSYNC_OK;
@@ -314,6 +316,23 @@ static void *audit_main(void *node)
     return NULL;
 }
 
+/* Sets *bytes to --audit-max, if that is given. */
+static meshsync_status audit_read_limit(const struct settings *settings, uint64_t *bytes,
+                                        meshsync_error *error)
+{
+    const char *text = cli_text(&settings->args, CLI_OPT_AUDIT_MAX);
+    return text == NULL || (parse_bytes(text, bytes) && *bytes >= AUDIT_BYTES_MIN)
+               ? MESHSYNC_OK
+               : daemon_fail(error, MESHSYNC_E_INVALID,
+                             "--audit-max takes a size of at least 1MiB, not '%.64s'", text);
+}
+
+static meshsync_status audit_check(const struct settings *settings, meshsync_error *error)
+{
+    uint64_t bytes = 0;
+    return audit_read_limit(settings, &bytes, error);
+}
+
 static meshsync_status audit_configure(struct daemon *daemon, const struct settings *settings,
                                        meshsync_error *error)
 {
@@ -326,6 +345,7 @@ static meshsync_status audit_configure(struct daemon *daemon, const struct setti
 static meshsync_status audit_start(struct daemon *daemon, const struct settings *settings,
                                    meshsync_error *error)
 {
+    (void)audit_read_limit(settings, &audit.total_bytes, error); /* It has been checked. */
     const int failure = pthread_create(&audit.thread, NULL, audit_main, daemon->node);
     return failure == 0 ? audit_configure(daemon, settings, error)
                         : daemon_fail(error, MESHSYNC_E_RESOURCE,
@@ -342,4 +362,4 @@ static void audit_stop(struct daemon *daemon)
 }
 
 const struct daemon_service audit_service = {
-    .start = audit_start, .reload = audit_configure, .stop = audit_stop};
+    .check = audit_check, .start = audit_start, .reload = audit_configure, .stop = audit_stop};

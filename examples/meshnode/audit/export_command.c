@@ -22,9 +22,9 @@ static void export_warn(struct cli_context *ctx, const meshsync_bundle_info *inf
                  info->redacted, plural_s(info->redacted));
     }
     archive_warn(ctx, info->files_omitted,
-                 "represented only by size and hash; add --content to include the bytes");
+                 "left out, but for size and hash; add --content to include the bytes");
     archive_warn(ctx, info->files_missing,
-                 "represented only by size and hash, because this node has no intact copy");
+                 "left out, but for size and hash, because this node has no intact copy");
 }
 
 int cmd_audit_export(struct cli_context *ctx, int argc, char **argv)

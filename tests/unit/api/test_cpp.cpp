@@ -347,6 +347,11 @@ static void test_pair(meshsync::node &first, meshsync::space &home, const std::s
     options.store_map_bytes = MAP_BYTES;
     auto second = meshsync::node::open(options);
     CHECK(address && second && second->start() && second->add_peer(*address));
+    const std::string bundle = folder + "/bundle";
+    CHECK(meshsync_bundle_create(home.raw(), bundle.c_str(), nullptr, nullptr, nullptr) == 0);
+    auto adopted = second->adopt_bundle(bundle, "copy");
+    CHECK(adopted && *adopted->pin()->get("notes", "a/1")->as<std::string>() == "one");
+    CHECK(meshsync_space_leave(adopted->raw(), MESHSYNC_LEAVE_ERASE, nullptr) == 0);
     auto joined = second->join(*home.invite(), "guest");
     CHECK(joined && second->find("guest") && joined->wait_synced(seconds(30)));
     const auto version = home.version();
