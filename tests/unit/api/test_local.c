@@ -62,7 +62,7 @@ static void test_client_rotates(void **state)
     meshsync_node *owner = api_open(folder);
     meshsync_options options = api_options(folder);
     options.mode = MESHSYNC_MODE_CLIENT;
-    API_OK(meshsync_node_share(owner, &error));
+    API_OK(meshsync_node_share(owner, 0, &error));
     API_OK(meshsync_node_open(&options, &client, &error));
     for (int i = 0; i < 3; i++) {
         API_OK(meshsync_local_ensure(client, "log", &local, &error));
