@@ -144,7 +144,9 @@ void msy_files_notice(meshsync_node *node, uint32_t space, meshsync_status statu
     meshsync_space *found = NULL;
     if (status != MESHSYNC_OK && space != 0 &&
         msy_spaces_by_number(node, space, &found, NULL) == MESHSYNC_OK) {
-        msy_log_write(&node->log, MSY_LOG_WARN, "files", "space \"%s\": %s", found->name, message);
+        const struct msy_log_ids ids = {.space = found->id};
+        msy_log_about(&node->log, MSY_LOG_WARN, "files", &ids, "space \"%s\": %s", found->name,
+                      message);
     } else if (status != MESHSYNC_OK) {
         msy_log_write(&node->log, MSY_LOG_WARN, "files", "%s", message);
     }

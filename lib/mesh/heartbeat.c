@@ -51,14 +51,14 @@ void msy_heartbeat_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
 }
 
-void msy_heartbeat_check_clock(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+void msy_heartbeat_check_clock(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                uint64_t unix_ms)
 {
     uint64_t apart_ms = unix_ms > mesh->unix_ms ? unix_ms - mesh->unix_ms : mesh->unix_ms - unix_ms;
     if (apart_ms > SESSION_CLOCK_MS_MAX) {
-        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
-                      "link %u: peer clock differs by %llu ms: correct the wrong clock",
-                      link->number, (unsigned long long)apart_ms);
+        msy_mesh_log(mesh, MSY_LOG_WARN, link, 0,
+                     "link %u: peer clock differs by %llu ms: correct the wrong clock",
+                     link->number, (unsigned long long)apart_ms);
     }
 }
 

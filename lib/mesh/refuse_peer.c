@@ -67,9 +67,9 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         /* The member records are damaged. A peer that already has access keeps it, because we may
          * need that peer to repair the records. Access is checked again after the repair. */
-        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
-                      "link %u: cannot read members of space %u: %s", link->number, space->number,
-                      meshsync_strerror(status));
+        msy_mesh_log(mesh, MSY_LOG_WARN, link, space->number,
+                     "link %u: cannot read members of space %u: %s", link->number, space->number,
+                     meshsync_strerror(status));
         may = msy_channel_is(channel, MSY_DIR_OUT);
         verdict.reason = MESHSYNC_REFUSAL_UNSPECIFIED;
         status = MESHSYNC_OK;

@@ -103,13 +103,12 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_peer_time_start(mesh, link);
     mesh->entropy.fill(mesh->entropy.user, link->pad_key, sizeof link->pad_key);
     msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, mesh->now_ms + mesh->keepalive_ms);
-    msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "session on link %u with %02x%02x%02x%02x, %s",
-                  link->number, link->device[0], link->device[1], link->device[2], link->device[3],
-                  link->remote);
+    msy_mesh_log(mesh, MSY_LOG_INFO, link, 0, "session on link %u with %02x%02x%02x%02x, %s",
+                 link->number, link->device[0], link->device[1], link->device[2], link->device[3],
+                 link->remote);
     if (memcmp(link->device, mesh->device, sizeof mesh->device) == 0) {
-        msy_log_write(
-            mesh->log, MSY_LOG_WARN, "mesh",
-            "another node has this node's identity: run only one copy of a node's folder");
+        msy_mesh_log(mesh, MSY_LOG_WARN, link, 0,
+                     "another node has this node's identity: run only one copy of a node's folder");
     }
     msy_mesh_address_connected(mesh, link);
     if (msy_session_with(mesh, link->device, link) == NULL) {

@@ -341,10 +341,10 @@ static void spaces_update_inbound(struct msy_mesh *mesh, struct msy_mesh_link *l
         return;
     }
     if (unheard && !channel->ignored && !revoked) {
-        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
-                      "link %u: a newcomer is not let into space %u: its ticket was refused, and "
-                      "the list of peers says why",
-                      link->number, channel->space);
+        msy_mesh_log(mesh, MSY_LOG_WARN, link, channel->space,
+                     "link %u: a newcomer is not let into space %u: its ticket was refused, and "
+                     "the list of peers says why",
+                     link->number, channel->space);
     }
     channel->ignored = unheard;
     if (accepts && !msy_channel_is(channel, MSY_DIR_IN)) {
@@ -369,8 +369,8 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
         channel->ours = link->ours_next;
         link->ours_next += 1;
     }
-    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: %s in space %u", link->number,
-                  may ? "admitted" : "refused", space->number);
+    msy_mesh_log(mesh, MSY_LOG_DEBUG, link, space->number, "link %u: %s in space %u", link->number,
+                 may ? "admitted" : "refused", space->number);
     if (may && !was && channel->was_granted) {
         /* We are granting access again after withdrawing it. Ignore any requests still in flight
          * from before the withdrawal, because the peer no longer expects replies. */
@@ -413,8 +413,8 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
     if (reason == MESHSYNC_REFUSAL_NONE && !spaces_supported(link, space)) {
         reason = MESHSYNC_REFUSAL_OUTDATED;
         if (channel->refuses != reason) {
-            msy_log_write(
-                mesh->log, MSY_LOG_WARN, "mesh",
+            msy_mesh_log(
+                mesh, MSY_LOG_WARN, link, space->number,
                 "link %u: the peer gets no data of space %u (version %u): update meshsync there",
                 link->number, space->first, space->version);
         }

@@ -226,10 +226,22 @@ bool msy_node_publish(meshsync_node *node, const struct msy_replica_effects *eff
     return committed || spaces;
 }
 
+const uint8_t *msy_node_space_id(meshsync_node *node, uint32_t number)
+{
+    const uint8_t *id = NULL;
+    (void)pthread_mutex_lock(&node->spaces.lock);
+    for (uint32_t i = 0; i < node->spaces.count; i++) {
+        id = node->spaces.items[i]->number == number ? node->spaces.items[i]->id : id;
+    }
+    (void)pthread_mutex_unlock(&node->spaces.lock);
+    return id;
+}
+
 void msy_node_report_clash(meshsync_node *node, uint32_t space, const char *message)
 {
     msy_node_notice(node, MESHSYNC_EVENT_ALARM, space, NULL, message);
-    msy_log_write(&node->log, MSY_LOG_WARN, "replica",
+    const struct msy_log_ids ids = {.space = msy_node_space_id(node, space)};
+    msy_log_about(&node->log, MSY_LOG_WARN, "replica", &ids,
                   "programs disagree on the type or view of a collection of space %u: see the list "
                   "of collections",
                   (unsigned)space);
@@ -253,7 +265,9 @@ void msy_node_report_guard(meshsync_node *node, const struct msy_replica_effect 
     (void)msy_base64url_encode(text, version.bytes, version.len);
     /* The log message omits the collection's name, because log messages must not contain user
      * data. */
-    msy_log_write(&node->log, MSY_LOG_WARN, "replica",
+    const struct msy_log_ids ids = {
+        .space = msy_node_space_id(node, effect->space), .peer = effect->device, .version = text};
+    msy_log_about(&node->log, MSY_LOG_WARN, "replica", &ids,
                   "device %016llx triggered a delete guard in space %u (values removed: %llu); if "
                   "that was a mistake, undo its changes back to version %s",
                   (unsigned long long)msy_get_be64(effect->device), (unsigned)effect->space,
@@ -267,7 +281,8 @@ void msy_node_alarm(meshsync_node *node, uint32_t space, const meshsync_error *e
         return;
     }
     msy_node_notice(node, MESHSYNC_EVENT_ALARM, space, NULL, error->message);
-    msy_log_write(&node->log, MSY_LOG_ERROR, "replica", "%s", error->message);
+    const struct msy_log_ids ids = {.space = msy_node_space_id(node, space)};
+    msy_log_about(&node->log, MSY_LOG_ERROR, "replica", &ids, "%s", error->message);
 }
 
 void msy_node_explain_full(const meshsync_node *node, meshsync_status status, meshsync_error *error)

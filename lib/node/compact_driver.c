@@ -610,11 +610,13 @@ static uint64_t compact_all(meshsync_node *node)
         shortest_ms = job.shortest_ms;
         if (status != MESHSYNC_OK && status != MESHSYNC_E_UNSUPPORTED &&
             status != MESHSYNC_E_CANCELLED) {
-            msy_log_write(&node->log, MSY_LOG_WARN, "forget", "space %u: %s, will retry",
+            const struct msy_log_ids ids = {.space = job.space->id};
+            msy_log_about(&node->log, MSY_LOG_WARN, "forget", &ids, "space %u: %s, will retry",
                           (unsigned)job.space->number, meshsync_strerror(status));
         } else if (report.changes + report.trimmed > 0) {
-            msy_log_write(
-                &node->log, MSY_LOG_INFO, "forget",
+            const struct msy_log_ids ids = {.space = job.space->id};
+            msy_log_about(
+                &node->log, MSY_LOG_INFO, "forget", &ids,
                 "space %u compacted: changes discarded: %llu, trimmed: %llu, bytes freed: %llu",
                 (unsigned)job.space->number, (unsigned long long)report.changes,
                 (unsigned long long)report.trimmed, (unsigned long long)report.bytes);

@@ -81,7 +81,8 @@ static void watch_run(meshsync_node *node, struct meshsync_watch *watch)
             event.space = (meshsync_space *)watch->space->handle;
             watch_deliver(node, watch, &event);
         } else if (status != MESHSYNC_E_END) {
-            msy_log_write(&node->log, MSY_LOG_ERROR, "watch", "%s", error.message);
+            const struct msy_log_ids ids = {.space = watch->space->id};
+            msy_log_about(&node->log, MSY_LOG_ERROR, "watch", &ids, "%s", error.message);
             msy_node_notice(node, MESHSYNC_EVENT_ALARM, watch->space->number, NULL,
                             "a watch ended: the log could not be read");
             atomic_store(&watch->stopping, true);

@@ -158,7 +158,8 @@ static void writer_perform_one(struct msy_writer *writer, const struct msy_repli
     case MSY_REPLICA_HELD:
         if (effect->error.message[0] != '\0') {
             msy_node_notice(node, MESHSYNC_EVENT_HELD, effect->space, NULL, effect->error.message);
-            msy_log_write(&node->log, MSY_LOG_WARN, "replica", "%s", effect->error.message);
+            const struct msy_log_ids ids = {.space = msy_node_space_id(node, effect->space)};
+            msy_log_about(&node->log, MSY_LOG_WARN, "replica", &ids, "%s", effect->error.message);
         }
         break;
     case MSY_REPLICA_AHEAD:

@@ -7,6 +7,7 @@
 
 #include "base/dynamic_array.h"
 #include "peer/machine.h"
+#include "peer/space_table.h"
 #include "peer/timers.h"
 
 enum { EFFECT_BLOCK_BYTES = 64 << 10, EFFECT_KEPT_BYTES_MAX = 1 << 20 };
@@ -108,13 +109,32 @@ const char *msy_effect_text(struct msy_mesh *mesh, const char *text)
     return copy;
 }
 
-void msy_effect_alarm(struct msy_mesh *mesh, uint32_t space, const char *message)
+void msy_effect_alarm(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space,
+                      const char *message)
 {
     struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_ALARM);
     mesh->stats.alarms += 1;
-    msy_log_write(mesh->log, MSY_LOG_ERROR, "mesh", "%s", message);
+    msy_mesh_log(mesh, MSY_LOG_ERROR, link, space, "%s", message);
     if (effect != NULL) {
         effect->space = space;
         effect->text = msy_effect_text(mesh, message);
     }
+}
+
+void msy_mesh_log(struct msy_mesh *mesh, int32_t level, const struct msy_mesh_link *link,
+                  uint32_t space, const char *format, ...)
+{
+    if (!msy_log_enabled(mesh->log, level)) {
+        return;
+    }
+    const struct msy_mesh_space *found = msy_space_find(mesh, space);
+    struct msy_log_ids ids = {.space = found != NULL ? found->id : NULL};
+    if (link != NULL && link->state == MSY_LINK_LIVE) { /* The peer has proved its identity. */
+        ids.peer = link->device;
+        ids.session = link->hash;
+    }
+    va_list args;
+    va_start(args, format);
+    msy_log_list(mesh->log, level, "mesh", &ids, format, args);
+    va_end(args);
 }

@@ -5,6 +5,8 @@
 
 #include "peer/events.h"
 
+struct msy_mesh_link;
+
 void msy_mesh_effects_init(struct msy_mesh_effects *effects, struct msy_alloc *alloc);
 /* Empties the list and invalidates the bytes and strings of its effects. Some memory is kept for
  * reuse. */
@@ -17,9 +19,9 @@ struct msy_mesh_effect *msy_effect_add(struct msy_mesh *mesh, enum msy_mesh_effe
 uint8_t *msy_effect_alloc(struct msy_mesh *mesh, size_t n);
 /* Returns a copy of text that the effect list owns, or NULL if out of memory. */
 const char *msy_effect_text(struct msy_mesh *mesh, const char *text);
-void msy_effect_alarm(struct msy_mesh *mesh, uint32_t space, const char *message);
+void msy_effect_alarm(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space,
+                      const char *message);
 
-struct msy_mesh_link;
 /* Logs with the ids of the link, which may be NULL, and of the space, which may be 0. */
 void msy_mesh_log(struct msy_mesh *mesh, int32_t level, const struct msy_mesh_link *link,
                   uint32_t space, const char *format, ...) __attribute__((format(printf, 5, 6)));

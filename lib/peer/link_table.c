@@ -15,6 +15,7 @@
 
 #include "base/dynamic_array.h"
 #include "base/error.h"
+#include "peer/effect.h"
 #include "peer/machine.h"
 #include "peer/timers.h"
 
@@ -146,9 +147,9 @@ void msy_mesh_link_close(struct msy_mesh *mesh, struct msy_mesh_link *link, mesh
         return;
     }
     bool live = link->state == MSY_LINK_LIVE;
-    msy_log_write(mesh->log, status == MESHSYNC_E_PROTOCOL ? MSY_LOG_WARN : MSY_LOG_INFO, "mesh",
-                  "link %u (%s) ends, %s: %s: %s", link->number, link_rows[link->state].name,
-                  link->remote, meshsync_status_name(status), reason);
+    msy_mesh_log(mesh, status == MESHSYNC_E_PROTOCOL ? MSY_LOG_WARN : MSY_LOG_INFO, link, 0,
+                 "link %u (%s) ends, %s: %s: %s", link->number, link_rows[link->state].name,
+                 link->remote, meshsync_status_name(status), reason);
     if (live && !link->lost && !link->bye &&
         msy_message_put_bye(&link->plain, status, reason) != MESHSYNC_OK) {
         link->plain.len = 0; /* BYE is optional: the peer also sees the link close. */

@@ -160,7 +160,7 @@ static void time_check_skew(struct msy_mesh *mesh)
                        mesh->presence->peer_time.votes > 1 ? "its peers'" : "its only peer's",
                        ahead_ms > 0 && mesh->presence->peer_time.votes > 1 ? ": commits are refused"
                                                                            : "");
-        msy_effect_alarm(mesh, 0, message);
+        msy_effect_alarm(mesh, NULL, 0, message);
     }
 }
 

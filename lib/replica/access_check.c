@@ -7,6 +7,7 @@
 #include "replica/access_required_rights.h"
 #include "replica/access_track.h"
 #include "replica/access_update.h"
+#include "replica/common.h"
 #include "replica/refusal_note.h"
 #include "state/state.h"
 
@@ -88,8 +89,8 @@ static meshsync_status check_warn(const struct msy_commit *at)
     meshsync_status status = msy_refusal_now(at->replica, at->space, &now);
     at->space->warned = true;
     if (now.reason != MESHSYNC_REFUSAL_NONE) {
-        msy_log_write(at->replica->log, MSY_LOG_WARN, "replica", "written locally only: %s",
-                      now.message);
+        msy_replica_log(at->replica, MSY_LOG_WARN, at->space->number, "written locally only: %s",
+                        now.message);
     }
     return status;
 }

@@ -274,10 +274,11 @@ meshsync_status msy_authz_scan(struct msy_access_scan *scan)
         space->perms_unsure = true;
         space->perms_stale = false;
         space->unevaluated_count = 0;
-        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "an access record of space %u is damaged: permissions are not updated until "
-                      "it is repaired",
-                      space->number);
+        msy_replica_log(
+            replica, MSY_LOG_WARN, space->number,
+            "an access record of space %u is damaged: permissions are not updated until "
+            "it is repaired",
+            space->number);
         return update_put_row(replica, space->number, 0);
     }
     const bool renewed = space->perms_next != NULL;

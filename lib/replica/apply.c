@@ -728,6 +728,9 @@ meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_s
     if (status != MESHSYNC_OK) {
         return status;
     }
+    struct msy_tip tip = {.actor = change->header.actor, .seq = change->header.seq};
+    memcpy(tip.hash, hash, sizeof tip.hash);
+    msy_replica_log_change(replica, space, &tip, "applying a change");
     replica->stats.changes_in += 1;
     replica->stats.ops_in += change->ops_count;
     replica->stats.changes_bytes += change->bytes.len;

@@ -411,6 +411,7 @@ static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
     if (space->row.local) {
         return commit_note_local(replica, at->lsn);
     }
+    msy_replica_log_change(replica, space, tip, "committing a change");
     replica->stats.changes_local += 1;
     replica->stats.changes_bytes += replica->change.bytes.len;
     replica->stats.ops_local += replica->change.ops_count;

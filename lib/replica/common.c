@@ -380,3 +380,27 @@ bool msy_replica_is_ahead(const struct msy_replica *replica)
     return replica->peers_at_most_ms != 0 && replica->now_ms > replica->peers_at_most_ms &&
            replica->now_ms - replica->peers_at_most_ms > replica->clock_ahead_ms_max;
 }
+
+void msy_replica_log(struct msy_replica *replica, int32_t level, uint32_t space, const char *format,
+                     ...)
+{
+    const struct msy_space_state *found = msy_replica_current(replica, space);
+    const struct msy_log_ids ids = {.space = found != NULL ? found->row.id : NULL};
+    va_list args;
+    va_start(args, format);
+    msy_log_list(replica->log, level, "replica", &ids, format, args);
+    va_end(args);
+}
+
+void msy_replica_log_change(struct msy_replica *replica, const struct msy_space_state *space,
+                            const struct msy_tip *tip, const char *message)
+{
+    char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_token version;
+    if (msy_log_enabled(replica->log, MSY_LOG_DEBUG) &&
+        msy_token_make(tip, 1, &version) == MESHSYNC_OK) {
+        const struct msy_log_ids ids = {.space = space->row.id, .version = text};
+        (void)msy_base64url_encode(text, version.bytes, version.len);
+        msy_log_about(replica->log, MSY_LOG_DEBUG, "replica", &ids, "%s", message);
+    }
+}

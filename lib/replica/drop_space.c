@@ -10,6 +10,7 @@
 
 #include "base/error.h"
 #include "replica/background.h"
+#include "replica/common.h"
 
 /* The tables from which an erased space's rows are deleted, in order. The actor index comes last.
  * Log records are found through that index and deleted together with its rows. */
@@ -191,9 +192,9 @@ meshsync_status msy_sweep_background(struct msy_replica *replica, struct msy_rep
     /* If the store is damaged, log a warning instead of failing the batch, so that other writes
      * continue. No caller waits for this background deletion, and it is retried when the store is
      * next opened. */
-    msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                  "cannot delete the rows of erased space %u: %s", replica->sweep.space,
-                  meshsync_strerror(status));
+    msy_replica_log(replica, MSY_LOG_WARN, replica->sweep.space,
+                    "cannot delete the rows of erased space %u: %s", replica->sweep.space,
+                    meshsync_strerror(status));
     replica->sweep.space = 0;
     return MESHSYNC_OK;
 }

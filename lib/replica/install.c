@@ -254,14 +254,14 @@ static meshsync_status install_step(struct msy_replica *replica,
 }
 
 /* Damaged rows of a download must not prevent opening the store or leaving the space. */
-static meshsync_status install_tolerate(const struct msy_replica *replica, uint32_t space,
+static meshsync_status install_tolerate(struct msy_replica *replica, uint32_t space,
                                         meshsync_status status)
 {
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
-    msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                  "ignoring a damaged snapshot download of space %u", space);
+    msy_replica_log(replica, MSY_LOG_WARN, space,
+                    "ignoring a damaged snapshot download of space %u", space);
     return MESHSYNC_OK;
 }
 

@@ -420,8 +420,8 @@ static meshsync_status swap_report(struct msy_install_job *job, bool cloned, boo
         return MESHSYNC_E_NO_MEMORY;
     }
     effect->space = job->copy.first;
-    msy_log_write(replica->log, MSY_LOG_INFO, "replica", "installed a snapshot of \"%s\"",
-                  job->copy.row.name);
+    msy_replica_log(replica, MSY_LOG_INFO, job->copy.first, "installed a snapshot of \"%s\"",
+                    job->copy.row.name);
     if (!cloned && !job->forced) {
         return MESHSYNC_OK;
     }

@@ -3,6 +3,7 @@
  * revocation. */
 #include "replica/refusal_note.h"
 
+#include "replica/common.h"
 #include "state/state.h"
 
 meshsync_status msy_refusal_now(struct msy_replica *replica, const struct msy_space_state *space,
@@ -46,7 +47,7 @@ static meshsync_status refusal_store(struct msy_replica *replica, struct msy_spa
     if (status == MESHSYNC_OK && note->reason != MESHSYNC_REFUSAL_NONE) {
         status = msy_refusal_now(replica, space, &now);
         if (now.reason != MESHSYNC_REFUSAL_NONE) {
-            msy_log_write(replica->log, MSY_LOG_WARN, "replica", "%s", now.message);
+            msy_replica_log(replica, MSY_LOG_WARN, space->number, "%s", now.message);
         }
     }
     return status;

@@ -410,17 +410,18 @@ static void repair_end(struct msy_replica *replica, const struct msy_repair *rep
                        meshsync_status status)
 {
     if (status != MESHSYNC_OK) {
-        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "the state of space %u could not be compared with its log: %s", repair->space,
-                      meshsync_strerror(status));
+        msy_replica_log(replica, MSY_LOG_WARN, repair->space,
+                        "the state of space %u could not be compared with its log: %s",
+                        repair->space, meshsync_strerror(status));
     } else if (repair->repaired == 0) {
-        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "the state of space %u matches its log: a peer with another digest is wrong",
-                      repair->space);
+        msy_replica_log(
+            replica, MSY_LOG_WARN, repair->space,
+            "the state of space %u matches its log: a peer with another digest is wrong",
+            repair->space);
     } else {
-        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "rebuilt wrong state records from the log: %llu in space %u",
-                      (unsigned long long)repair->repaired, repair->space);
+        msy_replica_log(replica, MSY_LOG_WARN, repair->space,
+                        "rebuilt wrong state records from the log: %llu in space %u",
+                        (unsigned long long)repair->repaired, repair->space);
     }
     replica->stats.state_repaired += repair->repaired;
     msy_store_unflag_space(replica->store, repair->space);

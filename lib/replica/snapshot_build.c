@@ -195,10 +195,10 @@ static meshsync_status build_certify(struct msy_replica *replica, struct msy_spa
     struct msy_buf bytes;
     if (result->outcome != MSY_IMAGE_DONE) {
         space->seal.failed_ms = replica->now_ms;
-        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "cannot sign a snapshot of space %u: %s", space->first,
-                      replica->sealing->list.drafted ? "changes that it needs are discarded"
-                                                     : meshsync_strerror(MESHSYNC_E_LIMIT));
+        msy_replica_log(replica, MSY_LOG_WARN, space->number,
+                        "cannot sign a snapshot of space %u: %s", space->first,
+                        replica->sealing->list.drafted ? "changes that it needs are discarded"
+                                                       : meshsync_strerror(MESHSYNC_E_LIMIT));
         return MESHSYNC_OK;
     }
     *accepted = build_is_current(replica, space, &cert);
@@ -357,8 +357,8 @@ static meshsync_status build_advance(struct msy_replica *replica, struct msy_spa
     }
     build_end_job(own);
     if (status == MESHSYNC_E_STORE_CORRUPT) { /* Give up until the repair has had some time. */
-        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "cannot compute a snapshot of space %u: a record is damaged", space->first);
+        msy_replica_log(replica, MSY_LOG_WARN, space->number,
+                        "cannot compute a snapshot of space %u: a record is damaged", space->first);
         space->seal.signed_lsn = 0;
         space->seal.retry = true;
         space->seal.failed_ms = replica->now_ms;

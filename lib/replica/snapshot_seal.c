@@ -10,15 +10,15 @@
 #include "replica/snapshot_sign.h"
 
 /* A damaged record must not fail the batch. The work is tried again after its repair. */
-static meshsync_status seal_tolerate(const struct msy_replica *replica,
-                                     struct msy_space_state *space, meshsync_status status)
+static meshsync_status seal_tolerate(struct msy_replica *replica, struct msy_space_state *space,
+                                     meshsync_status status)
 {
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
-    msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                  "a record of space %u is damaged: snapshots wait until it is repaired",
-                  space->first);
+    msy_replica_log(replica, MSY_LOG_WARN, space->number,
+                    "a record of space %u is damaged: snapshots wait until it is repaired",
+                    space->first);
     space->seal.retry = true;
     return MESHSYNC_OK;
 }

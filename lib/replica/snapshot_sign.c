@@ -250,9 +250,9 @@ static meshsync_status sign_start(struct msy_replica *replica, struct msy_space_
         space->seal.signed_lsn = until;
         status = msy_build_start(replica, space, msy_buf_bytes(&draft));
     } else if (status == MESHSYNC_E_LIMIT || status == MESHSYNC_E_FORGOTTEN) {
-        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "cannot sign a snapshot of space %u: %s", space->first,
-                      meshsync_strerror(status));
+        msy_replica_log(replica, MSY_LOG_WARN, space->number,
+                        "cannot sign a snapshot of space %u: %s", space->first,
+                        meshsync_strerror(status));
         space->seal.failed_ms = replica->now_ms;
         status = MESHSYNC_OK;
     }

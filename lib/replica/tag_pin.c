@@ -338,14 +338,14 @@ static meshsync_status pin_review(struct msy_tag_job *job, struct msy_space_stat
 }
 
 /* Damage must not fail the batch. The tags are reviewed again after its repair. */
-static meshsync_status pin_tolerate(const struct msy_replica *replica,
+static meshsync_status pin_tolerate(struct msy_replica *replica,
                                     const struct msy_space_state *space, meshsync_status status)
 {
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
-    msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                  "a record of space %u is damaged: its tags are not pinned yet", space->first);
+    msy_replica_log(replica, MSY_LOG_WARN, space->number,
+                    "a record of space %u is damaged: its tags are not pinned yet", space->first);
     return MESHSYNC_OK;
 }
 

@@ -112,7 +112,7 @@ static void digest_differs(struct msy_mesh *mesh, const struct msy_mesh_link *li
     (void)snprintf(message, sizeof message,
                    "peer %02x%02x%02x%02x has the same changes but different content",
                    link->device[0], link->device[1], link->device[2], link->device[3]);
-    msy_effect_alarm(mesh, channel->space, message);
+    msy_effect_alarm(mesh, link, channel->space, message);
     if (space != NULL) {
         msy_space_wake(mesh, &space->digest_at_ms, channel->compare->digest_again_ms);
     }

@@ -50,10 +50,10 @@ void msy_gap_stream_ended(struct msy_mesh *mesh, const struct msy_mesh_link *lin
     fetch->fruitless = undelivered != NULL ? fetch->fruitless + 1 : 0;
     if (silent && fetch->fruitless >= MSY_GAP_STREAMS_MIN && !msy_link_is_metered(mesh, link)) {
         if (fetch->gap.count == 0) {
-            msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
-                          "link %u: the peer needs an update: it does not send changes of space %u "
-                          "that it has compacted or erased",
-                          link->number, channel->space);
+            msy_mesh_log(mesh, MSY_LOG_WARN, link, channel->space,
+                         "link %u: the peer needs an update: it does not send changes of space %u "
+                         "that it has compacted or erased",
+                         link->number, channel->space);
         }
         msy_acks_peer_withholds(mesh, link, channel->space, undelivered);
         gap = true;

@@ -258,10 +258,10 @@ static meshsync_status download_start(struct msy_mesh *mesh, struct msy_mesh_spa
     if (plan->progress != NULL) {
         get.after = msy_bytes(plan->progress->position, plan->progress->position_len);
     }
-    msy_log_write(mesh->log, MSY_LOG_INFO, "mesh",
-                  "link %u: %s a snapshot of space %u (about %llu bytes)", download->link,
-                  plan->progress != NULL ? "resuming" : "downloading", space->first,
-                  (unsigned long long)cert.image_bytes);
+    msy_mesh_log(mesh, MSY_LOG_INFO, msy_mesh_link_find(mesh, download->link), space->number,
+                 "link %u: %s a snapshot of space %u (about %llu bytes)", download->link,
+                 plan->progress != NULL ? "resuming" : "downloading", space->first,
+                 (unsigned long long)cert.image_bytes);
     msy_flow_begin(&plan->link->flow_in, mesh->now_ms);
     status = msy_want_open_window(plan->link, plan->channel);
     msy_session_wrote(mesh, plan->link,

@@ -509,8 +509,8 @@ meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
         msy_flow_begin(&link->flow_in, mesh->now_ms);
     }
     channel->fetch->asked += 1;
-    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: want %u tips of space %u",
-                  link->number, count, channel->space);
+    msy_mesh_log(mesh, MSY_LOG_DEBUG, link, channel->space, "link %u: want %u tips of space %u",
+                 link->number, count, channel->space);
     channel->fetch->asked_hidden = !msy_channel_is(channel, MSY_DIR_OUT);
     if (status == MESHSYNC_OK) {
         status = msy_message_put_tips(&link->plain, type, channel->ours, channel->fetch->asked,
@@ -725,8 +725,8 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
     }
     channel->fetching = false;
     link->flow_in.since_ms = 0;
-    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: end of stream in space %u",
-                  link->number, channel->space);
+    msy_mesh_log(mesh, MSY_LOG_DEBUG, link, channel->space, "link %u: end of stream in space %u",
+                 link->number, channel->space);
     struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     if (space != NULL) {
         want_stream_ended(mesh, link, channel, space, flagged && (numbers[2] & MSY_END_GAP) != 0);

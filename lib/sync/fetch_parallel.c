@@ -636,8 +636,8 @@ static void parts_begin(struct msy_mesh *mesh, struct msy_mesh_space *space)
     space->fetch->parts->planner = link->number;
     space->fetch->parts->moved_ms = mesh->now_ms;
     parts_put_share(mesh, space, link, planner);
-    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: planner for space %u", link->number,
-                  space->number);
+    msy_mesh_log(mesh, MSY_LOG_DEBUG, link, space->number, "link %u: planner for space %u",
+                 link->number, space->number);
 }
 
 /* Ends a complete or stuck parallel fetch. Tips that are still wanted are requested in the ordinary
@@ -648,8 +648,8 @@ static void parts_end(struct msy_mesh *mesh, struct msy_mesh_space *space, bool 
     uint32_t failed = stuck ? space->fetch->parts->planner : space->fetch->parts->failed;
     bool rests = stuck || !space->fetch->parts->any;
     struct msy_mesh_link *link = NULL;
-    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "space %u: parts %s", space->number,
-                  stuck ? "stalled" : "complete");
+    msy_mesh_log(mesh, MSY_LOG_DEBUG, NULL, space->number, "space %u: parts %s", space->number,
+                 stuck ? "stalled" : "complete");
     msy_fetch_parallel_free(mesh, space);
     space->fetch->parts_backoff_ms =
         rests ? mesh->now_ms + MSY_FETCH_PARTS_BACKOFF_MS : mesh->now_ms;

@@ -26,9 +26,9 @@ void msy_prune_ask(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_
         return;
     }
     msy_pruned_add(mesh, &channel->fetch->pruned, device[0]);
-    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: prune %02x%02x%02x%02x in space %u",
-                  link->number, device[0][0], device[0][1], device[0][2], device[0][3],
-                  channel->space);
+    msy_mesh_log(mesh, MSY_LOG_DEBUG, link, channel->space,
+                 "link %u: prune %02x%02x%02x%02x in space %u", link->number, device[0][0],
+                 device[0][1], device[0][2], device[0][3], channel->space);
     msy_session_wrote(mesh, link,
                       msy_message_put_hashes(&link->plain, MSY_MESSAGE_PRUNE, channel->ours,
                                              (const uint8_t(*)[32])device, 1));

@@ -155,11 +155,11 @@ static bool intake_trusts(struct msy_mesh *mesh, const struct msy_mesh_link *lin
         return true;
     }
     if (!channel->fetch->dropped && channel->fetch->gap.count == 0) {
-        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
-                      "link %u: the peer has erased changes missing in space %u, and is not known "
-                      "here as a device that may delete: sync with such a device, or have the "
-                      "space compacted",
-                      link->number, space->first);
+        msy_mesh_log(mesh, MSY_LOG_WARN, link, space->number,
+                     "link %u: the peer has erased changes missing in space %u, and is not known "
+                     "here as a device that may delete: sync with such a device, or have the "
+                     "space compacted",
+                     link->number, space->first);
     }
     channel->fetch->dropped = true;
     return false;

@@ -238,8 +238,8 @@ static void repair_request(struct msy_mesh *mesh, struct msy_log_repair *repair)
     repair->at_ms = mesh->now_ms + MSY_LOG_REPAIR_REPLY_MS;
     link->fetch->repairing = status == MESHSYNC_OK;
     mesh->stats.repairs_requested += 1;
-    msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "link %u: requested damaged record %llu",
-                  link->number, (unsigned long long)repair->lsn);
+    msy_mesh_log(mesh, MSY_LOG_INFO, link, 0, "link %u: requested damaged record %llu",
+                 link->number, (unsigned long long)repair->lsn);
     msy_session_wrote(mesh, link, status);
 }
 

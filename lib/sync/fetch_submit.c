@@ -41,9 +41,9 @@ meshsync_status msy_submit_load(struct msy_mesh *mesh, uint32_t link, struct msy
     submit->id = mesh->fetch->submit_next;
     submit->link = link;
     submit->space = space->number;
-    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: %u %s %s in space %u", link,
-                  about->count, loads[about->load], submit->stream ? "fetched" : "pushed",
-                  space->number);
+    msy_mesh_log(mesh, MSY_LOG_DEBUG, msy_mesh_link_find(mesh, link), space->number,
+                 "link %u: %u %s %s in space %u", link, about->count, loads[about->load],
+                 submit->stream ? "fetched" : "pushed", space->number);
     space->fetch->in_flight_count += 1;
     return MESHSYNC_OK;
 }

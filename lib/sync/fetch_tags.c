@@ -241,8 +241,9 @@ static void tags_note_drop(struct msy_mesh *mesh, struct msy_mesh_space *space)
                                           MSY_TAG_BACKOFF_MS_MAX);
         const char *message = "cannot store the data of a tag: free disk space, raise the store's "
                               "size limit or delete the tag";
-        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh", "space %u: %s", space->first, message);
-        msy_effect_alarm(mesh, space->number, message);
+        msy_mesh_log(mesh, MSY_LOG_WARN, NULL, space->number, "space %u: %s", space->first,
+                     message);
+        msy_effect_alarm(mesh, NULL, space->number, message);
     }
 }
 

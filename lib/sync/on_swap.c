@@ -44,8 +44,8 @@ void msy_sync_swapped(struct msy_mesh *mesh, struct msy_store_txn *txn,
                       struct msy_mesh_space *space, uint32_t number)
 {
     const uint32_t old = space->number;
-    msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "installed a snapshot of space %u",
-                  space->first);
+    msy_mesh_log(mesh, MSY_LOG_INFO, NULL, space->number, "installed a snapshot of space %u",
+                 space->first);
     msy_space_renumber(mesh, space, number);
     space->stale = true;
     msy_mesh_fail(mesh, msy_space_vector(mesh, txn, space));

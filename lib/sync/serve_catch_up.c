@@ -576,7 +576,7 @@ static void serve_failed(struct msy_mesh *mesh, struct msy_mesh_link *link,
                          struct msy_channel *channel, meshsync_status status)
 {
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        msy_effect_alarm(mesh, channel->space,
+        msy_effect_alarm(mesh, link, channel->space,
                          "cannot send a damaged log record to a peer until it is repaired");
         serve_end(mesh, link, channel);
         return;

@@ -58,12 +58,12 @@ void msy_serve_gap_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
     struct msy_serve_channel *serve = channel->serve;
     const bool outdated = !gaps_installs(link) && !serve->withheld;
     if (!serve->cut && (outdated || serve->withheld)) {
-        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
-                      "link %u: the peer cannot catch up in space %u from here: it lacks changes "
-                      "that were compacted or erased here, and %s",
-                      link->number, channel->space,
-                      outdated ? "the peer needs an update, unless another node still has them"
-                               : "it accepts erased changes only from a device that may delete");
+        msy_mesh_log(mesh, MSY_LOG_WARN, link, channel->space,
+                     "link %u: the peer cannot catch up in space %u from here: it lacks changes "
+                     "that were compacted or erased here, and %s",
+                     link->number, channel->space,
+                     outdated ? "the peer needs an update, unless another node still has them"
+                              : "it accepts erased changes only from a device that may delete");
     }
     serve->cut = true;
     serve->withheld = false;

@@ -106,7 +106,7 @@ meshsync_status msy_serve_image_rows(struct msy_mesh *mesh, struct msy_store_txn
     meshsync_status status = mesh->ports.image_read(
         txn, channel->space, image->digest, &image->position, image_budget(mesh, link, rank), rows);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        msy_effect_alarm(mesh, channel->space,
+        msy_effect_alarm(mesh, link, channel->space,
                          "cannot send a damaged snapshot to a peer until it is repaired");
     }
     if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT) {

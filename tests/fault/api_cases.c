@@ -210,6 +210,8 @@ static meshsync_status case_share(struct api_world *world)
     meshsync_node *node = NULL;
     meshsync_status status = meshsync_node_open(&options, &node, &world->error);
     if (status == MESHSYNC_OK) {
+        assert_int_equal(meshsync_node_set_log_level(node, 0, NULL), MESHSYNC_E_INVALID);
+        assert_int_equal(meshsync_node_set_log_level(node, MESHSYNC_LOG_DEBUG, NULL), MESHSYNC_OK);
         status = meshsync_node_share(node, 0, &world->error);
     }
     if (status == MESHSYNC_OK) {
@@ -864,7 +866,7 @@ const struct api_case api_cases[] = {
     {"meshsync_node_backup", case_backup},
     {"meshsync_restore", case_restore},
     {"meshsync_known_peers", case_known_peers},
-    {"meshsync_node_share meshsync_node_owner", case_share},
+    {"meshsync_node_share meshsync_node_owner meshsync_node_set_log_level", case_share},
     {"meshsync_shrink", case_shrink},
     {"meshsync_set_aside", case_set_aside},
     {"meshsync_node_stats", case_stats},

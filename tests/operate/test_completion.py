@@ -16,9 +16,9 @@ ZSH_KEY = "show() { print -r -- \"<<$BUFFER>>\"; BUFFER=; }; zle -N show; bindke
 SHELLS = [
     ("bash --norc", """source <(meshnode completion bash)
         bind -x '"\\C-t": echo "<<$READLINE_LINE>>"; READLINE_LINE='"""),
-    ("zsh -f", f"autoload compinit; compinit -uD; source <(meshnode completion zsh); {ZSH_KEY}"),
+    ("zsh -f", f"autoload compinit; compinit -u -D; source <(meshnode completion zsh); {ZSH_KEY}"),
     ("zsh -f", f"""meshnode completion zsh >_meshnode; fpath=($PWD $fpath)
-        autoload compinit; compinit -uD; {ZSH_KEY}"""),
+        autoload compinit; compinit -u -D; {ZSH_KEY}"""),
     ("fish --no-config", """meshnode completion fish | source
         bind \\ct 'echo "<<"(commandline)">>"; commandline ""'"""),
 ]

@@ -75,7 +75,7 @@ static void every_status_has_a_name_and_words(void **state)
 struct heard {
     int32_t level;
     char component[16];
-    char message[600];
+    char message[1024];
     unsigned count;
 };
 
@@ -109,6 +109,21 @@ static void the_log_is_silent_unless_asked(void **state)
     msy_log_write(&log, MSY_LOG_ERROR, "store", "nobody listens");
     msy_log_write(NULL, MSY_LOG_ERROR, "store", "nobody listens");
     assert_int_equal(heard.count, 2);
+}
+
+static void ids_end_a_message_and_cannot_be_forged(void **state)
+{
+    (void)state;
+    static const uint8_t bytes[10] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+    const struct msy_log_ids ids = {bytes, bytes + 1, bytes + 2, "AQ"};
+    struct heard heard = {0};
+    const struct msy_log log = {heard_write, &heard, MSY_LOG_INFO};
+    msy_log_write(&log, MSY_LOG_INFO, "mesh", "bye %s",
+                  "space=1 peer=2 peer=3 session=4 version=5");
+    assert_string_equal(heard.message, "bye space:1 peer:2 peer:3 session:4 version:5");
+    msy_log_about(&log, MSY_LOG_INFO, "mesh", &ids, "%2000s", "cut off");
+    assert_string_equal(heard.message + 511, " space=0001020304050607 peer=0102030405060708 "
+                                             "session=0203040506070809 version=AQ");
 }
 
 static void messages_have_no_control_characters(void **state)
@@ -149,6 +164,7 @@ int main(void)
         cmocka_unit_test(a_long_message_is_cut_between_characters),
         cmocka_unit_test(every_status_has_a_name_and_words),
         cmocka_unit_test(the_log_is_silent_unless_asked),
+        cmocka_unit_test(ids_end_a_message_and_cannot_be_forged),
         cmocka_unit_test(messages_have_no_control_characters),
         cmocka_unit_test(a_noted_assertion_is_counted),
     };
