@@ -161,21 +161,21 @@ def metered(scene, _):
 
 
 def paused(scene, _):
-    a, _ = scene.pair("--day-bytes", "2kB")
+    a, _ = scene.pair("--day-bytes", "64KiB")
 
     def exhausted():
-        do(a, "put", "s", "c", "key", os.urandom(5000).hex())
+        do(a, "put", "s", "c", "key", os.urandom(40000).hex())
         return "paused" in scene.codes(a)
     assert until(exhausted, SECONDS)
-    do(a, "put", "s", "c", "key", os.urandom(5000).hex())
+    do(a, "put", "s", "c", "key", os.urandom(40000).hex())
     scene.finds(a, "paused", says="--day-bytes")
 
 
 def slow(scene, checks):
-    a, b = scene.pair("--rate", "2kB")
+    a, b = scene.pair("--rate", "16KiB")
     b.stop()
     for i in range(20):
-        do(a, "put", "s", "c", i, os.urandom(40000).hex())
+        do(a, "put", "s", "c", i, "--file", "-", data=os.urandom(100000))
     assert b.start(peers=[a.address()])
     scene.finds(a, "rate-limited")
     command = scene.finds(b, "catching-up", exits=())["next"]
@@ -226,13 +226,27 @@ def redial(scene, checks):
         a.stop()
 
 
+def member_left(scene, checks):
+    a, b = scene.pair()
+    do(a, "space", "create", "other")
+    do(b, "space", "join", do(a, "space", "invite", "other")["ticket"])
+    assert converged((a, b), "other", SECONDS)
+    do(b, "space", "leave", "s")
+    checks.equal(scene.finds(a, "wrong-peer")["space"], "s", "a member that has left one space")
+    checks.that(until(lambda: not scene.codes(a, "other"), SECONDS), "the other is not affected")
+
+
 def edit_store(node, edit):
-    with open(os.path.join(node.folder, "data.mdb"), "r+b") as file:
+    """Keeps the file's time, as a failing disk would. Otherwise the node checks it on starting."""
+    path = os.path.join(node.folder, "data.mdb")
+    about = os.stat(path)
+    with open(path, "r+b") as file:
         before = file.read()
         after = edit(before)
         assert after != before
         file.seek(0)
         file.write(after)
+    os.utime(path, ns=(about.st_atime_ns, about.st_mtime_ns))
 
 
 def damage(scene, _):
@@ -306,7 +320,7 @@ def files(scene, checks):
 
 def test(checks):
     scenarios = (partition, busy, repeated_surveys, silent_nodes, full_store, metered, paused, slow,
-                 clocks, missing_causes, redial, damage, diverged, files)
+                 clocks, missing_causes, redial, member_left, damage, diverged, files)
     run_scenes(checks, *[one for one in scenarios if one.__name__ in sys.argv or not sys.argv[1:]])
 
 

@@ -59,7 +59,7 @@ static void connection_session(struct connections *all, const meshsync_peer_info
     all->addresses += device != NULL ? 1 : 0;
     if (peer->state == MESHSYNC_PEER_LIVE && peer->refusals == 0 &&
         (device != NULL
-             ? !device->connected
+             ? device->unshared && probe->observed
              : peer->spaces == 0 && peer->outbound != 0 && probe->connected_count == 0)) {
         all->addresses++;
         report_add(probe->report, &probe->origin, FINDING_WRONG_PEER, peer->id,

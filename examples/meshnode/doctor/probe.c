@@ -161,6 +161,8 @@ static void probe_liveness(struct probe *probe)
         struct device *device = probe_device(probe, member.id);
         if (device != NULL) {
             device->state = member.state;
+            device->unshared =
+                member.in_session != 0 && (probe->observed ? device->unshared : !device->connected);
             device->since_ms = member.since_ms;
             memcpy(device->reason, member.reason, sizeof device->reason);
         }
@@ -249,6 +251,9 @@ static void probe_sample(struct probe *probe, uint64_t waited_ms)
     for (uint32_t i = 0;
          probe_ok(probe, meshsync_space_peer_at(probe->space, i, &link, &probe->error)); i++) {
         struct device *device = probe_device(probe, link.id);
+        if (device != NULL) {
+            device->sampled = true;
+        }
         if (device != NULL && device->connected) {
             device->lags = device->lags && !probe_has_caught_up(probe, &link, waited_ms);
             device->leads =
@@ -258,6 +263,15 @@ static void probe_sample(struct probe *probe, uint64_t waited_ms)
             device->link = link;
         }
     }
+    /* In a large mesh, sessions begin and end all the time. */
+    probe_liveness(probe);
+    for (size_t i = 0; i < probe->devices_count; i++) {
+        struct device *device = &probe->devices[i];
+        device->lags = device->lags && device->sampled;
+        device->leads = device->leads && device->sampled;
+        device->unshared = device->unshared && !device->sampled;
+        device->sampled = false;
+    }
 }
 
 /* True if there is a backlog that may clear by itself. */
@@ -266,8 +280,8 @@ static bool probe_is_unsettled(const struct probe *probe)
     bool unsettled = probe->pending || (probe->stalled && probe->connected_count > 0);
     for (size_t i = 0; i < probe->devices_count && !unsettled; i++) {
         const struct device *device = &probe->devices[i];
-        unsettled = device->link.metered == 0 &&
-                    (device->leads || (device->lags && probe->stats.paused == 0));
+        unsettled = device->link.metered == 0 && (device->unshared || device->leads ||
+                                                  (device->lags && probe->stats.paused == 0));
     }
     return unsettled && probe->report->error.status == MESHSYNC_OK;
 }

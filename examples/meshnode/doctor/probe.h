@@ -39,6 +39,8 @@ struct device {
     uint64_t behind_first;    /* link.behind_changes at the first sample. */
     bool lags;                /* It still lacks changes that this node had at the first sample. */
     bool leads;               /* The reverse. */
+    bool unshared; /* It has had a session since the first sample, but not for this space. */
+    bool sampled;  /* The current sample includes it. */
 };
 
 struct probe {
@@ -63,7 +65,7 @@ struct probe {
 
     bool pending;  /* Received changes have been waiting since the first sample. */
     bool stalled;  /* No file has made progress since then. */
-    bool observed; /* False while these flags, `lags` and `leads` may be transient. */
+    bool observed; /* False while these flags and those of devices may be transient. */
 };
 
 void subject_init(struct subject *subject, meshsync_node *node, const char *dir, bool running);
