@@ -12,6 +12,7 @@ import sys
 import releases
 
 sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
+from diagnosis import Scene, do, id_of  # noqa: E402
 from support import Place, converged, digests, main, until  # noqa: E402
 
 KEYS = 200
@@ -116,6 +117,19 @@ def after_0_2(checks, old, new, late):
     checks.that(content(new) == content(old) == before, "each reads the other's directory")
 
 
+def diagnosis(scene, checks, program):
+    new, old = scene.founder("--version", "1"), scene.place.node("silent")
+    old.program = program
+    checks.that(new.start() and joins(checks, new, old, "s").code == 0, "the older joins")
+    checks.that(converged((old, new), "s", 60), "and syncs")
+    row = scene.rows(new, "--timeout", "0")[id_of(old)]
+    checks.equal((row["answer"], row["seen_by"]), ("none", [id_of(new)]), "it is listed as silent")
+    checks.that(converged((old, new), "s", 60), "it stores the survey's records")
+    scene.healthy(new)
+    do(new, "space", "upgrade", "s", "--version", "3", "--anyway")
+    checks.equal(scene.finds(new, "peer-too-old")["peer"], id_of(old), "doctor names it")
+
+
 def test(checks):
     release = sys.argv[1]
     program = releases.meshnode(release)
@@ -125,6 +139,7 @@ def test(checks):
         share(checks, old, new)
         forget(checks, old, new, late)
         {"0.1": after_0_1, "0.2": after_0_2}[release](checks, old, new, late)
+        diagnosis(Scene(checks, place), checks, program)
 
 
 if __name__ == "__main__":

@@ -260,6 +260,12 @@ COMMANDS = {
         "peers": Option("1", "2", "many", shown_by="tests/e2e/test_mesh.py"),
         "agreed": Option(shown_by="tests/e2e/test_compact.py"),
         "timeout": replace(SECONDS, shown_by="tests/e2e/test_mesh.py")}),
+    "doctor": Command("doctor s", {
+        "mesh": FLAG,
+        "timeout": replace(SECONDS, needs="--mesh", shown_by="tests/operate/test_diagnosis.py")}),
+    "survey": Command("survey s", {
+        "cached": Option(shown_by="tests/e2e/test_doctor.py"),
+        "timeout": replace(SECONDS, shown_by="tests/operate/test_diagnosis.py")}),
     "digest": Command("digest s"),
     "verify": Command("verify s"),
     "backup": Command("backup out", {"content": ARCHIVED, "verbose": PROGRESS}),

@@ -11,6 +11,7 @@ import subprocess
 import sys
 
 from scrape import samples
+from diagnosis import Scene
 from support import MESHNODE, Place, main, until
 
 MIB = 1 << 20
@@ -110,6 +111,7 @@ def one(checks, place, kind):
     fill(filler)
     taken += refused(checks, node, kind, "first")
     checks.that(samples(node)["store_free_bytes"] < 4 * MIB, f"{kind}: the metric shows it")
+    Scene(checks, place).finds(node, "disk-full")
     goes_on(checks, node, taken, kind, "full")
     node.kill()
     fill(filler)
