@@ -109,7 +109,8 @@ class Nginx(System):
             "access_log off; sendfile on; tcp_nopush on; "
             f"server {{ listen 127.0.0.1:{self.port}; location = /file {{ root .; }} }} }}")
         folder.chmod(0o711)  # The workers may run as another user.
-        self.pid = kit.Process([kit.find("nginx"), "-p", folder, "-c", "nginx.conf", "-e", "stderr"]).pid
+        self.pid = kit.Process(
+            [kit.find("nginx"), "-p", folder, "-c", "nginx.conf", "-e", "stderr"]).pid
         kit.Connection(self.port).close()
 
 

@@ -13,7 +13,8 @@ def rows(found):
     for name, title, baseline, target in ROWS:
         own, other = found[name]["meshsync"], found[name][baseline]
         ratio = own["value"] / other["value"]
-        bound, met = ("at most", ratio <= target) if name == "event" else ("at least", ratio >= target)
+        bound = "at most" if name == "event" else "at least"
+        met = ratio <= target if name == "event" else ratio >= target
         yield [title, number(own["value"]), f"{baseline}: {number(other['value'])}", number(ratio),
                f"{bound} {target}: {'met' if met else '**missed**'}",
                f"{own['cpu_us']:,.0f} / {other['cpu_us']:,.0f}"]
@@ -21,7 +22,8 @@ def rows(found):
 
 def document(found):
     """The lines of the table, by the name of its marks in the manual."""
-    heads = ["Workload", "meshsync", "Baseline", "Ratio", "Target", "CPU in µs, meshsync / baseline"]
+    heads = ["Workload", "meshsync", "Baseline", "Ratio", "Target",
+             "CPU in µs, meshsync / baseline"]
     return {"http": [*lines_of(heads, rows(found)), "",
                      "The versions are etcd {etcd} and nginx {nginx}. The load average before the "
                      "run was {load}.".format(**found["conditions"])]}

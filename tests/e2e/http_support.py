@@ -21,7 +21,8 @@ def quote(key):
 class Reply:
     def __init__(self, response):
         with response:
-            self.status, self.headers, self.body = response.status, response.headers, response.read()
+            self.status, self.headers = response.status, response.headers
+            self.body = response.read()
 
     def json(self):
         return json.loads(self.body)
@@ -115,7 +116,7 @@ class Api:
 def status_of(sock):
     """Reads the next response's headers from a socket, and returns its status."""
     with sock.makefile("rb", 0) as file:
-        status = int(file.readline().split()[1])
+        status = int(file.readline().removeprefix(b"HTTP/1.1 ")[:3])
         while file.readline().strip():
             pass
         return status

@@ -54,6 +54,12 @@ def values(checks, api):
     api.put(C + "/t/keys/oslo/7", '{"x":1.5,"label":"a"}', JSON)
     api.put(C + "/t/keys/oslo/7?update=true", '{"x":2}', JSON)
     checks.equal(api.get(C + "/t/keys/oslo/7").json()["value"], {"x": 2.0, "label": "a"}, "a row")
+    api.put(C + "/wide?key=id:i8&columns=x:i8,y:i8&by-column")
+    api.put(C + "/wide/keys/1", '{"x":1,"y":2}', JSON)
+    tag = api.get(C + "/wide/keys/1").headers.get("ETag", '""')
+    api.put(C + "/wide/keys/1?field=y", "3", JSON)
+    checks.equal(api.expect(200, "GET", C + "/wide/keys/1", None, {"If-None-Match": tag}).json()[
+        "value"], {"x": 1, "y": 3}, "a row stored by column")
     api.put(C + "/m/keys/k?field=a.c", "2", JSON)
     api.expect(200, "DELETE", C + "/m/keys/k?field=a.b")
     checks.equal(api.get(C + "/m/keys/k").json()["value"], {"a": {"c": 2}}, "a map")
@@ -118,7 +124,8 @@ def files(checks, api):
     api.put(path, iter([data[:5], data[5:]]))
     whole = api.get(path)
     checks.that(whole.body == data, "a file above the limit of bodies")
-    checks.equal([whole.headers[name] for name in ("Content-Disposition", "X-Content-Type-Options")],
+    checks.equal([whole.headers[name]
+                  for name in ("Content-Disposition", "X-Content-Type-Options")],
                  ["attachment; filename*=UTF-8''a%20b.html", "nosniff"], "an attachment")
     checks.equal(api.expect(200, "HEAD", path).headers["Content-Length"], str(size), "its size")
     for text, first, end in (("0-0", 0, 1), ("999999-3000000", 999999, 3000001),
@@ -135,6 +142,17 @@ def files(checks, api):
         checks.equal(len(api.expect(200, "GET", C + "/r/files/k", None, headers).body), 256, "all")
     api.put(C + "/r/files/empty", b"")
     checks.equal(api.get(C + "/r/files/empty").body, b"", "an empty file")
+
+    common = f" HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {api.admin}\r\n"
+    with api.connect() as sock:
+        for line, more, status in ((f"HEAD {path}", "X: " + "x" * 16000 + "\r\n", 200),
+                                   (f"GET {path}", "If-None-Match: *\r\n", 304),
+                                   (f"GET {K}k", "If-None-Match: *\r\n", 304),
+                                   (f"HEAD {K}none", "", 404), (f"GET {S}", "", 200)):
+            sock.sendall(f"{line}{common}{more}\r\n".encode())
+            checks.equal(status_of(sock), status, f"{line} on a connection that is kept")
+    checks.equal(api.expect(200, "HEAD", S + "/events").headers["Connection"], "close",
+                 "HEAD of a stream ends its connection, since a stray chunk follows it")
 
     token = api.token("files", "write")
     download = api.open("GET", path, token=token)
@@ -182,6 +200,9 @@ def refusals(checks, api):
             with api.send(line, rest) as sock:
                 sock.shutdown(1)
                 checks.equal(sock.recv(100), b"", "a truncated body")
+    for key in ("x\0y", "x y", "x#y"):
+        with api.send(f"PUT {K}{key}", "Content-Length: 1\r\n\r\na") as sock:
+            checks.equal(status_of(sock), 400, f"the unescaped key {key!r}")
     checks.equal(api.changes(), before, "refused requests change nothing")
 
 
@@ -194,7 +215,8 @@ def tokens(checks, api):
     with open(os.path.join(ROOT, "docs/reference/http.md"), encoding="utf-8") as file:
         manual = file.read().replace(" C", " S/collections/{collection}").replace(
             " S", " /v1/spaces/{space}")
-    for pattern, methods in api.expect(200, "GET", "/openapi.json", token="").json()["paths"].items():
+    document = api.expect(200, "GET", "/openapi.json", token="").json()
+    for pattern, methods in document["paths"].items():
         for method, operation in methods.items():
             method, role = method.upper(), operation["x-role"]
             checks.that(f"| `{method} {pattern}` | {role} |" in manual, f"{pattern} is documented")
@@ -217,7 +239,7 @@ def tokens(checks, api):
             else:
                 api.get(path)
     page = api.expect(200, "GET", "/", token="")
-    checks.that("default-src 'self'" in page.headers["Content-Security-Policy"], "the page's policy")
+    checks.that("default-src 'self'" in page.headers["Content-Security-Policy"], "its policy")
     api.expect(200, "GET", "/" + re.search(r'ui/[\w.]+', page.body.decode())[0], token="")
 
 
@@ -229,7 +251,8 @@ def sites(checks, api):
     api.expect(200, "GET", S, None, {"Origin": api.url})
     with api.open("GET", S + "/events") as stream:
         next_event(stream)
-        checks.equal(api.reload("hosts = mesh.example\norigins = https://app.example").code, 0, "reload")
+        checks.equal(api.reload("hosts = mesh.example\norigins = https://app.example").code, 0,
+                     "reload")
         api.put(K + "reloaded", "1")
         checks.equal(next_event(stream)[1]["key"], "reloaded", "a stream outlives a reload")
     checks.that("origins" in api.reload("origins = *").err, "a wildcard is refused")
@@ -245,7 +268,8 @@ def events(checks, api):
     stream = api.open("GET", S + "/events", token=api.token("events", "read"))
     cursor, _ = next_event(stream)
     api.node.run("token", "revoke", "events")
-    api.txn(200, *({"op": "put", "collection": "r", "key": key, "value": "a\n\nid: b"} for key in "12"))
+    api.txn(200, *({"op": "put", "collection": "r", "key": key, "value": "a\n\nid: b"}
+                   for key in "12"))
     checks.equal(aborted(stream).strip(b":\n"), b"", "a revoked token gets no further event")
     stream = api.open("GET", S + "/events?from=" + cursor)
     cursor, first = [next_event(stream) for _ in range(2)][1]
@@ -253,7 +277,8 @@ def events(checks, api):
     checks.that(aborted(stream) is not None, "which has no final chunk")
     api.node.run("put", "s", "r", "3", "v")
     api.start()
-    with api.open("GET", S + "/events?from=start&limit=3", None, {"Last-Event-ID": cursor}) as stream:
+    with api.open("GET", S + "/events?from=start&limit=3", None,
+                  {"Last-Event-ID": cursor}) as stream:
         api.put(K + "4", "v")
         rest = [next_event(stream)[1] for _ in range(4)][1:]
         checks.equal([event["key"] for event in (first, *rest)], list("1234"), "resuming")

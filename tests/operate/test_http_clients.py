@@ -15,7 +15,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
 from http_support import Api, C, S, aborted, next_event, status_of  # noqa: E402
 from support import MESHNODE, ROOT, Place, main, until  # noqa: E402
 
-ENVIRONMENT = {**os.environ, "no_proxy": "*", "PATH": f"{Path(MESHNODE).parent}:{os.environ['PATH']}"}
+ENVIRONMENT = {**os.environ, "no_proxy": "*",
+               "PATH": f"{Path(MESHNODE).parent}:{os.environ['PATH']}"}
 
 
 def run(place, *argv):
@@ -56,7 +57,10 @@ def schemathesis(checks, place, api):
         expected-statuses = ["2xx", "3xx", "4xx", "504"]
         [[operations]]
         include-operation-id = ["get", "download", "history", "holders"]
-        parameters = { "path.key" = "k" }""")
+        parameters = { "path.key" = "k" }
+        [[operations]]
+        include-operation-id = "diff"
+        parameters = { "query.from" = "k" }""")
     done = run(place, venv / "bin/st", "run", api.url + "/openapi.json", "--seed=1", "--no-color",
                f"--header=Authorization: Bearer {api.admin}", "--exclude-operation-id=events",
                "--phases=" + os.environ.get("HTTP_PHASES", "fuzzing"),
@@ -90,6 +94,26 @@ def tls(checks, place, api):
     checks.equal(api.node.run("reload").code, 0, "a reload turns the API off")
     with contextlib.suppress(ConnectionRefusedError):
         checks.that(False, "its port is closed", api.ask("GET", S))
+
+
+def faults(checks, place):
+    api = Api(checks, place, "small")
+    api.node.stop()
+    api.start("[node]\ncontent_bytes_max = 16MiB")
+    api.fill()
+    data = os.urandom(6 << 20)
+    api.put(C + "/r/files/damaged", data)
+    api.expect(507, "PUT", C + "/r/files/large", (os.urandom(1 << 20) for _ in range(100)))
+    api.expect(404, "GET", C + "/r/files/large")
+    stored, = (path for path in Path(api.get(S + "/content").json()["directory"]).rglob("*")
+               if path.is_file() and path.stat().st_size == len(data))
+    stored.chmod(0o600)
+    with stored.open("r+b") as file:
+        file.seek(5 << 20)
+        file.write(bytes(100))
+    part = aborted(api.open("GET", C + "/r/files/damaged?timeout=1ms"))
+    checks.that(part and data.startswith(part), "a download is aborted before a damaged byte")
+    checks.equal(api.node.stop(), 0, "the node stops")
 
 
 def memory(api):
@@ -137,13 +161,15 @@ def test(checks):
         limits(checks, api)
         schemathesis(checks, place, api)
         tls(checks, place, api)
+        faults(checks, place)
 
         with stalled, quiet, waiting, idle:
             checks.equal(idle.recv(1), b"", "an idle connection is closed")
             checks.equal(status_of(waiting), 504, "a long wait is not idle")
             checks.that(aborted(expiring) is not None, "a stream ends when its token expires")
             slow.put(C + "/r/keys/late", "v")
-            checks.equal([next_event(quiet) for _ in range(2)][1][1]["key"], "late", "a quiet stream")
+            checks.equal([next_event(quiet) for _ in range(2)][1][1]["key"], "late",
+                         "a quiet stream")
         checks.equal((api.node.stop(), slow.node.stop()), (0, 0), "the nodes stop cleanly")
 
 

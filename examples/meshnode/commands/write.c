@@ -19,6 +19,7 @@ struct write_run {
     meshsync_space *space;
     meshsync_txn *txn; /* Owned until it is committed. */
     struct write_ack ack;
+    struct tables tables;
     struct table_key key;
     struct field_path path;
     meshsync_condition condition;
@@ -40,14 +41,17 @@ static int write_begin(struct write_run *run, struct cli_context *ctx, char **ar
     if (code == CLI_EXIT_DONE) {
         code = find_space(ctx, argv[0], &run->space);
     }
-    if (code == CLI_EXIT_DONE) {
-        code = key_argument(ctx, argv[1], argv[2], KEY_WHOLE, &run->key);
-    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    run->tables.space = run->space;
+    meshsync_status status =
+        key_from_text(&run->tables, argv[1], cli_bytes(&ctx->args, argv[2]), KEY_WHOLE, &run->key);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &run->tables.error);
+    }
     run->path.parts[0] = run->key.bytes;
-    meshsync_status status = meshsync_txn_begin(run->space, &run->txn, &run->error);
+    status = meshsync_txn_begin(run->space, &run->txn, &run->error);
     if (status == MESHSYNC_OK) {
         status = meshsync_txn_set_ttl(run->txn, ttl_ms, &run->error);
     }
@@ -88,6 +92,7 @@ static int write_check(struct write_run *run, meshsync_status status)
 
 static int write_end(struct write_run *run, int code)
 {
+    tables_close(&run->tables);
     if (code == CLI_EXIT_DONE) {
         code = commit_write(run->ctx, run->space, run->txn, &run->ack);
     } else {
@@ -244,9 +249,7 @@ static int write_put(struct write_run *run, const char *text)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    struct tables tables = {.space = run->space};
-    code = write_store(run, &tables, &run->value.value);
-    tables_close(&tables);
+    code = write_store(run, &run->tables, &run->value.value);
     run->ack.content = run->value.value.type == MESHSYNC_VALUE_CONTENT ? &run->value.value : NULL;
     return code;
 }

@@ -45,11 +45,14 @@ static enum MHD_Result admit_header(void *user, enum MHD_ValueKind kind, const c
 }
 
 /* Refuses whatever a proxy might split into requests differently. */
-static bool admit_framing(struct request *request, const char *version)
+static bool admit_framing(struct request *request, const struct http_call *call)
 {
     (void)mhd.get_connection_values(request->connection, MHD_HEADER_KIND, admit_header, request);
     if (request->code != CLI_EXIT_DONE) {
         return false;
+    }
+    if (call->target_bytes > strlen(request->text)) {
+        return request_refuse(request, 400, "the URL contains a zero byte; write it as %%00");
     }
     const char *coding = request->headers[HEADER_TRANSFER_ENCODING];
     if (mhd.get_connection_info(request->connection, MHD_CONNECTION_INFO_REQUEST_HEADER_SIZE)
@@ -58,7 +61,7 @@ static bool admit_framing(struct request *request, const char *version)
     }
     if (coding != NULL &&
         (request->headers[HEADER_CONTENT_LENGTH] != NULL || strcasecmp(coding, "chunked") != 0 ||
-         strcmp(version, "HTTP/1.0") == 0)) {
+         strcmp(call->version, "HTTP/1.0") == 0)) {
         return request_refuse(request, 400,
                               "the length of the body is ambiguous; send either Content-Length or "
                               "'Transfer-Encoding: chunked'");
@@ -170,9 +173,9 @@ static bool admit_api(struct request *request)
     return admit_rights(request);
 }
 
-bool request_admit(struct request *request, const char *version)
+bool request_admit(struct request *request, const struct http_call *call)
 {
-    request->closes = !admit_framing(request, version);
+    request->closes = !admit_framing(request, call);
     if (request->closes) {
         return false;
     }

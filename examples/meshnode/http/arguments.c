@@ -261,18 +261,21 @@ static bool arguments_of_value(struct request *request)
     return true;
 }
 
-/* Selects the command for the collection's type. 'get' reports a collection that is missing. */
-static void arguments_of_read(struct request *request, meshsync_space *space)
+bool request_retry_container(struct request *request)
 {
+    struct cli_context *ctx = &request->ctx;
     meshsync_collection_info info = {.size = sizeof info};
-    const bool found =
-        meshsync_collection_find(space, request->argv[1], &info, NULL) == MESHSYNC_OK;
-    if (request->field != NULL || (found && info.type == MESHSYNC_MAP)) {
-        request->ctx.command = http_command("mget");
-    } else if (found && info.type == MESHSYNC_SET) {
-        request->ctx.command = http_command("members");
-        request->flags |= ROUTE_LIST;
+    if (ctx->status != MESHSYNC_E_TYPE || ctx->command->handler != cmd_get ||
+        meshsync_collection_find(ctx->space, request->argv[1], &info, NULL) != MESHSYNC_OK ||
+        (info.type != MESHSYNC_MAP && info.type != MESHSYNC_SET)) {
+        return false;
     }
+    ctx->command = http_command(info.type == MESHSYNC_MAP ? "mget" : "members");
+    ctx->status = MESHSYNC_OK;
+    request->flags |= info.type == MESHSYNC_SET ? ROUTE_LIST : 0;
+    request->code = CLI_EXIT_DONE;
+    request->err.len = 0;
+    return true;
 }
 
 /* Fixes the start of the stream, so that the client can resume even before the first event. */
@@ -311,15 +314,10 @@ bool request_complete_arguments(struct request *request)
     if (handler == cmd_put || handler == cmd_mset) {
         return arguments_of_value(request);
     }
-    if (handler != cmd_get && handler != cmd_watch) {
-        return true;
+    if (handler == cmd_get && request->field != NULL) {
+        request->ctx.command = http_command("mget");
     }
-    if (!request_check(request, find_space(&request->ctx, request->argv[0], &space))) {
-        return false;
-    }
-    if (handler == cmd_watch) {
-        return arguments_of_events(request, space);
-    }
-    arguments_of_read(request, space);
-    return true;
+    return handler != cmd_watch ||
+           (request_check(request, find_space(&request->ctx, request->argv[0], &space)) &&
+            arguments_of_events(request, space));
 }

@@ -12,7 +12,7 @@
 #include "http/request.h"
 
 enum {
-    DOWNLOAD_PART_BYTES = 1 << 20,
+    DOWNLOAD_PART_BYTES = 256 << 10,
     DOWNLOAD_NAME_BYTES_MAX = 255, /* The limit of file systems. */
     DOWNLOAD_DISPOSITION_BYTES = 3 * DOWNLOAD_NAME_BYTES_MAX + 32
 };

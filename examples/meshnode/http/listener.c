@@ -20,7 +20,7 @@
 
 enum {
     LISTENER_SURPLUS_MAX = 32,         /* Connections that are accepted only to be told 503. */
-    LISTENER_BUFFER_BYTES = 64 * 1024, /* For each connection. */
+    LISTENER_BUFFER_BYTES = 32 * 1024, /* For each connection. Each request clears it. */
     /* With more unsent bytes in the kernel, a slow reader would seem idle for a long time. */
     LISTENER_UNSENT_BYTES_MAX = 128 * 1024
 };
@@ -61,8 +61,14 @@ static enum MHD_Result listener_step(void *user, struct MHD_Connection *connecti
                                      const char *data, size_t *len, void **state)
 {
     const struct http_listener *listener = user;
-    const struct http_call call = {connection, method, version, {(const uint8_t *)data, *len}};
-    (void)path; /* It was decoded as a whole, which loses %2F and ends at %00. */
+    /* Both point into the request line. The path itself is of no use: it was decoded as a whole,
+     * which loses %2F and ends at %00. */
+    const size_t between = (uintptr_t)version - (uintptr_t)path - 1;
+    const struct http_call call = {.connection = connection,
+                                   .method = method,
+                                   .version = version,
+                                   .target_bytes = between < LISTENER_BUFFER_BYTES ? between : 0,
+                                   .body = {(const uint8_t *)data, *len}};
     *len = 0;
     return *state != NULL && listener->handler.step(*state, &call) ? MHD_YES : MHD_NO;
 }

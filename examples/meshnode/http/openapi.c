@@ -92,6 +92,22 @@ static json_t *schema_of(const struct http_shape *shape, const char *name, json_
                                            : "integer");
 }
 
+static json_t *schema_of_operation(void)
+{
+    static const struct http_shape shape = {
+        "operation", "field value type delta due_ms update if_absent if_context with_context", "",
+        "{\"collection\":\"\",\"key\":\"\",\"field\":[\"\"],\"value\":0,\"type\":\"\",\"delta\":0,"
+        "\"due_ms\":0,\"update\":true,\"if_absent\":true,\"if_context\":\"\",\"with_context\":"
+        "\"\"}"};
+    json_t *sample = json_loads(shape.sample, 0, NULL);
+    json_t *members = sample != NULL ? schema_of_object(&shape, sample) : NULL;
+    json_decref(sample);
+    return json_pack("{s:s,s:[o,{s:[s],s:{s:{s:[sssssss]}}}]}", "description",
+                     "One operation, without line breaks", "allOf", members, "required", "op",
+                     "properties", "op", "enum", "put", "del", "incr", "add", "remove", "mset",
+                     "mdel");
+}
+
 static json_t *openapi_schemas(void)
 {
     json_t *schemas =
@@ -109,7 +125,7 @@ static json_t *openapi_schemas(void)
             json_decref(sample);
         }
     }
-    return schemas;
+    return with(schemas, "operation", schema_of_operation());
 }
 
 static json_t *parameter(const char *name, const char *place, const char *help, json_t *schema)
@@ -247,9 +263,9 @@ static json_t *openapi_input(const struct http_route *route)
         return content_binary();
     }
     if (!http_route_has_key(route)) {
-        return content_of("application/x-ndjson",
-                          with(of_type("string"), "description",
-                               json_string(http_command(route->command)->details)));
+        json_t *line = schema_named("operation");
+        return with(content_of("application/json", json_incref(line)), "application/x-ndjson",
+                    media_stream(line));
     }
     return with(with(content_binary(), "application/json", json_pack("{s:{}}", "schema")),
                 "text/plain", json_pack("{s:o}", "schema", of_type("string")));

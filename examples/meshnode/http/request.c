@@ -16,7 +16,8 @@ enum {
     /* A refused body is read up to this size, because most clients would otherwise see a reset
      * connection instead of the error. */
     REQUEST_DISCARD_BYTES_MAX = 64 << 20,
-    REQUEST_CLIENT_GONE = 499 /* Only for records, as in nginx. */
+    REQUEST_FORWARD_BYTES = 256 << 10, /* Each handover to the command wakes two threads. */
+    REQUEST_CLIENT_GONE = 499          /* Only for records, as in nginx. */
 };
 
 static uint64_t monotonic_us(void)
@@ -130,7 +131,7 @@ static bool request_on_headers(struct request *request, const struct http_call *
     const char *method = request->head ? "GET" : call->method;
     memcpy(request->method, method, strnlen(method, sizeof request->method - 1));
 
-    const bool admitted = request_admit(request, call->version);
+    const bool admitted = request_admit(request, call);
     const char *length = request->headers[HEADER_CONTENT_LENGTH];
     const uint64_t bytes = length != NULL ? strtoull(length, NULL, 10) : 0;
     const uint32_t upload = ROUTE_FILE | ROUTE_BODY;
@@ -144,22 +145,35 @@ static bool request_on_headers(struct request *request, const struct http_call *
     return !(request_has_failed(request) && at_once) || respond_result(request);
 }
 
+/* Passes the buffered part of an upload to its command. */
+static void request_forward(struct request *request)
+{
+    if (request->threaded &&
+        !channel_write(&request->channel, request->body.data, request->body.len)) {
+        request_join(request, CHANNEL_FAILED);
+    }
+    request->server->bodies_bytes -= request->body.len;
+    request->body.len = 0;
+    http_connection_touch(request->connection);
+}
+
 static bool request_on_body(struct request *request, meshsync_bytes part)
 {
-    request->received_bytes += part.len;
-    if (request->threaded) {
-        /* If the command has failed, the rest is discarded, and the error follows it. */
-        (void)channel_write(&request->channel, part.data, part.len);
-        http_connection_touch(request->connection);
-        return true;
+    if (request->threaded && request->body.len >= REQUEST_FORWARD_BYTES) {
+        request_forward(request);
     }
-    if (request_has_failed(request) || !request_body_fits(request, request->received_bytes)) {
-        return request->received_bytes <= REQUEST_DISCARD_BYTES_MAX;
+    if (request_has_failed(request) || !request_body_fits(request, request->body.len + part.len)) {
+        request->discarded_bytes += part.len;
+        /* The library cannot answer before a body ends. An upload that the store has refused is
+         * therefore read to its end, so that the client learns why. */
+        return request->discarded_bytes <= REQUEST_DISCARD_BYTES_MAX ||
+               (request->channel.used && io_alive(&request->ctx.io));
     }
-    if (request->server->bodies_bytes + part.len <= HTTP_BODIES_BYTES_MAX &&
+    if ((request->threaded || request->server->bodies_bytes + part.len <= HTTP_BODIES_BYTES_MAX) &&
         http_buffer_append(&request->body, part.data, part.len)) {
         request->server->bodies_bytes += part.len;
     } else {
+        request_join(request, CHANNEL_FAILED);
         (void)request_refuse(request, 503, "too many large requests are in progress; try again");
     }
     return true;
@@ -170,6 +184,7 @@ static bool request_on_end(struct request *request)
     request->counted = true;
     request->server->commands++;
     if (request->threaded || request_has_failed(request)) {
+        request_forward(request);
         request_join(request, CHANNEL_ENDED);
         return respond_result(request);
     }
@@ -183,11 +198,13 @@ static bool request_on_end(struct request *request)
     if ((request->flags & ROUTE_FILE) != 0) {
         return respond_file(request);
     }
-    if ((request->flags & (ROUTE_LIST | ROUTE_EVENTS)) != 0) {
-        request_spawn(request);
-    } else {
-        request_run(request);
-    }
+    do {
+        if ((request->flags & (ROUTE_LIST | ROUTE_EVENTS)) != 0) {
+            request_spawn(request);
+        } else {
+            request_run(request);
+        }
+    } while (request_has_failed(request) && request_retry_container(request));
     return respond_result(request);
 }
 
@@ -234,6 +251,7 @@ static void request_audit(struct request *request, unsigned status)
         return;
     }
     access.command = route != NULL ? route->command : request->method;
+    access.detail = route == NULL && status == 403 ? "the host or origin is not allowed" : NULL;
     access.status = request->threaded ? MESHSYNC_OK : request->ctx.status;
     audit_record(&access);
 }

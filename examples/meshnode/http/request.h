@@ -83,7 +83,7 @@ struct request {
     bool unlimited;                                  /* A scan without ?limit. */
     struct http_buffer body;
     size_t body_read;
-    uint64_t received_bytes;
+    uint64_t discarded_bytes;
 
     /* While `threaded` is true, the command's thread owns ctx and these members. */
     int code;
@@ -120,7 +120,7 @@ bool http_buffer_append(struct http_buffer *buffer, const void *data, size_t len
 
 /* ---- admit.c ---- */
 /* Checks the headers and the token, and finds the route. */
-bool request_admit(struct request *request, const char *version);
+bool request_admit(struct request *request, const struct http_call *call);
 /* Checks the token again, since it may have expired or been revoked. */
 bool request_authenticate(struct request *request);
 
@@ -129,6 +129,9 @@ bool request_authenticate(struct request *request);
 bool request_arguments(struct request *request);
 /* Completes the command line with what depends on the body or on stored data. */
 bool request_complete_arguments(struct request *request);
+/* If 'get' has failed on a map or set, selects the right command and returns true. Looking up the
+ * collection first would slow all other reads. */
+bool request_retry_container(struct request *request);
 
 /* ---- execute.c ---- */
 extern const struct io_ops request_io_ops;

@@ -39,6 +39,9 @@ const char *http_target_parse(char *text, struct http_target *target)
     if (text[0] != '/') {
         return "the request target must be a path that starts with a slash";
     }
+    if (strpbrk(text, " \t\r#") != NULL) {
+        return "the URL contains white space or '#'; percent-encode them";
+    }
     char *query = text + 1;
     char *path = strsep(&query, "?");
     while (path != NULL) {

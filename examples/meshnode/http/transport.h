@@ -17,9 +17,11 @@ enum {
 #define HTTP_FUNCTIONS(X)                                                                          \
     X(start_daemon)                                                                                \
     X(quiesce_daemon)                                                                              \
-    X(stop_daemon) X(get_connection_values) X(lookup_connection_value) X(get_connection_info)      \
-        X(set_connection_option) X(create_response_from_buffer) X(create_response_from_callback)   \
-            X(add_response_header) X(queue_response) X(destroy_response)
+    X(stop_daemon)                                                                                 \
+    X(get_connection_values)                                                                       \
+    X(lookup_connection_value) X(get_connection_info) X(set_connection_option)                     \
+        X(create_response_from_buffer) X(create_response_from_callback) X(add_response_header)     \
+            X(queue_response) X(destroy_response)
 #define HTTP_FUNCTION_MEMBER(name) __typeof__(MHD_##name) *(name);
 extern struct http_functions {
     HTTP_FUNCTIONS(HTTP_FUNCTION_MEMBER)
@@ -30,6 +32,7 @@ struct http_call {
     struct MHD_Connection *connection;
     const char *method;
     const char *version;
+    size_t target_bytes; /* The length of the target as it was sent, or 0 if unknown. */
     meshsync_bytes body;
 };
 
