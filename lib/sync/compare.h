@@ -52,6 +52,7 @@ struct msy_compare_channel {
     uint64_t noted_ms;
     /* Content digests, which are compared while both version vectors are equal. */
     uint8_t digest_sent[32];  /* The vector hash in our last DIGEST. */
+    uint8_t content_sent[32]; /* Its content digest. */
     uint64_t digest_ms;       /* When we last compared a DIGEST from the peer. */
     uint64_t digest_out_ms;   /* When we last sent a DIGEST. */
     uint32_t digest_differs;  /* Number of consecutive mismatches. */

@@ -118,6 +118,15 @@ static void digest_differs(struct msy_mesh *mesh, const struct msy_mesh_link *li
     }
 }
 
+static void digest_matches(struct msy_mesh *mesh, struct msy_compare_channel *compare,
+                           const struct msy_base *base)
+{
+    compare->digest_differs = 0;
+    compare->agreed_lsn = base->lsn;
+    memcpy(compare->agreed_vector, base->hash, sizeof base->hash);
+    mesh->acked = true; /* Wake waiting callers. */
+}
+
 /* Compares the peer's last content digest with ours. Defers the comparison if the previous one was
  * too recent. */
 static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -146,10 +155,13 @@ static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_lin
     if (memcmp(ours[1], compare->digest_theirs[1], sizeof ours[1]) != 0) {
         digest_differs(mesh, link, channel);
     } else {
-        compare->digest_differs = 0;
-        compare->agreed_lsn = base.lsn;
-        memcpy(compare->agreed_vector, base.hash, sizeof base.hash);
-        mesh->acked = true; /* Wake waiting callers. */
+        digest_matches(mesh, compare, &base);
+        if (memcmp(compare->digest_sent, ours[0], sizeof ours[0]) == 0 &&
+            memcmp(compare->content_sent, ours[1], sizeof ours[1]) != 0) {
+            /* The peer has only our digest from before a repair. */
+            memset(compare->digest_sent, 0, sizeof compare->digest_sent);
+            msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
+        }
     }
     return MESHSYNC_OK;
 }
@@ -209,10 +221,15 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
             have = true;
             space->compare->compared_ms = mesh->now_ms;
         }
+        if (again && memcmp(hashes, channel->compare->digest_theirs, sizeof hashes) == 0) {
+            /* We have repaired ourselves. A peer that saw no mismatch sends nothing more. */
+            digest_matches(mesh, channel->compare, &base);
+        }
         if (again || memcmp(channel->compare->digest_sent, hashes[0],
                             sizeof channel->compare->digest_sent) != 0) {
             channel->compare->digest_again_ms = MSY_NEVER;
             memcpy(channel->compare->digest_sent, hashes[0], sizeof channel->compare->digest_sent);
+            memcpy(channel->compare->content_sent, hashes[1], sizeof hashes[1]);
             channel->compare->digest_out_ms = mesh->now_ms;
             msy_since_note(mesh, link, space->number, &base);
             msy_session_wrote(mesh, link,

@@ -19,6 +19,7 @@
 #include "peer/machine.h"
 #include "replica/machine.h"
 #include "state/state.h"
+#include "sync/compare_content_digest.h"
 #include "unit/mesh/rig.h"
 
 enum { SETTLE_MS = 5000, LEAVES = 40 };
@@ -110,6 +111,34 @@ static void a_wrong_digest_is_found_and_mended(void **state)
     }
 }
 
+static int32_t agreement(uint32_t node)
+{
+    meshsync_space_peer peer = {.size = sizeof peer};
+    assert_int_equal(msy_mesh_space_peer_at(rig.nodes[node].mesh, rig.nodes[node].space, 0, &peer),
+                     MESHSYNC_OK);
+    return peer.agreement;
+}
+
+/* Whichever node sends its digest first, both must learn of the repair without a further write. */
+static void both_nodes_agree_after_a_repair(void **state)
+{
+    (void)state;
+    for (uint32_t late = 0; late < 2; late++) {
+        begin();
+        spoil(0, MSY_TABLE_DIGEST);
+        rig_put(&rig, 0, "new", "value");
+        rig_seconds(&rig, 1);
+        assert_int_equal(agreement(0), MESHSYNC_AGREEMENT_UNKNOWN);
+        msy_digest_changed(rig.nodes[late].mesh, rig.nodes[late].mesh->spaces[0]);
+        rig_seconds(&rig, 3);
+        assert_int_equal(agreement(0), MESHSYNC_AGREEMENT_DIFFERENT);
+        rig_seconds(&rig, 30);
+        assert_int_equal(agreement(0), MESHSYNC_AGREEMENT_EQUAL);
+        assert_int_equal(agreement(1), MESHSYNC_AGREEMENT_EQUAL);
+        rig_close(&rig);
+    }
+}
+
 /* A leaf whose checksum fails is noticed by who reads or writes it, and needs no peer. */
 static void a_damaged_leaf_is_mended_when_it_is_met(void **state)
 {
@@ -186,6 +215,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_wrong_digest_is_found_and_mended),
+        cmocka_unit_test(both_nodes_agree_after_a_repair),
         cmocka_unit_test(a_damaged_leaf_is_mended_when_it_is_met),
         cmocka_unit_test(what_nobody_finds_stays_an_alarm),
     };
