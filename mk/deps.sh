@@ -89,3 +89,12 @@ if ! install_wanted; then
     echo "deps: see the lines above; it takes root or sudo and Debian's packages" >&2
     exit 1
 fi
+# Debian starts the servers that it has just installed. The tests start their own, on loopback.
+for package in $wanted; do
+    case $package in
+    prometheus | etcd-server | nginx-light)
+        $root systemctl disable "${package%-*}" >>"$log" 2>&1
+        $root invoke-rc.d "${package%-*}" stop >>"$log" 2>&1 || true
+        ;;
+    esac
+done
