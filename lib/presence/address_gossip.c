@@ -59,6 +59,16 @@ static bool address_shares(struct msy_mesh *mesh, const struct msy_mesh_link *li
     return false;
 }
 
+/* A peer ends the session if it receives an address with a space or a character outside ASCII,
+ * which the path of a socket may have. */
+static bool address_is_sendable(const char *text)
+{
+    while (*text > ' ' && *text <= '~') {
+        text++;
+    }
+    return *text == '\0';
+}
+
 /* Appends to `out` the addresses to advertise to the peer, in a fixed order. If `out` is NULL, only
  * counts the addresses. */
 static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_mesh_link *link,
@@ -68,7 +78,8 @@ static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_m
     meshsync_status status = MESHSYNC_OK;
     *count = 0;
     for (uint32_t i = 0; i < mesh->presence->listening_count && status == MESHSYNC_OK; i++) {
-        if (local || !address_is_host_only(mesh->presence->listening[i])) {
+        if (address_is_sendable(mesh->presence->listening[i]) &&
+            (local || !address_is_host_only(mesh->presence->listening[i]))) {
             *count += 1;
             status = out == NULL
                          ? MESHSYNC_OK
@@ -82,7 +93,7 @@ static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_m
         if (!address->first_hand || *count >= MSY_MESSAGE_ENTRIES_MAX ||
             memcmp(address->device, link->device, sizeof address->device) == 0 ||
             (!local && address_is_host_only(address->text)) ||
-            !address_shares(mesh, link, address->device)) {
+            !address_is_sendable(address->text) || !address_shares(mesh, link, address->device)) {
             continue;
         }
         *count += 1;
@@ -353,7 +364,8 @@ meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn
     for (uint32_t i = 0; self && i < mesh->presence->listening_count &&
                          i < MSY_DEVICE_ADDRESSES_MAX && status == MESHSYNC_OK;
          i++) {
-        if (local || !msy_mesh_address_is_local(mesh->presence->listening[i])) {
+        if (address_is_sendable(mesh->presence->listening[i]) &&
+            (local || !msy_mesh_address_is_local(mesh->presence->listening[i]))) {
             *count += 1;
             status = msy_message_put_address(out, device, mesh->presence->listening[i]);
         }
@@ -364,7 +376,7 @@ meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn
     for (uint32_t i = 0;
          !self && good && i < mesh->presence->addresses_count && status == MESHSYNC_OK; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (address->advertised && address->has_device &&
+        if (address->advertised && address->has_device && address_is_sendable(address->text) &&
             (local || !msy_mesh_address_is_local(address->text)) &&
             memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
             *count += 1;

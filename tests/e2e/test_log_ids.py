@@ -53,6 +53,7 @@ def test(checks):
             text = repr(lines(node))
             checks.that("f0f0" in text and not any("f0f0" in ids for ids in values(node, "", *IDS)),
                         "text does not become an id")
+            checks.that("E_PROTOCOL" not in text, "spaces in a socket's path end no session")
             checks.that("private-" not in text and ticket not in text, "no data or secret")
             checks.equal({shapes.wrong("run-log", line) for line in lines(node)}, {""}, "the shape")
 
