@@ -24,6 +24,7 @@ from support import ROOT, Answer, Place, command, main, until
 VOLATILE = {"version", "hlc", "id", "ticket", "recovery_key", "ms", "actor", "context", "digest",
             "made_ms", "due_ms", "held_ms", "readable_ms", "file", "path", "bytes", "cursor",
             "load", "meshsync.load"}
+WITHOUT_NODE = ("demo", "version", "config check", "completion")
 START = time.time()
 
 
@@ -95,6 +96,7 @@ def fixture(place):
     do(guest, "space create other")
     facts["ticket"] = do(guest, "space invite other")["ticket"]
     do(guest, "bundle request s " + place.path("fixture/request"))
+    place.write("fixture/conf", "[node]")
     place.write("fixture/five", "5")
     os.mkdir(place.path("fixture/lost"))
     place.write("fixture/lost/journal", "")  # All that is left of a node.
@@ -275,12 +277,12 @@ def refused(trials, name, table, running):
             answer = trials.run(folder, f"{line} --json", data, node)
             checks.that(answer.code > 0 and says in answer.error().get("message", "") and
                         answer.error() and answer.out == "", f"{line} is refused", answer)
-        if name not in ("demo", "run", "version", "restore", "shrink", "repair",
+        if name not in (*WITHOUT_NODE, "run", "restore", "shrink", "repair",
                         "audit verify") and (
                 says or not data and "--file" not in line) and not line.startswith("-d"):
             answer = ask(running.folder, [*trials.words(line), "--json"])
             checks.that(answer.code > 0 and says in answer.err, f"{line}, by the socket", answer)
-    if not creates and name not in ("demo", "version"):
+    if not creates and name not in WITHOUT_NODE:
         answer = trials.run(folder, spec.base, spec.data, "missing")
         checks.that(answer.code > 0, f"{spec.base} fails without a node", answer)
     checks.equal(trials.content(folder), trials.untouched, f"refused '{name}' changes nothing")
