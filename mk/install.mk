@@ -25,7 +25,7 @@ pc: $(addprefix $(GENERATED)/,$(PC_FILES)) \
 
 # Installed with the repository's layout, so that the README's links work.
 DOCUMENTS := README.md CHANGELOG.md CONTRIBUTING.md LICENSE \
-    $(wildcard docs/*.md docs/*/*.md docs/*/*.svg examples/*.c examples/*.cpp)
+    $(wildcard docs/*.md docs/*/*.md docs/*/*.svg docs/*/*.png examples/*.c examples/*.cpp)
 DOCUMENT_DIRS = $(addprefix $(docdir)/,$(sort $(dir $(wildcard docs/*/*.md))) docs examples)
 
 install-lib: lib pc

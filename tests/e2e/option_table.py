@@ -85,7 +85,9 @@ PUT_LINE = '{"op":"put","collection":"r","key":"k1","value":"x"}\n'
 CSV = "import s r - --format csv"
 
 COMMANDS = {
-    "demo": Command("demo", {"keep": Option(shown_by=CLI)}),
+    "demo": Command("demo", {"keep": Option(shown_by=CLI),
+                             "ui": Option(shown_by="tests/e2e/test_ui.py")}),
+    "ui": Command("ui"),
     "init": Command("init", {"anyway": Option(base="init -d lost"), "content-path": CONTENT_PATH}),
     "id": Command("id"),
     "status": Command("status"),

@@ -45,6 +45,7 @@ def cases(world):
     other, version = world["other"], world["version"]
     line = json.dumps({"op": "incr", "collection": VALUES, "key": EVIL}).encode()
     return {
+        "ui": [Case("--" + EVIL)],
         "demo": [Case("--" + EVIL)],
         "init": [quiet()],
         "id": [quiet()],

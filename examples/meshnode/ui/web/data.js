@@ -27,7 +27,7 @@ function keyTable(page, collection, entries) {
   const cells = (entry) => {
     const row = entry.row ?? entry.value;
     if (!columns) {
-      return !hasValues ? [] : "value" in entry ? [brief(entry), tag(describe(entry).type)] : [];
+      return "value" in entry ? [brief(entry), tag(describe(entry).type)] : [];
     }
     return columns.map((column, index) => {
       if (entry.error || !isObject(row)) {
@@ -43,8 +43,9 @@ function keyTable(page, collection, entries) {
   return table("Keys",
     [keyColumns?.map(head) ?? "Key", ...columns?.map(head) ?? (hasValues ? ["Value", "Type"] : [])],
     entries.map((entry) => [encode(entry.key), h("div.line.tight", {},
-      h("a.key", { href: page.link("data", { ...page.params, collection: name, key: entry.key }) },
-        shorten(label(entry.key))),
+      h("a.key", { id: `key-${encode(entry.key)}`,
+        href: page.link("data", { ...page.params, collection: name, key: entry.key }) },
+      shorten(label(entry.key))),
       entry.conflict && badge("warn", "Conflict")), ...cells(entry)]),
     columns?.flatMap(({ type }, index) => (/^[iuf]\d$|^decimal/.test(type) ? [index + 1] : [])));
 }
@@ -80,7 +81,7 @@ function keyList(page, collection, path, version) {
     collection.clash && notice("warn", "Conflicting definitions.", sentence(collection.clash)),
     collection.clashes && notice("warn", "Conflicting column types:",
       collection.clashes.map(label).join(", ")),
-    h("div.pager", {},
+    h("div.pager.sticky", {},
       muted([kind(collection), count(collection.entries, "entry", "entries"),
         collection.ttl_ms && `TTL ${span(collection.ttl_ms)}`].filter(Boolean).join(" · ")),
       step("first", "First", (hasPrevious || (backward && !rows[0])) && link({})),

@@ -2,12 +2,16 @@
 // The file transfers view: what this node and its peers still lack, and the synced folders.
 import { use } from "./api.js";
 import { h } from "./dom.js";
-import { count, encode, label, number, quote, size, span } from "./format.js";
+import { count, encode, label, number, query, quote, size, span } from "./format.js";
 import {
   badge, card, command, empty, figures, loaded, muted, notice, sentence, table, tag,
 } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
 /** @import {Contents, Folder, Page} from "./shapes.js" */
+
+/** The list of pending files has no paging, so a long one is not requested. */
+const PENDING_READ_MAX = 2000;
+const PENDING_SHOWN_MAX = 20;
 
 /** @param {string} name @param {number} done @param {number} left */
 const progress = (name, done, left) =>
@@ -22,16 +26,42 @@ function incoming(page, { missing, missing_bytes: left, bytes_per_s: rate, reaso
   transfer = { path: page.path, bytes: Math.max(left, continues ? transfer.bytes : 0) };
   return missing > 0 && card("Incoming",
     reason ? badge("warn", "Waiting") : badge("busy", `Fetching from ${count(sources, "peer")}`),
-    reason && notice("warn", "Files are not arriving.", sentence(reason)),
-    h("div.padded", {}, progress("Incoming files", transfer.bytes - left, left),
+    h("div.padded", {}, reason && notice("warn", "Files are not arriving.", sentence(reason)),
+      progress("Incoming files", transfer.bytes - left, left),
       muted(`${size(left)} of ${count(missing, "file")} left`,
         !reason && rate > 0 && ` · ${size(rate)}/s · about ${span(1000 * left / rate)}`)));
 }
 
+/** @param {Folder} folder */
+function folderBadge({ state, items, pending_files, conflicts, problems, held_deletions }) {
+  if (!["idle", "syncing", "waiting"].includes(state)) {
+    return badge("bad", state[0].toUpperCase() + state.slice(1));
+  }
+  if (conflicts + problems + held_deletions > 0) {
+    return badge("warn", "Needs attention");
+  }
+  return state === "waiting" || items.some(({ kind }) => kind === "pending")
+    ? badge("warn", "Waiting")
+    : state === "syncing" || pending_files > 0 ? badge("busy", "Syncing")
+      : badge("good", "Up to date");
+}
+
+/** Adds the files in transfer, which the node lists by itself only if they are stuck.
+ * @param {Page} page @param {Folder} folder */
+function folderFiles(page, { collection, directory, items, pending_files: pending }) {
+  if (!pending || pending > PENDING_READ_MAX || items.some(({ kind }) => kind === "pending")) {
+    return items;
+  }
+  /** @type {Resource<{folders: Folder[]}>} */
+  const list = use(`${page.path}/folders${query({ collection, list: "pending" })}`);
+  const same = list.lines[0]?.folders.find((each) => encode(each.directory) === encode(directory));
+  return [...items, ...same?.items.slice(0, PENDING_SHOWN_MAX) ?? []];
+}
+
 /** @param {Page} page @param {Folder} folder */
 function folderItem(page, folder) {
-  const { collection, state, items } = folder;
-  const troubles = folder.conflicts + folder.problems + folder.held_deletions;
+  const { collection } = folder;
+  const items = folderFiles(page, folder);
   const totals = [count(folder.files, "file"), size(folder.bytes),
     folder.pending_files && `${number(folder.pending_files)} pending`,
     folder.absent_files && `${number(folder.absent_files)} left out`,
@@ -42,11 +72,7 @@ function folderItem(page, folder) {
     h("div.line", {},
       h("a.name", { href: page.link("data", { collection }) }, label(collection)),
       h("code.muted.grow", {}, label(folder.directory)), folder.receive_only && tag("receive only"),
-      state !== "idle"
-        ? badge(state === "syncing" ? "busy" : state === "waiting" ? "warn" : "bad",
-          state[0].toUpperCase() + state.slice(1))
-        : troubles > 0 ? badge("warn", "Needs attention")
-          : folder.pending_files > 0 ? badge("warn", "Waiting") : badge("good", "Up to date")),
+      folderBadge(folder)),
     progress(label(collection), folder.bytes, folder.pending_bytes),
     muted(totals.filter(Boolean).join(" · ")), folder.reason && h("p", {}, sentence(folder.reason)),
     items.length > 0 && table(`Files of ${label(collection)}`, ["File", "State", "Detail", "Size"],

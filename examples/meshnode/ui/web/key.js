@@ -11,6 +11,7 @@ import { badge, card, command, empty, loaded, muted, pager, sentence, tag } from
 
 const PAGE_CHANGES = 20;
 const PAGE_ELEMENTS = 200;
+const INLINE_CHARACTERS_MAX = 26;
 const CHANGE_OPS_MAX = 100;
 /** A download passes through the browser's memory, because a link cannot carry the token. */
 const DOWNLOAD_BYTES_MAX = 256e6;
@@ -35,10 +36,12 @@ async function fetchFile(url, name) {
 /** @param {Page} page @param {Collection} collection @param {Entry} entry @param {string} url */
 function downloadButton(page, collection, entry, url) {
   const name = label(entry.key).replace(/.*\//, "");
-  if (entry.type !== "content" || !isObject(entry.value)) {
-    return h("button.button", { onclick: () => save(name, describe(entry).data) }, "Download");
+  const { type, data } = describe(entry);
+  // The page reformats these types, so their exact bytes come from the node.
+  if (collection.type === "map" || collection.columns || !/^(file|json|msgpack)$/.test(type)) {
+    return h("button.button", { onclick: () => save(name, data) }, "Download");
   }
-  if (Number(entry.value.size) > DOWNLOAD_BYTES_MAX) {
+  if (type === "file" && isObject(entry.value) && Number(entry.value.size) > DOWNLOAD_BYTES_MAX) {
     const words = [page.space.name, collection.name, label(entry.key)].map(quote).join(" ");
     return command(`meshnode get --file FILE -- ${words}`);
   }
@@ -50,12 +53,15 @@ function downloadButton(page, collection, entry, url) {
 
 /** @param {Op} op */
 function opLine(op) {
-  const head = [tag(op.op), op.field && h("code", {}, op.field.map(label).join(".")),
+  const head = [tag(op.op), op.field && h("code", {}, op.field.map(label).join("."),
+    "value" in op && muted(" =")),
     op.delta !== undefined && h("code", {}, `${Number(op.delta) < 0 ? "" : "+"}${op.delta}`)];
   if (!("value" in op || op.error)) {
     return h("div.line", {}, head);
   }
-  return describe(op).data.length <= 12 ? h("div.line", {}, head, brief(op))
+  const { data } = describe(op);
+  const fits = typeof data === "string" && data.length <= INLINE_CHARACTERS_MAX;
+  return fits ? h("div.line", {}, head, brief(op))
     : h("details", {}, h("summary.line.tight", {}, head, brief(op)), full(op));
 }
 
@@ -78,7 +84,7 @@ function changeItem(page, change) {
 function currentValue(page, entry) {
   const writer = entry.siblings?.[0];
   return entry.conflict ? siblings(page, entry) : h("div.padded", {},
-    h("div.line", {}, tag(describe(entry).type),
+    h("div.line", {}, entry.conflicts === undefined && tag(describe(entry).type),
       writer && muted(`Written by ${page.nameOf(writer.device)}, ${hlcTime(writer.hlc)}`),
       !!entry.due_ms && badge("plain", `Expires ${time(entry.due_ms)}`),
       !!entry.conflicts && h("a", { href: page.link("conflicts") },

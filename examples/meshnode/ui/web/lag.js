@@ -6,11 +6,14 @@ import { isLost, linkOf, membersOf, reported, surveyTools } from "./mesh.js";
 import { badge, card, command, empty, loaded, scroller } from "./widgets.js";
 /** @import {Member, Page} from "./shapes.js" */
 
+/** With more nodes, the remarks of the cells become tooltips. */
+const ROOMY_NODES_MAX = 6;
+
 /** @param {Member} self @param {Member} from @param {Member} to */
 function cell(self, from, to) {
   /** @param {string} tone @param {string} text @param {string} remark */
   const show = (tone, text, remark) =>
-    h(`td.${tone}`, { key: to.id }, h("strong", {}, text), h("small", {}, remark));
+    h(`td.${tone}`, { key: to.id, title: remark }, h("strong", {}, text), h("small", {}, remark));
   if (from === to) {
     return h("td.same", { key: to.id });
   }
@@ -42,10 +45,11 @@ export function lag(page) {
         command(`meshnode space invite ${quote(page.space.name)}`)));
     }
     /** @param {Member} member @param {string} scope */
-    const head = (member, scope) => h("th", { key: member.id, scope }, page.nameOf(member.id),
-      member === members[0] && h("small", {}, "this node"));
+    const head = (member, scope) => h("th", { key: member.id, scope },
+      h("span", {}, page.nameOf(member.id)), member === members[0] && h("small", {}, "this node"));
+    const density = members.length > ROOMY_NODES_MAX ? ".dense" : "";
     return card("Changes not yet replicated", surveyTools(page, survey),
-      scroller("Lag matrix", h("table.matrix", { "aria-label": "Lag matrix" },
+      scroller("Lag matrix", h(`table.matrix${density}`, { "aria-label": "Lag matrix" },
         h("thead", {}, h("tr", {}, h("td.muted", {}, h("small", {}, "from ↓ to →")),
           members.map((member) => head(member, "col")))),
         h("tbody", {}, members.map((from) => h("tr", { key: from.id }, head(from, "row"),

@@ -85,7 +85,7 @@ function pageOf(space) {
   const status = use("status");
   const nodes = survey.lines[0]?.nodes ?? [];
   const names = new Map(nodes.map(({ id, name }) => [id, name && label(name)
-    + (nodes.some((twin) => twin.name === name && twin.id !== id) ? ` ${id.slice(0, 6)}` : "")]));
+    + (nodes.some((twin) => twin.name === name && twin.id !== id) ? ` ${id.slice(0, 8)}` : "")]));
   const period = Math.floor(Date.now() / PERIOD_MS);
   pin({ space: space.name });
   return {
@@ -93,7 +93,7 @@ function pageOf(space) {
     params: route().params,
     version: `${space.changes} ${space.entries} ${period}`,
     status: status.lines[0],
-    nameOf: (id) => names.get(id) || id.slice(0, 12),
+    nameOf: (id) => names.get(id) || id.slice(0, 8),
     link: (view, params) => `#/${view}${query({ space: space.name, ...params })}`,
   };
 }
@@ -183,9 +183,10 @@ function dashboard() {
   document.title = [view.title, space && label(space.name), "meshsync"].filter(Boolean).join(" · ");
   return [sidebar(lines, page), h("main", {},
     h("div.heading", {},
-      h("div", {}, h("h1", { tabindex: -1 }, view.title), h("p.muted", {}, view.about)),
+      h("h1", { tabindex: -1 }, view.title),
       h("div", { role: "status" }, error ? badge("bad", "Not updating")
-        : loadedMs ? badge("good", "Live") : badge("plain", "Connecting"))),
+        : loadedMs ? badge("good", "Live") : badge("plain", "Connecting")),
+      h("p.muted", {}, view.about)),
     error && notice("bad", error.status ? sentence(error.message) : "The node is not responding.", [
       loadedMs > 0 && `This is its state on ${time(loadedMs)}. `,
       "The page keeps trying. To find the cause, run ", command("meshnode doctor")]),
@@ -194,15 +195,38 @@ function dashboard() {
   footer(page)];
 }
 
+/** Returns the first visible row of a table whose start is scrolled out of view. */
+function anchorRow() {
+  const above = (/** @type {Element | null} */ row) => (row?.getBoundingClientRect().top ?? 0) < 0;
+  return [...document.querySelectorAll("tbody tr")]
+    .find((row) => !above(row) && above(row.previousElementSibling));
+}
+
+/** The id of the link to the key that the user has just left, until its list is back. */
+let returnTo = "";
+
 function draw() {
   const focused = document.activeElement;
+  const row = anchorRow();
+  const rowTop = row?.getBoundingClientRect().top ?? 0;
   patch(document.body, session.token && !session.refused ? dashboard() : signInPage());
   sweep();
+  // Browsers do not compensate for rows that appear inside a box that scrolls sideways.
+  const shift = row?.isConnected ? row.getBoundingClientRect().top - rowTop : 0;
+  if (shift !== 0) {
+    scrollBy(0, shift);
+  }
   if (focused && !focused.isConnected) {
     // The focused element is gone. Keep the keyboard close to where it was.
     const heir = document.getElementById(focused.id) ?? document.querySelector("[data-focus]")
       ?? document.querySelector("h1[tabindex], #token");
     /** @type {HTMLElement | null} */ (heir)?.focus({ preventScroll: true });
+  }
+  if (returnTo && !document.querySelector(".loading")) {
+    if (document.activeElement?.matches("h1, body")) {
+      document.getElementById(returnTo)?.focus();
+    }
+    returnTo = "";
   }
 }
 
@@ -214,7 +238,7 @@ session.redraw = () => {
   });
 };
 
-let place = "";
+let place = { view: "", key: "" };
 function navigate() {
   if (location.hash.startsWith("#token=")) {
     signIn(location.hash.slice("#token=".length));
@@ -222,9 +246,10 @@ function navigate() {
   }
   const { view, params } = route();
   const before = place;
-  place = JSON.stringify([view.name, params.key]);
+  place = { view: view.name, key: params.key === undefined ? "" : `key-${encode(params.key)}` };
+  returnTo = before.key;
   draw();
-  if (place !== before) {
+  if (place.view !== before.view || place.key !== before.key) {
     scrollTo(0, 0);
   }
 }

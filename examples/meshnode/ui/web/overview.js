@@ -17,7 +17,8 @@ import {
  * @returns {[Tone, string, Content]} */
 function verdict(page, [self, ...others], findings) {
   const all = others.map((member) => ({ ...condition(self, member), id: member.id }));
-  const open = all.filter(({ tone }) => tone !== "good");
+  const open = ["bad", "warn", "busy", "plain"].flatMap(
+    (worst) => all.filter(({ tone }) => tone === worst));
   const text = open.slice(0, 4).map((each) => `${page.nameOf(each.id)}: ${each.text.toLowerCase()}`)
     .join(" · ") + (open.length > 4 ? ` · and ${open.length - 4} more` : "");
   const share = `${all.length - open.length + 1} of ${all.length + 1} nodes`;
@@ -95,7 +96,8 @@ export function overview(page) {
     const reachable = members.filter((member) => !isLost(members[0], member));
     return [
       h(`div.verdict.${tone}`, { key: "verdict" }, h("span.disc", {}, icon(tone)),
-        h("div", {}, h("h2", { "aria-live": "polite" }, title), h("p", {}, text))),
+        h("div", {}, page.survey.error && muted("Last known state"),
+          h("h2", { "aria-live": "polite" }, title), h("p", {}, text))),
       figures([
         ["Nodes reachable", `${reachable.length} of ${members.length}`,
           count(members[0].peers.length, "direct connection")],

@@ -16,7 +16,7 @@ const LABEL_CHARACTERS_MAX = 16;
  * @param {Member} self @param {Member} a @param {Member} b Not this node. */
 function edgeKind(self, a, b) {
   const link = linkOf(a, b) ?? linkOf(b, a);
-  if (link && (isLost(self, a) || isLost(self, b))) {
+  if (link && isLost(self, a) !== isLost(self, b)) {
     return "lost";
   }
   const own = a === self && linkOf(a, b);
@@ -56,7 +56,7 @@ function ring(page, members, chosen) {
       : h("text.title", { x: x < -1 ? -24 : 24, y: 5, "text-anchor": x < -1 ? "end" : "start",
         transform: `rotate(${angle * 180 / Math.PI + (x < -1 ? 180 : 0)})` }, short));
   });
-  const margin = roomy ? 85 : 150;
+  const margin = roomy ? 85 : 175;
   const half = Math.max(radius, 130) + margin;
   const heights = places.map(({ y }) => y);
   const [low, high] = [Math.min(...heights) - margin, Math.max(...heights) + margin];

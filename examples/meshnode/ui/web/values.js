@@ -3,6 +3,7 @@
 import { h } from "./dom.js";
 import { decode, hex, hlcTime, number, size, visible } from "./format.js";
 import { isObject, stringify } from "./json.js";
+import { unpack } from "./msgpack.js";
 import { badge, muted, notice, scroller, sentence, tag } from "./widgets.js";
 /** @import {Bytes, Entry, Page, Valued} from "./shapes.js" */
 
@@ -17,7 +18,8 @@ const described = new WeakMap();
 
 /** @param {Valued} item @returns {Described} */
 function classify({ value, type, row, unpacked }) {
-  const json = row ?? unpacked ?? value ?? null;
+  const json = row ?? unpacked
+    ?? (type === "msgpack" ? unpack(decode(/** @type {Bytes} */ (value))) : null) ?? value ?? null;
   if (type === "content" && isObject(value)) {
     return { type: "file", data: `${size(Number(value.size))}, content ID ${value.content}` };
   }
