@@ -4,6 +4,7 @@
 
 #include "log/compact_stubs.h"
 #include "log/pins.h"
+#include "log/space_copy.h"
 #include "wire/change.h"
 
 meshsync_status msy_history_next_space(struct msy_store_txn *txn, uint32_t *space,
@@ -239,14 +240,33 @@ static meshsync_status history_raw_from(struct msy_store_txn *txn, uint64_t *lsn
     return next == MESHSYNC_E_END || next == MESHSYNC_E_NOT_FOUND ? status : next;
 }
 
+/* True if both the number and the id in a damaged record name the same local space. */
+static bool history_is_local(struct msy_store_txn *txn, const struct msy_record *record)
+{
+    struct msy_space_row_descriptor row;
+    uint8_t prefix[MSY_CHANGE_PREFIX_BYTES];
+    if (msy_space_descriptor(txn, record->space, &row) != MESHSYNC_OK || !row.local) {
+        return false;
+    }
+    msy_change_prefix(row.id, prefix);
+    return record->change.len >= sizeof prefix &&
+           memcmp(record->change.data, prefix, sizeof prefix) == 0;
+}
+
 static meshsync_status history_from(struct msy_store_txn *txn, uint64_t *lsn, size_t verified_max,
                                     struct msy_record *record)
 {
-    const meshsync_status status = history_raw_from(txn, lsn, record);
-    return status == MESHSYNC_OK && record->all.len <= verified_max &&
-                   !msy_record_checksum_ok(record, *lsn)
-               ? msy_store_suspect(txn, *lsn, MESHSYNC_E_STORE_CORRUPT)
-               : status;
+    meshsync_status status = history_raw_from(txn, lsn, record);
+    while (status == MESHSYNC_OK && record->all.len <= verified_max &&
+           !msy_record_checksum_ok(record, *lsn)) {
+        if (!history_is_local(txn, record)) {
+            return msy_store_suspect(txn, *lsn, MESHSYNC_E_STORE_CORRUPT);
+        }
+        /* No peer can repair this record, so it must not stop the readers of other spaces. */
+        *lsn += 1;
+        status = history_raw_from(txn, lsn, record);
+    }
+    return status;
 }
 
 meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn,

@@ -295,13 +295,14 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
     struct msy_tip tip;
     memset(&tip, 0, sizeof tip);
     int32_t reason = MESHSYNC_REFUSAL_NONE;
-    if (event->detached || space->row.local) {
+    if (event->detached || space->row.detached) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
-                             "this space already exists here: apply the bundle instead");
+                             event->detached
+                                 ? "this space already exists here: apply the bundle instead"
+                                 : "this space was adopted from a bundle: erase that copy first");
     }
-    const bool left = space->row.left || space->row.detached;
     meshsync_status status =
-        left ? MESHSYNC_OK : spaces_refused(replica, space, event->ticket, &reason);
+        space->row.left ? MESHSYNC_OK : spaces_refused(replica, space, event->ticket, &reason);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -311,7 +312,7 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
             "this device or its inviter has lost access, and a new ticket does not "
             "restore it: ask an administrator to grant it a role");
     }
-    if (!left && (!space->row.joining || reason <= MESHSYNC_REFUSAL_NOT_SYNCED)) {
+    if (!space->row.left && (!space->row.joining || reason <= MESHSYNC_REFUSAL_NOT_SYNCED)) {
         return spaces_refuse(
             replica, event->id, MESHSYNC_E_EXISTS,
             "this space already exists here: check its status instead of joining again");
@@ -322,11 +323,6 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
                              "or erase the local copy first");
     }
     space->row.left = false;
-    space->row.detached = false;
-    static const uint8_t unknown[sizeof space->row.discovery]; /* As in an adopted space. */
-    if (memcmp(space->row.discovery, unknown, sizeof unknown) == 0) {
-        memcpy(space->row.discovery, event->ticket->discovery, sizeof unknown);
-    }
     msy_replica_space_changed(replica, space);
     if (space->row.joining) {
         memcpy(space->row.invite_seed, event->ticket->invite_seed, sizeof space->row.invite_seed);
@@ -468,8 +464,7 @@ meshsync_status msy_spaces_leave(struct msy_replica *replica, const struct msy_r
         return spaces_refuse(replica, event->id, MESHSYNC_E_NOT_FOUND, "there is no such space");
     }
     msy_replica_space_changed(replica, space);
-    space->row.left = !space->row.local;
-    space->row.detached = space->row.local;
+    space->row.left = !space->row.detached;
     msy_wipe(space->row.invite_seed, sizeof space->row.invite_seed);
     meshsync_status status =
         event->erase != 0 ? spaces_erase(replica, space) : msy_replica_put_row(replica, space);

@@ -97,6 +97,10 @@ def maintenance(checks, place, node):
     data = Path(node.folder, "data.mdb")
     data.write_bytes(data.read_bytes().replace(b"only-in-the-log", b"only-in-the-fog"))
     checks.equal(node.run("audit", "log").code, 4, "damage is reported")
+    node.run("put", "s", "r", "after", "v")
+    records[:0] = log(node, "--kind", "write", "--limit", 1)
+    checks.equal((node.run("watch", "s", "--from", "start", "--collection", "r", "--limit", 2).code,
+                  node.run("verify", "s").code), (0, 0), "but does not affect other spaces")
     answer = node.run("repair")
     checks.that(answer.code == 0 and "_audit.admin" in answer.err, "and is repaired", answer)
     checks.equal((names(node), log(node), node.run("verify", "s").code),

@@ -683,6 +683,28 @@ static meshsync_status case_bundle(struct api_world *world)
     return status;
 }
 
+static meshsync_status case_adopt(struct api_world *world)
+{
+    char name[32];
+    const char *file = world->files[3];
+    meshsync_node *node = world->nodes[0];
+    meshsync_error *error = &world->error;
+    meshsync_space *space = NULL;
+    (void)snprintf(name, sizeof name, "a%llu", (unsigned long long)++world->number);
+    case_unlink(world, file);
+    meshsync_status status = meshsync_space_create(node, name, &space, error);
+    status =
+        status == MESHSYNC_OK ? meshsync_bundle_create(space, file, NULL, NULL, error) : status;
+    status =
+        status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error) : status;
+    status =
+        status == MESHSYNC_OK ? meshsync_bundle_adopt(node, file, name, NULL, NULL, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_space_find(node, name, &space, error) : status;
+    case_unlink(world, file);
+    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error)
+                                 : status;
+}
+
 /* The cases of contents have left files in the space. */
 static meshsync_status case_archives(struct api_world *world)
 {
@@ -875,6 +897,8 @@ const struct api_case api_cases[] = {
      case_words},
     {"meshsync_process_forked", case_words},
     {"meshsync_space_create meshsync_space_leave", case_space},
+    {"meshsync_local_ensure meshsync_local_at", case_local},
+    {"meshsync_bundle_adopt", case_adopt},
     {"meshsync_space_join", case_space_join},
     {"meshsync_space_find meshsync_space_get_info meshsync_space_name", case_space_look},
     {"meshsync_space_at", case_space_at},

@@ -90,7 +90,6 @@ static void test_adopt_then_join(void **state)
     meshsync_node *nodes[2];
     meshsync_space *spaces[2];
     meshsync_space *copy = NULL;
-    meshsync_token version;
     meshsync_bundle_info made = {.size = sizeof made};
     meshsync_space_info info = {.size = sizeof info};
     meshsync_digest digest = {.size = sizeof digest};
@@ -109,11 +108,12 @@ static void test_adopt_then_join(void **state)
     assert_memory_equal(digest.digest, made.digest, sizeof made.digest);
     API_FAILS(MESHSYNC_E_STATE, meshsync_space_invite(copy, 0, text, &error));
 
-    const meshsync_value value = meshsync_value_int(1);
     API_OK(meshsync_space_invite(spaces[0], 0, text, &error));
+    API_OK(meshsync_space_leave(copy, MESHSYNC_LEAVE_KEEP, &error));
+    API_FAILS(MESHSYNC_E_EXISTS, meshsync_space_join(nodes[1], text, NULL, &spaces[1], &error));
+    API_OK(meshsync_space_leave(copy, MESHSYNC_LEAVE_ERASE, &error));
     API_OK(meshsync_space_join(nodes[1], text, NULL, &copy, &error));
-    API_OK(meshsync_put(copy, "r", meshsync_bytes_of("k"), &value, &version, &error));
-    API_OK(meshsync_wait(spaces[0], &version, 0, API_WAIT_MS, &error));
+    API_OK(meshsync_space_wait_synced(copy, API_WAIT_MS, &error));
     for (int i = 0; i < 2; i++) {
         assert_int_equal(meshsync_node_close(nodes[i]), MESHSYNC_OK);
         api_remove(folders[i]);
