@@ -74,7 +74,8 @@ static void collect_statistic(struct exposition *page, const char *name, uint64_
     }
 }
 
-/* Writes fail at 95% of the limit. The data file's unused pages count as free disk space. */
+/* Writes fail at 95% of the limit. The data file's unused pages count as free disk space. Blocks
+ * that are preallocated beyond its end do not, because they may be reserved for a flush. */
 static void collect_free_space(struct scrape *scrape, const meshsync_stats *stats)
 {
     char path[PATH_MAX];
@@ -85,7 +86,7 @@ static void collect_free_space(struct scrape *scrape, const meshsync_stats *stat
         scrape->errors += 1;
         return;
     }
-    const uint64_t allocated = (uint64_t)file.st_blocks * 512;
+    const uint64_t allocated = (uint64_t)file.st_size;
     const uint64_t below_limit =
         remaining(stats->store_bytes_max - stats->store_bytes_max / 20, stats->store_used_bytes);
     const uint64_t on_disk = remaining((uint64_t)disk.f_bavail * disk.f_frsize +
