@@ -223,11 +223,12 @@ def values(scene):
 
 
 def message_pack(scene):
-    do(scene.amber, "put", "lab", "notes", "packed", "--msgpack", json.dumps({"id": [BIG, 0.5]}))
+    packed = bytes.fromhex(f"81 a26964 92 cf{BIG:x} ca3f000000")
+    do(scene.amber, "put", "lab", "notes", "packed", "--msgpack", "--file", "-", data=packed)
     scene.go("data?collection=notes")
     scene.shows(f'{{"id": [{BIG}, 0.5]}}')
     scene.press("packed")
-    assert scene.download() == scene.amber.run("get", "lab", "notes", "packed").raw
+    assert scene.download() == packed
     cases = {"95c0c2c37fe0": "[null, false, true, 127, -32]", "cf" + "ff" * 8: str(2 ** 64 - 1),
              "d380" + "00" * 7: str(-2 ** 63), "93d0ffd1ff00cd0100": "[-1, -256, 256]",
              "92ca3f800000cb7ff8" + "00" * 6: "[1.0, NaN]", "de0001d90161dc0000": '{"a": []}',
