@@ -236,6 +236,18 @@ def member_left(scene, checks):
     checks.that(until(lambda: not scene.codes(a, "other"), SECONDS), "the other is not affected")
 
 
+def large_space(scene, checks):
+    a = scene.founder()
+    b = scene.member(a, "b")
+    do(a, "import", "s", "c", "-",
+       data="".join(f'{{"key":"{i}","value":1}}\n' for i in range(50000)))
+    do(b, "put", "s", "c", "9999", "other")
+    assert a.start()
+    checks.that("conflicts" not in scene.codes(a), "no conflict yet")
+    scene.carry(b, a)
+    scene.finds(a, "conflicts")  # The cached count is replaced.
+
+
 def edit_store(node, edit):
     """Keeps the file's time, as a failing disk would. Otherwise the node checks it on starting."""
     path = os.path.join(node.folder, "data.mdb")
@@ -320,7 +332,7 @@ def files(scene, checks):
 
 def test(checks):
     scenarios = (partition, busy, repeated_surveys, silent_nodes, full_store, metered, paused, slow,
-                 clocks, missing_causes, redial, member_left, damage, diverged, files)
+                 clocks, missing_causes, redial, member_left, large_space, damage, diverged, files)
     run_scenes(checks, *[one for one in scenarios if one.__name__ in sys.argv or not sys.argv[1:]])
 
 
