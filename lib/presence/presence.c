@@ -210,6 +210,17 @@ static void member_due(struct msy_mesh *mesh)
     }
 }
 
+/* True if either side removed the other's address. Unlike an unneeded session, this may have been
+ * the peer's last one, so somebody must find out whether the peer is still reachable. */
+static bool presence_undialled(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                               meshsync_status status)
+{
+    const struct msy_swim_member *member = msy_swim_get(&mesh->presence->swim, link->device);
+    return status == MESHSYNC_E_CANCELLED && !mesh->stopping &&
+           (link->features & MSY_FEATURE_MEMBERS) != 0 && member != NULL &&
+           member->update.state != MSY_SWIM_LEFT;
+}
+
 void msy_presence_gone(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                        meshsync_status status)
 {
@@ -217,7 +228,8 @@ void msy_presence_gone(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     if (link->presence != NULL && link->presence->met &&
         msy_session_with(mesh, link->device, link) == NULL) {
         msy_swim_gone(&mesh->presence->swim, link->device,
-                      !link->bye && (link->lost || status == MESHSYNC_E_UNREACHABLE));
+                      (!link->bye && (link->lost || status == MESHSYNC_E_UNREACHABLE)) ||
+                          presence_undialled(mesh, link, status));
         mesh->presence->members_at_ms = mesh->now_ms;
     }
 }
