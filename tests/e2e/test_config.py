@@ -55,6 +55,7 @@ WRONG = {
     '[node]\ndir = "a': "closing quote",
     '[node]\ndir = "a" b': "closing quote",
     "[node]\ndir = \u201ca\u201d": "typographic",
+    b"[node]\ndir = Z\xfcrich": "UTF-8",
     "[node]\nrate = fast": "40kB",
     "[node]\nlog_level = loud": "error, warn",
     "[node]\nrate = 1MB\n[node]\nrate = 2MB": "line 2",

@@ -90,6 +90,12 @@ static char *config_decode(struct config_file *file, int fd, size_t bytes, const
            (n = source_read(&source, text + len, len_max + SPARE_BYTES - len)) > 0) {
         len += (size_t)n;
     }
+    /* A comment may be in a legacy encoding. The parser rejects such bytes in a value. */
+    if (n < 0 && !source.converts && pread(fd, text, bytes, 0) == (ssize_t)bytes) {
+        text[bytes] = '\0';
+        len = bytes;
+        n = 0;
+    }
     source_fini(&source);
     *reason = n > 0 ? "it grew while it was read; try again" : "it is not text; save it as UTF-8";
     return n == 0 && memchr(text, '\0', len) == NULL ? text : NULL;

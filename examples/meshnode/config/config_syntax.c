@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "config/config_file.h"
+#include "escape.h"
 
 #define BLANKS " \t\r\n\f\v"
 #define NO_BREAK_SPACE "\xC2\xA0" /* Found in text that was copied from a web page. */
@@ -59,6 +60,11 @@ static const char *syntax_key(char *text)
 static void syntax_add(struct syntax *syntax, const char *key, const char *value, bool header)
 {
     struct config_file *file = syntax->file;
+    if (value[escape_span(value, strlen(value))] != '\0') {
+        config_problem(
+            file, syntax->line,
+            "the value has a control character or is not UTF-8; retype it, and save as UTF-8");
+    }
     if (file->entries_count < CONFIG_ENTRIES_MAX) {
         file->entries[file->entries_count++] =
             (struct config_entry){key, value, syntax->line, header};
