@@ -13,7 +13,7 @@ from pathlib import Path
 
 from nodes import figures
 
-ROUNDS = 11
+ROUNDS = 9
 ROUND_SECONDS = 2
 SCRIPT = """local n = 0
 function request()
@@ -54,7 +54,7 @@ def one_round(build, monitored):
         seconds = time.monotonic() - begin
         assert "Non-2xx" not in output and "Socket errors" not in output, output
         puts = int(re.search(r"(\d+) requests in", output)[1])
-        records = must(first, "audit", "log").count(" put ")
+        records = sum(record["command"] == "put" for record in first.json("audit", "log").lines())
         assert records >= puts if monitored else records == 0, (records, puts)
         assert not monitored or scraped[1]['replication_latency_seconds_count{space="s"}'] > 0
         return puts / seconds

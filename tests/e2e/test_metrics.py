@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The metrics listener: its probes, formats and labels, and the lag and latency of two nodes."""
 
+import os
 import time
 
 from scrape import get, must, samples, start, url_of
@@ -40,6 +41,8 @@ def test(checks):
         must(a, "collection", "s", "c", "--type", "register")
         must(a, "put", "s", "c", "old", "1")
         must(b, "space", "join", must(a, "space", "invite", "s"))
+        for _ in range(20):
+            must(a, "put", "s", "c", "old", os.urandom(60000).hex())
         for i in range(5):  # More spaces than are sampled at once.
             must(b, "space", "create", f"more{i}")
         config = ("--config", place.write("b.conf", "[space s]\n"))
@@ -49,6 +52,12 @@ def test(checks):
         for address in ("nonsense", "70000", url_of(b).removeprefix("http://")):
             answer = a.run("run", "--metrics", address)
             checks.that(answer.code > 0 and "metrics" in answer.err, f"{address} fails", answer)
+        start(a, "--rate", "16384", peers=[b])
+        checks.that(until(lambda: samples(b)['space_admitted{space="s"}'], 60), "the sync begins")
+        a.kill()
+        b.stop()
+        start(b, *config)
+        checks.equal(get(url_of(b), "/readyz")[0], 503, "a restart does not complete it")
         start(a, peers=[b])
         checks.that(until(lambda: get(url_of(b), "/readyz")[0] == 200, 60), "ready after it")
         formats(checks, b)
