@@ -87,6 +87,8 @@ VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
             "sim/test_parallel_fetch", "sim/test_message_storm")
+# These mostly wait, and would leave the processors idle at the end of a stage.
+STARTED_FIRST = ("unit/folder/test_folder_model", "unit/folder/test_folders")
 E2E_LONG = ("test_fifty_nodes",)
 # These repeat on bulk data the code paths that shorter tests run under ASan.
 ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",
@@ -120,7 +122,7 @@ def stale_names():
                 for pattern in ("c", "cpp", "py")
                 for path in glob.glob(f"tests/**/test_*.{pattern}", recursive=True)]
     names = (*TRIES, *STRIDED, *DEEP, *TSAN_SAMPLE, *TSAN_LONG, *VALGRIND_SAMPLE, *SIM_LONG,
-             *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
+             *STARTED_FIRST, *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
              *("e2e/" + name for name in E2E_LONG))
     return sorted({name for name in names if name not in programs and not (
         name.endswith("/") and any(program.startswith(name) for program in programs))})
@@ -282,6 +284,14 @@ def end_to_end(context):
                 environment_of("plain", PYTHONDONTWRITEBYTECODE=1, **CHECK),
                 shows=path.endswith("test_kill.py"))
             for path in sorted(glob.glob("tests/e2e/test_*.py"))]
+
+
+def operations(context):
+    """The HTTP API, metrics, dashboard and guides with real clients, Prometheus and a browser."""
+    del context
+    return [Job("operate " + os.path.basename(path)[:-3], [sys.executable, path], 900,
+                environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
+            for path in sorted(glob.glob("tests/operate/test_*.py"))]
 
 
 def end_to_end_long(context):
@@ -523,7 +533,8 @@ def valgrind_sample(context):
 
 def together(*kinds):
     """Combines several kinds of jobs in one stage, so that a long job leaves no processor idle."""
-    return lambda context: [job for jobs in kinds for job in jobs(context)]
+    return lambda context: sorted((job for jobs in kinds for job in jobs(context)),
+                                  key=lambda job: not job.name.endswith(STARTED_FIRST))
 
 
 VALGRIND_TESTS = Stage("tests, valgrind", valgrind_tests)
@@ -543,7 +554,7 @@ PLANS = {
     "campaign": Plan(60, BUILD_BENCHES,
                      Stage("python, earlier releases, instrumented builds",
                            together(python("python-campaign", 2100), build_asan_sample,
-                                    compatibility, build_tsan_sample)),
+                                    compatibility, build_tsan_sample, operations)),
                      Stage("sanitizers, long tests, lint",
                            together(as_root, tests("plain", SIM_LONG, 900, effort=1, **CHECK),
                                     end_to_end_long, consumers,
