@@ -130,6 +130,9 @@ def tokens(checks, api):
     record, = log(node, "--who", "admin")
     checks.equal([record.get(name) for name in ("address", "key", "http_status", "version")],
                  ["127.0.0.1", "k", 200, version], "the record of a request")
+    for key, shown in (("%00%22%5C", '\0"\\'), ("%FF", {"b64": "_w"}), ("%01" * 600, "\1" * 512)):
+        api.ask("PUT", C + "/r/keys/" + key, "v")
+        checks.equal(log(node, "--limit", 1)[0]["key"], shown, "an unusual key")
     secret = api.token("reader", "read")
     api.expect(200, "GET", path, token=secret)
     api.expect(403, "PUT", path, "v", token=secret)

@@ -91,7 +91,7 @@ def test_a_stranger_adopts_bundles(tmp_path):
             b.adopt_bundle(tmp_path / "2", "copy")
         copy = b.adopt_bundle(tmp_path / "1", "copy")
         b.apply_bundle(tmp_path / "2")
-        assert (copy.table("t")["k"], copy.digest()) == (1, ours.digest())
+        assert (copy.table("t")["k"], copy.digest) == (1, ours.digest)
 
 
 def test_bundles_carry_files_between_offline_nodes(tmp_path, caplog):

@@ -3,6 +3,7 @@
  * when the command ends. */
 #include "audit/audit.h"
 
+#include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,7 @@
 
 enum {
     AUDIT_TEXT_BYTES_MAX = 512,      /* Of one field. Every valid key fits. */
+    AUDIT_FIELD_BYTES_MAX = 3080,    /* The same, with every byte escaped. */
     AUDIT_BATCH_BYTES = 64 << 10,    /* A larger commit would delay those of users. */
     AUDIT_QUEUE_BYTES_MAX = 8 << 20, /* Of one kind: about 60,000 records. */
     AUDIT_BYTES_MIN = 1 << 20,       /* Leaves room for several records in each segment. */
@@ -58,29 +60,59 @@ static struct {
            .wake = PTHREAD_COND_INITIALIZER,
            .store_lock = PTHREAD_MUTEX_INITIALIZER};
 
-static json_t *audit_bytes(meshsync_bytes bytes)
+/* Writes a comma and a field, and returns their end. Returns NULL if `at` is NULL or memory runs
+ * out. Plain text bypasses the JSON library, which would cost several times more. */
+static char *audit_bytes(char *at, meshsync_bytes bytes)
 {
+    if (at == NULL || bytes.data == NULL) {
+        return at != NULL ? stpcpy(at, ",0") : NULL;
+    }
     bytes.len = bytes.len < AUDIT_TEXT_BYTES_MAX ? bytes.len : AUDIT_TEXT_BYTES_MAX;
-    return bytes.data != NULL ? json_of_bytes(bytes) : json_integer(0);
+    bool plain = true;
+    for (size_t i = 0; i < bytes.len && plain; i++) {
+        plain = bytes.data[i] >= ' ' && bytes.data[i] <= '~' && bytes.data[i] != '"' &&
+                bytes.data[i] != '\\';
+    }
+    if (plain) {
+        return stpcpy(mempcpy(stpcpy(at, ",\""), bytes.data, bytes.len), "\"");
+    }
+    *at++ = ',';
+    json_t *value = json_of_bytes(bytes);
+    const size_t len = json_dumpb(value, at, AUDIT_FIELD_BYTES_MAX, JSON_COMPACT | JSON_ENCODE_ANY);
+    json_decref(value);
+    return len > 0 && len < AUDIT_FIELD_BYTES_MAX ? at + len : NULL;
 }
 
-static json_t *audit_text(const char *text)
+static char *audit_text(char *at, const char *text)
 {
-    return text != NULL && text[0] != '\0' ? audit_bytes(meshsync_bytes_of(text)) : json_integer(0);
+    return audit_bytes(at, text != NULL && text[0] != '\0' ? meshsync_bytes_of(text)
+                                                           : (meshsync_bytes){NULL, 0});
 }
 
 /* Returns the fields of enum audit_field as a string to free, or NULL if out of memory. */
 static char *audit_encode(const struct audit_access *access, uint64_t count)
 {
-    const bool wrote = access->version != NULL && access->version->len > 0;
-    json_t *fields = json_pack(
-        "[IooooooooiioI]", (json_int_t)local_now_us(), audit_text(access->token),
-        audit_text(access->user), audit_text(access->address), audit_text(access->command),
-        audit_text(access->space), audit_text(access->collection), audit_bytes(access->key),
-        audit_text(access->detail), (int)access->status, (int)access->http_status,
-        wrote ? json_of_token(access->version) : json_integer(0), (json_int_t)count);
-    char *line = json_dumps(fields, JSON_COMPACT);
-    json_decref(fields);
+    const char *const texts[] = {access->token,   access->user,  access->address,
+                                 access->command, access->space, access->collection};
+    const char *quote = access->version != NULL && access->version->len > 0 ? "\"" : "";
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX] = "0";
+    char *line = malloc((size_t)AUDIT_FIELDS * AUDIT_FIELD_BYTES_MAX);
+    char *at = line != NULL
+                   ? line + snprintf(line, AUDIT_FIELD_BYTES_MAX, "[%" PRIu64, local_now_us())
+                   : NULL;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        at = audit_text(at, texts[i]);
+    }
+    at = audit_text(audit_bytes(at, access->key), access->detail);
+    if (at == NULL) {
+        free(line);
+        return NULL;
+    }
+    if (quote[0] != '\0') {
+        meshsync_token_format(access->version, version);
+    }
+    (void)snprintf(at, AUDIT_FIELD_BYTES_MAX, ",%d,%u,%s%s%s,%" PRIu64 "]", (int)access->status,
+                   access->http_status, quote, version, quote, count);
     return line;
 }
 
