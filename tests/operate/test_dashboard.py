@@ -198,6 +198,9 @@ def cut_off(scene):
     scene.mesh.forbid([frozenset(("cedar", name)) for name in ("amber", "birch")])
     do(scene.amber, "put", "lab", "notes", "plan", "Train on Monday")
     do(scene.cedar, "put", "lab", "notes", "plan", "Train on Friday")
+    for node, kind, verb in ((scene.amber, "set", "add"), (scene.cedar, "register", "put")):
+        do(node, "collection", "lab", "twice", "--type", kind)
+        do(node, verb, "lab", "twice", kind, "kept")
 
 
 def values(scene):
@@ -276,6 +279,9 @@ def collection_kinds(scene):
     scene.inspect("table")
     scene.go("data?collection=images&prefix=oslo/nine")
     scene.shows("could not be loaded", "Invalid key")
+    do(amber, "collection", "lab", "..", "--type", "register")
+    scene.go("data?collection=..")
+    scene.shows("A browser cannot address")
 
 
 def paging(scene):
@@ -349,6 +355,10 @@ def partition_and_healing(scene):
     scene.inspect("conflicts")
     do(scene.amber, "put", "lab", "notes", "plan", "Train on Tuesday")
     scene.shows("No conflicts")
+    scene.go("data?collection=twice")
+    scene.shows("Conflicting definitions")
+    scene.press("register")
+    scene.lists(".padded pre", ["kept"])
 
 
 def file_transfer(scene):

@@ -30,6 +30,9 @@ export const session = {
 
 /** @param {string} path @param {RequestInit} options */
 export async function request(path, options = {}) {
+  if (/\/\.\.?\//.test(path)) { // The browser would request another route.
+    throw new ApiError(400, 'a browser cannot address the names "." and ".."; use meshnode');
+  }
   const token = session.token;
   const response = await fetch(`v1/${path}`,
     { ...options, cache: "no-store", headers: { Authorization: `Bearer ${token}` } });

@@ -111,7 +111,8 @@ export function keyPage(page, collection, key, path, version) {
   /** @type {Resource<Change>} */
   const history = use(url("history", String(older + PAGE_CHANGES + 1)), version,
     { lines: PAGE_CHANGES, characters: 2e6, skip: older });
-  const isSet = collection.type === "set";
+  // With conflicting definitions, a key's type can differ from that of its collection.
+  const isSet = value.lines.every((line) => "element" in line);
   const entry = !isSet && value.error?.status !== 404 && value.lines[0];
   const noHistory = empty("plain", "No history", "This node retains no changes to this key.");
   return h("div.stack", { key: `${path} ${encode(key)}` },
