@@ -175,7 +175,7 @@ def documented(checks):
                                  __file__, "tests/operate/test_diagnosis.py",
                                  "tests/e2e/root_disk_full.py", "tests/compat/mixed_mesh.py")
     kinds = re.findall(r'\w\] =\s+\{"([a-z-]+)",[^"]*"([a-z-]+)"', source)
-    checks.equal(re.findall(r"^\| `([a-z-]+)` .*\(([a-z-]+)\.md\)", index, re.M), kinds, "the index")
+    checks.equal(re.findall(r"^\| `([a-z-]+)` .*\(([a-z-]+)\.md\)", index, re.M), kinds, "index")
     checks.equal(set(re.findall(r'finds\(\w+, "([a-z-]+)"', "".join(tests))) ^ set(dict(kinds)),
                  set(), "each code is tested")
 

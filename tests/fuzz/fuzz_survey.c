@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fuzzes the parser of survey answers. An accepted answer must be valid for the encoder too, and its
+ * Fuzzes the parser of survey answers. An accepted answer must be valid for the encoder, and its
  * commands must have no control characters and nothing unquoted that a shell would interpret.
  */
 #include <stdlib.h>

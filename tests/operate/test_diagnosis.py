@@ -182,7 +182,7 @@ def slow(scene, checks):
     checks.equal(scene.rows(a, "--cached")[id_of(b)]["agrees"], False, "a lagging peer differs")
     a.stop()
     assert a.start(peers=[b.address()])
-    checks.that(until(lambda: paste(command).returncode == 0, SECONDS), "the command awaits the end")
+    checks.that(until(lambda: paste(command).returncode == 0, SECONDS), "the command waits")
     scene.healthy(a, b)
 
 
@@ -327,7 +327,7 @@ def files(scene, checks):
     os.rename(b.folder + "-files", b.folder + "-gone")
     b.run("folder", "sync", "s")
     own = scene.finds(b, "folder-blocked")
-    checks.equal(scene.finds(a, "folder-blocked", "--mesh", *PATIENT), own, "another node's finding")
+    checks.equal(scene.finds(a, "folder-blocked", "--mesh", *PATIENT), own, "a remote finding")
 
 
 def test(checks):

@@ -18,7 +18,7 @@ enum {
 json_t *answer_new(struct probe *probe);
 /* Returns the values that 'survey' prints for a node without an answer. */
 json_t *answer_blank(void);
-/* Returns the stored form of an answer to `request`, or NULL if out of memory. The caller frees it. */
+/* Returns the stored form of an answer, which the caller frees, or NULL if out of memory. */
 char *answer_encode(json_t *answer, const struct finding_origin *origin, uint64_t request);
 /* Validates the bytes that `node` stored, and returns a copy of the known members. `space` is this
  * node's name for the space. Returns NULL if the bytes are malformed or memory runs out. */

@@ -105,7 +105,7 @@ static void probe_peers(struct probe *probe)
     }
 }
 
-/* Sessions come first, because a node that is catching up may not know yet that a peer is a member. */
+/* Adds every peer, because a node that is catching up may not know all members yet. */
 static void probe_sessions(struct probe *probe)
 {
     meshsync_space_peer link = {.size = sizeof link};
