@@ -246,6 +246,10 @@ def large_space(scene, checks):
     checks.that("conflicts" not in scene.codes(a), "no conflict yet")
     scene.carry(b, a)
     scene.finds(a, "conflicts")  # The cached count is replaced.
+    assert b.start(peers=[a.address()])
+    scene.connected(a, b)
+    scene.finds(b, "conflicts")
+    checks.equal(scene.codes(a, "--mesh", *PATIENT).count("conflicts"), 1, "it is listed once")
 
 
 def edit_store(node, edit):

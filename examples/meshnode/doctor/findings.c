@@ -211,13 +211,16 @@ void report_append(struct report *report, json_t *array, json_t *item)
 
 static bool finding_repeats(const json_t *a, const json_t *b)
 {
-    static const char *const names[] = {"summary", "code", "node", "space", "peer"};
+    static const char *const names[] = {"summary", "code", "space", "peer"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (strcmp(json_text_at(a, names[i]), json_text_at(b, names[i])) != 0) {
             return false;
         }
     }
-    return true;
+    /* These two describe replicated data, so every node would report them. */
+    return finding_kind_of(a) == FINDING_CONFLICTS ||
+           finding_kind_of(a) == FINDING_COLLECTION_CLASH ||
+           strcmp(json_text_at(a, "node"), json_text_at(b, "node")) == 0;
 }
 
 void report_insert(struct report *report, json_t *finding)
