@@ -75,7 +75,7 @@ def test(checks):
         after = time.time()
         must(a, "put", "s", "c", "k", "3")
         start(a, "--metered", "notes", "--peer-rate", "20000", peers=[b])
-        link = '{space="s",peer="%s"}' % must(b, "id")[:8]
+        link = '{space="s",peer="' + must(b, "id")[:8] + '"}'
         checks.that(until(lambda: samples(a).get("peer_lag_changes" + link) == 2, 60), "the lag")
         least, found, most = time.time() - after, samples(a), time.time() - before + 0.001
         checks.that(least <= found["peer_lag_seconds" + link] <= most, "the age of the lag")

@@ -22,7 +22,7 @@
 enum {
     WINDOW_MS = 500,
     WINDOW_SPACES_MAX = 4,    /* Every commit wakes every open queue. More spaces take turns. */
-    WINDOW_READS_MAX = 128,   /* For each space. A lone event takes two reads. */
+    WINDOW_READS_MAX = 64,    /* For each space. A lone event takes two reads. */
     LATENCY_AUTHORS_MAX = 256 /* The members whose state changed most recently. */
 };
 
