@@ -195,9 +195,15 @@ def lifecycle(checks, api, founder, pods):
     for pod in reversed(pods):
         replace(pod, after)
     checks.equal(form_mesh(checks, pods, "on new addresses"), ids, "the pods keep their identities")
-    for pod in pods:
-        checks.that(support.until(lambda pod=pod: pod.execute("meshnode", "doctor").returncode == 0,
-                                  60, 2), "no findings", pod.execute("meshnode", "doctor").stdout)
+    stopped = founder.json("id").one()["id"]
+
+    def findings():
+        return [one for pod in pods
+                for one in json.loads(pod.execute("meshnode", "doctor", "--json").stdout)["findings"]
+                if one["peer"] != stopped]
+
+    checks.that(support.until(lambda: not findings(), SECONDS, 2),
+                "doctor misses only the founder, despite a pod's own and old addresses", findings())
     replace(pods[0], api.change("rollback", "lab"), keep_volume=False)
     checks.that(form_mesh(checks, pods, "after a lost volume")[0] not in ids, "a new identity")
     checks.that(support.until(lambda: all(request(api, pod, "GET", *write) == 200

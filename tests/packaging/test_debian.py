@@ -77,7 +77,8 @@ def boot(checks, place, root):
     for verdict, what in re.findall(r"^(ok|not ok): (.*)", results, re.MULTILINE):
         checks.that(verdict == "ok", what)
     checks.that("\nfinished\n" in results, "the virtual machine ran all checks", console[-3000:])
-    print(results)
+    if checks.failed:
+        print(results)
 
 
 def test(checks):

@@ -4,7 +4,9 @@
 
 import json
 import os
+import signal
 import subprocess
+from pathlib import Path
 
 from tools import SECONDS, isolate, load_image, run, serve_names, support
 
@@ -19,14 +21,14 @@ def test(checks):
         checks.equal(list(config["Volumes"]), ["/data"], "the volume")
         checks.equal(os.listdir(root + "/usr/bin"), ["meshnode"], "the only program")
         checks.that(os.path.exists(root + "/usr/share/doc/libc6/copyright"), "licences")
-        # A new volume is a copy of the image's directory, with its owner.
-        run("cp", "-a", root + "/data", place.path("volume"))
-        # buildah copies the resolver settings. This mount is private to the test.
-        run("mount", "--bind", place.write("resolv.conf", "nameserver 127.0.0.2\n"),
+        # buildah copies the resolver settings, but replaces a loopback address with a public server.
+        # The address and the mount are private to the test.
+        run("ip", "address", "add", "10.77.0.1/32", "dev", "lo")
+        run("mount", "--bind", place.write("resolv.conf", "nameserver 10.77.0.1\n"),
             "/etc/resolv.conf")
-        serve_names("127.0.0.2", {"hub.test": ["127.0.0.3"]})
-        meshnode = (*buildah, "run", "--isolation", "chroot", "--volume",
-                    place.path("volume") + ":/data", "node", "--", *config["Entrypoint"])
+        serve_names("10.77.0.1", {"hub.test": ["127.0.0.3"]})
+        meshnode = (*buildah, "run", "--isolation", "chroot", "--network", "host", "node", "--",
+                    *config["Entrypoint"])
 
         hub = place.node("hub")
         hub.run("space", "create", "lab")
@@ -42,11 +44,12 @@ def test(checks):
                 checks.equal(synced.code, 0, f"the container finds the hub by name: {synced}")
                 checks.equal(run(*meshnode, "get", "lab", "notes", "greeting").strip(), "hello",
                              "a second command reaches the node")
-                os.kill(json.loads(run(*meshnode, "status", "--json"))["pid"], 15)
+                os.kill(json.loads(run(*meshnode, "status", "--json"))["pid"], signal.SIGTERM)
                 checks.equal(container.wait(SECONDS), 0, "SIGTERM stops the node cleanly")
             finally:
                 container.kill()
-        checks.equal(os.stat(place.path("volume/node/identity.key")).st_uid, 65532, "the user")
+        keys = Path(place.folder).glob("storage/**/buildah-volumes/*/node/identity.key")
+        checks.equal([key.stat().st_uid for key in keys], [65532], "the user's node is on the volume")
 
 
 if __name__ == "__main__":

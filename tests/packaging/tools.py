@@ -2,6 +2,7 @@
 """Shared code for the packaging tests: running tools, private namespaces and a name server."""
 
 import os
+import signal
 import socket
 import struct
 import subprocess
@@ -12,7 +13,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("MESHSYNC_BUILD", ROOT / "build"))
 DOWNLOADS = BUILD / "packaging"
-SECONDS = 300  # The bound on each wait for a condition.
+SECONDS = 90  # The bound on each wait for a condition.
 
 sys.path.insert(0, str(ROOT / "tests" / "e2e"))
 import network_namespaces  # noqa: E402
@@ -45,6 +46,7 @@ def isolate():
     if not network_namespaces.inside():
         os.execvp("unshare", ["unshare", "--net", "--pid", "--mount-proc", "--kill-child",
                               sys.executable, *sys.argv, network_namespaces.WITHIN])
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Process 1 would ignore it.
     run("ip", "link", "set", "lo", "up")
 
 

@@ -97,5 +97,11 @@ check 'a purge stops the service, and says where the data is' 'systemctl start m
     dpkg --purge meshnode | grep "remain in $MESHNODE_DIR" && [ "$(pid)" = 0 ] && [ ! -e $conf ]'
 check 'a new installation resumes the node' 'dpkg -i meshnode_*.deb && systemctl is-active meshnode &&
     sha256sum -c <<<"$id" && meshnode get lab notes note | grep first'
+printf '[Service]\nUser=alice\n' >>$override
+check "as a person's user, it syncs private files" 'systemctl daemon-reload &&
+    systemctl restart meshnode && as_alice "umask 077; echo secret >/home/alice/notes/private" &&
+    eventually "meshnode get lab notes private | grep secret"'
+check 'root creates a new node, as for a machine image' 'systemctl stop meshnode &&
+    find $MESHNODE_DIR -mindepth 1 -delete && meshnode init && systemctl start meshnode'
 journalctl -u meshnode -o cat | grep -v ' info '
 echo finished

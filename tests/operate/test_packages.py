@@ -1,0 +1,51 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests the contents of the Debian packages and the unit's security score, without installing
+anything. The slower tests are in tests/packaging."""
+
+import re
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "packaging"))
+from tools import BUILD, ROOT, attempt, run, support  # noqa: E402
+
+UNIT = "lib/systemd/system/meshnode.service"
+FILES = {
+    "libmeshsync0": ["usr/lib/*/libmeshsync.so.0"],
+    "libmeshsync-dev": ["usr/include/meshsync/meshsync.h", "usr/lib/*/pkgconfig/meshsync.pc"],
+    "meshnode": ["**/" + UNIT, "usr/share/man/man1/meshnode.1.gz",
+                 "usr/share/bash-completion/completions/meshnode",
+                 "usr/share/zsh/vendor-completions/_meshnode",
+                 "usr/share/fish/vendor_completions.d/meshnode.fish",
+                 "usr/share/meshnode/prometheus/alerts.yml", "usr/share/meshnode/grafana/*.json",
+                 *(f"usr/share/doc/meshnode/docs/runbooks/{page.name}"
+                   for page in (ROOT / "docs/runbooks").iterdir())],
+}
+
+
+def test(checks):
+    with support.Place("packages") as place:
+        for package in run("sh", ROOT / "deploy/debian/build.sh", BUILD, place.folder).splitlines():
+            run("dpkg-deb", "--raw-extract", package, place.path(Path(package).name.split("_")[0]))
+        for name, patterns in FILES.items():
+            for pattern in patterns:
+                checks.that(any(path.stat().st_size for path in Path(place.path(name)).glob(pattern)),
+                            f"{name} contains {pattern}")
+        root = Path(place.path("meshnode"))
+        conf = "/etc/meshnode/meshnode.conf"
+        checks.equal((root / "DEBIAN/conffiles").read_text().split(), [conf], "edits are kept")
+        done = attempt(root / "usr/bin/meshnode", "config", "check", f"{root}{conf}")
+        checks.that(done.returncode == 0, "the default configuration is valid", done.stderr)
+        done = attempt("systemd-analyze", "security", "--offline=yes", "--threshold=20",
+                       next(root.glob("**/" + UNIT)))
+        checks.that(done.returncode == 0, "the exposure is at most 2.0", done.stdout + done.stderr)
+        print(done.stdout.strip().splitlines()[-1])
+        chart = (ROOT / "deploy/helm/meshnode/Chart.yaml").read_text()
+        checks.equal(re.search(r"appVersion: (\S+)", chart)[1],
+                     support.command(None, "version", "--json").one()["version"],
+                     "the chart names the image of this release")
+
+
+if __name__ == "__main__":
+    support.main(test)
