@@ -31,6 +31,7 @@ SAME = {
     "a long comment": "#" + " " * 300 + "rate = 1MB\n" + PLAIN,
     "a long line": PLAIN.replace("one\npeer =", "one," + " " * 5000),
     "quotes": PLAIN.replace("info", '"info"').replace("unix:one", "'unix:one'"),
+    "a quoted list": PLAIN.replace("unix:one\npeer = unix:two", '"unix:one, unix:two"'),
     "colons": PLAIN.replace(" =", ":"),
     "case": PLAIN.replace("node", " Node ").replace("no_remember = yes", "No-Remember=TRUE"),
     "no-break spaces": PLAIN.replace(" ", "\xa0").replace("\n", "\xa0\n"),
@@ -95,7 +96,9 @@ def errors(checks, place):
         checks.that(answer.code == 2 and f"bad:{len(text.splitlines())}: " in message and
                     says in message and SECRET not in message, repr(text[:50]), answer)
     os.mkfifo(place.path("pipe"))
-    for path, says in ((place.path("pipe"), "regular"), (place.path("none"), "No such"),
+    for path, says in ((place.folder, "directory"), (place.path("none"), "No such"),
+                       (place.write("piped", "[http]\ntoken_file = pipe"), "regular"),
+                       (place.write("empty", ""), "it is empty"),
                        (place.write("big", "#" * (2**20 + 1)), "1 MiB"),
                        (place.write("zeros", "[node]\n\0rate = 1"), "not text"),
                        (place.write("half", "[http]\ncert_file = half"), "key_file"),
@@ -161,6 +164,18 @@ def reloads(checks, place):
     checks.that("no effect" not in logged(node), "a flag may depend on a key")
 
 
+def streams(checks, place):
+    for name in ("-", "/dev/stdin"):
+        answer = command(None, "config", "check", name, data="[node]\nx = 1")
+        checks.that(f"{name}:2: unknown key" in answer.err, f"a check of {name}", answer)
+    node = place.node("streams")
+    node.within = ("bash", "-c", 'exec "$@" --config <(echo "$0")',
+                   "[node]\npeer = unix:" + place.path("one"))
+    assert node.start(listen=())
+    checks.that("came from a pipe" in node.run("reload").err, "a pipe cannot be reloaded")
+    checks.that(until(lambda: dialed(node) == ["one"], 30), "the settings from a pipe apply")
+
+
 def http(checks, place):
     node = place.node("http")
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -175,7 +190,7 @@ def http(checks, place):
             return error.code
 
     text = "[http]\nlisten = 0\ntoken_file = token\n"
-    assert node.start(listen=(), extra=("--config", place.write("http.conf", "")))
+    assert node.start(listen=(), extra=("--config", place.write("http.conf", "[node]")))
     place.write("token", (old + "\r\n").encode("utf-16"))
     place.write("http.conf", text)
     assert node.json("reload").one()["applied"] == ["[http]"]
@@ -217,7 +232,7 @@ def spaces(checks, place):
 
 def test(checks):
     with Place("config") as place:
-        for part in (errors, reloads, spaces, http):
+        for part in (errors, reloads, streams, spaces, http):
             part(checks, place)
 
 

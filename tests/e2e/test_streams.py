@@ -196,8 +196,9 @@ def test(checks):
     master, terminal = os.openpty()
     with Place("streams") as place:
         world = World(checks, place)
+        elsewhere = (("run", "--config"), ("config check", None))  # In test_config.py.
         checks.equal(set(placeholders.taking(placeholders.uses(), "FILE", "BUNDLE")),
-                     {*world.writers, *world.readers}, "every file in --help is tested")
+                     {*world.writers, *world.readers, *elsewhere}, "every file in --help is tested")
         for running in (False, True):
             if running:
                 checks.that(world.node.start(), "the node runs")

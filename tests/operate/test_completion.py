@@ -29,6 +29,7 @@ CASES = [
     "run --exchange |", "meter cr|itical", "run --config sam|ple.conf", "run --config=sam|ple.conf",
     "config check two|\\ words", "import s --key id 'c d' sam|ple.conf", "-d fol|der",
     "import s a:b sam|ple.conf", "get sam|", "get --no-cr|", "run -- --no-cr|",
+    "token create t --role a|dmin",
 ]
 
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The commands of docs/guides/operating.md work as printed, with the Debian package, Prometheus and
-Chromium. Ports are replaced with free ones. The package is unpacked instead of installed, so that no
-service starts; tests/packaging installs it.
+Chromium. Ports are replaced with free ones. The package is unpacked instead of installed, so that
+no service starts; tests/packaging installs it.
 
 "..." in an output matches any text. The commands of a block marked "repeat" run until they give
 their output. Bold text must appear in the dashboard."""
@@ -37,7 +37,8 @@ class Shell:
             env={"HOME": place.folder, "PATH": f"{place.path('usr/bin')}:{os.environ['PATH']}"})
 
     def gives(self, line, expected, code):
-        self.process.stdin.write(f"{{ {line}\n}} </dev/null >'{self.file}' 2>&1; echo $?\n".encode())
+        self.process.stdin.write(
+            f"{{ {line}\n}} </dev/null >'{self.file}' 2>&1; echo $?\n".encode())
         assert select.select([self.process.stdout], [], [], SECONDS)[0], f"{line} does not end"
         ended = int(self.process.stdout.readline())
         self.output = self.file.read_text().strip()
@@ -79,7 +80,7 @@ def test(checks):
                 checks.passed += 1
             elif mark == "install":
                 package = re.search(r"apt install (\S+\.deb)", block)[1]
-                shell.expect("DH_OPTIONS=-pmeshnode DPKG_DEB_COMPRESSOR_TYPE=none "  # To save time.
+                shell.expect("DH_OPTIONS=-pmeshnode "  # To save time.
                              f"sh '{web_tools.ROOT}/deploy/debian/build.sh' "
                              f"'{os.path.dirname(MESHNODE)}' build/deb", "", "")
                 shell.expect(f"dpkg -x {package} .", "", "")

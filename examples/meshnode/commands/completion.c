@@ -178,6 +178,9 @@ static const char *completion_placeholder(const struct cli_command *command, con
                                                 strncmp(word + 2, info.name, len - 2) == 0
                                           : len == 2 && word[1] == info.letter;
         if (named && cli_accepts(command, (enum cli_option)i)) {
+            if (i == CLI_OPT_ROLE && command->handler == cmd_token_create) {
+                return "read|write|admin";
+            }
             return completion_choices[i] != NULL ? completion_choices[i] : info.argument;
         }
     }

@@ -7,7 +7,8 @@
 int cmd_config_check(struct cli_context *ctx, int argc, char **argv)
 {
     const struct cli_args no_flags = {.given_count = 0};
-    struct settings *settings = settings_load(argc > 0 ? argv[0] : SETTINGS_SYSTEM_PATH, &no_flags);
+    struct settings *settings =
+        settings_load(argc > 0 ? argv[0] : SETTINGS_SYSTEM_PATH, &no_flags, NULL);
     if (settings == NULL) {
         return no_memory(ctx);
     }

@@ -62,7 +62,7 @@ char *config_format(struct config_file *file, const char *format, ...)
 const char *config_path(struct config_file *file, const char *path)
 {
     struct home_buffer expanded;
-    const char *slash = strrchr(file->path, '/');
+    const char *slash = file->stream ? NULL : strrchr(file->path, '/');
     path = home_path(path, &expanded);
     const int dir_len = path[0] != '/' && slash != NULL ? (int)(slash + 1 - file->path) : 0;
     return config_format(file, "%.*s%s", dir_len, file->path, path);
@@ -70,50 +70,79 @@ const char *config_path(struct config_file *file, const char *path)
 
 static ssize_t config_input(void *self, void *data, size_t len)
 {
-    return read(*(const int *)self, data, len);
+    meshsync_bytes *left = self;
+    const size_t part = len < left->len ? len : left->len;
+    memcpy(data, left->data, part);
+    *left = (meshsync_bytes){left->data + part, left->len - part};
+    return (ssize_t)part;
 }
 
-static char *config_decode(struct config_file *file, int fd, size_t bytes, const char **reason)
+static char *config_decode(struct config_file *file, char *raw, size_t raw_len, const char **reason)
 {
-    enum { SPARE_BYTES = 16 };                /* source_read() needs space for a whole character. */
-    const size_t len_max = bytes + bytes / 2; /* Two bytes of UTF-16 need up to three of UTF-8. */
-    char *text = config_alloc(file, len_max + SPARE_BYTES + 1);
+    /* Two bytes of UTF-16 need up to three of UTF-8, and source_read() needs some spare bytes. */
+    const size_t capacity = raw_len + raw_len / 2 + 16;
+    meshsync_bytes left = {(const uint8_t *)raw, raw_len};
+    char *text = config_alloc(file, capacity + 1);
     struct source source;
     size_t len = 0;
     ssize_t n = 0;
-    *reason = "out of memory";
     if (text == NULL) {
         return NULL;
     }
-    source_init(&source, (struct reader_input){.read = config_input, .self = &fd}, NULL);
-    while (len <= len_max &&
-           (n = source_read(&source, text + len, len_max + SPARE_BYTES - len)) > 0) {
+    source_init(&source, (struct reader_input){.read = config_input, .self = &left}, NULL);
+    while ((n = source_read(&source, text + len, capacity - len)) > 0) {
         len += (size_t)n;
     }
     /* A comment may be in a legacy encoding. The parser rejects such bytes in a value. */
-    if (n < 0 && !source.converts && pread(fd, text, bytes, 0) == (ssize_t)bytes) {
-        text[bytes] = '\0';
-        len = bytes;
-        n = 0;
+    if (n < 0) {
+        text = source.converts ? NULL : raw;
+        len = raw_len;
     }
     source_fini(&source);
-    *reason = n > 0 ? "it grew while it was read; try again" : "it is not text; save it as UTF-8";
-    return n == 0 && memchr(text, '\0', len) == NULL ? text : NULL;
+    *reason = "it is not text; save it as UTF-8";
+    return text != NULL && memchr(text, '\0', len) == NULL ? text : NULL;
 }
 
-char *config_read(struct config_file *file, const char *path, const char **reason)
+static char *config_read_open(struct config_file *file, int fd, size_t len_max, const char **reason)
+{
+    char *raw = config_alloc(file, len_max + 1);
+    size_t len = 0;
+    ssize_t n = 0;
+    *reason = "out of memory";
+    if (raw == NULL) {
+        return NULL;
+    }
+    while (len <= len_max && (n = read(fd, raw + len, len_max + 1 - len)) > 0) {
+        len += (size_t)n;
+    }
+    if (n == 0 && len > 0) {
+        return config_decode(file, raw, len, reason);
+    }
+    /* An empty file is usually one that is still being written, or whose generator failed. */
+    *reason = n < 0                    ? strerror(errno)
+              : len == 0               ? "it is empty"
+              : len > CONFIG_BYTES_MAX ? "it is larger than 1 MiB"
+                                       : "it grew while it was read; try again";
+    return NULL;
+}
+
+char *config_read(struct config_file *file, const char *path, bool *stream, const char **reason)
 {
     struct stat about;
     char *text = NULL;
-    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* A pipe must not block. */
+    const bool input = stream != NULL && strcmp(path, "-") == 0;
+    const int fd = input ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
+                         : open(path, O_RDONLY | O_CLOEXEC | (stream != NULL ? 0 : O_NONBLOCK));
     if (fd < 0 || fstat(fd, &about) != 0) {
         *reason = strerror(errno);
-    } else if (!S_ISREG(about.st_mode)) { /* A reload would find a pipe empty. */
-        *reason = "it is not a regular file";
-    } else if (about.st_size > CONFIG_BYTES_MAX) {
-        *reason = "it is larger than 1 MiB";
+    } else if (!input && S_ISREG(about.st_mode)) {
+        const off_t len = about.st_size < CONFIG_BYTES_MAX ? about.st_size : CONFIG_BYTES_MAX;
+        text = config_read_open(file, fd, (size_t)len, reason);
+    } else if (stream != NULL) {
+        *stream = true;
+        text = config_read_open(file, fd, CONFIG_BYTES_MAX, reason);
     } else {
-        text = config_decode(file, fd, (size_t)about.st_size, reason);
+        *reason = "it is not a regular file";
     }
     if (fd >= 0) {
         (void)close(fd);

@@ -30,6 +30,7 @@ struct config_file {
     } problems[CONFIG_PROBLEMS_MAX];
     size_t problems_count;
     bool no_memory;
+    bool stream; /* True for a pipe or standard input, which cannot be read again. */
     struct config_block *blocks;
 };
 
@@ -46,8 +47,9 @@ char *config_format(struct config_file *file, const char *format, ...)
 /* Expands "~", and resolves a relative path against the directory of the file. */
 const char *config_path(struct config_file *file, const char *path);
 
-/* Reads a text file as UTF-8. Returns NULL and sets *reason on failure. */
-char *config_read(struct config_file *file, const char *path, const char **reason);
+/* Reads a text file as UTF-8. Returns NULL and sets *reason on failure. Unless `stream` is
+ * NULL, also accepts a pipe or "-", and then sets *stream. */
+char *config_read(struct config_file *file, const char *path, bool *stream, const char **reason);
 /* Removes the white space around text, in place. */
 char *config_trim(char *text);
 

@@ -77,7 +77,7 @@ static void syntax_add(struct syntax *syntax, const char *key, const char *value
 
 /* Reads a value that is quoted, or that ends at a comment or at one of `stops`. Advances *at past
  * it and the blanks that follow. Returns NULL after a problem. */
-static const char *syntax_value(struct syntax *syntax, char **at, const char *stops)
+static char *syntax_value(struct syntax *syntax, char **at, const char *stops)
 {
     char *from = syntax_skip_blanks(*at);
     char *end = from;
@@ -117,12 +117,15 @@ static bool syntax_is_list(const struct syntax *syntax)
 static void syntax_list(struct syntax *syntax, char *at)
 {
     while (syntax->rest != NULL && !syntax_ends(at)) {
-        const char *item = syntax_value(syntax, &at, ", ");
-        if (item == NULL) {
+        char *items = syntax_value(syntax, &at, ", ");
+        if (items == NULL) {
             return;
         }
-        if (item[0] != '\0' && strcmp(item, "\\") != 0) {
-            syntax_add(syntax, syntax->key, item, false);
+        while (items != NULL) { /* The quotes may enclose the whole list. */
+            const char *item = config_trim(strsep(&items, ","));
+            if (item[0] != '\0' && strcmp(item, "\\") != 0) {
+                syntax_add(syntax, syntax->key, item, false);
+            }
         }
         at = syntax_skip_blanks(at + strspn(at, ","));
     }

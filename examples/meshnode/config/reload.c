@@ -213,7 +213,8 @@ int config_reload(struct daemon *daemon, struct cli_context *ctx)
 {
     struct reload_plan plan = {json_array(), json_array(), json_array(), false};
     (void)pthread_mutex_lock(&daemon->services_lock);
-    struct settings *next = settings_load(cli_text(daemon->flags, CLI_OPT_CONFIG), daemon->flags);
+    struct settings *next =
+        settings_load(cli_text(daemon->flags, CLI_OPT_CONFIG), daemon->flags, daemon->settings);
     const int code = next != NULL ? reload_to(daemon, next, &plan, ctx)
                                   : reload_refuse(&(struct config_file){.no_memory = true}, ctx);
     (void)pthread_mutex_unlock(&daemon->services_lock);

@@ -13,7 +13,7 @@ static meshsync_status spaces_use_ticket(meshsync_node *node, const struct setti
     struct config_file scratch = {.path = NULL};
     meshsync_space *space = NULL;
     const char *reason = NULL;
-    const char *text = config_read(&scratch, wanted->ticket_path, &reason);
+    const char *text = config_read(&scratch, wanted->ticket_path, NULL, &reason);
     const meshsync_status status = text != NULL
                                        ? space_join_pasted(node, text, wanted->name, &space, error)
                                        : daemon_fail(error, MESHSYNC_E_INVALID, "%s", reason);
@@ -78,7 +78,7 @@ void config_spaces_check(struct cli_context *ctx, const struct settings *setting
         if (wanted->ticket_path == NULL) {
             continue;
         }
-        const char *text = config_read(&scratch, wanted->ticket_path, &reason);
+        const char *text = config_read(&scratch, wanted->ticket_path, NULL, &reason);
         if (text == NULL || strstr(text, "mst") == NULL) {
             cli_warn(ctx,
                      "[space %s]: cannot use ticket_file %s: %s; the node starts only if it "

@@ -427,9 +427,9 @@ int cmd_run(struct cli_context *ctx, int argc, char **argv)
     static char dir[PATH_MAX + 1]; /* main() needs it to remove a node that failed to start. */
     const struct cli_args flags = ctx->args;
     const char *path = cli_text(&flags, CLI_OPT_CONFIG);
+    struct settings *settings = settings_load(path, &flags, NULL); /* It may wait for a pipe. */
     sigset_t signals;
     run_block_signals(&signals, path != NULL);
-    struct settings *settings = settings_load(path, &flags);
     if (settings == NULL) {
         return no_memory(ctx);
     }

@@ -74,7 +74,7 @@ static struct settings_file settings_secret(struct config_file *file,
     if (secret.path == NULL) {
         return secret;
     }
-    char *text = config_read(file, secret.path, &reason);
+    char *text = config_read(file, secret.path, NULL, &reason);
     secret.text = text != NULL ? config_trim(text) : "";
     if (secret.text[0] == '\0') {
         config_problem(file, entry->line, "cannot read %s %s: %s", entry->key,
@@ -244,7 +244,8 @@ void settings_parse(struct settings *settings, char *text)
     }
 }
 
-struct settings *settings_load(const char *path, const struct cli_args *flags)
+struct settings *settings_load(const char *path, const struct cli_args *flags,
+                               const struct settings *now)
 {
     struct settings *settings = calloc(1, sizeof *settings);
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -257,8 +258,11 @@ struct settings *settings_load(const char *path, const struct cli_args *flags)
     settings->http.token_role = "admin";
     file->path = path != NULL ? config_format(file, "%s", home_path(path, &expanded)) : NULL;
     if (file->path != NULL) {
-        const char *reason = NULL;
-        char *text = config_read(file, file->path, &reason);
+        const char *reason = "it came from a pipe; restart the node instead";
+        char *text =
+            now != NULL && now->file.stream
+                ? NULL
+                : config_read(file, file->path, now == NULL ? &file->stream : NULL, &reason);
         if (text != NULL) {
             settings_parse(settings, text);
         } else {

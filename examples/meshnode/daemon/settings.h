@@ -56,8 +56,10 @@ struct settings {
 };
 
 /* Loads the file at `path`, if it is not NULL. `flags` must outlive the result. Check the result
- * with config_report(), and free it with daemon_settings_release(). NULL means out of memory. */
-struct settings *settings_load(const char *path, const struct cli_args *flags);
+ * with config_report(), and free it with daemon_settings_release(). NULL means out of memory.
+ * `now` is the current settings in a reload, and otherwise NULL. */
+struct settings *settings_load(const char *path, const struct cli_args *flags,
+                               const struct settings *now);
 /* The part of settings_load() that interprets the text of the file. */
 void settings_parse(struct settings *settings, char *text);
 
