@@ -57,6 +57,8 @@ def cases(world):
         "status": [Case()],
         "peers": [quiet()],
         "nodes": [quiet()],
+        "doctor": [Case(SPACE, "--mesh", "--timeout", "0")],
+        "survey": [Case(SPACE, "--cached")],
         "space list": [Case()],
         "space info": [Case(SPACE), Case(EVIL + "?")],
         "space create": [Case(SPACE)],

@@ -15,7 +15,7 @@ from support import Place, main
 
 # A valid command line for each command that has such an option.
 LINES = {
-    "token create": "t --role read", "audit log": "",
+    "token create": "t --role read", "audit log": "", "doctor": "s --mesh", "survey": "s",
     "put": "s r k2 v", "get": "s r k", "del": "s r k2", "scan": "s r", "incr": "s n k",
     "add": "s e k2 x", "remove": "s e k2 x", "members": "s e k", "mset": "s m k2 f v",
     "mget": "s m k", "mdel": "s m k2 f", "txn": "s", "import": "s r -", "export": "s r",
@@ -86,7 +86,8 @@ def durations(checks, node, uses):
             for text in DURATIONS if name == "collection" else [DURATIONS[index % len(DURATIONS)]]:
                 answer = ask(node, name, option, text)
                 shown = name != "collection" or re.search("5400000|90min", answer.out)
-                checks.that(answer.code == 0 and shown, f"{name} {option} {text}", answer)
+                code = 1 if name == "doctor" else 0  # It finds that the node is not running.
+                checks.that(answer.code == code and shown, f"{name} {option} {text}", answer)
             if name == "collection":
                 ask(node, name, option, "off")
 
