@@ -17,7 +17,7 @@ campaign="$check clang-format clang-tidy cppcheck libclang-rt-14-dev valgrind gc
     zsh fish python3-venv curl openssl nodejs npm chromium"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"
-packaging="$campaign lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2 procps openssl"
+packaging="$campaign lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2 procps"
 case $purpose in
 build) packages=$build ;;
 bench) packages=$bench ;;

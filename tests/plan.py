@@ -306,11 +306,15 @@ def compat(script, *arguments):
 
 def packaging(context):
     """The packages, the image and the chart with the real tools, and rolling upgrades."""
-    del context
     return [*(Job("packaging " + os.path.basename(path)[:-3], [sys.executable, path], 1800,
                   environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
               for path in sorted(glob.glob("tests/packaging/test_*.py"))),
-            *(compat("rolling_upgrade", release) for release in RELEASES)]
+            *rolling_upgrades(context)]
+
+
+def rolling_upgrades(context):
+    del context
+    return [compat("rolling_upgrade", release) for release in RELEASES]
 
 
 def undo_with_releases(context):
@@ -559,7 +563,7 @@ PLANS = {
                            together(as_root, tests("plain", SIM_LONG, 900, effort=1, **CHECK),
                                     end_to_end_long, consumers,
                                     deep_tests, swarm(4, 900), undo_with_releases,
-                                    tables_with_releases, tsan_sample,
+                                    tables_with_releases, rolling_upgrades, tsan_sample,
                                     asan_sample, fuzz_replay, lint(ANALYSED_SHARE),
                                     valgrind_sample, bench_small))),
     "packaging": Plan(60, *PACKAGING),

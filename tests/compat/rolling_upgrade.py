@@ -25,11 +25,12 @@ class Value(ctypes.Structure):
 def store_format(node):
     """The rows "format" and "needs" of a stopped node, as docs/internals/storage.md defines them."""
     lmdb, ref = ctypes.CDLL("liblmdb.so.0"), ctypes.byref
-    read_only, no_lock, main_database = 0x20000, 0x400000, 1
+    read_only, no_lock, main_database = 0x20000, 0x400000, ctypes.c_uint()
     env, txn, rows = ctypes.c_void_p(), ctypes.c_void_p(), []
     assert lmdb.mdb_env_create(ref(env)) == 0
     assert lmdb.mdb_env_open(env, node.folder.encode(), read_only | no_lock, 0) == 0
     assert lmdb.mdb_txn_begin(env, None, read_only, ref(txn)) == 0
+    assert lmdb.mdb_dbi_open(txn, None, 0, ref(main_database)) == 0
     for key in (b"form\0format", b"need\0needs"):
         value = Value()
         missing = lmdb.mdb_get(txn, main_database,
