@@ -23,7 +23,7 @@ class Value(ctypes.Structure):
 
 
 def store_format(node):
-    """The rows "format" and "needs" of a stopped node, as docs/internals/storage.md defines them."""
+    """The rows "format" and "needs" of a stopped node: see docs/internals/storage.md."""
     lmdb, ref = ctypes.CDLL("liblmdb.so.0"), ctypes.byref
     read_only, no_lock, main_database = 0x20000, 0x400000, ctypes.c_uint()
     env, txn, rows = ctypes.c_void_p(), ctypes.c_void_p(), []

@@ -30,8 +30,8 @@ def test(checks):
             run("dpkg-deb", "--raw-extract", package, place.path(Path(package).name.split("_")[0]))
         for name, patterns in FILES.items():
             for pattern in patterns:
-                checks.that(any(path.stat().st_size for path in Path(place.path(name)).glob(pattern)),
-                            f"{name} contains {pattern}")
+                sizes = [path.stat().st_size for path in Path(place.path(name)).glob(pattern)]
+                checks.that(any(sizes), f"{name} contains {pattern}")
         root = Path(place.path("meshnode"))
         conf = "/etc/meshnode/meshnode.conf"
         checks.equal((root / "DEBIAN/conffiles").read_text().split(), [conf], "edits are kept")

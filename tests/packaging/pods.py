@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the pods of a StatefulSet as local processes, in place of a kubelet. Each has the image as its
-read-only root, its volumes, its user, its own address, and its own process namespace."""
+"""Runs the pods of a StatefulSet as local processes, in place of a kubelet. Each has the image as
+its read-only root, its volumes, its user, its own address, and its own process namespace."""
 
 import base64
 import http.client
@@ -19,7 +19,8 @@ class Cluster:
     """What the pods share: a bridge, a name server, the image and the API server's objects."""
 
     def __init__(self, place, networks, get, root, image):
-        self.place, self.networks, self.get, self.root, self.image = place, networks, get, root, image
+        self.place, self.networks, self.get = place, networks, get
+        self.root, self.image = root, image
         self.names = {}
         self.last_host = 1
         run("ip", "link", "add", "pods", "type", "bridge")
@@ -88,7 +89,8 @@ class Pod:
         self.prepare_volumes(spec)
         self.address, enter = self.cluster.connect()
         service = self.cluster.get("service", stateful_set["spec"]["serviceName"])
-        assert service["spec"]["clusterIP"] == "None" and service["spec"]["publishNotReadyAddresses"]
+        assert service["spec"]["clusterIP"] == "None"
+        assert service["spec"]["publishNotReadyAddresses"]
         self.listed = self.cluster.names.setdefault(
             "{name}.{namespace}.svc.cluster.local".format(**service["metadata"]), [])
         self.listed.append(self.address)

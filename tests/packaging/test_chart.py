@@ -4,6 +4,7 @@
 the pods that it stores form a mesh and survive a rolling update and the loss of a volume."""
 
 import contextlib
+import copy
 import http.client
 import json
 import os
@@ -30,8 +31,8 @@ FULL = {**MINIMAL, "image": {**MINIMAL["image"], "pullSecrets": ["pull"]},
         "http": {"enabled": True, "tokenSecret": "token", "tlsSecret": "tls", "hosts": ["a.test"],
                  "origins": ["https://a.test"]},
         "node": {"rate": 50000000, "history": "30d"}, "storage": {"className": "fast"},
-        "podLabels": {"team": "a"}, "podAnnotations": {"note": "b"}, "nodeSelector": {"disk": "ssd"},
-        "tolerations": [{"operator": "Exists"}]}
+        "podLabels": {"team": "a"}, "podAnnotations": {"note": "b"},
+        "nodeSelector": {"disk": "ssd"}, "tolerations": [{"operator": "Exists"}]}
 
 
 def install_tools():
@@ -62,7 +63,8 @@ class Api:
                      ["kube-apiserver", "--etcd-servers", etcd, "--bind-address=127.0.0.1",
                       "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
                       "--tls-cert-file", self.cert, "--tls-private-key-file", self.key,
-                      "--token-auth-file", place.write("tokens", f"{token},test,1,system:masters\n"),
+                      "--token-auth-file",
+                      place.write("tokens", f"{token},test,1,system:masters\n"),
                       "--service-account-key-file", self.key,
                       "--service-account-signing-key-file", self.key,
                       "--service-account-issuer=https://127.0.0.1",
@@ -109,7 +111,8 @@ def manifests(checks, api):
 
     run(*api.helm, "lint", "--strict", CHART, "-f", "-", data=json.dumps(FULL))
     plaintext = {"enabled": True, "tokenSecret": "token", "plaintext": True}
-    for values, release in ((MINIMAL, "x" * 53), (FULL, "lab"), ({**MINIMAL, "http": plaintext}, "n")):
+    for values, release in ((MINIMAL, "x" * 53), (FULL, "lab"),
+                            ({**MINIMAL, "http": plaintext}, "n")):
         rendered = render(values, release)
         done = api.validate(rendered.stdout)
         checks.that(done.returncode == 0, f"{values} is valid", rendered.stderr + done.stderr)
@@ -123,7 +126,7 @@ def manifests(checks, api):
 
 def admission(checks, api, stateful_set):
     """Pod Security enforces its level only on pods, so submit the one that a controller would."""
-    pod = {"apiVersion": "v1", "kind": "Pod", **json.loads(json.dumps(stateful_set["spec"]["template"]))}
+    pod = {"apiVersion": "v1", "kind": "Pod", **copy.deepcopy(stateful_set["spec"]["template"])}
     pod["metadata"]["name"] = NAME + "-0"
     pod["spec"]["volumes"].append({"name": "data", "persistentVolumeClaim": {"claimName": "data"}})
     done = api.validate(json.dumps(pod))
@@ -132,7 +135,8 @@ def admission(checks, api, stateful_set):
     checks.that("violates PodSecurity" in api.validate(json.dumps(pod)).stderr, "it is enforced")
     budget = api.get("poddisruptionbudget", NAME)["spec"]
     checks.equal(budget["maxUnavailable"], 1, "the disruption budget")
-    for selector in (budget["selector"]["matchLabels"], api.get("service", NAME)["spec"]["selector"],
+    for selector in (budget["selector"]["matchLabels"],
+                     api.get("service", NAME)["spec"]["selector"],
                      api.get("service", NAME + "-peers")["spec"]["selector"]):
         checks.that(selector.items() <= pod["metadata"]["labels"].items(), "a selector matches")
 
@@ -148,16 +152,15 @@ def request(api, pod, method, space, key, token=TOKEN):
         return connection.getresponse().status
 
 
-def identity(pod):
-    return json.loads(pod.execute("meshnode", "id", "--json").stdout)["id"]
+def ask(pod, command):
+    return json.loads(pod.execute("meshnode", command, "--json").stdout)
 
 
 def form_mesh(checks, pods, when):
-    ids = [identity(pod) for pod in pods]
+    ids = [ask(pod, "id")["id"] for pod in pods]
 
     def links():
-        return [sorted({peer["id"] for peer in json.loads(
-            pod.execute("meshnode", "status", "--json").stdout)["peers"] if peer["state"] == "live"})
+        return [sorted({one["id"] for one in ask(pod, "status")["peers"] if one["state"] == "live"})
                 for pod in pods]
 
     wanted = [sorted(set(ids) - {own}) for own in ids]
@@ -198,8 +201,7 @@ def lifecycle(checks, api, founder, pods):
     stopped = founder.json("id").one()["id"]
 
     def findings():
-        return [one for pod in pods
-                for one in json.loads(pod.execute("meshnode", "doctor", "--json").stdout)["findings"]
+        return [one for pod in pods for one in ask(pod, "doctor")["findings"]
                 if one["peer"] != stopped]
 
     checks.that(support.until(lambda: not findings(), SECONDS, 2),

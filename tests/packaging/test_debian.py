@@ -17,7 +17,7 @@ SuccessAction=reboot-immediate
 FailureAction=reboot-immediate
 [Service]
 Type=oneshot
-ExecStart=/bin/sh -c 'bash /root/under_systemd.sh >/dev/ttyS1 2>&1'
+ExecStart=/bin/sh -c 'bash /opt/under_systemd.sh >/dev/ttyS1 2>&1'
 """
 
 
@@ -44,26 +44,26 @@ def base_system():
 
 def install(checks, root):
     apt = "apt-get install -y --no-install-recommends"
-    inside(root, f"apt-get update && {apt} /root/meshnode_*.deb")
+    inside(root, f"apt-get update && {apt} /opt/meshnode_*.deb")
     checks.equal(inside(root, "stat -c '%U %a' /var/lib/meshnode /var/lib/meshnode/identity.key"),
                  "meshnode 700\nmeshnode 600\n", "the installation creates a private node")
-    inside(root, f"{apt} /root/libmeshsync*.deb libc6-dev pkgconf && apt-get clean")
+    inside(root, f"{apt} /opt/libmeshsync*.deb libc6-dev pkgconf && apt-get clean")
     flags = inside(root, "pkg-config --cflags --libs meshsync").split()
-    run("cc", f"--sysroot={root}", ROOT / "examples/hello.c", *flags, "-o", root / "root/hello")
-    checks.that("libmeshsync.so.0 => /" in inside(root, "cd /root && ./hello && ldd hello"),
+    run("cc", f"--sysroot={root}", ROOT / "examples/hello.c", *flags, "-o", root / "opt/hello")
+    checks.that("libmeshsync.so.0 => /" in inside(root, "cd /opt && ./hello && ldd hello"),
                 "a program builds and runs with the library packages")
 
 
 def boot(checks, place, root):
     guide = (ROOT / "docs/guides/deploying.md").read_text()
     for name, text in re.findall(r"<!-- tested: (\S+) -->\n```\w+\n(.*?)```", guide, re.DOTALL):
-        (root / "root" / name).write_text(text)
-    shutil.copy(Path(__file__).with_name("under_systemd.sh"), root / "root")
+        (root / "opt" / name).write_text(text)
+    shutil.copy(Path(__file__).with_name("under_systemd.sh"), root / "opt")
     (root / "etc/systemd/system/test.service").write_text(TEST_UNIT)
     (root / "etc/hosts").write_text("127.0.0.1 localhost\n")
     (root / "etc/resolv.conf").write_text("")
     run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost",
-        "-keyout", root / "root/tls.key", "-out", root / "root/tls.crt")
+        "-keyout", root / "opt/tls.key", "-out", root / "opt/tls.crt")
     run("mke2fs", "-q", "-t", "ext4", "-d", root, place.path("disk"), "8G")
     console = run(
         "qemu-system-x86_64", "-nodefaults", "-display", "none", "-nic", "none", "-no-reboot",
@@ -87,7 +87,7 @@ def test(checks):
         root.mkdir()
         run("tar", "--numeric-owner", "-xf", base_system(), "-C", root)
         shutil.copy("/etc/resolv.conf", root / "etc")
-        packages = run("sh", ROOT / "deploy/debian/build.sh", BUILD, root / "root").splitlines()
+        packages = run("sh", ROOT / "deploy/debian/build.sh", BUILD, root / "opt").splitlines()
         # The suppressed tag concerns only uploads to Debian's own archive.
         done = attempt("lintian", "--fail-on", "error,warning", "--suppress-tags",
                        "initial-upload-closes-no-bugs", *packages)

@@ -21,7 +21,7 @@ def test(checks):
         checks.equal(list(config["Volumes"]), ["/data"], "the volume")
         checks.equal(os.listdir(root + "/usr/bin"), ["meshnode"], "the only program")
         checks.that(os.path.exists(root + "/usr/share/doc/libc6/copyright"), "licences")
-        # buildah copies the resolver settings, but replaces a loopback address with a public server.
+        # buildah copies the resolver settings, but replaces a loopback address with a public one.
         # The address and the mount are private to the test.
         run("ip", "address", "add", "10.77.0.1/32", "dev", "lo")
         run("mount", "--bind", place.write("resolv.conf", "nameserver 10.77.0.1\n"),
@@ -49,7 +49,7 @@ def test(checks):
             finally:
                 container.kill()
         keys = Path(place.folder).glob("storage/**/buildah-volumes/*/node/identity.key")
-        checks.equal([key.stat().st_uid for key in keys], [65532], "the user's node is on the volume")
+        checks.equal([key.stat().st_uid for key in keys], [65532], "the volume has the user's node")
 
 
 if __name__ == "__main__":

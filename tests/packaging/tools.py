@@ -40,8 +40,8 @@ def need_root():
 
 
 def isolate():
-    """Continues with a private network, mounts and processes, which all end with the test. The fixed
-    ports of a deployment are free there, and nothing outside can be reached."""
+    """Continues with a private network, mounts and processes, which all end with the test. The
+    fixed ports of a deployment are free there, and nothing outside can be reached."""
     need_root()
     if not network_namespaces.inside():
         os.execvp("unshare", ["unshare", "--net", "--pid", "--mount-proc", "--kill-child",

@@ -3,7 +3,7 @@
 # Uses the installed service as an administrator would. test_debian.py runs this in its virtual
 # machine, beside the blocks of docs/guides/deploying.md that are marked as tested.
 grep -q systemd.unit=test.service /proc/cmdline || { echo 'run test_debian.py instead'; exit 1; }
-cd /root || exit 1
+cd /opt || exit 1
 export MESHNODE_DIR=/var/lib/meshnode SYSTEMD_PAGER= SYSTEMD_COLORS=0
 conf=/etc/meshnode/meshnode.conf
 override=/etc/systemd/system/meshnode.service.d/override.conf
@@ -19,12 +19,12 @@ eventually() {
     done
 }
 pid() { systemctl show --value -p MainPID meshnode; }
-peer() { meshnode -d /root/peer "$@"; }
+peer() { meshnode -d /opt/peer "$@"; }
 as_alice() { setpriv --reuid alice --regid alice --init-groups sh -ec "$1"; }
 get() (
     exec 3<>"/dev/tcp/127.0.0.1/$1" &&
-        printf 'GET %s HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n\r\n' "$2" "$3" >&3 &&
-        grep '^HTTP/1.. 200' <&3
+        printf 'GET %s HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n\r\n' \
+            "$2" "$3" >&3 && grep '^HTTP/1.. 200' <&3
 )
 
 id=$(sha256sum $MESHNODE_DIR/identity.key)
@@ -64,19 +64,20 @@ check 'a backup' 'sh -e backup.sh && meshnode -d restored restore /var/backups/m
 check 'a backup to /tmp exists or fails' '! meshnode backup /tmp/copy || [ -s /tmp/copy ]'
 cat out
 install -d -o meshnode /srv/closed
-check 'other directories are read-only' 'meshnode folder add lab /srv/closed 2>&1 | tee /dev/stderr |
+check 'other paths are read-only' 'meshnode folder add lab /srv/closed 2>&1 | tee /dev/stderr |
     grep -i read-only'
 cat out
 cp shared.conf $override
 check 'a shared folder' 'sh -e shared.sh && eventually "cmp shared/a/b/large /srv/shared/a/b/large"'
-check 'a user edits it' 'as_alice "cd /srv/shared; echo x >>a/b/large; mkdir a/c; echo y >a/c/new" &&
+check 'a user's edits' 'as_alice "cd /srv/shared; echo x >>a/b/large; mkdir a/c; echo y >a/c/new" &&
     eventually "diff -r -x .meshsync shared /srv/shared"'
 check "a peer replaces the user's file" 'echo z >shared/a/c/new && rm -r shared/a/b &&
     eventually "diff -r -x .meshsync shared /srv/shared" && as_alice "echo w >>/srv/shared/a/c/new"'
+export notes=~alice/notes
 cat home.conf >>$override
-as_alice 'mkdir /home/alice/notes; echo mine >/home/alice/notes/old'
-check 'a folder in a home directory' 'sed "/^mkdir/d; s|/srv/shared|/home/alice/notes|" shared.sh |
-    sh -e && eventually "diff -r -x .meshsync notes /home/alice/notes"'
+as_alice 'mkdir $notes; echo mine >$notes/old'
+check 'a folder in a home directory' 'sed "/^mkdir/d; s|/srv/shared|$notes|" shared.sh |
+    sh -e && eventually "diff -r -x .meshsync notes $notes"'
 check 'maintenance' 'meshnode verify lab && meshnode space compact lab && meshnode audit log'
 check 'doctor finds nothing' 'eventually "meshnode doctor"'
 
@@ -95,11 +96,11 @@ check 'a missing node is not replaced' '! systemctl start meshnode && systemctl 
 rm -r $MESHNODE_DIR && mv /var/lib/moved $MESHNODE_DIR
 check 'a purge stops the service, and says where the data is' 'systemctl start meshnode &&
     dpkg --purge meshnode | grep "remain in $MESHNODE_DIR" && [ "$(pid)" = 0 ] && [ ! -e $conf ]'
-check 'a new installation resumes the node' 'dpkg -i meshnode_*.deb && systemctl is-active meshnode &&
+check 'reinstalling resumes the node' 'dpkg -i meshnode_*.deb && systemctl is-active meshnode &&
     sha256sum -c <<<"$id" && meshnode get lab notes note | grep first'
 printf '[Service]\nUser=alice\n' >>$override
 check "as a person's user, it syncs private files" 'systemctl daemon-reload &&
-    systemctl restart meshnode && as_alice "umask 077; echo secret >/home/alice/notes/private" &&
+    systemctl restart meshnode && as_alice "umask 077; echo secret >$notes/private" &&
     eventually "meshnode get lab notes private | grep secret"'
 check 'root creates a new node, as for a machine image' 'systemctl stop meshnode &&
     find $MESHNODE_DIR -mindepth 1 -delete && meshnode init && systemctl start meshnode'
