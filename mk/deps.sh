@@ -10,7 +10,7 @@ build="gcc libc6-dev make pkg-config libuv1-dev liblmdb-dev libmsgpack-dev libso
     libzstd-dev libjansson-dev libinih-dev libminiupnpc-dev libnatpmp-dev libmicrohttpd-dev"
 bench="$build python3 wrk"
 demo="$build iso-codes"
-check="$demo git g++ cmake binutils clang python3 libcmocka-dev
+check="$demo git g++ cmake binutils clang python3 libcmocka-dev jq
     python3-dev python3-pytest python3-numpy python3-hypothesis"
 campaign="$check clang-format clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     e2fsprogs xfsprogs btrfs-progs libfaketime prometheus debhelper systemd

@@ -41,7 +41,7 @@ static void case_forget(struct api_world *world, const char *path)
     case_pause(world, false);
 }
 
-static void case_unlink(struct api_world *world, const char *path)
+void case_unlink(struct api_world *world, const char *path)
 {
     case_pause(world, true);
     (void)unlink(path);
@@ -681,28 +681,6 @@ static meshsync_status case_bundle(struct api_world *world)
     }
     case_unlink(world, file);
     return status;
-}
-
-static meshsync_status case_adopt(struct api_world *world)
-{
-    char name[32];
-    const char *file = world->files[3];
-    meshsync_node *node = world->nodes[0];
-    meshsync_error *error = &world->error;
-    meshsync_space *space = NULL;
-    (void)snprintf(name, sizeof name, "a%llu", (unsigned long long)++world->number);
-    case_unlink(world, file);
-    meshsync_status status = meshsync_space_create(node, name, &space, error);
-    status =
-        status == MESHSYNC_OK ? meshsync_bundle_create(space, file, NULL, NULL, error) : status;
-    status =
-        status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error) : status;
-    status =
-        status == MESHSYNC_OK ? meshsync_bundle_adopt(node, file, name, NULL, NULL, error) : status;
-    status = status == MESHSYNC_OK ? meshsync_space_find(node, name, &space, error) : status;
-    case_unlink(world, file);
-    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error)
-                                 : status;
 }
 
 /* The cases of contents have left files in the space. */

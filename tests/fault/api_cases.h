@@ -10,6 +10,8 @@ meshsync_status case_folder(struct api_world *world);
 
 /* api_cases_space.c */
 meshsync_status case_space(struct api_world *world);
+void case_unlink(struct api_world *world, const char *path);
+meshsync_status case_adopt(struct api_world *world);
 meshsync_status case_local(struct api_world *world);
 meshsync_status case_space_join(struct api_world *world);
 meshsync_status case_space_look(struct api_world *world);

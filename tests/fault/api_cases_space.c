@@ -17,6 +17,28 @@ meshsync_status case_space(struct api_world *world)
     return status;
 }
 
+meshsync_status case_adopt(struct api_world *world)
+{
+    char name[32];
+    const char *file = world->files[3];
+    meshsync_node *node = world->nodes[0];
+    meshsync_error *error = &world->error;
+    meshsync_space *space = NULL;
+    (void)snprintf(name, sizeof name, "a%llu", (unsigned long long)++world->number);
+    case_unlink(world, file);
+    meshsync_status status = meshsync_space_create(node, name, &space, error);
+    status =
+        status == MESHSYNC_OK ? meshsync_bundle_create(space, file, NULL, NULL, error) : status;
+    status =
+        status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error) : status;
+    status =
+        status == MESHSYNC_OK ? meshsync_bundle_adopt(node, file, name, NULL, NULL, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_space_find(node, name, &space, error) : status;
+    case_unlink(world, file);
+    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error)
+                                 : status;
+}
+
 meshsync_status case_local(struct api_world *world)
 {
     meshsync_space *space = NULL;
