@@ -189,7 +189,7 @@ bool respond_result(struct request *request)
                        : (request->flags & ROUTE_LIST) != 0 ? "application/x-ndjson"
                                                             : "application/json";
     if (request->threaded) {
-        /* Version 0.9.75 sends a final chunk even for HEAD, which would corrupt the next response. */
+        /* Version 0.9.75 sends a final chunk even for HEAD, which would corrupt the next reply. */
         return respond(request, 200,
                        mhd.create_response_from_callback(MHD_SIZE_UNKNOWN, IO_BUFFER_BYTES,
                                                          respond_more, request, NULL),
