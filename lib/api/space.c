@@ -38,6 +38,24 @@ meshsync_status meshsync_space_create(meshsync_node *node, const char *name, mes
     return status;
 }
 
+static meshsync_status space_ensure_local(meshsync_node *node, const char *name,
+                                          meshsync_space **space, meshsync_error *error)
+{
+    meshsync_status status = msy_spaces_local_at(node, 0, space, error);
+    for (uint32_t i = 1; status == MESHSYNC_OK && strcmp((*space)->name, name) != 0; i++) {
+        status = msy_spaces_local_at(node, i, space, error);
+    }
+    if (status != MESHSYNC_E_END) {
+        return status;
+    }
+    status = msy_check_enter(node, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_admin_local(node, name, space, error);
+        msy_progress_leave(&node->progress);
+    }
+    return status;
+}
+
 static meshsync_status space_by_name(meshsync_node *node, bool local, const char *name,
                                      meshsync_space **space, meshsync_error *error)
 {
@@ -52,14 +70,8 @@ static meshsync_status space_by_name(meshsync_node *node, bool local, const char
     }
     if (status == MESHSYNC_OK) {
         meshsync_space *found = NULL;
-        if (!local) {
-            status = msy_spaces_by_name(node, name, &found, error);
-        } else if ((status = msy_progress_enter(&node->progress)) == MESHSYNC_OK) {
-            status = msy_admin_local(node, name, &found, error);
-            msy_progress_leave(&node->progress);
-        } else {
-            (void)msy_fail(error, status, "the node is closing");
-        }
+        status = local ? space_ensure_local(node, name, &found, error)
+                       : msy_spaces_by_name(node, name, &found, error);
         *space = space_handle(found);
     }
     return status;

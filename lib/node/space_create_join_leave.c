@@ -5,7 +5,6 @@
 #include "base/interrupt.h"
 #include "node/files_hooks.h"
 #include "node/maintenance_throttle.h"
-#include "node/node.h"
 #include "node/share_client.h"
 #include "secure/recovery_key.h"
 
@@ -109,19 +108,10 @@ meshsync_status msy_admin_local(meshsync_node *node, const char *name, meshsync_
     struct msy_client_call call = {.request = {.code = MSY_SHARE_CREATE,
                                                .b = MSY_ADMIN_CREATE_LOCAL,
                                                .text = msy_key_name(name)}};
-    meshsync_status status = msy_spaces_local_at(node, 0, space, error);
-    for (uint32_t i = 1; status == MESHSYNC_OK && strcmp((*space)->name, name) != 0; i++) {
-        status = msy_spaces_local_at(node, i, space, error);
-    }
-    if (status != MESHSYNC_E_END) {
-        return status;
-    }
     if (node->client != NULL) {
         return admin_in_owner(node, &call, space, error);
     }
-    status = msy_node_may_write(node, error);
-    status = status == MESHSYNC_OK ? msy_node_may_block(node, false, error) : status;
-    status = status == MESHSYNC_OK ? admin_call(node, &event, name, &answer, error) : status;
+    const meshsync_status status = admin_call(node, &event, name, &answer, error);
     return status == MESHSYNC_OK ? msy_spaces_by_number(node, answer.space, space, error) : status;
 }
 

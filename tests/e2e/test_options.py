@@ -343,6 +343,9 @@ def test(checks):
         running = place.node(os.path.join(served, "node"))
         running.log = place.path("running.log")
         checks.that(running.start(listen=()), "a node runs")
+        # Storing the first audit record creates the journal.
+        running.run("meter", "off")
+        running.run("audit", "log")
         before = trials.content(served)
 
         def one(name):

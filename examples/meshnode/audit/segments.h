@@ -33,7 +33,7 @@ enum { AUDIT_KINDS = AUDIT_DENIED + 1, SEGMENT_KEY_BYTES = 24 };
 
 extern const char *const audit_kind_names[AUDIT_KINDS];
 
-/* Returns the size limit of one segment. `total_bytes` is the limit of the log; 0 is the default. */
+/* Returns the size limit of one segment. `total_bytes` limits the log; 0 is the default. */
 uint64_t segments_size(meshsync_node *node, enum audit_kind kind, uint64_t total_bytes);
 /* Stores a batch. `segment_bytes` applies if this begins a segment. */
 meshsync_status segments_append(meshsync_node *node, enum audit_kind kind, meshsync_bytes batch,
