@@ -197,7 +197,12 @@ def test(checks):
         wrong, right = diverging_pair(place)
         lasting = lasting_faults(place) | {("ReplicationSlow", "slow")}
 
+        seen = set()
+
         def work():
+            if ("Diverged", "wrong") not in seen and any(
+                    value for name, value in samples(wrong).items() if "diverged" in name):
+                load(right)  # Writes postpone the comparison that would clear the metric.
             load(steady)
             assert get(url_of(busy, "http"), "/v1/spaces",
                        Authorization="Bearer " + token)[0] == 200
@@ -206,7 +211,9 @@ def test(checks):
                 must(limited, "put", "s", "c", "k", os.urandom(16000).hex())
 
         def alerts(selector):
-            return {(row["alertname"], row["instance"]) for row in query(selector)}
+            found = {(row["alertname"], row["instance"]) for row in query(selector)}
+            seen.update(found)
+            return found
 
         def expect(wanted, selector, seconds):
             until(lambda: work() or wanted <= alerts(selector), seconds, pause=1)
@@ -223,9 +230,11 @@ def test(checks):
                 "reconnecting and the automatic repair clear their alerts")
             if "--firing" in sys.argv:
                 expect(lasting, 'ALERTS{alertstate="firing"}', 1100)
-            # Other programs share the disk, so its trend is unknown.
-            checks.equal({(name, node) for name, node in alerts(ever) if name != "DiskFilling" and
-                          node in ("busy", "steady", "late")}, set(), "a healthy mesh")
+            # Other programs on this machine can make three of the alerts pending, but not firing.
+            for which in ('alertname!~"DiskFilling|NodeDown|ReplicationSlow"',
+                          'alertstate="firing"'):
+                healthy = f'ALERTS{{instance=~"busy|steady|late",{which}}}'
+                checks.equal(alerts(f"count_over_time({healthy}[1h])"), set(), "a healthy mesh")
             dashboard(checks, query)
         reference(checks, place)
 

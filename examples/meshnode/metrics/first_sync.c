@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The library regards a space that was joined in an earlier run as synced. An empty file in the data
- * directory keeps a node that restarts during its first sync from becoming ready too early. */
+/* The library regards a space that was joined in an earlier run as synced. An empty file in the
+ * data directory keeps a node that restarts during its first sync from being ready too early. */
 #include "metrics/first_sync.h"
 
 #include <errno.h>
