@@ -226,7 +226,7 @@ def values(scene):
 
 
 def message_pack(scene):
-    packed = bytes.fromhex(f"81 a26964 92 cf{BIG:x} ca3f000000")
+    packed = bytes.fromhex(f"81 a26964 92 cf{BIG:x} cb3fe0000000000000")
     do(scene.amber, "put", "lab", "notes", "packed", "--msgpack", "--file", "-", data=packed)
     scene.go("data?collection=notes")
     scene.shows(f'{{"id": [{BIG}, 0.5]}}')
