@@ -384,8 +384,13 @@ bool msy_replica_is_ahead(const struct msy_replica *replica)
 void msy_replica_log(struct msy_replica *replica, int32_t level, uint32_t space, const char *format,
                      ...)
 {
-    const struct msy_space_state *found = msy_replica_current(replica, space);
-    const struct msy_log_ids ids = {.space = found != NULL ? found->row.id : NULL};
+    struct msy_log_ids ids = {.space = NULL};
+    for (uint32_t i = 0; i < replica->spaces_count; i++) {
+        const struct msy_space_state *copy = &replica->spaces[i];
+        if (!copy->erased && (copy->number == space || copy->first == space)) {
+            ids.space = copy->row.id;
+        }
+    }
     va_list args;
     va_start(args, format);
     msy_log_list(replica->log, level, "replica", &ids, format, args);
