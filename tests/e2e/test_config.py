@@ -218,8 +218,14 @@ def spaces(checks, place):
     checks.that(answer.code == 2 and "ticket_file" in answer.err and ticket[:60] not in answer.err
                 and not os.path.exists(node.folder), "a bad ticket leaves no node", answer)
     place.write("ticket", f"{ticket[:60]}\r\n{ticket[60:]}".encode("utf-16"))
+    invite = founder.json("space", "invite", name, "--list").one()["id"]
+    founder.run("space", "invite", name, "--withdraw", invite)
     assert node.start(extra=extra)
-    checks.that(converged([founder, node], name), "the node joins")
+    checks.that(until(lambda: "withdrawn" in logged(node), 30), "the ticket is presented")
+    node.stop()
+    place.write("ticket", founder.json("space", "invite", name).out)
+    assert node.start(extra=extra)
+    checks.that(converged([founder, node], name), "a new ticket replaces a refused one")
     checks.that("[space b]: this node has no such" in logged(node), "an absent space is logged")
     node.run("space", "leave", name)
     node.stop()

@@ -219,7 +219,8 @@ static char *syntax_next_line(char *out, int size, void *user)
 
 void config_parse(struct config_file *file, char *text, const char *const *lists)
 {
-    struct syntax syntax = {.file = file, .lists = lists, .rest = text};
+    struct syntax syntax = {.file = file, .lists = lists};
+    syntax.rest = text;
     file->entries = config_alloc(file, CONFIG_ENTRIES_MAX * sizeof *file->entries);
     if (file->entries != NULL &&
         ini_parse_stream(syntax_next_line, &syntax, syntax_on_setting, &syntax) < 0) {
