@@ -168,6 +168,8 @@ class Trials:
         status = self.run(folder, "status --json").one()
         files = {os.path.relpath(os.path.join(root, name), folder)
                  for root, folders, names in os.walk(folder) for name in folders + names}
+        if "node/control.sock" in files:  # A running node journals the audit records of refusals.
+            files.discard("node/journal")
         saved = None
         if "node/addresses.txt" in files:
             with open(os.path.join(folder, "node/addresses.txt"), encoding="utf-8") as file:
@@ -343,9 +345,6 @@ def test(checks):
         running = place.node(os.path.join(served, "node"))
         running.log = place.path("running.log")
         checks.that(running.start(listen=()), "a node runs")
-        # Storing the first audit record creates the journal.
-        running.run("meter", "off")
-        running.run("audit", "log")
         before = trials.content(served)
 
         def one(name):

@@ -132,8 +132,10 @@ static void audit_enqueue(enum audit_kind kind, char *line)
     const size_t cap = queue->cap > 0 ? queue->cap * 2 : AUDIT_BATCH_BYTES;
     if (queue->len + len > queue->cap && cap <= AUDIT_QUEUE_BYTES_MAX) {
         char *text = realloc(queue->text, cap);
-        queue->text = text != NULL ? text : queue->text;
-        queue->cap = text != NULL ? cap : queue->cap;
+        if (text != NULL) {
+            queue->text = text;
+            queue->cap = cap;
+        }
     }
     if (line != NULL && queue->len + len <= queue->cap) {
         line[len - 1] = '\n';
