@@ -68,7 +68,7 @@ def boot(checks, place, root):
     console = run(
         "qemu-system-x86_64", "-nodefaults", "-display", "none", "-nic", "none", "-no-reboot",
         "-m", "1024", "-kernel", next(root.glob("boot/vmlinuz-*")), "-append",
-        "root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet panic=-1 mitigations=off "
+        "root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet panic=-1 mitigations=off no_timer_check "
         "systemd.unit=test.service systemd.mask=getty.target systemd.mask=timers.target",
         "-drive", f"file={place.path('disk')},format=raw,if=none,id=disk,cache=unsafe",
         "-device", "nvme,drive=disk,serial=1", "-serial", "stdio",

@@ -62,14 +62,12 @@ check 'the node runs on' '[ "$(pid)" = "$before" ] && meshnode status'
 
 check 'a backup' 'sh -e backup.sh && meshnode -d restored restore /var/backups/meshnode.backup'
 check 'a backup to /tmp exists or fails' '! meshnode backup /tmp/copy || [ -s /tmp/copy ]'
-cat out
 install -d -o meshnode /srv/closed
-check 'other paths are read-only' 'meshnode folder add lab /srv/closed 2>&1 | tee /dev/stderr |
+check 'other paths are read-only' 'meshnode folder add lab /srv/closed 2>&1 |
     grep -i read-only'
-cat out
 cp shared.conf $override
 check 'a shared folder' 'sh -e shared.sh && eventually "cmp shared/a/b/large /srv/shared/a/b/large"'
-check 'a user's edits' 'as_alice "cd /srv/shared; echo x >>a/b/large; mkdir a/c; echo y >a/c/new" &&
+check 'alice edits it' 'as_alice "cd /srv/shared; echo x >>a/b/large; mkdir a/c; echo y >a/c/new" &&
     eventually "diff -r -x .meshsync shared /srv/shared"'
 check "a peer replaces the user's file" 'echo z >shared/a/c/new && rm -r shared/a/b &&
     eventually "diff -r -x .meshsync shared /srv/shared" && as_alice "echo w >>/srv/shared/a/c/new"'
