@@ -98,7 +98,8 @@ check 'reinstalling resumes the node' 'dpkg -i meshnode_*.deb && systemctl is-ac
     sha256sum -c <<<"$id" && meshnode get lab notes note | grep first'
 printf '[Service]\nUser=alice\n' >>$override
 check "as a person's user, it syncs private files" 'systemctl daemon-reload &&
-    systemctl restart meshnode && as_alice "umask 077; echo secret >$notes/private" &&
+    systemctl stop meshnode && chown -R alice $notes &&
+    systemctl start meshnode && as_alice "umask 077; echo secret >$notes/private" &&
     eventually "meshnode get lab notes private | grep secret"'
 check 'root creates a new node, as for a machine image' 'systemctl stop meshnode &&
     find $MESHNODE_DIR -mindepth 1 -delete && meshnode init && systemctl start meshnode'
