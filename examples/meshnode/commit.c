@@ -79,15 +79,24 @@ int write_lineage(struct cli_context *ctx, meshsync_txn *txn)
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
+meshsync_status commit_attempt(struct cli_context *ctx, meshsync_txn *txn,
+                               const struct write_ack *ack, meshsync_error *error)
+{
+    meshsync_token token = {.len = 0};
+    const meshsync_commit_options options = {.size = sizeof options,
+                                             .ack = ack->ack,
+                                             .mass = cli_given(&ctx->args, CLI_OPT_MASS) ? 1 : 0};
+    meshsync_status status = meshsync_txn_commit(txn, &options, &token, error);
+    ctx->version = status == MESHSYNC_OK ? token : ctx->version;
+    return status;
+}
+
 int commit_only(struct cli_context *ctx, meshsync_txn *txn, const struct write_ack *ack,
                 meshsync_token *token)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    const meshsync_commit_options options = {.size = sizeof options,
-                                             .ack = ack->ack,
-                                             .mass = cli_given(&ctx->args, CLI_OPT_MASS) ? 1 : 0};
-    meshsync_status status = meshsync_txn_commit(txn, &options, token, &error);
-    ctx->version = status == MESHSYNC_OK ? *token : ctx->version;
+    const meshsync_status status = commit_attempt(ctx, txn, ack, &error);
+    *token = ctx->version;
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
@@ -141,15 +150,18 @@ int commit_write(struct cli_context *ctx, meshsync_space *space, meshsync_txn *t
                  const struct write_ack *ack)
 {
     meshsync_token token = {.len = 0};
-    int code = commit_only(ctx, txn, ack, &token);
-    if (code == CLI_EXIT_DONE) {
-        code = await_peers(ctx, space, ack, &token);
-    }
+    const int code = commit_only(ctx, txn, ack, &token);
+    return code == CLI_EXIT_DONE ? commit_finish(ctx, space, ack) : code;
+}
+
+int commit_finish(struct cli_context *ctx, meshsync_space *space, const struct write_ack *ack)
+{
+    const int code = await_peers(ctx, space, ack, &ctx->version);
     if (code != CLI_EXIT_DONE || !ctx->json) {
         return code;
     }
     json_t *line = json_object();
-    if (!json_put(line, "version", json_of_token(&token))) {
+    if (!json_put(line, "version", json_of_token(&ctx->version))) {
         json_decref(line);
         return no_memory(ctx);
     }

@@ -31,13 +31,18 @@ struct lineage_options {
 void read_lineage(struct cli_context *ctx, struct lineage_options *options);
 /* Records --why, --job, --run and --input in the transaction. */
 int write_lineage(struct cli_context *ctx, meshsync_txn *txn);
-/* Commits without waiting for peers. Always consumes txn. */
+/* Commits without waiting for peers, and sets ctx->version. Always consumes txn. */
+meshsync_status commit_attempt(struct cli_context *ctx, meshsync_txn *txn,
+                               const struct write_ack *ack, meshsync_error *error);
+/* Like commit_attempt(), but reports a failure. */
 int commit_only(struct cli_context *ctx, meshsync_txn *txn, const struct write_ack *ack,
                 meshsync_token *token);
 /* Waits until ack->peers peers have confirmed the version. */
 int await_peers(struct cli_context *ctx, meshsync_space *space, const struct write_ack *ack,
                 const meshsync_token *token);
-/* Calls commit_only() and await_peers(). With --json, it then prints the new version. */
+/* Calls await_peers() for ctx->version. With --json, it then prints that version. */
+int commit_finish(struct cli_context *ctx, meshsync_space *space, const struct write_ack *ack);
+/* Calls commit_only() and commit_finish(). */
 int commit_write(struct cli_context *ctx, meshsync_space *space, meshsync_txn *txn,
                  const struct write_ack *ack);
 /* Waits until this node and the given number of peers have the version. With --agreed, the peers'

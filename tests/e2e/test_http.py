@@ -47,6 +47,9 @@ def values(checks, api):
                                ("Application/JSON; charset=utf-8", b"5", (5, None)),
                                ("text/plain", b"", ("", None)), ("image/png", b"5", ("5", "bytes")),
                                ("application/msgpack", b"\x90", ({"b64": "kA"}, "msgpack")),
+                               ("application/geo+json", b"[1]", ([1], None)),
+                               ("text/plain; charset=ISO-8859-1", b"a", ("a", None)),
+                               ('text/plain;charset="UTF-8"', b"\xc3\xa9", ("\xe9", None)),
                                ("text/csv", b"x" * 200000, ("x" * 200000, None))):
         api.put(K + "v", iter([body[:1], body[1:]]), {"Content-Type": kind})
         got = api.get(K + "v").json()
@@ -118,6 +121,62 @@ def conditions(checks, api):
     checks.equal(api.get(K + "other").json()["value"], 1 + statuses.count(200), "no lost update")
 
 
+def wider_conditions(checks, api):
+    exists = {"If-Match": "*"}
+    for path in (K + "any", C + "/r/files/any", C + "/t/keys/b/1", C + "/m/keys/k?field=any",
+                 C + "/wide/keys/2?field=x"):
+        body = "1" if "field" in path else '{"x":1}'
+        api.expect(412, "PUT", path, body, exists)
+        api.put(path, body, {"If-None-Match": '"a"'})
+        tag = api.get(path).headers["ETag"]
+        api.expect(412, "PUT", path, body, {"If-None-Match": tag})
+        for status in (200, 412):  # A compressing proxy adds W/.
+            api.expect(status, "PUT", path, body, {"If-Match": f'"a", W/{tag}'})
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            writes = [pool.submit(api.ask, "PUT", path, body, exists) for _ in range(12)]
+        checks.equal({write.result().status for write in writes}, {200}, f"{path} still exists")
+        for status in (200, 412):
+            api.expect(status, "DELETE", path, None, exists)
+        api.expect(404, "GET", path)
+    api.txn(200, {"op": "incr", "collection": "c", "key": "any"},
+            {"op": "add", "collection": "e", "key": "any", "value": "x"},
+            {"op": "mset", "collection": "m", "key": "any", "field": ["a"], "value": 1})
+    constant = api.get(C + "/c/keys/any").json()["context"]
+    api.expect(412, "DELETE", C + "/c/keys/any", None, {"If-Match": f'"{constant}"'})
+    for name in "cem":
+        for status in (200, 412):
+            api.expect(status, "DELETE", f"{C}/{name}/keys/any", None, exists)
+    with api.send(f"PUT {C}/r/files/k",
+                  "If-None-Match: *\r\nContent-Length: 9\r\nExpect: 100-continue\r\n\r\n") as sock:
+        checks.equal(status_of(sock), 412, "a failed condition spares the upload")
+
+
+def habits(checks, api):
+    """What common clients send and assume."""
+    op = {"op": "incr", "collection": "c", "key": "list"}
+    for body in (json.dumps([op, op]), json.dumps([op], indent=1).encode("utf-16"), "[]",
+                 json.dumps(op, indent=1)):
+        api.expect(200, "POST", S + "/txn", body, JSON)
+    for method, path, body, words in (
+            ("POST", S + "/txn", json.dumps([op, {}]), "operation 2"),
+            ("POST", S + "/txn", f"[\n{json.dumps(op)},\n]", "line 3"),
+            ("PUT", C + "/t/keys/a/1", '{"day":1,"x":1}', "part of the key"),
+            ("POST", K + "x", "", "PUT")):
+        reply = api.ask(method, path, body)
+        checks.that(words in reply.json()["error"]["message"], words, reply)
+    checks.equal(api.get(C + "/c/keys/list").json()["value"], 4, "arrays of operations")
+    for path in (S + "/events?from=start&limit=1", C + "/c/keys?reverse=True"):
+        checks.equal(api.get(path).headers.get_content_charset(), "utf-8", path)
+    api.expect(200, "GET", S, token=api.admin + " ")
+    checks.that("Content-Length" in api.get(C + "/many/keys").headers,
+                "a scan releases its snapshot before the client reads")
+
+    def update(i):
+        return api.ask("PUT", C + "/t/keys/a/1?update", json.dumps({"x": i})).status
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        checks.equal(set(pool.map(update, range(20))), {200}, "concurrent updates of a row")
+
+
 def files(checks, api):
     data = random.Random(1).randbytes(17 << 20)
     path, size = C + "/r/files/dir/a%20b.html", len(data)
@@ -177,7 +236,15 @@ def refusals(checks, api):
             (400, "PUT", K + "x", "{", JSON), (400, "PUT", C + "/c/keys/x", "1"),
             (400, "PUT", C + "/t/keys/a/2", '{"x":"text"}', JSON), (400, "GET", C + "/c/files/k"),
             (400, "PUT", K + "x", b"\xff", {"Content-Type": "text/plain"}),
-            (400, "PUT", K + "x", "1", {"If-Match": "*"}), (400, "PUT", C + "/n?type=set", "{}"),
+            (412, "PUT", K + "x", "1", {"If-Match": "*"}), (400, "PUT", C + "/n?type=set", "{}"),
+            (400, "PUT", K + "k", "1", {"If-None-Match": '"*"'}), (404, "GET", C + "/"),
+            (400, "PUT", K + "k?context=AA", "1", {"If-Match": "*"}),
+            (404, "PUT", C + "/none/keys/x", "1", {"If-Match": "*"}),
+            (400, "PUT", C + "/wide/keys/1?update", '{"x":5}', {"If-Match": "*"}),
+            (400, "PUT", K + "x", b"h\0i\0", {"Content-Type": "text/plain; charset=utf-16le"}),
+            (400, "PUT", K + "x", b"\xc3\xa9", {"Content-Type": "text/csv;charset=ISO-8859-1"}),
+            (400, "PUT", C + "/t/keys/a/1", "x=1"), (400, "PUT", C + "/t/keys/a/1", "[1]", JSON),
+            (400, "POST", S + "/txn", '{"op":"put","collection":"t","key":"a/1","value":"{}"}'),
             (400, "PUT", C + "/r/files/x", "1", {"Content-Range": "bytes 1-1/2"}),
             (400, "POST", S + "/txn", "", {"If-None-Match": "*"}), (400, "POST", S + "/txn", "["),
             (404, "GET", K + "x"), (404, "PUT", C + "/none/files/x", bytes(1 << 20)),
@@ -308,7 +375,8 @@ def test(checks):
     with Place("http") as place:
         api = Api(checks, place)
         api.fill()
-        for part in (keys, values, conditions, files, refusals, tokens, sites, events):
+        for part in (keys, values, conditions, wider_conditions, habits, files, refusals, tokens,
+                     sites, events):
             part(checks, api)
 
 

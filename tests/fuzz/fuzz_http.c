@@ -25,7 +25,7 @@ static void take_headers(const char *text)
             must(first < sizes[i] && count > 0 && count <= sizes[i] - first);
         }
     }
-    must(!http_etag_listed(text, "\"a\"", true) || strpbrk(text, "a*") != NULL);
+    must(!http_etag_listed(text, "\"a\"") || strpbrk(text, "a*") != NULL);
     must(http_host_length(text) <= strlen(text));
     must(!http_address_parse(text, &address) || strchr(text, ':') == NULL ||
          http_host_is_literal(text, http_host_length(text)));

@@ -133,6 +133,10 @@ def limits(checks, api):
         api.get(C + "/r/keys")
         statuses = [status_of(stack.enter_context(api.send(f"GET {S}", "\r\n"))) for _ in range(70)]
         checks.equal((statuses[0], statuses[-1]), (200, 503), "more than 256 connections")
+        burst = [stack.enter_context(api.send(f"GET {S}", "")) for _ in range(80)]
+        for sock in reversed(burst):
+            sock.sendall(b"\r\n")
+        checks.that({status_of(sock) for sock in burst} <= {200, 503}, "a burst gets answers")
     checks.that(until(lambda: api.ask("GET", C + "/r/files/k").status == 200, 60),
                 "clients that leave free their slots")
 
@@ -144,11 +148,18 @@ def test(checks):
         slow.fill()
         for i in range(64):
             slow.put(f"{C}/r/keys/{i}", b"\1" * (128 << 10))  # 48 MiB as JSON.
+        checks.equal([row["value"] for row in slow.get(C + "/r/keys?limit=24").lines()].count(
+            "\1" * (128 << 10)), 24, "a list that is too large to collect")
+        data = os.urandom(8 << 20)
+        slow.put(C + "/r/files/slow", data)
         slow.node.stop()
         slow.start()
         before = memory(slow)
         stalled = slow.open("GET", S + "/events?from=start")
         quiet = slow.open("GET", S + "/events")
+        download = slow.open("GET", C + "/r/files/slow")
+        upload = slow.send(f"PUT {C}/r/files/paused", "Content-Length: 2\r\n\r\na")
+        used = slow.send(f"HEAD {S}", "\r\n")
         waiting = slow.send(f"GET {S}/wait?peers=1&timeout=12", "\r\n")
         idle = slow.connect()
         token = slow.token("short", "read", "--expires", "12s")
@@ -163,13 +174,17 @@ def test(checks):
         tls(checks, place, api)
         faults(checks, place)
 
-        with stalled, quiet, waiting, idle:
+        with stalled, quiet, waiting, idle, download, upload, used:
             checks.equal(idle.recv(1), b"", "an idle connection is closed")
             checks.equal(status_of(waiting), 504, "a long wait is not idle")
             checks.that(aborted(expiring) is not None, "a stream ends when its token expires")
             slow.put(C + "/r/keys/late", "v")
             checks.equal([next_event(quiet) for _ in range(2)][1][1]["key"], "late",
                          "a quiet stream")
+            checks.equal((status_of(used), used.recv(1)), (200, b""), "idle after a request")
+            checks.that(download.read() == data, "a download outlasts the idle limit")
+            upload.sendall(b"b")
+            checks.equal(status_of(upload), 200, "and so does an upload")
         checks.equal((api.node.stop(), slow.node.stop()), (0, 0), "the nodes stop cleanly")
 
 

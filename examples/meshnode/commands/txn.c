@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'txn' command, which applies JSON lines from standard input as one transaction. */
 #include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "commands.h"
 #include "commands/policy.h"
 #include "commands/txn_members.h"
 #include "commit.h"
+#include "http/server.h"
 #include "input.h"
 #include "lookup.h"
 #include "reader/lines.h"
@@ -15,7 +18,10 @@
 
 /* State for validating the lines of a transaction and printing each warning only once. */
 struct txn_tally {
-    meshsync_space *space;
+    struct tables tables;
+    meshsync_txn *txn;
+    uint64_t ttl_ms, ops_count;
+    char place[32]; /* "line 3", or "operation 3" in an array. */
     bool expires;   /* True if any line wrote a value that can expire. */
     bool permanent; /* True if any line wrote to a counter or set, which cannot expire. */
     bool warned;
@@ -36,9 +42,17 @@ static bool txn_is_set(meshsync_space *space, const json_t *line)
            info.type == MESHSYNC_SET;
 }
 
+/* Returns true if a put gives a table something other than a row. */
+static bool txn_misses_row(struct tables *tables, const json_t *line)
+{
+    const struct open_table *table =
+        tables_find(tables, json_string_value(json_object_get(line, "collection")));
+    return table != NULL && table->typed && table->has_columns && !txn_has(line, "field") &&
+           !txn_has(line, "type") && !json_is_object(json_object_get(line, "value"));
+}
+
 /* Checks whether a line has valid JSON members that do not apply to its operation. */
-static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t number,
-                          struct txn_tally *tally)
+static int txn_check_line(struct cli_context *ctx, const json_t *line, struct txn_tally *tally)
 {
     const char *op = json_string_value(json_object_get(line, "op"));
     const bool puts = strcmp(op, "put") == 0 || strcmp(op, "mset") == 0;
@@ -58,12 +72,14 @@ static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t 
                               0) {
         problem = "a set has no fields: omit field, and give the element as value";
     } else if (strcmp(op, "del") == 0 && txn_has(line, "value") && !txn_has(line, "field") &&
-               txn_is_set(tally->space, line)) {
+               txn_is_set(tally->tables.space, line)) {
         problem = "del would delete the whole set: omit value, or use remove for one element";
+    } else if (puts && http_is_request(ctx) && txn_misses_row(&tally->tables, line)) {
+        problem = "the collection is a table: give a row as a JSON object";
     }
     if (problem != NULL) {
-        return cli_fail(ctx, MESHSYNC_E_INVALID, "line %" PRIu64 ": %s; nothing was written",
-                        number, problem);
+        return cli_fail(ctx, MESHSYNC_E_INVALID, "%s: %s; nothing was written", tally->place,
+                        problem);
     }
     const char *unread = !puts && txn_has(line, "due_ms")    ? "due_ms"
                          : !counts && txn_has(line, "delta") ? "delta"
@@ -71,15 +87,14 @@ static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t 
                                                              : NULL;
     if (unread != NULL && !tally->warned) {
         tally->warned = true;
-        cli_warn(ctx, "line %" PRIu64 ": %s has no effect on %s", number, unread, op);
+        cli_warn(ctx, "%s: %s has no effect on %s", tally->place, unread, op);
     }
     return CLI_EXIT_DONE;
 }
 
 /* Checks a line for unknown JSON members. A member that looks like a misspelling of a supported
  * member is an error. Any other unknown member causes one warning. */
-static int txn_check_members(struct cli_context *ctx, json_t *line, uint64_t number,
-                             struct txn_tally *tally)
+static int txn_check_members(struct cli_context *ctx, json_t *line, struct txn_tally *tally)
 {
     const char *op = json_string_value(json_object_get(line, "op"));
     const char *name = NULL;
@@ -95,21 +110,21 @@ static int txn_check_members(struct cli_context *ctx, json_t *line, uint64_t num
         const char *remedy = unset ? NULL : txn_member_remedy(op, name);
         if (remedy != NULL) {
             return cli_fail(ctx, MESHSYNC_E_INVALID,
-                            "line %" PRIu64
-                            ": \"%.64s\" is not a member of %s: %s; nothing was written",
-                            number, name, op, remedy);
+                            "%s: \"%.64s\" is not a member of %s: %s; nothing was written",
+                            tally->place, name, op, remedy);
         }
         if (!tally->warned_of_unknown) {
             tally->warned_of_unknown = true;
-            cli_warn(ctx, "line %" PRIu64 ": \"%.64s\" and any other unknown members are ignored",
-                     number, name);
+            cli_warn(ctx, "%s: \"%.64s\" and any other unknown members are ignored", tally->place,
+                     name);
         }
     }
     return CLI_EXIT_DONE;
 }
 
-static int txn_check_ttl(struct cli_context *ctx, uint64_t ttl_ms, const struct txn_tally *tally)
+static int txn_check_ttl(struct cli_context *ctx, const struct txn_tally *tally)
 {
+    const uint64_t ttl_ms = tally->ttl_ms;
     const bool limited = ttl_ms != 0 && ttl_ms != MESHSYNC_TTL_NONE;
     if (limited && tally->permanent && !tally->expires) {
         return cli_usage(ctx, "counters and sets do not expire: omit --ttl; nothing was written");
@@ -120,6 +135,71 @@ static int txn_check_ttl(struct cli_context *ctx, uint64_t ttl_ms, const struct 
     return CLI_EXIT_DONE;
 }
 
+static int txn_add(struct cli_context *ctx, struct txn_tally *tally, json_t *op, const char *unit,
+                   uint64_t number)
+{
+    struct row_error error = {.status = MESHSYNC_OK};
+    (void)snprintf(tally->place, sizeof tally->place, "%s %" PRIu64, unit, number);
+    tally->ops_count++;
+    if (!row_apply_op(&tally->tables, tally->txn, tally->ttl_ms, op, &error)) {
+        return cli_fail(ctx, error.status, "%s: %s; nothing was written", tally->place,
+                        error.message);
+    }
+    const int code = txn_check_members(ctx, op, tally);
+    return code == CLI_EXIT_DONE ? txn_check_line(ctx, op, tally) : code;
+}
+
+/* Adds the JSON that starts on line `number`: an operation or, at the start, an array of them. */
+static int txn_parse(struct cli_context *ctx, struct txn_tally *tally, const char *text, size_t len,
+                     uint64_t number)
+{
+    struct json_syntax_error problem = {.at = 0};
+    json_t *json = json_read(text, len, &problem);
+    if (json == NULL) {
+        for (size_t i = 0; i < problem.at && i + 1 < len; i++) {
+            number += text[i] == '\n' ? 1 : 0;
+        }
+        return cli_fail(ctx, MESHSYNC_E_INVALID,
+                        "line %" PRIu64 ": invalid JSON: %s; nothing was written", number,
+                        problem.message);
+    }
+    int code = json_is_array(json) && tally->ops_count == 0
+                   ? CLI_EXIT_DONE
+                   : txn_add(ctx, tally, json, "line", number);
+    for (size_t i = 0; i < json_array_size(json) && code == CLI_EXIT_DONE; i++) {
+        code = txn_add(ctx, tally, json_array_get(json, i), "operation", i + 1);
+    }
+    json_decref(json);
+    return code;
+}
+
+/* Reads a line and all that follow it as one JSON document. */
+static int txn_read_document(struct cli_context *ctx, struct txn_tally *tally,
+                             struct line_reader *reader, char *line, size_t len)
+{
+    const uint64_t first = reader->number;
+    const char *problem = "the JSON exceeds 32 MiB: give one operation per line";
+    char *text = NULL;
+    size_t size = 0;
+    FILE *all = open_memstream(&text, &size);
+    bool good = all != NULL;
+    int got = 1;
+    for (size_t total = len; good && got > 0 && total <= LINE_BYTES_MAX; total += len + 1) {
+        const char *cause = NULL;
+        good = fwrite(line, 1, len, all) == len && fputc('\n', all) != EOF;
+        got = line_reader_next(reader, &line, &len, &cause);
+        problem = got < 0 ? cause : problem;
+    }
+    good = all != NULL && fclose(all) == 0 && good && text != NULL;
+    const int code =
+        !good      ? no_memory(ctx)
+        : got == 0 ? txn_parse(ctx, tally, text, size, first)
+                   : cli_fail(ctx, MESHSYNC_E_INVALID, "line %" PRIu64 ": %s; nothing was written",
+                              reader->number, problem);
+    free(text);
+    return code;
+}
+
 /* Adds all input lines to the transaction, without committing it. */
 static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_space *space,
                     meshsync_txn *txn, uint64_t *ops_count)
@@ -128,40 +208,29 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_spac
     char *line = NULL;
     size_t len = 0;
     const char *problem = NULL;
-    uint64_t ttl_ms = 0;
-    int code = read_ttl(ctx, &ttl_ms);
+    struct txn_tally tally = {.tables = {.space = space}, .txn = txn};
+    int code = read_ttl(ctx, &tally.ttl_ms);
     int got = 0;
-    struct txn_tally tally = {.space = space};
-    struct tables tables = {.space = space};
     line_reader_init(&reader, io_input(&ctx->io), encoding);
     while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &problem)) > 0) {
-        if (strspn(line, " \t") == len) {
+        const size_t indent = strspn(line, " \t");
+        if (indent == len) {
             continue;
         }
-        struct json_syntax_error parse_error;
-        struct row_error error = {.status = MESHSYNC_OK};
-        json_t *json = json_read(line, len, &parse_error);
-        if (json == NULL) {
-            code = cli_fail(ctx, MESHSYNC_E_INVALID,
-                            "line %" PRIu64 ": invalid JSON: %s; nothing was written",
-                            reader.number, parse_error.message);
-        } else if (!row_apply_op(&tables, txn, ttl_ms, json, &error)) {
-            code = cli_fail(ctx, error.status, "line %" PRIu64 ": %s; nothing was written",
-                            reader.number, error.message);
-        } else {
-            code = txn_check_members(ctx, json, reader.number, &tally);
-            code = code == CLI_EXIT_DONE ? txn_check_line(ctx, json, reader.number, &tally) : code;
+        if (tally.ops_count == 0 && (line[indent] == '[' || strspn(line, "{ \t") == len)) {
+            code = txn_read_document(ctx, &tally, &reader, line, len);
+            break;
         }
-        json_decref(json);
-        *ops_count += 1;
+        code = txn_parse(ctx, &tally, line, len, reader.number);
     }
+    *ops_count = tally.ops_count;
     if (code == CLI_EXIT_DONE && got < 0) {
         code = cli_fail(ctx, MESHSYNC_E_INVALID, "line %" PRIu64 ": %s; nothing was written",
                         reader.number, problem);
     }
     line_reader_fini(&reader);
-    tables_close(&tables);
-    return code == CLI_EXIT_DONE ? txn_check_ttl(ctx, ttl_ms, &tally) : code;
+    tables_close(&tally.tables);
+    return code == CLI_EXIT_DONE ? txn_check_ttl(ctx, &tally) : code;
 }
 
 static int txn_print_result(struct cli_context *ctx, const meshsync_token *token,

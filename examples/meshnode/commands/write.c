@@ -6,11 +6,16 @@
 
 #include "commands.h"
 #include "commands/policy.h"
+#include "commands/read_snapshot.h"
 #include "commit.h"
 #include "files/bytes.h"
+#include "http/server.h"
 #include "input.h"
 #include "lookup.h"
 #include "tables/tables.h"
+
+/* Several times the number of requests that can compete for a key. */
+enum { WRITE_ATTEMPTS_MAX = 1000 };
 
 /* State shared by all single-write commands. */
 struct write_run {
@@ -19,6 +24,7 @@ struct write_run {
     meshsync_space *space;
     meshsync_txn *txn; /* Owned until it is committed. */
     struct write_ack ack;
+    uint64_t ttl_ms;
     struct tables tables;
     struct table_key key;
     struct field_path path;
@@ -28,15 +34,24 @@ struct write_run {
     meshsync_error error;
 };
 
+static int write_open(struct write_run *run)
+{
+    meshsync_status status = meshsync_txn_begin(run->space, &run->txn, &run->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_set_ttl(run->txn, run->ttl_ms, &run->error);
+    }
+    return status == MESHSYNC_OK ? write_lineage(run->ctx, run->txn)
+                                 : cli_error(run->ctx, status, &run->error);
+}
+
 /* Begins the transaction. argv holds the space, collection and key. */
 static int write_begin(struct write_run *run, struct cli_context *ctx, char **argv)
 {
     *run = (struct write_run){.ctx = ctx, .collection = argv[1]};
     field_path_init(&run->path, meshsync_bytes_of(argv[2]));
-    uint64_t ttl_ms = 0;
     int code = read_ack(ctx, &run->ack);
     if (code == CLI_EXIT_DONE) {
-        code = read_ttl(ctx, &ttl_ms);
+        code = read_ttl(ctx, &run->ttl_ms);
     }
     if (code == CLI_EXIT_DONE) {
         code = find_space(ctx, argv[0], &run->space);
@@ -51,12 +66,7 @@ static int write_begin(struct write_run *run, struct cli_context *ctx, char **ar
         return cli_error(ctx, status, &run->tables.error);
     }
     run->path.parts[0] = run->key.bytes;
-    status = meshsync_txn_begin(run->space, &run->txn, &run->error);
-    if (status == MESHSYNC_OK) {
-        status = meshsync_txn_set_ttl(run->txn, ttl_ms, &run->error);
-    }
-    return status == MESHSYNC_OK ? write_lineage(ctx, run->txn)
-                                 : cli_error(ctx, status, &run->error);
+    return write_open(run);
 }
 
 /* Reports a rejected write. A missing collection gets a more helpful message than the library's. */
@@ -94,7 +104,8 @@ static int write_end(struct write_run *run, int code)
 {
     tables_close(&run->tables);
     if (code == CLI_EXIT_DONE) {
-        code = commit_write(run->ctx, run->space, run->txn, &run->ack);
+        code = run->txn != NULL ? commit_write(run->ctx, run->space, run->txn, &run->ack)
+                                : commit_finish(run->ctx, run->space, &run->ack);
     } else {
         meshsync_txn_abort(run->txn);
     }
@@ -135,6 +146,44 @@ static int write_condition(struct write_run *run)
     return CLI_EXIT_DONE;
 }
 
+/* Checks the conditions of an HTTP request, and makes the write depend on what it has seen. */
+static int write_observe(struct write_run *run, bool deletes)
+{
+    const meshsync_path path = field_path_get(&run->path);
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry = {.kind = ENTRY_VALUE};
+    meshsync_status status = meshsync_snapshot_open(run->space, &snapshot, &run->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_get(snapshot, run->collection, &path, &entry, &run->error);
+    }
+    const bool found = status == MESHSYNC_OK;
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        status = meshsync_collection_find(run->space, run->collection, &info, &run->error);
+    }
+    int code = status == MESHSYNC_OK ? http_check_condition(run->ctx, found ? &entry : NULL)
+                                     : write_check(run, status);
+    run->condition = (meshsync_condition){.kind = MESHSYNC_IF_ABSENT};
+    if (code == CLI_EXIT_DONE && found && entry.kind != ENTRY_VALUE) {
+        /* These have no context, but deleting one that has just vanished does no harm. */
+        run->condition.kind = MESHSYNC_IF_ANY;
+        code = deletes ? code
+                       : cli_fail(run->ctx, MESHSYNC_E_TYPE,
+                                  "a condition needs a single value; select a field");
+    } else if (code == CLI_EXIT_DONE && found) {
+        free(run->context);
+        run->context = malloc(entry.context.len);
+        if (run->context != NULL) {
+            memcpy(run->context, entry.context.data, entry.context.len);
+        }
+        run->condition = (meshsync_condition){.context = {run->context, entry.context.len},
+                                              .kind = MESHSYNC_IF_CONTEXT};
+        code = run->context != NULL ? code : no_memory(run->ctx);
+    }
+    meshsync_snapshot_close(snapshot);
+    return code;
+}
+
 /* Tries the write with an empty value, so that a mistake is reported before a long transfer. */
 static int write_probe(struct write_run *run)
 {
@@ -164,7 +213,10 @@ static int write_value(struct write_run *run, const char *text)
         return cli_usage(ctx, "give either a VALUE or --file FILE");
     }
     if (file && !json && !msgpack) {
-        const int code = write_probe(run);
+        int code = write_probe(run);
+        if (code == CLI_EXIT_DONE && http_has_condition(ctx)) {
+            code = write_observe(run, false);
+        }
         return code == CLI_EXIT_DONE ? bytes_receive(ctx, run->collection, out) : code;
     }
     uint8_t *data = NULL;
@@ -233,11 +285,48 @@ static int write_store(struct write_run *run, struct tables *tables, const meshs
     json_decref(row.value);
     if (typed && row.path.parts_count == 1 && value->type != MESHSYNC_VALUE_MSGPACK &&
         value->type != MESHSYNC_VALUE_ROW) {
+        if (table->has_columns && http_is_request(run->ctx)) {
+            return cli_fail(run->ctx, MESHSYNC_E_TYPE,
+                            "'%s' is a table: give a row as a JSON object", run->collection);
+        }
         cli_warn(run->ctx, "'%s' has columns, but this value is not a row: give a JSON object",
                  run->collection);
     }
     return write_check(run, meshsync_txn_put(run->txn, run->collection, &row.path, value,
                                              &run->condition, &run->error));
+}
+
+/* Adds a put to the transaction, or a delete if `value` is NULL. */
+static int write_stage(struct write_run *run, const meshsync_value *value)
+{
+    const meshsync_path path = field_path_get(&run->path);
+    return value != NULL ? write_store(run, &run->tables, value)
+                         : write_check(run, meshsync_txn_delete(run->txn, run->collection, &path,
+                                                                &run->condition, &run->error));
+}
+
+/* Like write_stage(), but commits if a request has conditions. One such as "If-Match: *" may still
+ * hold after a concurrent write, so it is then checked again. */
+static int write_apply(struct write_run *run, const meshsync_value *value)
+{
+    if (!http_has_condition(run->ctx)) {
+        return write_stage(run, value);
+    }
+    for (int attempt = 0; attempt < WRITE_ATTEMPTS_MAX; attempt++) {
+        int code = attempt > 0 ? write_open(run) : CLI_EXIT_DONE;
+        code = code == CLI_EXIT_DONE ? write_observe(run, value == NULL) : code;
+        code = code == CLI_EXIT_DONE ? write_stage(run, value) : code;
+        if (code != CLI_EXIT_DONE) {
+            return code;
+        }
+        tables_close(&run->tables);
+        const meshsync_status status = commit_attempt(run->ctx, run->txn, &run->ack, &run->error);
+        run->txn = NULL;
+        if (status != MESHSYNC_E_CONFLICT) {
+            return status == MESHSYNC_OK ? code : cli_error(run->ctx, status, &run->error);
+        }
+    }
+    return cli_fail(run->ctx, MESHSYNC_E_BUSY, "the value keeps changing; try again");
 }
 
 static int write_put(struct write_run *run, const char *text)
@@ -249,20 +338,15 @@ static int write_put(struct write_run *run, const char *text)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    code = write_store(run, &run->tables, &run->value.value);
+    code = write_apply(run, &run->value.value);
     run->ack.content = run->value.value.type == MESHSYNC_VALUE_CONTENT ? &run->value.value : NULL;
     return code;
 }
 
 static int write_delete(struct write_run *run)
 {
-    int code = write_condition(run);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    const meshsync_path path = field_path_get(&run->path);
-    return write_check(
-        run, meshsync_txn_delete(run->txn, run->collection, &path, &run->condition, &run->error));
+    const int code = write_condition(run);
+    return code == CLI_EXIT_DONE ? write_apply(run, NULL) : code;
 }
 
 static int write_fields(struct write_run *run, const char *text)

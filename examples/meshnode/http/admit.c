@@ -38,6 +38,13 @@ static enum MHD_Result admit_header(void *user, enum MHD_ValueKind kind, const c
             (void)request_refuse(request, 400, "%s is repeated; send it once", header_names[i]);
             return MHD_NO;
         }
+        /* The library keeps trailing white space in its buffer. It has already read the framing
+         * headers, so those must stay as they are. */
+        char *end = strchr(value, '\0');
+        while (i != HEADER_CONTENT_LENGTH && i != HEADER_TRANSFER_ENCODING && end > value &&
+               (end[-1] == ' ' || end[-1] == '\t')) {
+            *--end = '\0';
+        }
         request->headers[i] = value;
         break;
     }
@@ -121,7 +128,8 @@ bool request_authenticate(struct request *request)
     }
     if (status == MESHSYNC_E_AUTH) {
         return request_refuse(request, 401, "the token %s; create one with 'meshnode token create'",
-                              token.name[0] != '\0' ? "has expired" : "is unknown or was revoked");
+                              token.name[0] != '\0' ? "has expired"
+                                                    : "is unknown to this node, or was revoked");
     }
     return status == MESHSYNC_OK || request_check(request, cli_error(&request->ctx, status, NULL));
 }
@@ -165,9 +173,12 @@ static bool admit_api(struct request *request)
         return false;
     }
     if (request->route == NULL) {
-        return request_refuse(request, known ? 405 : 404,
-                              "there is no route with this %s; /openapi.json lists the routes",
-                              known ? "method" : "path");
+        char methods[64];
+        return known ? request_refuse(request, 405, "this path has no such method; use %s",
+                                      respond_methods(request, methods))
+                     : request_refuse(
+                           request, 404,
+                           "there is no route with this path; /openapi.json lists the routes");
     }
     request->flags = request->route->flags;
     return admit_rights(request);

@@ -49,9 +49,9 @@ static bool parameter_option(struct request *request, enum cli_option option,
         if (option != CLI_OPT_FROM_CURSOR || !cli_given(&request->ctx.args, option)) {
             add_option(request, option, value.data);
         }
-    } else if (value.len == 0 || http_text_is(value, "true") || http_text_is(value, "1")) {
+    } else if (value.len == 0 || strcasecmp(value.data, "true") == 0 || http_text_is(value, "1")) {
         add_option(request, option, NULL);
-    } else if (!http_text_is(value, "false") && !http_text_is(value, "0")) {
+    } else if (strcasecmp(value.data, "false") != 0 && !http_text_is(value, "0")) {
         return request_refuse(request, 400, "%s takes true or false, not '%.64s'", name,
                               value.data);
     }
@@ -137,6 +137,16 @@ static bool arguments_of_url(struct request *request)
            request_refuse(request, 400, "from is missing; give a tag, a version or a time");
 }
 
+/* A mistyped If-None-Match would match nothing, and so let every write pass. */
+static bool check_tags(struct request *request, const char *list)
+{
+    return list == NULL || strcmp(list, "*") == 0 ||
+           ((list[0] == '"' || strncmp(list, "W/\"", 3) == 0) && list[strlen(list) - 1] == '"' &&
+            strchr(list, '*') == NULL) ||
+           request_refuse(request, 400,
+                          "a condition takes ETags with their quotes, or * without quotes");
+}
+
 static bool arguments_of_conditions(struct request *request)
 {
     const char *match = request->headers[HEADER_IF_MATCH];
@@ -149,26 +159,11 @@ static bool arguments_of_conditions(struct request *request)
                               "only keys and files take If-Match and If-None-Match; in a "
                               "transaction, give a line if_context or if_absent");
     }
-    if (none != NULL) {
-        add_option(request, CLI_OPT_IF_ABSENT, NULL);
-        return (strcmp(none, "*") == 0 && match == NULL && (request->flags & ROUTE_BODY) != 0) ||
-               request_refuse(request, 400,
-                              "this condition is not supported; use either 'If-None-Match: *' "
-                              "with PUT, or If-Match");
+    if (cli_given(&request->ctx.args, CLI_OPT_CONTEXT)) {
+        return request_refuse(request, 400,
+                              "context writes unconditionally; omit it or the header");
     }
-    if (match[0] != '"' || strchr(match + 1, '"') != match + strlen(match) - 1) {
-        return request_refuse(request, 400, "If-Match takes the ETag of one read, with its quotes");
-    }
-    uint8_t *bytes = NULL;
-    size_t len = 0;
-    const bool possible = base64_parse(match + 1, strlen(match) - 2, &bytes, &len) && len > 0;
-    free(bytes);
-    if (!possible) {
-        return request_refuse(request, 412, "this node never sent that ETag; read the value again");
-    }
-    request->condition = strndup(match + 1, strlen(match) - 2);
-    add_option(request, CLI_OPT_IF_CONTEXT, request->condition);
-    return request->condition != NULL || request_check(request, no_memory(&request->ctx));
+    return check_tags(request, match) && check_tags(request, none);
 }
 
 static bool arguments_of_scan(struct request *request)
@@ -231,6 +226,27 @@ static bool type_is(const char *header, const char *type)
     return strcspn(header, "; \t") == strlen(type) && strncasecmp(header, type, strlen(type)) == 0;
 }
 
+/* Also recognizes types such as application/geo+json. */
+static bool type_is_json(const char *header)
+{
+    const char *suffix = header + strcspn(header, "+;");
+    return type_is(header, "application/json") || type_is(suffix, "+json");
+}
+
+/* Returns true if the text means the same in UTF-8 as in the charset that the header declares. */
+static bool charset_fits(const char *header, const struct http_buffer *body)
+{
+    const char *name = strcasestr(header, "charset=");
+    name = name != NULL ? name + strlen("charset=") : "utf-8";
+    name += strspn(name, "\" ");
+    bool ascii = strcasestr(name, "ascii") != NULL || strcasestr(name, "iso-8859-") == name ||
+                 strcasestr(name, "windows-125") == name;
+    for (size_t i = 0; i < body->len && ascii; i++) {
+        ascii = (uint8_t)body->data[i] < 0x80;
+    }
+    return ascii || strcasestr(name, "utf-8") == name || strcasestr(name, "utf8") == name;
+}
+
 /* Content-Type selects how the body is stored. */
 static bool arguments_of_value(struct request *request)
 {
@@ -241,7 +257,7 @@ static bool arguments_of_value(struct request *request)
     if (!http_buffer_append(body, "", 0)) {
         return request_check(request, no_memory(&request->ctx));
     }
-    if (text && !utf8_valid((const uint8_t *)body->data, body->len)) {
+    if (text && !(utf8_valid((const uint8_t *)body->data, body->len) && charset_fits(type, body))) {
         return request_refuse(request, 400,
                               "the text is not UTF-8; convert it, or send it as "
                               "application/octet-stream");
@@ -253,9 +269,10 @@ static bool arguments_of_value(struct request *request)
         return true;
     }
     add_option(request, CLI_OPT_FILE, "-");
-    if (type_is(type, "application/json")) {
+    if (type_is_json(type)) {
         add_option(request, CLI_OPT_JSON_VALUE, NULL);
-    } else if (type_is(type, "application/msgpack") || type_is(type, "application/vnd.msgpack")) {
+    } else if (type_is(type, "application/msgpack") || type_is(type, "application/vnd.msgpack") ||
+               type_is(type, "application/x-msgpack")) {
         add_option(request, CLI_OPT_MSGPACK, NULL);
     }
     return true;

@@ -35,6 +35,23 @@ bool http_server_url(char url[HTTP_URL_BYTES])
     return false;
 }
 
+bool http_is_request(const struct cli_context *ctx)
+{
+    (void)ctx;
+    return false;
+}
+
+bool http_has_condition(const struct cli_context *ctx)
+{
+    return http_is_request(ctx);
+}
+
+int http_check_condition(struct cli_context *ctx, const meshsync_entry *entry)
+{
+    (void)entry;
+    return cli_fail(ctx, MESHSYNC_E_UNSUPPORTED, "%s", disabled);
+}
+
 static meshsync_status disabled_check(const struct settings *settings, meshsync_error *error)
 {
     return settings->http.listen == NULL

@@ -6,8 +6,10 @@
 #include <string.h>
 
 #include "commands.h"
+#include "commands/read_snapshot.h"
 #include "commit.h"
 #include "http/request.h"
+#include "http/server.h"
 #include "lookup.h"
 
 enum {
@@ -65,15 +67,33 @@ static bool execute_send(struct request *request, const void *data, size_t len)
     return !request->interrupted;
 }
 
+/* Collects a list while there is room, since its snapshot would not last for a slow client. */
+static bool execute_list(struct request *request, const void *data, size_t len)
+{
+    struct http_buffer *out = &request->out;
+    const bool sending = request->sent_ms != 0;
+    if (!sending && out->len + len <= HTTP_BODY_BYTES_MAX &&
+        request->server->bodies_bytes < HTTP_BODIES_BYTES_MAX / 2 &&
+        execute_may_continue(request) && execute_count_stream(request) &&
+        http_buffer_append(out, data, len)) {
+        request->list_bytes += len;
+        request->server->bodies_bytes += len;
+        return true;
+    }
+    return request->code == CLI_EXIT_DONE &&
+           (sending || out->len == 0 || execute_send(request, out->data, out->len)) &&
+           execute_send(request, data, len);
+}
+
 static bool execute_write(void *self, enum io_stream stream, const void *data, size_t len)
 {
     struct request *request = self;
     if (stream == IO_ERR) {
         return http_buffer_append(&request->err, data, len);
     }
-    return (request->flags & (ROUTE_LIST | ROUTE_EVENTS)) != 0
-               ? execute_send(request, data, len)
-               : http_buffer_append(&request->out, data, len);
+    return (request->flags & ROUTE_EVENTS) != 0 ? execute_send(request, data, len)
+           : (request->flags & ROUTE_LIST) != 0 ? execute_list(request, data, len)
+                                                : http_buffer_append(&request->out, data, len);
 }
 
 static ssize_t execute_read(void *self, void *data, size_t len)
@@ -112,6 +132,37 @@ bool request_set_etag(struct request *request, const char *context)
         (void)stpcpy(stpcpy(stpcpy(request->etag, "\""), context), "\"");
     }
     return request->etag != NULL;
+}
+
+bool http_is_request(const struct cli_context *ctx)
+{
+    return ctx->io.ops == &request_io_ops;
+}
+
+bool http_has_condition(const struct cli_context *ctx)
+{
+    const struct request *request = http_is_request(ctx) ? ctx->io.self : NULL;
+    return request != NULL && (request->headers[HEADER_IF_MATCH] != NULL ||
+                               request->headers[HEADER_IF_NONE_MATCH] != NULL);
+}
+
+int http_check_condition(struct cli_context *ctx, const meshsync_entry *entry)
+{
+    struct request *request = ctx->io.self;
+    if (entry == NULL) {
+        return request->headers[HEADER_IF_MATCH] == NULL
+                   ? CLI_EXIT_DONE
+                   : cli_fail(ctx, MESHSYNC_E_CONFLICT, "the key or field does not exist");
+    }
+    char *context = base64_text(entry->context.data, entry->context.len);
+    const bool good = entry->kind != ENTRY_VALUE || request_set_etag(request, context);
+    const unsigned status = good ? respond_condition(request) : 0;
+    free(context);
+    free(request->etag); /* It does not describe the new value. */
+    request->etag = NULL;
+    return status == 0     ? no_memory(ctx)
+           : status == 304 ? cli_fail(ctx, MESHSYNC_E_CONFLICT, "the key or field already exists")
+                           : request->code;
 }
 
 static void execute_event_id(struct io *io, const char *cursor)

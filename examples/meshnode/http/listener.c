@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "http/syntax.h"
@@ -19,7 +20,9 @@
 #define TLS_PRIORITIES "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1"
 
 enum {
-    LISTENER_SURPLUS_MAX = 32,         /* Connections that are accepted only to be told 503. */
+    /* Connections that are accepted only to be told 503. */
+    LISTENER_SURPLUS_MIN = 32,
+    LISTENER_SURPLUS_MAX = 1024,
     LISTENER_BUFFER_BYTES = 32 * 1024, /* For each connection. Each request clears it. */
     /* With more unsent bytes in the kernel, a slow reader would seem idle for a long time. */
     LISTENER_UNSENT_BYTES_MAX = 128 * 1024
@@ -84,8 +87,9 @@ static void listener_end(void *user, struct MHD_Connection *connection, void **s
                          enum MHD_RequestTerminationCode reason)
 {
     const struct http_listener *listener = user;
-    (void)connection;
     (void)reason;
+    (void)mhd.set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT,
+                                    (unsigned)HTTP_IDLE_S_MAX);
     if (*state != NULL) {
         listener->handler.end(*state);
         *state = NULL;
@@ -116,7 +120,7 @@ void http_connection_touch(struct MHD_Connection *connection)
 {
     (void)mhd.set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, 0U);
     (void)mhd.set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT,
-                                    (unsigned)HTTP_IDLE_S_MAX);
+                                    (unsigned)HTTP_STALL_S_MAX);
 }
 
 bool http_transport_check(const char *cert, const char *key, char message[CLI_MESSAGE_BYTES_MAX])
@@ -170,6 +174,19 @@ static bool listener_bind(struct http_listener *listener, const char *text)
     return true;
 }
 
+/* A client without a pool limit, such as Node's fetch, connects once for each request of a burst.
+ * It can safely repeat a write after 503, but not after a closed connection. Most descriptors must
+ * remain for the store and its peers. */
+static unsigned listener_surplus(const struct http_listener *listener)
+{
+    struct rlimit files;
+    if (listener->serve != NULL || getrlimit(RLIMIT_NOFILE, &files) != 0) {
+        return LISTENER_SURPLUS_MIN;
+    }
+    return files.rlim_cur / 8 < LISTENER_SURPLUS_MAX ? (unsigned)(files.rlim_cur / 8)
+                                                     : LISTENER_SURPLUS_MAX;
+}
+
 static struct MHD_Daemon *listener_start(struct http_listener *listener)
 {
     const struct http_handler *handler = &listener->handler;
@@ -179,7 +196,7 @@ static struct MHD_Daemon *listener_start(struct http_listener *listener)
     /* clang-format off */
     return mhd.start_daemon(flags, 0, NULL, NULL, listener_step, listener,
         MHD_OPTION_LISTEN_SOCKET, listener->fd,
-        MHD_OPTION_CONNECTION_LIMIT, (unsigned)(HTTP_CONNECTIONS_MAX + LISTENER_SURPLUS_MAX),
+        MHD_OPTION_CONNECTION_LIMIT, HTTP_CONNECTIONS_MAX + listener_surplus(listener),
         MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S_MAX,
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)LISTENER_BUFFER_BYTES,
         MHD_OPTION_URI_LOG_CALLBACK, listener_begin, listener,

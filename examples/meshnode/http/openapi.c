@@ -161,7 +161,7 @@ static const struct {
     {ROUTE_FIELD, false, "field", "query", "a field of a map, as FIELD[.FIELD...]"},
     {ROUTE_VERSIONS, true, "from", "query", "the earlier version: a tag, a token or a time"},
     {ROUTE_VERSIONS, false, "to", "query", "the later version (default: the current one)"},
-    {ROUTE_CONDITION, false, "If-Match", "header", "the ETag that the value must still have"},
+    {ROUTE_CONDITION, false, "If-Match", "header", "the value's ETag, or '*' if it must exist"},
     {ROUTE_CONDITION | ROUTE_BODY, false, "If-None-Match", "header", "'*' to write only a new key"},
     {ROUTE_CONDITION | ROUTE_AFTER, false, "If-None-Match", "header", "the ETag of a cached copy"},
     {ROUTE_FILE | ROUTE_AFTER, false, "Range", "header", "one range, such as bytes=0-99"},
@@ -264,7 +264,8 @@ static json_t *openapi_input(const struct http_route *route)
     }
     if (!http_route_has_key(route)) {
         json_t *line = schema_named("operation");
-        return with(content_of("application/json", json_incref(line)), "application/x-ndjson",
+        json_t *list = with(of_type("array"), "items", json_incref(line));
+        return with(content_of("application/json", list), "application/x-ndjson",
                     media_stream(line));
     }
     return with(with(content_binary(), "application/json", json_pack("{s:{}}", "schema")),

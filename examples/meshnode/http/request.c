@@ -136,9 +136,11 @@ static bool request_on_headers(struct request *request, const struct http_call *
     const uint64_t bytes = length != NULL ? strtoull(length, NULL, 10) : 0;
     const uint32_t upload = ROUTE_FILE | ROUTE_BODY;
     if (admitted && request_body_fits(request, bytes) && request->route != NULL &&
-        request_arguments(request) && request_reserve(request) &&
-        (request->flags & upload) == upload) {
-        request_spawn(request);
+        request_arguments(request) && request_reserve(request)) {
+        http_connection_touch(request->connection);
+        if ((request->flags & upload) == upload) {
+            request_spawn(request);
+        }
     }
     const bool at_once = request->closes || request->headers[HEADER_EXPECT] != NULL ||
                          bytes > REQUEST_DISCARD_BYTES_MAX;
@@ -276,12 +278,11 @@ void request_end(void *state)
     download_free(request->download);
     request->server->streams -= request->is_stream ? 1 : 0;
     request->server->commands -= request->counted ? 1 : 0;
-    request->server->bodies_bytes -= request->body.len;
+    request->server->bodies_bytes -= request->body.len + request->list_bytes;
     io_fini(&request->ctx.io);
     free(request->body.data);
     free(request->out.data);
     free(request->err.data);
-    free(request->condition);
     free(request->etag);
     free(request);
 }

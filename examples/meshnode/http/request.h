@@ -78,7 +78,7 @@ struct request {
 
     struct cli_context ctx;
     char *argv[6];
-    char *field, *after, *condition;                 /* Only `condition` is owned. */
+    char *field, *after;
     char option_text[2 * MESHSYNC_CURSOR_BYTES_MAX]; /* A default --from or --limit. */
     bool unlimited;                                  /* A scan without ?limit. */
     struct http_buffer body;
@@ -89,6 +89,7 @@ struct request {
     int code;
     unsigned refusal; /* The status of the error, or 0 to derive it from ctx.status. */
     struct http_buffer out, err;
+    size_t list_bytes; /* The part of `out` that counts in server->bodies_bytes. */
     uint64_t lines;
     uint64_t checked_ms, sent_ms;
     bool interrupted; /* The command was told to stop, so its output may be incomplete. */
@@ -159,8 +160,10 @@ bool respond_file(struct request *request);
  * names and values in turn, and ends with NULL. A header whose value is NULL is omitted. */
 bool respond(struct request *request, unsigned status, struct MHD_Response *response,
              const char *const *headers);
-/* Evaluates the conditions of a read. Returns 200, 304, or 412 after reporting the error. */
+/* Evaluates the conditions for `etag`. Returns 200, 304, or 412 after reporting the error. */
 unsigned respond_condition(struct request *request);
+/* Lists the methods that the path has. */
+const char *respond_methods(const struct request *request, char text[64]);
 void download_free(struct download *download);
 
 #endif

@@ -80,7 +80,7 @@ bool respond_page(struct request *request)
 static unsigned respond_status(const struct request *request)
 {
     switch (request->ctx.status) {
-    case MESHSYNC_E_INVALID: /* An ETag of another node is a failed condition, not a mistake. */
+    case MESHSYNC_E_INVALID: /* A context of another node is a failed condition, not a mistake. */
         return strstr(request->err.data, "context is malformed or from another store") != NULL
                    ? 412
                    : 400;
@@ -108,7 +108,7 @@ static unsigned respond_status(const struct request *request)
     }
 }
 
-static const char *respond_methods(const struct request *request, char text[64])
+const char *respond_methods(const struct request *request, char text[64])
 {
     char *end = text;
     for (const struct http_route *route = http_routes; route->method != NULL; route++) {
@@ -164,11 +164,12 @@ unsigned respond_condition(struct request *request)
     const char *match = request->headers[HEADER_IF_MATCH];
     const char *none = request->headers[HEADER_IF_NONE_MATCH];
     const char *tag = request->etag != NULL ? request->etag : "";
-    if (match != NULL && !http_etag_listed(match, tag, false)) {
-        (void)request_refuse(request, 412, "the value has changed; read it without If-Match");
+    if (match != NULL && !http_etag_listed(match, tag)) {
+        (void)request_refuse(
+            request, 412, "the value has changed, or the ETag is from another node; read it again");
         return 412;
     }
-    return none != NULL && http_etag_listed(none, tag, true) ? 304 : 200;
+    return none != NULL && http_etag_listed(none, tag) ? 304 : 200;
 }
 
 static ssize_t respond_more(void *user, uint64_t position, char *data, size_t len)
@@ -185,8 +186,9 @@ static ssize_t respond_more(void *user, uint64_t position, char *data, size_t le
 bool respond_result(struct request *request)
 {
     struct cli_context *ctx = &request->ctx;
-    const char *type = (request->flags & ROUTE_EVENTS) != 0 ? "text/event-stream"
-                       : (request->flags & ROUTE_LIST) != 0 ? "application/x-ndjson"
+    /* Without a charset, some clients decode these as Latin-1. */
+    const char *type = (request->flags & ROUTE_EVENTS) != 0 ? "text/event-stream; charset=utf-8"
+                       : (request->flags & ROUTE_LIST) != 0 ? "application/x-ndjson; charset=utf-8"
                                                             : "application/json";
     if (request->threaded) {
         /* Version 0.9.75 sends a final chunk even for HEAD, which would corrupt the next reply. */

@@ -32,6 +32,8 @@ const struct http_route http_routes[] = {
     {ROUTE("PUT", COLLECTION "/files/{key}"), "upload", "Store a file of any size", "put", "write",
      TOKEN_WRITE, ROUTE_ENTRY | ROUTE_FILE | ROUTE_BODY | ROUTE_WAITS,
      CLI_OPTIONS(WRITE_OPTIONS, CLI_OPT_TTL, CLI_OPT_CONTEXT, CLI_OPT_BASE)},
+    {ROUTE("DELETE", COLLECTION "/files/{key}"), "deleteFile", "Delete a file", "del", "write",
+     TOKEN_WRITE, ROUTE_ENTRY, CLI_OPTIONS(WRITE_OPTIONS, CLI_OPT_CONTEXT, CLI_OPT_MASS)},
     {ROUTE("GET", COLLECTION "/content/{key}"), "holders", "Show which nodes have a file",
      "content info", "content-info-key", TOKEN_READ, ROUTE_AFTER | ROUTE_WAITS,
      CLI_OPTIONS(CLI_OPT_AT)},
@@ -41,7 +43,7 @@ const struct http_route http_routes[] = {
      CLI_OPTIONS(CLI_OPT_TYPE, CLI_OPT_VIEW, CLI_OPT_PRIORITY, CLI_OPT_GUARD, CLI_OPT_TTL,
                  CLI_OPT_RETENTION, CLI_OPT_COLUMNS, CLI_OPT_TYPED_KEY, CLI_OPT_BY_COLUMN,
                  CLI_OPT_WIDEN)},
-    {ROUTE("POST", SPACE "/txn"), "txn", "Apply JSON lines as one transaction", "txn", "txn",
+    {ROUTE("POST", SPACE "/txn"), "txn", "Apply operations as one transaction", "txn", "txn",
      TOKEN_WRITE, ROUTE_BODY, CLI_OPTIONS(WRITE_OPTIONS, CLI_OPT_TTL, CLI_OPT_MASS)},
     {ROUTE("GET", SPACE "/events"), "events", "Follow local and remote writes", "watch", "watch",
      TOKEN_READ, ROUTE_EVENTS | ROUTE_WAITS,
@@ -98,7 +100,8 @@ bool http_route_matches(const struct http_route *route, const struct http_target
             return false;
         }
         const size_t len = strcspn(at, "/");
-        if (*at != '{' && (len != segment->len || memcmp(at, segment->data, len) != 0)) {
+        if (*at == '{' ? segment->len == 0 && i + 1 < HTTP_SEGMENTS_MAX
+                       : len != segment->len || memcmp(at, segment->data, len) != 0) {
             return false;
         }
         at += len;

@@ -12,4 +12,11 @@ extern const struct daemon_service http_service;
 /* Gets the API's URL, such as "http://127.0.0.1:8080". Returns false if the API is off. */
 bool http_server_url(char url[HTTP_URL_BYTES]);
 
+/* Returns true if the command serves a request, whose sender would overlook a warning. */
+bool http_is_request(const struct cli_context *ctx);
+/* Returns true for a request with If-Match or If-None-Match. */
+bool http_has_condition(const struct cli_context *ctx);
+/* Evaluates them for the current entry, or NULL if there is none. Returns an exit code. */
+int http_check_condition(struct cli_context *ctx, const meshsync_entry *entry);
+
 #endif

@@ -103,10 +103,10 @@ enum http_range http_range_parse(const char *text, uint64_t size, uint64_t *firs
     return HTTP_RANGE_VALID;
 }
 
-bool http_etag_listed(const char *list, const char *tag, bool weak)
+bool http_etag_listed(const char *list, const char *tag)
 {
     for (const char *at = list; *at != '\0'; at += strspn(at, ", \t")) {
-        at += weak && strncmp(at, "W/", 2) == 0 ? 2 : 0;
+        at += strncmp(at, "W/", 2) == 0 ? 2 : 0;
         const size_t len = strcspn(at, ", \t");
         if (len > 0 && len == strlen(tag) && memcmp(at, tag, len) == 0) {
             return true;

@@ -35,8 +35,10 @@ bool http_text_is(struct http_text text, const char *word);
 enum http_range { HTTP_RANGE_IGNORED, HTTP_RANGE_VALID, HTTP_RANGE_OUTSIDE };
 /* Parses a Range header. Only a valid one sets *first and *count. */
 enum http_range http_range_parse(const char *text, uint64_t size, uint64_t *first, uint64_t *count);
-/* Returns true if an If-Match or If-None-Match header matches a tag, which includes its quotes. */
-bool http_etag_listed(const char *list, const char *tag, bool weak);
+/* Returns true if an If-Match or If-None-Match header matches a tag, which includes its quotes. A
+ * proxy that compresses a response marks its tag as weak, but the tag still identifies the
+ * value. */
+bool http_etag_listed(const char *list, const char *tag);
 /* Returns the length of the name in "NAME" or "NAME:PORT", or 0 if the text has another form. */
 size_t http_host_length(const char *host);
 /* Returns true for localhost and IP literals, which DNS cannot rebind. */

@@ -11,7 +11,10 @@
 enum {
     HTTP_CONNECTIONS_MAX = 256, /* Each has a thread. */
     HTTP_HEADERS_BYTES_MAX = 16 * 1024,
-    HTTP_IDLE_S_MAX = 10
+    HTTP_IDLE_S_MAX = 10,
+    /* Replaces the idle limit during an authorized request. TCP shows a reader's progress only in
+     * large steps, and the source of an upload may pause. */
+    HTTP_STALL_S_MAX = 600
 };
 
 #define HTTP_FUNCTIONS(X)                                                                          \
@@ -19,9 +22,10 @@ enum {
     X(quiesce_daemon)                                                                              \
     X(stop_daemon)                                                                                 \
     X(get_connection_values)                                                                       \
-    X(lookup_connection_value) X(get_connection_info) X(set_connection_option)                     \
-        X(create_response_from_buffer) X(create_response_from_callback) X(add_response_header)     \
-            X(queue_response) X(destroy_response)
+    X(lookup_connection_value)                                                                     \
+    X(get_connection_info) X(set_connection_option) X(create_response_from_buffer)                 \
+        X(create_response_from_callback) X(add_response_header) X(queue_response)                  \
+            X(destroy_response)
 #define HTTP_FUNCTION_MEMBER(name) __typeof__(MHD_##name) *(name);
 extern struct http_functions {
     HTTP_FUNCTIONS(HTTP_FUNCTION_MEMBER)
@@ -56,7 +60,7 @@ struct http_listener *http_listen(const char *address, const struct http_listene
 bool http_transport_check(const char *cert, const char *key, char message[CLI_MESSAGE_BYTES_MAX]);
 /* Returns true if the connection exceeded HTTP_CONNECTIONS_MAX when it arrived. */
 bool http_connection_is_surplus(struct MHD_Connection *connection);
-/* Restarts the idle timer, so that the client is not blamed for time that the node took. */
+/* Gives the client HTTP_STALL_S_MAX from now, until the request ends. */
 void http_connection_touch(struct MHD_Connection *connection);
 
 #endif

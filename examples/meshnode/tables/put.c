@@ -45,6 +45,23 @@ static meshsync_status put_fail(struct tables *tables, meshsync_status status, c
     return status;
 }
 
+/* The library would advise adding a key column to the schema. */
+static void put_explain_key(struct tables *tables, const struct open_table *table,
+                            const json_t *object)
+{
+    const meshsync_error cause = tables->error;
+    meshsync_table_info info;
+    const size_t count = tables_info(tables, table, &info) == MESHSYNC_OK ? info.key_count : 0;
+    tables->error = cause;
+    for (size_t i = 0; i < count; i++) {
+        if (json_object_get(object, info.key[i].name) != NULL) {
+            (void)snprintf(tables->error.message, sizeof tables->error.message,
+                           "column \"%s\" is part of the key: omit it from the row",
+                           info.key[i].name);
+        }
+    }
+}
+
 static meshsync_status put_object(struct tables *tables, const struct open_table *table,
                                   meshsync_txn *txn, const struct row_write *write, json_t *object)
 {
@@ -72,6 +89,9 @@ static meshsync_status put_object(struct tables *tables, const struct open_table
     }
     meshsync_status status = good ? meshsync_table_put(table->handle, txn, &row, &tables->error)
                                   : put_fail(tables, MESHSYNC_E_NO_MEMORY, "out of memory");
+    if (status == MESHSYNC_E_INVALID) {
+        put_explain_key(tables, table, object);
+    }
     for (size_t i = 0; i < row.cells_count; i++) {
         free(texts[i]);
     }
