@@ -17,15 +17,13 @@ enum {
     HTTP_STALL_S_MAX = 600
 };
 
-#define HTTP_FUNCTIONS(X)                                                                          \
-    X(start_daemon)                                                                                \
-    X(quiesce_daemon)                                                                              \
-    X(stop_daemon)                                                                                 \
-    X(get_connection_values)                                                                       \
-    X(lookup_connection_value)                                                                     \
-    X(get_connection_info) X(set_connection_option) X(create_response_from_buffer)                 \
-        X(create_response_from_callback) X(add_response_header) X(queue_response)                  \
-            X(destroy_response)
+/* clang-format off */
+#define HTTP_FUNCTIONS(X) \
+    X(start_daemon) X(quiesce_daemon) X(stop_daemon) X(get_connection_values) \
+    X(lookup_connection_value) X(get_connection_info) X(set_connection_option) \
+    X(create_response_from_buffer) X(create_response_from_callback) X(add_response_header) \
+    X(queue_response) X(destroy_response)
+/* clang-format on */
 #define HTTP_FUNCTION_MEMBER(name) __typeof__(MHD_##name) *(name);
 extern struct http_functions {
     HTTP_FUNCTIONS(HTTP_FUNCTION_MEMBER)
