@@ -14,10 +14,10 @@ check="$demo git g++ cmake binutils clang python3 libcmocka-dev jq
     python3-dev python3-pytest python3-numpy python3-hypothesis"
 campaign="$check clang-format clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     e2fsprogs xfsprogs btrfs-progs libfaketime prometheus debhelper systemd
-    zsh fish python3-venv curl openssl nodejs npm chromium"
+    zsh fish python3-venv curl openssl nodejs npm chromium procps"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"
-packaging="$campaign lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2 procps"
+packaging="$campaign lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2"
 case $purpose in
 build) packages=$build ;;
 bench) packages=$bench ;;

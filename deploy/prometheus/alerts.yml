@@ -17,14 +17,27 @@ groups:
       # devices that the spaces have admitted.
       - alert: Isolated
         expr: |
-          max without (space) (meshsync_space_peers) == 0
-          and max without (space) (meshsync_space_devices > 1 or meshsync_space_admitted == 0)
+          meshsync_space_peers == 0
+          and (meshsync_space_devices > 1 or meshsync_space_admitted == 0)
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} syncs with no other node"
+          summary: "{{ $labels.instance }} syncs {{ $labels.space }} with no other node"
           runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/isolated.md
+
+      # Only scraped nodes are compared, so a sleeping laptop is no partition. Isolated covers the
+      # nodes without peers.
+      - alert: Partitioned
+        expr: |
+          count by (space_id) (count_values by (space_id) ("side",
+            meshsync_space_partition and ignoring (space_id) meshsync_space_peers > 0)) > 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The nodes of space {{ $labels.space_id }} have split into {{ $value }} groups"
+          runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/partitioned.md
 
       # A busy peer always lacks some recent changes. The lag of a peer that downloads a signed
       # snapshot falls only at the end.

@@ -45,6 +45,48 @@ tests:
         exp_samples: [{labels: '{alertname="Isolated"}', value: 1}]
       - {eval_time: 10m, expr: *firing}
 
+  - name: a device is revoked in one of two spaces
+    interval: 1m
+    input_series:
+      - series: 'meshsync_space_peers{space="s"}'
+        values: 0x9 1x9
+      - series: 'meshsync_space_admitted{space="s"}'
+        values: 0x9 1x9
+      - series: 'meshsync_space_peers{space="t"}'
+        values: 2x19
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="Isolated"}', value: 1}]
+      - {eval_time: 10m, expr: *firing}
+
+  - name: a mesh splits, and neither a namesake nor a node without peers is a side
+    interval: 1m
+    input_series:
+      - series: 'meshsync_space_partition{instance="a",space="s",space_id="1"}'
+        values: 7x19
+      - series: 'meshsync_space_peers{instance="a",space="s"}'
+        values: 1x19
+      - series: 'meshsync_space_partition{instance="b",space="alias",space_id="1"}'
+        values: 8x9 7x9
+      - series: 'meshsync_space_peers{instance="b",space="alias"}'
+        values: 1x19
+      - series: 'meshsync_space_partition{instance="c",space="s",space_id="2"}'
+        values: 9x19
+      - series: 'meshsync_space_peers{instance="c",space="s"}'
+        values: 1x19
+      - series: 'meshsync_space_partition{instance="d",space="s",space_id="1"}'
+        values: 5x19
+      - series: 'meshsync_space_peers{instance="d",space="s"}'
+        values: 0x19
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="Partitioned"}', value: 1}]
+      - {eval_time: 10m, expr: *firing}
+
   - name: a node is the only device
     interval: 1m
     input_series:

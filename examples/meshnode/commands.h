@@ -31,6 +31,8 @@ int cmd_peers(struct cli_context *ctx, int argc, char **argv);
 int cmd_doctor(struct cli_context *ctx, int argc, char **argv);
 /* Takes the place of cmd_doctor() if the store is too damaged to open. */
 int cmd_doctor_unreadable(struct cli_context *ctx, const meshsync_error *error);
+/* Takes the place of cmd_doctor() if the running node does not respond. */
+int cmd_doctor_frozen(struct cli_context *ctx);
 int cmd_survey(struct cli_context *ctx, int argc, char **argv);
 
 /* Access queries. */

@@ -207,6 +207,9 @@ static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
  * still starting. */
 static int dispatch_to_node(struct cli_context *ctx, int in_fd)
 {
+    if (ctx->command->handler == cmd_doctor && control_is_frozen(ctx->dir)) {
+        return cmd_doctor_frozen(ctx);
+    }
     const uint64_t begin_ms = monotonic_ms();
     for (;;) {
         int fd = control_socket(ctx->dir, false);

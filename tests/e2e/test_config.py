@@ -95,6 +95,13 @@ def errors(checks, place):
         message = answer.error().get("message", "")
         checks.that(answer.code == 2 and f"bad:{len(text.splitlines())}: " in message and
                     says in message and SECRET not in message, repr(text[:50]), answer)
+    for mesh, metrics, web, collide in (
+            ("0.0.0.0:1", "1", "2", True), ("127.0.0.1:1", "2", "localhost:1", True),
+            ("unix:1", "[::]:2", "[::1]:2", True), ("127.0.0.2:1", "1", "[::1]:1", False),
+            ("127.0.0.1:0", "0", "0", False)):
+        text = f"[node]\nlisten = {mesh}\nmetrics = {metrics}\n[http]\nlisten = {web}"
+        answer = check(place.write("ports", text))
+        checks.equal((answer.code, "its own port" in answer.err), (2 * collide, collide), text)
     os.mkfifo(place.path("pipe"))
     for path, says in ((place.folder, "directory"), (place.path("none"), "No such"),
                        (place.write("piped", "[http]\ntoken_file = pipe"), "regular"),

@@ -431,6 +431,16 @@ def tokens(scene):
     scene.shows("Sign in")
 
 
+def revoked(scene):
+    do(scene.birch, "space", "create", "lent")
+    do(scene.amber, "space", "join", do(scene.birch, "space", "invite", "lent")["ticket"])
+    scene.go("overview?space=lent")
+    scene.shows("All 2 nodes are in sync")
+    do(scene.birch, "access", "revoke", "lent", do(scene.amber, "id")["id"])
+    scene.shows("This node is refused", "was removed", within=".verdict")
+    scene.go("overview?space=lab")
+
+
 def link_with_tls(scene):
     node, cert, key = scene.place.node("tls"), scene.place.path("cert"), scene.place.path("key")
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj",
@@ -443,7 +453,7 @@ def link_with_tls(scene):
 
 STEPS = (empty_states, healthy_mesh, only_a_click_writes, lag_has_a_direction, cut_off, values,
          message_pack, collection_kinds, paging, updates_keep_the_place, partition_and_healing,
-         file_transfer, keyboard_and_theme, node_down, tokens, link_with_tls)
+         file_transfer, keyboard_and_theme, revoked, node_down, tokens, link_with_tls)
 
 
 def test(checks):

@@ -7,9 +7,11 @@ usage: test_diagnosis.py [SCENARIO...]"""
 import contextlib
 import os
 import re
+import signal
 import socket
 import subprocess
 import sys
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 from diagnosis import SECONDS, do, id_of, paste, run_scenes  # noqa: E402
@@ -334,9 +336,34 @@ def files(scene, checks):
     checks.equal(scene.finds(a, "folder-blocked", "--mesh", *PATIENT), own, "a remote finding")
 
 
+def frozen(scene, checks):
+    a, b = scene.pair("--log-level", "warn")
+    do(a, "space", "create", "t")
+    do(b, "space", "join", do(a, "space", "invite", "t")["ticket"])
+    do(b, "access", "name", "s", "only-here")
+    assert converged((a, b), "s", SECONDS) and converged((a, b), "t", SECONDS)
+    peer = id_of(b)
+
+    def logs(news):
+        line = re.compile(f"{peer[:8]} is {news}.*{peer[:16]}")
+        checks.that(until(lambda: line.search(Path(a.log).read_text()), SECONDS), f"log: {news}")
+
+    b.process.send_signal(signal.SIGSTOP)
+    try:
+        os.waitpid(b.process.pid, os.WUNTRACED)
+        scene.finds(b, "not-responding")
+        logs("unreachable")
+        checks.equal(scene.codes(a).count("node-unreachable"), 1, "one finding for both spaces")
+    finally:
+        b.process.send_signal(signal.SIGCONT)
+    logs("reachable again")
+    scene.healthy(a, b)
+
+
 def test(checks):
     scenarios = (partition, busy, repeated_surveys, silent_nodes, full_store, metered, paused, slow,
-                 clocks, missing_causes, redial, member_left, large_space, damage, diverged, files)
+                 clocks, missing_causes, redial, member_left, large_space, damage, diverged, files,
+                 frozen)
     run_scenes(checks, *[one for one in scenarios if one.__name__ in sys.argv or not sys.argv[1:]])
 
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
 from scrape import get, must, samples, start, url_of  # noqa: E402
-from support import ROOT, Place, main, until  # noqa: E402
+from support import ROOT, Place, converged, main, until  # noqa: E402
 
 RULES = Path(ROOT, "deploy/prometheus/alerts.yml")
 ROWS = 777
@@ -160,6 +160,19 @@ def diverging_pair(place):
     return wrong, right
 
 
+def split_mesh(place):
+    """Returns a node of each of two pairs, which have restarted and know only their own side."""
+    nodes = mesh(place, "east", "east2", "west", "west2")
+    assert converged(nodes, "s", 60)
+    for node in nodes:
+        node.stop()
+    options = ["--metrics", "0", "--no-remember", "--exchange", "none"]
+    for hub, spoke in (nodes[:2], nodes[2:]):
+        assert hub.start(listen=[f"unix:{hub.folder}.sock"], extra=options)
+        assert spoke.start(listen=(), peers=[hub.address()], extra=options)
+    return nodes[::2]
+
+
 def dashboard(checks, query):
     board = json.loads(Path(ROOT, "deploy/grafana/meshsync.json").read_text())
     queries = [target["expr"] for panel in board["panels"] for target in panel.get("targets", ())]
@@ -195,6 +208,7 @@ def test(checks):
         assert until(lambda: samples(late)['space_peers{space="s"}'], 60)
         limited, _ = mesh(place, "limited", "slow", options=["--rate", "16384"])
         wrong, right = diverging_pair(place)
+        east, west = split_mesh(place)
         lasting = lasting_faults(place) | {("ReplicationSlow", "slow")}
 
         seen = set()
@@ -211,7 +225,8 @@ def test(checks):
                 must(limited, "put", "s", "c", "k", os.urandom(16000).hex())
 
         def alerts(selector):
-            found = {(row["alertname"], row["instance"]) for row in query(selector)}
+            found = {(row["alertname"], row.get("instance") or row["space_id"])
+                     for row in query(selector)}
             seen.update(found)
             return found
 
@@ -222,12 +237,16 @@ def test(checks):
         ever = "count_over_time(ALERTS[1h])"
         work()
         with prometheus(place) as query:
-            expect({("Isolated", "wrong")}, "ALERTS", 120)
+            split = ("Partitioned", east.json("space", "info", "s").one()["id"][:8])
+            expect({("Isolated", "wrong"), split}, "ALERTS", 120)
+            must(east, "peer", "add", west.address())
             must(wrong, "peer", "add", right.address())
             expect(lasting | {("Diverged", "wrong")}, ever, 120)
             checks.that(until(lambda: work() or not query(
                 'ALERTS{alertname=~"Diverged|Isolated",instance=~"wrong|right"}'), 120, pause=1),
                 "reconnecting and the automatic repair clear their alerts")
+            checks.that(until(lambda: work() or not query('ALERTS{alertname="Partitioned"}'), 120,
+                              pause=1), "one link between the sides ends a partition")
             if "--firing" in sys.argv:
                 expect(lasting, 'ALERTS{alertstate="firing"}', 1100)
             # Other programs on this machine can make three of the alerts pending, but not firing.

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/time.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -48,13 +49,18 @@ static bool control_attach(int fd, int dir_fd, bool listening)
            listen(fd, 64) == 0;
 }
 
-int control_socket(const char *dir, bool listening)
+/* A timeout of zero means no limit. */
+static int control_open(const char *dir, bool listening, struct timeval timeout)
 {
     int dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0) {
         return -1;
     }
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd >= 0 && timeout.tv_sec > 0) { /* connect() blocks too, once the backlog is full. */
+        (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+        (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+    }
     if (fd >= 0 && !control_attach(fd, dir_fd, listening)) {
         int error = errno;
         (void)close(fd);
@@ -65,6 +71,25 @@ int control_socket(const char *dir, bool listening)
     (void)close(dir_fd);
     errno = error;
     return fd;
+}
+
+int control_socket(const char *dir, bool listening)
+{
+    return control_open(dir, listening, (struct timeval){.tv_sec = 0});
+}
+
+/* A node of any release closes a connection that ends without a request. */
+bool control_is_frozen(const char *dir)
+{
+    const int fd =
+        control_open(dir, false, (struct timeval){.tv_sec = CONTROL_REQUEST_MS_MAX / 1000});
+    if (fd < 0) {
+        return errno == EAGAIN;
+    }
+    char byte = 0;
+    const bool frozen = shutdown(fd, SHUT_WR) == 0 && recv(fd, &byte, 1, 0) < 0 && errno == EAGAIN;
+    (void)close(fd);
+    return frozen;
 }
 
 void control_remove(const char *dir)

@@ -61,6 +61,8 @@ uint32_t control_head_len(const uint8_t head[CONTROL_HEAD_BYTES]);
 /* Returns a connected or listening socket for DIR/control.sock, or -1 with errno set. The path may
  * exceed the length limit of a Unix socket address. */
 int control_socket(const char *dir, bool listening);
+/* Returns true if a node listens, but serves no connection within CONTROL_REQUEST_MS_MAX. */
+bool control_is_frozen(const char *dir);
 /* Removes DIR/control.sock. */
 void control_remove(const char *dir);
 

@@ -17,6 +17,7 @@ struct daemon {
     struct cli_context *run;  /* The 'run' command, whose output only service callbacks may use. */
 
     /* The state of each service, which defines the type. */
+    struct event_log *event_log;
     struct tokens *tokens;
     struct audit *audit;
     struct metrics *metrics;

@@ -128,12 +128,13 @@ static void connection_member(struct probe *probe, const struct device *device)
     } else if (device->state == MESHSYNC_MEMBER_LEFT && !device->connected) {
         report_add(report, &probe->origin, FINDING_NODE_STOPPED, device->id, "%s was stopped",
                    label);
-        report_evidence(report, "it announced its shutdown %" PRIu64 " s ago", age_s);
+        report_evidence(report, "it announced its shutdown at least %" PRIu64 " s ago", age_s);
     } else if (dead || (device->state == MESHSYNC_MEMBER_SUSPECT && !device->connected)) {
         report_add(report, &probe->origin, FINDING_NODE_UNREACHABLE, device->id,
                    "%s is down, or cut off from this node by a partition", label);
-        report_evidence(report, "it has been %s for %" PRIu64 " s%s%s", dead ? "dead" : "suspect",
-                        age_s, device->reason[0] != '\0' ? ": " : "", device->reason);
+        report_evidence(report, "it has been %s for at least %" PRIu64 " s%s%s",
+                        dead ? "dead" : "suspect", age_s, device->reason[0] != '\0' ? ": " : "",
+                        device->reason);
     }
 }
 

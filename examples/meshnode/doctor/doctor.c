@@ -205,17 +205,30 @@ int cmd_doctor(struct cli_context *ctx, int argc, char **argv)
     return code;
 }
 
-int cmd_doctor_unreadable(struct cli_context *ctx, const meshsync_error *error)
+static int doctor_without_node(struct cli_context *ctx, enum finding_kind kind, const char *summary,
+                               const char *evidence)
 {
     struct doctor doctor = {.ctx = ctx};
     const struct finding_origin origin = {.dir = doctor.subject.dir};
     subject_of_command(&doctor.subject, ctx);
     report_init(&doctor.report);
-    report_add(&doctor.report, &origin, FINDING_STORE_UNREADABLE, NULL,
-               "the store is damaged and does not open");
-    report_evidence(&doctor.report, "%s", error->message);
+    report_add(&doctor.report, &origin, kind, NULL, "%s", summary);
+    report_evidence(&doctor.report, "%s", evidence);
     const int code = doctor_print(&doctor);
     report_fini(&doctor.report);
     io_flush(&ctx->io);
     return code;
+}
+
+int cmd_doctor_unreadable(struct cli_context *ctx, const meshsync_error *error)
+{
+    return doctor_without_node(ctx, FINDING_STORE_UNREADABLE,
+                               "the store is damaged and does not open", error->message);
+}
+
+int cmd_doctor_frozen(struct cli_context *ctx)
+{
+    return doctor_without_node(ctx, FINDING_NOT_RESPONDING, "the node does not respond",
+                               "its process holds the control socket, but accepts no command; it "
+                               "may be suspended, or waiting for a disk");
 }

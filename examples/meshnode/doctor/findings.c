@@ -27,6 +27,8 @@ static const struct kind {
                                   "M repair"},
     [FINDING_NOT_RUNNING] = {"not-running", KIND_ERROR | KIND_LOCAL, "node-down",
                              "M run --no-create"},
+    [FINDING_NOT_RESPONDING] = {"not-responding", KIND_ERROR | KIND_LOCAL, "node-down",
+                                "ps -C meshnode -o pid,stat,wchan,args"},
     [FINDING_NETWORK_OFF] = {"network-off", KIND_ERROR | KIND_LOCAL, "node-down", "M status"},
     [FINDING_OWNER_SILENT] = {"owner-silent", KIND_LOCAL, "node-down", "M status"},
     [FINDING_DISK_FULL] = {"disk-full", KIND_ERROR, "disk-filling", "df -h D"},
@@ -212,14 +214,17 @@ void report_append(struct report *report, json_t *array, json_t *item)
 static bool finding_repeats(const json_t *a, const json_t *b)
 {
     static const char *const names[] = {"summary", "code", "space", "peer"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    /* These summaries hold the peer's name, which can differ between spaces. */
+    const enum finding_kind kind = finding_kind_of(a);
+    const bool by_peer = kind == FINDING_NODE_UNREACHABLE || kind == FINDING_NODE_STOPPED ||
+                         kind == FINDING_CLOCK_WRONG;
+    for (size_t i = by_peer ? 1 : 0; i < sizeof names / sizeof names[0]; i++) {
         if (strcmp(json_text_at(a, names[i]), json_text_at(b, names[i])) != 0) {
             return false;
         }
     }
     /* These two describe replicated data, so every node would report them. */
-    return finding_kind_of(a) == FINDING_CONFLICTS ||
-           finding_kind_of(a) == FINDING_COLLECTION_CLASH ||
+    return kind == FINDING_CONFLICTS || kind == FINDING_COLLECTION_CLASH ||
            strcmp(json_text_at(a, "node"), json_text_at(b, "node")) == 0;
 }
 

@@ -11,6 +11,7 @@ enum { FINDING_TEXT_BYTES_MAX = 400 }; /* Holds a library message and its introd
 enum finding_kind {
     FINDING_STORE_UNREADABLE,
     FINDING_NOT_RUNNING,
+    FINDING_NOT_RESPONDING,
     FINDING_NETWORK_OFF,
     FINDING_OWNER_SILENT,
     FINDING_DISK_FULL,

@@ -24,6 +24,9 @@ struct scrape {
     struct latency *latency;
     struct exposition *page;
     uint64_t errors;
+    uint32_t self;   /* Ids as number_of_id() gives them. */
+    uint32_t *alive; /* Owned. */
+    size_t alive_count;
     struct {
         char label[ID_LABEL_BYTES];
         bool has_clock;
@@ -47,6 +50,11 @@ static bool scrape_ok(struct scrape *scrape, meshsync_status status)
 static void label_of_id(const uint8_t *id, char label[ID_LABEL_BYTES])
 {
     (void)snprintf(label, ID_LABEL_BYTES, "%02x%02x%02x%02x", id[0], id[1], id[2], id[3]);
+}
+
+static uint32_t number_of_id(const uint8_t *id)
+{
+    return (uint32_t)id[0] << 24 | (uint32_t)id[1] << 16 | (uint32_t)id[2] << 8 | id[3];
 }
 
 static void label_one(struct exposition *page, const char *name, const char *value)
@@ -134,6 +142,7 @@ static void collect_process(struct scrape *scrape)
     (void)scrape_ok(scrape, meshsync_node_id(scrape->daemon->node, id));
     (void)clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu);
     label_of_id(id, label);
+    scrape->self = number_of_id(id);
     exposition_label(page, (struct labels){"id", label, "release", meshsync_version()});
     exposition_count(page, "node_info", 1, "the node's id and release");
     label_one(page, NULL, NULL);
@@ -142,6 +151,17 @@ static void collect_process(struct scrape *scrape)
                     "time since the node started");
     exposition_real(page, "cpu_seconds_total", (double)cpu.tv_sec + (double)cpu.tv_nsec / 1e9,
                     "processor time of the process");
+}
+
+static void scrape_note_alive(struct scrape *scrape, const uint8_t *id)
+{
+    uint32_t *grown = realloc(scrape->alive, (scrape->alive_count + 1) * sizeof *grown);
+    if (grown == NULL) {
+        scrape->errors++;
+        return;
+    }
+    scrape->alive = grown;
+    scrape->alive[scrape->alive_count++] = number_of_id(id);
 }
 
 static void collect_members(struct scrape *scrape)
@@ -153,6 +173,9 @@ static void collect_members(struct scrape *scrape)
          i++) {
         if (member.self == 0 && member.state > 0 && member.state <= MESHSYNC_MEMBER_LEFT) {
             counts[member.state] += 1;
+        }
+        if (member.state == MESHSYNC_MEMBER_ALIVE) {
+            scrape_note_alive(scrape, member.id);
         }
     }
     for (size_t state = MESHSYNC_MEMBER_ALIVE; state <= MESHSYNC_MEMBER_LEFT; state++) {
@@ -289,6 +312,29 @@ static void collect_folders(struct scrape *scrape, meshsync_space *space, const 
     }
 }
 
+/* Nodes that reach each other, even through relays, see the same lowest id. Prometheus can thus
+ * detect a partition from one series per node, without knowing which devices should be online. */
+static void collect_partition(struct scrape *scrape, meshsync_space *space,
+                              const meshsync_space_info *info)
+{
+    meshsync_access access = {.size = sizeof access};
+    const uint64_t errors = scrape->errors;
+    uint32_t lowest = scrape->self;
+    char label[ID_LABEL_BYTES];
+    while (scrape_ok(scrape, meshsync_access_next(space, &access, NULL))) {
+        const uint32_t id = number_of_id(access.device);
+        for (size_t i = 0; access.allowed != 0 && id < lowest && i < scrape->alive_count; i++) {
+            lowest = scrape->alive[i] == id ? id : lowest;
+        }
+    }
+    if (scrape->errors == errors) {
+        label_of_id(info->id, label);
+        exposition_label(scrape->page, (struct labels){"space", info->name, "space_id", label});
+        exposition_count(scrape->page, "space_partition", lowest,
+                         "the lowest id among the reachable members, as a number");
+    }
+}
+
 static void collect_space(struct scrape *scrape, meshsync_space *space)
 {
     struct exposition *page = scrape->page;
@@ -312,6 +358,7 @@ static void collect_space(struct scrape *scrape, meshsync_space *space)
     }
     exposition_histogram(page, "replication_latency_seconds", &latency,
                          "time from a write on another node to its arrival, sampled");
+    collect_partition(scrape, space, &info);
     collect_peers(scrape, space, info.name);
     collect_files(scrape, space, info.name);
     collect_folders(scrape, space, info.name);
@@ -337,4 +384,5 @@ void metrics_collect(const struct daemon *daemon, struct latency *latency, struc
     }
     label_one(page, NULL, NULL);
     exposition_count(page, "scrape_errors", scrape.errors, "reads that failed during this scrape");
+    free(scrape.alive);
 }

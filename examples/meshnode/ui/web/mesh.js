@@ -60,7 +60,7 @@ export function condition(self, member) {
     return linkCondition(link);
   }
   if (self.peers.length === 0) {
-    return is("warn", "Disconnected", "This node has no connections");
+    return is("warn", "Disconnected", "This node syncs the space with no peer");
   }
   return member.agrees === null ? is("plain", "Not compared", "No direct connection; run a survey")
     : member.agrees ? is("good", "In sync", "At the last survey")

@@ -28,6 +28,11 @@ function verdict(page, [self, ...others], findings) {
   if (page.space.left) {
     return ["plain", "This node has left the space", "It keeps the data, but no longer syncs it."];
   }
+  // The other nodes then look disconnected, although the network works.
+  const refusal = findings.find(({ code }) => ["device-removed", "not-admitted"].includes(code));
+  if (refusal) {
+    return ["bad", "This node is refused", visible(refusal.summary)];
+  }
   if (any("bad") || any("warn")) {
     return [any("bad") ? "bad" : "warn", `${share} in sync`, text];
   }

@@ -92,7 +92,7 @@ function connections(page, peers) {
           peer.state),
         h("code", {}, visible(peer.address)), peer.outbound ? "outbound" : "inbound",
         size(peer.bytes_in), size(peer.bytes_out),
-        peer.last_heard_ms ? ago(peer.last_heard_ms) : "never",
+        peer.last_heard_ms ? ago(peer.last_heard_ms) : "–",
         !open && peer.error && h("span.wrap", {}, visible(peer.error.message))];
     }), [4, 5]);
 }
