@@ -439,6 +439,8 @@ def revoked(scene):
     do(scene.birch, "access", "revoke", "lent", do(scene.amber, "id")["id"])
     scene.shows("This node is refused", "was removed", within=".verdict")
     scene.go("overview?space=lab")
+    scene.shows("Agreement", "cedar")
+    scene.lists(".loading", [])
 
 
 def link_with_tls(scene):
