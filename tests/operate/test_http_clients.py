@@ -10,6 +10,7 @@ import ssl
 import subprocess
 import sys
 from pathlib import Path
+from unittest import mock
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
 from http_support import Api, C, S, aborted, next_event, status_of  # noqa: E402
@@ -153,7 +154,10 @@ def test(checks):
         data = os.urandom(8 << 20)
         slow.put(C + "/r/files/slow", data)
         slow.node.stop()
-        slow.start()
+        # AddressSanitizer keeps freed memory, which would look like a backlog.
+        with mock.patch.dict(os.environ, ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") +
+                             ":quarantine_size_mb=1:detect_stack_use_after_return=0"):
+            slow.start()
         before = memory(slow)
         stalled = slow.open("GET", S + "/events?from=start")
         quiet = slow.open("GET", S + "/events")
