@@ -360,10 +360,17 @@ def frozen(scene, checks):
     scene.healthy(a, b)
 
 
+def wrong_from_the_start(scene, checks):
+    a, address = scene.founder(), "unix:" + scene.place.path("nobody")
+    assert a.start(peers=[address], extra=("--log-level", "warn"))
+    checks.that(until(lambda: f"{address} cannot be reached" in Path(a.log).read_text(), SECONDS),
+                "the log names a peer that was never reached")
+
+
 def test(checks):
     scenarios = (partition, busy, repeated_surveys, silent_nodes, full_store, metered, paused, slow,
                  clocks, missing_causes, redial, member_left, large_space, damage, diverged, files,
-                 frozen)
+                 frozen, wrong_from_the_start)
     run_scenes(checks, *[one for one in scenarios if one.__name__ in sys.argv or not sys.argv[1:]])
 
 

@@ -118,6 +118,7 @@ def manifests(checks, api):
         checks.that(done.returncode == 0, f"{values} is valid", rendered.stderr + done.stderr)
     for wrong, message in (({"spaces": []}, "only join"), ({"image": {}}, "image.repository"),
                            ({"replica": 5}, "replica"), ({"node": {"dir": "/x"}}, "node.dir"),
+                           ({"peers": ["no-port"]}, "peers"),
                            ({"http": {**plaintext, "plaintext": False}}, "http.tlsSecret"),
                            ({"http": {**plaintext, "tokenSecret": ""}}, "http.tokenSecret")):
         done = render({**MINIMAL, **wrong})

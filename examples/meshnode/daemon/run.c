@@ -26,6 +26,7 @@
 #include "init_rollback.h"
 
 enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* Long enough for a slow export. */
+enum { RUN_CONNECT_MS = 10000 }; /* Lets nodes that start together connect without a warning. */
 #define RUN_CENTURY_MS (UINT64_C(36500) * 24 * 3600 * 1000)
 
 /* Logs that a new node was created, regardless of the log level. The user may have expected an
@@ -185,6 +186,24 @@ static void run_warn_if_isolated(const struct cli_context *ctx, const struct set
     }
 }
 
+/* The failure detector reports only the members that it has heard of since the start. */
+static void run_warn_if_unconnected(meshsync_node *node)
+{
+    meshsync_stats stats = {.size = sizeof stats};
+    meshsync_peer_info peer = {.size = sizeof peer};
+    if (meshsync_node_stats(node, &stats) != MESHSYNC_OK || stats.sessions > 0) {
+        return;
+    }
+    for (uint32_t i = 0; meshsync_peer_at(node, i, &peer) == MESHSYNC_OK; i++) {
+        if (peer.outbound != 0 && peer.state < MESHSYNC_PEER_SYNCING) {
+            daemon_log(MESHSYNC_LOG_WARN, "mesh",
+                       "no peer is connected, and %s cannot be reached: %s; run 'meshnode doctor'",
+                       peer.address,
+                       peer.last_error_text[0] != '\0' ? peer.last_error_text : "no answer");
+        }
+    }
+}
+
 static void run_print_ready(struct cli_context *ctx)
 {
     bool listening = cli_given(&ctx->args, CLI_OPT_LISTEN);
@@ -241,12 +260,20 @@ static int run_until_signal(struct cli_context *ctx, meshsync_queue *queue, cons
     struct pollfd fds[2] = {{.fd = fd, .events = POLLIN},
                             {.fd = meshsync_queue_fd(queue), .events = POLLIN}};
     struct signalfd_siginfo taken = {.ssi_signo = 0};
+    const uint64_t check_ms = monotonic_ms() + RUN_CONNECT_MS;
+    bool checked = false;
     while (taken.ssi_signo == 0 || taken.ssi_signo == SIGHUP) {
         meshsync_event event = {.size = sizeof event};
         while (meshsync_queue_next(queue, 0, &event, NULL) == MESHSYNC_OK) {
             services_event(ctx->daemon, &event);
         }
-        if (poll(fds, 2, -1) > 0 && (fds[0].revents & POLLIN) != 0 &&
+        const uint64_t now_ms = monotonic_ms();
+        if (!checked && now_ms >= check_ms) {
+            run_warn_if_unconnected(ctx->node);
+            checked = true;
+        }
+        if (poll(fds, 2, checked ? -1 : (int)(check_ms - now_ms)) > 0 &&
+            (fds[0].revents & POLLIN) != 0 &&
             read(fd, &taken, sizeof taken) == (ssize_t)sizeof taken && taken.ssi_signo == SIGHUP) {
             (void)config_reload(ctx->daemon, NULL); /* It logs the outcome. */
         }
