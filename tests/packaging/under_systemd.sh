@@ -20,7 +20,7 @@ eventually() {
 }
 pid() { systemctl show --value -p MainPID meshnode; }
 peer() { meshnode -d /opt/peer "$@"; }
-as_alice() { setpriv --reuid alice --regid alice --init-groups sh -ec "$1"; }
+as_analyst() { setpriv --reuid analyst --regid analyst --init-groups sh -ec "$1"; }
 get() (
     exec 3<>"/dev/tcp/127.0.0.1/$1" &&
         printf 'GET %s HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n\r\n' \
@@ -34,7 +34,7 @@ check 'it is confined' 'grep -P "^Seccomp:\t2" /proc/$(pid)/status &&
 check 'it opens no port' '! grep " 0A " /proc/net/tcp /proc/net/tcp6'
 
 {
-    useradd --create-home alice
+    useradd --create-home analyst
     mkdir -p shared/a/b notes "${override%/*}"
     head -c 300000 /dev/urandom >shared/a/b/large
     echo first >notes/note
@@ -67,13 +67,15 @@ check 'other paths are read-only' 'meshnode folder add lab /srv/closed 2>&1 |
     grep -i read-only'
 cp shared.conf $override
 check 'a shared folder' 'sh -e shared.sh && eventually "cmp shared/a/b/large /srv/shared/a/b/large"'
-check 'alice edits it' 'as_alice "cd /srv/shared; echo x >>a/b/large; mkdir a/c; echo y >a/c/new" &&
+check 'analyst edits it' '
+    as_analyst "cd /srv/shared; echo x >>a/b/large; mkdir a/c; echo y >a/c/new" &&
     eventually "diff -r -x .meshsync shared /srv/shared"'
 check "a peer replaces the user's file" 'echo z >shared/a/c/new && rm -r shared/a/b &&
-    eventually "diff -r -x .meshsync shared /srv/shared" && as_alice "echo w >>/srv/shared/a/c/new"'
-export notes=~alice/notes
+    eventually "diff -r -x .meshsync shared /srv/shared" &&
+    as_analyst "echo w >>/srv/shared/a/c/new"'
+export notes=~analyst/notes
 cat home.conf >>$override
-as_alice 'mkdir $notes; echo mine >$notes/old'
+as_analyst 'mkdir $notes; echo mine >$notes/old'
 check 'a folder in a home directory' 'sed "/^mkdir/d; s|/srv/shared|$notes|" shared.sh |
     sh -e && eventually "diff -r -x .meshsync notes $notes"'
 check 'maintenance' 'meshnode verify lab && meshnode space compact lab && meshnode audit log'
@@ -96,10 +98,10 @@ check 'a purge stops the service, and says where the data is' 'systemctl start m
     dpkg --purge meshnode | grep "remain in $MESHNODE_DIR" && [ "$(pid)" = 0 ] && [ ! -e $conf ]'
 check 'reinstalling resumes the node' 'dpkg -i meshnode_*.deb && systemctl is-active meshnode &&
     sha256sum -c <<<"$id" && meshnode get lab notes note | grep first'
-printf '[Service]\nUser=alice\n' >>$override
+printf '[Service]\nUser=analyst\n' >>$override
 check "as a person's user, it syncs private files" 'systemctl daemon-reload &&
-    systemctl stop meshnode && chown -R alice $notes &&
-    systemctl start meshnode && as_alice "umask 077; echo secret >$notes/private" &&
+    systemctl stop meshnode && chown -R analyst $notes &&
+    systemctl start meshnode && as_analyst "umask 077; echo secret >$notes/private" &&
     eventually "meshnode get lab notes private | grep secret"'
 check 'root creates a new node, as for a machine image' 'systemctl stop meshnode &&
     find $MESHNODE_DIR -mindepth 1 -delete && meshnode init && systemctl start meshnode'
