@@ -54,6 +54,9 @@ REWORDED = {
         ("has ended: it let in 1 of 1, to read,", "is closed: admitted 1 of 1, allowed to read,"),
         ('there.info()["space_version"] == 2', 'there.info()["space_version"] == 3'),
         ('version=1).info()["space_version"] == 2', 'version=1).info()["space_version"] == 3')],
+    # New statistics follow the released ones.
+    ("0.2", "bindings/python/tests/test_mesh.py"): [
+        ("stats()] == members", "stats()][:len(members)] == members")],
     # A schema with other columns now adds them. Changing a column's type is still refused.
     ("0.2", "bindings/python/tests/test_tables.py"): [
         ("5 is no str", "5 is not a valid str"), ('match="added"', 'match="count"'),
