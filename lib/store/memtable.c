@@ -39,7 +39,7 @@ struct msy_memtable {
     uint64_t random;
     uint64_t version;                          /* Version of the last entry written. */
     uint64_t committed;                        /* Atomic. */
-    uint64_t bytes;                            /* Bytes of all chunks in use. */
+    _Atomic uint64_t bytes;                    /* Of all chunks in use. Any thread may read it. */
     struct memtable_chunk *chunks;             /* Owned: chunks in use, the newest first. */
     struct memtable_chunk *spare;              /* Owned: free chunks of the standard size. */
     size_t used;                               /* Used bytes of the newest chunk. */

@@ -69,6 +69,8 @@ static void *reader_run(void *user)
         }
         reader->last = first;
         msy_store_abort(txn);
+        struct msy_store_stats usage;
+        reader->wrong |= msy_store_get_usage(reader->store, &usage) != MESHSYNC_OK;
     }
     return NULL;
 }
