@@ -87,6 +87,10 @@ static void commit_number(struct fixture *fixture, uint64_t number)
     assert_int_equal(
         msy_store_put(txn, MSY_TABLE_STATE, fixture_text("second"), value, MSY_PUT_ANY),
         MESHSYNC_OK);
+    static const uint8_t filler[8192]; /* Makes a memtable grow while readers ask for its size. */
+    assert_int_equal(
+        msy_store_put(txn, MSY_TABLE_STATE, value, msy_bytes(filler, sizeof filler), MSY_PUT_ANY),
+        MESHSYNC_OK);
     if (number % 5 == 0) {
         struct msy_store_stats stats;
         assert_int_equal(msy_store_get_stats(fixture->store, &stats), MESHSYNC_OK);
