@@ -234,6 +234,7 @@ static meshsync_status open_memory(struct msy_replica *replica)
     replica->set.helper = replica->hasher.helper;
     replica->set.totals = msy_totals_in;
     replica->set.user = replica;
+    replica->set.preserver.log = replica->log;
     msy_pending_init(&replica->pending, replica->alloc, key);
     msy_change_init(&replica->change, replica->alloc);
     msy_builder_init(&replica->builder, replica->alloc);

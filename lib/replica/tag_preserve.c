@@ -3,6 +3,8 @@
  * the log. The op is copied later, before compaction can discard it (replica/tag_pin.c). */
 #include "replica/tag_preserve.h"
 
+#include "base/logging.h"
+
 void msy_preserver_init(struct msy_preserver *preserver, struct msy_alloc *alloc)
 {
     msy_buf_init(&preserver->table, alloc, MSY_ITEM_BYTES_MAX);
@@ -29,6 +31,12 @@ static meshsync_status preserve_load(struct msy_preserver *at, struct msy_store_
             at->bound = entry.bound;
         }
     }
+    if (status == MESHSYNC_E_STORE_CORRUPT && at->warned != space) {
+        at->warned = space;
+        msy_log_write(at->log, MSY_LOG_WARN, "replica",
+                      "the table of tags of space %u is damaged: verify the space", space);
+    }
+    at->warned = status == MESHSYNC_OK && at->warned == space ? 0 : at->warned;
     /* A damaged table makes its tags unreadable, but must not stop commits. */
     at->space = status == MESHSYNC_OK || status == MESHSYNC_E_STORE_CORRUPT ? space : 0;
     return at->space != 0 ? MESHSYNC_OK : status;

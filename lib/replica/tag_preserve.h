@@ -11,7 +11,9 @@ enum { MSY_TAG_QUEUE_KEY_BYTES = 17 };
 struct msy_preserver {
     uint32_t
         space; /* The space whose table is loaded. Set it to 0 if the table may have changed. */
-    uint64_t bound; /* The highest bound in the table. */
+    uint32_t warned; /* The space whose damaged table has been logged. */
+    uint64_t bound;  /* The highest bound in the table. */
+    const struct msy_log *log;
     struct msy_buf table, row;
     struct msy_leaf old;
     struct msy_tag_set affected, listed, holders;
