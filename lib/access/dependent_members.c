@@ -156,9 +156,10 @@ static meshsync_status guests_trace_change(const struct guests *at, struct guest
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* If the change is local, it depends on every earlier log record. The same is assumed for a
-     * stub (a compacted change), because a stub does not list its dependencies. */
-    if ((record.flags & MSY_RECORD_LOCAL) != 0 || msy_record_is_stub(&record)) {
+    /* A local change depends on every earlier log record, unless an install has moved it. The
+     * same is assumed for a stub (a compacted change), which does not list its dependencies. */
+    if ((record.flags & (MSY_RECORD_LOCAL | MSY_RECORD_EXACT)) == MSY_RECORD_LOCAL ||
+        msy_record_is_stub(&record)) {
         trace->oldest = lsn > trace->oldest ? lsn : trace->oldest;
         return MESHSYNC_OK;
     }

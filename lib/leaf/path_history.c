@@ -290,6 +290,7 @@ static meshsync_status pathlog_load(struct msy_pathlog *back, uint64_t lsn,
     (*out)->checksum = pathlog_checksum(&record);
     back->bytes_read += record.change.len;
     (*out)->local = (record.flags & MSY_RECORD_LOCAL) != 0;
+    (*out)->exact = (record.flags & MSY_RECORD_EXACT) != 0;
     memcpy((*out)->hash, record.hash, sizeof(*out)->hash);
     return MESHSYNC_OK;
 }

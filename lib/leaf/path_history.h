@@ -32,8 +32,8 @@ struct msy_pathlog_change {
     struct msy_actor actor;
     uint64_t seq;
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
-    bool local;
-    bool authorized; /* True if the change is authorized (msy_history_authorized()). */
+    bool local, exact; /* The record flags of these names. */
+    bool authorized;   /* True if the change is authorized (msy_history_authorized()). */
     bool
         discarded; /* True if compaction removed the change. It then has no actor, hash or ops, so a
                       path's history ends there. */

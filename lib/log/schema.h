@@ -87,8 +87,8 @@ enum msy_name_row {
 
 enum msy_record_flag {
     MSY_RECORD_LOCAL = 1,    /* Committed by this store. */
-    MSY_RECORD_EXACT = 2,    /* Committed by this store. Its ops supersede only values that were
-                                still live. */
+    MSY_RECORD_EXACT = 2,    /* Committed by this store. Its ops may not cover all earlier records:
+                                they name exact values, or an install reordered the log. */
     MSY_RECORD_RETAINED = 4, /* Must not be compacted, because its ops are still needed. */
     /* The change was unauthorized when compaction examined it. Compaction therefore did not mark
      * any op as superseded by this change. */

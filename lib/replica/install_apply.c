@@ -562,8 +562,10 @@ static meshsync_status apply_record(struct msy_install_job *job)
         return status;
     }
     memcpy(replica->previous, change->previous.data, change->previous.len);
+    /* In the new log, a local change may follow changes that it never saw. */
+    const bool local = !forks && (change->old_flags & MSY_RECORD_LOCAL) != 0;
     status = msy_apply_record_at(replica, &job->copy, &change->parsed, change->tip.hash,
-                                 forks ? 0 : change->old_flags & MSY_RECORD_LOCAL, change->lsn);
+                                 local ? MSY_RECORD_LOCAL | MSY_RECORD_EXACT : 0, change->lsn);
     job->copy.changes -= change->tip.seq <= counted && !forks ? 1 : 0;
     if (job->pending && job->copy.control_dirty) {
         msy_pending_members(&replica->pending, job->copy.number);

@@ -98,7 +98,8 @@ static meshsync_status rewind_reset(struct msy_rewind *rewind, const struct sum_
         }
     }
     rewind->resets_found =
-        rewind->resets_found || (op->counts && op->found->local && op->said->kills_count == 0);
+        rewind->resets_found ||
+        (op->counts && op->found->local && !op->found->exact && op->said->kills_count == 0);
     return good ? status : MESHSYNC_E_STORE_CORRUPT;
 }
 
