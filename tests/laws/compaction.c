@@ -726,6 +726,27 @@ static bool watermark_waits(struct lab *lab, uint32_t at, const struct model_set
     return waits;
 }
 
+/* True if the watermark has not passed a write to an ancestor of the leaf at `key`. The leaf then
+ * stays, since its history leads to the values that this write superseded. */
+static bool ancestor_is_ahead(struct lab *lab, struct msy_store_txn *txn, meshsync_bytes key)
+{
+    struct msy_watermark watermark;
+    struct msy_leaf leaf;
+    bool ahead = false;
+    must(lab, msy_watermark_read(txn, msy_get_be32(key.data), &watermark), "the watermark");
+    msy_leaf_init(&leaf, &lab->alloc);
+    while (!ahead && --key.len > MSY_STATE_PREFIX_BYTES) {
+        meshsync_bytes value;
+        if (msy_store_get(txn, MSY_TABLE_STATE, key, &value) == MESHSYNC_OK) {
+            msy_leaf_reset(&leaf);
+            must(lab, msy_leaf_read(&leaf, key, value), "an ancestor");
+            ahead = leaf.last_lsn >= watermark.lsn;
+        }
+    }
+    msy_leaf_fini(&leaf);
+    return ahead;
+}
+
 /* Returns NULL if a replica stores only one image and the changes that it needs. */
 static const char *residue_of(struct lab *lab, uint32_t at)
 {
@@ -761,7 +782,8 @@ static const char *residue_of(struct lab *lab, uint32_t at)
         msy_leaf_reset(&leaf);
         row.status = msy_leaf_read(&leaf, row.key, row.value);
         /* An empty leaf starts the history of its path, so it stays with its last writer. */
-        if (row.status == MESHSYNC_OK && leaf.entries_count == 0 && !leaf.has_counter) {
+        if (row.status == MESHSYNC_OK && leaf.entries_count == 0 && !leaf.has_counter &&
+            !(waits && ancestor_is_ahead(lab, txn, row.key))) {
             row.status = msy_history_record(txn, leaf.last_lsn, &record);
         }
     }

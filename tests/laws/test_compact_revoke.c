@@ -452,6 +452,7 @@ static void test_the_watermark_waits_after_an_install(void **state)
 {
     (void)state;
     play(1798700000188);
+    play(1798462788324); /* An empty leaf waits with it. */
 }
 
 /* A snapshot excludes an erasure, which one administrator reinstates and another excludes again. */
