@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "commands.h"
+#include "commands/bundle.h"
 #include "files/archive_report.h"
 #include "lookup.h"
 #include "print.h"
@@ -30,20 +31,9 @@ static void export_warn(struct cli_context *ctx, const meshsync_bundle_info *inf
 int cmd_audit_export(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
-    meshsync_space *space = NULL;
-    meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_bundle_info info = {.size = sizeof info};
-    struct streams streams;
     const char *name = streams_name(argv[1]);
-    int code = find_space(ctx, argv[0], &space);
-    if (code == CLI_EXIT_DONE) {
-        code = streams_begin(ctx, &streams, cli_text(&ctx->args, CLI_OPT_SINCE), argv[1]);
-    }
-    if (code == CLI_EXIT_DONE) {
-        const meshsync_status status = meshsync_bundle_create_with(space, streams.out, streams.in,
-                                                                   &streams.options, &info, &error);
-        code = streams_end(ctx, &streams, status, &error);
-    }
+    const int code = bundle_write(ctx, argv[0], argv[1], &info);
     if (code != CLI_EXIT_DONE) {
         return code;
     }

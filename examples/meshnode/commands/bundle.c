@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'bundle create', 'bundle request' and 'bundle apply' commands, which transfer changes in
  * files. */
+#include "commands/bundle.h"
+
 #include <inttypes.h>
 
 #include "alarms.h"
@@ -18,23 +20,30 @@ static meshsync_backup_info bundle_files(const meshsync_bundle_info *info)
                                   .files_missing = info->files_missing};
 }
 
+int bundle_write(struct cli_context *ctx, const char *space_name, const char *file,
+                 meshsync_bundle_info *info)
+{
+    meshsync_space *space = NULL;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    struct streams streams;
+    int code = find_space(ctx, space_name, &space);
+    if (code == CLI_EXIT_DONE) {
+        code = streams_begin(ctx, &streams, cli_text(&ctx->args, CLI_OPT_SINCE), file);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    const meshsync_status status =
+        meshsync_bundle_create_with(space, streams.out, streams.in, &streams.options, info, &error);
+    return streams_end(ctx, &streams, status, &error);
+}
+
 int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
-    meshsync_space *space = NULL;
-    meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_bundle_info info = {.size = sizeof info};
-    struct streams streams;
     const char *name = streams_name(argv[1]);
-    int code = find_space(ctx, argv[0], &space);
-    if (code == CLI_EXIT_DONE) {
-        code = streams_begin(ctx, &streams, cli_text(&ctx->args, CLI_OPT_SINCE), argv[1]);
-    }
-    if (code == CLI_EXIT_DONE) {
-        meshsync_status status = meshsync_bundle_create_with(space, streams.out, streams.in,
-                                                             &streams.options, &info, &error);
-        code = streams_end(ctx, &streams, status, &error);
-    }
+    const int code = bundle_write(ctx, argv[0], argv[1], &info);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
