@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What the supervisor offers to the source and sink halves of the engine. Each connector has one
+ * thread, which calls source_run() or sink_run() once per attempt. Only that thread may call the
+ * functions here, except for connector_wake().
+ *
+ * A function that returns false has ended the attempt and recorded why. The caller then releases
+ * its resources and returns, and the supervisor ends the driver and decides when to try again.
+ */
+#ifndef MESHNODE_CONNECT_CONNECTOR_H
+#define MESHNODE_CONNECT_CONNECTOR_H
+
+#include <jansson.h>
+#include <poll.h>
+
+#include "daemon/daemon.h"
+
+enum {
+    CONNECTORS_MAX = 64,                      /* Each has a thread, a process and three pipes. */
+    CONNECTOR_NODES_MAX = 16,                 /* Nodes that may run one connector. */
+    CONNECTOR_LINE_BYTES_MAX = 32 << 20,      /* Fits the largest value with every byte escaped. */
+    CONNECTOR_POSITION_BYTES_MAX = 64 * 1024, /* A position is stored with every commit. */
+    CONNECTOR_POLL_MAX = 4                    /* The caller's descriptors in connector_wait(). */
+};
+
+enum connector_role { CONNECTOR_SOURCE, CONNECTOR_SINK };
+enum connector_events { CONNECTOR_ALARM = 1, CONNECTOR_MEMBER = 2, CONNECTOR_GUARD = 4 };
+
+/* A validated [source NAME] or [sink NAME] section. */
+struct connector_settings {
+    enum connector_role role;
+    const char *name;   /* 1 to 64 ASCII letters, digits or "._-". */
+    const char *label;  /* "source/NAME" or "sink/NAME". */
+    const char *driver; /* A name, or an absolute path. */
+    const char *space;
+    struct settings_list nodes; /* Node ids or their prefixes: 8 to 64 lower-case hex digits. */
+    uint64_t rejections_max;    /* Rejections in a row that fail the connector; 0 means no limit. */
+
+    uint64_t batch;      /* Source: transactions per commit; 0 means as many as fit. */
+    bool oversize_fails; /* Source: oversize = fail. */
+
+    bool start_now;                   /* Sink: start = now. */
+    struct settings_list collections; /* Sink: empty means all. */
+    const char *prefix;               /* Sink: may be NULL. */
+    uint32_t events;                  /* Sink: mask of enum connector_events. */
+
+    struct config_entry *passed; /* The driver's settings, which include a sink's `batch`. */
+    size_t passed_count;
+    unsigned line;
+    uint8_t digest[16]; /* Of the section and the files that it names. */
+};
+
+/* The members do not change during an attempt, unless noted. */
+struct connector {
+    struct daemon *daemon;
+    meshsync_node *node;
+    const struct connector_settings *settings;
+    meshsync_space *space; /* Joined and not left when the attempt began. */
+    char space_id[2 * MESHSYNC_SPACE_ID_BYTES + 1];
+    bool resync; /* Stays set, even across restarts of the node, until connector_resync_done(). */
+    struct supervisor *supervisor;
+};
+
+/* One attempt. Returning without a recorded reason starts the next attempt at once. */
+void source_run(struct connector *connector);
+void sink_run(struct connector *connector);
+
+/* ---- Ending an attempt. The first reason counts. These return false. ---- */
+
+/* The supervisor tries again after the back-off. */
+bool connector_retry(struct connector *connector, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+/* The connector stays failed until an operator restarts it. */
+bool connector_fail(struct connector *connector, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+/* Stores a request to resync, and logs the reason. The next attempt has `resync` set. */
+bool connector_resync(struct connector *connector, const char *reason);
+
+/* Call this once the stored position or cursor itself implies the resync. */
+bool connector_resync_done(struct connector *connector);
+/* Returns false if the attempt has ended or must stop. It is cheap enough for any loop. */
+bool connector_active(struct connector *connector);
+
+/* ---- The driver ---- */
+
+/* Starts the driver and queues the first line. `position` is JSON text, or NULL for null. */
+bool connector_spawn(struct connector *connector, const char *position);
+/* Queues bytes for the driver without blocking. The caller adds the line endings. */
+bool connector_send(struct connector *connector, const void *data, size_t len);
+/* Returns the number of queued bytes, which the caller must keep bounded. */
+size_t connector_unsent(const struct connector *connector);
+/* Returns the driver's next line, or NULL if none is complete. Never blocks. The line ends with a
+ * zero instead of its line ending, may be modified, and is valid until the next call. Blank lines
+ * and {"ready":true} are handled here. */
+char *connector_line(struct connector *connector, size_t *len);
+/*
+ * Writes queued bytes, logs the driver's standard error, and waits up to timeout_ms (-1: no limit)
+ * for one of `fds`, a wake-up, the queue becoming empty or, if `lines`, output of the driver. It may
+ * return early, and also works without a driver. The driver's exit ends the attempt only if `lines`
+ * is set, and only after connector_line() has returned every line.
+ */
+bool connector_wait(struct connector *connector, bool lines, struct pollfd *fds, size_t fds_count,
+                    int timeout_ms);
+/* Makes the current or next connector_wait() return. Any thread may call this. */
+void connector_wake(struct connector *connector);
+
+/* ---- Reporting ---- */
+
+/* Counts operations that were committed, or events that were acknowledged and not rejected. Resets
+ * the back-off and, unless `count` is 0, the run of rejections. */
+void connector_progress(struct connector *connector, uint64_t count);
+/* Says whether work is waiting. The lag counts from `since_ms` (Unix time), and keeps growing
+ * between attempts. 0 means that the connector has caught up. */
+void connector_behind(struct connector *connector, uint64_t since_ms);
+/* Shows the connector as a standby until connector_spawn(). `owner` is hexadecimal, or NULL. */
+void connector_standby(struct connector *connector, const char *owner);
+void connector_log(const struct connector *connector, int32_t level, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* ---- Durable state of this connector and space on this node, such as a cursor. These functions
+ * also work after the attempt has ended. ---- */
+
+/* Sets *text to a string that the caller frees, or to NULL if nothing is stored. */
+bool connector_load(struct connector *connector, const char *key, char **text);
+/* NULL deletes the key. */
+bool connector_save(struct connector *connector, const char *key, const char *text);
+
+/* ---- Dead letters ---- */
+
+struct dead_letter {
+    const char *id; /* Must be the same when the message is replayed. */
+    const char *reason;
+    const char *collection; /* May be NULL. */
+    meshsync_bytes key;     /* The key itself, not an encoded path. Used with `collection`. */
+    meshsync_bytes message; /* A source's raw message, of which 64 KiB are kept. */
+};
+
+/* Stores a letter durably, replacing one with the same id. Call this before storing a position
+ * past the message: a crash in between then replays the message, which leaves one letter. */
+bool connector_reject(struct connector *connector, const struct dead_letter *letter);
+/* Returns the next letter that 'connector retry' has asked a sink to send, or NULL. It is valid
+ * until the next call. Call this after each connector_wait(); it is cheap. */
+const struct dead_letter *connector_next_retry(struct connector *connector);
+/* Deletes a letter whose retry was acknowledged. */
+bool connector_delivered(struct connector *connector, const char *id);
+
+#endif
