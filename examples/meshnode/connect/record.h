@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A connector's record in the space, which names its owner and holds a source's position. Sources
+ * and sinks call these functions whether or not they have `nodes`. As in connector.h, false or NULL
+ * means that the attempt has ended. docs/internals/connectors.md describes the format.
+ */
+#ifndef MESHNODE_CONNECT_RECORD_H
+#define MESHNODE_CONNECT_RECORD_H
+
+#include "connect/connector.h"
+
+#define RECORD_COLLECTION "meshsync.connectors"
+
+/* The space that a transaction must leave for record_put(), which is one operation. */
+enum { RECORD_BYTES_MAX = CONNECTOR_POSITION_BYTES_MAX + 4096 };
+
+struct record;
+
+/* Called before this node takes over a sink, to replace its stored cursor durably. With `gap`, the
+ * sink must begin with a reset; if that has no keys, the feed then continues at `cursor`. */
+typedef bool (*record_adopt_fn)(struct connector *connector, const meshsync_cursor *cursor,
+                                bool gap);
+
+/* Waits as a standby until this node owns the connector. Call it before loading a cursor or reading
+ * connector->resync. A source passes NULL for `adopt`. */
+struct record *record_open(struct connector *connector, record_adopt_fn adopt);
+void record_close(struct record *record);
+
+/* Replaces connector_wait(), and uses one of its descriptors. Ends the attempt if another node has
+ * taken over. A loop that never has to wait calls it with a timeout of 0 after each batch. */
+bool record_wait(struct record *record, bool lines, struct pollfd *fds, size_t fds_count,
+                 int timeout_ms);
+
+/* ---- Sources ---- */
+
+struct record_progress {
+    const char *position; /* JSON text, or NULL for null. */
+    uint64_t applied;     /* Operations after `position` that are already committed. */
+    bool partial;
+};
+
+/* Where to start, valid until the first record_committed(). record_open() has already carried out
+ * a requested resync, by storing a null position. */
+struct record_progress record_progress(const struct record *record);
+/* Whether another node may replay this source's operations, which rules out increments. */
+bool record_has_standbys(const struct record *record);
+/* Adds the conditional write of the record, as the last operation before the commit. The previous
+ * commit must have been reported to record_committed(). If the commit fails with
+ * MESHSYNC_E_CONFLICT, return from source_run(): the next attempt finds out what happened. */
+bool record_put(struct record *record, meshsync_txn *txn, const struct record_progress *progress);
+/* Reports that the transaction of the last record_put() is durable. */
+bool record_committed(struct record *record, const meshsync_token *token);
+/* Returns the newest position that the live standbys hold, once, or else NULL. It is valid until
+ * the next call on `record`. Call this after record_committed() and record_wait(). */
+const char *record_take_ack(struct record *record);
+
+/* ---- Sinks ---- */
+
+/* Whether `event` writes the record of the source that has this sink's name, on any node. */
+bool record_is_echo(const struct connector *connector, const meshsync_event *event);
+/* Reports that every change up to and including `lsn` is settled or filtered out, counting those of
+ * RECORD_COLLECTION. Pass UINT64_MAX if everything is settled and the feed has reported its end
+ * since the last record_wait(). Do not call this during a reset. It is cheap. */
+void record_delivered(struct record *record, uint64_t lsn);
+
+#endif
