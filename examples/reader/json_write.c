@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "reader/json_text.h"
+#include "reader/json_buffer.h"
 
 struct json_out {
     json_sink_fn sink;
@@ -165,15 +165,9 @@ void json_write(const json_t *json, enum json_layout layout, json_sink_fn sink, 
     write_value(&out, json);
 }
 
-struct json_memory {
-    char *data;
-    size_t len, cap;
-    bool failed;
-};
-
 static void write_to_memory(void *user, const void *data, size_t len)
 {
-    struct json_memory *memory = user;
+    struct json_buffer *memory = user;
     if (memory->failed) {
         return;
     }
@@ -192,9 +186,35 @@ static void write_to_memory(void *user, const void *data, size_t len)
     memory->data[memory->len] = '\0';
 }
 
+void json_buffer_add(struct json_buffer *buffer, const void *data, size_t len)
+{
+    write_to_memory(buffer, len > 0 ? data : "", len);
+}
+
+void json_buffer_text(struct json_buffer *buffer, const char *text)
+{
+    write_to_memory(buffer, text, strlen(text));
+}
+
+void json_buffer_string(struct json_buffer *buffer, const void *text, size_t len)
+{
+    struct json_out out = {.sink = write_to_memory, .user = buffer};
+    write_string(&out, len > 0 ? text : "", len);
+}
+
+void json_buffer_take(struct json_buffer *buffer, json_t *json)
+{
+    if (json == NULL) {
+        buffer->failed = true;
+        return;
+    }
+    json_write(json, JSON_ONE_LINE, write_to_memory, buffer);
+    json_decref(json);
+}
+
 char *json_text(const json_t *json, enum json_layout layout)
 {
-    struct json_memory memory = {.data = NULL};
+    struct json_buffer memory = {.data = NULL};
     if (json == NULL) {
         return NULL;
     }

@@ -2,6 +2,20 @@
 /* Converts log operations to the operation names and JSON members that 'txn' accepts. */
 #include "commands/op_format.h"
 
+#include <string.h>
+
+struct shown_op op_of_event(const meshsync_event *event, struct tables *tables)
+{
+    struct shown_op op = {.key = event->key,
+                          .written = {.value = event->value, .hlc = event->hlc, .lsn = event->lsn},
+                          .tables = tables,
+                          .collection = event->collection != NULL ? event->collection : "",
+                          .event = event->type};
+    memcpy(op.written.actor, event->actor, sizeof event->actor);
+    memcpy(op.written.device, event->device, sizeof event->device);
+    return op;
+}
+
 const char *op_name(const struct shown_op *op)
 {
     uint8_t part[MESHSYNC_PATH_BYTES_MAX];
@@ -24,7 +38,7 @@ const char *op_name(const struct shown_op *op)
     return "other";
 }
 
-static bool op_set_content(json_t *line, const struct shown_op *op)
+bool op_set_operands(json_t *line, const struct shown_op *op)
 {
     bool element = op->event == MESHSYNC_EVENT_SET_ADD || op->type == MESHSYNC_SET;
     json_t *parts = json_of_parts(op->key, 1);
@@ -34,12 +48,6 @@ static bool op_set_content(json_t *line, const struct shown_op *op)
                        : json_object_set(line, "field", parts) == 0;
     }
     json_decref(parts);
-    if (op->event == MESHSYNC_EVENT_PUT) {
-        struct shown_row shown;
-        good = good && json_set_value(line, &op->written.value);
-        show_written(op->tables, op->collection, op->key, &op->written, &shown);
-        return shown_set(line, &shown) && good;
-    }
     if (op->event == MESHSYNC_EVENT_ADD) {
         return good && json_put(line, "delta", json_of_i64(op->written.value.integer));
     }
@@ -48,7 +56,14 @@ static bool op_set_content(json_t *line, const struct shown_op *op)
 
 bool op_set(json_t *line, const struct shown_op *op)
 {
-    return json_put(line, "op", json_string(op_name(op))) &&
-           json_put(line, "key", key_json(op->tables, op->collection, op->key)) &&
-           op_set_content(line, op);
+    bool good = json_put(line, "op", json_string(op_name(op))) &&
+                json_put(line, "key", key_json(op->tables, op->collection, op->key)) &&
+                op_set_operands(line, op);
+    if (op->event == MESHSYNC_EVENT_PUT) {
+        struct shown_row shown;
+        good = good && json_set_value(line, &op->written.value);
+        show_written(op->tables, op->collection, op->key, &op->written, &shown);
+        return shown_set(line, &shown) && good;
+    }
+    return good;
 }

@@ -14,9 +14,13 @@ struct shown_op {
     int32_t event; /* enum meshsync_event_type. */
     int32_t type;  /* enum meshsync_collection_type, or 0 if unknown. */
 };
+/* Describes an event of the feed, and leaves `type` unknown. */
+struct shown_op op_of_event(const meshsync_event *event, struct tables *tables);
 /* Returns the operation's name, such as "put" or "incr". */
 const char *op_name(const struct shown_op *op);
 /* Adds "op", "key" and the operation's other members to line. Returns false if out of memory. */
 bool op_set(json_t *line, const struct shown_op *op);
+/* Adds only the field, the element or the increment. */
+bool op_set_operands(json_t *line, const struct shown_op *op);
 
 #endif

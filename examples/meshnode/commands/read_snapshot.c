@@ -250,7 +250,8 @@ static bool nest_walk(struct nest *nest, meshsync_bytes key, uint32_t base, uint
     return true;
 }
 
-static bool nest_add(struct nest *nest, const meshsync_entry *entry, uint32_t base)
+static bool nest_add(const struct reading *reading, struct nest *nest, const meshsync_entry *entry,
+                     uint32_t base)
 {
     uint8_t part[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
@@ -271,7 +272,8 @@ static bool nest_add(struct nest *nest, const meshsync_entry *entry, uint32_t ba
         return nest_open(nest, name);
     }
     const char *type = NULL;
-    json_t *value = json_of_value(&entry->value, &type);
+    json_t *value = reading->convert != NULL ? reading->convert(&entry->value)
+                                             : json_of_value(&entry->value, &type);
     bool good = json_put(nest->objects[nest->depth - 1], name, value);
     free(name);
     return good;
@@ -294,7 +296,7 @@ json_t *reading_nested(struct reading *reading, const char *collection, const me
             break;
         }
         *conflicts += entry.siblings_count > 1 && entry.kind == ENTRY_VALUE ? 1 : 0;
-        if (!nest_add(&nest, &entry, (uint32_t)path->parts_count)) {
+        if (!nest_add(reading, &nest, &entry, (uint32_t)path->parts_count)) {
             *status = MESHSYNC_E_NO_MEMORY;
         }
     }

@@ -16,6 +16,8 @@ struct reading {
     struct tables tables;
     meshsync_error error;
     struct owned_value file; /* A value whose bytes 'get' writes after closing the snapshot. */
+    /* Converts the values of reading_nested() in place of json_of_value(), unless NULL. */
+    json_t *(*convert)(const meshsync_value *value);
 };
 /* Looks up the space and opens a snapshot of its current state, or of the version given by --at.
  * Call reading_close() even after a failure. */

@@ -47,18 +47,11 @@ static int32_t watch_type(struct watch_run *run, const char *name)
 
 static json_t *watch_json(struct watch_run *run, const meshsync_event *event)
 {
-    const char *collection = event->collection != NULL ? event->collection : "";
-    struct shown_op op = {.key = event->key,
-                          .written = {.value = event->value, .hlc = event->hlc, .lsn = event->lsn},
-                          .tables = &run->tables,
-                          .collection = collection,
-                          .event = event->type,
-                          .type = watch_type(run, collection)};
-    memcpy(op.written.actor, event->actor, sizeof event->actor);
-    memcpy(op.written.device, event->device, sizeof event->device);
+    struct shown_op op = op_of_event(event, &run->tables);
+    op.type = watch_type(run, op.collection);
     json_t *line = json_object();
     bool good = json_put(line, "space", json_string(run->space_name)) &&
-                json_put(line, "collection", json_string(collection)) && op_set(line, &op) &&
+                json_put(line, "collection", json_string(op.collection)) && op_set(line, &op) &&
                 json_put(line, "actor", json_of_hex(event->actor, sizeof event->actor)) &&
                 json_put(line, "hlc", json_of_hlc(event->hlc)) &&
                 json_put(line, "version", json_of_token(&event->version)) &&

@@ -7,7 +7,7 @@
 #include "tables/tables.h"
 
 /* See docs/internals/table-format.md. */
-enum { KEY_MARK = 0xf8, KEY_STRING_END_BYTES = 2, KEY_AFTER_ALL = 0xff };
+enum { KEY_STRING_END_BYTES = 2, KEY_AFTER_ALL = 0xff };
 
 struct key_parts {
     meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];

@@ -142,7 +142,7 @@ void show_stored(struct tables *tables, const char *collection, meshsync_bytes p
     }
 }
 
-static json_t *shown_value(const struct shown_row *shown)
+json_t *shown_value(const struct shown_row *shown)
 {
     return shown->is_cell ? json_object_iter_value(json_object_iter(shown->row)) : shown->row;
 }

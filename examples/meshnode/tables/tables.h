@@ -43,6 +43,7 @@ meshsync_status tables_inspect(struct tables *tables, const struct open_table *t
                                meshsync_table_info *info);
 
 /* ---- keys.c ---- */
+enum { KEY_MARK = 0xf8 }; /* The first byte of a typed key. */
 enum key_use {
     KEY_WHOLE,
     KEY_PREFIX,   /* The first columns. The last may be the beginning of a string. */
@@ -97,6 +98,8 @@ void show_stored(struct tables *tables, const char *collection, meshsync_bytes p
 /* Reads a value that was written to an encoded path. */
 void show_written(struct tables *tables, const char *collection, meshsync_bytes path,
                   const meshsync_sibling *written, struct shown_row *shown);
+/* Borrows the row, or its only cell. */
+json_t *shown_value(const struct shown_row *shown);
 /* Adds "row" or "error" to a line, or replaces its "value". Returns false if out of memory. */
 bool shown_set(json_t *line, struct shown_row *shown);
 /* Prints the row, or else the value, on one line. `brief` is as for print_value_short(). */
