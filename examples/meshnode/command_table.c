@@ -215,8 +215,8 @@ static const struct cli_command commands[] = {
      "its line. See docs/reference/configuration.md.\n",
      0, CLI_LOCAL | CLI_PRINTS, 0, 1, cmd_config_check},
     {"reload", "", "Make the running node read its configuration file again",
-     "Applies peers, the log level and [http], and names the settings that need a\n"
-     "restart. An invalid file changes nothing. SIGHUP has the same effect.\n",
+     "Applies peers, the log level, [http] and connectors, and names the settings that\n"
+     "need a restart. An invalid file changes nothing. SIGHUP has the same effect.\n",
      0, CLI_RUNNING, 0, 0, cmd_reload},
     {"completion", "bash|zsh|fish", "Print the completion script for a shell",
      "In bash or zsh: source <(meshnode completion bash), with the name of the shell.\n"
@@ -414,6 +414,20 @@ static const struct cli_command commands[] = {
      CLI_FILE_1, 2, 2, cmd_bundle_request},
     {"bundle apply", "FILE", "Verify and apply the changes in a bundle", file_in_details,
      CLI_OPTIONS(CLI_OPT_TRUST, CLI_OPT_VERBOSE), CLI_WRITES | CLI_FILE_0, 1, 1, cmd_bundle_apply},
+    {"connector list", "", "List the sources and sinks with their state", NULL, 0, CLI_PRINTS, 0, 0,
+     cmd_connector_list},
+    {"connector restart", "NAME", "Restart a connector from its stored position", NULL, 0,
+     CLI_RUNNING, 1, 1, cmd_connector_restart},
+    {"connector resync", "NAME", "Make a connector discard its position and start over",
+     "A source reads its upstream from the beginning. A sink sends a reset and, unless\n"
+     "it has start = now, every key.\n",
+     0, CLI_RUNNING, 1, 1, cmd_connector_resync},
+    {"connector dead-letters", "[NAME]", "Show the rejected messages, oldest first", NULL, 0,
+     CLI_PRINTS, 0, 1, cmd_connector_dead_letters},
+    {"connector retry", "NAME", "Send the current values of a sink's rejected keys", NULL, 0,
+     CLI_RUNNING, 1, 1, cmd_connector_retry},
+    {"connector discard", "NAME", "Delete the dead letters of a connector", NULL, 0, CLI_WRITES, 1,
+     1, cmd_connector_discard},
     {"token create", "NAME", "Create a token for the HTTP API, and print its secret once", NULL,
      CLI_OPTIONS(CLI_OPT_ROLE, CLI_OPT_SPACE, CLI_OPT_EXPIRES), CLI_WRITES, 1, 1, cmd_token_create},
     {"token list", "", "List the API tokens, without their secrets", NULL, 0, CLI_PRINTS, 0, 0,

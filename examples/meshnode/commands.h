@@ -114,6 +114,14 @@ int cmd_tag(struct cli_context *ctx, int argc, char **argv);
 /* Returns true if the command does not write to the store with these arguments. */
 bool cmd_tag_reads(const struct cli_args *args);
 
+/* connect/ */
+int cmd_connector_list(struct cli_context *ctx, int argc, char **argv);
+int cmd_connector_restart(struct cli_context *ctx, int argc, char **argv);
+int cmd_connector_resync(struct cli_context *ctx, int argc, char **argv);
+int cmd_connector_dead_letters(struct cli_context *ctx, int argc, char **argv);
+int cmd_connector_retry(struct cli_context *ctx, int argc, char **argv);
+int cmd_connector_discard(struct cli_context *ctx, int argc, char **argv);
+
 /* audit/ */
 int cmd_token_create(struct cli_context *ctx, int argc, char **argv);
 int cmd_token_list(struct cli_context *ctx, int argc, char **argv);

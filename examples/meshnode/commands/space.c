@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "commands.h"
+#include "connect/service.h"
 #include "init_rollback.h"
 #include "input.h"
 #include "lookup.h"
@@ -301,6 +302,7 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
+    connectors_check_spaces();
     if (!ctx->json) {
         io_printf(&ctx->io, "left space '%s'; its data %s\n", argv[0],
                   erase ? "is erased here" : "stays readable here");

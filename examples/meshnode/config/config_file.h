@@ -13,7 +13,8 @@ enum {
 
 /* A section header, a setting, or one item of a list. */
 struct config_entry {
-    const char *key;   /* In lower case, with '_' for '-'. For a header, the section's kind. */
+    const char *
+        key; /* In lower case and with '_' for '-', up to its first dot. For a header, the section's kind. */
     const char *value; /* Never empty, except as the name of a section that has none. */
     unsigned line;
     bool header;
@@ -34,9 +35,10 @@ struct config_file {
     struct config_block *blocks;
 };
 
-/* Parses text, which it modifies and the entries refer to. `lists` names the keys whose values are
- * lists, and ends with NULL. */
-void config_parse(struct config_file *file, char *text, const char *const *lists);
+/* Parses text, which it modifies and the entries refer to. `is_list` says whether a key takes
+ * several values in that kind of section. */
+void config_parse(struct config_file *file, char *text,
+                  bool (*is_list)(const char *section, const char *key));
 /* Wipes and frees all memory of the file. */
 void config_fini(struct config_file *file);
 

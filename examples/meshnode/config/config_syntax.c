@@ -15,12 +15,14 @@
 
 struct syntax {
     struct config_file *file;
-    const char *const *lists;
+    bool (*is_list)(const char *section, const char *key);
+    const char *section;
     char *rest;      /* The lines that have not been read. */
     char *pending;   /* The whole line that inih is parsing, until it reports a setting. */
     const char *key; /* The last key of this section, or NULL. */
     size_t key_indent;
     unsigned line;
+    unsigned empty_line; /* Of a list that has no item yet, or 0. */
 };
 
 static char *syntax_skip_blanks(char *text)
@@ -51,7 +53,8 @@ static bool syntax_ends(const char *text)
 
 static const char *syntax_key(char *text)
 {
-    for (char *at = text; *at != '\0'; at++) {
+    /* What follows a dot belongs to another system, as in kafka.client.id. */
+    for (char *at = text; *at != '\0' && *at != '.'; at++) {
         *at = (char)(*at == '-' ? '_' : tolower((unsigned char)*at));
     }
     return config_trim(text);
@@ -60,6 +63,7 @@ static const char *syntax_key(char *text)
 static void syntax_add(struct syntax *syntax, const char *key, const char *value, bool header)
 {
     struct config_file *file = syntax->file;
+    syntax->empty_line = 0;
     if (value[escape_span(value, strlen(value))] != '\0') {
         config_problem(
             file, syntax->line,
@@ -107,11 +111,7 @@ static char *syntax_value(struct syntax *syntax, char **at, const char *stops)
 
 static bool syntax_is_list(const struct syntax *syntax)
 {
-    const char *const *list = syntax->lists;
-    while (*list != NULL && strcmp(*list, syntax->key) != 0) {
-        list++;
-    }
-    return *list != NULL;
+    return syntax->is_list(syntax->section, syntax->key);
 }
 
 static void syntax_list(struct syntax *syntax, char *at)
@@ -145,6 +145,17 @@ static void syntax_single(struct syntax *syntax, char *at)
     }
 }
 
+/* A connector's empty list would mean every collection or every node. */
+static void syntax_end_list(struct syntax *syntax)
+{
+    if (syntax->empty_line != 0 &&
+        (strcmp(syntax->section, "source") == 0 || strcmp(syntax->section, "sink") == 0)) {
+        config_problem(syntax->file, syntax->empty_line,
+                       "the list is empty; give an item, or remove the line");
+    }
+    syntax->empty_line = 0;
+}
+
 static int syntax_on_setting(void *user, const char *section, const char *key,
                              const char *cut_value)
 {
@@ -155,10 +166,12 @@ static int syntax_on_setting(void *user, const char *section, const char *key,
     if (separator == NULL) {
         return 1;
     }
+    syntax_end_list(syntax);
     *separator = '\0';
     syntax->key = syntax_key(syntax->pending);
     syntax->pending = NULL;
     if (syntax_is_list(syntax)) {
+        syntax->empty_line = syntax->line;
         syntax_list(syntax, syntax_skip_blanks(separator + 1));
     } else {
         syntax_single(syntax, syntax_skip_blanks(separator + 1));
@@ -177,8 +190,10 @@ static void syntax_header(struct syntax *syntax, char *text)
         config_problem(syntax->file, syntax->line,
                        "expected a section such as [node], alone on its line");
     }
+    syntax_end_list(syntax);
     *kind_end = '\0';
-    syntax_add(syntax, syntax_key(kind), name != NULL ? name : "", true);
+    syntax->section = syntax_key(kind);
+    syntax_add(syntax, syntax->section, name != NULL ? name : "", true);
     syntax->key = NULL;
 }
 
@@ -217,13 +232,15 @@ static char *syntax_next_line(char *out, int size, void *user)
     return NULL;
 }
 
-void config_parse(struct config_file *file, char *text, const char *const *lists)
+void config_parse(struct config_file *file, char *text,
+                  bool (*is_list)(const char *section, const char *key))
 {
-    struct syntax syntax = {.file = file, .lists = lists};
+    struct syntax syntax = {.file = file, .is_list = is_list, .section = ""};
     syntax.rest = text;
     file->entries = config_alloc(file, CONFIG_ENTRIES_MAX * sizeof *file->entries);
     if (file->entries != NULL &&
         ini_parse_stream(syntax_next_line, &syntax, syntax_on_setting, &syntax) < 0) {
         file->no_memory = true;
     }
+    syntax_end_list(&syntax);
 }

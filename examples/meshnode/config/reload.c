@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "commands.h"
+#include "connect/section.h"
 #include "daemon/log.h"
 #include "daemon/services.h"
 #include "values/values.h"
@@ -73,6 +74,23 @@ static bool reload_spaces_differ(const struct settings *a, const struct settings
     return common != a->spaces_count || common != b->spaces_count;
 }
 
+/* Notes the connectors that are new, changed or removed. */
+static void reload_connectors(const struct settings *now, const struct settings *next,
+                              struct reload_plan *plan)
+{
+    for (size_t i = 0; i < next->connectors_count; i++) {
+        const struct connector_settings *own = &next->connectors[i];
+        reload_note(plan, plan->applied, !connector_sections_have(now, own), own->label);
+    }
+    for (size_t i = 0; i < now->connectors_count; i++) {
+        bool removed = true;
+        for (size_t k = 0; removed && k < next->connectors_count; k++) {
+            removed = reload_differs(now->connectors[i].label, next->connectors[k].label);
+        }
+        reload_note(plan, plan->applied, removed, now->connectors[i].label);
+    }
+}
+
 /* Fills in the plan. Settings that need a restart get their current values back in `next`, so that
  * it describes the running node. Those point into the first settings, which outlive the node. */
 static void reload_compare(const struct settings *now, struct settings *next,
@@ -81,6 +99,7 @@ static void reload_compare(const struct settings *now, struct settings *next,
     reload_note(plan, plan->applied, reload_lists_differ(&now->peers, &next->peers), "peer");
     reload_note(plan, plan->applied, now->log_level != next->log_level, "log_level");
     reload_note(plan, plan->applied, reload_http_differs(&now->http, &next->http), "[http]");
+    reload_connectors(now, next, plan);
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
         const enum cli_option option = (enum cli_option)i;
         const bool reloads =

@@ -44,6 +44,10 @@ struct connector_settings {
     const char *prefix;               /* Sink: may be NULL. */
     uint32_t events;                  /* Sink: mask of enum connector_events. */
 
+    bool start_given;
+    uint64_t retry_min_ms, retry_max_ms;
+    uint64_t stall_ms;     /* How long a driver may be silent while work waits; 0 means no limit. */
+    const char *directory; /* Where the driver runs. */
     struct config_entry *passed; /* The driver's settings, which include a sink's `batch`. */
     size_t passed_count;
     unsigned line;

@@ -8,11 +8,19 @@
 #include <strings.h>
 
 #include "config/node_section.h"
+#include "connect/section.h"
+#include "connect/service.h"
 #include "daemon/services.h"
 #include "home_paths.h"
 
-/* The keys that take several values. */
-static const char *const settings_lists[] = {"listen", "peer", "hosts", "origins", NULL};
+static bool settings_is_list(const char *section, const char *key)
+{
+    const struct settings_list node = {(const char *[]){"listen", "peer", "hosts", "origins"}, 4};
+    const struct settings_list sink = {(const char *[]){"nodes", "collections", "events"}, 3};
+    return strcmp(section, "source") == 0
+               ? strcmp(key, "nodes") == 0
+               : settings_list_has(strcmp(section, "sink") == 0 ? &sink : &node, key);
+}
 
 const char *settings_key(enum cli_option option, char out[SETTINGS_KEY_BYTES])
 {
@@ -143,7 +151,7 @@ static const struct settings_section {
     void (*open)(struct settings *settings, const struct config_entry *header);
     /* Returns false if the key is unknown. */
     bool (*set)(struct settings *settings, const struct config_entry *entry);
-    const char *repeatable[2];
+    const char *repeatable[3];
     const char *hint;
 } settings_sections[] = {
     {"node",
@@ -158,6 +166,8 @@ static const struct settings_section {
      "the keys are listen, cert_file, key_file, token_file, token_role, plaintext, hosts, origins "
      "and audit_reads"},
     {"space", settings_open_space, settings_set_space, {NULL}, "the only key is ticket_file"},
+    {"source", connector_section_open, connector_section_set, {"nodes"}, ""},
+    {"sink", connector_section_open, connector_section_set, {"nodes", "collections", "events"}, ""},
 };
 
 /* Returns the line of an earlier entry with the same key in the same section, or 0. */
@@ -198,7 +208,8 @@ static const struct settings_section *settings_open(struct settings *settings,
         }
     }
     config_problem(file, header->line,
-                   "unknown section [%.32s%s%.64s]; use [node], [http] or [space NAME]",
+                   "unknown section [%.32s%s%.64s]; use [node], [http], [space NAME], [source "
+                   "NAME] or [sink NAME]",
                    header->key, named ? " " : "", header->value);
     return NULL;
 }
@@ -208,7 +219,7 @@ static void settings_set(struct settings *settings, const struct settings_sectio
 {
     struct config_file *file = &settings->file;
     bool repeatable = false;
-    for (size_t i = 0; i < 2 && section->repeatable[i] != NULL; i++) {
+    for (size_t i = 0; i < 3 && section->repeatable[i] != NULL; i++) {
         repeatable = repeatable || strcmp(section->repeatable[i], entry->key) == 0;
     }
     const unsigned earlier = repeatable ? 0 : settings_earlier_line(file, header, entry);
@@ -226,7 +237,7 @@ void settings_parse(struct settings *settings, char *text)
     struct config_file *file = &settings->file;
     const struct settings_section *section = NULL;
     const struct config_entry *header = NULL;
-    config_parse(file, text, settings_lists);
+    config_parse(file, text, settings_is_list);
     settings->spaces = config_alloc(file, file->entries_count * sizeof *settings->spaces);
     for (size_t i = 0; i < file->entries_count && !file->no_memory; i++) {
         const struct config_entry *entry = &file->entries[i];
@@ -239,6 +250,7 @@ void settings_parse(struct settings *settings, char *text)
             config_problem(file, entry->line, "this setting is in no section; put [node] above it");
         }
     }
+    connector_sections_finish(settings);
     if ((settings->http.cert.path == NULL) != (settings->http.key.path == NULL)) {
         config_problem(file, 0, "TLS needs both cert_file and key_file in [http]");
     }
@@ -272,6 +284,9 @@ struct settings *settings_load(const char *path, const struct cli_args *flags,
     node_section_finish(settings, flags);
     if (config_is_valid(file) && services_check(settings, &error) != MESHSYNC_OK) {
         config_problem(file, 0, "%s", error.message);
+    }
+    if (config_is_valid(file)) {
+        connectors_check(settings, now);
     }
     return settings;
 }

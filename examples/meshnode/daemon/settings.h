@@ -53,6 +53,8 @@ struct settings {
     struct settings_http http;
     struct settings_space *spaces;
     size_t spaces_count;
+    struct connector_settings *connectors;
+    size_t connectors_count;
 };
 
 /* Loads the file at `path`, if it is not NULL. `flags` must outlive the result. Check the result

@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Stores each dead letter under "letter/ROLE/NAME/" and a hash of its id. The value is the time in
+ * microseconds as 20 digits, followed by JSON. */
+#include "connect/letters.h"
+
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "audit/local.h"
+#include "connect/state.h"
+#include "values/values.h"
+
+#define LETTERS_PREFIX "letter/"
+enum { LETTER_TIME_DIGITS = 20, LETTER_TEXT_BYTES = 2048 };
+
+static void letters_key(const char *label, const char *id, char key[STATE_KEY_BYTES])
+{
+    uint8_t hash[16];
+    char hex[2 * sizeof hash + 1] = "";
+    if (id != NULL) {
+        (void)crypto_generichash(hash, sizeof hash, (const uint8_t *)id, strlen(id), NULL, 0);
+        (void)sodium_bin2hex(hex, sizeof hex, hash, sizeof hash);
+    }
+    (void)snprintf(key, STATE_KEY_BYTES, LETTERS_PREFIX "%s%s%s", label != NULL ? label : "",
+                   label != NULL ? "/" : "", hex);
+}
+
+static uint64_t letters_time(meshsync_bytes value)
+{
+    char digits[LETTER_TIME_DIGITS + 1] = "";
+    if (value.len >= LETTER_TIME_DIGITS) {
+        memcpy(digits, value.data, LETTER_TIME_DIGITS);
+    }
+    return strtoull(digits, NULL, 10);
+}
+
+static bool letters_expired(meshsync_bytes value)
+{
+    return letters_time(value) + LETTERS_KEEP_US <= local_now_us();
+}
+
+static meshsync_status letters_index(void *user, const char *key, meshsync_bytes value)
+{
+    struct letters *list = user;
+    if (letters_expired(value)) {
+        list->expired++;
+        return MESHSYNC_OK;
+    }
+    if (list->count == list->capacity) {
+        const size_t capacity = 2 * list->capacity + 16;
+        struct letter_ref *items = realloc(list->items, capacity * sizeof *items);
+        if (items == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        list->items = items;
+        list->capacity = capacity;
+    }
+    char *copy = strdup(key);
+    if (copy == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    list->items[list->count++] = (struct letter_ref){copy, letters_time(value), value.len};
+    list->bytes += value.len;
+    return MESHSYNC_OK;
+}
+
+static int letters_compare(const void *one, const void *other)
+{
+    const struct letter_ref *a = one;
+    const struct letter_ref *b = other;
+    return (a->time_us > b->time_us) - (a->time_us < b->time_us);
+}
+
+meshsync_status letters_list(meshsync_node *node, const char *label, struct letters *list,
+                             meshsync_error *error)
+{
+    char prefix[STATE_KEY_BYTES];
+    letters_key(label, NULL, prefix);
+    *list = (struct letters){.count = 0};
+    const meshsync_status status = state_scan(node, prefix, letters_index, list, error);
+    if (list->count > 1) {
+        qsort(list->items, list->count, sizeof *list->items, letters_compare);
+    }
+    return status;
+}
+
+void letters_fini(struct letters *list)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        free(list->items[i].key);
+    }
+    free(list->items);
+    *list = (struct letters){.count = 0};
+}
+
+meshsync_status letters_read(meshsync_node *node, const struct letter_ref *ref, json_t **letter,
+                             meshsync_error *error)
+{
+    char *text = NULL;
+    meshsync_status status = state_get(node, ref->key, &text, error);
+    *letter = text != NULL
+                  ? json_loads(text + strnlen(text, LETTER_TIME_DIGITS), JSON_ALLOW_NUL, NULL)
+                  : NULL;
+    if (text != NULL && *letter == NULL) {
+        status = daemon_fail(error, MESHSYNC_E_NO_MEMORY, "cannot decode a dead letter");
+    }
+    free(text);
+    return status;
+}
+
+/* Returns a string of bounded length, with '?' for each byte that is not UTF-8. */
+static json_t *letters_text(const char *text)
+{
+    char copy[LETTER_TEXT_BYTES];
+    const size_t len = strnlen(text, sizeof copy);
+    memcpy(copy, text, len);
+    for (size_t at = 0; (at += utf8_prefix(copy + at, len - at)) < len;) {
+        copy[at] = '?';
+    }
+    return json_stringn(copy, len);
+}
+
+static json_t *letters_bytes(meshsync_bytes bytes)
+{
+    if (bytes.len > LETTER_MESSAGE_BYTES_MAX) { /* Text stays text if the cut splits a character. */
+        const size_t text_len = utf8_prefix(bytes.data, LETTER_MESSAGE_BYTES_MAX);
+        bytes.len = text_len + 4 > LETTER_MESSAGE_BYTES_MAX ? text_len : LETTER_MESSAGE_BYTES_MAX;
+    }
+    return bytes.data != NULL ? json_of_bytes(bytes) : json_null();
+}
+
+static char *letters_encode(const struct connector *connector, const struct dead_letter *letter)
+{
+    const uint64_t now_us = local_now_us();
+    json_t *object = json_object();
+    const bool good =
+        json_put(object, "connector", json_string(connector->settings->label)) &&
+        json_put(object, "space_id", json_string(connector->space_id)) &&
+        json_put(object, "id", letters_text(letter->id)) &&
+        json_put(object, "time_ms", json_of_u64(now_us / 1000)) &&
+        json_put(object, "reason", letters_text(letter->reason)) &&
+        json_put(object, "collection",
+                 letter->collection != NULL ? letters_text(letter->collection) : json_null()) &&
+        json_put(object, "key",
+                 letter->collection != NULL ? letters_bytes(letter->key) : json_null()) &&
+        json_put(object, "message", letters_bytes(letter->message)) &&
+        json_put(object, "truncated", json_boolean(letter->message.len > LETTER_MESSAGE_BYTES_MAX));
+    char *json = good ? json_dumps(object, JSON_COMPACT) : NULL;
+    char *text = NULL;
+    if (json != NULL && asprintf(&text, "%0*" PRIu64 "%s", LETTER_TIME_DIGITS, now_us, json) < 0) {
+        text = NULL;
+    }
+    free(json);
+    json_decref(object);
+    return text;
+}
+
+meshsync_status letters_store(const struct connector *connector, const struct dead_letter *letter,
+                              size_t *added_bytes, meshsync_error *error)
+{
+    char key[STATE_KEY_BYTES];
+    char *earlier = NULL;
+    char *text = letters_encode(connector, letter);
+    if (text == NULL) {
+        return daemon_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    letters_key(connector->settings->label, letter->id, key);
+    meshsync_status status = state_get(connector->node, key, &earlier, error);
+    status = status == MESHSYNC_OK ? state_put(connector->node, key, text, error) : status;
+    *added_bytes = earlier == NULL ? strlen(text) : 0;
+    free(earlier);
+    free(text);
+    return status;
+}
+
+meshsync_status letters_delete(const struct connector *connector, const char *id,
+                               meshsync_error *error)
+{
+    char key[STATE_KEY_BYTES];
+    char *text = NULL;
+    letters_key(connector->settings->label, id, key);
+    meshsync_status status = state_get(connector->node, key, &text, error);
+    if (status == MESHSYNC_OK) {
+        status = text != NULL ? state_put(connector->node, key, NULL, error) : MESHSYNC_E_NOT_FOUND;
+    }
+    free(text);
+    return status;
+}
+
+struct letters_range {
+    char prefix[STATE_KEY_BYTES];
+    uint64_t until_us;
+};
+
+static meshsync_status letters_keeps(void *user, const char *key, meshsync_bytes value)
+{
+    const struct letters_range *range = user;
+    const bool letter = strncmp(key, LETTERS_PREFIX, strlen(LETTERS_PREFIX)) == 0;
+    const bool own = strncmp(key, range->prefix, strlen(range->prefix)) == 0;
+    return (letter && letters_expired(value)) || (own && letters_time(value) <= range->until_us)
+               ? MESHSYNC_E_NOT_FOUND
+               : MESHSYNC_OK;
+}
+
+meshsync_status letters_purge(meshsync_node *node, const char *label, uint64_t until_us,
+                              meshsync_error *error)
+{
+    struct letters_range range = {.until_us = until_us};
+    letters_key(label, NULL, range.prefix);
+    return state_purge(node, letters_keeps, &range, error);
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The stored dead letters. `label` is that of a connector. Any thread may call these functions. */
+#ifndef MESHNODE_CONNECT_LETTERS_H
+#define MESHNODE_CONNECT_LETTERS_H
+
+#include "connect/connector.h"
+
+enum {
+    LETTERS_COUNT_MAX = 10000,           /* Dead letters of one connector; the oldest give way. */
+    LETTERS_BYTES_MAX = 32 << 20,        /* Total size of one connector's dead letters. */
+    LETTER_MESSAGE_BYTES_MAX = 64 * 1024 /* What a dead letter keeps of a message. */
+};
+#define LETTERS_KEEP_US (UINT64_C(14) * 24 * 3600 * 1000 * 1000)
+
+/* An index of letters, oldest first. */
+struct letters {
+    struct letter_ref {
+        char *key;
+        uint64_t time_us;
+        size_t bytes;
+    } * items;
+    size_t count, capacity;
+    uint64_t bytes;
+    uint64_t expired; /* Letters that are still stored, but not listed. */
+};
+
+/* A NULL label selects all connectors. Call letters_fini() even after a failure. */
+meshsync_status letters_list(meshsync_node *node, const char *label, struct letters *list,
+                             meshsync_error *error);
+void letters_fini(struct letters *list);
+/* Sets *letter to the JSON that cli.md shows, or to NULL if the letter was deleted meanwhile. */
+meshsync_status letters_read(meshsync_node *node, const struct letter_ref *ref, json_t **letter,
+                             meshsync_error *error);
+/* Sets *added_bytes to the letter's size, or to 0 if it replaced another. */
+meshsync_status letters_store(const struct connector *connector, const struct dead_letter *letter,
+                              size_t *added_bytes, meshsync_error *error);
+/* Returns MESHSYNC_E_NOT_FOUND if there is no such letter. */
+meshsync_status letters_delete(const struct connector *connector, const char *id,
+                               meshsync_error *error);
+/* Deletes this connector's letters up to a time, and the expired ones of all connectors. */
+meshsync_status letters_purge(meshsync_node *node, const char *label, uint64_t until_us,
+                              meshsync_error *error);
+
+#endif

@@ -1,0 +1,228 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps the connectors' state in the local space "_connectors.N". Compaction would leave a stub for
+ * every saved cursor, so the live entries are instead copied to generation N + 1 from time to time.
+ * The lowest generation is the valid one, which makes erasing it the atomic step.
+ */
+#include "connect/state.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "audit/local.h"
+#include "daemon/daemon.h"
+
+#define STATE_SPACE "_connectors."
+#define STATE_COLLECTION "state"
+
+enum {
+    STATE_CHANGE_BYTES = 1024,     /* About what a small change adds to the store. */
+    STATE_HISTORY_BYTES = 4 << 20, /* History that is tolerated beyond the size of the live data. */
+    STATE_COPY_BYTES = 1 << 20     /* Size of one transaction of a copy. */
+};
+
+static struct {
+    pthread_mutex_t lock;
+    meshsync_node *node;
+    meshsync_space *space; /* NULL until something is stored. */
+    uint64_t generation;
+    uint64_t copied_bytes, written_bytes; /* By the last copy, and since then. */
+} state = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+static meshsync_status state_find(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_digest digest = {.size = sizeof digest};
+    meshsync_space *space = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    uint32_t index = 0;
+    if (state.node == node) {
+        return MESHSYNC_OK;
+    }
+    state.space = NULL;
+    while ((status = meshsync_local_at(node, index, &space)) == MESHSYNC_OK) {
+        index++;
+    }
+    /* Go backwards, so that the erasure of another local space cannot hide this one. */
+    while (index-- > 0 && (status == MESHSYNC_OK || status == MESHSYNC_E_END)) {
+        uint64_t number = 0;
+        status = meshsync_local_at(node, index, &space);
+        const char *name = status == MESHSYNC_OK ? meshsync_space_name(space) : NULL;
+        if (name != NULL && strncmp(name, STATE_SPACE, strlen(STATE_SPACE)) == 0 &&
+            parse_u64(name + strlen(STATE_SPACE), INT64_MAX, &number) &&
+            (state.space == NULL || number < state.generation)) {
+            state.space = space;
+            state.generation = number;
+        }
+    }
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+        return daemon_fail(error, status, "%s", meshsync_strerror(status));
+    }
+    status = state.space != NULL ? meshsync_space_digest(state.space, &digest, error) : MESHSYNC_OK;
+    state.written_bytes = digest.changes * STATE_CHANGE_BYTES;
+    state.node = status == MESHSYNC_OK ? node : NULL;
+    return status;
+}
+
+static meshsync_status state_ensure(uint64_t generation, meshsync_space **space,
+                                    meshsync_error *error)
+{
+    char name[MESHSYNC_NAME_BYTES_MAX];
+    (void)snprintf(name, sizeof name, STATE_SPACE "%" PRIu64, generation);
+    return local_ensure(state.node, name, STATE_COLLECTION, space, error);
+}
+
+static meshsync_status state_each(const char *prefix, state_visitor visit, void *user,
+                                  meshsync_error *error)
+{
+    const meshsync_scan_options options = {.size = sizeof options,
+                                           .prefix = meshsync_bytes_of(prefix)};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    meshsync_status status = state.space != NULL
+                                 ? meshsync_snapshot_open(state.space, &snapshot, error)
+                                 : MESHSYNC_E_END;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_scan_open(snapshot, STATE_COLLECTION, &options, &scan, error);
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    }
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_scan_next(scan, &entry, error)) == MESHSYNC_OK) {
+        char key[MESHSYNC_PATH_BYTES_MAX + 1];
+        size_t len = 0;
+        status = meshsync_entry_part(entry.key, 0, (uint8_t *)key, &len);
+        key[len] = '\0';
+        status = status == MESHSYNC_OK ? visit(user, key, entry.value.bytes) : status;
+        if (status != MESHSYNC_OK && error->status != status) {
+            (void)daemon_fail(error, status, "%s", meshsync_strerror(status));
+        }
+    }
+    meshsync_scan_close(scan);
+    meshsync_snapshot_close(snapshot);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status state_scan(meshsync_node *node, const char *prefix, state_visitor visit, void *user,
+                           meshsync_error *error)
+{
+    (void)pthread_mutex_lock(&state.lock);
+    meshsync_status status = state_find(node, error);
+    status = status == MESHSYNC_OK ? state_each(prefix, visit, user, error) : status;
+    (void)pthread_mutex_unlock(&state.lock);
+    return status;
+}
+
+struct state_lookup {
+    const char *key;
+    char *text;
+};
+
+static meshsync_status state_take_first(void *user, const char *key, meshsync_bytes value)
+{
+    struct state_lookup *lookup = user;
+    if (strcmp(key, lookup->key) != 0) {
+        return MESHSYNC_E_END;
+    }
+    lookup->text = strndup(value.len > 0 ? (const char *)value.data : "", value.len);
+    return lookup->text != NULL ? MESHSYNC_E_END : MESHSYNC_E_NO_MEMORY;
+}
+
+meshsync_status state_get(meshsync_node *node, const char *key, char **text, meshsync_error *error)
+{
+    struct state_lookup lookup = {.key = key};
+    const meshsync_status status = state_scan(node, key, state_take_first, &lookup, error);
+    *text = lookup.text;
+    return status;
+}
+
+struct state_copy {
+    state_visitor keeps;
+    void *user;
+    meshsync_space *to;
+    meshsync_txn *txn;
+    uint64_t bytes, committed_bytes;
+    meshsync_error *error;
+};
+
+static meshsync_status state_copy_commit(struct state_copy *copy)
+{
+    meshsync_txn *txn = copy->txn;
+    copy->txn = NULL;
+    copy->committed_bytes = copy->bytes;
+    return txn != NULL ? meshsync_txn_commit(txn, NULL, NULL, copy->error) : MESHSYNC_OK;
+}
+
+static meshsync_status state_copy_entry(void *user, const char *key, meshsync_bytes bytes)
+{
+    struct state_copy *copy = user;
+    const meshsync_bytes part = meshsync_bytes_of(key);
+    const meshsync_value value = meshsync_value_bytes(bytes.data, bytes.len);
+    if (copy->keeps != NULL && copy->keeps(copy->user, key, bytes) == MESHSYNC_E_NOT_FOUND) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        copy->txn == NULL ? meshsync_txn_begin(copy->to, &copy->txn, copy->error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_put(copy->txn, STATE_COLLECTION, &(meshsync_path){&part, 1}, &value,
+                                  NULL, copy->error);
+    }
+    copy->bytes += STATE_KEY_BYTES + bytes.len;
+    return status == MESHSYNC_OK && copy->bytes - copy->committed_bytes >= STATE_COPY_BYTES
+               ? state_copy_commit(copy)
+               : status;
+}
+
+static meshsync_status state_rotate(state_visitor keeps, void *user, meshsync_error *error)
+{
+    struct state_copy copy = {.keeps = keeps, .user = user, .error = error};
+    /* An interrupted copy may have left entries that have since been deleted. */
+    meshsync_status status = state_ensure(state.generation + 1, &copy.to, error);
+    status =
+        status == MESHSYNC_OK ? meshsync_space_leave(copy.to, MESHSYNC_LEAVE_ERASE, error) : status;
+    status = status == MESHSYNC_OK ? state_ensure(state.generation + 1, &copy.to, error) : status;
+    status = status == MESHSYNC_OK ? state_each("", state_copy_entry, &copy, error) : status;
+    status = status == MESHSYNC_OK ? state_copy_commit(&copy) : status;
+    meshsync_txn_abort(copy.txn);
+    status = status == MESHSYNC_OK ? meshsync_space_leave(state.space, MESHSYNC_LEAVE_ERASE, error)
+                                   : status;
+    state.copied_bytes = copy.bytes;
+    state.node = NULL; /* Only the store knows whether a failed erasure took effect. */
+    return status;
+}
+
+meshsync_status state_purge(meshsync_node *node, state_visitor keeps, void *user,
+                            meshsync_error *error)
+{
+    (void)pthread_mutex_lock(&state.lock);
+    meshsync_status status = state_find(node, error);
+    status =
+        status == MESHSYNC_OK && state.space != NULL ? state_rotate(keeps, user, error) : status;
+    (void)pthread_mutex_unlock(&state.lock);
+    return status;
+}
+
+meshsync_status state_put(meshsync_node *node, const char *key, const char *text,
+                          meshsync_error *error)
+{
+    const meshsync_value value = meshsync_value_bytes(text, text != NULL ? strlen(text) : 0);
+    const meshsync_bytes part = meshsync_bytes_of(key);
+    meshsync_space *space = NULL;
+    (void)pthread_mutex_lock(&state.lock);
+    meshsync_status status = state_find(node, error);
+    status = status == MESHSYNC_OK ? state_ensure(state.generation, &space, error) : status;
+    if (status == MESHSYNC_OK) {
+        state.space = space;
+        state.written_bytes += STATE_CHANGE_BYTES + value.bytes.len;
+        status = text != NULL ? meshsync_put(space, STATE_COLLECTION, part, &value, NULL, error)
+                              : meshsync_delete(space, STATE_COLLECTION, part, NULL, error);
+    }
+    if (status == MESHSYNC_OK && state.written_bytes > state.copied_bytes + STATE_HISTORY_BYTES &&
+        state_rotate(NULL, NULL, error) != MESHSYNC_OK) {
+        daemon_log(MESHSYNC_LOG_WARN, "connector", "cannot discard old cursors yet: %s",
+                   error->message);
+    }
+    (void)pthread_mutex_unlock(&state.lock);
+    return status;
+}

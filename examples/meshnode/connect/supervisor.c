@@ -1,0 +1,440 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the attempts of one connector, and implements the driver's part of connector.h. */
+#include "connect/supervisor.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "audit/local.h"
+
+enum {
+    SUPERVISOR_SPACE_MS = 500,        /* Interval between checks of the space; no event tells. */
+    SUPERVISOR_STABLE_MS = 60 * 1000, /* An idle driver that lasts this long has recovered. */
+    SUPERVISOR_PAUSE_MS = 50          /* Keeps attempts that end without an error from spinning. */
+};
+
+void connector_log(const struct connector *connector, int32_t level, const char *format, ...)
+{
+    char text[CONNECTOR_ERROR_BYTES + 200];
+    va_list list;
+    va_start(list, format);
+    (void)vsnprintf(text, sizeof text, format, list);
+    va_end(list);
+    daemon_log(level, "connector", "%s: %s", connector->settings->label, text);
+}
+
+void supervisor_show(struct supervisor *own, enum connector_state state, const char *error)
+{
+    (void)pthread_mutex_lock(&own->lock);
+    own->status.state = state;
+    own->status.pid = own->child.pid;
+    own->status.restarts += state == CONNECTOR_RETRYING;
+    if (error != NULL) {
+        (void)snprintf(own->status.error, sizeof own->status.error, "%s", error);
+    }
+    if (own->trouble_ms == 0 && own->status.error[0] != '\0' && state != CONNECTOR_REJECTING) {
+        own->trouble_ms = local_now_us() / 1000;
+    }
+    (void)pthread_mutex_unlock(&own->lock);
+}
+
+void supervisor_status(struct supervisor *own, struct connector_status *status)
+{
+    const uint64_t now_ms = local_now_us() / 1000;
+    (void)pthread_mutex_lock(&own->lock);
+    *status = own->status;
+    uint64_t since_ms = own->behind_ms != 0 && own->behind_ms < now_ms ? own->behind_ms : now_ms;
+    /* A connector that cannot connect does not know its backlog. */
+    if (status->state != CONNECTOR_RUNNING && own->trouble_ms != 0 && own->trouble_ms < since_ms) {
+        since_ms = own->trouble_ms;
+    }
+    (void)pthread_mutex_unlock(&own->lock);
+    status->lag_ms = now_ms - since_ms;
+    status->dead_letters = own->letters_count;
+    if (status->state != CONNECTOR_STANDBY) {
+        status->owner[0] = '\0';
+    }
+}
+
+void connector_progress(struct connector *connector, uint64_t count)
+{
+    struct supervisor *own = connector->supervisor;
+    own->backoff_ms = 0;
+    own->rejections = count > 0 ? 0 : own->rejections;
+    (void)pthread_mutex_lock(&own->lock);
+    own->status.processed += count;
+    own->trouble_ms = 0;
+    const bool recovered = count > 0 && own->status.state == CONNECTOR_REJECTING;
+    (void)pthread_mutex_unlock(&own->lock);
+    if (recovered) {
+        supervisor_show(own, CONNECTOR_RUNNING, "");
+    }
+}
+
+void connector_behind(struct connector *connector, uint64_t since_ms)
+{
+    struct supervisor *own = connector->supervisor;
+    (void)pthread_mutex_lock(&own->lock);
+    own->behind_ms = since_ms;
+    (void)pthread_mutex_unlock(&own->lock);
+}
+
+void connector_standby(struct connector *connector, const char *owner)
+{
+    struct supervisor *own = connector->supervisor;
+    (void)pthread_mutex_lock(&own->lock);
+    (void)snprintf(own->status.owner, sizeof own->status.owner, "%s", owner != NULL ? owner : "");
+    own->behind_ms = 0;
+    own->trouble_ms = 0;
+    (void)pthread_mutex_unlock(&own->lock);
+    supervisor_show(own, CONNECTOR_STANDBY, "");
+}
+
+__attribute__((format(printf, 3, 0))) static void supervisor_end(struct supervisor *own,
+                                                                 enum supervisor_outcome outcome,
+                                                                 const char *format, va_list list)
+{
+    if (own->outcome == OUTCOME_NONE) {
+        own->outcome = outcome;
+        (void)vsnprintf(own->reason, sizeof own->reason, format, list);
+    }
+}
+
+bool connector_retry(struct connector *connector, const char *format, ...)
+{
+    va_list list;
+    va_start(list, format);
+    supervisor_end(connector->supervisor, OUTCOME_RETRY, format, list);
+    va_end(list);
+    return false;
+}
+
+bool connector_fail(struct connector *connector, const char *format, ...)
+{
+    va_list list;
+    va_start(list, format);
+    supervisor_end(connector->supervisor, OUTCOME_FAIL, format, list);
+    va_end(list);
+    return false;
+}
+
+bool connector_active(struct connector *connector)
+{
+    struct supervisor *own = connector->supervisor;
+    return own->outcome == OUTCOME_NONE &&
+           (own->requests & (SUPERVISOR_STOP | SUPERVISOR_RESTART)) == 0;
+}
+
+void connector_wake(struct connector *connector)
+{
+    (void)eventfd_write(connector->supervisor->wake_fd, 1); /* A full counter wakes too. */
+}
+
+void supervisor_request(struct supervisor *own, enum supervisor_request request)
+{
+    own->requests |= (unsigned)request;
+    connector_wake(&own->connector);
+}
+
+bool connector_spawn(struct connector *connector, const char *position)
+{
+    struct supervisor *own = connector->supervisor;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (!connector_active(connector)) {
+        return false;
+    }
+    if (!child_start(&own->child, connector->settings, connector->space_id, position, &error)) {
+        return connector_retry(connector, "%s", error.message);
+    }
+    supervisor_show(own, CONNECTOR_STARTING, NULL);
+    return true;
+}
+
+bool connector_send(struct connector *connector, const void *data, size_t len)
+{
+    return child_send(&connector->supervisor->child, data, len) ||
+           connector_retry(connector, "out of memory");
+}
+
+size_t connector_unsent(const struct connector *connector)
+{
+    const struct child_buffer *unsent = &connector->supervisor->child.unsent;
+    return unsent->end - unsent->start;
+}
+
+/* Returns true if the line equals `text`, apart from white space. */
+static bool supervisor_line_is(const char *line, size_t len, const char *text)
+{
+    for (size_t i = 0; i < len; i++) {
+        if (line[i] != ' ' && line[i] != '\t' && (*text == '\0' || line[i] != *text++)) {
+            return false;
+        }
+    }
+    return *text == '\0';
+}
+
+char *connector_line(struct connector *connector, size_t *len)
+{
+    struct supervisor *own = connector->supervisor;
+    char *line = NULL;
+    while (connector_active(connector) && (line = child_line(&own->child, len)) != NULL) {
+        own->quiet_ms = 0;
+        if (own->ready_ms == 0) {
+            own->ready_ms = monotonic_ms();
+            supervisor_show(own, CONNECTOR_RUNNING, "");
+            connector_log(connector, MESHSYNC_LOG_INFO, "running");
+        }
+        if (!supervisor_line_is(line, *len, "") &&
+            !supervisor_line_is(line, *len, "{\"ready\":true}")) {
+            return line;
+        }
+    }
+    if (own->child.failure == EMSGSIZE) {
+        (void)connector_fail(connector,
+                             "the driver wrote a line of more than %d MiB; correct the driver",
+                             CONNECTOR_LINE_BYTES_MAX >> 20);
+    } else if (own->child.failure != 0) {
+        (void)connector_retry(connector, "out of memory");
+    }
+    return NULL;
+}
+
+/* Returns the connector's space, or NULL with the reason why it cannot be used. */
+static meshsync_space *supervisor_space(const struct connector *connector,
+                                        meshsync_space_info *info, meshsync_error *error)
+{
+    const char *name = connector->settings->space;
+    meshsync_space *space = NULL;
+    *info = (meshsync_space_info){.size = sizeof *info};
+    meshsync_status status = meshsync_space_find(connector->node, name, &space, error);
+    status = status == MESHSYNC_OK ? meshsync_space_get_info(space, info, error) : status;
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        (void)daemon_fail(error, status, "there is no space '%s' on this node; create or join it",
+                          name);
+    } else if (status == MESHSYNC_OK && info->left != 0) {
+        status = daemon_fail(
+            error, MESHSYNC_E_STATE,
+            "this node has left the space '%s'; join it again, or remove the connector", name);
+    } else if (status == MESHSYNC_OK && info->joined == 0) {
+        status = daemon_fail(
+            error, MESHSYNC_E_STATE,
+            "this node is not admitted to the space '%s' yet; connect it to a member", name);
+    }
+    return status == MESHSYNC_OK ? space : NULL;
+}
+
+static bool supervisor_lost_space(const struct connector *connector)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space_info info;
+    return supervisor_space(connector, &info, &error) != connector->space;
+}
+
+static int supervisor_sooner(int timeout_ms, uint64_t now_ms, uint64_t due_ms)
+{
+    const uint64_t left_ms = due_ms > now_ms ? due_ms - now_ms : 0;
+    const uint64_t limit_ms = timeout_ms >= 0 ? (uint64_t)timeout_ms : INT32_MAX;
+    return (int)(left_ms < limit_ms ? left_ms : limit_ms);
+}
+
+/* Ends the attempt if the driver has exited or hangs. Returns the timeout for the next poll. */
+static int supervisor_watch(struct supervisor *own, bool lines, int timeout_ms)
+{
+    struct connector *connector = &own->connector;
+    const uint64_t stall_ms = connector->settings->stall_ms;
+    char span[32];
+    if (lines && child_finished(&own->child)) {
+        const bool exited = child_await(&own->child, CHILD_GRACE_MS);
+        const struct child_end end = child_stop(&own->child);
+        (void)(end.code == 2 ? connector_fail : connector_retry)(
+            connector, "%s",
+            exited || end.code > 0 ? end.reason : "the driver closed its standard output");
+    }
+    if (!lines || stall_ms == 0 || own->child.pid == 0 || own->behind_ms == 0) {
+        own->quiet_ms = 0;
+        return timeout_ms;
+    }
+    const uint64_t now_ms = monotonic_ms();
+    own->quiet_ms = own->quiet_ms != 0 ? own->quiet_ms : now_ms;
+    if (now_ms - own->quiet_ms >= stall_ms) {
+        (void)connector_retry(
+            connector, "the driver did not answer for %s; if it needs longer, raise stall_timeout",
+            format_span(stall_ms, span));
+    }
+    return supervisor_sooner(timeout_ms, now_ms, own->quiet_ms + stall_ms);
+}
+
+bool connector_wait(struct connector *connector, bool lines, struct pollfd *fds, size_t fds_count,
+                    int timeout_ms)
+{
+    struct supervisor *own = connector->supervisor;
+    struct pollfd all[CHILD_FDS + 1 + CONNECTOR_POLL_MAX];
+    const uint64_t sweep_ms = own->sweep_ms;
+    eventfd_t wakes = 0;
+    timeout_ms = supervisor_watch(own, lines, timeout_ms);
+    if (sweep_ms != 0) {
+        timeout_ms = supervisor_sooner(timeout_ms, local_now_us() / 1000, sweep_ms);
+    }
+    all[CHILD_FDS] = (struct pollfd){.fd = own->wake_fd, .events = POLLIN};
+    for (size_t i = 0; i < fds_count; i++) {
+        all[CHILD_FDS + 1 + i] = (struct pollfd){.fd = fds[i].fd, .events = fds[i].events};
+    }
+    child_poll(&own->child, lines, all, CHILD_FDS + 1 + fds_count,
+               connector_active(connector) ? timeout_ms : 0);
+    for (size_t i = 0; i < fds_count; i++) {
+        fds[i].revents = all[CHILD_FDS + 1 + i].revents;
+    }
+    if (all[CHILD_FDS].revents != 0) {
+        (void)eventfd_read(own->wake_fd, &wakes);
+    }
+    if (sweep_ms != 0 && local_now_us() / 1000 >= sweep_ms) {
+        supervisor_sweep(own);
+    }
+    if (connector->space != NULL && ((own->requests & SUPERVISOR_CHECK_SPACE) != 0 ||
+                                     monotonic_ms() - own->checked_ms >= SUPERVISOR_SPACE_MS)) {
+        own->requests &= ~(unsigned)SUPERVISOR_CHECK_SPACE;
+        own->checked_ms = monotonic_ms();
+        own->outcome = supervisor_lost_space(connector) ? OUTCOME_AGAIN : own->outcome;
+    }
+    return connector_active(connector);
+}
+
+/* Reports how an attempt ended. Returns the pause before the next, or UINT64_MAX after a failure. */
+static uint64_t supervisor_conclude(struct supervisor *own)
+{
+    struct connector *connector = &own->connector;
+    const struct connector_settings *settings = connector->settings;
+    if (own->ready_ms != 0 && own->behind_ms == 0 &&
+        monotonic_ms() - own->ready_ms >= SUPERVISOR_STABLE_MS) {
+        connector_progress(connector, 0);
+    }
+    /* Whatever went wrong in a space that is gone, the next attempt names the real cause. */
+    if (own->outcome < OUTCOME_RETRY || supervisor_lost_space(connector)) {
+        supervisor_show(own, CONNECTOR_STARTING, NULL);
+        return SUPERVISOR_PAUSE_MS;
+    }
+    if (own->outcome == OUTCOME_FAIL) {
+        connector_log(connector, MESHSYNC_LOG_ERROR,
+                      "failed until 'meshnode connector restart %s': %s", settings->label,
+                      own->reason);
+        supervisor_show(own, CONNECTOR_FAILED, own->reason);
+        return UINT64_MAX;
+    }
+    own->backoff_ms = own->backoff_ms == 0 ? settings->retry_min_ms : 2 * own->backoff_ms;
+    own->backoff_ms =
+        own->backoff_ms < settings->retry_max_ms ? own->backoff_ms : settings->retry_max_ms;
+    const uint64_t pause_ms =
+        own->backoff_ms - randombytes_uniform((uint32_t)(own->backoff_ms / 4 + 1));
+    connector_log(connector, MESHSYNC_LOG_WARN, "retrying in %" PRIu64 " ms: %s", pause_ms,
+                  own->reason);
+    supervisor_show(own, CONNECTOR_RETRYING, own->reason);
+    return pause_ms;
+}
+
+static uint64_t supervisor_attempt(struct supervisor *own)
+{
+    struct connector *connector = &own->connector;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space_info info;
+    connector->space = supervisor_space(connector, &info, &error);
+    if (connector->space == NULL) {
+        if (strcmp(own->status.error, error.message) != 0) {
+            connector_log(connector, MESHSYNC_LOG_WARN, "waiting: %s", error.message);
+        }
+        supervisor_show(own, CONNECTOR_WAITING, error.message);
+        return SUPERVISOR_SPACE_MS;
+    }
+    if (own->status.state == CONNECTOR_WAITING || own->status.state == CONNECTOR_FAILED) {
+        connector_progress(connector, 0);
+        supervisor_show(own, CONNECTOR_STARTING, "");
+    }
+    (void)sodium_bin2hex(connector->space_id, sizeof connector->space_id, info.id, sizeof info.id);
+    own->ready_ms = 0;
+    own->quiet_ms = 0;
+    own->retry.next = 0; /* Retries that the last driver did not answer are sent again. */
+    if (supervisor_load_resync(own)) {
+        (connector->settings->role == CONNECTOR_SOURCE ? source_run : sink_run)(connector);
+    }
+    if (own->child.pid != 0) {
+        (void)child_stop(&own->child);
+    }
+    return supervisor_conclude(own);
+}
+
+static void *supervisor_run(void *user)
+{
+    struct supervisor *own = user;
+    while ((own->requests & SUPERVISOR_STOP) == 0) {
+        if ((atomic_fetch_and(&own->requests, ~(unsigned)SUPERVISOR_RESTART) &
+             SUPERVISOR_RESTART) != 0) {
+            own->backoff_ms = 0;
+            own->rejections = 0;
+        }
+        const uint64_t pause_ms = supervisor_attempt(own);
+        const uint64_t due_ms = pause_ms != UINT64_MAX ? monotonic_ms() + pause_ms : UINT64_MAX;
+        own->outcome = OUTCOME_NONE;
+        own->connector.space = NULL;
+        while (monotonic_ms() < due_ms &&
+               connector_wait(&own->connector, false, NULL, 0,
+                              supervisor_sooner(-1, monotonic_ms(), due_ms))) {
+        }
+    }
+    return NULL;
+}
+
+struct supervisor *supervisor_new(struct daemon *daemon, const struct settings *all,
+                                  const struct connector_settings *settings)
+{
+    struct supervisor *own = malloc(sizeof *own);
+    const int wake_fd = own != NULL ? eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK) : -1;
+    if (wake_fd < 0) {
+        free(own);
+        return NULL;
+    }
+    *own = (struct supervisor){.connector = {.daemon = daemon,
+                                             .node = daemon->node,
+                                             .settings = settings,
+                                             .supervisor = own},
+                               .held = all,
+                               .wake_fd = wake_fd,
+                               .lock = PTHREAD_MUTEX_INITIALIZER,
+                               .store_lock = PTHREAD_MUTEX_INITIALIZER};
+    atomic_fetch_add(&((struct settings *)(uintptr_t)all)->holders, 1);
+    struct connector_status *status = &own->status;
+    status->state = CONNECTOR_STARTING;
+    (void)snprintf(status->label, sizeof status->label, "%s", settings->label);
+    (void)snprintf(status->space, sizeof status->space, "%s", settings->space);
+    (void)snprintf(status->driver, sizeof status->driver, "%s", basename(settings->driver));
+    return own;
+}
+
+void supervisor_start(struct supervisor *own)
+{
+    supervisor_sweep(own);
+    own->started = pthread_create(&own->thread, NULL, supervisor_run, own) == 0;
+    if (!own->started) {
+        supervisor_show(
+            own, CONNECTOR_FAILED,
+            "cannot start a thread; raise the limit on tasks, and run 'meshnode reload'");
+        connector_log(&own->connector, MESHSYNC_LOG_ERROR, "%s", own->status.error);
+    }
+}
+
+void supervisor_free(struct supervisor *own)
+{
+    if (own->started) {
+        supervisor_request(own, SUPERVISOR_STOP);
+        (void)pthread_join(own->thread, NULL);
+    }
+    supervisor_drop_retries(own);
+    (void)close(own->wake_fd);
+    daemon_settings_release(own->held);
+    free(own);
+}

@@ -1,0 +1,249 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The durable part of connector.h: saved values, requests to resync, and dead letters. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "audit/local.h"
+#include "connect/state.h"
+#include "connect/supervisor.h"
+#include "doctor/findings.h"
+
+enum {
+    STORE_REJECTING = 100,       /* So many rejections in a row suggest a wrong setting. */
+    STORE_LOGGED_LETTERS = 100,  /* Beyond so many letters, only every hundredth is logged. */
+    STORE_SWEEP_MS = 3600 * 1000 /* Letters that expire within this time are deleted together. */
+};
+
+static bool store_check(struct connector *connector, meshsync_status status,
+                        const meshsync_error *error)
+{
+    return status == MESHSYNC_OK ||
+           connector_retry(connector, "cannot use the connector's local state: %s", error->message);
+}
+
+static const char *store_key(const struct connector *connector, const char *name,
+                             char key[STATE_KEY_BYTES])
+{
+    (void)snprintf(key, STATE_KEY_BYTES, "value/%s/%s/%s", connector->settings->label,
+                   connector->space_id, name);
+    return key;
+}
+
+bool connector_load(struct connector *connector, const char *key, char **text)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    char full[STATE_KEY_BYTES];
+    return store_check(connector,
+                       state_get(connector->node, store_key(connector, key, full), text, &error),
+                       &error);
+}
+
+bool connector_save(struct connector *connector, const char *key, const char *text)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    char full[STATE_KEY_BYTES];
+    return store_check(connector,
+                       state_put(connector->node, store_key(connector, key, full), text, &error),
+                       &error);
+}
+
+static const char *store_resync_key(const struct supervisor *own, char key[STATE_KEY_BYTES])
+{
+    (void)snprintf(key, STATE_KEY_BYTES, "resync/%s", own->connector.settings->label);
+    return key;
+}
+
+meshsync_status supervisor_store_resync(struct supervisor *own, meshsync_error *error)
+{
+    char key[STATE_KEY_BYTES];
+    (void)pthread_mutex_lock(&own->store_lock);
+    const meshsync_status status =
+        state_put(own->connector.node, store_resync_key(own, key), "1", error);
+    own->resyncs += status == MESHSYNC_OK;
+    (void)pthread_mutex_unlock(&own->store_lock);
+    return status;
+}
+
+bool supervisor_load_resync(struct supervisor *own)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    char key[STATE_KEY_BYTES];
+    char *text = NULL;
+    (void)pthread_mutex_lock(&own->store_lock);
+    const meshsync_status status =
+        state_get(own->connector.node, store_resync_key(own, key), &text, &error);
+    own->resyncs_seen = own->resyncs;
+    (void)pthread_mutex_unlock(&own->store_lock);
+    own->connector.resync = text != NULL;
+    free(text);
+    return store_check(&own->connector, status, &error);
+}
+
+bool connector_resync(struct connector *connector, const char *reason)
+{
+    struct supervisor *own = connector->supervisor;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    connector_log(connector, MESHSYNC_LOG_WARN, "resyncing: %s", reason);
+    if (!store_check(connector, supervisor_store_resync(own, &error), &error)) {
+        return false;
+    }
+    if (own->backoff_ms != 0) { /* Nothing has succeeded since the last resync or failure. */
+        return connector_retry(connector, "%s", reason);
+    }
+    own->backoff_ms = (connector->settings->retry_min_ms + 1) / 2;
+    own->outcome = own->outcome == OUTCOME_NONE ? OUTCOME_AGAIN : own->outcome;
+    return false;
+}
+
+bool connector_resync_done(struct connector *connector)
+{
+    struct supervisor *own = connector->supervisor;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status = MESHSYNC_OK;
+    char key[STATE_KEY_BYTES];
+    (void)pthread_mutex_lock(&own->store_lock);
+    if (connector->resync && own->resyncs == own->resyncs_seen) { /* A newer request stays. */
+        status = state_put(connector->node, store_resync_key(own, key), NULL, &error);
+    }
+    (void)pthread_mutex_unlock(&own->store_lock);
+    connector->resync = false;
+    return store_check(connector, status, &error);
+}
+
+void supervisor_sweep(struct supervisor *own)
+{
+    const struct connector *connector = &own->connector;
+    const char *label = connector->settings->label;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    struct letters list;
+    size_t dropped = 0;
+    (void)pthread_mutex_lock(&own->store_lock);
+    meshsync_status status = letters_list(connector->node, label, &list, &error);
+    /* A purge copies all letters that stay, so it frees a quarter at a time. */
+    const bool full = list.count > LETTERS_COUNT_MAX || list.bytes > LETTERS_BYTES_MAX;
+    while (full && (list.count - dropped > (size_t)LETTERS_COUNT_MAX / 4 * 3 ||
+                    list.bytes > (size_t)LETTERS_BYTES_MAX / 4 * 3)) {
+        list.bytes -= list.items[dropped++].bytes;
+    }
+    if (status == MESHSYNC_OK && dropped + list.expired > 0) {
+        connector_log(connector, MESHSYNC_LOG_WARN,
+                      "discarding dead letters: %" PRIu64
+                      " expired, and the oldest %zu over the limit",
+                      list.expired, dropped);
+        status = letters_purge(connector->node, label,
+                               dropped > 0 ? list.items[dropped - 1].time_us : 0, &error);
+    }
+    if (status == MESHSYNC_OK) {
+        own->letters_count = list.count - dropped;
+        own->letters_bytes = list.bytes;
+        own->sweep_ms =
+            dropped < list.count
+                ? (list.items[dropped].time_us + LETTERS_KEEP_US) / 1000 + STORE_SWEEP_MS
+                : 0;
+    } else {
+        connector_log(connector, MESHSYNC_LOG_WARN, "cannot check the dead letters: %s",
+                      error.message);
+        own->sweep_ms = local_now_us() / 1000 + STORE_SWEEP_MS;
+    }
+    (void)pthread_mutex_unlock(&own->store_lock);
+    letters_fini(&list);
+}
+
+bool connector_reject(struct connector *connector, const struct dead_letter *letter)
+{
+    struct supervisor *own = connector->supervisor;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    char text[CONNECTOR_ERROR_BYTES];
+    size_t added_bytes = 0;
+    (void)pthread_mutex_lock(&own->store_lock);
+    const meshsync_status status = letters_store(connector, letter, &added_bytes, &error);
+    const bool added = status == MESHSYNC_OK && added_bytes > 0;
+    const uint64_t count = own->letters_count += added;
+    own->letters_bytes += added_bytes;
+    const bool full = count > LETTERS_COUNT_MAX || own->letters_bytes > LETTERS_BYTES_MAX;
+    (void)pthread_mutex_unlock(&own->store_lock);
+    if (!added) { /* A replay does not count, so every restart gets further. */
+        return store_check(connector, status, &error) && connector_active(connector);
+    }
+    if (full || own->sweep_ms == 0) {
+        supervisor_sweep(own);
+    }
+    if (count < STORE_LOGGED_LETTERS || count % STORE_LOGGED_LETTERS == 0) {
+        connector_log(connector, MESHSYNC_LOG_WARN, "dead letter %" PRIu64 ", id %.200s: %s", count,
+                      letter->id, letter->reason);
+    }
+    (void)snprintf(text, sizeof text, "%" PRIu64 " rejections in a row; the last: %s",
+                   ++own->rejections, letter->reason);
+    if (own->rejections == connector->settings->rejections_max) {
+        return connector_fail(connector, "max_rejections is reached with %s", text);
+    }
+    if (own->rejections >= STORE_REJECTING) {
+        supervisor_show(own, CONNECTOR_REJECTING, text);
+    }
+    return connector_active(connector);
+}
+
+bool connector_delivered(struct connector *connector, const char *id)
+{
+    struct supervisor *own = connector->supervisor;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    (void)pthread_mutex_lock(&own->store_lock);
+    const meshsync_status status = letters_delete(connector, id, &error);
+    own->letters_count -= status == MESHSYNC_OK && own->letters_count > 0;
+    (void)pthread_mutex_unlock(&own->store_lock);
+    return status == MESHSYNC_E_NOT_FOUND || store_check(connector, status, &error);
+}
+
+static void store_release_retry(struct supervisor *own)
+{
+    json_decref(own->retry.json);
+    own->retry.json = NULL;
+    owned_bytes_fini(&own->retry.key);
+    own->retry.key = (struct owned_bytes){.memory = NULL};
+}
+
+void supervisor_drop_retries(struct supervisor *own)
+{
+    store_release_retry(own);
+    letters_fini(&own->retry.list);
+    own->retry.next = 0;
+}
+
+const struct dead_letter *connector_next_retry(struct connector *connector)
+{
+    struct supervisor *own = connector->supervisor;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status = MESHSYNC_OK;
+    if ((own->requests & SUPERVISOR_RETRY) != 0) {
+        own->requests &= ~(unsigned)SUPERVISOR_RETRY;
+        supervisor_drop_retries(own);
+        status =
+            letters_list(connector->node, connector->settings->label, &own->retry.list, &error);
+    }
+    while (status == MESHSYNC_OK && own->retry.next < own->retry.list.count) {
+        const struct letter_ref *ref = &own->retry.list.items[own->retry.next++];
+        store_release_retry(own);
+        status = letters_read(connector->node, ref, &own->retry.json, &error);
+        const json_t *json = own->retry.json;
+        const json_t *key = json_object_get(json, "key");
+        /* A letter with another time was rejected again since the request. */
+        if (strcmp(json_text_at(json, "space_id"), connector->space_id) != 0 ||
+            (uint64_t)json_integer_value(json_object_get(json, "time_ms")) != ref->time_us / 1000) {
+            continue;
+        }
+        if (!json_is_null(key) && bytes_from_json(key, &own->retry.key) != NULL) {
+            status = daemon_fail(&error, MESHSYNC_E_NO_MEMORY, "out of memory");
+            break;
+        }
+        own->retry.letter = (struct dead_letter){
+            .id = json_text_at(json, "id"),
+            .reason = json_text_at(json, "reason"),
+            .collection = json_string_value(json_object_get(json, "collection")),
+            .key = own->retry.key.bytes};
+        return &own->retry.letter;
+    }
+    (void)store_check(connector, status, &error);
+    return NULL;
+}
