@@ -154,6 +154,11 @@ class Node(support.Node):
             raise RuntimeError(f"meshnode {words}: {answer}")
         return answer
 
+    def spawn(self, *words):
+        """A command that keeps running, with its output in a pipe."""
+        return self.place.adopt(subprocess.Popen([self.program, "-d", self.folder, *words],
+                                                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE))
+
     def join(self, other, space="s"):
         """Joins the space of another node, and dials that node from the next start on."""
         self.must("space", "join", "-", data=other.must("space", "invite", space).one()["ticket"])
