@@ -70,17 +70,19 @@ FORCE:
 include mk/flags.mk
 include mk/tests.mk
 include mk/build.mk
+include mk/drivers.mk
 include mk/install.mk
 include mk/deploy.mk
 include mk/python.mk
 include mk/check.mk
 
-all: lib pc meshnode examples
+all: lib pc meshnode drivers examples
 
 .PHONY: help
 help:
 	@echo 'meshsync $(VERSION): make targets'
-	@echo '  all          build the libraries (shared, static, simulator), meshnode and examples'
+	@echo '  all          build the libraries, meshnode, its drivers and the examples'
+	@echo '  drivers      build the connector drivers whose client libraries are installed'
 	@echo '  demo         replicate data among three nodes through partitions and crashes'
 	@echo '  check        build and run the tests, in at most ten minutes'
 	@echo '  campaign     run the rest of CI: sanitizers, valgrind, compatibility and lint'

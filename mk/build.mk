@@ -207,14 +207,14 @@ $(filter-out $(patsubst %.c,$(O)/%,$(TESTS_INTERPOSED)),$(TEST_PROGRAMS)) $(TEST
     $(call objects,$(TEST_TSAN))
 endif
 
-$(FUZZERS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/fuzz/libsupport.a $(O)/libmeshnode.a \
-    $(SIM_STATIC) $(STATIC)
+$(FUZZERS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/fuzz/libsupport.a $(O)/libdrivers.a \
+    $(O)/libmeshnode.a $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) -fsanitize=fuzzer -o $@ $^ $(MESHNODE_LIBS)
 
 # The same targets without the fuzzer: they replay the corpus once.
 $(FUZZ_REPLAYS): $(O)/tests/replay/%: $(O)/obj/tests/fuzz/%.o $(O)/obj/tests/fuzz/replay.o \
-    $(O)/tests/fuzz/libsupport.a $(O)/libmeshnode.a $(SIM_STATIC) $(STATIC)
+    $(O)/tests/fuzz/libsupport.a $(O)/libdrivers.a $(O)/libmeshnode.a $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) -o $@ $^ $(MESHNODE_LIBS)
 

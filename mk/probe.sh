@@ -137,3 +137,12 @@ for name in jansson inih cmocka libmicrohttpd; do
         echo "${upper}_LIBS := $(libs_of "$name")"
     fi
 done
+# The drivers' client libraries are optional: see mk/drivers.mk.
+echo "SODIUM_LIBS := $(libs_of libsodium)"
+for name in libcurl libpq rdkafka libnats libmosquitto; do
+    if exists "$name"; then
+        echo "FOUND += $name"
+        echo "CLIENT_CFLAGS_$name := $(cflags_of "$name")"
+        echo "CLIENT_LIBS_$name := $(libs_of "$name")"
+    fi
+done

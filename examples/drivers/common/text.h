@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 
 /* Borrowed bytes. `data` is NULL for an absent value, which differs from an empty one. */
 struct span {
@@ -29,7 +30,12 @@ char *text_reserve(struct text *text, size_t len);
 /* Both return the contents with a zero terminator, valid until the next change. */
 struct span text_span(struct text *text);
 const char *text_str(struct text *text);
-void text_fini(struct text *text);
+
+static inline void text_fini(struct text *text)
+{
+    free(text->data);
+    *text = (struct text){.len = 0};
+}
 
 void text_add(struct text *text, const void *data, size_t len);
 void text_add_str(struct text *text, const char *str);

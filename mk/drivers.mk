@@ -1,0 +1,51 @@
+# SPDX-License-Identifier: Apache-2.0
+# The connectors' drivers: examples/drivers/NAME becomes the program meshnode-NAME.
+
+# Each driver's client library: its name for pkg-config, and its Debian package.
+CLIENT_webhook := libcurl libcurl4-openssl-dev
+CLIENT_postgres := libpq libpq-dev
+CLIENT_kafka := rdkafka librdkafka-dev
+CLIENT_nats := libnats libnats-dev
+CLIENT_mqtt := libmosquitto libmosquitto-dev
+client = $(firstword $(CLIENT_$(1)))
+client_missing = pkg-config does not find $(call client,$(1)); \
+    on Debian and Ubuntu, install $(lastword $(CLIENT_$(1)))
+
+DRIVERS_IN_C := $(sort $(patsubst examples/drivers/%/main.c,%, \
+    $(wildcard examples/drivers/*/main.c)))
+DRIVERS_SKIPPED := $(foreach name,$(DRIVERS_IN_C), \
+    $(if $(filter-out $(FOUND),$(call client,$(name))),$(name)))
+DRIVERS_BUILT := $(filter-out $(DRIVERS_SKIPPED),$(DRIVERS_IN_C))
+PULSAR_SOURCE := $(wildcard examples/drivers/pulsar/meshnode_pulsar.py)
+DRIVERS := $(addprefix $(O)/meshnode-,$(DRIVERS_BUILT) $(if $(PULSAR_SOURCE),pulsar))
+
+driver_objects = $(call objects,$(sort $(wildcard $(1:%=examples/drivers/%/*.c))))
+DRIVER_OBJECTS := $(call driver_objects,common $(DRIVERS_BUILT))
+
+.PHONY: drivers driver-list
+drivers: $(DRIVERS)
+	@$(foreach name,$(DRIVERS_SKIPPED), \
+	    echo 'meshsync: skipped meshnode-$(name): $(call client_missing,$(name))';) :
+driver-list:
+	@printf '%s\n' $(DRIVERS)
+
+$(O)/libdriver-common.a: $(call driver_objects,common) \
+    $(call objects,$(addprefix examples/reader/,utf8.c json_read.c json_write.c))
+# For the fuzz targets of the drivers' parsers, which must not call a client library.
+$(O)/libdrivers.a: $(filter-out %/main.o,$(DRIVER_OBJECTS))
+
+define driver_rules
+$(O)/obj/examples/drivers/$(1)/%.o: private DEP_CFLAGS += $(CLIENT_CFLAGS_$(call client,$(1)))
+$(O)/meshnode-$(1): $(call driver_objects,$(1)) $(O)/libdriver-common.a
+	$$(call say,LD)$$(LINK) -o $$@ $$^ -Wl,--as-needed $(CLIENT_LIBS_$(call client,$(1))) \
+	    $$(JANSSON_LIBS) $$(SODIUM_LIBS) -lm
+endef
+$(foreach name,$(DRIVERS_BUILT),$(eval $(call driver_rules,$(name))))
+
+$(DRIVERS_SKIPPED:%=$(O)/meshnode-%): $(O)/meshnode-%: FORCE
+	@echo 'meshsync: cannot build meshnode-$*: $(call client_missing,$*)' >&2; exit 1
+
+$(O)/meshnode-pulsar: $(PULSAR_SOURCE)
+	$(call say,CP)$(INSTALL) -m 755 $< $@
+
+-include $(DRIVER_OBJECTS:.o=.d)
