@@ -7,7 +7,6 @@
 #include <string.h>
 
 enum {
-    DUPLICATES_HASHES_MIN = 256,
     DUPLICATES_FILTER_BITS = 1 << 21, /* Size of the Bloom filter, which has few false positives for
                                          up to half a million paths. */
     DUPLICATES_FILTER_PROBES = 3
@@ -20,11 +19,11 @@ void duplicates_init(struct duplicates *seen, meshsync_space *space, const char 
 
 void duplicates_fini(struct duplicates *seen)
 {
-    free(seen->hashes);
+    free(seen->open.slots);
     free(seen->filter);
     free(seen->lsns);
     seen->lsns = NULL;
-    seen->hashes = NULL;
+    seen->open.slots = NULL;
     seen->filter = NULL;
 }
 
@@ -58,34 +57,6 @@ static uint64_t duplicates_hash(const uint8_t *encoded, size_t len)
     }
     hash ^= hash >> 32;
     return hash != 0 ? hash : 1;
-}
-
-/* Returns the slot that holds the hash, or the empty slot where it belongs. */
-static uint64_t *duplicates_slot(uint64_t *hashes, size_t cap, uint64_t hash)
-{
-    size_t at = (size_t)hash & (cap - 1);
-    while (hashes[at] != 0 && hashes[at] != hash) {
-        at = (at + 1) & (cap - 1);
-    }
-    return &hashes[at];
-}
-
-static bool duplicates_grow(struct duplicates *seen)
-{
-    size_t cap = seen->cap == 0 ? DUPLICATES_HASHES_MIN : seen->cap * 2;
-    uint64_t *hashes = calloc(cap, sizeof *hashes);
-    if (hashes == NULL) {
-        return false;
-    }
-    for (size_t i = 0; i < seen->cap; i++) {
-        if (seen->hashes[i] != 0) {
-            *duplicates_slot(hashes, cap, seen->hashes[i]) = seen->hashes[i];
-        }
-    }
-    free(seen->hashes);
-    seen->hashes = hashes;
-    seen->cap = cap;
-    return true;
 }
 
 /* Locates the Bloom filter bit for probe number `index` of the hash. Returns the word that contains
@@ -154,7 +125,7 @@ static meshsync_status duplicates_ancestor(struct duplicates *seen, const meshsy
          count++) {
         const meshsync_path ancestor = {path->parts, count};
         uint64_t hash = duplicates_hash(encoded, duplicates_encode_path(&ancestor, encoded));
-        *before = *duplicates_slot(seen->hashes, seen->cap, hash) != 0;
+        *before = hash_set_has(&seen->open, hash);
         if (!*before && duplicates_in_filter(seen, hash)) {
             status = duplicates_in_store(seen, &ancestor, before, &lsn, error);
         }
@@ -168,11 +139,11 @@ meshsync_status duplicates_add(struct duplicates *seen, const meshsync_path *pat
     uint8_t encoded[DUPLICATES_PATH_BYTES_MAX];
     size_t len = duplicates_encode_path(path, encoded);
     uint64_t hash = duplicates_hash(encoded, len);
+    bool repeated = false;
     *before = false;
-    if (2 * (seen->count + 1) > seen->cap && !duplicates_grow(seen)) {
+    if (!hash_set_add(&seen->open, hash, &repeated)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    uint64_t *slot = duplicates_slot(seen->hashes, seen->cap, hash);
     size_t shorter = len < seen->highest_len ? len : seen->highest_len;
     int order = memcmp(encoded, seen->highest, shorter);
     meshsync_status status = MESHSYNC_OK;
@@ -182,7 +153,7 @@ meshsync_status duplicates_add(struct duplicates *seen, const meshsync_path *pat
     if (order > 0 || (order == 0 && len > seen->highest_len)) {
         memcpy(seen->highest, encoded, len);
         seen->highest_len = len;
-    } else if (*slot != 0) {
+    } else if (repeated) {
         *before = true;
     } else if (duplicates_in_filter(seen, hash)) {
         status = duplicates_in_store(seen, path, before, &lsn, error);
@@ -190,8 +161,6 @@ meshsync_status duplicates_add(struct duplicates *seen, const meshsync_path *pat
     if (status == MESHSYNC_OK && !*before) {
         status = duplicates_ancestor(seen, path, before, error);
     }
-    seen->count += *slot == 0 ? 1 : 0;
-    *slot = hash;
     return status;
 }
 
@@ -215,7 +184,8 @@ static meshsync_status duplicates_last_lsn(const struct duplicates *seen, uint64
 meshsync_status duplicates_commit(struct duplicates *seen, meshsync_error *error)
 {
     uint64_t lsn = 0;
-    meshsync_status status = seen->count > 0 ? duplicates_last_lsn(seen, &lsn, error) : MESHSYNC_OK;
+    meshsync_status status =
+        seen->open.count > 0 ? duplicates_last_lsn(seen, &lsn, error) : MESHSYNC_OK;
     if (status != MESHSYNC_OK || lsn == 0) {
         return status; /* The transaction wrote nothing, or another command has already deleted the
                           path. */
@@ -233,15 +203,16 @@ meshsync_status duplicates_commit(struct duplicates *seen, meshsync_error *error
         seen->filter = calloc(DUPLICATES_FILTER_BITS / 64, sizeof *seen->filter);
     }
     seen->lsns[seen->lsns_count++] = lsn;
-    for (size_t i = 0; i < seen->cap; i++) {
+    for (size_t i = 0; i < seen->open.cap; i++) {
         for (int k = 0;
-             k < DUPLICATES_FILTER_PROBES && seen->filter != NULL && seen->hashes[i] != 0; k++) {
+             k < DUPLICATES_FILTER_PROBES && seen->filter != NULL && seen->open.slots[i] != 0;
+             k++) {
             uint64_t bit = 0;
-            uint64_t *word = duplicates_bit(seen, seen->hashes[i], k, &bit);
+            uint64_t *word = duplicates_bit(seen, seen->open.slots[i], k, &bit);
             *word |= bit;
         }
-        seen->hashes[i] = 0;
+        seen->open.slots[i] = 0;
     }
-    seen->count = 0;
+    seen->open.count = 0;
     return MESHSYNC_OK;
 }

@@ -12,6 +12,8 @@
 
 #include <meshsync/meshsync.h>
 
+#include "transfer/hash_set.h"
+
 enum { DUPLICATES_PATH_BYTES_MAX = MESHSYNC_PATH_BYTES_MAX + 2 * MESHSYNC_PATH_PARTS_MAX };
 
 struct duplicates {
@@ -19,10 +21,8 @@ struct duplicates {
     const char *collection;
     uint64_t *lsns; /* LSNs of the import's changes, ascending; owned. */
     size_t lsns_count, lsns_cap;
-    uint64_t *hashes; /* Hash set of the open transaction's paths; owned. It uses open addressing,
-                         and 0 marks an empty slot. */
-    size_t count, cap;
-    uint64_t *filter;   /* Bloom filter of the committed paths; owned; NULL if not allocated. */
+    struct hash_set open; /* The open transaction's paths. */
+    uint64_t *filter;     /* Bloom filter of the committed paths; owned; NULL if not allocated. */
     size_t highest_len; /* Length of `highest`, the greatest path written so far in sort order. Any
                            greater path cannot be a duplicate. */
     uint8_t highest[DUPLICATES_PATH_BYTES_MAX];

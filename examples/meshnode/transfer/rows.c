@@ -68,9 +68,7 @@ static bool row_delta(const json_t *json, const char *member, int64_t *delta,
     return problem == NULL || row_fail(error, member, problem);
 }
 
-/* Sets the expiry time for the next row's values. `due` is the row's "due_ms" member, or NULL. */
-static bool row_set_expiry(const struct row_target *target, const json_t *due,
-                           struct row_error *error)
+bool row_set_expiry(const struct row_target *target, const json_t *due, struct row_error *error)
 {
     meshsync_error failure = {.status = MESHSYNC_OK};
     if (due == NULL || json_is_null(due)) {

@@ -28,6 +28,8 @@ struct row_target {
 bool row_fail(struct row_error *error, const char *member, const char *message);
 bool row_check(struct row_error *error, meshsync_status status, const meshsync_error *from);
 
+/* Sets the expiry time for the next row's values. `due` is the row's "due_ms" member, or NULL. */
+bool row_set_expiry(const struct row_target *target, const json_t *due, struct row_error *error);
 /* Applies a line of 'meshnode txn'. */
 bool row_apply_op(struct tables *tables, meshsync_txn *txn, uint64_t ttl_ms, const json_t *line,
                   struct row_error *error);
