@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The exec sink, which runs a program for each batch of events (docs/guides/triggers.md). */
+#include <poll.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "drivers/exec/exec.h"
+
+enum {
+    EXEC_TIMEOUT_MS = 5 * 60 * 1000,
+    EXEC_MERGE_BYTES = 1 << 20 /* Batches that are already waiting share one run up to this size. */
+};
+
+struct exec {
+    struct driver driver;
+    struct exec_program program;
+    struct text command;
+    size_t batch;       /* Events per run. */
+    struct text events; /* Lines that are not yet settled. */
+    size_t flushed;     /* The bytes of `events` that form whole batches. */
+};
+
+static void exec_configure(struct exec *exec)
+{
+    struct driver *driver = &exec->driver;
+    if (driver->is_source) {
+        driver_fail(DRIVER_FATAL, "exec is only a sink; for a source, set driver to the path of a "
+                                  "program that speaks the driver protocol");
+    }
+    const char *command = driver_require(driver, "command");
+    text_add(&exec->command, command, strlen(command) + 1);
+    const char *problem = exec_split(exec->command.data, exec->program.argv);
+    if (problem != NULL) {
+        driver_fail(DRIVER_FATAL, "command %s", problem);
+    }
+    /* Later, the program may be missing only while it is being replaced. */
+    if (driver->check && !exec_exists(exec->program.argv[0])) {
+        driver_fail(DRIVER_FATAL,
+                    "command: '%s' is not an executable file; check its mode, and write ./NAME for "
+                    "a program beside the configuration file",
+                    exec->program.argv[0]);
+    }
+    exec->batch = (size_t)driver_get_int(driver, "batch", INT32_MAX, 1, INT32_MAX);
+    exec->program.timeout_ms = driver_get_ms(driver, "timeout", EXEC_TIMEOUT_MS);
+    if (exec->program.timeout_ms == 0) {
+        driver_fail(DRIVER_FATAL, "timeout cannot be 0; give a duration such as 1h");
+    }
+    driver_settings_done(driver);
+}
+
+/* Runs the program on `limit` events at a time. A run that fails is repeated in halves, until the
+ * event that causes the failure is alone. */
+static void exec_deliver(struct exec *exec, struct span rest, size_t limit)
+{
+    while (rest.len > 0) {
+        struct span input = {rest.data, 0};
+        struct span last = input;
+        size_t count = 0;
+        for (; count < limit && input.len < rest.len; count++) {
+            last.data = input.data + input.len;
+            last.len = strcspn(last.data, "\n");
+            input.len += last.len + 1;
+        }
+        char id[EVENT_ID_BYTES];
+        char reason[EXEC_REASON_BYTES];
+        driver_event_id(last, id);
+        const enum exec_outcome outcome = exec_run(&exec->driver, &exec->program, input, reason);
+        if (outcome == EXEC_DONE) {
+            driver_ack(&exec->driver, id);
+        } else if (outcome != EXEC_LATER && count > 1) {
+            exec_deliver(exec, input, (count + 1) / 2);
+        } else if (outcome == EXEC_REJECTED) {
+            driver_reject(&exec->driver, id, reason, span_of(NULL));
+        } else {
+            driver_fail(DRIVER_RETRY, "%s", reason);
+        }
+        driver_flush(&exec->driver);
+        rest = (struct span){rest.data + input.len, rest.len - input.len};
+    }
+}
+
+int main(void)
+{
+    static struct exec exec;
+    struct text *events = &exec.events;
+    driver_start(&exec.driver);
+    exec_configure(&exec);
+    driver_ready(&exec.driver);
+    do {
+        struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+        struct span line;
+        while (driver_next_line(&exec.driver, &line)) {
+            if (driver_is_flush(line)) {
+                exec.flushed = events->len;
+            } else {
+                text_add(events, line.data, line.len);
+                text_add_str(events, "\n");
+            }
+        }
+        if (exec.flushed >= EXEC_MERGE_BYTES || (exec.flushed > 0 && poll(&input, 1, 0) <= 0)) {
+            exec_deliver(&exec, (struct span){text_str(events), exec.flushed}, exec.batch);
+            events->len -= exec.flushed;
+            memmove(events->data, events->data + exec.flushed, events->len);
+            exec.flushed = 0;
+        }
+    } while (driver_fill(&exec.driver));
+    return 0;
+}
