@@ -146,3 +146,24 @@ groups:
         annotations:
           summary: "Folder {{ $labels.folder }} on {{ $labels.instance }} needs attention"
           runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/folder-blocked.md
+
+      # Both sides have the same labels, so a change of the cause does not restart the wait.
+      - alert: ConnectorStalled
+        expr: |
+          meshsync_connector_failed == 1 or meshsync_connector_lag_seconds > 300
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Connector {{ $labels.name }} on {{ $labels.instance }} has failed or is behind"
+          runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/connector-stalled.md
+
+      - alert: DeadLetters
+        expr: |
+          meshsync_connector_dead_letters > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Connector {{ $labels.name }} on {{ $labels.instance }} has rejected messages"
+          runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/dead-letters.md

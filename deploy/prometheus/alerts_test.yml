@@ -382,3 +382,53 @@ tests:
         expr: *firing
         exp_samples: [{labels: '{alertname="FolderBlocked"}', value: 1}]
       - {eval_time: 20m, expr: *firing}
+
+  - name: a connector fails
+    interval: 1m
+    input_series:
+      - series: 'meshsync_connector_failed{name="sink/a"}'
+        values: 1x19 0x9
+      - series: 'meshsync_connector_lag_seconds{name="sink/a"}'
+        values: 0+60x19 0x9
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="ConnectorStalled"}', value: 1}]
+      - {eval_time: 20m, expr: *firing}
+
+  - name: a receiver is down
+    interval: 1m
+    input_series:
+      - series: 'meshsync_connector_failed{name="sink/a"}'
+        values: 0x30
+      - series: 'meshsync_connector_lag_seconds{name="sink/a"}'
+        values: 0+60x19 0x9
+    promql_expr_test:
+      - {eval_time: 10m, expr: *firing}
+      - eval_time: 11m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="ConnectorStalled"}', value: 1}]
+      - {eval_time: 20m, expr: *firing}
+
+  - name: a receiver restarts
+    interval: 1m
+    input_series:
+      - series: 'meshsync_connector_failed{name="sink/a"}'
+        values: 0x30
+      - series: 'meshsync_connector_lag_seconds{name="sink/a"}'
+        values: 0+60x4 0x25
+    promql_expr_test:
+      - {eval_time: 20m, expr: *ever}
+
+  - name: a message is rejected and later retried
+    interval: 1m
+    input_series:
+      - series: 'meshsync_connector_dead_letters{name="sink/a"}'
+        values: 1x19 0x9
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing}
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="DeadLetters"}', value: 1}]
+      - {eval_time: 20m, expr: *firing}

@@ -285,6 +285,12 @@ COMMANDS = {
     "bundle apply": Command("bundle apply request", {
         "trust": Option(shown_by="tests/e2e/test_erase.py"), "verbose": PROGRESS}),
     "restore": Command("restore five", {"content-path": CONTENT_PATH, "verbose": PROGRESS}),
+    "connector list": Command("connector list"),
+    "connector restart": Command("connector restart c"),
+    "connector resync": Command("connector resync c"),
+    "connector dead-letters": Command("connector dead-letters c"),
+    "connector retry": Command("connector retry c"),
+    "connector discard": Command("connector discard c"),
     "token create": Command("token create t --role read", {
         "role": Option("read", "write", "king", base="token create t", shown_by=AUDIT),
         "space": Option("s", "v1", "missing", shown_by=AUDIT),

@@ -963,7 +963,7 @@ def test(checks):
         # Covered by test_bundle, test_access, test_upgrade, test_erase, test_files and
         # test_port_mapping.
         others = ("bundle-", "access-", "space-invites", "space-withdraw", "space-upgrade", "erase",
-                  "audit-", "token", "config-check", "reload",
+                  "audit-", "token", "config-check", "reload", "connector-",
                   "doctor", "survey", "ui",
                   "folder-", "content-", "get-file", "progress")
         unused = sorted(name for name in set(shapes.shapes) - shapes.used

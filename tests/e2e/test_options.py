@@ -30,7 +30,7 @@ START = time.time()
 
 def listed():
     """{command: {option: (takes a value, may be repeated)}}, from the program's own help."""
-    names = re.findall(r"^  ([a-z]+(?: [a-z]+(?= |$))?)(?: |$)", command(None, "help").out, re.M)
+    names = re.findall(r"^  ([a-z]+(?: [a-z-]+(?= |$))?)(?: |$)", command(None, "help").out, re.M)
     found = {}
     for name in names:
         lines = re.findall(r"^  (?:-\w,|   ) --([a-z-]+)( [A-Z])?(.*)$",

@@ -110,6 +110,12 @@ def cases(world):
                           quiet(SPACE, "/dev/stdout", raw=True)],
         "bundle request": [quiet(SPACE, "request"), quiet(SPACE, "-", raw=True)],
         "bundle apply": [quiet(world["bundle"]), quiet(world["stranger"])],
+        "connector list": [quiet()],
+        "connector restart": [quiet(EVIL)],
+        "connector resync": [quiet(EVIL)],
+        "connector dead-letters": [quiet(EVIL)],
+        "connector retry": [quiet(EVIL)],
+        "connector discard": [quiet(EVIL)],
         "token create": [quiet("t", "--role", "read", "--space", SPACE)],
         "token list": [Case()],
         "token revoke": [quiet("t"), quiet(EVIL)],
@@ -144,7 +150,7 @@ def cases(world):
 
 def commands():
     """The names in the command table, as --help lists them."""
-    names = re.findall(r"^  ([a-z]+(?: [a-z]+)?)(?= |$)", command(None, "--help").out, re.MULTILINE)
+    names = re.findall(r"^  ([a-z]+(?: [a-z-]+)?)(?= |$)", command(None, "--help").out, re.M)
     return set(names)
 
 

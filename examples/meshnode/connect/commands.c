@@ -3,6 +3,7 @@
 #include "commands.h"
 
 #include <inttypes.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -89,11 +90,16 @@ bool connectors_report(struct cli_context *ctx, json_t *line)
     return good;
 }
 
-/* Like connectors_next(), but also for a stopped node. Sets *code after a failure. */
+/* Like connectors_next(), but also for a stopped node, and limited to the space of an HTTP request. Sets *code after a failure. */
 static bool command_next(struct cli_context *ctx, struct connector_status *at, int *code)
 {
     if (ctx->daemon != NULL) {
-        return connectors_next(at);
+        while (connectors_next(at)) {
+            if (ctx->space == NULL || strcmp(meshsync_space_name(ctx->space), at->space) == 0) {
+                return true;
+            }
+        }
+        return false;
     }
     meshsync_error error = {.status = MESHSYNC_OK};
     json_t *list = NULL;
@@ -239,7 +245,7 @@ static int command_letters(struct cli_context *ctx, const char *name, struct con
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = MESHSYNC_OK;
-    if (name == NULL || strchr(name, '/') != NULL) {
+    if (name == NULL || (ctx->space == NULL && strchr(name, '/') != NULL)) {
         (void)snprintf(at->label, sizeof at->label, "%s", name != NULL ? name : "");
         status = letters_list(ctx->node, name, list, &error);
     }
@@ -259,10 +265,19 @@ int cmd_connector_dead_letters(struct cli_context *ctx, int argc, char **argv)
     struct connector_status at = {.pid = 0};
     struct letters list = {.count = 0};
     int code = command_letters(ctx, argc > 0 ? argv[0] : NULL, &at, &list);
+    meshsync_space_info info = {.size = sizeof info};
+    char space_id[2 * sizeof info.id + 1];
+    if (code == CLI_EXIT_DONE && ctx->space != NULL &&
+        meshsync_space_get_info(ctx->space, &info, &error) != MESHSYNC_OK) {
+        code = cli_error(ctx, error.status, &error);
+    }
+    (void)sodium_bin2hex(space_id, sizeof space_id, info.id, sizeof info.id);
     for (size_t i = 0; code == CLI_EXIT_DONE && i < list.count && !ctx->io.broken; i++) {
         json_t *letter = NULL;
         const meshsync_status status = letters_read(ctx->node, &list.items[i], &letter, &error);
-        if (letter != NULL) {
+        /* The connector may once have had a space that the client must not see. */
+        if (letter != NULL &&
+            (ctx->space == NULL || strcmp(json_text_at(letter, "space_id"), space_id) == 0)) {
             command_print_letter(ctx, letter);
         }
         json_decref(letter);

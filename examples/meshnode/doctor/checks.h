@@ -8,6 +8,10 @@
 /* Runs all checks of a space. The findings name no other space and none of its devices. */
 void check_space(struct probe *probe);
 
+/* Checks the connectors of origin.space, or all if it is NULL. A report that will be `replicated`
+ * omits their errors, which may describe systems that the other members must not know. */
+void check_connectors(struct report *report, struct finding_origin origin, bool replicated);
+
 /* Parts of check_space(). */
 void check_connections(struct probe *probe);
 void check_conflicts(struct probe *probe);

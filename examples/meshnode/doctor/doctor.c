@@ -193,6 +193,9 @@ int cmd_doctor(struct cli_context *ctx, int argc, char **argv)
     for (size_t i = 0; i < doctor.count; i++) {
         check_space(&doctor.probes[i]);
     }
+    const struct finding_origin origin = {
+        .node = doctor.subject.id, .dir = doctor.subject.dir, .space = argc > 0 ? argv[0] : NULL};
+    check_connectors(&doctor.report, origin, false);
     if (cli_given(&ctx->args, CLI_OPT_MESH)) {
         doctor_survey(&doctor, &patience);
     }

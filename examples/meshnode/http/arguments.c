@@ -128,7 +128,9 @@ static bool arguments_of_url(struct request *request)
         } else {
             add_binary(request, segment);
         }
-        add_argument(request, segment.data);
+        if (i > 2 || (request->flags & ROUTE_SCOPED) == 0) {
+            add_argument(request, segment.data);
+        }
     }
     add_argument(request, request->field);
     add_argument(request, positions.from);
@@ -328,6 +330,10 @@ bool request_complete_arguments(struct request *request)
 {
     const cli_handler handler = request->ctx.command->handler;
     meshsync_space *space = NULL;
+    if ((request->flags & ROUTE_SCOPED) != 0) {
+        return request_check(request,
+                             find_space(&request->ctx, request->target.segments[2].data, &space));
+    }
     if (handler == cmd_put || handler == cmd_mset) {
         return arguments_of_value(request);
     }

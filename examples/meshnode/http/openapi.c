@@ -156,6 +156,7 @@ static const struct {
     {0, true, "collection", "path", "the name of the collection"},
     {0, true, "key", "path", "the key, as percent-encoded bytes"},
     {0, true, "name", "path", "the name of the tag"},
+    {0, true, "connector", "path", "NAME, source/NAME or sink/NAME"},
     {ROUTE_AFTER, false, "after", "query", "first wait until this node has this version"},
     {ROUTE_AFTER, false, "timeout", "query", "seconds to wait, or a duration (default: 30)"},
     {ROUTE_FIELD, false, "field", "query", "a field of a map, as FIELD[.FIELD...]"},

@@ -7,6 +7,7 @@
 #define ROUTE(method, path) method, path, method " " path
 #define SPACE "/v1/spaces/{space}"
 #define COLLECTION SPACE "/collections/{collection}"
+#define CONNECTOR SPACE "/connectors/{connector}"
 #define WRITE_OPTIONS                                                                              \
     CLI_OPT_ACK, CLI_OPT_TIMEOUT, CLI_OPT_WHY, CLI_OPT_JOB, CLI_OPT_RUN, CLI_OPT_INPUT
 
@@ -70,6 +71,20 @@ const struct http_route http_routes[] = {
      "content info", "content-info", TOKEN_READ, 0, NULL},
     {ROUTE("GET", SPACE "/folders"), "folders", "Show the synced folders", "folder status",
      "folder-status", TOKEN_READ, 0, CLI_OPTIONS(CLI_OPT_COLLECTION, CLI_OPT_LIST)},
+    {ROUTE("GET", SPACE "/connectors"), "connectors", "List the sources and sinks",
+     "connector list", "connector-list", TOKEN_READ, ROUTE_SCOPED | ROUTE_LIST, NULL},
+    {ROUTE("GET", CONNECTOR "/dead-letters"), "deadLetters", "List the rejected messages",
+     "connector dead-letters", "connector-dead-letters", TOKEN_ADMIN, ROUTE_SCOPED | ROUTE_LIST,
+     NULL},
+    {ROUTE("DELETE", CONNECTOR "/dead-letters"), "discardDeadLetters",
+     "Delete the rejected messages", "connector discard", "connector-discard", TOKEN_ADMIN,
+     ROUTE_SCOPED, NULL},
+    {ROUTE("POST", CONNECTOR "/restart"), "restartConnector", "Restart a connector",
+     "connector restart", "connector-request", TOKEN_ADMIN, ROUTE_SCOPED, NULL},
+    {ROUTE("POST", CONNECTOR "/resync"), "resyncConnector", "Make a connector start over",
+     "connector resync", "connector-request", TOKEN_ADMIN, ROUTE_SCOPED, NULL},
+    {ROUTE("POST", CONNECTOR "/retry"), "retryConnector", "Retry the dead letters",
+     "connector retry", "connector-request", TOKEN_ADMIN, ROUTE_SCOPED, NULL},
     {ROUTE("GET", SPACE "/doctor"), "spaceDoctor", "Explain why a space is not in sync", "doctor",
      "doctor", TOKEN_READ, 0, NULL},
     {ROUTE("GET", SPACE "/survey"), "lastSurvey", "Get the stored answers to earlier surveys",

@@ -18,7 +18,8 @@ enum route_flag {
     ROUTE_VERSIONS = 64,   /* Takes ?from and ?to as arguments. */
     ROUTE_CONDITION = 128, /* Takes If-Match and If-None-Match. */
     ROUTE_WAITS = 256,     /* May block for long, so it counts as a stream. */
-    ROUTE_CACHED = 512     /* The command gets --cached. */
+    ROUTE_CACHED = 512,    /* The command gets --cached. */
+    ROUTE_SCOPED = 1024    /* The command gets {space} as ctx->space, not as an argument. */
 };
 
 struct http_route {

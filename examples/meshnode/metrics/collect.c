@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "audit/audit.h"
+#include "connect/service.h"
 #include "metrics/first_sync.h"
 
 /* Maximum number of values of the metric label `peer`. The last, "other", stands for all further
@@ -364,6 +365,24 @@ static void collect_space(struct scrape *scrape, meshsync_space *space)
     collect_folders(scrape, space, info.name);
 }
 
+static void collect_connectors(struct exposition *page)
+{
+    for (struct connector_status at = {.pid = 0}; connectors_next(&at);) {
+        exposition_label(page, (struct labels){"space", at.space, "name", at.label});
+        exposition_count(page, "connector_failed",
+                         at.state == CONNECTOR_FAILED || at.state == CONNECTOR_REJECTING,
+                         "1 if the connector has failed or rejects every message");
+        exposition_real(page, "connector_lag_seconds", (double)at.lag_ms / 1e3,
+                        "time for which work has waited, or the connector could not run");
+        exposition_count(page, "connector_dead_letters", at.dead_letters, "stored dead letters");
+        exposition_count(page, "connector_processed_total", at.processed,
+                         "operations committed or events delivered");
+        exposition_count(page, "connector_restarts_total", at.restarts,
+                         "failed attempts that were retried");
+    }
+    label_one(page, NULL, NULL);
+}
+
 void metrics_collect(const struct daemon *daemon, struct latency *latency, struct exposition *page)
 {
     struct scrape scrape = {.daemon = daemon, .latency = latency, .page = page};
@@ -371,6 +390,7 @@ void metrics_collect(const struct daemon *daemon, struct latency *latency, struc
     collect_process(&scrape);
     collect_statistics(&scrape);
     collect_members(&scrape);
+    collect_connectors(page);
     for (uint32_t i = 0; scrape_ok(&scrape, meshsync_space_at(daemon->node, i, &space)); i++) {
         collect_space(&scrape, space);
     }

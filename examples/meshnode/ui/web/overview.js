@@ -3,14 +3,14 @@
 import { use } from "./api.js";
 import { useConflicts } from "./conflicts.js";
 import { h } from "./dom.js";
-import { count, number, quote, size, visible } from "./format.js";
+import { count, number, quote, size, span, visible } from "./format.js";
 import { condition, isLost, linkOf, membersOf, reported, roundTrip, surveyTools } from "./mesh.js";
 import {
   badge, card, command, empty, figures, icon, loaded, muted, sentence, table, tag,
 } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
 /** @import {Content} from "./dom.js" */
-/** @import {Diagnosis, Finding, Member, Page} from "./shapes.js" */
+/** @import {Connector, Diagnosis, Finding, Member, Page} from "./shapes.js" */
 /** @import {Tone} from "./widgets.js" */
 
 /** @param {Page} page @param {Member[]} members @param {Finding[]} findings
@@ -51,7 +51,7 @@ function verdict(page, [self, ...others], findings) {
 /** @param {Page} page @param {Finding} finding @param {Member} [origin] Another node. */
 function findingItem(page, finding, origin) {
   const tone = finding.severity === "error" ? "bad" : "warn";
-  return h("li", { key: `${finding.node} ${finding.code} ${finding.peer}` },
+  return h("li", { key: `${finding.node} ${finding.code} ${finding.peer} ${finding.summary}` },
     h("div.line", {}, badge(tone, tone === "bad" ? "Error" : "Warning"),
       h("strong", {}, visible(finding.summary)), tag(visible(finding.code)),
       origin && muted(`on ${page.nameOf(origin.id)}, ${reported(origin)}`)),
@@ -89,10 +89,31 @@ function memberTable(page, members) {
     }), [4, 5]);
 }
 
+/** @type {Record<string, Tone>} */
+const CONNECTOR_TONES = {
+  running: "good", starting: "busy", waiting: "warn", retrying: "warn", rejecting: "bad",
+  failed: "bad",
+};
+
+/** @param {Page} page @param {Connector[]} connectors */
+function connectorTable(page, connectors) {
+  return table("Connectors",
+    ["Name", "Role", "Driver", "State", "Processed", "Lag", "Dead letters"],
+    connectors.map(({ name, role, driver, state, owner, processed, lag_ms, dead_letters }) => [
+      `${role}/${name}`, h("strong", {}, name), role, h("code", {}, visible(driver)),
+      badge(CONNECTOR_TONES[state] ?? "plain",
+        state[0].toUpperCase() + state.slice(1) + (owner ? ` for ${page.nameOf(owner)}` : "")),
+      number(processed), lag_ms >= 1000 ? span(lag_ms) : "–",
+      dead_letters > 0 ? badge("warn", number(dead_letters)) : "0",
+    ]), [4, 5, 6]);
+}
+
 /** @param {Page} page */
 export function overview(page) {
   /** @type {Resource<Diagnosis>} */
   const doctor = use(`${page.path}/doctor`);
+  /** @type {Resource<Connector>} */
+  const connectors = use(`${page.path}/connectors`);
   const conflicts = useConflicts(page);
   const stats = page.status?.stats;
   const members = page.survey.lines[0] ? membersOf(page, page.survey.lines[0]) : [];
@@ -119,6 +140,9 @@ export function overview(page) {
   const findings = card("Doctor", null,
     loaded(doctor, ([own]) => findingList(page, members, own)));
   // In a large mesh, the list of nodes would push the findings out of sight.
-  summary.splice(members.length > 6 ? -1 : summary.length, 0, findings);
+  summary.splice(members.length > 6 ? -1 : summary.length, 0,
+    ...(connectors.lines.length > 0
+      ? [card("Connectors", null, loaded(connectors, (all) => connectorTable(page, all)))] : []),
+    findings);
   return summary;
 }

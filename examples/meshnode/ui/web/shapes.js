@@ -30,6 +30,8 @@
  *   bytes_in: number, bytes_out: number, last_heard_ms: number, error: {message: string} | null,
  *   contents?: {space: string, missing: number, missing_bytes: number, wants_all: boolean,
  *   received_bytes: number, sent_bytes: number}[]}} Peer
+ * @typedef {{name: string, role: string, driver: string, state: string, error: string | null,
+ *   owner: string | null, processed: number, lag_ms: number, dead_letters: number}} Connector
  * @typedef {{id: string, up_ms: number, stats: Record<string, number>, peers: Peer[]}} Status
  *
  * @typedef {{code: string, severity: string, node: string | null, peer: string | null,
