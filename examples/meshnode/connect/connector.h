@@ -105,6 +105,9 @@ char *connector_line(struct connector *connector, size_t *len);
  */
 bool connector_wait(struct connector *connector, bool lines, struct pollfd *fds, size_t fds_count,
                     int timeout_ms);
+/* Returns the descriptor of the driver's output, or -1 after its end. As one of `fds`, it waits for
+ * lines without letting the driver's exit end the attempt. */
+int connector_output_fd(const struct connector *connector);
 /* Makes the current or next connector_wait() return. Any thread may call this. */
 void connector_wake(struct connector *connector);
 
@@ -113,6 +116,10 @@ void connector_wake(struct connector *connector);
 /* Counts operations that were committed, or events that were acknowledged and not rejected. Resets
  * the back-off and, unless `count` is 0, the run of rejections. */
 void connector_progress(struct connector *connector, uint64_t count);
+/* Ends the run of rejections, for an operation that is not committed yet. */
+void connector_accepted(struct connector *connector);
+/* Shows the connector as waiting for this reason, or with NULL as running again. */
+void connector_blocked(struct connector *connector, const char *reason);
 /* Says whether work is waiting. The lag counts from `since_ms` (Unix time), and keeps growing
  * between attempts. 0 means that the connector has caught up. */
 void connector_behind(struct connector *connector, uint64_t since_ms);
@@ -137,12 +144,13 @@ struct dead_letter {
     const char *collection; /* May be NULL. */
     meshsync_bytes key;     /* The key itself, not an encoded path. Used with `collection`. */
     meshsync_bytes message; /* A source's raw message, of which 64 KiB are kept. */
+    uint64_t time_us;       /* Set by connector_next_retry(). */
 };
 
 /* Stores a letter durably, replacing one with the same id. Call this before storing a position
  * past the message: a crash in between then replays the message, which leaves one letter. */
 bool connector_reject(struct connector *connector, const struct dead_letter *letter);
-/* Returns the next letter that 'connector retry' has asked a sink to send, or NULL. It is valid
+/* Returns the next letter that 'connector retry' has asked for, or NULL. It is valid
  * until the next call. Call this after each connector_wait(); it is cheap. */
 const struct dead_letter *connector_next_retry(struct connector *connector);
 /* Deletes a letter whose retry was acknowledged. */

@@ -78,6 +78,22 @@ void connector_progress(struct connector *connector, uint64_t count)
     }
 }
 
+void connector_accepted(struct connector *connector)
+{
+    connector->supervisor->rejections = 0;
+}
+
+void connector_blocked(struct connector *connector, const char *reason)
+{
+    struct supervisor *own = connector->supervisor;
+    if (reason != NULL && own->status.state != CONNECTOR_WAITING) {
+        connector_log(connector, MESHSYNC_LOG_WARN, "waiting: %s", reason);
+        supervisor_show(own, CONNECTOR_WAITING, reason);
+    } else if (reason == NULL && own->status.state == CONNECTOR_WAITING) {
+        supervisor_show(own, CONNECTOR_RUNNING, "");
+    }
+}
+
 void connector_behind(struct connector *connector, uint64_t since_ms)
 {
     struct supervisor *own = connector->supervisor;
@@ -161,6 +177,11 @@ bool connector_send(struct connector *connector, const void *data, size_t len)
 {
     return child_send(&connector->supervisor->child, data, len) ||
            connector_retry(connector, "out of memory");
+}
+
+int connector_output_fd(const struct connector *connector)
+{
+    return connector->supervisor->child.fds[CHILD_OUT];
 }
 
 size_t connector_unsent(const struct connector *connector)

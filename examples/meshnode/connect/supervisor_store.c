@@ -241,7 +241,9 @@ const struct dead_letter *connector_next_retry(struct connector *connector)
             .id = json_text_at(json, "id"),
             .reason = json_text_at(json, "reason"),
             .collection = json_string_value(json_object_get(json, "collection")),
-            .key = own->retry.key.bytes};
+            .key = own->retry.key.bytes,
+            .message = meshsync_bytes_of(json_text_at(json, "message")),
+            .time_us = ref->time_us};
         return &own->retry.letter;
     }
     (void)store_check(connector, status, &error);
