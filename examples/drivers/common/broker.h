@@ -17,6 +17,7 @@ struct broker {
     enum broker_value value;
     const char *collection;  /* Source: receives raw messages and other producers' events. */
     const char *collections; /* Source: the collections that meshsync's events may write. */
+    bool filter_logged;
     struct text key, name, body, scratch, header_values[BROKER_HEADERS_MAX];
 };
 
@@ -28,9 +29,9 @@ struct broker_input {
     const char *id;   /* Unique upstream, such as "orders/0/41". Names a dead letter. */
     struct span key;  /* If absent or empty, the CloudEvent's subject or `id` is the key. */
     struct span body; /* Absent for a delete. Where a broker has no null, pass an empty body as
-                         absent: the `type` header then identifies a sink's empty value. */
+                         absent: a header then identifies a sink's empty value. */
     /* Set by broker_input_header(). */
-    struct span specversion, source, type, subject, event_id, content_type, value_type;
+    struct span specversion, source, subject, event_id, content_type, value_type, due_ms;
 };
 
 /* Call it for each header. It accepts the prefixes "ce_", "ce-" and none, in any case, and borrows
@@ -45,7 +46,7 @@ bool broker_batch_full(const struct broker *broker);
 struct broker_output {
     char id[EVENT_ID_BYTES];
     struct span collection, key; /* Decoded bytes. Absent in resets and node events. */
-    struct span message_key;     /* For partitioning: `key` if raw, else the event's subject. */
+    struct span message_key;     /* `key` if raw; otherwise the event's subject, or its type. */
     struct span body;            /* Absent for a raw delete. */
     bool deleted;
     const char *content_type; /* NULL without a body. */

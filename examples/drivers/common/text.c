@@ -132,8 +132,13 @@ void text_add_bytes(struct text *text, struct span bytes)
         text_add(text, "\"", 1);
         text_add_escaped(text, bytes.data, bytes.len);
         text_add(text, "\"", 1);
-        return;
+    } else {
+        text_add_b64(text, bytes);
     }
+}
+
+void text_add_b64(struct text *text, struct span bytes)
+{
     const int variant = sodium_base64_VARIANT_URLSAFE_NO_PADDING;
     const size_t size = sodium_base64_encoded_len(bytes.len, variant);
     text_add_str(text, "{\"b64\":\"");
