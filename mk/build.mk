@@ -205,6 +205,8 @@ $(patsubst %.c,$(O)/%,$(TESTS_INTERPOSED)): $(call objects,$(TEST_INTERPOSE))
 ifeq ($(FLAVOUR),tsan)
 $(filter-out $(patsubst %.c,$(O)/%,$(TESTS_INTERPOSED)),$(TEST_PROGRAMS)) $(TEST_PROGRAMS_CXX): \
     $(call objects,$(TEST_TSAN))
+$(O)/meshnode: $(call objects,$(TEST_TSAN))
+$(O)/meshnode: HTTP_LIBS = $(call objects,$(TEST_TSAN))
 endif
 
 $(FUZZERS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/fuzz/libsupport.a $(O)/libdrivers.a \

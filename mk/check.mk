@@ -40,7 +40,7 @@ format:
 	clang-format -i $(SOURCES_TO_FORMAT)
 
 # Write bench/results and the performance page; the second loads 10 M rows, the third runs peers.
-BENCH = sh mk/deps.sh bench && $(SUBMAKE) benches lib meshnode
+BENCH = sh mk/deps.sh bench && $(SUBMAKE) benches lib meshnode drivers
 bench:
 	@$(BENCH)
 	@$(PYTHON) bench/run.py --build $(O)
@@ -48,6 +48,7 @@ bench-large:
 	@$(BENCH)
 	@$(PYTHON) bench/run.py --build $(O) --large
 bench-peers:
+	@sh mk/deps.sh peers
 	@$(BENCH)
 	@$(PYTHON) bench/peers/run.py --build $(O)
 	@$(PYTHON) bench/peers/files.py --build $(O)

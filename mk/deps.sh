@@ -2,25 +2,28 @@
 # SPDX-License-Identifier: Apache-2.0
 # Installs the Debian packages that a purpose needs and that are missing; asks the network nothing
 # when all of them are there.
-# usage: mk/deps.sh build|bench|demo|check|campaign|packaging|python
+# usage: mk/deps.sh build|bench|peers|demo|check|campaign|packaging|python
 set -u
 purpose=${1:-build}
 
 build="gcc libc6-dev make pkg-config libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev
     libzstd-dev libjansson-dev libinih-dev libminiupnpc-dev libnatpmp-dev libmicrohttpd-dev"
-bench="$build python3 wrk"
+drivers="libcurl4-openssl-dev libpq-dev librdkafka-dev libnats-dev libmosquitto-dev"
+servers="postgresql-15 kcat nats-server mosquitto mosquitto-clients maven python3-venv openssl"
+bench="$build $drivers python3 wrk"
 demo="$build iso-codes"
-check="$demo git g++ cmake binutils clang python3 libcmocka-dev jq
+check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev jq
     python3-dev python3-pytest python3-numpy python3-hypothesis"
-campaign="$check clang-format clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
+campaign="$check $servers clang-format clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     e2fsprogs xfsprogs btrfs-progs libfaketime prometheus debhelper systemd
-    zsh fish python3-venv curl openssl nodejs npm chromium procps"
+    zsh fish curl nodejs npm chromium procps"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"
 packaging="$campaign lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2"
 case $purpose in
 build) packages=$build ;;
 bench) packages=$bench ;;
+peers) packages="$bench $servers" ;;
 demo) packages=$demo ;;
 check) packages=$check ;;
 campaign) packages=$campaign ;;
@@ -92,9 +95,16 @@ fi
 # Debian starts the servers that it has just installed. The tests start their own, on loopback.
 for package in $wanted; do
     case $package in
-    prometheus | etcd-server | nginx-light)
-        $root systemctl disable "${package%-*}" >>"$log" 2>&1
-        $root invoke-rc.d "${package%-*}" stop >>"$log" 2>&1 || true
+    prometheus | etcd-server | nginx-light | mosquitto) service=${package%-*} ;;
+    nats-server) service=$package ;;
+    postgresql-15)
+        # The service also runs the clusters of other versions, which are not ours to stop.
+        $root sed -i 's/^auto$/manual/' /etc/postgresql/15/main/start.conf >>"$log" 2>&1
+        $root pg_ctlcluster 15 main stop >>"$log" 2>&1
+        continue
         ;;
+    *) continue ;;
     esac
+    $root systemctl disable --now "$service" >>"$log" 2>&1
+    $root invoke-rc.d "$service" stop >>"$log" 2>&1 || true
 done

@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import os
 import random
+import re
 import shutil
 import signal
 import socket
@@ -28,6 +29,7 @@ SOAK = os.environ.get("MESHSYNC_PROFILE") == "long"
 WAIT_SECONDS = 180  # For anything that must happen. Only a failing test waits this long.
 CLIENTS = ("standardwebhooks>=1,<2", "cloudevents>=1.11,<2", "confluent-kafka>=2.6,<3",
            "psycopg>=3.2,<4")
+SANITIZER_REPORT = re.compile(r"((ERROR|WARNING): \w+Sanitizer|: runtime error:)(.*\n){1,80}")
 RESERVATIONS = []
 
 
@@ -211,8 +213,12 @@ class Place(support.Place):
     def __exit__(self, *_):
         for node in self.nodes:
             node.kill()
+        # A driver that a sanitizer aborts is restarted, so only the log shows it.
+        logs = [path.read_text(errors="replace") for path in Path(self.folder).glob("*.log")]
         self.socket.close()
         self.janitor.wait()
+        for report in filter(None, map(SANITIZER_REPORT.search, logs)):
+            raise RuntimeError(report[0])
 
     def adopt(self, process, number=signal.SIGKILL):
         """Has the signal sent to the process when the place ends."""
