@@ -287,7 +287,7 @@ def tokens(checks, api):
         for method, operation in methods.items():
             method, role = method.upper(), operation["x-role"]
             checks.that(f"| `{method} {pattern}` | {role} |" in manual, f"{pattern} is documented")
-            path = pattern.format(space="s", collection="r", key="k", name="k")
+            path = pattern.format(space="s", collection="r", key="k", name="k", connector="k")
             path += {"diff": "?from=k", "events": "?from=start&limit=1",
                      "survey": "?timeout=1"}.get(operation["operationId"], "")
             for token in ("", "wrong", expired):

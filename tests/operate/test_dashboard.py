@@ -66,7 +66,7 @@ class Scene:
         page.on("pageerror", lambda error: self.errors.append(error.stack))
         page.on("console", lambda message: "Failed to load resource" in message.text
                 or message.type != "error" or self.errors.append(message.text))
-        self.start("amber", "--http", "0")
+        self.start("amber", "--http", "0", "--config", place.write("amber.conf", "[node]\n"))
         self.url = do(self.amber, "ui")["url"]
         self.origin = self.url.split("/#")[0]
 
@@ -443,6 +443,24 @@ def revoked(scene):
     scene.lists(".loading", [])
 
 
+def connectors(scene):
+    os.chmod(scene.place.write("driver", f"""#!/bin/sh
+        read -r hello
+        case $hello in *'"check"'*) exit;; *'"sink"'*) echo '{HTML}' >&2; exit 2; esac
+        echo '{{"reject":"1","reason":"malformed"}}'; echo '{{"commit":1}}'
+        while read -r ack; do :; done"""), 0o755)
+    do(scene.amber, "space", "create", "shop")
+    scene.place.write("amber.conf", "".join(f"[{title}]\ndriver = ./driver\nspace = shop\n"
+                                            for title in ("source orders", "sink retrain")))
+    do(scene.amber, "reload")
+    scene.go("overview?space=shop")
+    scene.lists("table[aria-label=Connectors] .badge", ["Failed", "Running", "1"])
+    scene.shows("This node needs attention", "sink/retrain has failed", HTML)
+    scene.inspect("connectors")
+    scene.go("overview?space=lab")
+    scene.lists("table[aria-label=Connectors]", [])
+
+
 def link_with_tls(scene):
     node, cert, key = scene.place.node("tls"), scene.place.path("cert"), scene.place.path("key")
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj",
@@ -455,7 +473,7 @@ def link_with_tls(scene):
 
 STEPS = (empty_states, healthy_mesh, only_a_click_writes, lag_has_a_direction, cut_off, values,
          message_pack, collection_kinds, paging, updates_keep_the_place, partition_and_healing,
-         file_transfer, keyboard_and_theme, revoked, node_down, tokens, link_with_tls)
+         file_transfer, keyboard_and_theme, connectors, revoked, node_down, tokens, link_with_tls)
 
 
 def test(checks):

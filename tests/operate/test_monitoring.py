@@ -142,9 +142,17 @@ def lasting_faults(place):
     must(source, "folder", "sync", "s")
     os.rename(place.path("mounted"), place.path("unmounted"))
     source.run("folder", "sync", "s", "--timeout", "1")
+
+    driver = place.write("driver", """#!/bin/sh
+        read -r hello; case $hello in *'"check"'*) exit; esac
+        echo '{"reject":"1","reason":"malformed"}'; echo '{"commit":1}'; read -r ack; exit 2""")
+    os.chmod(driver, 0o755)
+    mesh(place, "bridge", options=["--config", place.write(
+        "bridge.conf", f"[source in]\ndriver = {driver}\nspace = s\n")])
     return {("NodeDown", "dead"), ("Isolated", "alone"), ("ClockSkew", "ahead"),
             ("ClockSkew", "holding"), ("PeerStuck", "ahead"), ("Errors", "damaged"),
-            ("FilesStalled", "cramped"), ("FolderBlocked", "source")}
+            ("FilesStalled", "cramped"), ("FolderBlocked", "source"),
+            ("ConnectorStalled", "bridge"), ("DeadLetters", "bridge")}
 
 
 def diverging_pair(place):

@@ -19,7 +19,8 @@ enum supervisor_request {
     SUPERVISOR_STOP = 1,
     SUPERVISOR_RESTART = 2,
     SUPERVISOR_RETRY = 4,
-    SUPERVISOR_CHECK_SPACE = 8
+    SUPERVISOR_CHECK_SPACE = 8,
+    SUPERVISOR_DISCARDED = 16 /* The operator has dealt with the run of rejections. */
 };
 enum supervisor_outcome { OUTCOME_NONE, OUTCOME_AGAIN, OUTCOME_RETRY, OUTCOME_FAIL };
 
