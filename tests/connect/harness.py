@@ -214,7 +214,8 @@ class Place(support.Place):
         for node in self.nodes:
             node.kill()
         # A driver that a sanitizer aborts is restarted, so only the log shows it.
-        logs = [path.read_text(errors="replace") for path in Path(self.folder).glob("*.log")]
+        logs = [path.read_text(errors="replace") for path in Path(self.folder).glob("*.log")
+                if path.exists()]
         self.socket.close()
         self.janitor.wait()
         for report in filter(None, map(SANITIZER_REPORT.search, logs)):

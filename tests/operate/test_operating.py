@@ -9,51 +9,17 @@ their output. Bold text must appear in the dashboard."""
 import contextlib
 import os
 import re
-import select
-import signal
 import socket
-import subprocess
 import sys
-from pathlib import Path
 
 import web_tools
 
 sys.path.insert(0, str(web_tools.ROOT / "tests" / "e2e"))
+from guide_shell import COMMAND, SECONDS, Shell
 from support import MESHNODE, Place, main, until
 
-SECONDS = 120
 STEP = re.compile(r"(?:<!-- test: ([^\n]*) -->\n)?```console\n(.*?)```|\*\*(.*?)\*\*", re.DOTALL)
-COMMAND = re.compile(r"^\$ (.*<<END\n(?:.*\n)*?END|(?:.*\\\n)*.*)\n((?:[^$].*\n)*)", re.MULTILINE)
 PORT = re.compile(r"\b[789][17]\d\d\b")
-
-
-class Shell:
-    def __init__(self, place):
-        self.file = Path(place.path("output"))
-        self.output = ""
-        self.process = subprocess.Popen(
-            ["bash", "--norc"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
-            cwd=place.folder, start_new_session=True,
-            env={"HOME": place.folder, "PATH": f"{place.path('usr/bin')}:{os.environ['PATH']}"})
-
-    def gives(self, line, expected, code):
-        self.process.stdin.write(
-            f"{{ {line}\n}} </dev/null >'{self.file}' 2>&1; echo $?\n".encode())
-        assert select.select([self.process.stdout], [], [], SECONDS)[0], f"{line} does not end"
-        ended = int(self.process.stdout.readline())
-        self.output = self.file.read_text().strip()
-        pattern = ".*".join(map(re.escape, (expected.strip() or "...").split("...")))
-        return ended == code and re.fullmatch(pattern, self.output, re.DOTALL)
-
-    def expect(self, line, expected, mark):
-        code = 1 if "exit 1" in mark else 0
-        good = until(lambda: self.gives(line, expected, code), SECONDS * ("repeat" in mark), 0.5)
-        print(f"$ {line}\n{self.output}", flush=True)
-        assert good, f"{line}: expected exit code {code} and {expected!r}"
-
-    def close(self):
-        os.killpg(self.process.pid, signal.SIGKILL)
-        self.process.communicate()
 
 
 def reserve_port(stack):
@@ -71,7 +37,7 @@ def test(checks):
         ports = {port: reserve_port(stack) for port in set(PORT.findall(guide))}
         guide = PORT.sub(lambda found: ports[found[0]], guide)
         guide = guide.replace("/usr/share", place.path("usr/share"))
-        shell = stack.enter_context(contextlib.closing(Shell(place)))
+        shell = stack.enter_context(contextlib.closing(Shell(place, place.path("usr/bin"))))
         page = web_tools.chromium(stack.enter_context(api.sync_playwright())).new_page()
         for mark, block, bold in STEP.findall(guide):
             if bold:
