@@ -10,6 +10,8 @@
 #include "connect/connector.h"
 
 #define RECORD_COLLECTION "meshsync.connectors"
+/* The key under which a sink keeps its cursor with connector_save(). */
+#define RECORD_CURSOR_KEY "cursor"
 
 /* The space that a transaction must leave for record_put(), which is one operation. */
 enum { RECORD_BYTES_MAX = CONNECTOR_POSITION_BYTES_MAX + 4096 };
@@ -46,8 +48,10 @@ struct record_progress record_progress(const struct record *record);
 bool record_has_standbys(const struct record *record);
 /* Adds the conditional write of the record, as the last operation before the commit. The previous
  * commit must have been reported to record_committed(). If the commit fails with
- * MESHSYNC_E_CONFLICT, return from source_run(): the next attempt finds out what happened. */
-bool record_put(struct record *record, meshsync_txn *txn, const struct record_progress *progress);
+ * MESHSYNC_E_CONFLICT, return from source_run(): the next attempt finds out what happened. A failure
+ * of this call does not end the attempt. */
+meshsync_status record_put(struct record *record, meshsync_txn *txn,
+                           const struct record_progress *progress, meshsync_error *error);
 /* Reports that the transaction of the last record_put() is durable. */
 bool record_committed(struct record *record, const meshsync_token *token);
 /* Returns the newest position that the live standbys hold, once, or else NULL. It is valid until

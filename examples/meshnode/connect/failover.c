@@ -1,0 +1,565 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which node runs a connector, and keeps the others ready to take over. */
+#include "connect/failover.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    FAILOVER_GRACE_MS = 10000, /* Lets an owner restart without losing the connector. */
+    FAILOVER_SYNC_MS = 30000   /* How long a starting node waits to hear from its peers. */
+};
+
+struct standby {
+    struct failover *own;
+    record_adopt_fn adopt; /* NULL for a source. */
+    bool owned;            /* This process has run the connector, and has not yet given way. */
+    bool replaced;         /* This process has given way to another node. */
+    bool synced;
+    bool acquired;
+    uint64_t vacant_ms; /* Since when `vacant_of` has been unavailable, or 0. */
+    char vacant_of[RECORD_ID_BYTES];
+    uint64_t receipt_ms;     /* When the next receipt may be written. */
+    meshsync_cursor scanned; /* No data lies between the last receipt and this cursor. */
+};
+
+bool failover_check(struct failover *own, meshsync_status status)
+{
+    if (status == MESHSYNC_E_TYPE) {
+        return connector_fail(own->connector, "the collection " RECORD_COLLECTION
+                                              " is not a plain register; drop it, and restart the "
+                                              "connector");
+    }
+    return status == MESHSYNC_OK ||
+           connector_retry(own->connector, "cannot use the connector's record: %s",
+                           own->error.message);
+}
+
+void failover_due(struct failover *own, uint64_t at_ms)
+{
+    own->due_ms = at_ms < own->due_ms ? at_ms : own->due_ms;
+}
+
+/* Events only schedule an inspection. Dropping the queue is cheaper than reading them. */
+static void failover_disturbed(struct failover *own)
+{
+    meshsync_queue_close(own->queue);
+    own->queue = NULL;
+    failover_due(own, own->looked_ms + FAILOVER_LOOK_MS);
+}
+
+static bool failover_may_write(struct failover *own, const uint8_t *id, bool *allowed)
+{
+    const meshsync_access_question question = {.size = sizeof question,
+                                               .device = id,
+                                               .collection = RECORD_COLLECTION,
+                                               .action = MESHSYNC_ACTION_WRITE};
+    meshsync_access access = {.size = sizeof access};
+    const meshsync_status status =
+        meshsync_access_explain(own->connector->space, &question, &access, &own->error);
+    *allowed = access.allowed != 0;
+    return failover_check(own, status);
+}
+
+static bool member_is_live(const meshsync_member_info *member)
+{
+    return member->state == MESHSYNC_MEMBER_ALIVE || member->state == MESHSYNC_MEMBER_SUSPECT;
+}
+
+static bool failover_list_nodes(struct failover *own)
+{
+    const struct connector *connector = own->connector;
+    meshsync_member_info member = {.size = sizeof member};
+    for (size_t i = 0; i < CONNECTOR_NODES_MAX; i++) {
+        own->nodes[i].live = false;
+    }
+    for (uint32_t i = 0; meshsync_member_at(connector->node, i, &member) == MESHSYNC_OK; i++) {
+        struct failover_node node = {.live = false};
+        memcpy(node.id, member.id, sizeof node.id);
+        meshsync_hex_format(node.id, sizeof node.id, node.hex);
+        const size_t rank = record_rank(connector->settings, node.hex);
+        if (rank == CONNECTOR_NODES_MAX) {
+            continue;
+        }
+        if (member_is_live(&member) && !failover_may_write(own, node.id, &node.live)) {
+            return false;
+        }
+        if (!own->nodes[rank].live) {
+            own->nodes[rank] = node;
+        } else if (node.live && strcmp(node.hex, own->nodes[rank].hex) != 0) {
+            return connector_fail(own->connector, "nodes: %s matches two nodes; give more digits",
+                                  connector->settings->nodes.items[rank]);
+        }
+    }
+    return true;
+}
+
+bool failover_look(struct failover *own)
+{
+    const struct connector *connector = own->connector;
+    const meshsync_feed_options options = {.size = sizeof options, .from_now = 1, .control = 1};
+    meshsync_event event = {.size = sizeof event};
+    own->looked_ms = monotonic_ms();
+    own->due_ms = UINT64_MAX;
+    if (own->queue == NULL &&
+        !failover_check(own, meshsync_queue_open(connector->node, connector->space, &options,
+                                                 &own->queue, &own->error))) {
+        return false;
+    }
+    if (meshsync_queue_next(own->queue, 0, &event, NULL) != MESHSYNC_E_TIMEOUT) {
+        failover_disturbed(own);
+    }
+    return connector->settings->nodes.count == 0 || failover_list_nodes(own);
+}
+
+bool failover_wait(struct failover *own, bool lines, struct pollfd *fds, size_t fds_count,
+                   int timeout_ms)
+{
+    struct pollfd all[CONNECTOR_POLL_MAX];
+    for (size_t i = 0; i < fds_count; i++) {
+        all[i] = fds[i];
+    }
+    all[fds_count] = (struct pollfd){.fd = own->queue != NULL ? meshsync_queue_fd(own->queue) : -1,
+                                     .events = POLLIN};
+    if (own->due_ms != UINT64_MAX) {
+        const uint64_t now_ms = monotonic_ms();
+        const int left_ms = own->due_ms > now_ms ? (int)(own->due_ms - now_ms) : 0;
+        timeout_ms = timeout_ms < 0 || left_ms < timeout_ms ? left_ms : timeout_ms;
+    }
+    const bool good = connector_wait(own->connector, lines, all, fds_count + 1, timeout_ms);
+    for (size_t i = 0; i < fds_count; i++) {
+        fds[i] = all[i];
+    }
+    if (all[fds_count].revents != 0) {
+        failover_disturbed(own);
+    }
+    return good;
+}
+
+/* ---- What this node remembers between attempts ---- */
+
+static bool standby_remember(struct standby *standby, bool owned, bool replaced)
+{
+    struct failover *own = standby->own;
+    meshsync_cursor end;
+    char cursor[2 * MESHSYNC_CURSOR_BYTES_MAX];
+    char text[sizeof cursor + 48];
+    if (standby->owned == owned && standby->replaced == replaced) {
+        return true;
+    }
+    if (!failover_check(own, meshsync_space_cursor(own->connector->space, &end, &own->error))) {
+        return false;
+    }
+    standby->owned = owned;
+    standby->replaced = replaced;
+    meshsync_cursor_format(&end, cursor);
+    (void)snprintf(text, sizeof text, "[%" PRIu64 ",%d,%d,\"%s\"]",
+                   own->connector->daemon->started_unix_ms, owned, replaced, cursor);
+    return connector_save(own->connector, "failover", text);
+}
+
+/* Returns false if the text is not a cursor of this store. */
+static bool cursor_parse(const struct connector *connector, const char *text,
+                         meshsync_cursor *cursor)
+{
+    if (text == NULL || meshsync_cursor_parse(text, cursor, NULL) != MESHSYNC_OK) {
+        return false;
+    }
+    const meshsync_feed_options options = {.size = sizeof options, .from = *cursor};
+    meshsync_feed *feed = NULL;
+    const meshsync_status status = meshsync_feed_open(connector->space, &options, &feed, NULL);
+    meshsync_feed_close(feed);
+    return status != MESHSYNC_E_INVALID;
+}
+
+static bool standby_recall(struct standby *standby)
+{
+    struct connector *connector = standby->own->connector;
+    char *text = NULL;
+    const char *cursor = NULL;
+    meshsync_cursor parsed;
+    json_int_t started_ms = 0;
+    int owned = 0;
+    int replaced = 0;
+    if (!connector_load(connector, "failover", &text)) {
+        return false;
+    }
+    json_t *json = text != NULL ? json_loads(text, 0, NULL) : NULL;
+    const bool known = json_unpack(json, "[I,i,i,s]", &started_ms, &owned, &replaced, &cursor) == 0;
+    const bool current = known && (uint64_t)started_ms == connector->daemon->started_unix_ms;
+    /* The peers of a restored node may hold later positions of its own sources. */
+    const bool restored = known && !cursor_parse(connector, cursor, &parsed);
+    standby->owned = current && owned != 0;
+    standby->replaced = current && replaced != 0;
+    standby->synced = current || (connector->settings->nodes.count == 0 && !restored);
+    json_decref(json);
+    free(text);
+    return true;
+}
+
+/* With start = now, "now" is when the sink was configured, not when it first runs. */
+static bool standby_fix_start(struct standby *standby)
+{
+    struct failover *own = standby->own;
+    struct connector *connector = own->connector;
+    meshsync_cursor end;
+    char *text = NULL;
+    if (standby->adopt == NULL || !connector->settings->start_now ||
+        own->rank == CONNECTOR_NODES_MAX) {
+        return true;
+    }
+    bool good = connector_load(connector, RECORD_CURSOR_KEY, &text);
+    if (good && text == NULL) {
+        good = failover_check(own, meshsync_space_cursor(connector->space, &end, &own->error)) &&
+               standby->adopt(connector, &end, false);
+    }
+    free(text);
+    return good;
+}
+
+/* ---- Standing by ---- */
+
+/* Finds the session with node `id`, or with NULL, any peer that this node has caught up with. */
+static bool standby_has_peer(const struct connector *connector, const char *id)
+{
+    meshsync_space_peer peer = {.size = sizeof peer};
+    char hex[RECORD_ID_BYTES];
+    for (uint32_t i = 0; meshsync_space_peer_at(connector->space, i, &peer, NULL) == MESHSYNC_OK;
+         i++) {
+        meshsync_hex_format(peer.id, sizeof peer.id, hex);
+        if (id != NULL ? strcmp(id, hex) == 0
+                       : peer.behind_changes == 0 && peer.lag_changes != UINT64_MAX) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool standby_is_synced(const struct failover *own)
+{
+    const struct connector *connector = own->connector;
+    meshsync_space_info info = {.size = sizeof info};
+    return own->looked_ms >= connector->daemon->started_ms + FAILOVER_SYNC_MS ||
+           standby_has_peer(connector, NULL) ||
+           (meshsync_space_get_info(connector->space, &info, NULL) == MESHSYNC_OK &&
+            info.members <= 1);
+}
+
+/* Receipts that answered meshsync's own records would answer each other forever. */
+static bool standby_has_new_data(struct standby *standby, const meshsync_cursor *last)
+{
+    static const char reserved[] = "meshsync.";
+    const meshsync_feed_options options = {
+        .size = sizeof options, .from = standby->scanned.len != 0 ? standby->scanned : *last};
+    meshsync_feed *feed = NULL;
+    meshsync_status status =
+        meshsync_feed_open(standby->own->connector->space, &options, &feed, NULL);
+    while (status == MESHSYNC_OK) {
+        meshsync_event event = {.size = sizeof event};
+        status = meshsync_feed_next(feed, 0, &event, NULL);
+        if (status != MESHSYNC_OK || event.collection == NULL ||
+            strncmp(event.collection, reserved, strlen(reserved)) != 0) {
+            break;
+        }
+        standby->scanned = event.cursor;
+    }
+    meshsync_feed_close(feed);
+    return status != MESHSYNC_E_TIMEOUT;
+}
+
+static bool standby_send_receipt(struct standby *standby)
+{
+    struct failover *own = standby->own;
+    struct connector *connector = own->connector;
+    struct record_receipt receipt;
+    if (own->looked_ms < standby->receipt_ms) {
+        failover_due(own, standby->receipt_ms);
+        return true;
+    }
+    if (!failover_check(own, record_receipt_read(connector, own->self, &receipt, &own->error))) {
+        return false;
+    }
+    /* In a session, the owner of a source sees for itself what this node has stored. */
+    if (standby->adopt == NULL
+            ? receipt.serial == own->view.value.serial ||
+                  standby_has_peer(connector, own->view.value.owner)
+            : receipt.lsn != 0 && !standby_has_new_data(standby, &receipt.cursor)) {
+        return true;
+    }
+    receipt.serial = own->view.value.serial;
+    standby->receipt_ms = own->looked_ms + FAILOVER_RECEIPT_MS;
+    standby->scanned.len = 0;
+    return failover_check(own,
+                          meshsync_space_cursor(connector->space, &receipt.cursor, &own->error)) &&
+           failover_check(own, record_receipt_write(connector, own->self, &receipt, &own->error));
+}
+
+/* The driver has ended by now. A sink may have delivered outdated values after the new owner's, so
+ * it leaves a sibling, which makes the owner reset. A source's late commits are siblings anyway. */
+static bool standby_give_way(struct standby *standby)
+{
+    struct failover *own = standby->own;
+    struct record_value value = {.serial = own->view.value.serial, .released = true};
+    memcpy(value.owner, own->self, sizeof value.owner);
+    connector_log(own->connector, MESHSYNC_LOG_WARN, "node %.16s has taken over",
+                  own->view.value.owner);
+    return (standby->adopt == NULL ||
+            failover_check(own,
+                           record_write(own->connector, own->key, &value, NULL, &own->error))) &&
+           standby_remember(standby, false, true);
+}
+
+/* ---- Taking over ---- */
+
+/* Writes the value of the view as this node's. A conflict only calls for another inspection. */
+static bool standby_write(struct standby *standby, bool *written)
+{
+    struct failover *own = standby->own;
+    struct record_value *value = &own->view.value;
+    memcpy(value->owner, own->self, sizeof value->owner);
+    value->serial = record_serial_next(value->serial);
+    const meshsync_status status =
+        record_write(own->connector, own->key, value, &own->view, &own->error);
+    *written = status == MESHSYNC_OK;
+    failover_due(own, *written ? own->looked_ms : own->looked_ms + FAILOVER_LOOK_MS);
+    return status == MESHSYNC_E_CONFLICT || failover_check(own, status);
+}
+
+/* Takes the position at `key`, if node `id` wrote it after the source's own record. */
+static bool standby_inherit_from(struct failover *own, const char *key, const char *id, bool *dirty)
+{
+    struct record_view other = {.hlc = 0};
+    const bool good =
+        failover_check(own, record_read(own->connector, key, true, &other, &own->error));
+    if (good && other.hlc > own->view.hlc && strcmp(other.value.owner, id) == 0) {
+        const struct record_value previous = own->view.value;
+        own->view.value = other.value;
+        own->view.value.serial = previous.serial;
+        own->view.hlc = other.hlc;
+        other.value = previous;
+        *dirty = true;
+    }
+    record_view_fini(&other);
+    return good;
+}
+
+/* A source keeps its position when `nodes` is added or removed, although its key changes. */
+static bool standby_inherit(struct failover *own, bool *dirty)
+{
+    const struct connector_settings *settings = own->connector->settings;
+    char key[RECORD_KEY_BYTES];
+    bool good =
+        settings->nodes.count > 0 || standby_inherit_from(own, settings->label, own->self, dirty);
+    for (size_t i = 0; good && i < settings->nodes.count; i++) {
+        const char *id = own->nodes[i].hex;
+        (void)snprintf(key, sizeof key, "%s/%.16s", settings->label, id);
+        good = id[0] == '\0' || standby_inherit_from(own, key, id, dirty);
+    }
+    return good;
+}
+
+static bool standby_prepare_source(struct failover *own, bool *dirty)
+{
+    struct record_value *value = &own->view.value;
+    if (own->connector->resync) {
+        free(value->position);
+        value->position = NULL;
+        value->applied = 0;
+        *dirty = true;
+        return true;
+    }
+    if (own->view.altered && value->serial == 0) {
+        return connector_fail(own->connector,
+                              "the position at " RECORD_COLLECTION "/%s is damaged; start from the "
+                              "beginning with 'meshnode connector resync'",
+                              own->key);
+    }
+    return standby_inherit(own, dirty);
+}
+
+static bool standby_prepare_sink(struct standby *standby, bool takeover, bool *dirty)
+{
+    struct failover *own = standby->own;
+    struct connector *connector = own->connector;
+    json_t *cursors = own->view.value.cursors;
+    const char *text = json_string_value(json_object_get(cursors, own->self));
+    meshsync_cursor cursor;
+    if (takeover && cursor_parse(connector, text, &cursor)) {
+        if (!standby->adopt(connector, &cursor, false)) {
+            return false;
+        }
+    } else if (takeover && !connector->resync) {
+        return connector_resync(connector, "the previous owner left no cursor for this node");
+    }
+    if (connector->resync && json_object_size(cursors) > 0) {
+        (void)json_object_clear(cursors); /* Whoever takes over during the reset repeats it. */
+        *dirty = true;
+    }
+    return true;
+}
+
+/* Makes the record name this node and nothing else. The next inspection confirms a write. */
+static bool standby_claim(struct standby *standby, bool mine)
+{
+    struct failover *own = standby->own;
+    struct connector *connector = own->connector;
+    struct record_value *value = &own->view.value;
+    const bool takeover = !mine && value->serial != 0;
+    bool written = false;
+    bool dirty = own->view.altered || own->view.overlap || value->released ||
+                 (!mine && connector->settings->nodes.count > 0);
+    if (own->view.overlap && !connector->resync) {
+        return connector_resync(connector, "the connector has run in two places at once");
+    }
+    if (standby->adopt == NULL ? !standby_prepare_source(own, &dirty)
+                               : !standby_prepare_sink(standby, takeover, &dirty)) {
+        return false;
+    }
+    if (!dirty) {
+        standby->acquired = true;
+        return standby_remember(standby, true, false);
+    }
+    if (takeover) {
+        connector_log(connector, MESHSYNC_LOG_WARN, "taking over from node %.16s", value->owner);
+    }
+    value->released = false;
+    return standby_write(standby, &written) &&
+           (!written || standby->adopt != NULL || connector_resync_done(connector));
+}
+
+static bool standby_owner_is_live(const struct standby *standby)
+{
+    const struct failover *own = standby->own;
+    const struct record_value *value = &own->view.value;
+    const size_t rank = record_rank(own->connector->settings, value->owner);
+    meshsync_member_info member = {.size = sizeof member};
+    char hex[RECORD_ID_BYTES];
+    if (value->released || rank < CONNECTOR_NODES_MAX) {
+        return !value->released && own->nodes[rank].live;
+    }
+    /* An unlisted owner is replaced, but not by a node that has itself been replaced. Nodes with
+     * different lists would otherwise take turns forever. */
+    for (uint32_t i = 0;
+         standby->replaced && meshsync_member_at(own->connector->node, i, &member) == MESHSYNC_OK;
+         i++) {
+        meshsync_hex_format(member.id, sizeof member.id, hex);
+        if (strcmp(hex, value->owner) == 0) {
+            return member_is_live(&member);
+        }
+    }
+    return false;
+}
+
+/* Each live node that is listed earlier gets one period to act, as it may lack the connector. */
+static uint64_t standby_turn_ms(struct standby *standby)
+{
+    const struct failover *own = standby->own;
+    const struct record_value *value = &own->view.value;
+    uint64_t periods = value->released || (value->serial == 0 && own->rank == 0) ? 0 : 1;
+    for (size_t i = 0; i < own->rank; i++) {
+        periods += own->nodes[i].live && strcmp(own->nodes[i].hex, value->owner) != 0 ? 1 : 0;
+    }
+    if (standby->vacant_ms == 0 || strcmp(standby->vacant_of, value->owner) != 0) {
+        standby->vacant_ms = own->looked_ms;
+        memcpy(standby->vacant_of, value->owner, sizeof standby->vacant_of);
+    }
+    return standby->vacant_ms + periods * FAILOVER_GRACE_MS;
+}
+
+/* A node that is no longer listed hands over at once. */
+static bool standby_unlisted(struct standby *standby, bool mine)
+{
+    struct record_view *view = &standby->own->view;
+    bool written = false;
+    if (mine && !view->value.released && !view->overlap) {
+        view->value.released = true;
+        return standby_write(standby, &written);
+    }
+    return standby_remember(standby, false, false);
+}
+
+static bool standby_decide(struct standby *standby)
+{
+    struct failover *own = standby->own;
+    struct connector *connector = own->connector;
+    const struct record_value *value = &own->view.value;
+    const bool mine = strcmp(value->owner, own->self) == 0;
+    const bool listed = own->rank < CONNECTOR_NODES_MAX;
+    if (connector->settings->nodes.count == 0 || (mine && listed)) {
+        return standby_claim(standby, mine);
+    }
+    if (standby->owned && !mine && value->serial != 0 && !standby_give_way(standby)) {
+        return false;
+    }
+    connector_standby(connector, value->serial != 0 && !value->released ? value->owner : NULL);
+    if (!listed) {
+        return standby_unlisted(standby, mine);
+    }
+    if (standby_owner_is_live(standby)) {
+        standby->vacant_ms = 0;
+        if (connector->resync) {
+            connector_log(connector, MESHSYNC_LOG_WARN,
+                          "a standby cannot resync; run the command on node %.16s", value->owner);
+        }
+        return (!connector->resync || connector_resync_done(connector)) &&
+               standby_send_receipt(standby);
+    }
+    /* A takeover that needs a resync takes two attempts, and waits only in the first. */
+    const uint64_t turn_ms = connector->resync ? 0 : standby_turn_ms(standby);
+    failover_due(own, turn_ms);
+    return own->looked_ms < turn_ms || standby_claim(standby, false);
+}
+
+static bool standby_prepare_space(struct failover *own)
+{
+    struct connector *connector = own->connector;
+    if (connector->settings->nodes.count > 0 && own->rank == CONNECTOR_NODES_MAX) {
+        return true;
+    }
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    bool allowed = false;
+    (void)meshsync_node_id(connector->node, id);
+    if (!failover_may_write(own, id, &allowed)) {
+        return false;
+    }
+    if (!allowed) {
+        return connector_retry(connector,
+                               "this device may not write to the space, as a source or a sink with "
+                               "'nodes' must; ask an administrator for the write role");
+    }
+    return failover_check(own, meshsync_collection_ensure(connector->space, RECORD_COLLECTION,
+                                                          MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW,
+                                                          NULL, 0, &own->error));
+}
+
+static bool standby_inspect(struct standby *standby)
+{
+    struct failover *own = standby->own;
+    if (!failover_look(own)) {
+        return false;
+    }
+    standby->synced = standby->synced || standby_is_synced(own);
+    if (!standby->synced) {
+        connector_standby(own->connector, NULL);
+        failover_due(own, own->looked_ms + FAILOVER_LOOK_MS);
+        return true;
+    }
+    return standby_prepare_space(own) &&
+           failover_check(own,
+                          record_read(own->connector, own->key, true, &own->view, &own->error)) &&
+           standby_decide(standby);
+}
+
+bool failover_acquire(struct failover *own, record_adopt_fn adopt)
+{
+    struct standby standby = {.own = own, .adopt = adopt};
+    bool good = standby_recall(&standby) && standby_fix_start(&standby);
+    own->due_ms = 0;
+    while (good && !standby.acquired) {
+        good = failover_wait(own, false, NULL, 0, -1) &&
+               (monotonic_ms() < own->due_ms || standby_inspect(&standby));
+    }
+    return good;
+}

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state that a standby (failover.c) hands to the owner of a connector (record.c). */
+#ifndef MESHNODE_CONNECT_FAILOVER_H
+#define MESHNODE_CONNECT_FAILOVER_H
+
+#include "connect/record_store.h"
+
+enum {
+    FAILOVER_LOOK_MS = 250,    /* Least time between two inspections of a busy space. */
+    FAILOVER_RECEIPT_MS = 5000 /* Least time between two receipts of a standby. */
+};
+
+/* An entry of `nodes`. */
+struct failover_node {
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    char hex[RECORD_ID_BYTES]; /* Empty if membership has never listed the node. */
+    bool live;                 /* Alive or suspect, and allowed to write. */
+};
+
+struct failover {
+    struct connector *connector;
+    char self[RECORD_ID_BYTES];
+    size_t rank;
+    char key[RECORD_KEY_BYTES];
+    struct record_view view;
+    struct failover_node nodes[CONNECTOR_NODES_MAX];
+    meshsync_queue *queue; /* Open only until something happens. */
+    uint64_t looked_ms;
+    uint64_t due_ms; /* Of the next inspection, or UINT64_MAX. */
+    meshsync_error error;
+};
+
+/* Waits until this node owns the connector. `view` then shows the record. */
+bool failover_acquire(struct failover *own, record_adopt_fn adopt);
+/* Ends the attempt with `error` unless the status is MESHSYNC_OK. */
+bool failover_check(struct failover *own, meshsync_status status);
+/* Begins an inspection: updates `nodes`, and lets any later event schedule the next one. */
+bool failover_look(struct failover *own);
+/* Schedules an inspection. */
+void failover_due(struct failover *own, uint64_t at_ms);
+/* Like connector_wait(), but returns at `due_ms` at the latest. */
+bool failover_wait(struct failover *own, bool lines, struct pollfd *fds, size_t fds_count,
+                   int timeout_ms);
+
+#endif

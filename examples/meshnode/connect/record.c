@@ -1,0 +1,345 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Maintains the record of a connector while this node runs it. */
+#include "connect/record.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "connect/failover.h"
+
+enum { RECORD_SLOW_STANDBY_MS = 60000 }; /* A standby that delays an ack this long is logged. */
+
+/* A source's commit that is not yet acknowledged upstream, unless `position` is NULL. */
+struct record_ack {
+    char *position;
+    uint64_t serial;
+    meshsync_token token;
+    uint64_t warn_ms;
+};
+
+struct record {
+    struct failover failover;
+    bool dirty;        /* The value in memory has to be written. */
+    uint64_t retry_ms; /* When a failed write is repeated. */
+
+    struct record_value staged; /* Of a commit that may be in progress. */
+    /* Under load, a standby never holds the newest commit or the newest receipt's data, so an older
+     * one is kept until it is reached. */
+    struct record_ack waiting, newest, ready;
+    char *taken;
+    struct record_receipt receipts[CONNECTOR_NODES_MAX];
+};
+
+static void ack_move(struct record_ack *to, struct record_ack *from)
+{
+    free(to->position);
+    *to = *from;
+    from->position = NULL;
+}
+
+/* Queues the record's position for acknowledgement. */
+static bool ack_add(struct record *record, const meshsync_token *token)
+{
+    struct failover *own = &record->failover;
+    const struct record_value *value = &own->view.value;
+    if (value->position == NULL) {
+        return true;
+    }
+    struct record_ack ack = {strdup(value->position), value->serial, *token,
+                             monotonic_ms() + RECORD_SLOW_STANDBY_MS};
+    if (ack.position == NULL) {
+        return connector_retry(own->connector, "out of memory");
+    }
+    ack_move(record_has_standbys(record) ? &record->newest : &record->ready, &ack);
+    failover_due(own, own->looked_ms + FAILOVER_LOOK_MS);
+    return true;
+}
+
+static bool ack_is_held(const struct failover *own, struct record_ack *ack)
+{
+    const struct connector *connector = own->connector;
+    for (size_t i = 0; ack->position != NULL && i < connector->settings->nodes.count; i++) {
+        const struct failover_node *node = &own->nodes[i];
+        struct record_receipt receipt;
+        meshsync_error error;
+        if (i == own->rank || !node->live ||
+            meshsync_wait_peer(connector->space, &ack->token, node->id, 0, NULL) == MESHSYNC_OK ||
+            (record_receipt_read(connector, node->hex, &receipt, &error) == MESHSYNC_OK &&
+             receipt.serial >= ack->serial)) {
+            continue;
+        }
+        if (own->looked_ms >= ack->warn_ms) {
+            ack->warn_ms = UINT64_MAX;
+            connector_log(connector, MESHSYNC_LOG_WARN,
+                          "cannot acknowledge upstream until standby %.16s holds the data; check "
+                          "that it syncs and has this connector, or remove it from 'nodes'",
+                          node->hex);
+        }
+        return false;
+    }
+    return ack->position != NULL;
+}
+
+static void record_advance_acks(struct record *record)
+{
+    struct failover *own = &record->failover;
+    if (ack_is_held(own, &record->newest)) {
+        ack_move(&record->waiting, &record->newest);
+    }
+    if (ack_is_held(own, &record->waiting)) {
+        ack_move(&record->ready, &record->waiting);
+    }
+    if (record->waiting.position == NULL) {
+        ack_move(&record->waiting, &record->newest);
+    }
+    if (record->waiting.position != NULL) {
+        failover_due(own, own->looked_ms + FAILOVER_LOOK_MS);
+    }
+}
+
+/* Reads the receipts of a sink's standbys. Losing sight of one causes a write, so that a takeover
+ * across a partition leaves siblings even if this node crashes before the partition heals. */
+static bool record_follow_standbys(struct record *record)
+{
+    struct failover *own = &record->failover;
+    uint64_t unreached = 0;
+    for (size_t i = 0; i < own->connector->settings->nodes.count; i++) {
+        const struct failover_node *node = &own->nodes[i];
+        struct record_receipt *receipt = &record->receipts[i];
+        char cursor[2 * MESHSYNC_CURSOR_BYTES_MAX];
+        unreached |= i == own->rank || node->live ? 0 : UINT64_C(1) << i;
+        if (i == own->rank || node->hex[0] == '\0' || receipt->lsn != 0) {
+            continue;
+        }
+        if (!failover_check(own,
+                            record_receipt_read(own->connector, node->hex, receipt, &own->error))) {
+            return false;
+        }
+        const char *known = json_string_value(json_object_get(own->view.value.cursors, node->hex));
+        meshsync_cursor_format(&receipt->cursor, cursor);
+        receipt->lsn = known != NULL && strcmp(known, cursor) == 0 ? 0 : receipt->lsn;
+    }
+    record->dirty = record->dirty || unreached != own->view.value.unreached;
+    own->view.value.unreached = unreached;
+    return true;
+}
+
+/* Reads the context for the next write. Ends the attempt if another owner has written, and
+ * schedules a repair if anyone else has. */
+static bool record_refresh(struct record *record)
+{
+    struct failover *own = &record->failover;
+    const uint64_t serial = own->view.value.serial;
+    struct record_view now = {.hlc = 0};
+    meshsync_status status = record_read(own->connector, own->key, false, &now, &own->error);
+    if (status == MESHSYNC_OK && (now.altered || now.value.serial < serial)) {
+        if (!record->dirty) {
+            connector_log(own->connector, MESHSYNC_LOG_WARN,
+                          "restoring the connector's record, which was changed or deleted");
+        }
+        record->dirty = true;
+        status = record_read(own->connector, own->key, true, &now, &own->error);
+    }
+    const bool good = failover_check(own, status) && !now.overlap &&
+                      (now.value.serial == 0 || now.value.serial < serial ||
+                       (now.value.serial == serial && strcmp(now.value.owner, own->self) == 0));
+    if (good) {
+        free(own->view.context);
+        own->view.context = now.context;
+        own->view.context_len = now.context_len;
+        now.context = NULL;
+    }
+    record_view_fini(&now);
+    return good;
+}
+
+/* A full store must not stop a sink, so a failed write is only repeated later. */
+static bool record_flush(struct record *record)
+{
+    struct failover *own = &record->failover;
+    struct record_value value = own->view.value;
+    if (own->looked_ms >= record->retry_ms) {
+        value.serial = record_serial_next(value.serial);
+        if (record_write(own->connector, own->key, &value, &own->view, &own->error) ==
+            MESHSYNC_OK) {
+            own->view.value.serial = value.serial;
+            record->dirty = false;
+            return record_refresh(record);
+        }
+        record->retry_ms = own->looked_ms + FAILOVER_RECEIPT_MS;
+    }
+    failover_due(own, record->retry_ms);
+    return true;
+}
+
+static bool record_inspect(struct record *record)
+{
+    struct failover *own = &record->failover;
+    if (!failover_look(own)) {
+        return false;
+    }
+    const struct failover_node *self =
+        own->rank < CONNECTOR_NODES_MAX ? &own->nodes[own->rank] : NULL;
+    if (self != NULL && self->hex[0] != '\0' && !self->live) {
+        return connector_retry(own->connector, "this device may no longer write to the space");
+    }
+    if (own->connector->settings->role == CONNECTOR_SOURCE) {
+        record_advance_acks(record);
+    } else if (!record_follow_standbys(record)) {
+        return false;
+    }
+    /* A commit in progress checks the record itself. */
+    return record->staged.serial != 0 ||
+           (record_refresh(record) && (!record->dirty || record_flush(record)));
+}
+
+struct record *record_open(struct connector *connector, record_adopt_fn adopt)
+{
+    const struct connector_settings *settings = connector->settings;
+    const bool shared = settings->nodes.count > 0;
+    const meshsync_token current = {.len = 0};
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    struct record *record = calloc(1, sizeof *record);
+    if (record == NULL) {
+        (void)connector_retry(connector, "out of memory");
+        return NULL;
+    }
+    struct failover *own = &record->failover;
+    own->connector = connector;
+    own->due_ms = UINT64_MAX;
+    if (!shared && settings->role == CONNECTOR_SINK) {
+        return record; /* It has no record, so it also runs on a device that may only read. */
+    }
+    (void)meshsync_node_id(connector->node, id);
+    meshsync_hex_format(id, sizeof id, own->self);
+    own->rank = record_rank(settings, own->self);
+    (void)snprintf(own->key, sizeof own->key, "%s%s%.16s", settings->label, shared ? "" : "/",
+                   shared ? "" : own->self);
+    /* The previous attempt may have ended while it withheld an acknowledgement. */
+    if (!failover_acquire(own, adopt) ||
+        (record_has_standbys(record) && !ack_add(record, &current))) {
+        record_close(record);
+        return NULL;
+    }
+    memcpy(own->view.value.owner, own->self, sizeof own->self);
+    failover_due(own, 0);
+    return record;
+}
+
+void record_close(struct record *record)
+{
+    if (record == NULL) {
+        return;
+    }
+    meshsync_queue_close(record->failover.queue);
+    record_view_fini(&record->failover.view);
+    record_value_fini(&record->staged);
+    free(record->waiting.position);
+    free(record->newest.position);
+    free(record->ready.position);
+    free(record->taken);
+    free(record);
+}
+
+bool record_wait(struct record *record, bool lines, struct pollfd *fds, size_t fds_count,
+                 int timeout_ms)
+{
+    struct failover *own = &record->failover;
+    return failover_wait(own, lines, fds, fds_count, timeout_ms) &&
+           (monotonic_ms() < own->due_ms || record_inspect(record));
+}
+
+struct record_progress record_progress(const struct record *record)
+{
+    const struct record_value *value = &record->failover.view.value;
+    return (struct record_progress){value->position, value->applied, value->partial};
+}
+
+bool record_has_standbys(const struct record *record)
+{
+    return record->failover.connector->settings->nodes.count > 1;
+}
+
+meshsync_status record_put(struct record *record, meshsync_txn *txn,
+                           const struct record_progress *progress, meshsync_error *error)
+{
+    const struct failover *own = &record->failover;
+    struct record_value *staged = &record->staged;
+    record_value_fini(staged);
+    if (progress->position != NULL) {
+        staged->position = strdup(progress->position);
+        if (staged->position == NULL) {
+            return daemon_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        }
+    }
+    memcpy(staged->owner, own->self, sizeof staged->owner);
+    staged->serial = record_serial_next(own->view.value.serial);
+    staged->applied = progress->applied;
+    staged->partial = progress->partial;
+    return record_stage(txn, own->key, staged, &own->view, error);
+}
+
+bool record_committed(struct record *record, const meshsync_token *token)
+{
+    struct record_value *value = &record->failover.view.value;
+    record_value_fini(value);
+    *value = record->staged;
+    record->staged = (struct record_value){.serial = 0};
+    record->dirty = false;
+    return record_refresh(record) && (value->partial || ack_add(record, token));
+}
+
+const char *record_take_ack(struct record *record)
+{
+    free(record->taken);
+    record->taken = record->ready.position;
+    record->ready.position = NULL;
+    return record->taken;
+}
+
+bool record_is_echo(const struct connector *connector, const meshsync_event *event)
+{
+    char wanted[RECORD_KEY_BYTES];
+    char writer[RECORD_ID_BYTES];
+    uint8_t key[MESHSYNC_PATH_BYTES_MAX];
+    size_t key_len = 0;
+    if (event->type != MESHSYNC_EVENT_PUT || strcmp(event->collection, RECORD_COLLECTION) != 0 ||
+        meshsync_entry_part(event->key, 0, key, &key_len) != MESHSYNC_OK) {
+        return false;
+    }
+    meshsync_hex_format(event->device, sizeof event->device, writer);
+    const size_t len = (size_t)snprintf(wanted, sizeof wanted, "source/%s/%.16s",
+                                        connector->settings->name, writer);
+    return (key_len == len || key_len == len - 17) && memcmp(key, wanted, key_len) == 0;
+}
+
+static bool record_set_cursor(struct failover *own, const char *id, const meshsync_cursor *cursor)
+{
+    struct record_value *value = &own->view.value;
+    char text[2 * MESHSYNC_CURSOR_BYTES_MAX];
+    value->cursors = value->cursors != NULL ? value->cursors : json_object();
+    for (void *at = json_object_iter(value->cursors); at != NULL;) {
+        const char *other = json_object_iter_key(at);
+        at = json_object_iter_next(value->cursors, at);
+        if (record_rank(own->connector->settings, other) == CONNECTOR_NODES_MAX) {
+            (void)json_object_del(value->cursors, other);
+        }
+    }
+    meshsync_cursor_format(cursor, text);
+    return json_object_set_new(value->cursors, id, json_string(text)) == 0;
+}
+
+void record_delivered(struct record *record, uint64_t lsn)
+{
+    struct failover *own = &record->failover;
+    for (size_t i = 0; i < own->connector->settings->nodes.count; i++) {
+        struct record_receipt *receipt = &record->receipts[i];
+        if (receipt->lsn != 0 && receipt->lsn <= lsn &&
+            record_set_cursor(own, own->nodes[i].hex, &receipt->cursor)) {
+            receipt->lsn = 0;
+            record->dirty = true;
+            failover_due(own, own->looked_ms + FAILOVER_LOOK_MS);
+        }
+    }
+}

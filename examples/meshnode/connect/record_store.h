@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes the values of RECORD_COLLECTION, none of which can be trusted. */
+#ifndef MESHNODE_CONNECT_RECORD_STORE_H
+#define MESHNODE_CONNECT_RECORD_STORE_H
+
+#include "connect/record.h"
+
+enum { RECORD_KEY_BYTES = 128, RECORD_ID_BYTES = 2 * MESHSYNC_NODE_ID_BYTES + 1 };
+
+struct record_value {
+    char owner[RECORD_ID_BYTES];
+    uint64_t serial; /* Grows with each write of an owner. 0 means that there is no value. */
+    bool released;   /* The owner has stopped, and is not a candidate. */
+    char *position;
+    uint64_t applied;
+    bool partial;
+    json_t *cursors;    /* Sink: maps standbys to the cursors up to which all is delivered. */
+    uint64_t unreached; /* Sink: one bit for each entry of `nodes` that the owner sees as dead. */
+};
+
+/* What a key holds. Starts as all zeros. */
+struct record_view {
+    struct record_value value; /* The value that counts. */
+    uint64_t hlc;
+    bool overlap; /* Several owners wrote concurrently. */
+    bool altered; /* The key does not hold exactly what its owners wrote last. */
+    uint8_t *context;
+    size_t context_len;
+};
+
+/* What a standby holds: the serial of a source's record, or a cursor of its own feed. */
+struct record_receipt {
+    uint64_t serial;
+    meshsync_cursor cursor;
+    uint64_t lsn; /* Of the receipt in this node's log, or 0 if there is no valid one. */
+};
+
+/* Returns the index of a node in `nodes`, or CONNECTOR_NODES_MAX. */
+size_t record_rank(const struct connector_settings *settings, const char *id);
+void record_value_fini(struct record_value *value);
+void record_view_fini(struct record_view *view);
+/* Returns the serial that follows. */
+uint64_t record_serial_next(uint64_t serial);
+
+/* Replaces *view. With `recover`, the key's history overrides an undo, a delete or damage. */
+meshsync_status record_read(const struct connector *connector, const char *key, bool recover,
+                            struct record_view *view, meshsync_error *error);
+/* Adds a write that fails at commit unless the key is still as in `view`. */
+meshsync_status record_stage(meshsync_txn *txn, const char *key, const struct record_value *value,
+                             const struct record_view *view, meshsync_error *error);
+/* Commits such a write. If `view` is NULL, it adds a sibling instead. */
+meshsync_status record_write(const struct connector *connector, const char *key,
+                             const struct record_value *value, const struct record_view *view,
+                             meshsync_error *error);
+
+meshsync_status record_receipt_read(const struct connector *connector, const char *id,
+                                    struct record_receipt *receipt, meshsync_error *error);
+meshsync_status record_receipt_write(const struct connector *connector, const char *id,
+                                     const struct record_receipt *receipt, meshsync_error *error);
+
+#endif
