@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The source: reads all partitions from the offsets that the node has stored. */
+#include <inttypes.h>
+
+#include "drivers/kafka/kafka.h"
+#include "drivers/kafka/position.h"
+
+enum {
+    BATCH_MESSAGES = 4096,  /* Ends a batch of echoes, which produce no output. */
+    CHECKSUM_BYTES = 32,    /* Of key and body. The timestamp already differs in a new topic. */
+    GROUP_COMMIT_MS = 1000, /* The group's offsets only serve monitoring. */
+    /* Once its queue was full, librdkafka 2.0 sleeps for a second unless a request wakes it. So
+     * the source starts a probe whenever it has taken about a quarter of the queue. */
+    PROBE_BYTES = 8 << 20,
+    MESSAGE_OVERHEAD_BYTES = 300,
+};
+#define RESYNC "run 'meshnode connector resync source/%s'"
+
+struct consumer {
+    struct kafka *kafka;
+    struct kafka_position position;
+    bool moved;    /* The position is not yet committed. */
+    bool reassign; /* The topic may have changed unnoticed. */
+    struct text text, acknowledged;
+    int64_t lag, group_due_ms;
+    size_t taken_bytes;
+};
+
+static _Noreturn void consumer_recreated(const struct kafka *kafka, int partition)
+{
+    driver_fail(DRIVER_FATAL,
+                "topic %s was recreated or truncated: partition %d no longer matches the stored "
+                "position; to read it again, " RESYNC,
+                kafka->topic_name, partition, kafka->driver.name);
+}
+
+/* Starts each partition at the last message read, if that remains, so as to compare it. */
+static void consumer_assign(struct consumer *consumer)
+{
+    struct kafka *kafka = consumer->kafka;
+    struct kafka_position *position = &consumer->position;
+    const int count = kafka->partitions;
+    if (count > KAFKA_PARTITIONS_MAX) {
+        driver_fail(DRIVER_FATAL, "topic %s has %d partitions, but a source reads at most %d",
+                    kafka->topic_name, count, KAFKA_PARTITIONS_MAX);
+    }
+    if (count < position->count) {
+        consumer_recreated(kafka, count);
+    }
+    rd_kafka_topic_partition_list_t *starts =
+        kafka_offsets(kafka, count, RD_KAFKA_OFFSET_BEGINNING);
+    rd_kafka_topic_partition_list_t *ends = kafka_offsets(kafka, count, RD_KAFKA_OFFSET_END);
+    for (int i = 0; i < count; i++) {
+        struct kafka_partition *partition = &position->partitions[i];
+        const int64_t first = starts->elems[i].offset;
+        const int64_t end = ends->elems[i].offset;
+        if (i >= position->count) {
+            partition->next = position->count > 0 ? 0 : kafka->start_now ? end : first;
+            partition->last = -1;
+            consumer->moved = true;
+        }
+        if (partition->next > end) {
+            consumer_recreated(kafka, i);
+        }
+        if (partition->next < first) {
+            driver_fail(DRIVER_FATAL,
+                        "Kafka deleted offsets %" PRId64 " to %" PRId64 " of %s/%d before they "
+                        "were read; to continue without them, " RESYNC,
+                        partition->next, first - 1, kafka->topic_name, i, kafka->driver.name);
+        }
+        starts->elems[i].offset = partition->last >= first ? partition->last : partition->next;
+    }
+    position->count = count;
+    consumer->reassign = false;
+    const rd_kafka_resp_err_t error = rd_kafka_assign(kafka->client, starts);
+    if (error) {
+        kafka_fail(kafka, "read", rd_kafka_err2str(error));
+    }
+    rd_kafka_topic_partition_list_destroy(starts);
+    rd_kafka_topic_partition_list_destroy(ends);
+}
+
+/* FNV-1a. Stored positions depend on it. */
+static uint32_t consumer_hash(uint32_t hash, const unsigned char *data, size_t len)
+{
+    for (size_t i = 0; i < len && i < CHECKSUM_BYTES; i++) {
+        hash = (hash ^ data[i]) * 16777619;
+    }
+    return hash ^ (uint32_t)len;
+}
+
+static void consumer_message(struct consumer *consumer, const rd_kafka_message_t *message)
+{
+    struct kafka *kafka = consumer->kafka;
+    struct kafka_partition *partition = &consumer->position.partitions[message->partition];
+    uint32_t checksum = (uint32_t)rd_kafka_message_timestamp(message, NULL);
+    checksum = consumer_hash(checksum, message->key, message->key_len);
+    checksum = consumer_hash(checksum, message->payload, message->len);
+    if (message->offset < partition->next) {
+        if (message->offset != partition->last || checksum != partition->checksum) {
+            consumer_recreated(kafka, message->partition);
+        }
+        return;
+    }
+    struct text *id = &consumer->text;
+    id->len = 0;
+    text_add_str(id, kafka->topic_name);
+    text_add_str(id, "/");
+    text_add_int(id, message->partition);
+    text_add_str(id, "/");
+    text_add_int(id, message->offset);
+    struct broker_input input = {.id = text_str(id),
+                                 .key = {message->key, message->key_len},
+                                 .body = {message->payload, message->len}};
+    rd_kafka_headers_t *headers = NULL;
+    const rd_kafka_resp_err_t error = rd_kafka_message_headers(message, &headers);
+    const char *name = NULL;
+    const void *value = NULL;
+    size_t len = 0;
+    for (size_t i = 0; !error && !rd_kafka_header_get_all(headers, i, &name, &value, &len); i++) {
+        broker_input_header(&input, span_of(name), (struct span){value, len});
+    }
+    if (error && error != RD_KAFKA_RESP_ERR__NOENT) {
+        driver_reject(&kafka->driver, input.id, "the headers are malformed", input.body);
+    } else {
+        broker_decode(&kafka->broker, &input);
+    }
+    *partition = (struct kafka_partition){message->offset + 1, message->offset, checksum};
+    consumer->moved = true;
+    consumer->taken_bytes += message->len + MESSAGE_OVERHEAD_BYTES;
+}
+
+static void consumer_error(struct consumer *consumer, rd_kafka_event_t *event)
+{
+    const rd_kafka_resp_err_t error = rd_kafka_event_error(event);
+    rd_kafka_topic_partition_t *where = rd_kafka_event_topic_partition(event);
+    if (where != NULL && error == RD_KAFKA_RESP_ERR__PARTITION_EOF) {
+        /* Passes transaction markers and aborted messages, whose expiry would look like a loss. */
+        struct kafka_partition *partition = &consumer->position.partitions[where->partition];
+        if (where->offset > partition->next) {
+            partition->next = where->offset;
+            consumer->moved = true;
+        }
+        rd_kafka_topic_partition_destroy(where);
+    } else if (where != NULL || rd_kafka_event_error_is_fatal(event)) {
+        /* The library may skip a batch after an error. The next start checks the offsets. */
+        kafka_fail(consumer->kafka, "read", rd_kafka_event_error_string(event));
+    } else if (error == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) {
+        consumer->reassign = true;
+    } else if (error != RD_KAFKA_RESP_ERR__TRANSPORT) {
+        driver_log("%s", rd_kafka_event_error_string(event));
+    }
+}
+
+/* Converts one batch. Returns true if more may be waiting. */
+static bool consumer_take(struct consumer *consumer)
+{
+    struct kafka *kafka = consumer->kafka;
+    for (int i = 0; i < BATCH_MESSAGES && !consumer->reassign && !broker_batch_full(&kafka->broker);
+         i++) {
+        rd_kafka_event_t *event = rd_kafka_queue_poll(kafka->queue, 0);
+        if (event == NULL) {
+            return false;
+        }
+        if (rd_kafka_event_type(event) == RD_KAFKA_EVENT_FETCH) {
+            consumer_message(consumer, rd_kafka_event_message_next(event));
+        } else if (rd_kafka_event_type(event) == RD_KAFKA_EVENT_ERROR) {
+            consumer_error(consumer, event);
+        }
+        rd_kafka_event_destroy(event);
+    }
+    return true;
+}
+
+static void consumer_commit(struct consumer *consumer)
+{
+    struct kafka *kafka = consumer->kafka;
+    const int64_t begin_ms = driver_now_ms();
+    if (consumer->moved) {
+        consumer->moved = false;
+        consumer->text.len = 0;
+        kafka_position_write(&consumer->position, kafka->topic_name, &consumer->text);
+        driver_commit(&kafka->driver, text_str(&consumer->text));
+    }
+    uint64_t behind = kafka->end_offsets_sum;
+    for (int i = 0; i < consumer->position.count; i++) {
+        behind -= (uint64_t)consumer->position.partitions[i].next;
+    }
+    const int64_t lag = behind <= INT64_MAX ? (int64_t)behind : 0;
+    if (lag != consumer->lag) {
+        consumer->lag = lag;
+        driver_lag(&kafka->driver, lag);
+    }
+    driver_flush(&kafka->driver);
+    /* Under back-pressure, nothing is fetched, so no error would reveal a recreated topic. */
+    consumer->reassign |= driver_now_ms() - begin_ms > kafka->timeout_ms;
+    if (consumer->taken_bytes >= PROBE_BYTES) {
+        consumer->taken_bytes = 0;
+        (void)sem_post(&kafka->probe_now);
+    }
+}
+
+/* Copies the acknowledged offsets to the group. Returns the time until it must run again, or -1. */
+static int consumer_update_group(struct consumer *consumer)
+{
+    static struct kafka_position durable;
+    struct kafka *kafka = consumer->kafka;
+    for (struct span line; driver_next_line(&kafka->driver, &line);) {
+        const struct span position = scan_member(line, "ack");
+        consumer->acknowledged.len = 0;
+        text_add(&consumer->acknowledged, position.data, position.len);
+    }
+    const int64_t now_ms = driver_now_ms();
+    if (now_ms < consumer->group_due_ms) {
+        return (int)(consumer->group_due_ms - now_ms);
+    }
+    if (kafka_position_read(text_span(&consumer->acknowledged), kafka->topic_name, &durable)) {
+        rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(durable.count);
+        for (int i = 0; i < durable.count; i++) {
+            rd_kafka_topic_partition_list_add(list, kafka->topic_name, i)->offset =
+                durable.partitions[i].next;
+        }
+        (void)rd_kafka_commit(kafka->client, list, 1); /* The library logs a failure. */
+        rd_kafka_topic_partition_list_destroy(list);
+        consumer->group_due_ms = now_ms + GROUP_COMMIT_MS;
+    }
+    consumer->acknowledged.len = 0;
+    return -1;
+}
+
+void kafka_source_run(struct kafka *kafka)
+{
+    static struct consumer consumer;
+    consumer.kafka = kafka;
+    consumer.lag = -1;
+    if (kafka->driver.position.data != NULL &&
+        !kafka_position_read(kafka->driver.position, kafka->topic_name, &consumer.position)) {
+        driver_fail(DRIVER_FATAL,
+                    "the stored position is not one of topic %s; to discard it, " RESYNC,
+                    kafka->topic_name, kafka->driver.name);
+    }
+    consumer_assign(&consumer);
+    consumer_commit(&consumer);
+    driver_ready(&kafka->driver);
+    for (;;) {
+        if (consumer.reassign || kafka->partitions > consumer.position.count) {
+            consumer_assign(&consumer);
+        }
+        const bool more = consumer_take(&consumer);
+        consumer_commit(&consumer);
+        const int timeout_ms = consumer_update_group(&consumer);
+        kafka_wait(kafka, more || consumer.reassign ? 0 : timeout_ms);
+    }
+}

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes the position of a Kafka source. */
+#include "drivers/kafka/position.h"
+
+static bool position_number(struct span *rest, int64_t *number)
+{
+    struct span value;
+    return scan_next(rest, NULL, &value) && scan_int(value, number);
+}
+
+bool kafka_position_read(struct span json, const char *topic, struct kafka_position *position)
+{
+    const struct span name = scan_member(json, "topic");
+    if (name.len < 2 || !span_is((struct span){name.data + 1, name.len - 2}, topic)) {
+        return false;
+    }
+    struct span item;
+    position->count = 0;
+    for (struct span rest = scan_member(json, "partitions"); scan_next(&rest, NULL, &item);) {
+        struct kafka_partition one;
+        if (position->count == KAFKA_PARTITIONS_MAX || !position_number(&item, &one.next) ||
+            !position_number(&item, &one.last) || !position_number(&item, &one.checksum) ||
+            one.last < -1 || one.last >= one.next) {
+            return false;
+        }
+        position->partitions[position->count++] = one;
+    }
+    return position->count > 0;
+}
+
+void kafka_position_write(const struct kafka_position *position, const char *topic,
+                          struct text *out)
+{
+    text_printf(out, "{\"topic\":\"%s\",\"partitions\":[[", topic);
+    for (int i = 0; i < position->count; i++) {
+        text_add_int(out, position->partitions[i].next);
+        text_add_str(out, ",");
+        text_add_int(out, position->partitions[i].last);
+        text_add_str(out, ",");
+        text_add_int(out, position->partitions[i].checksum);
+        text_add_str(out, i + 1 < position->count ? "],[" : "]]}");
+    }
+}

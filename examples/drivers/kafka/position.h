@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The position of a Kafka source: {"topic":NAME,"partitions":[[NEXT,LAST,CHECKSUM],...]}. */
+#ifndef DRIVERS_KAFKA_POSITION_H
+#define DRIVERS_KAFKA_POSITION_H
+
+#include "drivers/common/text.h"
+
+/* With offsets of 15 digits, the position of this many partitions is within the node's 64 KiB. */
+enum { KAFKA_PARTITIONS_MAX = 1400 };
+
+struct kafka_partition {
+    int64_t next; /* The first offset that is not yet read. */
+    /* The offset of the last message read, or -1, and its checksum. They reveal a recreated topic,
+     * whose id librdkafka 2.0 does not report. */
+    int64_t last, checksum;
+};
+
+struct kafka_position {
+    int count;
+    struct kafka_partition partitions[KAFKA_PARTITIONS_MAX];
+};
+
+/* Returns false if the position is malformed or belongs to another topic. */
+bool kafka_position_read(struct span json, const char *topic, struct kafka_position *position);
+void kafka_position_write(const struct kafka_position *position, const char *topic,
+                          struct text *out);
+
+#endif
