@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs a sink: makes events in short bursts, and holds no snapshot while it waits in between. */
+#include "connect/sink.h"
+
+#include <stdlib.h>
+
+#include "audit/local.h"
+
+enum {
+    BURST_BYTES = 128 << 10, /* Keeps the pipe full, and is all that a stalled driver costs. */
+    BURST_STEPS = 4096,      /* Bounds the age of the snapshot if filters drop most events. */
+    STALL_MS = 250           /* After this long, commits stop waking a sink that cannot send. */
+};
+
+/* Why a burst ended. */
+enum sink_pause { PAUSE_NONE, PAUSE_IDLE, PAUSE_DRIVER };
+
+bool sink_check(struct sink *sink, meshsync_status status)
+{
+    const meshsync_error *error = &sink->values.reading.error;
+    return status == MESHSYNC_OK ||
+           connector_retry(sink->connector, "cannot read the space: %s",
+                           error->status == status ? error->message : meshsync_strerror(status));
+}
+
+/* Makes a retry or a node event, and clears `others` once none is waiting. */
+static bool sink_step_other(struct sink *sink)
+{
+    const struct dead_letter *letter = connector_next_retry(sink->connector);
+    meshsync_event event = {.size = sizeof event};
+    if (letter != NULL) {
+        return sink_event_retry(sink, letter);
+    }
+    sink->others =
+        sink->notices != NULL && meshsync_queue_next(sink->notices, 0, &event, NULL) == MESHSYNC_OK;
+    return !sink->others || sink_event_node(sink, &event);
+}
+
+static bool sink_step(struct sink *sink, enum sink_pause *pause)
+{
+    const struct sink_feed *feed = &sink->feed;
+    if (sink->read.phase != SINK_FEED) {
+        return sink_reset_step(sink);
+    }
+    if (sink->acked.phase != SINK_FEED) {
+        *pause = PAUSE_DRIVER;
+        return sink_window_flush(sink);
+    }
+    if (!sink_feed_peek(sink)) {
+        return false;
+    }
+    if (sink->others && (!feed->peeked || feed->event.lsn != feed->taken_lsn)) {
+        return sink_step_other(sink);
+    }
+    if (feed->peeked && feed->event.type != MESHSYNC_EVENT_OVERFLOW) {
+        return sink_feed_take(sink);
+    }
+    if (feed->peeked && sink->window.first == NULL) {
+        connector_log(sink->connector, MESHSYNC_LOG_WARN,
+                      "resetting: compaction, an installed snapshot or a change of access left a "
+                      "gap in the feed");
+        return sink_reset_begin(sink, &feed->event.cursor);
+    }
+    *pause = feed->peeked ? PAUSE_DRIVER : PAUSE_IDLE;
+    return sink_window_flush(sink);
+}
+
+static bool sink_burst(struct sink *sink, enum sink_pause *pause)
+{
+    bool good = true;
+    bool sent = false;
+    *pause = connector_unsent(sink->connector) >= BURST_BYTES ? PAUSE_DRIVER : PAUSE_NONE;
+    sink->others = true;
+    for (int i = 0; good && *pause == PAUSE_NONE && i < BURST_STEPS; i++) {
+        good = sink->made != NULL || sink_step(sink, pause);
+        if (good && sink->made != NULL) {
+            good = sink_window_send(sink);
+            sent = sent || sink->made == NULL;
+            if (sink->made != NULL || connector_unsent(sink->connector) >= BURST_BYTES) {
+                *pause = PAUSE_DRIVER;
+            }
+        }
+    }
+    if (good && !sent && *pause == PAUSE_NONE && sink->feed.taken_lsn != sink->window.lsn) {
+        good = sink_window_flush(sink); /* Do not delay a batch behind filtered changes. */
+    }
+    if (sent || *pause != PAUSE_DRIVER) {
+        sink->moved_ms = monotonic_ms();
+    }
+    sink->reset.scan = NULL; /* It closes with the snapshot. */
+    sink_values_release(&sink->values);
+    if (sink->made == NULL && sink->line.cap > BURST_BYTES) {
+        free(sink->line.data);
+        sink->line = (struct json_buffer){.data = NULL};
+    }
+    return good;
+}
+
+static void sink_report(struct sink *sink, struct record *record, enum sink_pause pause)
+{
+    const struct sink_mark *oldest = sink->window.first;
+    if (sink->acked.phase != SINK_FEED) {
+        connector_behind(sink->connector, sink->reset.since_ms);
+    } else if (oldest != NULL) {
+        connector_behind(sink->connector, oldest->since_ms);
+        if (oldest->lsn > 0) {
+            const uint64_t complete = sink->feed.complete_lsn;
+            record_delivered(record, oldest->lsn <= complete ? oldest->lsn - 1 : complete);
+        }
+    } else if (pause == PAUSE_IDLE) {
+        connector_behind(sink->connector, 0);
+        record_delivered(record, UINT64_MAX);
+    }
+}
+
+static bool sink_wait(struct sink *sink, struct record *record, enum sink_pause pause)
+{
+    struct pollfd fds[2];
+    size_t count = 0;
+    const uint64_t now_ms = monotonic_ms();
+    if (sink->unsaved && now_ms >= sink->saved_ms + SINK_SAVE_MS && !sink_position_save(sink)) {
+        return false;
+    }
+    int timeout_ms = sink->unsaved ? (int)(sink->saved_ms + SINK_SAVE_MS - now_ms) : -1;
+    if (pause == PAUSE_NONE) {
+        timeout_ms = 0;
+    } else if (pause == PAUSE_IDLE) {
+        fds[count++] = (struct pollfd){.fd = meshsync_queue_fd(sink->feed.queue), .events = POLLIN};
+        if (sink->notices != NULL) {
+            fds[count++] =
+                (struct pollfd){.fd = meshsync_queue_fd(sink->notices), .events = POLLIN};
+        }
+    } else if (now_ms >= sink->moved_ms + STALL_MS) {
+        sink_feed_close(sink);
+    } else {
+        timeout_ms = STALL_MS;
+    }
+    const bool good = record_wait(record, true, fds, count, timeout_ms);
+    if (pause == PAUSE_IDLE) {
+        sink->woken_ms = local_now_us() / 1000;
+    }
+    return good;
+}
+
+void sink_run(struct connector *connector)
+{
+    struct record *record = record_open(connector, sink_position_adopt);
+    struct sink sink = {.connector = connector,
+                        .settings = connector->settings,
+                        .saved_ms = monotonic_ms(),
+                        .values = {.reading = {.space = connector->space}}};
+    bool good = record != NULL && sink_position_load(&sink);
+    if (good && sink.settings->events != 0) {
+        good = sink_check(&sink, meshsync_queue_open(connector->node, NULL, NULL, &sink.notices,
+                                                     &sink.values.reading.error));
+    }
+    good = good && connector_spawn(connector, NULL);
+    while (good) {
+        enum sink_pause pause = PAUSE_NONE;
+        good = sink_burst(&sink, &pause);
+        if (good) {
+            sink_report(&sink, record, pause);
+            good = sink_wait(&sink, record, pause) && sink_window_receive(&sink);
+        }
+    }
+    if (sink.unsaved) {
+        (void)sink_position_save(&sink);
+    }
+    sink_feed_close(&sink);
+    meshsync_queue_close(sink.notices);
+    sink_window_fini(&sink.window);
+    json_decref(sink.reset.collections);
+    free(sink.made);
+    free(sink.line.data);
+    free(sink.change.data);
+    if (record != NULL) {
+        record_close(record);
+    }
+}

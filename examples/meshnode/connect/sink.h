@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The state of one attempt of a sink, shared by the sink_*.c files. Functions that return bool
+ * follow the convention of connector.h.
+ *
+ *     FEED --resync--> BEGIN --"reset"--> KEYS --"reset.end"--> FEED
+ *
+ * Two positions move through these phases: `read` as events are made, and `acked` as the driver
+ * settles them. Only `acked` is stored. A reset holds no snapshot: it reads each key at its latest
+ * value, and the feed then repeats all that was written since the reset began.
+ */
+#ifndef MESHNODE_CONNECT_SINK_H
+#define MESHNODE_CONNECT_SINK_H
+
+#include "connect/record.h"
+#include "connect/sink_value.h"
+
+enum {
+    SINK_WINDOW_BYTES_MAX = 16 << 20, /* Unacknowledged events, which a driver may have to hold. */
+    SINK_BATCH_BYTES = 1 << 20,       /* Large enough to amortize a driver's round trip. */
+    SINK_SAVE_MS = 5000,              /* Each save of the position syncs the disk. */
+    SINK_ID_BYTES = 96,
+    SINK_NAME_BYTES = 24 /* See sink_random_name(). */
+};
+
+enum sink_phase { SINK_FEED, SINK_BEGIN, SINK_KEYS };
+
+struct sink_position {
+    enum sink_phase phase;
+    meshsync_cursor cursor;
+    struct sink_key key; /* In SINK_KEYS, the last key. Its collection is "" before the first. */
+};
+
+enum sink_kind { SINK_OPERATION, SINK_RESET, SINK_SNAPSHOT, SINK_RESET_END, SINK_RETRY, SINK_NODE };
+
+/* What is kept of an event until it is settled. The pointers lead into the same allocation. */
+struct sink_mark {
+    struct sink_mark *next;
+    enum sink_kind kind;
+    bool rejected;
+    size_t bytes;
+    uint64_t lsn; /* 0 unless the event is an operation. */
+    uint64_t since_ms;
+    meshsync_cursor cursor; /* Where the feed resumes once this event is settled. */
+    const char *letter;     /* The id of the dead letter, which differs from `id` for a retry. */
+    const char *collection; /* NULL if the event has no key. */
+    meshsync_bytes key;
+    char id[];
+};
+
+struct sink_window {
+    struct sink_mark *first, *last;
+    size_t bytes;
+    size_t batch_bytes; /* Sent since the last flush. */
+    uint64_t lsn;       /* Of the last event sent. */
+    char acked[SINK_ID_BYTES];
+    bool after_reject; /* Rejected events have left the window, and may still be acknowledged. */
+};
+
+/* The feed, with one event of lookahead. */
+struct sink_feed {
+    meshsync_queue *queue; /* NULL while the sink is stalled or resetting. */
+    meshsync_event event;
+    bool peeked; /* `event` is valid, and `read` is before it. */
+    bool wanted; /* It passes the filters, and `key` and `text` are set. */
+    struct sink_key key;
+    struct table_key text;
+    uint64_t lsn;          /* The change that the snapshot is known to contain. */
+    uint64_t echo_lsn;     /* A change of the source with this sink's name. */
+    uint64_t taken_lsn;    /* The change of the last event before `read`. */
+    uint64_t complete_lsn; /* No gap precedes this change. The feed reports gaps only at its end. */
+};
+
+struct sink_reset {
+    char version[SINK_NAME_BYTES];
+    uint64_t since_ms;
+    json_t *collections; /* Their names, or NULL until they are needed. */
+    meshsync_scan *scan;
+    bool before_first; /* read.key names only a collection, and not its empty key. */
+};
+
+struct sink {
+    struct connector *connector;
+    const struct connector_settings *settings;
+    struct sink_position read, acked;
+    bool unsaved;
+    uint64_t saved_ms;
+    struct sink_window window;
+    struct sink_feed feed;
+    struct sink_reset reset;
+    struct sink_values values;
+    meshsync_queue *notices; /* Node events, or NULL. */
+    bool others;             /* Node events or retries may be waiting. */
+    uint64_t moved_ms;       /* When the sink was last able to send. */
+    uint64_t woken_ms;       /* Unix time at which the sink was last idle. */
+
+    struct sink_mark *made; /* The event in `line`, until it fits the window. */
+    struct json_buffer line;
+    struct json_buffer change; /* The members that all operations of `change_lsn` share. */
+    uint64_t change_lsn;
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    char time[48]; /* `time_ms` as text. */
+    uint64_t time_ms;
+};
+
+/* ---- sink.c ---- */
+/* Ends the attempt unless `status` is MESHSYNC_OK. The message is in values.reading.error. */
+bool sink_check(struct sink *sink, meshsync_status status);
+
+/* ---- sink_event.c: each function sets `made` and `line`. ---- */
+/* Makes feed.event up to its current value, which sink_event_finish() adds. */
+bool sink_event_operation(struct sink *sink);
+bool sink_event_finish(struct sink *sink, const struct sink_key *key, bool again);
+bool sink_event_reset(struct sink *sink, enum sink_kind kind);
+bool sink_event_snapshot(struct sink *sink, const struct sink_key *key, meshsync_bytes text);
+bool sink_event_retry(struct sink *sink, const struct dead_letter *letter);
+/* Makes nothing if the settings do not select the event. */
+bool sink_event_node(struct sink *sink, const meshsync_event *event);
+/* Writes a word of up to six letters, a dash and a random number. */
+void sink_random_name(const char *word, char name[SINK_NAME_BYTES]);
+
+/* ---- sink_feed.c ---- */
+bool sink_wants_collection(const struct sink *sink, const char *name);
+bool sink_wants_key(const struct sink *sink, meshsync_bytes text);
+/* Sets feed.peeked if an event is waiting. */
+bool sink_feed_peek(struct sink *sink);
+/* Moves `read` past the peeked event, and makes it if it is wanted. */
+bool sink_feed_take(struct sink *sink);
+void sink_feed_close(struct sink *sink);
+
+/* ---- sink_reset.c ---- */
+/* Starts a reset, after which the feed resumes at `cursor`. The window must be empty. */
+bool sink_reset_begin(struct sink *sink, const meshsync_cursor *cursor);
+/* Advances the reset by at most one event. */
+bool sink_reset_step(struct sink *sink);
+
+/* ---- sink_position.c ---- */
+/* Loads or chooses the position. It is durable when this returns. */
+bool sink_position_load(struct sink *sink);
+bool sink_position_save(struct sink *sink);
+/* A record_adopt_fn. */
+bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor, bool gap);
+
+/* ---- sink_window.c ---- */
+/* Sends and clears `made` if it fits. */
+bool sink_window_send(struct sink *sink);
+/* Ends the batch, unless it is empty. */
+bool sink_window_flush(struct sink *sink);
+/* Notes that `read` has passed operations that are not sent. */
+void sink_window_skip(struct sink *sink);
+/* Handles all lines that the driver has written. */
+bool sink_window_receive(struct sink *sink);
+void sink_window_fini(struct sink_window *window);
+
+#endif

@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the change feed for a sink, and applies its filters. */
+#include <stdio.h>
+#include <string.h>
+
+#include "connect/sink.h"
+
+bool sink_wants_collection(const struct sink *sink, const char *name)
+{
+    const struct settings_list *list = &sink->settings->collections;
+    bool listed = list->count == 0;
+    for (size_t i = 0; i < list->count && !listed; i++) {
+        listed = strcmp(list->items[i], name) == 0;
+    }
+    return listed && strncmp(name, "meshsync.", strlen("meshsync.")) != 0;
+}
+
+bool sink_wants_key(const struct sink *sink, meshsync_bytes text)
+{
+    const char *prefix = sink->settings->prefix;
+    return prefix == NULL ||
+           (text.len >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0);
+}
+
+void sink_feed_close(struct sink *sink)
+{
+    meshsync_queue_close(sink->feed.queue);
+    sink->feed.queue = NULL;
+    sink->feed.peeked = false;
+}
+
+/* Returns MESHSYNC_OK if a source may have the sink's name, and MESHSYNC_E_END if none has. */
+static meshsync_status feed_find_source(struct sink *sink)
+{
+    struct reading *reading = &sink->values.reading;
+    char prefix[sizeof "source/" + MESHSYNC_NAME_BYTES_MAX];
+    (void)snprintf(prefix, sizeof prefix, "source/%s", sink->settings->name);
+    const meshsync_scan_options options = {.size = sizeof options,
+                                           .prefix = meshsync_bytes_of(prefix)};
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    meshsync_status status =
+        meshsync_scan_open(reading->snapshot, RECORD_COLLECTION, &options, &scan, &reading->error);
+    status = status == MESHSYNC_OK ? meshsync_scan_next(scan, &entry, &reading->error) : status;
+    meshsync_scan_close(scan);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+}
+
+/* Looks for the source's record in the rest of the change. Only a bridge reads changes twice. */
+static meshsync_status feed_find_echo(struct sink *sink)
+{
+    struct sink_feed *feed = &sink->feed;
+    meshsync_error *error = &sink->values.reading.error;
+    const meshsync_feed_options options = {
+        .size = sizeof options, .from = feed->event.cursor, .control = 1};
+    meshsync_event event = feed->event;
+    meshsync_feed *rest = NULL;
+    meshsync_status status =
+        event.op_index + 1 < event.ops_count ? feed_find_source(sink) : MESHSYNC_E_END;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_feed_open(sink->connector->space, &options, &rest, error);
+    }
+    while (status == MESHSYNC_OK && event.lsn == feed->event.lsn &&
+           event.op_index + 1 < event.ops_count) {
+        status = meshsync_feed_next(rest, 0, &event, error);
+        if (status == MESHSYNC_OK && event.lsn == feed->event.lsn &&
+            record_is_echo(sink->connector, &event)) {
+            feed->echo_lsn = event.lsn;
+        }
+    }
+    meshsync_feed_close(rest);
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
+}
+
+static meshsync_status feed_classify(struct sink *sink)
+{
+    struct sink_feed *feed = &sink->feed;
+    const meshsync_event *event = &feed->event;
+    meshsync_status status = MESHSYNC_OK;
+    feed->wanted = false;
+    if (event->type == MESHSYNC_EVENT_CONTROL) {
+        tables_close(&sink->values.reading.tables); /* Their columns may have changed. */
+    }
+    if (event->type > MESHSYNC_EVENT_OTHER || event->lsn == feed->echo_lsn) {
+        return MESHSYNC_OK;
+    }
+    if (!sink_wants_collection(sink, event->collection)) {
+        feed->echo_lsn = record_is_echo(sink->connector, event) ? event->lsn : 0;
+        return MESHSYNC_OK;
+    }
+    if (event->lsn != feed->lsn || sink->values.reading.snapshot == NULL) {
+        status = sink_values_renew(&sink->values);
+    }
+    if (status == MESHSYNC_OK && event->lsn != feed->lsn) {
+        feed->lsn = event->lsn;
+        status = feed_find_echo(sink);
+    }
+    if (status == MESHSYNC_OK) {
+        (void)sink_key_set(&feed->key, event->collection, meshsync_bytes_of(""));
+        status = meshsync_entry_part(event->key, 0, feed->key.bytes, &feed->key.len);
+    }
+    status =
+        status == MESHSYNC_OK ? sink_values_key(&sink->values, &feed->key, &feed->text) : status;
+    feed->wanted = status == MESHSYNC_OK && event->lsn != feed->echo_lsn &&
+                   sink_wants_key(sink, feed->text.bytes);
+    return status;
+}
+
+bool sink_feed_peek(struct sink *sink)
+{
+    struct sink_feed *feed = &sink->feed;
+    meshsync_error *error = &sink->values.reading.error;
+    meshsync_status status = MESHSYNC_OK;
+    if (feed->peeked) {
+        return true;
+    }
+    if (feed->queue == NULL) {
+        const meshsync_feed_options options = {
+            .size = sizeof options, .from = sink->read.cursor, .control = 1};
+        status = meshsync_queue_open(sink->connector->node, sink->connector->space, &options,
+                                     &feed->queue, error);
+    }
+    /* Node events have no cursor, and neither has the overflow that reports their loss. */
+    while (status == MESHSYNC_OK && !feed->peeked) {
+        feed->event.size = sizeof feed->event;
+        status = meshsync_queue_next(feed->queue, 0, &feed->event, error);
+        feed->peeked = status == MESHSYNC_OK && feed->event.cursor.len > 0;
+    }
+    if (status == MESHSYNC_E_TIMEOUT) {
+        feed->complete_lsn = feed->taken_lsn;
+        return true;
+    }
+    return sink_check(sink, status == MESHSYNC_OK ? feed_classify(sink) : status);
+}
+
+bool sink_feed_take(struct sink *sink)
+{
+    struct sink_feed *feed = &sink->feed;
+    const meshsync_event *event = &feed->event;
+    sink->read.cursor = event->cursor;
+    feed->taken_lsn = event->lsn;
+    feed->peeked = false;
+    if (!feed->wanted) {
+        /* A feed that resumed within an echo could miss the record that identifies it. */
+        if (event->lsn != feed->echo_lsn || event->op_index + 1 == event->ops_count) {
+            sink_window_skip(sink);
+        }
+        return true;
+    }
+    const struct sink_key key = feed->key;
+    return (sink->values.reading.snapshot != NULL ||
+            sink_check(sink, sink_values_renew(&sink->values))) &&
+           sink_event_operation(sink) && sink_feed_peek(sink) &&
+           sink_event_finish(sink, &key,
+                             feed->peeked && feed->wanted && sink_key_equal(&key, &feed->key));
+}

@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Stores the position of a sink, and decides where the sink begins. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "audit/local.h"
+#include "connect/sink.h"
+
+static const char position_key[] = "cursor";
+
+/* Identifies the keys that the receiver holds. The order of the collections does not matter. */
+static json_t *position_scope(const struct connector_settings *settings)
+{
+    json_t *names = json_object();
+    for (size_t i = 0; i < settings->collections.count; i++) {
+        if (!json_put(names, settings->collections.items[i], json_true())) {
+            json_decref(names);
+            return NULL;
+        }
+    }
+    return json_pack("[b,s?,o]", settings->start_now, settings->prefix, names);
+}
+
+static bool position_store(struct connector *connector, const struct sink_position *position,
+                           const struct sink_reset *reset)
+{
+    char cursor[2 * MESHSYNC_CURSOR_BYTES_MAX];
+    const struct sink_key *key = &position->key;
+    meshsync_cursor_format(&position->cursor, cursor);
+    json_t *json =
+        json_pack("{s:s,s:o}", "cursor", cursor, "scope", position_scope(connector->settings));
+    const bool built = position->phase == SINK_FEED ||
+                       json_put(json, "reset",
+                                json_pack("[s,I,b,s,o]", reset->version,
+                                          (json_int_t)reset->since_ms, position->phase == SINK_KEYS,
+                                          key->collection, json_of_b64(key->bytes, key->len)));
+    char *text = built ? json_text(json, JSON_ONE_LINE) : NULL;
+    const bool good = text != NULL ? connector_save(connector, position_key, text)
+                                   : connector_retry(connector, "out of memory");
+    free(text);
+    json_decref(json);
+    return good;
+}
+
+bool sink_position_save(struct sink *sink)
+{
+    sink->saved_ms = monotonic_ms();
+    sink->unsaved = !position_store(sink->connector, &sink->acked, &sink->reset);
+    return !sink->unsaved;
+}
+
+bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor, bool gap)
+{
+    struct sink_position position = {.phase = gap ? SINK_BEGIN : SINK_FEED, .cursor = *cursor};
+    struct sink_reset reset = {.since_ms = local_now_us() / 1000};
+    meshsync_error error;
+    if (gap && !connector->settings->start_now &&
+        meshsync_space_cursor(connector->space, &position.cursor, &error) != MESHSYNC_OK) {
+        return connector_retry(connector, "%s", error.message);
+    }
+    sink_random_name("reset", reset.version);
+    return position_store(connector, &position, &reset);
+}
+
+static bool position_parse_reset(struct sink *sink, json_t *json)
+{
+    const char *version = NULL;
+    const char *collection = NULL;
+    const char *key = NULL;
+    json_int_t since_ms = 0;
+    int begun = 0;
+    uint8_t *bytes = NULL;
+    size_t len = 0;
+    const bool good =
+        json_unpack(json, "[s,I,b,s,s]", &version, &since_ms, &begun, &collection, &key) == 0 &&
+        base64_parse(key, strlen(key), &bytes, &len) &&
+        sink_key_set(&sink->acked.key, collection, (meshsync_bytes){bytes, len});
+    free(bytes);
+    (void)snprintf(sink->reset.version, sizeof sink->reset.version, "%s", good ? version : "");
+    sink->reset.since_ms = (uint64_t)since_ms;
+    sink->acked.phase = begun != 0 ? SINK_KEYS : SINK_BEGIN;
+    return good;
+}
+
+/* Returns MESHSYNC_E_INVALID if the feed cannot resume at the stored position. */
+static meshsync_status position_parse(struct sink *sink, const json_t *json)
+{
+    const char *cursor = json_string_value(json_object_get(json, "cursor"));
+    json_t *reset = json_object_get(json, "reset");
+    if (cursor == NULL || meshsync_cursor_parse(cursor, &sink->acked.cursor, NULL) != MESHSYNC_OK ||
+        (reset != NULL && !position_parse_reset(sink, reset))) {
+        return MESHSYNC_E_INVALID;
+    }
+    const meshsync_feed_options options = {.size = sizeof options, .from = sink->acked.cursor};
+    meshsync_feed *feed = NULL;
+    const meshsync_status status =
+        meshsync_feed_open(sink->connector->space, &options, &feed, &sink->values.reading.error);
+    meshsync_feed_close(feed);
+    return status;
+}
+
+static bool position_resume(struct sink *sink, const json_t *json, const meshsync_cursor *end)
+{
+    struct connector *connector = sink->connector;
+    const bool now = sink->settings->start_now;
+    const meshsync_status status = position_parse(sink, json);
+    if (status == MESHSYNC_E_INVALID) {
+        connector_log(
+            connector, MESHSYNC_LOG_WARN,
+            "resetting: the saved position does not belong to this store, as after a restore");
+        return sink_reset_begin(sink, end);
+    }
+    if (!sink_check(sink, status)) {
+        return false;
+    }
+    json_t *scope = position_scope(sink->settings);
+    const bool changed = !json_equal(scope, json_object_get(json, "scope"));
+    json_decref(scope);
+    if (changed && !now) {
+        connector_log(connector, MESHSYNC_LOG_INFO,
+                      "resetting: start, collections or prefix changed");
+    }
+    if (connector->resync || (changed && (!now || sink->acked.phase != SINK_FEED))) {
+        /* A reset without keys does not replace the backlog. */
+        return sink_reset_begin(sink, now ? &sink->acked.cursor : end);
+    }
+    sink->read = sink->acked;
+    return !changed || sink_position_save(sink);
+}
+
+/* Asks whether this sink was configured with its space before, or with `note`, records that it
+ * was. This is stored without the id of the space, which may not exist yet. */
+static bool position_awaited(const struct connector *connector, bool note, bool *awaited)
+{
+    struct connector any = *connector;
+    const char *space = connector->settings->space;
+    char *text = NULL;
+    any.space_id[0] = '\0';
+    const bool good = connector_load(&any, "space", &text);
+    *awaited = text != NULL && strcmp(text, space) == 0;
+    free(text);
+    return good && (!note || *awaited || connector_save(&any, "space", space));
+}
+
+/* Stores the first position for start = now. All of a space that appeared later is new. */
+static bool position_start_now(struct connector *connector)
+{
+    struct sink_position position = {.phase = SINK_FEED};
+    meshsync_error error;
+    char *text = NULL;
+    bool awaited = false;
+    bool good = connector_load(connector, position_key, &text);
+    if (good && text == NULL) {
+        good = position_awaited(connector, false, &awaited) &&
+               (awaited ||
+                meshsync_space_cursor(connector->space, &position.cursor, &error) == MESHSYNC_OK ||
+                connector_retry(connector, "%s", error.message)) &&
+               position_store(connector, &position, NULL);
+    }
+    free(text);
+    return good;
+}
+
+void sink_prepare(const struct connector *connector)
+{
+    struct connector early = *connector;
+    meshsync_space_info info = {.size = sizeof info};
+    bool awaited = false;
+    if (!connector->settings->start_now) {
+        return;
+    }
+    const meshsync_status found =
+        meshsync_space_find(early.node, early.settings->space, &early.space, NULL);
+    bool good = found == MESHSYNC_E_NOT_FOUND;
+    if (found == MESHSYNC_OK && meshsync_space_get_info(early.space, &info, NULL) == MESHSYNC_OK) {
+        meshsync_hex_format(info.id, sizeof info.id, early.space_id);
+        good = position_start_now(&early);
+    }
+    if (good) {
+        (void)position_awaited(&early, true, &awaited);
+    }
+}
+
+bool sink_position_load(struct sink *sink)
+{
+    struct connector *connector = sink->connector;
+    meshsync_cursor end;
+    char *text = NULL;
+    bool good = sink_check(sink, meshsync_space_cursor(connector->space, &end,
+                                                       &sink->values.reading.error)) &&
+                (!sink->settings->start_now || position_start_now(connector)) &&
+                connector_load(connector, position_key, &text);
+    if (good && text != NULL) {
+        json_t *json = json_loads(text, 0, NULL);
+        good = position_resume(sink, json, &end);
+        json_decref(json);
+    } else {
+        good = good && sink_reset_begin(sink, &end);
+    }
+    free(text);
+    return good && (!connector->resync || connector_resync_done(connector));
+}
