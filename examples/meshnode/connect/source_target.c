@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creates, declares and keeps open the collections that a source writes to. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "connect/source_write.h"
+
+bool source_error(struct source_writer *writer, meshsync_status status, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(writer->error.message, sizeof writer->error.message, format, arguments);
+    va_end(arguments);
+    writer->error.status = status;
+    return false;
+}
+
+bool source_check_name(struct source_writer *writer, const char *name, size_t len)
+{
+    static const char reserved[] = "meshsync.";
+    if (name == NULL || len == 0 || len > MESHSYNC_NAME_BYTES_MAX || strlen(name) != len) {
+        return source_error(writer, MESHSYNC_E_INVALID,
+                            "the name of a collection must be text of 1 to %d bytes",
+                            MESHSYNC_NAME_BYTES_MAX);
+    }
+    return strncmp(name, reserved, sizeof reserved - 1) != 0 ||
+           row_fail(&writer->error, name, "is reserved: choose another collection");
+}
+
+static void targets_close(struct source_writer *writer)
+{
+    while (writer->targets_count > 0) {
+        struct source_target *target = writer->targets[--writer->targets_count];
+        tables_close(&target->tables);
+        free(target);
+    }
+    json_decref(writer->index);
+    writer->index = NULL;
+}
+
+void source_writer_fini(struct source_writer *writer)
+{
+    targets_close(writer);
+    free(writer->room);
+    free(writer->cells);
+}
+
+static struct source_target *target_find(struct source_writer *writer, const char *name)
+{
+    const json_t *known = json_object_get(writer->index, name);
+    if (known != NULL) {
+        return writer->targets[json_integer_value(known)];
+    }
+    if (writer->index == NULL || writer->targets_count == SOURCE_TARGETS_MAX) {
+        targets_close(writer);
+        writer->index = json_object();
+    }
+    struct source_target *target = calloc(1, sizeof *target);
+    if (target == NULL || !json_put(writer->index, name, json_of_u64(writer->targets_count))) {
+        free(target);
+        return NULL;
+    }
+    (void)snprintf(target->name, sizeof target->name, "%s", name);
+    target->tables.space = writer->space;
+    writer->targets[writer->targets_count++] = target;
+    return target;
+}
+
+/* Anyone may have dropped the collection or changed its columns since the last transaction. */
+static meshsync_status target_refresh(struct source_writer *writer, struct source_target *target,
+                                      meshsync_collection_type type)
+{
+    struct tables *tables = &target->tables;
+    meshsync_collection_info found = {.size = sizeof found};
+    meshsync_table_info info;
+    meshsync_status status =
+        meshsync_collection_find(writer->space, target->name, &found, &tables->error);
+    if (status == MESHSYNC_E_NOT_FOUND && type == 0) {
+        status = MESHSYNC_OK;
+    } else if (status == MESHSYNC_E_NOT_FOUND) {
+        status = meshsync_collection_ensure(writer->space, target->name, type, MESHSYNC_VIEW_LWW,
+                                            NULL, 0, &tables->error);
+        writer->created = writer->created || status == MESHSYNC_OK;
+        found.type = (int32_t)type;
+    }
+    if (status != MESHSYNC_OK || (target->table != NULL && target->type == found.type &&
+                                  tables_info(tables, target->table, &info) == MESHSYNC_OK &&
+                                  info.revision == target->revision)) {
+        return status;
+    }
+    tables_close(tables);
+    target->type = found.type;
+    target->table = tables_find(tables, target->name);
+    if (target->table == NULL) {
+        return tables->error.status;
+    }
+    status = tables_info(tables, target->table, &info);
+    target->revision = info.revision;
+    return status;
+}
+
+bool source_target_open(struct source_writer *writer, const char *name,
+                        meshsync_collection_type type)
+{
+    if (writer->target == NULL || strcmp(writer->target->name, name) != 0) {
+        writer->target = target_find(writer, name);
+    }
+    struct source_target *target = writer->target;
+    if (target == NULL) {
+        return source_error(writer, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    if ((target->table == NULL || target->type == 0 || target->round != writer->round) &&
+        !row_check(&writer->error, target_refresh(writer, target, type), &target->tables.error)) {
+        return false;
+    }
+    target->round = writer->round;
+    return true;
+}
+
+struct declared_columns {
+    json_t *json; /* Holds the names. */
+    meshsync_column *columns;
+    size_t count;
+};
+
+static bool declare_columns(struct source_writer *writer, const struct source_line *line,
+                            enum source_member member, struct declared_columns *out)
+{
+    out->json = source_member_json(line, member);
+    out->count = json_array_size(out->json);
+    out->columns = calloc(out->count + 1, sizeof *out->columns);
+    if (out->columns == NULL) {
+        return source_error(writer, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    bool good = !source_has(line, member) || json_is_array(out->json) || json_is_null(out->json);
+    for (size_t i = 0; i < out->count && good; i++) {
+        meshsync_column *column = &out->columns[i];
+        meshsync_error error;
+        const char *type = NULL;
+        good = json_unpack(json_array_get(out->json, i), "{ssss!}", "name", &column->name, "type",
+                           &type) == 0;
+        if (good &&
+            !row_check(&writer->error, meshsync_type_parse(type, &column->type, &error), &error)) {
+            return false;
+        }
+    }
+    return good || row_fail(&writer->error, member == MEMBER_KEY ? "key" : "columns",
+                            "must be an array of objects with a name and a type");
+}
+
+static bool declare_as(struct source_writer *writer, const char *name,
+                       meshsync_collection_type type, const struct declared_columns *key,
+                       const struct declared_columns *columns)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (key->count + columns->count == 0) {
+        const meshsync_status status = meshsync_collection_ensure(
+            writer->space, name, type, MESHSYNC_VIEW_LWW, NULL, 0, &error);
+        return row_check(&writer->error, status, &error);
+    }
+    if (type != MESHSYNC_REGISTER && type != MESHSYNC_MAP) {
+        return row_fail(&writer->error, "type", "must be register or map for a table");
+    }
+    const meshsync_table_options options = {.size = sizeof options,
+                                            .columns = columns->columns,
+                                            .columns_count = columns->count,
+                                            .key = key->columns,
+                                            .key_count = key->count,
+                                            .create = 1,
+                                            .by_column = type == MESHSYNC_MAP,
+                                            .widen = 1};
+    meshsync_table *table = NULL;
+    const meshsync_status status =
+        meshsync_table_open(writer->space, name, &options, &table, &error);
+    meshsync_table_close(table);
+    writer->round++;
+    if (!row_check(&writer->error, status, &error) || !source_target_open(writer, name, type)) {
+        return false;
+    }
+    /* To the library, no key means whichever key the table has. */
+    return writer->target->table->key_count == key->count ||
+           source_error(writer, MESHSYNC_E_TYPE, "the table has another key");
+}
+
+bool source_declare(struct source_writer *writer, const char *name, const struct source_line *line)
+{
+    const meshsync_collection_type type = source_type_of(line);
+    if (type == MESHSYNC_REGISTER && source_has(line, MEMBER_TYPE) &&
+        !source_member_is(line, MEMBER_TYPE, "register")) {
+        return row_fail(&writer->error, "type", "must be register, counter, set or map");
+    }
+    struct declared_columns key = {.count = 0};
+    struct declared_columns columns = {.count = 0};
+    const bool good = declare_columns(writer, line, MEMBER_KEY, &key) &&
+                      declare_columns(writer, line, MEMBER_COLUMNS, &columns) &&
+                      declare_as(writer, name, type, &key, &columns);
+    json_decref(key.json);
+    json_decref(columns.json);
+    free(key.columns);
+    free(columns.columns);
+    return good;
+}

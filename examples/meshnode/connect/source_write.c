@@ -1,0 +1,397 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Applies the operations of a source. Puts and deletes of whole keys, which are nearly all of them,
+ * are read in place. The others go through the code of 'txn'. */
+#include "connect/source_write.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+bool source_is_full(const struct row_error *error)
+{
+    /* Only the message distinguishes this limit from those of keys and values. */
+    return error->status == MESHSYNC_E_LIMIT &&
+           strstr(error->message, "the transaction would exceed") != NULL;
+}
+
+bool source_is_refusal(const struct row_error *error)
+{
+    return error->status == MESHSYNC_E_INVALID || error->status == MESHSYNC_E_TYPE ||
+           error->status == MESHSYNC_E_LIMIT || error->status == MESHSYNC_E_UNSUPPORTED;
+}
+
+static bool write_no_memory(struct source_writer *writer)
+{
+    return source_error(writer, MESHSYNC_E_NO_MEMORY, "out of memory");
+}
+
+/* Decodes a string into writer->room. */
+static bool write_decode(struct source_writer *writer, struct json_span *string)
+{
+    char *out = writer->room + writer->room_used;
+    if (!json_scan_string(*string, out, &string->len)) {
+        return source_error(writer, MESHSYNC_E_INVALID, "a string has an unpaired surrogate");
+    }
+    string->at = out;
+    writer->room_used += string->len + 1;
+    return true;
+}
+
+static meshsync_bytes span_bytes(struct json_span span)
+{
+    return (meshsync_bytes){(const uint8_t *)span.at, span.len};
+}
+
+static bool locate_key(struct source_writer *writer, const struct source_line *line,
+                       enum source_member member, struct table_key *key)
+{
+    struct source_target *target = writer->target;
+    struct json_span text = source_member(line, member);
+    bool good = true;
+    if (text.at[0] == '"') {
+        good = write_decode(writer, &text);
+    } else if (text.at[0] > '9' || target->table->key_count == 0) { /* Not a typed key's number. */
+        struct owned_bytes given;
+        json_t *json = source_member_json(line, member);
+        const char *problem = bytes_from_json(json, &given);
+        good = problem == NULL || row_fail(&writer->error, "key", problem);
+        if (problem == NULL) {
+            text.len = given.bytes.len;
+            text.at = memcpy(writer->room + writer->room_used, given.bytes.data, text.len);
+            writer->room_used += text.len;
+        }
+        owned_bytes_fini(&given);
+        json_decref(json);
+    }
+    good = good &&
+           row_check(&writer->error,
+                     key_from_text(&target->tables, target->name, span_bytes(text), KEY_WHOLE, key),
+                     &target->tables.error);
+    key->bytes.data = good ? key->bytes.data : NULL;
+    return good;
+}
+
+/* Returns the type of collection that an operation creates, or 0 if it only deletes. */
+static meshsync_collection_type locate_type(const struct source_line *line)
+{
+    if (line->kind == SOURCE_DEL || line->kind == SOURCE_MDEL || line->kind == SOURCE_REMOVE) {
+        return 0;
+    }
+    return source_has(line, MEMBER_FIELD) ? MESHSYNC_MAP
+           : line->kind == SOURCE_INCR    ? MESHSYNC_COUNTER
+           : line->kind == SOURCE_ADD     ? MESHSYNC_SET
+                                          : source_type_of(line);
+}
+
+bool source_locate(struct source_writer *writer, const struct source_line *line)
+{
+    struct json_span name = source_member(line, MEMBER_COLLECTION);
+    writer->key.bytes = writer->from.bytes = (meshsync_bytes){NULL, 0};
+    writer->no_base = writer->torn = false;
+    writer->room_used = 0;
+    /* JSON that comes as a string is decoded, and then compacted or split into cells. */
+    if (writer->room_cap < 2 * line->len) {
+        free(writer->room);
+        writer->room = malloc(2 * line->len);
+        writer->room_cap = writer->room != NULL ? 2 * line->len : 0;
+    }
+    if (writer->room == NULL) {
+        return write_no_memory(writer);
+    }
+    const bool moves = source_has(line, MEMBER_FROM);
+    if (!write_decode(writer, &name) || !source_check_name(writer, name.at, name.len) ||
+        !source_target_open(writer, name.at, locate_type(line)) ||
+        (moves && !locate_key(writer, line, MEMBER_FROM, &writer->from)) ||
+        !locate_key(writer, line, MEMBER_KEY, &writer->key)) {
+        return false;
+    }
+    writer->from.bytes = moves ? writer->from.bytes : writer->key.bytes;
+    return true;
+}
+
+bool source_reads(const struct source_writer *writer, const struct source_line *line)
+{
+    return line->kind == SOURCE_PATCH || source_has(line, MEMBER_UPDATE) ||
+           (line->kind == SOURCE_PUT && writer->target->type == MESHSYNC_COUNTER) ||
+           (writer->target->type == MESHSYNC_MAP && writer->target->table->typed);
+}
+
+static bool write_delete(struct source_writer *writer, meshsync_txn *txn, meshsync_bytes key)
+{
+    meshsync_error error;
+    const meshsync_path path = {&key, 1};
+    return row_check(&writer->error,
+                     meshsync_txn_delete(txn, writer->target->name, &path, NULL, &error), &error);
+}
+
+bool source_delete(struct source_writer *writer, meshsync_txn *txn)
+{
+    const meshsync_bytes keys[] = {writer->key.bytes, writer->from.bytes};
+    for (size_t i = 0; i < (keys[0].data == keys[1].data ? 1U : 2U); i++) {
+        if (keys[i].data != NULL && !write_delete(writer, txn, keys[i]) &&
+            (source_is_full(&writer->error) || !source_is_refusal(&writer->error))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool write_row(struct source_writer *writer, meshsync_txn *txn, const char *object)
+{
+    struct json_scan scan = {.at = object};
+    struct json_span name;
+    struct json_span value;
+    meshsync_error error;
+    if (writer->cells == NULL) {
+        writer->cells = malloc(MESHSYNC_FIELDS_MAX * sizeof *writer->cells);
+    }
+    if (writer->cells == NULL) {
+        return write_no_memory(writer);
+    }
+    meshsync_table_write row = {
+        .size = sizeof row, .key = writer->key.bytes, .cells = writer->cells};
+    while (json_scan_member(&scan, &name, &value)) {
+        if (row.cells_count == MESHSYNC_FIELDS_MAX) {
+            return row_fail(&writer->error, "value", "has more members than a table has columns");
+        }
+        if (!write_decode(writer, &name) || strlen(name.at) != name.len) {
+            return row_fail(&writer->error, "value", "has a member with an invalid name");
+        }
+        writer->cells[row.cells_count++] = (meshsync_cell){
+            .name = name.at,
+            .type.kind = value.at[0] == 'n' ? MESHSYNC_KIND_NULL : MESHSYNC_KIND_JSON,
+            .bytes = span_bytes(value)};
+    }
+    return row_check(&writer->error,
+                     meshsync_table_put(writer->target->table->handle, txn, &row, &error), &error);
+}
+
+static bool write_value(struct source_writer *writer, meshsync_txn *txn,
+                        const meshsync_value *value)
+{
+    const meshsync_path path = {&writer->key.bytes, 1};
+    meshsync_error error;
+    if (writer->target->table->typed) {
+        return value->type == MESHSYNC_VALUE_JSON && value->bytes.data[0] == '{'
+                   ? write_row(writer, txn, (const char *)value->bytes.data)
+                   : row_fail(&writer->error, writer->target->name,
+                              "is a table: give a row as a JSON object");
+    }
+    return row_check(&writer->error,
+                     meshsync_txn_put(txn, writer->target->name, &path, value, NULL, &error),
+                     &error);
+}
+
+static bool write_invalid_json(struct source_writer *writer, struct json_span text)
+{
+    struct json_syntax_error problem;
+    json_t *json = json_read(text.at, text.len, &problem);
+    const char *reason = json == NULL ? problem.message : "it starts with a byte order mark";
+    json_decref(json);
+    return source_error(writer, MESHSYNC_E_INVALID, "invalid JSON: %s", reason);
+}
+
+/* Gives valid JSON the form that 'txn' stores. Commands show any other form as a string. */
+static void value_compact(struct source_writer *writer, struct owned_value *out)
+{
+    const char *at = (const char *)out->value.bytes.data;
+    char *begin = writer->room + writer->room_used;
+    char *to = begin;
+    bool quoted = false;
+    bool respell = false;
+    for (const char *end = at + out->value.bytes.len; at < end; at++) {
+        if (*at == '\\') {
+            *to++ = *at++;
+            respell = respell || *at == 'u' || *at == '/';
+        } else if (*at == '"') {
+            quoted = !quoted;
+        } else if (*at <= '-' && !quoted) {
+            respell = respell || (at[0] == '-' && at[1] == '0' && at[2] != '.');
+            if (*at <= ' ') {
+                continue;
+            }
+        }
+        *to++ = *at;
+    }
+    out->value.bytes = span_bytes((struct json_span){begin, (size_t)(to - begin)});
+    writer->room_used += out->value.bytes.len;
+    struct json_syntax_error unused; /* JSON that has no tree keeps its spelling. */
+    json_t *json = respell ? json_read(begin, out->value.bytes.len, &unused) : NULL;
+    out->memory = json != NULL ? json_text(json, JSON_ONE_LINE) : NULL;
+    out->value.bytes = out->memory != NULL ? meshsync_bytes_of(out->memory) : out->value.bytes;
+    json_decref(json);
+}
+
+/* Converts the line's value as value_from_json() does, but also validates JSON text. */
+static bool read_value(struct source_writer *writer, const struct source_line *line,
+                       struct owned_value *out)
+{
+    struct json_span text = source_member(line, MEMBER_VALUE);
+    struct json_span type = source_member(line, MEMBER_TYPE);
+    const bool string = text.at[0] == '"';
+    const bool plain =
+        text.at[0] == '[' ||
+        (text.at[0] == '{' &&
+         (type.at != NULL || strncmp(text.at + strspn(text.at, "{ \t\r"), "\"b64\"", 5) != 0));
+    if (type.at != NULL ? source_member_is(line, MEMBER_TYPE, "json") : plain) {
+        out->value.type = MESHSYNC_VALUE_JSON;
+    } else if (string && (type.at == NULL || source_member_is(line, MEMBER_TYPE, "bytes"))) {
+        out->value.type = type.at == NULL ? MESHSYNC_VALUE_STRING : MESHSYNC_VALUE_BYTES;
+    } else {
+        if (type.at != NULL && !write_decode(writer, &type)) {
+            return false;
+        }
+        json_t *json = source_member_json(line, MEMBER_VALUE);
+        if (json == NULL) {
+            return write_invalid_json(writer, text);
+        }
+        const char *problem = value_from_json(json, type.at, out);
+        json_decref(json);
+        return problem == NULL || row_fail(&writer->error, "value", problem);
+    }
+    if (string && !write_decode(writer, &text)) {
+        return false;
+    }
+    if (string && out->value.type == MESHSYNC_VALUE_JSON && !json_scan_valid(&text)) {
+        return write_invalid_json(writer, text);
+    }
+    out->value.bytes = span_bytes(text);
+    if (out->value.type == MESHSYNC_VALUE_JSON && !writer->target->table->typed) {
+        value_compact(writer, out);
+    }
+    return true;
+}
+
+/* Returns a JSON value as a tree if it is an object. `what` is for the error. */
+static json_t *read_object(struct source_writer *writer, const meshsync_value *value,
+                           const char *what)
+{
+    struct json_syntax_error unused;
+    json_t *json = value->type == MESHSYNC_VALUE_JSON
+                       ? json_read((const char *)value->bytes.data, value->bytes.len, &unused)
+                       : NULL;
+    if (!json_is_object(json)) {
+        json_decref(json);
+        (void)source_error(writer, MESHSYNC_E_TYPE, "%s is not a JSON object with distinct names",
+                           what);
+        return NULL;
+    }
+    return json;
+}
+
+/* Returns the value that a patch starts from, as the transaction sees it. */
+static json_t *patch_base(struct source_writer *writer, meshsync_txn *txn)
+{
+    struct source_target *target = writer->target;
+    meshsync_error *error = &target->tables.error;
+    const meshsync_path path = {&writer->from.bytes, 1};
+    meshsync_snapshot *view = NULL;
+    meshsync_table_row row = {.size = sizeof row};
+    meshsync_entry entry = {.kind = 0};
+    meshsync_status status = meshsync_txn_snapshot(txn, &view, error);
+    if (status == MESHSYNC_OK) {
+        status = target->table->typed
+                     ? meshsync_table_get(target->table->handle, view, path.parts[0], &row, error)
+                     : meshsync_get(view, target->name, &path, &entry, error);
+    }
+    writer->no_base = status == MESHSYNC_E_NOT_FOUND;
+    if (!row_check(&writer->error, status, error)) {
+        return NULL;
+    }
+    if (row.is_row == 0) {
+        return read_object(writer, &entry.value, "the value to patch");
+    }
+    json_t *base = row_json(&target->tables, &row);
+    (void)row_check(&writer->error, base != NULL ? MESHSYNC_OK : error->status, error);
+    return base;
+}
+
+static bool patch_store(struct source_writer *writer, meshsync_txn *txn, json_t *object)
+{
+    struct source_target *target = writer->target;
+    if (target->table->typed) {
+        const struct row_write row = {
+            .collection = target->name, .path = {&writer->key.bytes, 1}, .value = object};
+        return row_check(&writer->error, row_write_apply(&target->tables, txn, &row),
+                         &target->tables.error);
+    }
+    struct owned_value value;
+    const bool good = value_from_json(object, "json", &value) == NULL
+                          ? write_value(writer, txn, &value.value)
+                          : write_no_memory(writer);
+    owned_value_fini(&value);
+    return good;
+}
+
+static bool write_patch(struct source_writer *writer, meshsync_txn *txn,
+                        const meshsync_value *value)
+{
+    const meshsync_bytes key = writer->key.bytes;
+    const meshsync_bytes from = writer->from.bytes;
+    const bool moves = key.len != from.len || memcmp(key.data, from.data, key.len) != 0;
+    json_t *members = read_object(writer, value, "the patch");
+    json_t *base = members != NULL ? patch_base(writer, txn) : NULL;
+    const bool good = base != NULL &&
+                      (json_object_update(base, members) == 0 || write_no_memory(writer)) &&
+                      patch_store(writer, txn, base) && (!moves || write_delete(writer, txn, from));
+    json_decref(members);
+    json_decref(base);
+    return good;
+}
+
+static bool write_expiry(struct source_writer *writer, meshsync_txn *txn,
+                         const struct source_line *line)
+{
+    if (!source_has(line, MEMBER_DUE_MS)) {
+        return true;
+    }
+    json_t *due = source_member_json(line, MEMBER_DUE_MS);
+    const bool good = row_set_expiry(&(struct row_target){.txn = txn},
+                                     due != NULL ? due : json_false(), &writer->error);
+    json_decref(due);
+    return good;
+}
+
+static bool write_operation(struct source_writer *writer, meshsync_txn *txn,
+                            const struct source_line *line, const meshsync_value *value)
+{
+    if (line->kind > SOURCE_PATCH || source_has(line, MEMBER_FIELD) ||
+        source_has(line, MEMBER_UPDATE)) {
+        struct json_syntax_error problem;
+        json_t *json = json_read(line->text, line->len, &problem);
+        const bool good =
+            json != NULL
+                ? row_apply_op(&writer->target->tables, txn, 0, json, &writer->error)
+                : source_error(writer, MESHSYNC_E_INVALID, "invalid JSON: %s", problem.message);
+        json_decref(json);
+        return good;
+    }
+    if (line->kind == SOURCE_DEL) {
+        return write_delete(writer, txn, writer->key.bytes);
+    }
+    return write_expiry(writer, txn, line) &&
+           (line->kind == SOURCE_PUT ? write_value : write_patch)(writer, txn, value);
+}
+
+bool source_write(struct source_writer *writer, meshsync_txn *txn, const struct source_line *line)
+{
+    const size_t room_used = writer->room_used;
+    struct owned_value value = {.memory = NULL};
+    meshsync_error error;
+    if (line->too_deep) {
+        return row_fail(&writer->error, "value", "is nested too deeply");
+    }
+    if (writer->target->type == 0) {
+        return true; /* There is nothing to delete. */
+    }
+    const bool whole = line->kind == SOURCE_PUT && source_type_of(line) != MESHSYNC_REGISTER &&
+                       !source_has(line, MEMBER_FIELD) && !source_has(line, MEMBER_UPDATE);
+    const bool good = whole
+                          ? write_expiry(writer, txn, line) && source_write_whole(writer, txn, line)
+                          : (!source_has(line, MEMBER_VALUE) || read_value(writer, line, &value)) &&
+                                write_operation(writer, txn, line, &value.value);
+    owned_value_fini(&value);
+    writer->room_used = room_used;
+    return (!source_has(line, MEMBER_DUE_MS) ||
+            row_check(&writer->error, meshsync_txn_set_ttl(txn, 0, &error), &error)) &&
+           good;
+}
