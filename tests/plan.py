@@ -83,6 +83,10 @@ TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store
              "unit/api/test_guard", "unit/api/test_undo")
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
                    "unit/wire/test_vectors")
+# The tests of tests/connect. TSan cannot follow the threads of client libraries.
+CONNECT_ASAN = ()
+CONNECT_TSAN = ()
+TSAN_ENGINE = ("meshnode", f"{BUILD}/tsan/meshnode-exec", f"{BUILD}/tsan/meshnode-schedule")
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
@@ -123,7 +127,8 @@ def stale_names():
                 for path in glob.glob(f"tests/**/test_*.{pattern}", recursive=True)]
     names = (*TRIES, *STRIDED, *DEEP, *TSAN_SAMPLE, *TSAN_LONG, *VALGRIND_SAMPLE, *SIM_LONG,
              *STARTED_FIRST, *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
-             *("e2e/" + name for name in E2E_LONG))
+             *("e2e/" + name for name in E2E_LONG),
+             *("connect/" + name for name in (*CONNECT_ASAN, *CONNECT_TSAN)))
     return sorted({name for name in names if name not in programs and not (
         name.endswith("/") and any(program.startswith(name) for program in programs))})
 
@@ -294,6 +299,25 @@ def operations(context):
             for path in sorted(glob.glob("tests/operate/test_*.py"))]
 
 
+def connectors(flavour, names=("test_*",), **env):
+    """Tests of tests/connect, with the meshnode and the drivers of a build."""
+    def jobs(context):
+        del context
+        program = os.path.join(BUILD, "" if flavour == "plain" else flavour, "meshnode")
+        wrapper = tsan_wrapper() if flavour == "tsan" else ()
+        return [Job(f"{flavour} {path[len('tests/'):-3]}", [*wrapper, sys.executable, path], 1800,
+                    environment_of(flavour, PYTHONDONTWRITEBYTECODE=1, **env,
+                                   MESHNODE=os.path.abspath(program)))
+                for name in names for path in sorted(glob.glob(f"tests/connect/{name}.py"))]
+    return jobs
+
+
+def connectors_sample(context):
+    """Each test runs either plain or under ASan, so that no server starts twice."""
+    return [*without(connectors("plain"), CONNECT_ASAN)(context),
+            *connectors("asan", CONNECT_ASAN)(context), *connectors("tsan", CONNECT_TSAN)(context)]
+
+
 def end_to_end_long(context):
     return [job for job in end_to_end(context) if job.name.endswith(E2E_LONG)]
 
@@ -402,7 +426,7 @@ def format_check(context):
 def clang_tidy(name, files, *options, standard="c11"):
     """Splits the files into small jobs, to balance the load between processors."""
     flags = [f"-std={standard}", "-D_GNU_SOURCE", "-Iinclude", "-Ilib", "-Iexamples",
-             "-Iexamples/meshnode"]
+             "-Iexamples/meshnode", "-isystem", "/usr/include/postgresql"]
     return [Job(f"{name} {at // 8 + 1}", ["clang-tidy", "--quiet", *options, *files[at:at + 8],
                                           "--", *flags], 900)
             for at in range(0, len(files), 8)]
@@ -444,7 +468,7 @@ VALGRIND = ("valgrind", "--quiet", "--fair-sched=yes", "--error-exitcode=99", "-
 
 def tsan_wrapper():
     """A command prefix that disables ASLR, if the kernel's ASLR is incompatible with TSan."""
-    probe = glob.glob(f"{BUILD}/tsan/tests/unit/base/test_*")
+    probe = glob.glob(f"{BUILD}/tsan/tests/unit/base/test_*") + [f"{BUILD}/tsan/meshnode"]
     programs = [path for path in probe if os.access(path, os.X_OK) and os.path.isfile(path)]
     if programs:
         done = subprocess.run([programs[0]], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
@@ -465,7 +489,7 @@ def tsan_tests(context, prefixes=("",)):
 def build_asan_sample(context):
     programs = [path for path in context.lines_of("asan", "test-list")
                 if not path.endswith(ASAN_LONG)]
-    return build("asan", "fuzz-replays", *programs).jobs(context)
+    return build("asan", "fuzz-replays", "meshnode", "drivers", *programs).jobs(context)
 
 
 def asan_sample(context):
@@ -475,7 +499,7 @@ def asan_sample(context):
 def build_tsan_sample(context):
     programs = [path for path in context.lines_of("tsan", "test-list")
                 if name_of(path).startswith(TSAN_SAMPLE) and not path.endswith(TSAN_LONG)]
-    return build("tsan", *programs).jobs(context)
+    return build("tsan", *TSAN_ENGINE, *programs).jobs(context)
 
 
 def tsan_sample(context):
@@ -560,13 +584,16 @@ PLANS = {
                            together(python("python-campaign", 2100), build_asan_sample,
                                     compatibility, build_tsan_sample, operations)),
                      Stage("sanitizers, long tests, lint",
-                           together(as_root, tests("plain", SIM_LONG, 900, effort=1, **CHECK),
+                           together(connectors_sample, as_root,
+                                    tests("plain", SIM_LONG, 900, effort=1, **CHECK),
                                     end_to_end_long, consumers,
                                     deep_tests, swarm(4, 900), undo_with_releases,
                                     tables_with_releases, rolling_upgrades, tsan_sample,
                                     asan_sample, fuzz_replay, lint(ANALYSED_SHARE),
                                     valgrind_sample, bench_small))),
     "packaging": Plan(60, *PACKAGING),
+    "connectors": Plan(60, build("plain", "all", "python"), build("asan", "meshnode", "drivers"),
+                       build("tsan", *TSAN_ENGINE), Stage("connectors", connectors_sample)),
     "tests": Plan(30, BUILD_PLAIN, Stage("tests", tests("plain"))),
     "asan": Plan(60, BUILD_ASAN, ASAN_TESTS, REPLAY),
     "ubsan": Plan(60, build("ubsan", "tests"),

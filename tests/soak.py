@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs the randomized tests in rounds with new seeds: simulated meshes, property tests, fault
-injection, kills of the real binary, the Python model and the fuzzers. A soak of two hours or more
-first runs in full everything that a campaign only samples. It stops when the time is up or on a
-signal, and exits with 1 if anything failed. Add any seed that finds a bug to its test as a fixed
-case. The packaging tests run once, before the clock starts."""
+injection, kills of the real binary, connectors, the Python model and the fuzzers. A soak of two
+hours or more first runs in full everything that a campaign only samples. It stops when the time is
+up or on a signal, and exits with 1 if anything failed. Add any seed that finds a bug to its test as
+a fixed case. The packaging tests run once, before the clock starts."""
 
 import argparse
 import os
@@ -73,6 +73,7 @@ def round_stages(seed, share):
 
     os.environ["MESHSYNC_SEED"] = str(seed)
     yield plan.Stage("randomized tests", plan.together(
+        plan.connectors("plain", ("soak_*", "test_*"), MESHSYNC_PROFILE="long"),
         plan.swarm(more("swarm") // 2, 3600), lambda _: [plan.kills(MESHSYNC_KILLS=more("kills"))],
         randomized(plan.DEEP, "deep_seconds"), randomized(others, "seconds"),
         plan.python("python-check", 1800, MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100)))
