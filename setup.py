@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Builds the Python package with the project's own makefiles; see docs/tutorial/python.md."""
 
+import glob
 import os
 import re
 import shutil
@@ -14,16 +15,20 @@ ROOT = os.path.dirname(os.path.abspath(__file__))
 NEEDED = ("gcc make pkg-config python3-dev libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev "
           "libzstd-dev libjansson-dev libinih-dev libmicrohttpd-dev")
 
+# A portable wheel has only the drivers that link no client library. meshnode finds others in PATH.
+PORTABLE_DRIVERS = ("exec", "schedule", "pulsar")
+
 
 class Make(build_ext):
-    """Builds the extension and meshnode by running make."""
+    """Builds the extension, meshnode and its drivers by running make."""
 
     def build_extension(self, ext):
         out = os.environ.get("MESHSYNC_BUILD")  # `make wheel` has already built them.
+        drivers = PORTABLE_DRIVERS if out else ("*",)
         if out is None:
             out = os.path.abspath(os.path.join(self.build_temp, "make"))
             argv = ["make", f"-j{os.cpu_count() or 1}", f"O={out}", f"PYTHON={sys.executable}",
-                    "WERROR=0", "python", f"{out}/linked/meshnode"]
+                    "WERROR=0", "python", "drivers", f"{out}/linked/meshnode"]
             try:
                 subprocess.run(argv, cwd=ROOT, check=True)
             except (OSError, subprocess.CalledProcessError):
@@ -36,6 +41,11 @@ class Make(build_ext):
         shutil.copy(os.path.join(out, "python", "meshsync", "_core.abi3.so"), target)
         shutil.copy(os.path.join(out, "linked", "meshnode"), folder)
         subprocess.run(["strip", target, os.path.join(folder, "meshnode")], check=False)
+        for name in drivers:
+            for driver in glob.glob(f"meshnode-{name}", root_dir=out):
+                copy = shutil.copy(os.path.join(out, driver), folder)
+                if driver != "meshnode-pulsar":  # A script.
+                    subprocess.run(["strip", copy], check=False)
 
 
 with open(os.path.join(ROOT, "include", "meshsync", "export.h"), encoding="utf-8") as header:

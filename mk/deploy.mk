@@ -2,9 +2,10 @@
 # The Debian packages and the container image. Both reuse the build in $(O).
 
 .PHONY: deb image
-deb: lib meshnode
+deb: lib meshnode drivers
 	@rm -f $(O)/deb/*.deb
 	@sh deploy/debian/build.sh $(O) $(O)/deb
 
-image: $(O)/linked/meshnode
-	@CC='$(CC)' sh deploy/image/build.sh $(O) $(O)/image
+IMAGE_DRIVERS ?= $(DRIVERS_BUILT)
+image: $(O)/linked/meshnode drivers $(IMAGE_DRIVERS:%=$(O)/meshnode-%)
+	@CC='$(CC)' sh deploy/image/build.sh $(O) $(O)/image $(IMAGE_DRIVERS)

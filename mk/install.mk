@@ -43,9 +43,9 @@ install-lib: lib pc
 	    $(INSTALL) -m 644 $$file $(DESTDIR)$(docdir)/$$file || exit 1; done
 	@if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" -eq 0 ]; then ldconfig 2>/dev/null || :; fi
 
-install: install-lib meshnode $(GENERATED)/meshnode.1
+install: install-lib meshnode drivers $(GENERATED)/meshnode.1
 	$(INSTALL) -d $(DESTDIR)$(bindir) $(DESTDIR)$(mandir)/man1
-	$(INSTALL) -m 755 $(O)/meshnode $(DESTDIR)$(bindir)
+	$(INSTALL) -m 755 $(O)/meshnode $(DRIVERS) $(DESTDIR)$(bindir)
 	$(INSTALL) -m 644 $(GENERATED)/meshnode.1 $(DESTDIR)$(mandir)/man1
 
 $(GENERATED)/meshnode.1: docs/reference/cli.md mk/man.awk FORCE
@@ -58,6 +58,7 @@ uninstall:
 	rm -f $(addprefix $(DESTDIR)$(pkgconfigdir)/,$(PC_FILES))
 	rm -f $(addprefix $(DESTDIR)$(docdir)/,$(DOCUMENTS))
 	rm -f $(DESTDIR)$(bindir)/meshnode $(DESTDIR)$(mandir)/man1/meshnode.1
+	rm -f $(addprefix $(DESTDIR)$(bindir)/meshnode-,$(DRIVERS_IN_C) pulsar)
 	rmdir $(addprefix $(DESTDIR),$(includedir)/meshsync $(libdir)/$(CMAKE_DIR) \
 	    $(DOCUMENT_DIRS) $(docdir)) 2>/dev/null || :
 

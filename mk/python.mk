@@ -26,7 +26,7 @@ PYTHON_TESTED = $$(for python in $(PYTHON) /usr/bin/python3; do \
 PYTEST = -m pytest -q -p no:cacheprovider bindings/python/tests
 
 .PHONY: python-check python-released python-campaign wheel
-python-check: python meshnode
+python-check: python meshnode drivers
 	@PATH=$(abspath $(O)):$$PATH PYTHONPATH=$(abspath $(O))/python PYTHONDONTWRITEBYTECODE=1 \
 	    MESHSYNC_WITHOUT='torch polars pandas pyarrow' $(PYTHON_TESTED) $(PYTEST)
 
@@ -66,7 +66,7 @@ $(PYTHON_VENV_FEAST)/packages:
 	@$(PYTHON_VENV_FEAST)/bin/pip install -q --no-compile pytest feast && touch $@
 
 # A wheel that has the libraries inside, for machines without a compiler.
-wheel: python meshnode $(O)/linked/meshnode $(PYTHON_VENV)/tools
+wheel: python meshnode drivers $(O)/linked/meshnode $(PYTHON_VENV)/tools
 	@rm -rf $(O)/wheel build/lib.*
 	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_VENV)/bin/pip wheel -q --no-build-isolation \
 	    --no-deps -w $(O)/wheel/plain .
@@ -111,7 +111,7 @@ python-sdist: $(PYTHON_VENV)/tools
 # What was committed installs with the command of the manual, and works. python-sdist has shown
 # that pip can compile the sources, so this takes the binaries that are already built.
 .PHONY: python-git
-python-git: python $(O)/linked/meshnode
+python-git: python drivers $(O)/linked/meshnode
 	@rm -rf $(O)/venv-git
 	@$(PYTHON_TESTED) -m venv $(O)/venv-git
 	@MESHSYNC_BUILD=$(abspath $(O)) $(O)/venv-git/bin/pip install -q git+file://$(CURDIR)

@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# Packs the result of 'make lib meshnode' into Debian packages. It compiles nothing, and leaves the
+# Packs the result of 'make' into Debian packages. It compiles nothing, and leaves the
 # build as it is. DEBFULLNAME and DEBEMAIL name the packager, and DEB_REVISION numbers rebuilds.
 # usage: deploy/debian/build.sh BUILD OUT
 set -eu
@@ -27,6 +27,40 @@ cp -R "$root/deploy/debian" "$debian"
     echo "Maintainer: $packager"
     cat "$debian/control.in"
 } >"$debian/control"
+
+# Adds a driver, if it was built. One that needs a client library gets a package of its own, which
+# also serves a meshnode from the Python package.
+# usage: driver NAME PURPOSE [DEPENDENCIES [ARCHITECTURE]]
+driver() {
+    [ -x "$build/meshnode-$1" ] || return 0
+    package=meshnode${3:+-$1}
+    echo "usr/bin/meshnode-$1" >>"$debian/$package.install"
+    echo "debian/meshnode-$1.1" >>"$debian/$package.manpages"
+    sed -e "s/@NAME@/$1/" -e "s/@PURPOSE@/$2/" "$debian/driver.1.in" >"$debian/meshnode-$1.1"
+    [ $# -lt 3 ] || cat >>"$debian/control" <<END
+
+Package: $package
+Architecture: ${4:-linux-any}
+Depends: $3, \${misc:Depends}
+Recommends: ca-certificates, meshnode
+Description: meshnode connector driver for $2
+ With meshsync, each node reads and writes its own copy of the data, even
+ offline. The copies converge without a central server.
+ .
+ This package lets a connector of meshnode use "driver = $1".
+END
+}
+# shellcheck disable=SC2016
+linked='${shlibs:Depends}'
+driver exec programs
+driver schedule schedules
+driver webhook webhooks "$linked"
+driver postgres PostgreSQL "$linked"
+driver kafka 'Apache Kafka' "$linked"
+driver nats 'NATS JetStream' "$linked"
+driver mqtt MQTT "$linked"
+driver pulsar 'Apache Pulsar' python3 all
+
 cat >"$debian/changelog" <<END
 meshsync ($version-${DEB_REVISION:-1}) unstable; urgency=medium
 

@@ -1,13 +1,14 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# Packs BUILD/linked/meshnode and this machine's copies of its libraries into the OCI archive
-# OUT/meshnode.tar. It downloads nothing. OUT/context remains for other builders, such as Docker.
-# usage: deploy/image/build.sh BUILD OUT
+# Packs BUILD/linked/meshnode, drivers and this machine's copies of their libraries into the OCI
+# archive OUT/meshnode.tar. It downloads nothing. OUT/context remains for builders such as Docker.
+# usage: deploy/image/build.sh BUILD OUT [DRIVER...]
 set -eu
 umask 022
 source=$(realpath "$(dirname "$0")/../..")
 build=${1:?usage: build.sh BUILD OUT}
 out=${2:?usage: build.sh BUILD OUT}
+shift 2
 version=$(sed -n 's/.*VERSION_STRING "\(.*\)"/\1/p' "$source/include/meshsync/export.h")
 root=$out/context/root
 
@@ -34,19 +35,40 @@ describe() {
     install -D -m 644 "/usr/share/doc/$name/copyright" "$root/usr/share/doc/$name/copyright"
 }
 
+# Adds the public certificate authorities, without those that only this machine trusts.
+add_authorities() {
+    set -- /usr/share/ca-certificates/mozilla/*.crt
+    if [ ! -e "$1" ]; then
+        echo "image: the package ca-certificates is missing, so TLS drivers need a CA file" >&2
+        return
+    fi
+    mkdir -p "$root/etc/ssl/certs" "$root/usr/lib/ssl"
+    awk 1 "$@" >"$root/etc/ssl/certs/ca-certificates.crt"
+    ln -s ../../../etc/ssl/certs/ca-certificates.crt "$root/usr/lib/ssl/cert.pem"
+    describe "$1"
+}
+
 rm -rf "$out/context" "$out/meshnode.tar"
 mkdir -p "$root/etc" "$root/var/lib/dpkg/status.d" "$out/context/volume/data"
 cp "$source/deploy/image/Containerfile" "$out/context"
 install -D -s "$build/linked/meshnode" "$root/usr/bin/meshnode"
+for driver; do
+    if [ "$driver" = pulsar ]; then
+        echo "image: the pulsar driver needs Python; see docs/guides/deploying.md" >&2
+        exit 1
+    fi
+    install -s "$build/meshnode-$driver" "$root/usr/bin"
+done
 install -D -m 644 "$source/LICENSE" "$root/usr/share/doc/meshnode/LICENSE"
 [ ! -d /usr/share/common-licenses ] || cp -R /usr/share/common-licenses "$root/usr/share"
 later=$(loaded_later)
 # shellcheck disable=SC2086
-for library in $later $(ldd "$build/linked/meshnode" $later |
+for library in $later $(ldd "$root"/usr/bin/* $later |
     sed -n 's|.*[[:space:]]\(/[^ ]*\) (0x.*|\1|p' | sort -u); do
     install -D "$library" "$root$library"
     describe "$library"
 done
+[ -z "$(find "$root" -name 'libssl.so*')" ] || add_authorities
 cp -L /etc/os-release "$root/etc"
 echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
 # Without this, a name in /etc/hosts would resolve only to its first address.

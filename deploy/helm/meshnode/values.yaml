@@ -30,6 +30,17 @@ http:
   origins: []
   auditReads: false
 
+# Connectors by name, with the keys of their sections. With several replicas, each needs "nodes".
+#   retrain:
+#     driver: webhook
+#     space: lab
+#     nodes: 8f0c1d2e3a4b5c6d, 1a2b3c4d5e6f7081
+#     url: https://ml.example/hooks/labels
+#     secret_file: /run/connectors/hook.secret
+sources: {}
+sinks: {}
+connectorSecrets: [] # Names of Secrets. Each of their keys becomes a file in /run/connectors.
+
 # The Service in front of the ready pods, for HTTP clients and for peers outside the cluster.
 service:
   type: ClusterIP

@@ -46,6 +46,18 @@ ticket_file = /run/meshnode/{{ .name }}.ticket
 {{- else }}
 {{- fail "pods only join spaces: set spaces[0].name and spaces[0].ticketSecret" }}
 {{- end }}
+{{- range $role, $connectors := dict "source" .Values.sources "sink" .Values.sinks }}
+{{- range $connector, $keys := $connectors }}
+{{- if and (gt (int $.Values.replicas) 1) (not $keys.nodes) }}
+{{- fail (printf "every pod would run this connector: set %ss.%s.nodes to the output of 'meshnode id' in each pod, or use one replica" $role $connector) }}
+{{- end }}
+
+[{{ $role }} {{ $connector }}]
+{{- range $key, $value := $keys }}
+{{ $key }} = {{ kindIs "float64" $value | ternary (int64 $value) $value }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- with .Values.http }}
 {{- if .enabled }}
 {{- if eq (empty .tlsSecret) (not .plaintext) }}

@@ -75,7 +75,19 @@ spec:
             - {name: data, mountPath: /data}
             - {name: config, mountPath: /etc/meshnode, readOnly: true}
             - {name: secrets, mountPath: /run/meshnode, readOnly: true}
+            {{- if .Values.connectorSecrets }}
+            - {name: connectors, mountPath: /run/connectors, readOnly: true}
+            {{- end }}
       volumes:
+        {{- with .Values.connectorSecrets }}
+        - name: connectors
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              {{- range . }}
+              - secret: {name: {{ quote . }}}
+              {{- end }}
+        {{- end }}
         - name: config
           configMap:
             name: {{ include "meshnode.name" . }}
