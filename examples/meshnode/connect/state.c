@@ -185,11 +185,17 @@ static meshsync_status state_rotate(state_visitor keeps, void *user, meshsync_er
     status = status == MESHSYNC_OK ? state_each("", state_copy_entry, &copy, error) : status;
     status = status == MESHSYNC_OK ? state_copy_commit(&copy) : status;
     meshsync_txn_abort(copy.txn);
-    status = status == MESHSYNC_OK ? meshsync_space_leave(state.space, MESHSYNC_LEAVE_ERASE, error)
-                                   : status;
+    if (status !=
+        MESHSYNC_OK) { /* The store may be full, so free the copy and do not retry soon. */
+        const meshsync_status freed =
+            copy.to != NULL ? meshsync_space_leave(copy.to, MESHSYNC_LEAVE_ERASE, NULL) : status;
+        (void)freed; /* The next copy erases it too. */
+        state.written_bytes = 0;
+        return status;
+    }
     state.copied_bytes = copy.bytes;
     state.node = NULL; /* Only the store knows whether a failed erasure took effect. */
-    return status;
+    return meshsync_space_leave(state.space, MESHSYNC_LEAVE_ERASE, error);
 }
 
 meshsync_status state_purge(meshsync_node *node, state_visitor keeps, void *user,

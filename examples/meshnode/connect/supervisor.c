@@ -63,18 +63,24 @@ void supervisor_status(struct supervisor *own, struct connector_status *status)
     }
 }
 
+static void supervisor_forget_rejections(struct supervisor *own)
+{
+    own->rejections = 0;
+    if (own->status.state == CONNECTOR_REJECTING) {
+        supervisor_show(own, CONNECTOR_RUNNING, "");
+    }
+}
+
 void connector_progress(struct connector *connector, uint64_t count)
 {
     struct supervisor *own = connector->supervisor;
     own->backoff_ms = 0;
-    own->rejections = count > 0 ? 0 : own->rejections;
     (void)pthread_mutex_lock(&own->lock);
     own->status.processed += count;
     own->trouble_ms = 0;
-    const bool recovered = count > 0 && own->status.state == CONNECTOR_REJECTING;
     (void)pthread_mutex_unlock(&own->lock);
-    if (recovered) {
-        supervisor_show(own, CONNECTOR_RUNNING, "");
+    if (count > 0) {
+        supervisor_forget_rejections(own);
     }
 }
 
@@ -314,6 +320,10 @@ bool connector_wait(struct connector *connector, bool lines, struct pollfd *fds,
     }
     if (all[CHILD_FDS].revents != 0) {
         (void)eventfd_read(own->wake_fd, &wakes);
+    }
+    if ((own->requests & SUPERVISOR_DISCARDED) != 0) {
+        own->requests &= ~(unsigned)SUPERVISOR_DISCARDED;
+        supervisor_forget_rejections(own);
     }
     if (sweep_ms != 0 && local_now_us() / 1000 >= sweep_ms) {
         supervisor_sweep(own);

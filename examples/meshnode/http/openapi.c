@@ -82,7 +82,10 @@ static json_t *schema_of(const struct http_shape *shape, const char *name, json_
         return with(of_type("array"), "items", schema_of(shape, name, json_array_get(sample, 0)));
     }
     if (json_is_string(sample)) {
-        return listed("key field element path", name) ? schema_named("bytes") : of_type("string");
+        const bool letter = strcmp(shape->name, "connector-dead-letters") == 0;
+        return listed(letter ? "key message" : "key field element path", name)
+                   ? schema_named("bytes")
+                   : of_type("string");
     }
     if (listed("delta", name)) { /* It is a string beyond 2^53. */
         return json_pack("{s:[s,s]}", "type", "integer", "string");
