@@ -32,13 +32,28 @@ static int32_t hex_unit(const char *at)
     return unit;
 }
 
+/* Returns the first quote, backslash, control character or byte that is not ASCII. */
+static const char *scan_plain(const char *at)
+{
+    static const char plain[256] = "00000000000000000000000000000000"
+                                   "11011111111111111111111111111111"
+                                   "11111111111111111111111111110111"
+                                   "11111111111111111111111111111111";
+    for (;; at += 4) {
+#pragma GCC unroll 4
+        for (int i = 0; i < 4; i++) {
+            if (plain[(uint8_t)at[i]] != '1') {
+                return at + i;
+            }
+        }
+    }
+}
+
 static const char *scan_string(const char *begin)
 {
     bool ascii = true;
     for (const char *at = begin + 1;;) {
-        while ((signed char)*at >= ' ' && *at != '"' && *at != '\\') {
-            at++;
-        }
+        at = scan_plain(at);
         if (*at == '"') {
             return ascii || utf8_valid(begin, (size_t)(at - begin)) ? at + 1 : NULL;
         }

@@ -29,11 +29,38 @@ bool source_check_name(struct source_writer *writer, const char *name, size_t le
            row_fail(&writer->error, name, "is reserved: choose another collection");
 }
 
+static void target_close(struct source_target *target)
+{
+    while (target->columns_count > 0) {
+        free(target->columns[--target->columns_count].name);
+    }
+    free(target->columns);
+    target->columns = NULL;
+    tables_close(&target->tables);
+}
+
+/* This only saves time, so it may run out of memory. */
+static void target_note_columns(struct source_target *target, const meshsync_table_info *info)
+{
+    const size_t count = info->clashes == 0 ? info->columns_count - info->untyped_count : 0;
+    target->columns = calloc(count + 1, sizeof *target->columns);
+    target->columns_count = target->columns != NULL ? count : 0;
+    for (size_t i = 0; i < target->columns_count; i++) {
+        const char *name = info->columns[i].name;
+        const meshsync_type *type = &info->columns[i].type;
+        const bool text = type->kind == MESHSYNC_KIND_STR;
+        if (type->lists == 0 && type->dims_count == 0 && strchr(name, '\\') == NULL &&
+            (text || (type->kind >= MESHSYNC_KIND_I1 && type->kind <= MESHSYNC_KIND_U8))) {
+            target->columns[i] = (struct source_column){strdup(name), strlen(name), text};
+        }
+    }
+}
+
 static void targets_close(struct source_writer *writer)
 {
     while (writer->targets_count > 0) {
         struct source_target *target = writer->targets[--writer->targets_count];
-        tables_close(&target->tables);
+        target_close(target);
         free(target);
     }
     json_decref(writer->index);
@@ -90,7 +117,7 @@ static meshsync_status target_refresh(struct source_writer *writer, struct sourc
                                   info.revision == target->revision)) {
         return status;
     }
-    tables_close(tables);
+    target_close(target);
     target->type = found.type;
     target->table = tables_find(tables, target->name);
     if (target->table == NULL) {
@@ -98,6 +125,9 @@ static meshsync_status target_refresh(struct source_writer *writer, struct sourc
     }
     status = tables_info(tables, target->table, &info);
     target->revision = info.revision;
+    if (status == MESHSYNC_OK) {
+        target_note_columns(target, &info);
+    }
     return status;
 }
 

@@ -135,8 +135,29 @@ bool source_delete(struct source_writer *writer, meshsync_txn *txn)
     return true;
 }
 
+/* Gives a cell its column's kind if the value is a string without escapes or a short integer. */
+static void cell_simplify(meshsync_cell *cell, bool text, struct json_span value)
+{
+    enum { INTEGER_DIGITS = 18 };
+    if (text && value.at[0] == '"' && memchr(value.at, '\\', value.len) == NULL) {
+        cell->type.kind = MESHSYNC_KIND_STR;
+        cell->bytes = span_bytes((struct json_span){value.at + 1, value.len - 2});
+    } else if (!text && value.len <= INTEGER_DIGITS) {
+        int64_t number = 0;
+        size_t i = value.at[0] == '-';
+        for (; value.at[i] >= '0' && value.at[i] <= '9'; i++) {
+            number = number * 10 + (value.at[i] - '0');
+        }
+        if (i == value.len) {
+            cell->type.kind = MESHSYNC_KIND_I8;
+            cell->integer = value.at[0] == '-' ? -number : number;
+        }
+    }
+}
+
 static bool write_row(struct source_writer *writer, meshsync_txn *txn, const char *object)
 {
+    const struct source_target *target = writer->target;
     struct json_scan scan = {.at = object};
     struct json_span name;
     struct json_span value;
@@ -153,16 +174,24 @@ static bool write_row(struct source_writer *writer, meshsync_txn *txn, const cha
         if (row.cells_count == MESHSYNC_FIELDS_MAX) {
             return row_fail(&writer->error, "value", "has more members than a table has columns");
         }
-        if (!write_decode(writer, &name) || strlen(name.at) != name.len) {
+        const size_t i = row.cells_count++;
+        const struct source_column *column = i < target->columns_count ? &target->columns[i] : NULL;
+        meshsync_cell *cell = &writer->cells[i];
+        *cell = (meshsync_cell){.type.kind =
+                                    value.at[0] == 'n' ? MESHSYNC_KIND_NULL : MESHSYNC_KIND_JSON,
+                                .bytes = span_bytes(value)};
+        if (column != NULL && column->name != NULL && column->name_len + 2 == name.len &&
+            memcmp(column->name, name.at + 1, column->name_len) == 0) {
+            cell->name = column->name;
+            cell_simplify(cell, column->text, value);
+        } else if (write_decode(writer, &name) && strlen(name.at) == name.len) {
+            cell->name = name.at;
+        } else {
             return row_fail(&writer->error, "value", "has a member with an invalid name");
         }
-        writer->cells[row.cells_count++] = (meshsync_cell){
-            .name = name.at,
-            .type.kind = value.at[0] == 'n' ? MESHSYNC_KIND_NULL : MESHSYNC_KIND_JSON,
-            .bytes = span_bytes(value)};
     }
-    return row_check(&writer->error,
-                     meshsync_table_put(writer->target->table->handle, txn, &row, &error), &error);
+    return row_check(&writer->error, meshsync_table_put(target->table->handle, txn, &row, &error),
+                     &error);
 }
 
 static bool write_value(struct source_writer *writer, meshsync_txn *txn,

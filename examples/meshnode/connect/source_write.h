@@ -10,11 +10,20 @@
 /* Open collections. A source that alternates between more opens them again. */
 enum { SOURCE_TARGETS_MAX = 1024 };
 
+/* A column whose usual values need no conversion from JSON. */
+struct source_column {
+    char *name; /* NULL for any other column. */
+    size_t name_len;
+    bool text; /* It holds strings, or else integers. */
+};
+
 struct source_target {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     struct tables tables; /* Holds only this collection. */
     const struct open_table *table;
-    int32_t type;      /* 0 if the collection does not exist. */
+    int32_t type;                  /* 0 if the collection does not exist. */
+    struct source_column *columns; /* In the table's order. */
+    size_t columns_count;
     uint64_t revision; /* Of the columns. */
     uint64_t round;    /* When the members above were checked. */
 };
