@@ -21,7 +21,7 @@ struct consumer {
     struct kafka_position position;
     bool moved;    /* The position is not yet committed. */
     bool reassign; /* The topic may have changed unnoticed. */
-    struct text text, acknowledged;
+    struct text id, acknowledged;
     int64_t lag, group_due_ms;
     size_t taken_bytes;
 };
@@ -102,7 +102,7 @@ static void consumer_message(struct consumer *consumer, const rd_kafka_message_t
         }
         return;
     }
-    struct text *id = &consumer->text;
+    struct text *id = &consumer->id;
     id->len = 0;
     text_add_str(id, kafka->topic_name);
     text_add_str(id, "/");
@@ -178,9 +178,10 @@ static void consumer_commit(struct consumer *consumer)
     const int64_t begin_ms = driver_now_ms();
     if (consumer->moved) {
         consumer->moved = false;
-        consumer->text.len = 0;
-        kafka_position_write(&consumer->position, kafka->topic_name, &consumer->text);
-        driver_commit(&kafka->driver, text_str(&consumer->text));
+        text_add_str(&kafka->driver.out, "{\"commit\":");
+        kafka_position_write(&consumer->position, kafka->topic_name, &kafka->driver.out);
+        /* After a restart, the partitions interleave differently. */
+        text_add_str(&kafka->driver.out, ",\"repeatable\":false}\n");
     }
     uint64_t behind = kafka->end_offsets_sum;
     for (int i = 0; i < consumer->position.count; i++) {
