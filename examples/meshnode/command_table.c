@@ -424,7 +424,7 @@ static const struct cli_command commands[] = {
      0, CLI_RUNNING, 1, 1, cmd_connector_resync},
     {"connector dead-letters", "[NAME]", "Show the rejected messages, oldest first", NULL, 0,
      CLI_PRINTS, 0, 1, cmd_connector_dead_letters},
-    {"connector retry", "NAME", "Send the current values of a sink's rejected keys", NULL, 0,
+    {"connector retry", "NAME", "Try a connector's dead letters again, oldest first", NULL, 0,
      CLI_RUNNING, 1, 1, cmd_connector_retry},
     {"connector discard", "NAME", "Delete the dead letters of a connector", NULL, 0, CLI_WRITES, 1,
      1, cmd_connector_discard},

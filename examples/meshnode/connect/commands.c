@@ -178,13 +178,6 @@ static int command_act(struct cli_context *ctx, const char *name, enum connector
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    if (action == CONNECTOR_DO_RETRY && strncmp(at.label, "sink/", strlen("sink/")) != 0) {
-        return cli_fail(
-            ctx, MESHSYNC_E_STATE,
-            "a source's dead letters cannot be retried, because they could overwrite newer data; "
-            "send corrected messages upstream, or run 'meshnode connector resync %s'",
-            at.label);
-    }
     if (action != CONNECTOR_DO_RESTART && at.state == CONNECTOR_STANDBY) {
         return cli_fail(
             ctx, MESHSYNC_E_STATE,

@@ -130,7 +130,6 @@ static bool take_commit(struct source *source, const struct source_line *line)
     /* An empty transaction may come before the one that was interrupted. */
     source->skip = source->open_count > 0 ? 0 : source->skip;
     source->open_count = source->open_bytes = 0;
-    source->backlog = false;
     if (!queue_add(source, line, source->skip)) {
         return false;
     }
@@ -239,6 +238,10 @@ static bool source_idle(struct source *source)
         return record_wait(source->record, false, &output, 1, -1);
     }
     if (source->submitted < source->complete) {
+        if (!source->backlog &&
+            source->delay_ms == 0) { /* A busy source that keeps up has no lag. */
+            connector_behind(source->connector, local_now_us() / 1000);
+        }
         return source_step(source);
     }
     if (source->committing) {

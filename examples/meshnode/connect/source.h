@@ -60,7 +60,7 @@ struct source {
     bool serial;  /* The next commit must not overlap another. */
     int delay_ms; /* The last wait for the store, or 0 if it takes commits. */
     bool behind;  /* Reported to connector_behind(). */
-    bool backlog; /* The driver has reported a lag since its last commit. */
+    bool backlog; /* The driver's last lag was not 0. */
 };
 
 /* ---- source_commit.c ---- */
