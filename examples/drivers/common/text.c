@@ -137,14 +137,19 @@ void text_add_bytes(struct text *text, struct span bytes)
     }
 }
 
-void text_add_b64(struct text *text, struct span bytes)
+void text_add_base64url(struct text *text, struct span bytes)
 {
     const int variant = sodium_base64_VARIANT_URLSAFE_NO_PADDING;
     const size_t size = sodium_base64_encoded_len(bytes.len, variant);
-    text_add_str(text, "{\"b64\":\"");
     (void)sodium_bin2base64(text_reserve(text, size), size, (const unsigned char *)bytes.data,
                             bytes.len, variant);
     text->len += size - 1;
+}
+
+void text_add_b64(struct text *text, struct span bytes)
+{
+    text_add_str(text, "{\"b64\":\"");
+    text_add_base64url(text, bytes);
     text_add_str(text, "\"}");
 }
 

@@ -46,6 +46,8 @@ void text_add_quoted(struct text *text, struct span string);
 /* Adds a JSON string if the bytes are UTF-8, and {"b64":"..."} otherwise. */
 void text_add_bytes(struct text *text, struct span bytes);
 void text_add_b64(struct text *text, struct span bytes);
+/* Adds only the encoded bytes, without padding or quotes. */
+void text_add_base64url(struct text *text, struct span bytes);
 /* Adds valid JSON, with spaces in place of its line breaks. */
 void text_add_json(struct text *text, struct span json);
 
