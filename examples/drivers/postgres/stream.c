@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Follows the replication stream, and confirms what the node has acknowledged.
+ *
+ * A server that was restored together with its slot reuses LSNs for other transactions. The stream
+ * therefore starts at the last transaction that the node has, unless the slot has confirmed it. That
+ * transaction must come again, and no other may precede the position.
+ */
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "drivers/postgres/source.h"
+
+enum {
+    IDLE_WAL_BYTES = 16 << 20, /* One WAL segment: the server frees nothing smaller. */
+    STATUS_MS_MAX = 10000,     /* As PostgreSQL's own subscriber. */
+    CONFIRM_MS = 100           /* Acknowledgements within this time share a status message. */
+};
+
+struct stream {
+    struct pg_source *source;
+    uint64_t received, acknowledged;
+    uint64_t checked;    /* The fingerprint covers the transactions before this LSN. */
+    uint64_t commit_lsn; /* Of the open transaction, or 0. */
+    bool replay, skipping, has_changes, ended;
+    int64_t lag, status_ms, status_due_ms, check_due_ms, lag_due_ms;
+};
+
+static const char restored[] = "the server was restored to an earlier state";
+static const char changed[] = "the published tables changed";
+
+static void send_status(struct stream *stream, uint64_t confirmed)
+{
+    PGconn *connection = stream->source->stream;
+    const uint64_t since_2000_us = (uint64_t)(time(NULL) - 946684800) * 1000000;
+    const uint64_t fields[] = {stream->received, confirmed, confirmed, since_2000_us};
+    uint8_t message[2 + sizeof fields] = {'r'};
+    for (size_t i = 0; i < sizeof fields; i++) {
+        message[1 + i] = (uint8_t)(fields[i / 8] >> (56 - 8 * (i % 8)));
+    }
+    if (PQputCopyData(connection, (const char *)message, sizeof message) != 1 ||
+        PQflush(connection) != 0) {
+        pg_fail(connection, NULL);
+    }
+}
+
+static void check_catalog(struct stream *stream)
+{
+    stream->checked = pg_source_wal_end(stream->source);
+    if (pg_catalog_changed(stream->source)) {
+        pg_source_resync(stream->source, changed);
+    }
+    stream->check_due_ms = driver_now_ms() + stream->source->check_ms;
+}
+
+/* ---- Messages ---- */
+
+static void on_keepalive(struct stream *stream, const struct pg_message *message)
+{
+    struct pg_source *source = stream->source;
+    if (stream->commit_lsn == 0) {
+        stream->received = message->lsn;
+        if (stream->replay && message->lsn > source->position.last_lsn) {
+            pg_source_resync(source, restored);
+        }
+        if (message->lsn >= source->position.lsn + IDLE_WAL_BYTES) {
+            source->position.lsn = message->lsn;
+            pg_source_commit(source);
+        }
+    }
+    if (message->wants_reply) {
+        /* A server that shuts down waits until all its WAL is confirmed, or, if the client
+         * confirms nothing, until it is received. */
+        send_status(stream, stream->acknowledged);
+        send_status(stream, 0);
+    }
+}
+
+static void on_begin(struct stream *stream, const struct pg_message *message)
+{
+    const struct pg_position *at = &stream->source->position;
+    if (stream->replay && (message->lsn != at->last_lsn || message->time_us != at->last_time_us)) {
+        pg_source_resync(stream->source, restored);
+    }
+    stream->commit_lsn = message->lsn;
+    stream->skipping = stream->replay;
+    stream->replay = stream->has_changes = false;
+}
+
+static void on_commit(struct stream *stream, const struct pg_message *message)
+{
+    struct pg_source *source = stream->source;
+    if (stream->has_changes) {
+        source->position = (struct pg_position){message->lsn, stream->commit_lsn, message->time_us};
+        pg_rows_commit(&source->rows);
+        pg_source_commit(source);
+    }
+    stream->received = message->lsn;
+    stream->commit_lsn = 0;
+}
+
+static void on_relation(struct stream *stream, const struct pg_message *message)
+{
+    const struct pg_table *table = pg_catalog_find(stream->source, message->relation);
+    if (stream->commit_lsn >= stream->checked) {
+        check_catalog(stream);
+    }
+    if (table == NULL) {
+        return; /* A partition whose changes are published as its root's. */
+    }
+    /* The message describes the table as it was then, and the catalog as it is now. */
+    bool same = table->count == message->after.count;
+    for (size_t i = 0; same && i < table->count; i++) {
+        same = span_is(message->after.values[i].text, table->columns[i].name) &&
+               message->types[i] == table->columns[i].type_oid;
+    }
+    if (!same) {
+        pg_source_resync(stream->source, changed);
+    }
+}
+
+static void on_change(struct stream *stream, struct pg_message *message)
+{
+    struct pg_source *source = stream->source;
+    if (stream->skipping) {
+        return;
+    }
+    const struct pg_table *table = pg_catalog_find(source, message->relation);
+    const char *problem =
+        stream->commit_lsn < source->position.lsn ? restored
+        : table == NULL                           ? changed
+                        : pg_rows_change(&source->rows, table, &message->before, &message->after);
+    if (problem != NULL) {
+        pg_source_resync(source, problem);
+    }
+    stream->has_changes = true;
+}
+
+/* Handles a message that libpq has buffered. Returns false if there is none. */
+static bool next_message(struct stream *stream)
+{
+    struct pg_source *source = stream->source;
+    struct pg_message *message = &source->message;
+    char *bytes = NULL;
+    const int len = PQgetCopyData(source->stream, &bytes, 1);
+    if (len == 0) {
+        return false;
+    }
+    if (len < 0) {
+        pg_fail(source->stream, len == -1 ? PQgetResult(source->stream) : NULL);
+    }
+    if (!pg_parse_message((struct span){bytes, (size_t)len}, message)) {
+        driver_fail(
+            DRIVER_FATAL,
+            "the server sent a malformed replication message; run 'meshnode connector resync'");
+    }
+    switch (message->kind) {
+    case PG_KEEPALIVE: on_keepalive(stream, message); break;
+    case PG_BEGIN: on_begin(stream, message); break;
+    case PG_COMMIT: on_commit(stream, message); break;
+    case PG_RELATION: on_relation(stream, message); break;
+    case PG_INSERT:
+    case PG_UPDATE:
+    case PG_DELETE: on_change(stream, message); break;
+    case PG_TRUNCATE: pg_source_resync(source, "a table was truncated");
+    default: break;
+    }
+    PQfreemem(bytes);
+    return true;
+}
+
+/* ---- The loop ---- */
+
+static void read_acks(struct stream *stream)
+{
+    struct span line;
+    while (driver_next_line(stream->source->driver, &line)) {
+        const uint64_t lsn = pg_position_lsn(scan_member(line, "ack"), "lsn");
+        if (lsn > stream->acknowledged && lsn <= stream->source->position.lsn) {
+            const int64_t soon_ms = driver_now_ms() + CONFIRM_MS;
+            stream->acknowledged = lsn;
+            stream->status_due_ms =
+                soon_ms < stream->status_due_ms ? soon_ms : stream->status_due_ms;
+        }
+    }
+}
+
+static void run_timers(struct stream *stream)
+{
+    struct driver *driver = stream->source->driver;
+    const int64_t now_ms = driver_now_ms();
+    if (now_ms >= stream->status_due_ms) {
+        send_status(stream, stream->acknowledged);
+        stream->status_due_ms = now_ms + stream->status_ms;
+    }
+    if (now_ms >= stream->check_due_ms) {
+        check_catalog(stream);
+    }
+    if (now_ms >= stream->lag_due_ms && driver->out.len == 0) {
+        const uint64_t end = pg_source_wal_end(stream->source);
+        const uint64_t sent = stream->source->position.lsn;
+        const uint64_t done = stream->received > sent ? stream->received : sent;
+        const int64_t lag = end > done ? (int64_t)(end - done) : 0;
+        if (lag != stream->lag) {
+            driver_lag(driver, lag);
+        }
+        stream->lag = lag;
+        stream->lag_due_ms = now_ms + STATUS_MS_MAX;
+    }
+}
+
+/* Under back-pressure, the server is not read, but still gets its status messages. */
+static void exchange(struct stream *stream, bool needs_input)
+{
+    struct pg_source *source = stream->source;
+    const bool written = driver_flush_within(source->driver, 0);
+    struct pollfd fds[] = {{0, POLLIN, 0},
+                           {written ? -1 : 1, POLLOUT, 0},
+                           {needs_input ? PQsocket(source->stream) : -1, POLLIN, 0}};
+    const int64_t due_ms =
+        stream->status_due_ms < stream->check_due_ms ? stream->status_due_ms : stream->check_due_ms;
+    const int64_t wait_ms = written && !needs_input ? 0 : due_ms - driver_now_ms();
+    if (poll(fds, 3, wait_ms > 0 ? (int)wait_ms : 0) < 0 && errno != EINTR) {
+        driver_fail(DRIVER_RETRY, "cannot wait for input: %s", strerror(errno));
+    }
+    stream->ended = fds[0].revents != 0 && !driver_fill(source->driver);
+    if (fds[2].revents != 0 && PQconsumeInput(source->stream) != 1) {
+        pg_fail(source->stream, NULL);
+    }
+}
+
+void pg_stream_follow(struct pg_source *source, bool replay)
+{
+    struct stream stream = {.source = source, .replay = replay, .lag = -1};
+    PGresult *result = pg_query(
+        source->sql, "SELECT max(setting) FROM pg_settings WHERE name = 'wal_sender_timeout'", NULL,
+        NULL);
+    const int64_t quarter_ms = strtoll(PQgetvalue(result, 0, 0), NULL, 10) / 4;
+    PQclear(result);
+    stream.status_ms = quarter_ms > 0 && quarter_ms < STATUS_MS_MAX ? quarter_ms : STATUS_MS_MAX;
+    while (!stream.ended) {
+        bool needs_input = false;
+        read_acks(&stream);
+        run_timers(&stream);
+        while (!needs_input && source->driver->out.len < PG_FLUSH_BYTES) {
+            needs_input = !next_message(&stream);
+        }
+        exchange(&stream, needs_input);
+    }
+}
