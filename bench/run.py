@@ -20,6 +20,7 @@ import textwrap
 
 import monitored
 import nodes
+import sinks
 from peers import files_table, http_table
 from peers import table as table_of_peers
 
@@ -29,7 +30,7 @@ DOCUMENT = os.path.join(ROOT, "docs", "reference", "performance.md")
 MARKS = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- figures end -->)", re.DOTALL)
 PLOT = "performance.svg"
 PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "session",
-            "turns", "client", "arrow", "monitored")
+            "turns", "client", "arrow", "monitored", "sinks")
 LARGE = ("read", "memory", "catchup", "heal")
 SIZE_BYTES_MAX = 3 << 19
 SIZES = {"normal": ["--puts", "10000", "--rounds", "10"],
@@ -81,6 +82,7 @@ TARGETS = {
     "client: batched": ("19", 0.8),
     "client: 64 threads singly": ("19", 0.8),
     "monitored: replication": ("20", 0.95),
+    "sinks: stalled, commits": ("21", 0.95),
 }
 
 # The tables of the manual. Each maps the name of a result to its title and its baseline.
@@ -119,6 +121,10 @@ TABLES = {
         "replicate: put to visible": ("Replication latency, median", "Copy loop"),
         "replicate: put to visible, p99": ("Replication latency, p99", "Copy loop"),
         "monitored: replication": ("Replication with metrics and audit", "meshnode without them"),
+        "sinks: stalled, commits": ("Local commits with a stalled sink", "No sink"),
+        "sinks: stalled, memory": ("Memory with a sink stalled for 1 M changes", "No sink"),
+        **{f"sinks: events, {kind}": (f"Events for a sink, {kind}", "`meshnode watch`")
+           for kind in ("text", "JSON", "rows")},
     },
     "network": {
         "replicate: wire, batches of 64": ("Bytes per put, batches of 64", "Payload size"),
@@ -372,9 +378,12 @@ def measure_all(given):
         program = os.path.join(given.build, "bench", "bench_" + name)
         if name == "monitored":
             program = os.path.join(given.build, "unaudited", "meshnode")
+        if name == "sinks":
+            program = os.path.join(given.build, "meshnode-exec")
         if not os.access(program, os.X_OK):
             sys.exit(f"{program} does not exist: run 'make benches'")
         found = (monitored.measure(given.build, given.dir) if name == "monitored"
+                 else sinks.measure(given.build, given.dir) if name == "sinks"
                  else measure(program, given.dir, options))
         if name == "memory" and not given.large:
             found.append(size(given.build, found[0]))
