@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The connection to an MQTT broker: its settings, TLS, authentication, errors and network loop. */
+#include "drivers/mqtt/mqtt.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Covers a TLS handshake on a slow link. */
+enum { CONNECT_TIMEOUT_MS = 30000 };
+
+void mqtt_check(const struct mqtt *mqtt, int code, const char *action)
+{
+    if (code != MOSQ_ERR_SUCCESS) {
+        driver_fail(DRIVER_RETRY, "cannot %s %s: %s%s", action, mqtt->url,
+                    code == MOSQ_ERR_KEEPALIVE ? "no answer within the keep-alive interval"
+                                               : mosquitto_strerror(code),
+                    mqtt->detail);
+    }
+}
+
+static void check_io(const struct mqtt *mqtt, int code)
+{
+    mqtt_check(mqtt, code, mqtt->connected ? "stay connected to" : "connect to");
+}
+
+static void on_log(struct mosquitto *client, void *user, int level, const char *text)
+{
+    (void)client;
+    struct mqtt *mqtt = user;
+    if (level == MOSQ_LOG_ERR && mqtt->detail[0] == '\0') {
+        (void)snprintf(mqtt->detail, sizeof mqtt->detail, " (%s)", text);
+    }
+}
+
+static void on_connect(struct mosquitto *client, void *user, int reason, int flags,
+                       const mosquitto_property *properties)
+{
+    (void)client;
+    struct mqtt *mqtt = user;
+    if (reason != 0) {
+        bool denied =
+            reason == MQTT_RC_NOT_AUTHORIZED || reason == MQTT_RC_BAD_USERNAME_OR_PASSWORD;
+        driver_fail(DRIVER_RETRY, "cannot connect to %s: %s; check %s", mqtt->url,
+                    mosquitto_reason_string(reason),
+                    denied ? "the credentials" : "the broker's log, and that it supports MQTT 5");
+    }
+    mqtt->connected = true;
+    mqtt->session_present = (flags & 1) != 0;
+    mqtt->retain_available = 1;
+    mqtt->packet_bytes_max = MQTT_MAX_PAYLOAD;
+    uint16_t keepalive_s = 0;
+    (void)mosquitto_property_read_byte(properties, MQTT_PROP_RETAIN_AVAILABLE,
+                                       &mqtt->retain_available, false);
+    (void)mosquitto_property_read_int32(properties, MQTT_PROP_MAXIMUM_PACKET_SIZE,
+                                        &mqtt->packet_bytes_max, false);
+    (void)mosquitto_property_read_int16(properties, MQTT_PROP_SERVER_KEEP_ALIVE, &keepalive_s,
+                                        false);
+    if (keepalive_s > 0) {
+        mqtt->keepalive_s = keepalive_s;
+    }
+}
+
+static void on_disconnect(struct mosquitto *client, void *user, int reason,
+                          const mosquitto_property *properties)
+{
+    (void)client;
+    (void)properties;
+    const struct mqtt *mqtt = user;
+    if (reason < MQTT_RC_UNSPECIFIED) {
+        check_io(mqtt, reason); /* The library's own error. */
+    }
+    driver_fail(DRIVER_RETRY, "%s closed the connection: %s%s", mqtt->url,
+                mosquitto_reason_string(reason),
+                reason == MQTT_RC_SESSION_TAKEN_OVER ? "; give each node its own client_id" : "");
+}
+
+/* Returns whether the broker uses TLS. */
+static bool parse_url(struct mqtt *mqtt)
+{
+    const char *url = mqtt->url;
+    if (strchr(url, '@') != NULL) {
+        driver_fail(DRIVER_FATAL, "url must not hold credentials; use username and password_file");
+    }
+    bool tls = strncmp(url, "mqtts://", 8) == 0;
+    const char *at = tls ? url + 8 : strncmp(url, "mqtt://", 7) == 0 ? url + 7 : "";
+    size_t bracket = at[0] == '[' && strchr(at, ']') != NULL;
+    size_t len = strcspn(at + bracket, bracket ? "]" : ":/[, ");
+    text_add(&mqtt->host, at + bracket, len);
+    at += len + 2 * bracket;
+    long port = tls ? 8883 : 1883;
+    if (at[0] == ':') {
+        port = strtol(at + 1, NULL, 10);
+        at += 1 + strspn(at + 1, "0123456789");
+    }
+    if (len == 0 || at[0] != '\0' || port < 1 || port > UINT16_MAX) {
+        driver_fail(DRIVER_FATAL,
+                    "invalid url \"%s\": expected mqtt://HOST:PORT or mqtts://HOST:PORT", url);
+    }
+    mqtt->port = (int)port;
+    return tls;
+}
+
+static void check_option(int code, const char *key)
+{
+    if (code != MOSQ_ERR_SUCCESS) {
+        driver_fail(DRIVER_FATAL, "invalid %s: %s", key, mosquitto_strerror(code));
+    }
+}
+
+static void set_tls(struct mosquitto *client, struct driver *driver, bool tls)
+{
+    const char *ca = driver_get_path(driver, "ca_file");
+    const char *cert = driver_get_path(driver, "cert_file");
+    const char *key = driver_get_path(driver, "key_file");
+    if ((cert == NULL) != (key == NULL)) {
+        driver_fail(DRIVER_FATAL, "cert_file and key_file must be set together");
+    }
+    if (tls) {
+        /* libmosquitto takes a client certificate only with a CA file or directory. */
+        check_option(
+            mosquitto_tls_set(client, ca, ca == NULL ? "/etc/ssl/certs" : NULL, cert, key, NULL),
+            "ca_file, cert_file or key_file");
+        check_option(mosquitto_int_option(client, MOSQ_OPT_TLS_USE_OS_CERTS, ca == NULL), "url");
+    } else if (ca != NULL || cert != NULL) {
+        driver_fail(DRIVER_FATAL, "ca_file and cert_file need a url that starts with mqtts://");
+    }
+}
+
+void mqtt_open(struct mqtt *mqtt, struct driver *driver, const char *id, bool clean)
+{
+    const char *action = "create a client for";
+    mqtt->url = driver_require(driver, "url");
+    bool tls = parse_url(mqtt);
+    int64_t keepalive_s = driver_get_ms(driver, "keepalive", 60000) / 1000;
+    if (keepalive_s < 5 || keepalive_s > UINT16_MAX) {
+        driver_fail(DRIVER_FATAL, "invalid keepalive: expected 5s to 18h");
+    }
+    mqtt->keepalive_s = (int)keepalive_s;
+    mqtt_check(mqtt, mosquitto_lib_init(), action);
+    mqtt->client = mosquitto_new(id, clean, mqtt);
+    check_option(mqtt->client == NULL ? MOSQ_ERR_ERRNO : MOSQ_ERR_SUCCESS, "client_id");
+    mqtt_check(mqtt,
+               mosquitto_int_option(mqtt->client, MOSQ_OPT_PROTOCOL_VERSION, MQTT_PROTOCOL_V5),
+               action);
+    mqtt_check(mqtt, mosquitto_int_option(mqtt->client, MOSQ_OPT_TCP_NODELAY, 1), action);
+    /* In this mode, the library queues its packets until mosquitto_loop_write(). */
+    mqtt_check(mqtt, mosquitto_threaded_set(mqtt->client, true), action);
+    set_tls(mqtt->client, driver, tls);
+    char *password = driver_get_secret(driver, "password_file");
+    check_option(
+        mosquitto_username_pw_set(mqtt->client, driver_get(driver, "username", NULL), password),
+        "username");
+    free(password);
+    driver_settings_done(driver);
+    mosquitto_connect_v5_callback_set(mqtt->client, on_connect);
+    mosquitto_disconnect_v5_callback_set(mqtt->client, on_disconnect);
+}
+
+void mqtt_connect(struct mqtt *mqtt, const mosquitto_property *properties)
+{
+    mosquitto_log_callback_set(mqtt->client, on_log);
+    check_io(mqtt, mosquitto_connect_bind_v5(mqtt->client, text_str(&mqtt->host), mqtt->port,
+                                             mqtt->keepalive_s, NULL, properties));
+    int64_t deadline_ms = driver_now_ms() + CONNECT_TIMEOUT_MS;
+    while (!mqtt->connected) {
+        if (driver_now_ms() > deadline_ms) {
+            driver_fail(DRIVER_RETRY, "cannot connect to %s: no answer; check url and the broker",
+                        mqtt->url);
+        }
+        (void)mqtt_step(mqtt, false);
+    }
+    /* With a callback, the library would format a line for each packet. */
+    mosquitto_log_callback_set(mqtt->client, NULL);
+}
+
+static bool receive(struct mqtt *mqtt, short events)
+{
+    if ((events & ~POLLOUT) == 0) {
+        return false;
+    }
+    errno = 0; /* The library takes an old EAGAIN as the end of the data that TLS has buffered. */
+    check_io(mqtt, mosquitto_loop_read(mqtt->client, 1));
+    /* It also retries a TLS handshake forever on a connection that was reset. */
+    if ((events & (POLLERR | POLLHUP | POLLNVAL)) != 0) {
+        check_io(mqtt, MOSQ_ERR_CONN_LOST);
+    }
+    return true;
+}
+
+bool mqtt_read(struct mqtt *mqtt)
+{
+    struct pollfd broker = {.fd = mosquitto_socket(mqtt->client), .events = POLLIN};
+    return poll(&broker, 1, 0) > 0 && receive(mqtt, broker.revents);
+}
+
+bool mqtt_step(struct mqtt *mqtt, bool input)
+{
+    check_io(mqtt, mosquitto_loop_write(mqtt->client, 1));
+    struct pollfd fds[] = {
+        {.fd = mosquitto_socket(mqtt->client),
+         .events = mosquitto_want_write(mqtt->client) ? POLLIN | POLLOUT : POLLIN},
+        {.fd = input ? STDIN_FILENO : -1, .events = POLLIN},
+    };
+    /* The broker allows a ping to be half an interval late. */
+    if (poll(fds, 2, mqtt->keepalive_s * 1000 / 4) < 0 && errno != EINTR) {
+        check_io(mqtt, MOSQ_ERR_ERRNO);
+    }
+    (void)receive(mqtt, fds[0].revents);
+    check_io(mqtt, mosquitto_loop_misc(mqtt->client));
+    return fds[1].revents != 0;
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The parts of meshnode-nats, the driver for NATS JetStream. */
+#ifndef DRIVERS_JETSTREAM_H
+#define DRIVERS_JETSTREAM_H
+
+#include <nats/nats.h>
+
+#include "drivers/common/broker.h"
+
+/* Ends the process unless `status` is NATS_OK. The message is "cannot ACTION: REASON". */
+void jetstream_check(natsStatus status, const char *action);
+/* Fails unless the setting `subject` is valid. */
+void jetstream_check_subject(const char *subject, bool wildcards);
+/* Returns a setting that must be one token of a subject, or NULL. */
+const char *jetstream_get_name(struct driver *driver, const char *key);
+/* Reads the remaining settings and connects. The process ends when the connection does. */
+natsConnection *jetstream_connect(struct driver *driver);
+
+/* Both return at the end of standard input. */
+void jetstream_source(struct broker *broker);
+void jetstream_sink(struct broker *broker);
+
+#endif

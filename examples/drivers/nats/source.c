@@ -1,0 +1,382 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The NATS source: an ephemeral pull consumer that starts after the stored sequence number. The
+ * ordered consumer of libnats is not used, because it skips trimmed messages without an error.
+ * After the first pull, only the subscription's thread uses this file's state and the output.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "drivers/common/topic.h"
+#include "drivers/nats/jetstream.h"
+
+enum {
+    /* One pull is all that the driver buffers under back-pressure. */
+    PULL_MESSAGES = 8192,
+    PULL_BYTES = 8 << 20,
+    /* An idle source checks its stream this often. */
+    PULL_EXPIRES_MS = 5000,
+    /* Allows for the election of a stream's leader. */
+    REQUEST_TIMEOUT_MS = 15000,
+    /* The server then removes the consumer of a driver that died or is blocked. */
+    CONSUMER_IDLE_MS = 60000,
+};
+
+static const int64_t NS_PER_MS = 1000000;
+
+/* No message up to `sequence` is later than `time_ns`, unless the stream was replaced. */
+struct position {
+    uint64_t sequence;
+    int64_t time_ns;
+};
+
+static struct {
+    struct broker *broker;
+    struct driver *driver;
+    const char *stream, *filter;
+    bool strip_prefix, skip_gaps;
+    natsConnection *connection;
+    natsInbox *inbox;
+    jsCtx *js;
+    jsConsumerInfo *consumer;
+    struct position at;
+    struct position end; /* Of the stream, before the current pull. */
+    bool placed;         /* False while `at` means the oldest message, whichever that is. */
+    bool following;      /* A pull waits at the end of the stream, so it misses nothing. */
+    bool uncommitted;
+    uint64_t hole; /* The first sequence number that the open transaction skips, or 0. */
+    uint64_t delivered, pull_limit, pending;
+    int64_t pulled_ms;
+    struct text pull_subject, scratch, key;
+} source;
+
+static jsStreamInfo *stream_info(void)
+{
+    jsStreamInfo *info = NULL;
+    natsStatus status = js_GetStreamInfo(&info, source.js, source.stream, NULL, NULL);
+    if (status == NATS_NOT_FOUND) {
+        driver_fail(DRIVER_RETRY, "stream %s does not exist; create it", source.stream);
+    }
+    if (status == NATS_NO_RESPONDERS) {
+        driver_fail(DRIVER_RETRY,
+                    "JetStream does not answer; enable it on the server, and check domain");
+    }
+    jetstream_check(status, "look up the stream");
+    return info;
+}
+
+static struct position end_of(const jsStreamInfo *info)
+{
+    int64_t last_ns = info->State.LastTime;
+    return (struct position){info->State.LastSeq,
+                             last_ns > info->Created ? last_ns : info->Created};
+}
+
+static void check_retained(const jsStreamInfo *info, uint64_t wanted)
+{
+    uint64_t first = info->State.FirstSeq;
+    if (first <= wanted) {
+        return;
+    }
+    if (!source.skip_gaps) {
+        driver_fail(DRIVER_FATAL,
+                    "stream %s discarded messages %" PRIu64 " to %" PRIu64
+                    " before they were read; run 'meshnode connector resync source/%s', or set "
+                    "on_gap = skip",
+                    source.stream, wanted, first - 1, source.driver->name);
+    }
+    driver_log("skipping messages %" PRIu64 " to %" PRIu64 ", which stream %s discarded", wanted,
+               first - 1, source.stream);
+}
+
+static void commit(void)
+{
+    if (!source.uncommitted) {
+        return;
+    }
+    if (source.hole != 0) {
+        jsStreamInfo *info = stream_info();
+        check_retained(info, source.hole);
+        jsStreamInfo_Destroy(info);
+    }
+    source.scratch.len = 0;
+    text_add_str(&source.scratch, "{\"stream\":");
+    text_add_quoted(&source.scratch, span_of(source.stream));
+    text_printf(&source.scratch, ",\"sequence\":%" PRIu64 ",\"time_ns\":%" PRId64 "}",
+                source.at.sequence, source.at.time_ns);
+    driver_commit(source.driver, text_str(&source.scratch));
+    driver_lag(source.driver, (int64_t)source.pending);
+    driver_flush(source.driver);
+    source.hole = 0;
+    source.uncommitted = false;
+}
+
+static void advance(struct position to)
+{
+    source.at.sequence = to.sequence;
+    source.at.time_ns = to.time_ns > source.at.time_ns ? to.time_ns : source.at.time_ns;
+    source.placed = true;
+    source.uncommitted = true;
+}
+
+static void pull(void)
+{
+    commit();
+    jsStreamInfo *info = stream_info();
+    source.following =
+        source.following && driver_now_ms() - source.pulled_ms < PULL_EXPIRES_MS * 3 / 2;
+    if (source.placed && !source.following) {
+        check_retained(info, source.at.sequence + 1);
+    }
+    source.end = end_of(info);
+    jsStreamInfo_Destroy(info);
+    source.following |= source.filter != NULL && source.end.sequence == source.at.sequence;
+    source.pulled_ms = driver_now_ms();
+    source.pull_limit = source.delivered + PULL_MESSAGES;
+    char request[128];
+    (void)snprintf(request, sizeof request,
+                   "{\"batch\":%d,\"max_bytes\":%" PRId64 ",\"expires\":%" PRId64 "}",
+                   PULL_MESSAGES, PULL_BYTES + natsConnection_GetMaxPayload(source.connection),
+                   PULL_EXPIRES_MS * NS_PER_MS);
+    jetstream_check(natsConnection_PublishRequestString(
+                        source.connection, text_str(&source.pull_subject), source.inbox, request),
+                    "request messages");
+}
+
+/* Moves the position past messages that the filter excludes. Otherwise their removal from the
+ * stream would later look like a gap. */
+static void on_idle(void)
+{
+    jsConsumerInfo *info = NULL;
+    jetstream_check(
+        js_GetConsumerInfo(&info, source.js, source.stream, source.consumer->Name, NULL, NULL),
+        "look up the stream's consumer");
+    if (info->Delivered.Consumer != source.delivered) {
+        driver_fail(DRIVER_RETRY, "messages from NATS were lost in transit; reading them again");
+    }
+    source.following = source.filter != NULL && info->NumPending == 0;
+    if (info->NumPending == 0 && (source.following || source.skip_gaps) &&
+        source.end.sequence > source.at.sequence) {
+        advance(source.end);
+    }
+    jsConsumerInfo_Destroy(info);
+    pull();
+}
+
+static void on_status(natsMsg *msg)
+{
+    const char *code = NULL;
+    const char *text = NULL;
+    (void)natsMsgHeader_Get(msg, "Status", &code);
+    (void)natsMsgHeader_Get(msg, "Description", &text);
+    if (span_is(span_of(code), "408")) {
+        on_idle();
+    } else if (span_is(span_of(text), "Message Size Exceeds MaxBytes")) {
+        if (source.pull_limit == source.delivered + PULL_MESSAGES) {
+            driver_fail(DRIVER_RETRY,
+                        "a stored message exceeds the server's max_payload; raise it");
+        }
+        source.following = false;
+        pull();
+    } else if (!span_is(span_of(text), "Batch Completed")) {
+        driver_fail(DRIVER_RETRY, "NATS stopped delivering stream %s: %s", source.stream,
+                    text != NULL ? text : "the consumer is gone");
+    }
+}
+
+static void decode(natsMsg *msg, uint64_t sequence)
+{
+    const char *subject = natsMsg_GetSubject(msg);
+    size_t len = (size_t)natsMsg_GetDataLength(msg);
+    source.scratch.len = 0;
+    text_printf(&source.scratch, "%s/%" PRIu64, source.stream, sequence);
+    struct broker_input input = {
+        .id = text_str(&source.scratch),
+        .key = source.strip_prefix ? topic_key(&source.key, TOPIC_NATS, source.filter, subject)
+                                   : span_of(subject),
+        .body = {len > 0 ? natsMsg_GetData(msg) : NULL, len},
+    };
+    const char **names = NULL;
+    int count = 0;
+    natsStatus status = natsMsgHeader_Keys(msg, &names, &count);
+    if (status == NATS_NO_MEMORY) {
+        jetstream_check(status, "read headers");
+    }
+    /* libnats cannot parse a header with an empty value, which is legal. A sink sends none, so
+     * this is no echo, and only an empty body needs its headers. */
+    if (status != NATS_OK && status != NATS_NOT_FOUND && len == 0) {
+        driver_reject(source.driver, input.id, "the message has unreadable headers and no body",
+                      span_of(subject));
+        return;
+    }
+    for (int i = 0; i < count; i++) {
+        const char *value = NULL;
+        if (natsMsgHeader_Get(msg, names[i], &value) == NATS_OK) {
+            broker_input_header(&input, span_of(names[i]), span_of(value));
+        }
+    }
+    free((void *)names);
+    broker_decode(source.broker, &input);
+}
+
+static void on_data(natsMsg *msg)
+{
+    jsMsgMetaData *meta = NULL;
+    jetstream_check(natsMsg_GetMetaData(&meta, msg), "read the position of a message");
+    if (meta->Sequence.Consumer != ++source.delivered ||
+        meta->Sequence.Stream <= source.at.sequence) {
+        driver_fail(DRIVER_RETRY, "messages from NATS arrived out of order; reading them again");
+    }
+    if (source.placed && !source.following && source.hole == 0 &&
+        meta->Sequence.Stream > source.at.sequence + 1) {
+        source.hole = source.at.sequence + 1;
+    }
+    decode(msg, meta->Sequence.Stream);
+    advance((struct position){meta->Sequence.Stream, meta->Timestamp});
+    source.pending = meta->NumPending;
+    source.following = source.filter != NULL && meta->NumPending == 0;
+    jsMsgMetaData_Destroy(meta);
+    if (source.delivered == source.pull_limit) {
+        source.following = false;
+        pull();
+    }
+}
+
+static void on_message(natsConnection *connection, natsSubscription *subscription, natsMsg *msg,
+                       void *user)
+{
+    (void)connection;
+    (void)user;
+    if (msg == NULL) {
+        /* libnats reports a silence only once, so this driver could not detect another. */
+        driver_fail(DRIVER_RETRY, "NATS stopped delivering stream %s", source.stream);
+    }
+    if (span_of(natsMsg_GetReply(msg)).len == 0) {
+        on_status(msg);
+    } else {
+        on_data(msg);
+    }
+    natsMsg_Destroy(msg);
+    int waiting = 0;
+    jetstream_check(natsSubscription_GetPending(subscription, &waiting, NULL), "read from NATS");
+    if (waiting == 0 || broker_batch_full(source.broker)) {
+        commit();
+    }
+}
+
+/* Compares the times of messages and not of the stream's creation, which also detects a server
+ * that lost its last messages and reused their numbers. */
+static bool is_replaced(const jsStreamInfo *info)
+{
+    if (info->State.LastSeq < source.at.sequence) {
+        return true;
+    }
+    if (info->State.Msgs == 0 || info->State.FirstSeq > source.at.sequence) {
+        return false;
+    }
+    natsMsg *msg = NULL;
+    natsStatus status = js_GetMsg(&msg, source.js, source.stream, source.at.sequence, NULL, NULL);
+    if (status == NATS_NOT_FOUND) {
+        return info->State.FirstTime > source.at.time_ns;
+    }
+    jetstream_check(status, "read the message at the stored position");
+    bool later = natsMsg_GetTime(msg) > source.at.time_ns;
+    natsMsg_Destroy(msg);
+    return later;
+}
+
+static void resume(const jsStreamInfo *info)
+{
+    struct span stored = source.driver->position;
+    int64_t sequence = 0;
+    if (!scan_string(scan_member(stored, "stream"), &source.scratch) ||
+        !span_is(text_span(&source.scratch), source.stream) ||
+        !scan_int(scan_member(stored, "sequence"), &sequence) || sequence < 0 ||
+        !scan_int(scan_member(stored, "time_ns"), &source.at.time_ns)) {
+        driver_fail(DRIVER_FATAL,
+                    "the stored position is not one of stream %s; run 'meshnode connector resync "
+                    "source/%s'",
+                    source.stream, source.driver->name);
+    }
+    source.at.sequence = (uint64_t)sequence;
+    source.placed = true;
+    if (is_replaced(info)) {
+        driver_fail(DRIVER_FATAL,
+                    "stream %s was recreated or lost its last messages; run 'meshnode connector "
+                    "resync source/%s'",
+                    source.stream, source.driver->name);
+    }
+}
+
+static void consume(bool latest)
+{
+    jsStreamInfo *info = stream_info();
+    if (info->Config->Retention != js_LimitsPolicy) {
+        driver_fail(DRIVER_FATAL,
+                    "stream %s removes messages once they are read, so a crash would lose them; "
+                    "use a stream with limits retention",
+                    source.stream);
+    }
+    if (source.driver->position.data != NULL) {
+        resume(info);
+    } else if (latest || info->State.Msgs == 0) {
+        advance(end_of(info));
+        commit();
+    }
+    jsStreamInfo_Destroy(info);
+    jsConsumerConfig config;
+    jetstream_check(jsConsumerConfig_Init(&config), "create a consumer");
+    config.DeliverPolicy = js_DeliverByStartSequence;
+    config.OptStartSeq = source.at.sequence + 1;
+    config.AckPolicy = js_AckNone;
+    config.ReplayPolicy = js_ReplayInstant;
+    config.FilterSubject = source.filter;
+    config.InactiveThreshold = CONSUMER_IDLE_MS * NS_PER_MS;
+    config.MemoryStorage = true;
+    config.Replicas = 1;
+    jetstream_check(js_AddConsumer(&source.consumer, source.js, source.stream, &config, NULL, NULL),
+                    "create a consumer");
+}
+
+void jetstream_source(struct broker *broker)
+{
+    struct driver *driver = broker->driver;
+    source.broker = broker;
+    source.driver = driver;
+    (void)driver_require(driver, "stream");
+    source.stream = jetstream_get_name(driver, "stream");
+    source.filter = driver_get(driver, "subject", NULL);
+    if (source.filter != NULL) {
+        jetstream_check_subject(source.filter, true);
+    }
+    source.strip_prefix = driver_get_bool(driver, "strip_prefix", false);
+    if (source.strip_prefix &&
+        (source.filter == NULL || strpbrk(source.filter, topic_wildcards(TOPIC_NATS)) == NULL)) {
+        driver_fail(DRIVER_FATAL, "strip_prefix needs a subject with a wildcard, such as orders.>");
+    }
+    source.skip_gaps = driver_get_choice(driver, "on_gap", "fail|skip") == 1;
+    bool latest = driver_get_choice(driver, "from", "earliest|latest") == 1;
+    const char *domain = jetstream_get_name(driver, "domain");
+    source.connection = jetstream_connect(driver);
+
+    jsOptions options = {.Domain = domain, .Wait = REQUEST_TIMEOUT_MS};
+    jetstream_check(natsConnection_JetStream(&source.js, source.connection, &options),
+                    "use JetStream");
+    consume(latest);
+    text_printf(&source.pull_subject, "$JS.%s%sAPI.CONSUMER.MSG.NEXT.%s.%s",
+                domain != NULL ? domain : "", domain != NULL ? "." : "", source.stream,
+                source.consumer->Name);
+    natsSubscription *subscription = NULL;
+    jetstream_check(natsInbox_Create(&source.inbox), "create an inbox");
+    jetstream_check(natsConnection_SubscribeTimeout(&subscription, source.connection, source.inbox,
+                                                    PULL_EXPIRES_MS + REQUEST_TIMEOUT_MS,
+                                                    on_message, NULL),
+                    "subscribe");
+    jetstream_check(natsSubscription_SetPendingLimits(subscription, -1, -1), "subscribe");
+    driver_ready(driver);
+    pull();
+    /* The stream keeps its messages whether or not the node has acknowledged them. */
+    struct span line;
+    while (driver_next_line(driver, &line) || driver_fill(driver)) {
+    }
+}

@@ -1,0 +1,683 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""meshnode-pulsar, the driver for Apache Pulsar, and an example of a driver in Python.
+
+It has three parts: the protocol of docs/reference/drivers.md, which any driver needs; the message
+formats of docs/guides/brokers.md, which mirror examples/drivers/common; and Pulsar itself.
+"""
+
+from __future__ import annotations
+
+import base64
+import concurrent.futures
+import dataclasses
+import functools
+import importlib
+import json
+import logging
+import os
+import re
+import sys
+import threading
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, NoReturn
+
+# The driver protocol
+
+RETRY, FATAL = 1, 2  # Exit codes: the node starts the driver again, or waits for an operator.
+LETTER_BYTES = 64 << 10  # The node keeps no more of a dead letter.
+
+
+def fail(code: int, message: str) -> NoReturn:
+    """Ends the process from any thread. The node shows the message in its status."""
+    print(message, file=sys.stderr, flush=True)
+    os._exit(code)
+
+
+def spawn(function: Callable[[], object]) -> None:
+    threading.Thread(target=function, daemon=True).start()
+
+
+def to_json(value: object) -> str:
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+
+
+def write(*lines: str) -> None:
+    """Blocks under back-pressure. One thread at a time may call it."""
+    data = memoryview("".join(line + "\n" for line in lines).encode())
+    while data:
+        data = data[os.write(sys.stdout.fileno(), data):]
+
+
+def utf8(data: bytes) -> str | None:
+    try:
+        return data.decode()
+    except UnicodeDecodeError:
+        return None
+
+
+def to_b64(data: bytes) -> str:
+    return base64.urlsafe_b64encode(data).decode().rstrip("=")
+
+
+def from_b64(text: bytes | None, alphabet: bytes = b"-_") -> bytes | None:
+    try:
+        return None if text is None else base64.b64decode(
+            text + b"=" * (-len(text) % 4), alphabet, validate=True)
+    except ValueError:
+        return None
+
+
+def text_or_b64(data: bytes) -> object:
+    text = utf8(data)
+    return {"b64": to_b64(data)} if text is None else text
+
+
+class Settings:
+    """Each key is read once, so that the remaining ones are unknown."""
+
+    def __init__(self, values: dict[str, str]) -> None:
+        self.unused = dict(values)
+
+    def get(self, key: str) -> str | None:
+        return self.unused.pop(key, None)
+
+    def require(self, key: str) -> str:
+        return self.get(key) or fail(FATAL, f"the setting '{key}' is required")
+
+    def choice(self, key: str, *choices: str) -> str:
+        value = self.unused.pop(key, choices[0])
+        if value not in choices:
+            fail(FATAL, f"invalid {key} '{value}': expected {' or '.join(choices)}")
+        return value
+
+    def path(self, key: str) -> str | None:
+        path = self.get(key)
+        if path is not None and not (os.path.isfile(path) and os.access(path, os.R_OK)):
+            fail(FATAL, f"cannot read {key} '{path}'; check the path and its permissions")
+        return path
+
+    def secret(self, key: str) -> str | None:
+        path = self.path(key)
+        return path and (utf8(Path(path).read_bytes().rstrip(b"\r\n"))
+                         or fail(FATAL, f"{key} '{path}' is empty or not text"))
+
+    def done(self) -> None:
+        for key in self.unused:
+            fail(FATAL, f"unknown setting '{key}' for the pulsar driver")
+
+
+# The message formats. Values stay JSON text, so that numbers keep all their digits.
+
+NAME_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX = 64, 478, 4 << 20  # The store's limits.
+# Together, these keep a transaction below the size that the node would commit in parts.
+BATCH_BYTES, OPERATION_BYTES_MAX = 256 << 10, 7 << 20
+TYPES = ("bytes", "json", "int", "float", "msgpack", "array", "row", "counter", "set", "map")
+ATTRIBUTES = ("specversion", "id", "source", "type", "subject", "time")
+DECODER = json.JSONDecoder(parse_int=len, parse_float=len, parse_constant=int)  # int refuses NaN.
+MEMBER = re.compile(r'\s*[{,]\s*("(?:[^"\\]|\\.)*")\s*:\s*')
+
+
+class Rejected(Exception):
+    """The message or event becomes a dead letter."""
+
+
+@dataclasses.dataclass
+class Message:
+    key: bytes | None
+    body: bytes | None
+    headers: dict[str, str] = dataclasses.field(default_factory=dict)
+
+
+def is_json(data: bytes) -> bool:
+    try:
+        value = DECODER.decode(data.decode())
+        if b"\\ud" in data or b"\\uD" in data:
+            to_json(value).encode()  # Refuses half a surrogate pair.
+    except (ValueError, RecursionError):
+        return False
+    return True
+
+
+def members(text: str | None) -> dict[str, str]:
+    """The members of a valid JSON object, each as JSON text. Other values have none."""
+    found: dict[str, str] = {}
+    end = 0
+    while text and (match := MEMBER.match(text, end)):
+        end = DECODER.raw_decode(text, match.end())[1]
+        found.setdefault(json.loads(match[1]), text[match.end():end])
+    return found
+
+
+def string_of(text: str | None) -> str:
+    return str(json.loads(text)) if text and text[0] == '"' else ""
+
+
+def bytes_of(text: str | None) -> bytes | None:
+    """Decodes a JSON string or {"b64":...}."""
+    if text and text[0] == '"':
+        return string_of(text).encode()
+    inner = members(text) if text and "b64" in text else {}
+    return from_b64(bytes_of(inner["b64"])) if [*inner] == ["b64"] else None
+
+
+def is_writable(name: str) -> bool:
+    return (0 < len(name.encode()) <= NAME_BYTES_MAX and "\0" not in name
+            and not name.lower().startswith("meshsync."))
+
+
+def typed_value(text: str, kind: str | None) -> dict[str, str]:
+    if kind == "content":
+        raise Rejected("the value refers to a file, whose bytes no broker carries")
+    if kind not in (None, *TYPES):
+        raise Rejected("the value has an unknown type")
+    return {"value": re.sub("[\r\n]", " ", text), **({"type": to_json(kind)} if kind else {})}
+
+
+def body_value(body: bytes, kind: str) -> dict[str, str]:
+    if len(body) > VALUE_BYTES_MAX:
+        raise Rejected("the value exceeds the store's limit of 4 MiB")
+    text = utf8(body)
+    # Escapes can make bytes six times as long.
+    if kind == "msgpack" or (kind == "bytes" and (text is None or len(body) > BATCH_BYTES)):
+        return typed_value(to_json({"b64": to_b64(body)}), None if kind == "bytes" else kind)
+    if text is None:
+        raise Rejected("the body is not UTF-8")
+    if kind not in ("bytes", "text") and not is_json(body):
+        raise Rejected("the body is not valid JSON")
+    return typed_value(to_json(text) if kind in ("bytes", "text", "json") else text,
+                       None if kind in ("text", "scalar") else kind)
+
+
+def expiry(text: str | None) -> dict[str, str]:
+    if text is not None and not (re.fullmatch("-?[0-9]{1,19}", text) and abs(int(text)) < 1 << 63):
+        raise Rejected("the expiry time is not a whole number")
+    return {} if text is None else {"due_ms": str(int(text))}
+
+
+def media_kind(media_type: str, body: bytes) -> str:
+    name = re.split("[; ]", media_type.lower())[0]
+    if name.endswith(("/json", "+json")) or (not name and is_json(body)):
+        return "json"
+    return "text" if name.startswith("text/") and utf8(body) is not None else "bytes"
+
+
+def operation(name: str, collection: str | None, key: bytes) -> dict[str, str]:
+    if collection is None:
+        raise Rejected("the message is not an event of a meshsync sink; set 'collection' to "
+                       "store it")
+    # The node checks the exact limit, because a typed key can be shorter than its text.
+    if len(key) > 4 * KEY_BYTES_MAX:
+        raise Rejected("the key exceeds the store's limit of 478 bytes")
+    return {"op": f'"{name}"', "collection": to_json(collection), "key": to_json(text_or_b64(key))}
+
+
+class Format:
+    def __init__(self, settings: Settings) -> None:
+        self.raw = settings.choice("format", "cloudevents", "raw") == "raw"
+        if not self.raw and "value" in settings.unused:
+            fail(FATAL, "'value' applies only to format = raw; set that, or remove it")
+        self.value = settings.choice("value", "bytes", "text", "json")
+
+
+class Decoder(Format):
+    """Converts messages into operations. An empty operation means that there is nothing to do."""
+
+    def __init__(self, settings: Settings, space: str) -> None:
+        super().__init__(settings)
+        self.space = space
+        self.collection, listed = settings.get("collection"), settings.get("collections")
+        self.collections = [] if listed is None else [name.strip() for name in listed.split(",")]
+        self.filter_logged = False
+        if self.raw and (self.collection is None or self.collections):
+            fail(FATAL, "a raw source writes to one collection: set 'collection', and omit "
+                 "'collections'")
+        if self.collection is None and not self.collections:
+            fail(FATAL, "set 'collections' to the collections that a meshsync sink may write, or "
+                 "'collection' for the events of other producers")
+        for name in (self.collection, *self.collections):
+            if name is not None and not is_writable(name):
+                fail(FATAL, f"invalid collection '{name}': use 1 to 64 bytes that do not start "
+                     "with 'meshsync.'")
+
+    def decode(self, name: str, message: Message) -> str | None:
+        """The line for the node. `name` identifies the message upstream."""
+        try:
+            parts = self.dispatch(name, message)
+            line = "".join(f'"{key}":{value},' for key, value in parts.items())
+            if len(line.encode()) > OPERATION_BYTES_MAX:
+                raise Rejected("the value exceeds 7 MiB as JSON")
+        except (Rejected, UnicodeError, RecursionError) as problem:
+            raw = {} if message.body is None else {"raw": text_or_b64(message.body[:LETTER_BYTES])}
+            return to_json({"reject": name, "reason": str(problem), **raw})
+        return f'{{{line}"id":{to_json(name)}}}' if line else None
+
+    def dispatch(self, name: str, message: Message) -> dict[str, str]:
+        key, body = message.key, message.body
+        headers: dict[str, str] = {}
+        for header, value in message.headers.items():
+            short, prefixed = re.subn("^ce[-_]", "", header.lower())
+            short = "content-type" if short == "datacontenttype" else short
+            if prefixed or short not in headers:
+                headers[short] = value
+        structured = headers.get("content-type", "").lower().startswith("application/cloudevents")
+        if "specversion" in headers and not structured:
+            return self.plain(name, Message(key, body, headers))
+        if body is not None and not self.raw:
+            return self.event(name, key, body)
+        if body and self.space.encode() in body and is_json(body):
+            event = members(body.decode())
+            if (string_of(event.get("source")) == self.space
+                    and string_of(event.get("type")).lower().startswith("meshsync.")):
+                return {}
+        return self.plain(name, Message(key, body))
+
+    def plain(self, name: str, message: Message) -> dict[str, str]:
+        """A raw message, or a CloudEvent in binary mode."""
+        key, body, headers = message.key, message.body, message.headers
+        kind, subject = headers.get("valuetype"), headers.get("subject", "").encode()
+        if headers.get("source") == self.space:
+            return {}
+        if body is None and kind is None:
+            if key is None and not subject:
+                raise Rejected("the message has neither a key nor a body")
+            return operation("del", self.collection, subject if key is None else key)
+        if key is None or kind is None:
+            unique = f"{headers.get('source', '')}/{headers['id']}" if headers.get("id") else name
+            key = key or subject or unique.encode()
+        put, body = operation("put", self.collection, key), body or b""
+        if kind is not None:
+            return put | body_value(body, kind) | expiry(headers.get("duems"))
+        return put | body_value(
+            body, self.value if self.raw else media_kind(headers.get("content-type", ""), body))
+
+    def event(self, name: str, key: bytes | None, body: bytes) -> dict[str, str]:
+        """A CloudEvent in structured mode."""
+        hint = "for plain messages, set format = raw"
+        if not is_json(body):
+            raise Rejected(f"the body is not valid JSON in UTF-8; {hint}")
+        event = members(body.decode())
+        headers = {attribute: string_of(event.get(attribute)) for attribute in ATTRIBUTES}
+        if not all(headers[attribute] for attribute in ATTRIBUTES[:4]):
+            raise Rejected(f"a CloudEvent needs specversion, id, source and type; {hint}")
+        if headers["source"] == self.space:
+            return {}
+        data, coded = event.get("data", "null"), event.get("data_base64", "null")
+        if headers["type"].lower().startswith("meshsync."):
+            return self.change(members(data))
+        if coded != "null":
+            content = from_b64(re.sub("[\r\n=]", "", string_of(coded)).encode(), b"+/")
+            if content is None or coded[0] != '"':
+                raise Rejected("data_base64 is not base64")
+            media_type = string_of(event.get("datacontenttype")) or "application/octet-stream"
+        elif data[0] == '"':
+            content, media_type = bytes_of(data), "text/plain"
+        else:
+            content, media_type = data.encode(), "application/json"
+        return self.plain(name, Message(key, content, headers | {"content-type": media_type}))
+
+    def change(self, data: dict[str, str]) -> dict[str, str]:
+        """An event of a meshsync sink. Only `current` is applied, so a repeat changes nothing."""
+        if "current" not in data and "op" in data and ("key" not in data or "continued" in data):
+            return {}
+        collection, key = string_of(data.get("collection")), bytes_of(data.get("key"))
+        if not is_writable(collection):
+            raise Rejected("data.collection is not a collection that a source may write")
+        if collection not in (self.collection, *self.collections) and "*" not in self.collections:
+            if not self.collections:
+                raise Rejected("the event is for another collection; list the wanted ones in "
+                               "'collections'")
+            if not self.filter_logged:
+                self.filter_logged = True
+                print(f"skipping events outside 'collections', such as those for {collection!r}",
+                      file=sys.stderr)
+            return {}
+        if key is None:
+            raise Rejected("data.key is neither a string nor bytes")
+        if "current" not in data:
+            raise Rejected("the sender omitted the value, which exceeds 4 MiB as JSON"
+                           if "too_large" in data else "data.current is missing")
+        if data["current"] == "null":
+            return operation("del", collection, key)
+        put, current = operation("put", collection, key), members(data["current"])
+        if "value" not in current:
+            raise Rejected("data.current has no value")
+        kind = string_of(current["type"]) if "type" in current else None
+        return put | typed_value(current["value"], kind) | expiry(current.get("due_ms"))
+
+
+class Encoder(Format):
+    def encode(self, line: str) -> Message | None:
+        """The message for an event, or None if there is nothing to send. May raise Rejected."""
+        event = members(line)
+        if not self.raw:
+            return Message(bytes_of(event.get("subject", event["type"])), line.encode(),
+                           {"content-type": "application/cloudevents+json"})
+        data = members(event["data"])
+        if "too_large" in data:
+            raise Rejected("the value exceeds 4 MiB as JSON")
+        if "current" not in data:
+            return None
+        message = Message(bytes_of(data["key"]), None, {
+            f"ce_{name}": string_of(event[name]) for name in ATTRIBUTES if name in event})
+        if current := members(data["current"]):
+            message.body, kind, media_type = self.body(current)
+            message.headers |= {"ce_valuetype": kind, "content-type": media_type}
+            if "due_ms" in current:
+                message.headers["ce_duems"] = current["due_ms"].strip('"')
+        return message
+
+    def body(self, current: dict[str, str]) -> tuple[bytes, str, str]:
+        """The body, the type from which a source restores the value, and the media type."""
+        value = current["value"]
+        body = bytes_of(value)
+        kind = string_of(current.get("type")) or (
+            "text" if value[0] == '"' and self.value != "json" else
+            "scalar" if value[0] not in "{[" else "json" if body is None else "bytes")
+        if body is None or kind in ("scalar", "float", "map"):
+            body = value.encode()
+        if kind == "msgpack":
+            if self.value == "bytes":
+                return body, kind, "application/msgpack"
+            if "unpacked" not in current:
+                raise Rejected("JSON cannot express this MessagePack value; set value = bytes")
+            body, kind = current["unpacked"].encode(), "json"
+        elif kind in ("bytes", "opaque"):
+            if self.value == "text" and utf8(body) is None:
+                raise Rejected("the value's bytes are not UTF-8; set value = bytes")
+            if self.value != "json":
+                return body, kind, "application/octet-stream"
+            if not is_json(body):
+                raise Rejected("the value's bytes are not JSON; set value = bytes")
+        return body, kind, "text/plain; charset=utf-8" if kind == "text" else "application/json"
+
+
+# Pulsar
+
+TIMEOUT_SECONDS = 30  # Of a request. It allows for a topic's move to another broker.
+WATCH_SECONDS = 2  # How often the driver looks for lost connections and new partitions.
+PREFETCH_MESSAGES = 200  # For each partition. It bounds the memory under back-pressure.
+PARTITIONS_MAX = 512  # Their positions fit the node's limit of 64 KiB.
+KEY_HEADER = "meshsync_key"  # Has a key in base64url, if it is empty or not UTF-8.
+
+
+class Connection(logging.Handler):
+    """The client and its last warning, which says more than its exceptions do."""
+
+    def __init__(self, settings: Settings) -> None:
+        super().__init__()
+        self.warning = ""
+        self.url, self.topic = settings.require("url"), settings.require("topic")
+        if not re.fullmatch(r"pulsar(\+ssl)?://[^@/:\s][^@/\s]*/?", self.url):
+            fail(FATAL, "invalid url: expected pulsar://HOST:PORT or pulsar+ssl://HOST:PORT, "
+                 "without credentials")
+        if not re.fullmatch(r"((persistent://)?[^/\s]+/[^/\s]+/)?[^/\s]+", self.topic):
+            fail(FATAL, f"invalid topic '{self.topic}': expected NAME or "
+                 "persistent://TENANT/NAMESPACE/NAME")
+        self.ca, cert, key = map(settings.path, ("ca_file", "cert_file", "key_file"))
+        token, password = settings.secret("token_file"), settings.secret("password_file")
+        username = settings.get("username")
+        if (self.ca or cert) and not self.url.startswith("pulsar+ssl"):
+            fail(FATAL, "ca_file and cert_file need a url that starts with pulsar+ssl://")
+        if (bool(cert) != bool(key) or bool(username) != bool(password)
+                or sum(map(bool, (cert, username, token))) > 1):
+            fail(FATAL, "set either token_file, or username and password_file, or cert_file and "
+                 "key_file")
+        try:
+            self.pulsar = pulsar = importlib.import_module("pulsar")
+            pulsar.Message.has_null_value  # Releases without it cannot tell a delete.
+        except (ImportError, AttributeError):
+            fail(FATAL, f"the pulsar driver needs a package; run '{sys.executable} -m pip install "
+                 "\"pulsar-client>=3.13\"'")
+        self.authentication = (pulsar.AuthenticationToken(token) if token else
+                               pulsar.AuthenticationBasic(username, password) if username else
+                               pulsar.AuthenticationTLS(cert, key) if cert else None)
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if not self.warning or not re.search("closed|disconnected", record.getMessage()):
+            self.warning = " ".join(record.getMessage().split())
+
+    def open(self) -> None:
+        logger = logging.getLogger("pulsar")
+        logger.setLevel(logging.WARNING)
+        logger.addHandler(self)
+        self.client = self.pulsar.Client(
+            self.url, self.authentication, TIMEOUT_SECONDS, stats_interval_in_seconds=0,
+            tls_trust_certs_file_path=self.ca, tls_validate_hostname=True, logger=logger)
+
+    def fail(self, problem: object) -> NoReturn:
+        detail = f" ({self.warning})" if self.warning else ""
+        fail(RETRY, f"cannot use topic {self.topic} at {self.url}: {problem}{detail}")
+
+    def watch(self, handles: list[Any]) -> None:
+        """The client reconnects forever and in silence, which would hide an outage."""
+        time.sleep(WATCH_SECONDS)
+        if not all(handle.is_connected() for handle in handles):
+            self.fail("lost the connection")
+
+
+def unpack(received: Any) -> Message:
+    try:
+        key = received.partition_key().encode() or None
+    except UnicodeDecodeError as problem:
+        key = bytes(problem.object)
+    try:
+        headers = received.properties()
+    except UnicodeDecodeError:
+        headers = {}  # They are not those of a CloudEvent, and others are not stored.
+    if KEY_HEADER in headers:
+        key = from_b64(headers[KEY_HEADER].encode())
+    return Message(key, None if received.has_null_value() else received.data(), headers)
+
+
+class Source:
+    """Reads each partition in a thread, from a mark: the ledger, entry, batch index and publish
+    time of the last message, then the ledger and entry of the batch or message before it.
+
+    Ids are not consecutive, so only finding the last message again proves that nothing after it
+    is gone. A subscription that trails by that one message makes Pulsar retain it and the rest.
+    """
+
+    def __init__(self, hello: dict[str, Any], settings: Settings, connection: Connection) -> None:
+        self.connection, self.position = connection, hello.get("position")
+        self.decoder = Decoder(settings, hello["space"])
+        self.subscription = (settings.get("subscription")
+                             or f"meshsync-{hello['space'][:16]}-{hello['name']}")
+        self.latest = settings.choice("from", "earliest", "latest") == "latest"
+        self.skip_gaps = settings.choice("on_gap", "fail", "skip") == "skip"
+        self.remedy = f"run 'meshnode connector resync source/{hello['name']}'"
+        self.readers: list[Any] = []
+        self.subscriptions: list[Any] = []
+        self.changed = threading.Condition()  # Guards the open transaction below.
+        self.marks: list[list[int]] = []  # Empty for a partition without a message so far.
+        self.lines: list[str] = []
+        self.size = 0
+
+    def run(self) -> None:
+        if self.position is not None:
+            self.resume(self.position if isinstance(self.position, dict) else {})
+        self.discover(self.latest and self.position is None)
+        write('{"ready":true}')
+        spawn(self.commit)
+        spawn(self.release)
+        while True:
+            self.connection.watch(self.readers)
+            self.discover(False)
+
+    def resume(self, position: dict[str, Any]) -> None:
+        marks = position.get("partitions")
+        if position.get("topic") != self.connection.topic or not isinstance(marks, list) or not all(
+                isinstance(mark, list) and len(mark) in (0, 6)
+                and all(type(n) is int and -1 <= n < 1 << 63 for n in mark) for mark in marks):
+            fail(FATAL, f"the stored position is not one of topic {self.connection.topic}; "
+                 f"{self.remedy}")
+        self.marks = marks
+
+    def discover(self, latest: bool) -> None:
+        client, pulsar = self.connection.client, self.connection.pulsar
+        topics = client.get_topic_partitions(self.connection.topic)
+        if len(topics) < len(self.marks):
+            fail(FATAL, f"topic {self.connection.topic} was deleted or recreated; {self.remedy}")
+        if len(topics) > PARTITIONS_MAX:
+            fail(FATAL, f"the topic has more than {PARTITIONS_MAX} partitions; use a smaller one")
+        for index in range(len(self.readers), len(topics)):
+            self.subscriptions.append(client.subscribe(
+                topics[index], self.subscription, pulsar.ConsumerType.Failover,
+                receiver_queue_size=1, initial_position=pulsar.InitialPosition.Earliest))
+            end = self.subscriptions[index].get_last_message_id()
+            if index == len(self.marks):
+                mark = []
+                if latest and end.entry_id() >= 0:
+                    # A time of -1 marks a message that was never read, and need not be found.
+                    mark = [end.ledger_id(), end.entry_id(), 1 << 31, -1,
+                            end.ledger_id(), end.entry_id()]
+                with self.changed:
+                    self.marks.append(mark)
+                    self.size += 1
+                    self.changed.notify_all()
+            if end.entry_id() >= 0 and [end.ledger_id(), end.entry_id()] < self.marks[index][:2]:
+                fail(FATAL, f"topic {topics[index]} ends before the stored position; {self.remedy}")
+            start = pulsar.MessageId(-1, *self.marks[index][4:] or (-1, -1), -1)
+            self.readers.append(client.create_reader(topics[index], start,
+                                                     receiver_queue_size=PREFETCH_MESSAGES))
+            spawn(functools.partial(self.read, index, topics[index].split("/")[-1]))
+
+    def gap(self, topic: str) -> None:
+        problem = (f"topic {topic} was recreated or has discarded the last message that was read, "
+                   "so later ones may be lost")
+        if not self.skip_gaps:
+            fail(FATAL, f"{problem}; {self.remedy}, or set on_gap = skip")
+        print(problem, file=sys.stderr)
+
+    def read(self, index: int, topic: str) -> None:
+        reader, mark = self.readers[index], self.marks[index] or [-1] * 6
+        seeking = mark[3] >= 0
+        while True:
+            if seeking and not reader.has_message_available():
+                seeking = False
+                self.gap(topic)
+            received = reader.read_next()
+            at = received.message_id()
+            place = [at.ledger_id(), at.entry_id(), at.batch_index(),
+                     received.publish_timestamp() % (1 << 63)]
+            if seeking and place[:3] >= mark[:3]:
+                seeking = False
+                if place != mark[:4]:
+                    self.gap(topic)
+            if place[:3] <= mark[:3]:
+                continue
+            mark = place + (mark[4:] if place[:2] == mark[:2] else mark[:2])
+            line = self.decoder.decode("{}/{}:{}:{}".format(topic, *place), unpack(received))
+            with self.changed:
+                self.changed.wait_for(lambda: self.size < BATCH_BYTES)
+                self.marks[index] = mark
+                self.lines += [line] if line else []
+                self.size += len(line.encode()) if line else 1
+                self.changed.notify_all()
+
+    def commit(self) -> None:
+        while True:
+            with self.changed:
+                self.changed.wait_for(lambda: self.size)
+                end = to_json({"commit": {"topic": self.connection.topic,
+                                          "partitions": self.marks}, "repeatable": False})
+                lines, self.lines, self.size = self.lines, [], 0
+                self.changed.notify_all()
+            write(*lines, end)
+
+    def release(self) -> None:
+        """Lets Pulsar discard the messages that the node has stored."""
+        released: dict[int, list[int]] = {}
+        for line in sys.stdin.buffer:
+            for index, mark in enumerate(json.loads(line)["ack"]["partitions"]):
+                if mark and mark[4] >= 0 and released.get(index) != mark[4:]:
+                    released[index] = mark[4:]
+                    self.subscriptions[index].acknowledge_cumulative(
+                        self.connection.pulsar.MessageId(-1, *mark[4:], -1))
+        os._exit(0)
+
+
+class Sink:
+    """Sends the events of a batch without waiting, and then collects their results in order."""
+
+    def __init__(self, settings: Settings, connection: Connection) -> None:
+        self.connection, self.encoder = connection, Encoder(settings)
+        self.sent: list[tuple[str, concurrent.futures.Future[Any]]] = []
+
+    def run(self) -> None:
+        # A send timeout would drop a message and let later ones of the same key pass. The node's
+        # window bounds the queue.
+        self.producer = self.connection.client.create_producer(
+            self.connection.topic, send_timeout_millis=0, max_pending_messages=0,
+            max_pending_messages_across_partitions=0)
+        write('{"ready":true}')
+        spawn(self.follow)
+        while True:
+            self.connection.watch([self.producer])
+
+    def follow(self) -> None:
+        name = None
+        for line in sys.stdin.buffer:
+            if not line.endswith(b"\n"):
+                break
+            if line.startswith(b'{"id"'):
+                name = line.split(b'"', 4)[3].decode()
+                try:
+                    if message := self.encoder.encode(line[:-1].decode()):
+                        self.send(name, message)
+                except (Rejected, UnicodeError, RecursionError) as problem:
+                    write(to_json({"reject": name, "reason": str(problem)}))
+            elif name is not None:  # A flush.
+                self.settle()
+                write(to_json({"ack": name}))
+                name = None
+        os._exit(0)
+
+    def send(self, name: str, message: Message) -> None:
+        key = utf8(message.key or b"")
+        if not key:
+            message.headers[KEY_HEADER] = to_b64(message.key or b"")
+            key = "b64:" + message.headers[KEY_HEADER]
+        done: concurrent.futures.Future[Any] = concurrent.futures.Future()
+        self.sent.append((name, done))
+        self.producer.send_async(message.body, lambda result, _: done.set_result(result),
+                                 properties=message.headers, partition_key=key)
+
+    def settle(self) -> None:
+        for name, done in self.sent:
+            try:
+                result = done.result(TIMEOUT_SECONDS).name
+            except concurrent.futures.TimeoutError:
+                result = f"no confirmation within {TIMEOUT_SECONDS} s"
+            if result == "MessageTooBig":
+                write(to_json({"reject": name, "reason": "the message is too large for the "
+                               "broker; raise its maxMessageSize"}))
+            elif result != "Ok":
+                self.connection.fail(result)
+        self.sent.clear()
+
+
+def main() -> None:
+    if len(sys.argv) > 1 or sys.stdin.isatty():
+        fail(FATAL, "'meshnode run' starts this program for a connector with driver = pulsar")
+    sys.setrecursionlimit(2500)  # The node accepts JSON with 2,048 levels.
+    hello = json.loads(sys.stdin.buffer.readline() or "{}")
+    if hello.get("protocol") != 1:
+        fail(FATAL, "unknown driver protocol; install the same release of meshnode and its drivers")
+    settings = Settings(hello["settings"])
+    connection = Connection(settings)
+    role = (Source(hello, settings, connection) if hello["role"] == "source"
+            else Sink(settings, connection))
+    settings.done()
+    if not hello.get("check"):
+        # An exception in any thread ends the process. The node retries from its position.
+        threading.excepthook = lambda failure: connection.fail(failure.exc_value)
+        sys.excepthook = lambda _, problem, __: connection.fail(problem)
+        connection.open()
+        role.run()
+
+
+if __name__ == "__main__":
+    main()
