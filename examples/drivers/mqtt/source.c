@@ -171,7 +171,7 @@ void mqtt_source(struct broker *broker)
     source.broker = broker;
     randombytes_buf(&source.run, sizeof source.run);
     read_topic(driver);
-    bool latest = driver_get_choice(driver, "from", "earliest|latest") == 1;
+    bool latest = driver_get_choice(driver, "start", "earliest|now") == 1;
     int64_t expiry_s = (driver_get_ms(driver, "session_expiry", SESSION_EXPIRY_MS) + 999) / 1000;
     mqtt_open(&mqtt, driver, driver_get(driver, "client_id", default_client_id(driver)), false);
     mosquitto_message_v5_callback_set(mqtt.client, on_message);

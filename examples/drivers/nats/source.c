@@ -2,10 +2,13 @@
 /*
  * The NATS source: an ephemeral pull consumer that starts after the stored sequence number. The
  * ordered consumer of libnats is not used, because it skips trimmed messages without an error.
- * After the first pull, only the subscription's thread uses this file's state and the output.
+ * Pulls do not expire, because server 2.9 drops some expired pulls without a notice.
  */
+#include <poll.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "drivers/common/topic.h"
 #include "drivers/nats/jetstream.h"
@@ -15,7 +18,7 @@ enum {
     PULL_MESSAGES = 8192,
     PULL_BYTES = 8 << 20,
     /* An idle source checks its stream this often. */
-    PULL_EXPIRES_MS = 5000,
+    IDLE_MS = 5000,
     /* Allows for the election of a stream's leader. */
     REQUEST_TIMEOUT_MS = 15000,
     /* The server then removes the consumer of a driver that died or is blocked. */
@@ -30,6 +33,8 @@ struct position {
     int64_t time_ns;
 };
 
+/* Guards `source` and the output, which the subscription's thread and the main thread use. */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct {
     struct broker *broker;
     struct driver *driver;
@@ -40,13 +45,13 @@ static struct {
     jsCtx *js;
     jsConsumerInfo *consumer;
     struct position at;
-    struct position end; /* Of the stream, before the current pull. */
+    struct position end; /* Of the stream, at the last pull or check. */
     bool placed;         /* False while `at` means the oldest message, whichever that is. */
     bool following;      /* A pull waits at the end of the stream, so it misses nothing. */
     bool uncommitted;
     uint64_t hole; /* The first sequence number that the open transaction skips, or 0. */
     uint64_t delivered, pull_limit, pending;
-    int64_t pulled_ms;
+    bool stalled; /* The last check found no working pull, and nothing has arrived since. */
     struct text pull_subject, scratch, key;
 } source;
 
@@ -123,60 +128,56 @@ static void pull(void)
 {
     commit();
     jsStreamInfo *info = stream_info();
-    source.following =
-        source.following && driver_now_ms() - source.pulled_ms < PULL_EXPIRES_MS * 3 / 2;
-    if (source.placed && !source.following) {
+    if (source.placed) {
         check_retained(info, source.at.sequence + 1);
     }
     source.end = end_of(info);
     jsStreamInfo_Destroy(info);
-    source.following |= source.filter != NULL && source.end.sequence == source.at.sequence;
-    source.pulled_ms = driver_now_ms();
+    source.following = source.filter != NULL && source.end.sequence == source.at.sequence;
     source.pull_limit = source.delivered + PULL_MESSAGES;
     char request[128];
-    (void)snprintf(request, sizeof request,
-                   "{\"batch\":%d,\"max_bytes\":%" PRId64 ",\"expires\":%" PRId64 "}",
-                   PULL_MESSAGES, PULL_BYTES + natsConnection_GetMaxPayload(source.connection),
-                   PULL_EXPIRES_MS * NS_PER_MS);
+    (void)snprintf(request, sizeof request, "{\"batch\":%d,\"max_bytes\":%" PRId64 "}",
+                   PULL_MESSAGES, PULL_BYTES + natsConnection_GetMaxPayload(source.connection));
     jetstream_check(natsConnection_PublishRequestString(
                         source.connection, text_str(&source.pull_subject), source.inbox, request),
                     "request messages");
 }
 
-/* Moves the position past messages that the filter excludes. Otherwise their removal from the
- * stream would later look like a gap. */
 static void on_idle(void)
 {
-    jsConsumerInfo *info = NULL;
+    jsConsumerInfo *consumer = NULL;
     jetstream_check(
-        js_GetConsumerInfo(&info, source.js, source.stream, source.consumer->Name, NULL, NULL),
+        js_GetConsumerInfo(&consumer, source.js, source.stream, source.consumer->Name, NULL, NULL),
         "look up the stream's consumer");
-    if (info->Delivered.Consumer != source.delivered) {
-        driver_fail(DRIVER_RETRY, "messages from NATS were lost in transit; reading them again");
+    if (consumer->Delivered.Consumer != source.delivered || consumer->NumWaiting == 0) {
+        if (source.stalled) {
+            driver_fail(DRIVER_RETRY, "NATS stopped delivering stream %s", source.stream);
+        }
+        source.stalled = true;
+    } else if (source.filter != NULL && consumer->NumPending == 0) {
+        /* Moves past the messages that the filter excludes, or their removal would later look like
+         * a gap. The end is an earlier one, because the server updates NumPending with a delay. */
+        if (source.end.sequence > source.at.sequence) {
+            advance(source.end);
+            commit();
+        }
+        jsStreamInfo *info = stream_info();
+        source.end = end_of(info);
+        source.following = true;
+        jsStreamInfo_Destroy(info);
     }
-    source.following = source.filter != NULL && info->NumPending == 0;
-    if (info->NumPending == 0 && (source.following || source.skip_gaps) &&
-        source.end.sequence > source.at.sequence) {
-        advance(source.end);
-    }
-    jsConsumerInfo_Destroy(info);
-    pull();
+    jsConsumerInfo_Destroy(consumer);
 }
 
 static void on_status(natsMsg *msg)
 {
-    const char *code = NULL;
     const char *text = NULL;
-    (void)natsMsgHeader_Get(msg, "Status", &code);
     (void)natsMsgHeader_Get(msg, "Description", &text);
-    if (span_is(span_of(code), "408")) {
-        on_idle();
-    } else if (span_is(span_of(text), "Message Size Exceeds MaxBytes")) {
+    if (span_is(span_of(text), "Message Size Exceeds MaxBytes")) {
         if (source.pull_limit == source.delivered + PULL_MESSAGES) {
             driver_fail(DRIVER_RETRY,
                         "a stored message exceeds the server's max_payload; raise it");
         }
-        source.following = false;
         pull();
     } else if (!span_is(span_of(text), "Batch Completed")) {
         driver_fail(DRIVER_RETRY, "NATS stopped delivering stream %s: %s", source.stream,
@@ -237,7 +238,6 @@ static void on_data(natsMsg *msg)
     source.following = source.filter != NULL && meta->NumPending == 0;
     jsMsgMetaData_Destroy(meta);
     if (source.delivered == source.pull_limit) {
-        source.following = false;
         pull();
     }
 }
@@ -247,10 +247,8 @@ static void on_message(natsConnection *connection, natsSubscription *subscriptio
 {
     (void)connection;
     (void)user;
-    if (msg == NULL) {
-        /* libnats reports a silence only once, so this driver could not detect another. */
-        driver_fail(DRIVER_RETRY, "NATS stopped delivering stream %s", source.stream);
-    }
+    (void)pthread_mutex_lock(&lock);
+    source.stalled = false;
     if (span_of(natsMsg_GetReply(msg)).len == 0) {
         on_status(msg);
     } else {
@@ -262,6 +260,7 @@ static void on_message(natsConnection *connection, natsSubscription *subscriptio
     if (waiting == 0 || broker_batch_full(source.broker)) {
         commit();
     }
+    (void)pthread_mutex_unlock(&lock);
 }
 
 /* Compares the times of messages and not of the stream's creation, which also detects a server
@@ -338,6 +337,27 @@ static void consume(bool latest)
                     "create a consumer");
 }
 
+static void locked(void (*function)(void))
+{
+    (void)pthread_mutex_lock(&lock);
+    function();
+    (void)pthread_mutex_unlock(&lock);
+}
+
+static void follow(struct driver *driver)
+{
+    struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+    locked(pull);
+    do {
+        /* The stream keeps its messages whether or not the node has acknowledged them. */
+        for (struct span line; driver_next_line(driver, &line);) {
+        }
+        while (poll(&input, 1, IDLE_MS) == 0) {
+            locked(on_idle);
+        }
+    } while (driver_fill(driver));
+}
+
 void jetstream_source(struct broker *broker)
 {
     struct driver *driver = broker->driver;
@@ -355,7 +375,7 @@ void jetstream_source(struct broker *broker)
         driver_fail(DRIVER_FATAL, "strip_prefix needs a subject with a wildcard, such as orders.>");
     }
     source.skip_gaps = driver_get_choice(driver, "on_gap", "fail|skip") == 1;
-    bool latest = driver_get_choice(driver, "from", "earliest|latest") == 1;
+    bool latest = driver_get_choice(driver, "start", "earliest|now") == 1;
     const char *domain = jetstream_get_name(driver, "domain");
     source.connection = jetstream_connect(driver);
 
@@ -368,15 +388,11 @@ void jetstream_source(struct broker *broker)
                 source.consumer->Name);
     natsSubscription *subscription = NULL;
     jetstream_check(natsInbox_Create(&source.inbox), "create an inbox");
-    jetstream_check(natsConnection_SubscribeTimeout(&subscription, source.connection, source.inbox,
-                                                    PULL_EXPIRES_MS + REQUEST_TIMEOUT_MS,
-                                                    on_message, NULL),
+    jetstream_check(natsConnection_Subscribe(&subscription, source.connection, source.inbox,
+
+                                             on_message, NULL),
                     "subscribe");
     jetstream_check(natsSubscription_SetPendingLimits(subscription, -1, -1), "subscribe");
     driver_ready(driver);
-    pull();
-    /* The stream keeps its messages whether or not the node has acknowledged them. */
-    struct span line;
-    while (driver_next_line(driver, &line) || driver_fill(driver)) {
-    }
+    follow(driver);
 }

@@ -160,7 +160,8 @@ def bytes_of(text: str | None) -> bytes | None:
     if text and text[0] == '"':
         return string_of(text).encode()
     inner = members(text) if text and "b64" in text else {}
-    return from_b64(bytes_of(inner["b64"])) if [*inner] == ["b64"] else None
+    coded = inner["b64"] if [*inner] == ["b64"] else ""
+    return from_b64(bytes_of(coded)) if coded.startswith('"') else None
 
 
 def is_writable(name: str) -> bool:
@@ -183,9 +184,9 @@ def body_value(body: bytes, kind: str) -> dict[str, str]:
     # Escapes can make bytes six times as long.
     if kind == "msgpack" or (kind == "bytes" and (text is None or len(body) > BATCH_BYTES)):
         return typed_value(to_json({"b64": to_b64(body)}), None if kind == "bytes" else kind)
-    if text is None:
+    if text is None and kind in ("text", "json"):
         raise Rejected("the body is not UTF-8")
-    if kind not in ("bytes", "text") and not is_json(body):
+    if text is None or (kind not in ("bytes", "text") and not is_json(body)):
         raise Rejected("the body is not valid JSON")
     return typed_value(to_json(text) if kind in ("bytes", "text", "json") else text,
                        None if kind in ("text", "scalar") else kind)
@@ -404,7 +405,7 @@ KEY_HEADER = "meshsync_key"  # Has a key in base64url, if it is empty or not UTF
 
 
 class Connection(logging.Handler):
-    """The client and its last warning, which says more than its exceptions do."""
+    """The client and the first warning of a failure, which says more than its exceptions do."""
 
     def __init__(self, settings: Settings) -> None:
         super().__init__()
@@ -436,7 +437,7 @@ class Connection(logging.Handler):
                                pulsar.AuthenticationTLS(cert, key) if cert else None)
 
     def emit(self, record: logging.LogRecord) -> None:
-        if not self.warning or not re.search("closed|disconnected", record.getMessage()):
+        if "authentication" in record.getMessage().lower() or not self.warning:
             self.warning = " ".join(record.getMessage().split())
 
     def open(self) -> None:
@@ -456,6 +457,7 @@ class Connection(logging.Handler):
         time.sleep(WATCH_SECONDS)
         if not all(handle.is_connected() for handle in handles):
             self.fail("lost the connection")
+        self.warning = ""
 
 
 def unpack(received: Any) -> Message:
@@ -485,7 +487,7 @@ class Source:
         self.decoder = Decoder(settings, hello["space"])
         self.subscription = (settings.get("subscription")
                              or f"meshsync-{hello['space'][:16]}-{hello['name']}")
-        self.latest = settings.choice("from", "earliest", "latest") == "latest"
+        self.latest = settings.choice("start", "earliest", "now") == "now"
         self.skip_gaps = settings.choice("on_gap", "fail", "skip") == "skip"
         self.remedy = f"run 'meshnode connector resync source/{hello['name']}'"
         self.readers: list[Any] = []
@@ -640,10 +642,22 @@ class Sink:
         if not key:
             message.headers[KEY_HEADER] = to_b64(message.key or b"")
             key = "b64:" + message.headers[KEY_HEADER]
+        if not self.encoder.raw and key in ("meshsync.reset", "meshsync.reset.end"):
+            self.broadcast(key, message)
+            return
         done: concurrent.futures.Future[Any] = concurrent.futures.Future()
         self.sent.append((name, done))
         self.producer.send_async(message.body, lambda result, _: done.set_result(result),
                                  properties=message.headers, partition_key=key)
+
+    def broadcast(self, key: str, message: Message) -> None:
+        """The consumer of each partition needs the bounds of a reset around its keys."""
+        self.settle()
+        client = self.connection.client
+        for topic in client.get_topic_partitions(self.connection.topic):
+            producer = client.create_producer(topic)
+            producer.send(message.body, properties=message.headers, partition_key=key)
+            producer.close()
 
     def settle(self) -> None:
         for name, done in self.sent:

@@ -1,0 +1,119 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Pulsar driver works against a real cluster, and never skips a message in silence."""
+
+import os
+
+import kill_suite
+from broker_cases import CASES, RAW, Driver, Kills, event, logins, texts
+from broker_servers import Pulsar
+from harness import Place, concurrently, main, wait
+
+
+def start(server, topic, position=None, **more):
+    return Driver(server.place, "source", server.source(topic) | RAW | more, position)
+
+
+def batches(checks, server):
+    """One batch is larger than a transaction, so some position is inside it."""
+    server.create("batches")
+    server.publish("batches", texts("first"))
+    server.publish("batches", [(str(n), b"x" * 100_000, {}) for n in range(8)],
+                   batching_enabled=True, batching_max_allowed_size_in_bytes=900_000,
+                   batching_max_publish_delay_ms=600_000)
+    server.publish("batches", [(key, b"x" * 2_500_000, {}) for key in "ab"], chunking_enabled=True)
+    server.publish("batches", [("empty", b"", {}), ("null", None, {})], batching_enabled=True)
+    lines, position, indexes = [], None, set()
+    while len(lines) < 13:
+        with start(server, "batches", position) as source:
+            lines += source.take(1)
+        position = source.position
+        indexes.add(position["partitions"][0][2])
+    checks.that(indexes & set(range(2, 7)), "the source restarted inside a batch", indexes)
+    checks.equal([(line["key"], len(line["value"]) if "value" in line else None) for line in lines],
+                 [("first", 1), *((str(n), 100_000) for n in range(8)), ("a", 2_500_000),
+                  ("b", 2_500_000), ("empty", 0), ("null", None)],
+                 "batched and chunked messages arrive once")
+
+
+def partitions(checks, server):
+    server.create("parts", 2)
+    with start(server, "parts", start="now") as source:
+        source.commit()
+        server.admin("POST", "parts/partitions", 3)
+        server.publish("parts-partition-2", texts("a"))
+        checks.equal(source.keys(1), ["a"], "a partition is added while the source runs")
+    server.admin("POST", "parts/partitions", 4)
+    server.publish("parts-partition-3", texts("b"))
+    with start(server, "parts", source.position, start="now") as source:
+        checks.equal(source.keys(1), ["b"], "and another while it is stopped")
+    with Driver(server.place, "sink", server.sink("parts") | {"format": "raw"}) as sink:
+        sink.deliver(*(event(f"e{n}", f"k{n % 7}", current={"value": n}) for n in range(70)))
+    checks.equal([int(body) for key, body, _ in server.read("parts") if key == "k0"],
+                 [*range(0, 70, 7)], "the sink keeps a key in one partition")
+    with Driver(server.place, "sink", server.sink("parts")) as sink:
+        sink.deliver({"id": "r", "type": "meshsync.reset.end", "data": {"op": "reset.end"}})
+    checks.equal([server.read(f"parts-partition-{n}")[-1][0] for n in range(4)],
+                 ["meshsync.reset.end"] * 4, "each partition has the end of a reset")
+
+
+def retention(checks, server):
+    """The namespace retains nothing that its subscriptions have acknowledged."""
+    def trimmed(position):
+        server.admin("POST", "kept/trim")
+        oldest = server.admin("GET", "kept/internalStats")["ledgers"][0]["ledgerId"]
+        return oldest > position["partitions"][0][0]
+
+    server.create("kept", retain=False)
+    with start(server, "kept") as source:
+        source.commit()
+        server.publish("kept", texts(0))
+        source.take(1)
+        old = source.position
+        server.publish("kept", texts(*range(1, 150)))
+        source.take(149)
+        checks.that(wait(lambda: trimmed(old), 0.5), "Pulsar discards what the node has stored")
+    server.publish("kept", texts(*range(150, 300)))
+    checks.that(not trimmed(source.position), "but nothing more while the source is stopped")
+    with start(server, "kept", source.position) as source:
+        checks.equal(source.keys(150), [*map(str, range(150, 300))], "so it misses nothing")
+    position = source.position
+    start(server, "kept", old).fails(checks, 2, "has discarded")
+    server.admin("DELETE", "kept?force=true")
+    start(server, "kept", position).fails(checks, 2, "recreated")
+    server.publish("kept", texts("new"))
+    start(server, "kept", position).fails(checks, 2, "recreated")
+    with start(server, "kept", position, on_gap="skip") as source:
+        checks.equal(source.keys(1), ["new"], "on_gap = skip")
+    ahead = position | {"partitions": [[10 ** 9, 1, -1, 1, 10 ** 9, 0]]}
+    start(server, "kept", ahead, on_gap="skip").fails(checks, 2, "ends before")
+    for wrong in (7, position | {"topic": "other"}, position | {"partitions": [["x"] * 6]}):
+        start(server, "kept", wrong).fails(checks, 2, "stored position")
+
+
+def security(checks, server):
+    write = server.place.write
+    tls = {"url": f"pulsar+ssl://127.0.0.1:{server.tls_port}", "ca_file": server.cert}
+    logins(checks, server, [
+        tls | {"token_file": write("token", server.token())},
+        tls | {"cert_file": server.cert, "key_file": server.key},
+        {"username": "ann", "password_file": write("password", "secret")}], [
+        ({"token_file": write("wrong", "hunter2")}, "Authentication"),
+        (tls | {"ca_file": None}, "certificate"),
+        (tls | {"url": f"pulsar+ssl://localhost:{server.tls_port}"}, "certificate")])
+
+
+def kills(checks, server):
+    server.create("in", 3, retain=False)
+    server.create("out", 2)
+    kill_suite.run(checks, Kills(server, batching_enabled=True))
+
+
+def test(checks):
+    with Place("pulsar") as place:
+        server = Pulsar(place).start()
+        os.environ["PATH"] = f"{server.bin}{os.pathsep}{os.environ['PATH']}"
+        concurrently(checks, [*CASES, batches, partitions, retention, security], server)
+        concurrently(checks, [kills], server)
+
+
+main(test)
