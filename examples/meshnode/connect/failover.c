@@ -18,9 +18,12 @@ struct standby {
     bool owned;            /* This process has run the connector, and has not yet given way. */
     bool replaced;         /* This process has given way to another node. */
     bool synced;
+    bool remembered; /* This process has stored the three members above. */
     bool acquired;
     uint64_t vacant_ms; /* Since when `vacant_of` has been unavailable, or 0. */
     char vacant_of[RECORD_ID_BYTES];
+    uint64_t loss_ms;        /* The last loss of a member that needs no further probe. */
+    uint64_t probed;         /* The serial in the last probe, or 0. */
     uint64_t receipt_ms;     /* When the next receipt may be written. */
     meshsync_cursor scanned; /* No data lies between the last receipt and this cursor. */
 };
@@ -80,6 +83,9 @@ static bool failover_list_nodes(struct failover *own)
         memcpy(node.id, member.id, sizeof node.id);
         meshsync_hex_format(node.id, sizeof node.id, node.hex);
         const size_t rank = record_rank(connector->settings, node.hex);
+        if (!member_is_live(&member) && member.since_ms > own->loss_ms) {
+            own->loss_ms = member.since_ms;
+        }
         if (rank == CONNECTOR_NODES_MAX) {
             continue;
         }
@@ -146,12 +152,13 @@ static bool standby_remember(struct standby *standby, bool owned, bool replaced)
     meshsync_cursor end;
     char cursor[2 * MESHSYNC_CURSOR_BYTES_MAX];
     char text[sizeof cursor + 48];
-    if (standby->owned == owned && standby->replaced == replaced) {
+    if (standby->remembered && standby->owned == owned && standby->replaced == replaced) {
         return true;
     }
     if (!failover_check(own, meshsync_space_cursor(own->connector->space, &end, &own->error))) {
         return false;
     }
+    standby->remembered = true;
     standby->owned = owned;
     standby->replaced = replaced;
     meshsync_cursor_format(&end, cursor);
@@ -191,6 +198,7 @@ static bool standby_recall(struct standby *standby)
     const bool current = known && (uint64_t)started_ms == connector->daemon->started_unix_ms;
     /* The peers of a restored node may hold later positions of its own sources. */
     const bool restored = known && !cursor_parse(connector, cursor, &parsed);
+    standby->remembered = current;
     standby->owned = current && owned != 0;
     standby->replaced = current && replaced != 0;
     standby->synced = current || (connector->settings->nodes.count == 0 && !restored);
@@ -213,7 +221,7 @@ static bool standby_fix_start(struct standby *standby)
     bool good = connector_load(connector, RECORD_CURSOR_KEY, &text);
     if (good && text == NULL) {
         good = failover_check(own, meshsync_space_cursor(connector->space, &end, &own->error)) &&
-               standby->adopt(connector, &end, false);
+               standby->adopt(connector, &end);
     }
     free(text);
     return good;
@@ -221,9 +229,9 @@ static bool standby_fix_start(struct standby *standby)
 
 /* ---- Standing by ---- */
 
-/* Finds the session with node `id`, or with NULL, any peer that this node has caught up with. */
-static bool standby_has_peer(const struct connector *connector, const char *id)
+bool failover_has_peer(const struct failover *own, const char *id)
 {
+    const struct connector *connector = own->connector;
     meshsync_space_peer peer = {.size = sizeof peer};
     char hex[RECORD_ID_BYTES];
     for (uint32_t i = 0; meshsync_space_peer_at(connector->space, i, &peer, NULL) == MESHSYNC_OK;
@@ -242,7 +250,7 @@ static bool standby_is_synced(const struct failover *own)
     const struct connector *connector = own->connector;
     meshsync_space_info info = {.size = sizeof info};
     return own->looked_ms >= connector->daemon->started_ms + FAILOVER_SYNC_MS ||
-           standby_has_peer(connector, NULL) ||
+           failover_has_peer(own, NULL) ||
            (meshsync_space_get_info(connector->space, &info, NULL) == MESHSYNC_OK &&
             info.members <= 1);
 }
@@ -269,6 +277,22 @@ static bool standby_has_new_data(struct standby *standby, const meshsync_cursor 
     return status != MESHSYNC_E_TIMEOUT;
 }
 
+/* Only its neighbours monitor a node, so an owner that fails together with them stays "alive".
+ * Silence means nothing if the answer may be waiting behind a backlog or on a metered link. */
+static bool standby_may_doubt(const struct failover *own)
+{
+    meshsync_space_peer peer = {.size = sizeof peer};
+    bool connected = false;
+    for (uint32_t i = 0;
+         meshsync_space_peer_at(own->connector->space, i, &peer, NULL) == MESHSYNC_OK; i++) {
+        if (peer.metered != 0) {
+            return false;
+        }
+        connected = true;
+    }
+    return !connected || failover_has_peer(own, NULL);
+}
+
 static bool standby_send_receipt(struct standby *standby)
 {
     struct failover *own = standby->own;
@@ -282,13 +306,18 @@ static bool standby_send_receipt(struct standby *standby)
         return false;
     }
     /* In a session, the owner of a source sees for itself what this node has stored. */
-    if (standby->adopt == NULL
-            ? receipt.serial == own->view.value.serial ||
-                  standby_has_peer(connector, own->view.value.owner)
-            : receipt.lsn != 0 && !standby_has_new_data(standby, &receipt.cursor)) {
+    const bool outdated = standby->adopt == NULL
+                              ? receipt.serial != own->view.value.serial &&
+                                    !failover_has_peer(own, own->view.value.owner)
+                              : receipt.lsn == 0 || standby_has_new_data(standby, &receipt.cursor);
+    if (standby->loss_ms != own->loss_ms) {
+        standby->loss_ms = own->loss_ms;
+        standby->probed = own->view.value.serial;
+    } else if (!outdated) {
         return true;
     }
     receipt.serial = own->view.value.serial;
+    receipt.probe = standby->probed == receipt.serial;
     standby->receipt_ms = own->looked_ms + FAILOVER_RECEIPT_MS;
     standby->scanned.len = 0;
     return failover_check(own,
@@ -387,7 +416,7 @@ static bool standby_prepare_sink(struct standby *standby, bool takeover, bool *d
     const char *text = json_string_value(json_object_get(cursors, own->self));
     meshsync_cursor cursor;
     if (takeover && cursor_parse(connector, text, &cursor)) {
-        if (!standby->adopt(connector, &cursor, false)) {
+        if (!standby->adopt(connector, &cursor)) {
             return false;
         }
     } else if (takeover && !connector->resync) {
@@ -437,7 +466,8 @@ static bool standby_owner_is_live(const struct standby *standby)
     meshsync_member_info member = {.size = sizeof member};
     char hex[RECORD_ID_BYTES];
     if (value->released || rank < CONNECTOR_NODES_MAX) {
-        return !value->released && own->nodes[rank].live;
+        return !value->released && own->nodes[rank].live &&
+               !(standby->probed == value->serial && standby_may_doubt(own));
     }
     /* An unlisted owner is replaced, but not by a node that has itself been replaced. Nodes with
      * different lists would otherwise take turns forever. */
@@ -497,8 +527,12 @@ static bool standby_decide(struct standby *standby)
     if (!listed) {
         return standby_unlisted(standby, mine);
     }
+    if (failover_has_peer(own, value->owner)) {
+        standby->probed = 0;
+        standby->loss_ms = own->loss_ms;
+    }
     if (standby_owner_is_live(standby)) {
-        standby->vacant_ms = 0;
+        standby->vacant_ms = standby->probed == value->serial ? standby->vacant_ms : 0;
         if (connector->resync) {
             connector_log(connector, MESHSYNC_LOG_WARN,
                           "a standby cannot resync; run the command on node %.16s", value->owner);
@@ -546,7 +580,8 @@ static bool standby_inspect(struct standby *standby)
         failover_due(own, own->looked_ms + FAILOVER_LOOK_MS);
         return true;
     }
-    return standby_prepare_space(own) &&
+    return standby_remember(standby, standby->owned, standby->replaced) &&
+           standby_prepare_space(own) &&
            failover_check(own,
                           record_read(own->connector, own->key, true, &own->view, &own->error)) &&
            standby_decide(standby);

@@ -24,6 +24,7 @@ struct failover {
     char key[RECORD_KEY_BYTES];
     struct record_view view;
     struct failover_node nodes[CONNECTOR_NODES_MAX];
+    uint64_t loss_ms;      /* When any member of the mesh last died or left, in Unix time. */
     meshsync_queue *queue; /* Open only until something happens. */
     uint64_t looked_ms;
     uint64_t due_ms; /* Of the next inspection, or UINT64_MAX. */
@@ -36,6 +37,8 @@ bool failover_acquire(struct failover *own, record_adopt_fn adopt);
 bool failover_check(struct failover *own, meshsync_status status);
 /* Begins an inspection: updates `nodes`, and lets any later event schedule the next one. */
 bool failover_look(struct failover *own);
+/* Finds the session with node `id`, or with NULL, any peer that this node has caught up with. */
+bool failover_has_peer(const struct failover *own, const char *id);
 /* Schedules an inspection. */
 void failover_due(struct failover *own, uint64_t at_ms);
 /* Like connector_wait(), but returns at `due_ms` at the latest. */

@@ -8,14 +8,14 @@
 
 #include "connect/failover.h"
 
-enum { RECORD_SLOW_STANDBY_MS = 60000 }; /* A standby that delays an ack this long is logged. */
+enum { RECORD_SILENCE_MS = 60000 }; /* A standby that works writes 12 receipts in this time. */
 
 /* A source's commit that is not yet acknowledged upstream, unless `position` is NULL. */
 struct record_ack {
     char *position;
     uint64_t serial;
     meshsync_token token;
-    uint64_t warn_ms;
+    uint64_t late_ms;
 };
 
 struct record {
@@ -29,6 +29,9 @@ struct record {
     struct record_ack waiting, newest, ready;
     char *taken;
     struct record_receipt receipts[CONNECTOR_NODES_MAX];
+    uint64_t heard_ms[CONNECTOR_NODES_MAX];
+    bool warned;
+    json_t *echoes; /* Sink: the highest serial of each source that has its name. */
 };
 
 static void ack_move(struct record_ack *to, struct record_ack *from)
@@ -47,7 +50,7 @@ static bool ack_add(struct record *record, const meshsync_token *token)
         return true;
     }
     struct record_ack ack = {strdup(value->position), value->serial, *token,
-                             monotonic_ms() + RECORD_SLOW_STANDBY_MS};
+                             monotonic_ms() + RECORD_SILENCE_MS};
     if (ack.position == NULL) {
         return connector_retry(own->connector, "out of memory");
     }
@@ -56,27 +59,31 @@ static bool ack_add(struct record *record, const meshsync_token *token)
     return true;
 }
 
-static bool ack_is_held(const struct failover *own, struct record_ack *ack)
+static bool ack_is_held(struct record *record, const struct record_ack *ack)
 {
+    const struct failover *own = &record->failover;
     const struct connector *connector = own->connector;
     for (size_t i = 0; ack->position != NULL && i < connector->settings->nodes.count; i++) {
         const struct failover_node *node = &own->nodes[i];
-        struct record_receipt receipt;
-        meshsync_error error;
-        if (i == own->rank || !node->live ||
-            meshsync_wait_peer(connector->space, &ack->token, node->id, 0, NULL) == MESHSYNC_OK ||
-            (record_receipt_read(connector, node->hex, &receipt, &error) == MESHSYNC_OK &&
-             receipt.serial >= ack->serial)) {
+        if (i == own->rank || !node->live || record->receipts[i].serial >= ack->serial ||
+            meshsync_wait_peer(connector->space, &ack->token, node->id, 0, NULL) == MESHSYNC_OK) {
             continue;
         }
-        if (own->looked_ms >= ack->warn_ms) {
-            ack->warn_ms = UINT64_MAX;
+        if (own->looked_ms < ack->late_ms) {
+            return false;
+        }
+        if (!record->warned) {
+            record->warned = true;
             connector_log(connector, MESHSYNC_LOG_WARN,
-                          "cannot acknowledge upstream until standby %.16s holds the data; check "
-                          "that it syncs and has this connector, or remove it from 'nodes'",
+                          "standby %.16s delays acknowledgements; check that it syncs and has this "
+                          "connector, or remove it from 'nodes'",
                           node->hex);
         }
-        return false;
+        /* Without a session or any receipt, only outdated membership says that it is alive. */
+        if (own->looked_ms < record->heard_ms[i] + RECORD_SILENCE_MS ||
+            failover_has_peer(own, node->hex)) {
+            return false;
+        }
     }
     return ack->position != NULL;
 }
@@ -84,10 +91,10 @@ static bool ack_is_held(const struct failover *own, struct record_ack *ack)
 static void record_advance_acks(struct record *record)
 {
     struct failover *own = &record->failover;
-    if (ack_is_held(own, &record->newest)) {
+    if (ack_is_held(record, &record->newest)) {
         ack_move(&record->waiting, &record->newest);
     }
-    if (ack_is_held(own, &record->waiting)) {
+    if (ack_is_held(record, &record->waiting)) {
         ack_move(&record->ready, &record->waiting);
     }
     if (record->waiting.position == NULL) {
@@ -98,30 +105,51 @@ static void record_advance_acks(struct record *record)
     }
 }
 
-/* Reads the receipts of a sink's standbys. Losing sight of one causes a write, so that a takeover
- * across a partition leaves siblings even if this node crashes before the partition heals. */
+static void record_take_receipt(struct record *record, size_t rank,
+                                const struct record_receipt *receipt)
+{
+    const struct failover *own = &record->failover;
+    struct record_receipt *kept = &record->receipts[rank];
+    char cursor[2 * MESHSYNC_CURSOR_BYTES_MAX];
+    record->dirty = record->dirty || (receipt->probe && receipt->serial == own->view.value.serial);
+    if (own->connector->settings->role == CONNECTOR_SOURCE) {
+        record->heard_ms[rank] =
+            receipt->lsn != kept->lsn ? own->looked_ms : record->heard_ms[rank];
+        *kept = *receipt;
+        return;
+    }
+    const char *known =
+        json_string_value(json_object_get(own->view.value.cursors, own->nodes[rank].hex));
+    meshsync_cursor_format(&receipt->cursor, cursor);
+    if (kept->lsn == 0 && (known == NULL || strcmp(known, cursor) != 0)) {
+        *kept = *receipt;
+    }
+}
+
 static bool record_follow_standbys(struct record *record)
 {
     struct failover *own = &record->failover;
     uint64_t unreached = 0;
     for (size_t i = 0; i < own->connector->settings->nodes.count; i++) {
         const struct failover_node *node = &own->nodes[i];
-        struct record_receipt *receipt = &record->receipts[i];
-        char cursor[2 * MESHSYNC_CURSOR_BYTES_MAX];
+        struct record_receipt receipt;
         unreached |= i == own->rank || node->live ? 0 : UINT64_C(1) << i;
-        if (i == own->rank || node->hex[0] == '\0' || receipt->lsn != 0) {
+        if (i == own->rank || node->hex[0] == '\0') {
             continue;
         }
-        if (!failover_check(own,
-                            record_receipt_read(own->connector, node->hex, receipt, &own->error))) {
+        if (!failover_check(
+                own, record_receipt_read(own->connector, node->hex, &receipt, &own->error))) {
             return false;
         }
-        const char *known = json_string_value(json_object_get(own->view.value.cursors, node->hex));
-        meshsync_cursor_format(&receipt->cursor, cursor);
-        receipt->lsn = known != NULL && strcmp(known, cursor) == 0 ? 0 : receipt->lsn;
+        record_take_receipt(record, i, &receipt);
     }
-    record->dirty = record->dirty || unreached != own->view.value.unreached;
-    own->view.value.unreached = unreached;
+    /* With this write, a takeover across a partition leaves siblings even if this node crashes
+     * before the partition heals. */
+    if (own->connector->settings->role == CONNECTOR_SINK &&
+        unreached != own->view.value.unreached) {
+        own->view.value.unreached = unreached;
+        record->dirty = true;
+    }
     return true;
 }
 
@@ -184,11 +212,10 @@ static bool record_inspect(struct record *record)
     if (self != NULL && self->hex[0] != '\0' && !self->live) {
         return connector_retry(own->connector, "this device may no longer write to the space");
     }
-    if (own->connector->settings->role == CONNECTOR_SOURCE) {
-        record_advance_acks(record);
-    } else if (!record_follow_standbys(record)) {
+    if (!record_follow_standbys(record)) {
         return false;
     }
+    record_advance_acks(record);
     /* A commit in progress checks the record itself. */
     return record->staged.serial != 0 ||
            (record_refresh(record) && (!record->dirty || record_flush(record)));
@@ -239,6 +266,7 @@ void record_close(struct record *record)
     free(record->newest.position);
     free(record->ready.position);
     free(record->taken);
+    json_decref(record->echoes);
     free(record);
 }
 
@@ -298,20 +326,43 @@ const char *record_take_ack(struct record *record)
     return record->taken;
 }
 
-bool record_is_echo(const struct connector *connector, const meshsync_event *event)
+/* An undo also writes the record, but with a serial that has been used before. The lineage is
+ * slower to read, and decides only if the serial does not. */
+static bool echo_is_genuine(struct record *record, const char *key, const meshsync_event *event)
 {
+    const json_int_t serial = (json_int_t)record_event_serial(event);
+    json_t *highest = json_object_get(record->echoes, key);
+    if (highest != NULL && serial > json_integer_value(highest)) {
+        return json_integer_set(highest, serial) == 0;
+    }
+    if (serial == 0 || record_is_foreign(record->failover.connector, key, event->lsn)) {
+        return false;
+    }
+    if (highest == NULL) {
+        record->echoes = record->echoes != NULL ? record->echoes : json_object();
+        (void)json_object_set_new(record->echoes, key, json_integer(serial)); /* Only a cache. */
+    }
+    return true;
+}
+
+bool record_is_echo(struct record *record, const meshsync_event *event)
+{
+    const char *name = record->failover.connector->settings->name;
     char wanted[RECORD_KEY_BYTES];
     char writer[RECORD_ID_BYTES];
     uint8_t key[MESHSYNC_PATH_BYTES_MAX];
-    size_t key_len = 0;
+    size_t len = 0;
     if (event->type != MESHSYNC_EVENT_PUT || strcmp(event->collection, RECORD_COLLECTION) != 0 ||
-        meshsync_entry_part(event->key, 0, key, &key_len) != MESHSYNC_OK) {
+        meshsync_entry_part(event->key, 0, key, &len) != MESHSYNC_OK) {
         return false;
     }
     meshsync_hex_format(event->device, sizeof event->device, writer);
-    const size_t len = (size_t)snprintf(wanted, sizeof wanted, "source/%s/%.16s",
-                                        connector->settings->name, writer);
-    return (key_len == len || key_len == len - 17) && memcmp(key, wanted, key_len) == 0;
+    (void)snprintf(wanted, sizeof wanted, "source/%s", name);
+    if (len != strlen(wanted)) {
+        (void)snprintf(wanted, sizeof wanted, "source/%s/%.16s", name, writer);
+    }
+    return len == strlen(wanted) && memcmp(key, wanted, len) == 0 &&
+           echo_is_genuine(record, wanted, event);
 }
 
 static bool record_set_cursor(struct failover *own, const char *id, const meshsync_cursor *cursor)

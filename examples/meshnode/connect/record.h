@@ -18,10 +18,8 @@ enum { RECORD_BYTES_MAX = CONNECTOR_POSITION_BYTES_MAX + 4096 };
 
 struct record;
 
-/* Called before this node takes over a sink, to replace its stored cursor durably. With `gap`, the
- * sink must begin with a reset; if that has no keys, the feed then continues at `cursor`. */
-typedef bool (*record_adopt_fn)(struct connector *connector, const meshsync_cursor *cursor,
-                                bool gap);
+/* Replaces the stored cursor of a sink durably, before this node takes it over. */
+typedef bool (*record_adopt_fn)(struct connector *connector, const meshsync_cursor *cursor);
 
 /* Waits as a standby until this node owns the connector. Call it before loading a cursor or reading
  * connector->resync. A source passes NULL for `adopt`. */
@@ -60,8 +58,8 @@ const char *record_take_ack(struct record *record);
 
 /* ---- Sinks ---- */
 
-/* Whether `event` writes the record of the source that has this sink's name, on any node. */
-bool record_is_echo(const struct connector *connector, const meshsync_event *event);
+/* Whether `event` is the record in a commit of the source with this sink's name, on any node. */
+bool record_is_echo(struct record *record, const meshsync_event *event);
 /* Reports that every change up to and including `lsn` is settled or filtered out, counting those of
  * RECORD_COLLECTION. Pass UINT64_MAX if everything is settled and the feed has reported its end
  * since the last record_wait(). Do not call this during a reset. It is cheap. */

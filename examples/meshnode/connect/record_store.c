@@ -11,6 +11,8 @@
 
 /* Changes searched for an owner's last write. A running owner repairs each foreign write. */
 enum { RECORD_HISTORY_MAX = 64 };
+/* Changes searched for a lineage, which a sink with a backlog does once per attempt. */
+enum { RECORD_LINEAGE_STEPS_MAX = 4096 };
 
 static const json_int_t number_max = INT64_C(1) << 53;
 
@@ -353,6 +355,35 @@ meshsync_status record_write(const struct connector *connector, const char *key,
     return status;
 }
 
+uint64_t record_event_serial(const meshsync_event *event)
+{
+    struct record_value value;
+    meshsync_error error;
+    const uint64_t serial =
+        value_parse(&event->value, event->device, &value, &error) == MESHSYNC_OK ? value.serial : 0;
+    record_value_fini(&value);
+    return serial;
+}
+
+bool record_is_foreign(const struct connector *connector, const char *key, uint64_t lsn)
+{
+    const meshsync_bytes part = meshsync_bytes_of(key);
+    const meshsync_path path = {&part, 1};
+    meshsync_history *history = NULL;
+    meshsync_history_change change = {.size = sizeof change, .lsn = UINT64_MAX};
+    meshsync_status status =
+        meshsync_history_open(connector->space, RECORD_COLLECTION, &path, &history, NULL);
+    for (size_t i = 0; status == MESHSYNC_OK && change.lsn > lsn && i < RECORD_LINEAGE_STEPS_MAX;
+         i++) {
+        status = meshsync_history_next(history, &change, NULL);
+    }
+    const bool foreign = status == MESHSYNC_OK && change.lsn == lsn &&
+                         (change.lineage == NULL || change.lineage->job == NULL ||
+                          strncmp(change.lineage->job, "source/", strlen("source/")) != 0);
+    meshsync_history_close(history);
+    return foreign;
+}
+
 static const char *receipt_key(const struct connector *connector, const char *id, char *key)
 {
     (void)snprintf(key, RECORD_KEY_BYTES, "standby/%s/%.16s", connector->settings->label, id);
@@ -376,6 +407,7 @@ static void receipt_parse(const meshsync_sibling *sibling, const char *id,
     if (json_unpack(json, "{s:I,s:s}", "serial", &serial, "cursor", &cursor) == 0 && serial >= 0 &&
         meshsync_cursor_parse(cursor, &found.cursor, NULL) == MESHSYNC_OK) {
         found.serial = (uint64_t)serial;
+        found.probe = json_is_true(json_object_get(json, "probe"));
         *receipt = found;
     }
     json_decref(json);
@@ -408,7 +440,7 @@ meshsync_status record_receipt_write(const struct connector *connector, const ch
     char cursor[2 * MESHSYNC_CURSOR_BYTES_MAX];
     char text[sizeof cursor + 64];
     meshsync_cursor_format(&receipt->cursor, cursor);
-    (void)snprintf(text, sizeof text, "{\"serial\":%" PRIu64 ",\"cursor\":\"%s\"}", receipt->serial,
-                   cursor);
+    (void)snprintf(text, sizeof text, "{\"serial\":%" PRIu64 ",\"cursor\":\"%s\"%s}",
+                   receipt->serial, cursor, receipt->probe ? ",\"probe\":true" : "");
     return store_commit(connector, receipt_key(connector, id, key), text, NULL, error);
 }

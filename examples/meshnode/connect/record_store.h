@@ -32,6 +32,7 @@ struct record_view {
 struct record_receipt {
     uint64_t serial;
     meshsync_cursor cursor;
+    bool probe;   /* Asks the owner to show that it is alive, by passing `serial`. */
     uint64_t lsn; /* Of the receipt in this node's log, or 0 if there is no valid one. */
 };
 
@@ -52,6 +53,11 @@ meshsync_status record_stage(meshsync_txn *txn, const char *key, const struct re
 meshsync_status record_write(const struct connector *connector, const char *key,
                              const struct record_value *value, const struct record_view *view,
                              meshsync_error *error);
+
+/* Returns the serial that a PUT wrote, or 0 if its writer is not the owner that it names. */
+uint64_t record_event_serial(const meshsync_event *event);
+/* Whether the history shows that change `lsn` of the key does not come from a source. */
+bool record_is_foreign(const struct connector *connector, const char *key, uint64_t lsn);
 
 meshsync_status record_receipt_read(const struct connector *connector, const char *id,
                                     struct record_receipt *receipt, meshsync_error *error);

@@ -96,7 +96,7 @@ static bool sink_burst(struct sink *sink, enum sink_pause *pause)
     return good;
 }
 
-static void sink_report(struct sink *sink, struct record *record, enum sink_pause pause)
+static void sink_report(struct sink *sink, enum sink_pause pause)
 {
     const struct sink_mark *oldest = sink->window.first;
     if (sink->acked.phase != SINK_FEED) {
@@ -105,15 +105,15 @@ static void sink_report(struct sink *sink, struct record *record, enum sink_paus
         connector_behind(sink->connector, oldest->since_ms);
         if (oldest->lsn > 0) {
             const uint64_t complete = sink->feed.complete_lsn;
-            record_delivered(record, oldest->lsn <= complete ? oldest->lsn - 1 : complete);
+            record_delivered(sink->record, oldest->lsn <= complete ? oldest->lsn - 1 : complete);
         }
     } else if (pause == PAUSE_IDLE) {
         connector_behind(sink->connector, 0);
-        record_delivered(record, UINT64_MAX);
+        record_delivered(sink->record, UINT64_MAX);
     }
 }
 
-static bool sink_wait(struct sink *sink, struct record *record, enum sink_pause pause)
+static bool sink_wait(struct sink *sink, enum sink_pause pause)
 {
     struct pollfd fds[2];
     size_t count = 0;
@@ -135,7 +135,7 @@ static bool sink_wait(struct sink *sink, struct record *record, enum sink_pause 
     } else {
         timeout_ms = STALL_MS;
     }
-    const bool good = record_wait(record, true, fds, count, timeout_ms);
+    const bool good = record_wait(sink->record, true, fds, count, timeout_ms);
     if (pause == PAUSE_IDLE) {
         sink->woken_ms = local_now_us() / 1000;
     }
@@ -146,6 +146,7 @@ void sink_run(struct connector *connector)
 {
     struct record *record = record_open(connector, sink_position_adopt);
     struct sink sink = {.connector = connector,
+                        .record = record,
                         .settings = connector->settings,
                         .saved_ms = monotonic_ms(),
                         .values = {.reading = {.space = connector->space}}};
@@ -159,8 +160,8 @@ void sink_run(struct connector *connector)
         enum sink_pause pause = PAUSE_NONE;
         good = sink_burst(&sink, &pause);
         if (good) {
-            sink_report(&sink, record, pause);
-            good = sink_wait(&sink, record, pause) && sink_window_receive(&sink);
+            sink_report(&sink, pause);
+            good = sink_wait(&sink, pause) && sink_window_receive(&sink);
         }
     }
     if (sink.unsaved) {

@@ -81,6 +81,7 @@ struct sink_reset {
 
 struct sink {
     struct connector *connector;
+    struct record *record;
     const struct connector_settings *settings;
     struct sink_position read, acked;
     bool unsaved;
@@ -139,7 +140,7 @@ bool sink_reset_step(struct sink *sink);
 bool sink_position_load(struct sink *sink);
 bool sink_position_save(struct sink *sink);
 /* A record_adopt_fn. */
-bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor, bool gap);
+bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor);
 
 /* ---- sink_window.c ---- */
 /* Sends and clears `made` if it fits. */

@@ -64,7 +64,7 @@ static meshsync_status feed_find_echo(struct sink *sink)
            event.op_index + 1 < event.ops_count) {
         status = meshsync_feed_next(rest, 0, &event, error);
         if (status == MESHSYNC_OK && event.lsn == feed->event.lsn &&
-            record_is_echo(sink->connector, &event)) {
+            record_is_echo(sink->record, &event)) {
             feed->echo_lsn = event.lsn;
         }
     }
@@ -85,7 +85,7 @@ static meshsync_status feed_classify(struct sink *sink)
         return MESHSYNC_OK;
     }
     if (!sink_wants_collection(sink, event->collection)) {
-        feed->echo_lsn = record_is_echo(sink->connector, event) ? event->lsn : 0;
+        feed->echo_lsn = record_is_echo(sink->record, event) ? event->lsn : 0;
         return MESHSYNC_OK;
     }
     if (event->lsn != feed->lsn || sink->values.reading.snapshot == NULL) {

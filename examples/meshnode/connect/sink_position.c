@@ -7,8 +7,6 @@
 #include "audit/local.h"
 #include "connect/sink.h"
 
-static const char position_key[] = "cursor";
-
 /* Identifies the keys that the receiver holds. The order of the collections does not matter. */
 static json_t *position_scope(const struct connector_settings *settings)
 {
@@ -36,7 +34,7 @@ static bool position_store(struct connector *connector, const struct sink_positi
                                           (json_int_t)reset->since_ms, position->phase == SINK_KEYS,
                                           key->collection, json_of_b64(key->bytes, key->len)));
     char *text = built ? json_text(json, JSON_ONE_LINE) : NULL;
-    const bool good = text != NULL ? connector_save(connector, position_key, text)
+    const bool good = text != NULL ? connector_save(connector, RECORD_CURSOR_KEY, text)
                                    : connector_retry(connector, "out of memory");
     free(text);
     json_decref(json);
@@ -50,17 +48,11 @@ bool sink_position_save(struct sink *sink)
     return !sink->unsaved;
 }
 
-bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor, bool gap)
+bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor)
 {
-    struct sink_position position = {.phase = gap ? SINK_BEGIN : SINK_FEED, .cursor = *cursor};
-    struct sink_reset reset = {.since_ms = local_now_us() / 1000};
-    meshsync_error error;
-    if (gap && !connector->settings->start_now &&
-        meshsync_space_cursor(connector->space, &position.cursor, &error) != MESHSYNC_OK) {
-        return connector_retry(connector, "%s", error.message);
-    }
-    sink_random_name("reset", reset.version);
-    return position_store(connector, &position, &reset);
+    const struct sink_position position = {.phase = SINK_FEED, .cursor = *cursor};
+    const struct sink_reset none = {.since_ms = 0};
+    return position_store(connector, &position, &none);
 }
 
 static bool position_parse_reset(struct sink *sink, json_t *json)
@@ -150,7 +142,7 @@ static bool position_start_now(struct connector *connector)
     meshsync_error error;
     char *text = NULL;
     bool awaited = false;
-    bool good = connector_load(connector, position_key, &text);
+    bool good = connector_load(connector, RECORD_CURSOR_KEY, &text);
     if (good && text == NULL) {
         good = position_awaited(connector, false, &awaited) &&
                (awaited ||
@@ -190,7 +182,7 @@ bool sink_position_load(struct sink *sink)
     bool good = sink_check(sink, meshsync_space_cursor(connector->space, &end,
                                                        &sink->values.reading.error)) &&
                 (!sink->settings->start_now || position_start_now(connector)) &&
-                connector_load(connector, position_key, &text);
+                connector_load(connector, RECORD_CURSOR_KEY, &text);
     if (good && text != NULL) {
         json_t *json = json_loads(text, 0, NULL);
         good = position_resume(sink, json, &end);
