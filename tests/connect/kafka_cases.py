@@ -225,7 +225,8 @@ def malformed_raw_messages_are_dead_letters(checks, place, kafka):
         checks.equal(topic.rejected_offsets(kind), list(range(count)), f"dead letters of {kind}")
         checks.equal(len(values), 12 - count, "all others are stored")
         checks.that({f"{topic.name}/0/8", str({"b64": "_wA"})} <= set(values), "keys", values)
-        checks.equal((values["end"], values["b64"]), ('{\r\n"é": 1.50}\n', '{"b64":"AA"}'), kind)
+        checks.equal(values["end"], {"é": 1.5} if kind == "json" else '{\r\n"é": 1.50}\n', kind)
+        checks.equal(values["b64"], '{"b64":"AA"}', "JSON is not mistaken for bytes")
     checks.equal(node.values("text")["empty"], "", "an empty body is no tombstone")
 
 
@@ -239,7 +240,8 @@ def cloudevents_write_only_what_is_allowed(checks, place, kafka):
         return None, event(type="meshsync.put", data=data).replace('"?"', current)
 
     def sdk(convert, data, **more):
-        message = convert(CloudEvent({"source": "/shop", "type": "sold", **more}, data))
+        message = convert(CloudEvent({"source": "/shop", "type": "sold",
+                                      "datacontenttype": "application/json", **more}, data))
         return message.key, message.value, message.headers
 
     bad = [(None, body) for body in ("{", b'"\xff"', "[]", '{"a":1}', "", "[" * 100000,
@@ -266,7 +268,7 @@ def cloudevents_write_only_what_is_allowed(checks, place, kafka):
     checks.equal(node.values("private"), {}, "another collection")
     checks.equal(topic.rejected_offsets("in"), list(range(len(bad))), "one dead letter each")
     checks.equal(node.values("events"), {
-        "/shop/7": '{"n": 1}', "/shop/8": '{"n": 2}', "keyed": [3], "text": "é\n😀", "none": "null",
+        "/shop/7": {"n": 1}, "/shop/8": {"n": 2}, "keyed": [3], "text": "é\n😀", "none": "null",
         "bytes": {"b64": "_w"}}, "other producers' events")
 
 
@@ -368,18 +370,18 @@ def tls_and_sasl(checks, place, kafka):
 KINDS = {"c": "register", "n": "counter", "set": "set", "map": "map"}
 VALUES = [("text", None), ("", None), ('\0"\\\n😀', None), (7, None), (1.0, None), (True, None),
           (None, None), ("9007199254740993", "int"), ("nan", "float"), ({"b64": "_w"}, None),
-          ("utf8", "bytes"), ("", "bytes"), ('{"a": 1.50, "b": 1e400}', "json"), ("7", "json"),
+          ("utf8", "bytes"), ("", "bytes"), ('{"a":1.50,"b":1e400}', "json"), ("7", "json"),
           ('{"b64":"AA"}', "json"), ({"b64": "gaFhAQ"}, "msgpack"),
           ({"array": [1.5], "dtype": "f4", "shape": [1]}, "array")]
 
 
-def write_every_type(node):
+def write_every_type(node, fields=None):
     create(node, **KINDS)
     typed = [(f"k{i}", value, {"type": kind} if kind else {})
              for i, (value, kind) in enumerate(VALUES)]
     write(node, *(put(key, value, **kind) for key, value, kind in typed),
-          *(put("m", value, "map", op="mset", field=["a", key], **kind)
-            for key, value, kind in typed),
+          *(put(name, value, "map", op="mset", field=["a", key], **kind)
+            for key, value, kind in typed[:fields] for name in ("m", key)),
           put({"b64": "_wA"}, 1), put("a/b", 1), put("ttl", 1, due_ms=4000000000000),
           {"op": "incr", "collection": "n", "key": "small", "delta": -3},
           {"op": "incr", "collection": "n", "key": "large", "delta": 2 ** 60 + 1},
@@ -425,17 +427,26 @@ def a_bridge_reproduces_every_type(checks, place, kafka):
     write(node, {"op": "incr", "collection": "n", "key": "small", "delta": 10},
           {"op": "del", "collection": "n", "key": "large"}, put("s", "a", "set", op="remove"),
           {"op": "mdel", "collection": "map", "key": "m", "field": ["a", "k0"]},
-          {"op": "del", "collection": "c", "key": "k0"})
+          {"op": "del", "collection": "c", "key": "k0"},
+          put("ttl", 1, "map", op="mset", field=["a"], due_ms=4000000000000), put("lasting", 1),
+          *(put(f"name{i}", "AA", "map", op="mset", field=["a", name])
+            for i, name in enumerate(["b64", {"b64": "_w"}, "a\0b", ""])),
+          put("k3", 1, "map", op="mset", field=["a", "k3", "below"]))
+    for space in "st":
+        node.must("collection", space, "rows", "--key", "id:i8", "--columns",
+                  "n:i8,f:f8,b:bytes,s:str")
+    write(node, put("7", {"n": 2 ** 60 + 1, "f": 0.1, "b": "AAEC", "s": None}, "rows"))
     settle("changes")
     topic.produce((m["key"], m["payload"]) for m in kafka.messages(topic.name) for _ in range(2))
     settle("repeats")
+    checks.equal(node.values("rows", "t"), node.values("rows"), "a table")
     checks.equal(node.dead_letters("in"), [], "no dead letters")
 
 
 def a_raw_bridge_reproduces_every_type(checks, place, kafka):
     topic = Topic(place, kafka)
     topic.node.must("space", "create", "t")
-    write_every_type(topic.node)
+    write_every_type(topic.node, 7)  # The fields of a raw map have the types of JSON.
     sections = []
     for name in KINDS:
         own = kafka.topic(f"{topic.name}-{name}")

@@ -274,15 +274,18 @@ static bool decode_allows(const struct broker *broker, const char *collection)
 
 static const char *decode_current(struct broker *broker, struct span current)
 {
-    static const char *const names[] = {"value", "type", "due_ms"};
+    static const char *const names[] = {"value", "type", "due_ms", "fields"};
     struct text *out = &broker->driver->out;
-    struct span members[3];
-    scan_members(current, names, 3, members);
+    struct span members[4];
+    scan_members(current, names, 4, members);
     if (members[0].data == NULL) {
         return "data.current has no value";
     }
+    if (span_is(members[3], "null")) {
+        return "the sender omitted the map's exact fields, which exceed 4 MiB as JSON";
+    }
     text_add_str(out, ",\"value\":");
-    text_add_json(out, members[0]);
+    text_add_json(out, members[3].data != NULL ? members[3] : members[0]);
     const char *problem = members[1].data != NULL
                               ? decode_type(out, decode_string(members[1], &broker->scratch))
                               : NULL;

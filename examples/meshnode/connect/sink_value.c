@@ -2,6 +2,7 @@
 /* Writes the current value of a key of any type as JSON. */
 #include "connect/sink_value.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -193,6 +194,56 @@ meshsync_status sink_values_key(struct sink_values *values, const struct sink_ke
     return MESHSYNC_OK;
 }
 
+/* Returns true if the value's JSON alone gives its type. */
+static bool value_is_plain(const meshsync_value *value)
+{
+    return value->type == MESHSYNC_VALUE_STRING || value->type == MESHSYNC_VALUE_BOOL ||
+           value->type == MESHSYNC_VALUE_NIL ||
+           (value->type == MESHSYNC_VALUE_FLOAT && isfinite(value->real)) ||
+           (value->type == MESHSYNC_VALUE_INT && fabs((double)value->integer) < 0x1p53);
+}
+
+static bool value_name_is_plain(meshsync_bytes name)
+{
+    return utf8_valid(name.data, name.len) && memchr(name.data, 0, name.len) == NULL &&
+           (name.len < 3 || memcmp(name.data, "b64", 3) != 0);
+}
+
+/* Lists a map's fields as 'export' does, so that a bridge can restore them exactly. */
+static meshsync_status value_add_fields(struct sink_values *values, const meshsync_path *path)
+{
+    struct reading *reading = &values->reading;
+    struct json_buffer *out = &values->current;
+    const meshsync_scan_options options = {.size = sizeof options, .below = *path, .deep = 1};
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    meshsync_status status = meshsync_scan_open(reading->snapshot, values->last.collection,
+                                                &options, &scan, &reading->error);
+    json_buffer_text(out, ",\"fields\":");
+    const size_t start = out->len;
+    while (status == MESHSYNC_OK && out->len < SINK_VALUE_BYTES_MAX &&
+           (status = meshsync_scan_next(scan, &entry, &reading->error)) == MESHSYNC_OK) {
+        json_buffer_text(out, out->len > start ? ",{\"field\":" : "[{\"field\":");
+        json_buffer_take(out, json_of_parts(entry.key, 1));
+        if (entry.kind == ENTRY_VALUE) {
+            json_buffer_text(out, ",");
+            sink_add_value(out, &entry.value);
+            if (reading_expiry(reading) != 0) {
+                json_buffer_text(out, ",\"due_ms\":");
+                json_buffer_take(out, json_of_u64(reading_expiry(reading)));
+            }
+        }
+        json_buffer_text(out, "}");
+    }
+    meshsync_scan_close(scan);
+    json_buffer_text(out, "]");
+    if (out->len >= SINK_VALUE_BYTES_MAX) { /* Other replicas can still use the nested form. */
+        out->len = start;
+        json_buffer_text(out, "null");
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 /* Returns MESHSYNC_E_LIMIT for a map or set that is too large, before it is built in memory. Adds
  * the elements of a set to values->current. */
 static meshsync_status value_walk(struct sink_values *values, const meshsync_path *path, bool set)
@@ -202,6 +253,9 @@ static meshsync_status value_walk(struct sink_values *values, const meshsync_pat
     meshsync_scan *scan = NULL;
     meshsync_entry entry;
     size_t bytes = 0;
+    uint8_t leaf[MESHSYNC_PATH_BYTES_MAX];
+    size_t leaf_len = 0;
+    values->inexact = false;
     meshsync_status status = meshsync_scan_open(reading->snapshot, values->last.collection,
                                                 &options, &scan, &reading->error);
     while (status == MESHSYNC_OK &&
@@ -211,6 +265,15 @@ static meshsync_status value_walk(struct sink_values *values, const meshsync_pat
         size_t len = 0;
         for (uint32_t i = 1; meshsync_entry_part(entry.key, i, room, &len) == MESHSYNC_OK; i++) {
             name = (meshsync_bytes){room, len};
+            values->inexact |= !set && !value_name_is_plain(name);
+        }
+        /* A field can have both a value and fields of its own. */
+        values->inexact |=
+            leaf_len > 0 && entry.key.len > leaf_len && memcmp(entry.key.data, leaf, leaf_len) == 0;
+        if (entry.kind == ENTRY_VALUE && entry.key.len <= sizeof leaf) {
+            values->inexact |= !value_is_plain(&entry.value) || reading_expiry(reading) != 0;
+            leaf_len = entry.key.len;
+            memcpy(leaf, entry.key.data, leaf_len);
         }
         if (name.data != NULL && set &&
             meshsync_entry_part(entry.key, 1, room, &name.len) == MESHSYNC_OK) {
@@ -259,6 +322,7 @@ static meshsync_status value_add_entry(struct sink_values *values, const meshsyn
         json_buffer_text(out, "\"value\":");
         json_buffer_take(out, reading_nested(reading, collection, path, &conflicts, &status));
         json_buffer_text(out, ",\"type\":\"map\"");
+        status = status == MESHSYNC_OK && values->inexact ? value_add_fields(values, path) : status;
     } else {
         json_t *unpacked = entry->value.type == MESHSYNC_VALUE_MSGPACK
                                ? json_of_msgpack(entry->value.bytes)

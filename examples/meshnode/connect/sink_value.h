@@ -24,8 +24,9 @@ struct sink_values {
     struct tables dropped; /* Earlier definitions of tables, which can decode their keys. */
     struct sink_key last;  /* The key of `current`. */
     struct json_buffer current;
-    bool fresh; /* `current` comes from the open snapshot. */
-    bool large; /* `last` is a map or set of more than SINK_REPEAT_BYTES_MAX. */
+    bool fresh;   /* `current` comes from the open snapshot. */
+    bool large;   /* `last` is a map or set of more than SINK_REPEAT_BYTES_MAX. */
+    bool inexact; /* The nested form of the last map loses a type, a name or an expiry time. */
 };
 
 /* Returns false if the name or the key is too long. */

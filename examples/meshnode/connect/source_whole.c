@@ -88,6 +88,25 @@ static bool whole_map(struct source_writer *writer, meshsync_txn *txn, json_t *j
     return good;
 }
 
+/* Writes a map from the list in `current.fields`. */
+static bool whole_fields(struct source_writer *writer, meshsync_txn *txn, const json_t *fields)
+{
+    struct row_target target = {
+        .txn = txn, .collection = writer->target->name, .type = MESHSYNC_MAP};
+    bool good = true;
+    for (size_t i = 0; i < json_array_size(fields) && good; i++) {
+        json_t *row = json_array_get(fields, i);
+        if (!json_is_array(json_object_get(row, "field"))) {
+            good = row_fail(&writer->error, "value", "has an entry without a field");
+        } else {
+            good = json_put(row, "key", json_of_bytes(writer->key.bytes))
+                       ? row_apply_exported(&target, row, &writer->error)
+                       : source_error(writer, MESHSYNC_E_NO_MEMORY, "out of memory");
+        }
+    }
+    return row_set_expiry(&target, NULL, &writer->error) && good;
+}
+
 bool source_write_whole(struct source_writer *writer, meshsync_txn *txn,
                         const struct source_line *line)
 {
@@ -103,12 +122,14 @@ bool source_write_whole(struct source_writer *writer, meshsync_txn *txn,
     bool good = false;
     if (type == MESHSYNC_COUNTER) {
         good = whole_counter(writer, txn, json);
-    } else if (type == MESHSYNC_SET ? !json_is_array(json) : !json_is_object(json)) {
+    } else if (type == MESHSYNC_SET ? !json_is_array(json)
+                                    : !json_is_object(json) && json_array_size(json) == 0) {
         good =
             row_fail(&writer->error, "value", "must be an array for a set, or an object for a map");
     } else if (source_delete(writer, txn)) {
-        good = type == MESHSYNC_SET ? whole_set(writer, txn, json)
-                                    : whole_map(writer, txn, json, parts, 1);
+        good = type == MESHSYNC_SET  ? whole_set(writer, txn, json)
+               : json_is_array(json) ? whole_fields(writer, txn, json)
+                                     : whole_map(writer, txn, json, parts, 1);
         writer->torn = !good;
     }
     json_decref(json);
