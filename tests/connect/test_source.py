@@ -126,6 +126,9 @@ def operations(checks, place):
     source.commit(declare("t", a="i8", b="str"), *(put(*row, "t") for row in rows.items()))
     checks.equal(node.values("t"), rows, "the cells of rows")
 
+    source.send({"commit": {"é": [1, 2**70]}})
+    checks.equal([source.receive()["ack"], source.record()["position"]], [{"é": [1, 2**70]}] * 2,
+                 "a position in any spelling")
     source.send({"lag": 5})
     checks.that(wait(lambda: node.connector("in")["lag_ms"] > 0), "a backlog is a lag")
     source.send({"lag": 0})
@@ -164,6 +167,14 @@ def random_stream(checks, place):
     checks.equal((source.get("n", "count"), source.letters()), (source.position - 1, {}),
                  "each transaction is applied once")
     checks.that(len(source.history("n", "count")) < source.position / 4, "transactions are merged")
+    # The rows have an extra column, so a batch conflicts with the one that it overlaps.
+    source.commit(*(put(str(key), {"a": 0, "extra": 1}, "wide") for key in range(2000)))
+    source.commit({**declare("wide", a="i8", b="str"), "key": None},
+                  *(line for step in range(6000) for line in (
+                      put(str(step % 2000), {"a": step, "b": "x" * 300}, "wide"),
+                      op("incr", "wide", "count"), source.end())))
+    checks.equal((source.get("wide", "count"), source.get("1999", "wide")["a"]), (6000, 5999),
+                 "a batch that is built again is applied once")
 
 
 def dead_letters(checks, place):
@@ -175,7 +186,7 @@ def dead_letters(checks, place):
            put("k", 1, due_ms=5), put("k", 1, ""), put("source/in", 1, "meshsync.connectors"),
            op("incr", "k"), put("x", {"a": 1}, "t"), put("1", "text", "t"), patch("big", 1),
            put("1", {"other": 1}, "t"), put("big", {"a": "x" * 4 * MIB}, if_refused="del"),
-           patch("big", {"b": 1})]
+           patch("big", {"b": 1}), put("5", {"a": "x"}, "t"), patch("5", {"a": 1}, "t")]
     forged = json.dumps(put("forged", 1))
     source.commit(put("first", 1), *({**line, "id": str(i)} for i, line in enumerate(bad)),
                   b'{"op":"put","collection":"c","key":"deep","value":%s}'
@@ -183,6 +194,7 @@ def dead_letters(checks, place):
                   {"reject": "own", "reason": "why", "raw": forged}, put("last", 1))
     letters = source.letters()
     checks.equal(set(letters), {*map(str, range(len(bad))), "c/deep", "own"}, "one letter each")
+    checks.equal(letters[str(len(bad) - 1)]["key"], "5", "a typed key is shown as text")
     checks.equal((letters["own"]["reason"], letters["own"]["message"]), ("why", forged), "a reject")
     checks.equal((node.values("c"), node.values("t")), ({"first": 1, "last": 1}, {"1": {"a": 1}}),
                  "the rest is committed, and if_refused deletes")

@@ -229,6 +229,17 @@ static enum outcome build_commit(struct source *source, struct batch *batch)
     return BUILD_GOOD;
 }
 
+/* Returns a commit's position in the compact form, in which commands show the record as JSON. */
+static char *position_text(const struct source_line *line)
+{
+    const struct json_span given = source_member(line, MEMBER_MAIN);
+    json_t *json =
+        strpbrk(given.at, " \t\r\\") != NULL ? source_member_json(line, MEMBER_MAIN) : NULL;
+    char *text = json != NULL ? json_text(json, JSON_ONE_LINE) : strndup(given.at, given.len);
+    json_decref(json);
+    return text;
+}
+
 /* Adds the record and the lineage. */
 static enum outcome build_record(struct source *source, const struct batch *batch)
 {
@@ -238,8 +249,7 @@ static enum outcome build_record(struct source *source, const struct batch *batc
     free(source->next_position);
     source->next_position = NULL;
     if (last != NULL && last->line.kind == SOURCE_COMMIT) {
-        const struct json_span position = source_member(&last->line, MEMBER_MAIN);
-        progress.position = source->next_position = strndup(position.at, position.len);
+        progress.position = source->next_position = position_text(&last->line);
         progress.partial = progress.applied > 0;
         if (progress.position == NULL) {
             (void)connector_retry(source->connector, "out of memory");

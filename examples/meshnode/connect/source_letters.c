@@ -27,6 +27,7 @@ static char *letter_append(char *out, const struct source_line *line, enum sourc
 bool source_reject(struct source *source, const struct source_line *line)
 {
     const struct source_writer *writer = &source->writer;
+    struct table_key key;
     struct owned_bytes raw = {.memory = NULL};
     char *text = malloc(line->len);
     if (text == NULL) {
@@ -55,7 +56,8 @@ bool source_reject(struct source *source, const struct source_line *line)
     if (line->kind != SOURCE_REJECT && writer->key.bytes.data != NULL &&
         writer->key.bytes.len <= MESHSYNC_PATH_BYTES_MAX) {
         letter.collection = writer->target->name;
-        letter.key = writer->key.bytes;
+        letter.key =
+            key_to_text(&writer->target->tables, letter.collection, writer->key.bytes, &key);
     }
     const bool good = connector_reject(source->connector, &letter);
     owned_bytes_fini(&raw);
@@ -66,7 +68,10 @@ bool source_reject(struct source *source, const struct source_line *line)
 bool source_base_was_refused(const struct source *source)
 {
     const struct connector *connector = source->connector;
-    json_t *key = json_of_bytes(source->writer.from.bytes);
+    struct source_target *target = source->writer.target;
+    struct table_key text;
+    json_t *key =
+        json_of_bytes(key_to_text(&target->tables, target->name, source->writer.from.bytes, &text));
     meshsync_error error;
     struct letters list;
     bool found = false;
@@ -77,7 +82,7 @@ bool source_base_was_refused(const struct source *source)
         json_t *letter = NULL;
         status = letters_read(connector->node, &list.items[i - 1], &letter, &error);
         found = json_equal(json_object_get(letter, "key"), key) != 0 &&
-                strcmp(json_text_at(letter, "collection"), source->writer.target->name) == 0;
+                strcmp(json_text_at(letter, "collection"), target->name) == 0;
         json_decref(letter);
     }
     letters_fini(&list);
