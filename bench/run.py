@@ -21,6 +21,7 @@ import textwrap
 import monitored
 import nodes
 import sinks
+import webhook
 from peers import files_table, http_table
 from peers import table as table_of_peers
 
@@ -30,7 +31,7 @@ DOCUMENT = os.path.join(ROOT, "docs", "reference", "performance.md")
 MARKS = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- figures end -->)", re.DOTALL)
 PLOT = "performance.svg"
 PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "session",
-            "turns", "client", "arrow", "monitored", "sinks")
+            "turns", "client", "arrow", "monitored", "sinks", "webhook")
 LARGE = ("read", "memory", "catchup", "heal")
 SIZE_BYTES_MAX = 3 << 19
 SIZES = {"normal": ["--puts", "10000", "--rounds", "10"],
@@ -83,6 +84,7 @@ TARGETS = {
     "client: 64 threads singly": ("19", 0.8),
     "monitored: replication": ("20", 0.95),
     "sinks: stalled, commits": ("21", 0.95),
+    "webhook: requests": ("21", 0.4),
 }
 
 # The tables of the manual. Each maps the name of a result to its title and its baseline.
@@ -122,6 +124,7 @@ TABLES = {
         "replicate: put to visible, p99": ("Replication latency, p99", "Copy loop"),
         "monitored: replication": ("Replication with metrics and audit", "meshnode without them"),
         "sinks: stalled, commits": ("Local commits with a stalled sink", "No sink"),
+        "webhook: requests": ("Signed webhook to nginx", "`wrk` with one connection"),
         "sinks: stalled, memory": ("Memory with a sink stalled for 1 M changes", "No sink"),
         **{f"sinks: events, {kind}": (f"Events for a sink, {kind}", "`meshnode watch`")
            for kind in ("text", "JSON", "rows")},
@@ -380,10 +383,13 @@ def measure_all(given):
             program = os.path.join(given.build, "unaudited", "meshnode")
         if name == "sinks":
             program = os.path.join(given.build, "meshnode-exec")
+        if name == "webhook":
+            program = os.path.join(given.build, "meshnode-webhook")
         if not os.access(program, os.X_OK):
             sys.exit(f"{program} does not exist: run 'make benches'")
         found = (monitored.measure(given.build, given.dir) if name == "monitored"
                  else sinks.measure(given.build, given.dir) if name == "sinks"
+                 else webhook.measure(given.build, given.dir) if name == "webhook"
                  else measure(program, given.dir, options))
         if name == "memory" and not given.large:
             found.append(size(given.build, found[0]))
