@@ -81,7 +81,7 @@ fuzz-list:
 fuzz-replays: $(FUZZ_REPLAYS)
 replay-list:
 	@printf '%s\n' $(FUZZ_REPLAYS)
-benches: $(BENCHES) $(O)/unaudited/meshnode $(O)/meshnode-exec
+benches: $(BENCHES) $(O)/unaudited/meshnode
 bench-list:
 	@printf '%s\n' $(BENCHES)
 example-list:

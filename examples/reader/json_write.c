@@ -70,7 +70,8 @@ static void write_string(struct json_out *out, const char *text, size_t len)
         if (byte >= 8 && byte <= 13 && letters[byte - 8] != '\0') {
             escape[1] = letters[byte - 8];
         } else if (byte < ' ') {
-            (void)snprintf(escape, sizeof escape, "\\u%04X", (unsigned)byte);
+            memcpy(escape, byte < 16 ? "\\u000" : "\\u001", sizeof "\\u000");
+            escape[5] = "0123456789ABCDEF"[byte & 15];
         }
         out->sink(out->user, text + from, i - from);
         write_text(out, escape);

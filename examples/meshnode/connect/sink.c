@@ -142,6 +142,25 @@ static bool sink_wait(struct sink *sink, enum sink_pause pause)
     return good;
 }
 
+/* Moves an idle sink to the end of the log. The feed omits some changes, such as those of surveys,
+ * and compacting them would otherwise cause a reset at the next start. */
+static void sink_skip_to_end(struct sink *sink)
+{
+    const struct sink_feed *feed = &sink->feed;
+    meshsync_cursor end;
+    bool more = feed->queue != NULL && sink->window.first == NULL && sink->made == NULL &&
+                meshsync_space_cursor(sink->connector->space, &end, NULL) == MESHSYNC_OK;
+    for (int i = 0; more && i < BURST_STEPS && sink_feed_peek(sink); i++) {
+        if (!feed->peeked) {
+            sink->read.cursor = end;
+            sink_window_skip(sink);
+        }
+        more = feed->peeked && !feed->wanted && feed->event.type != MESHSYNC_EVENT_OVERFLOW &&
+               sink_feed_take(sink);
+    }
+    sink_values_release(&sink->values);
+}
+
 void sink_run(struct connector *connector)
 {
     struct record *record = record_open(connector, sink_position_adopt);
@@ -156,13 +175,18 @@ void sink_run(struct connector *connector)
                                                      &sink.values.reading.error));
     }
     good = good && connector_spawn(connector, NULL);
+    bool intact = false; /* A failed burst may have taken an event without sending it. */
     while (good) {
         enum sink_pause pause = PAUSE_NONE;
         good = sink_burst(&sink, &pause);
+        intact = good;
         if (good) {
             sink_report(&sink, pause);
             good = sink_wait(&sink, pause) && sink_window_receive(&sink);
         }
+    }
+    if (intact) {
+        sink_skip_to_end(&sink);
     }
     if (sink.unsaved) {
         (void)sink_position_save(&sink);

@@ -71,6 +71,13 @@ struct sink_feed {
     uint64_t complete_lsn; /* No gap precedes this change. The feed reports gaps only at its end. */
 };
 
+/* Current values can come from changes that the feed has not reached. If those are revoked first,
+ * the feed skips them and reports nothing, so the sink has to check for itself. */
+struct sink_ahead {
+    meshsync_cursor cursor; /* Of the last snapshot, or empty once the feed has caught up. */
+    bool revoked;           /* A reset is due. */
+};
+
 struct sink_reset {
     char version[SINK_NAME_BYTES];
     uint64_t since_ms;
@@ -88,6 +95,7 @@ struct sink {
     uint64_t saved_ms;
     struct sink_window window;
     struct sink_feed feed;
+    struct sink_ahead ahead;
     struct sink_reset reset;
     struct sink_values values;
     meshsync_queue *notices; /* Node events, or NULL. */
@@ -123,6 +131,8 @@ void sink_random_name(const char *word, char name[SINK_NAME_BYTES]);
 /* ---- sink_feed.c ---- */
 bool sink_wants_collection(const struct sink *sink, const char *name);
 bool sink_wants_key(const struct sink *sink, meshsync_bytes text);
+/* Like sink_values_renew(), for a snapshot whose values are sent. */
+meshsync_status sink_feed_renew(struct sink *sink);
 /* Sets feed.peeked if an event is waiting. */
 bool sink_feed_peek(struct sink *sink);
 /* Moves `read` past the peeked event, and makes it if it is wanted. */

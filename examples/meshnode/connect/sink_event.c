@@ -282,7 +282,7 @@ bool sink_event_retry(struct sink *sink, const struct dead_letter *letter)
                       letter->id);
         return true;
     }
-    if (!sink_check(sink, sink_values_renew(&sink->values))) {
+    if (!sink_check(sink, sink_feed_renew(sink))) {
         return false;
     }
     const meshsync_status status = key_from_text(&sink->values.reading.tables, letter->collection,

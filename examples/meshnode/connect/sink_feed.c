@@ -29,6 +29,61 @@ void sink_feed_close(struct sink *sink)
     sink->feed.peeked = false;
 }
 
+/* Checks that the changes before ahead.cursor are still valid, and replaces it. */
+static meshsync_status feed_move_ahead(struct sink *sink, const meshsync_cursor *next)
+{
+    struct sink_ahead *ahead = &sink->ahead;
+    meshsync_error *error = &sink->values.reading.error;
+    if (ahead->revoked || (next->len == ahead->cursor.len &&
+                           memcmp(next->bytes, ahead->cursor.bytes, next->len) == 0)) {
+        return MESHSYNC_OK;
+    }
+    /* The filter leaves only the overflow. */
+    const meshsync_feed_options options = {
+        .size = sizeof options, .from = ahead->cursor, .collection = "meshsync.none"};
+    meshsync_event event = {.size = sizeof event};
+    meshsync_feed *feed = NULL;
+    meshsync_status status =
+        ahead->cursor.len > 0 ? meshsync_feed_open(sink->connector->space, &options, &feed, error)
+                              : MESHSYNC_E_TIMEOUT;
+    while (status == MESHSYNC_OK && event.type != MESHSYNC_EVENT_OVERFLOW) {
+        status = meshsync_feed_next(feed, 0, &event, error);
+    }
+    meshsync_feed_close(feed);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_TIMEOUT) {
+        return status;
+    }
+    *ahead = (struct sink_ahead){.cursor = *next, .revoked = status == MESHSYNC_OK};
+    sink->unsaved = true;
+    return MESHSYNC_OK;
+}
+
+meshsync_status sink_feed_renew(struct sink *sink)
+{
+    struct reading *reading = &sink->values.reading;
+    meshsync_cursor cursor;
+    meshsync_status status = sink_values_renew(&sink->values);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_cursor(reading->snapshot, &cursor, &reading->error);
+    }
+    return status == MESHSYNC_OK ? feed_move_ahead(sink, &cursor) : status;
+}
+
+static meshsync_status feed_reach_end(struct sink *sink)
+{
+    struct sink_feed *feed = &sink->feed;
+    const meshsync_status status = feed_move_ahead(sink, &(meshsync_cursor){.len = 0});
+    if (sink->ahead.revoked) {
+        feed->event =
+            (meshsync_event){.type = MESHSYNC_EVENT_OVERFLOW, .cursor = sink->read.cursor};
+        feed->peeked = true;
+        feed->wanted = false;
+    } else if (status == MESHSYNC_OK) {
+        feed->complete_lsn = feed->taken_lsn;
+    }
+    return status;
+}
+
 /* Returns MESHSYNC_OK if a source may have the sink's name, and MESHSYNC_E_END if none has. */
 static meshsync_status feed_find_source(struct sink *sink)
 {
@@ -89,7 +144,7 @@ static meshsync_status feed_classify(struct sink *sink)
         return MESHSYNC_OK;
     }
     if (event->lsn != feed->lsn || sink->values.reading.snapshot == NULL) {
-        status = sink_values_renew(&sink->values);
+        status = sink_feed_renew(sink);
     }
     if (status == MESHSYNC_OK && event->lsn != feed->lsn) {
         feed->lsn = event->lsn;
@@ -127,8 +182,7 @@ bool sink_feed_peek(struct sink *sink)
         feed->peeked = status == MESHSYNC_OK && feed->event.cursor.len > 0;
     }
     if (status == MESHSYNC_E_TIMEOUT) {
-        feed->complete_lsn = feed->taken_lsn;
-        return true;
+        return sink_check(sink, feed_reach_end(sink));
     }
     return sink_check(sink, status == MESHSYNC_OK ? feed_classify(sink) : status);
 }
@@ -148,8 +202,7 @@ bool sink_feed_take(struct sink *sink)
         return true;
     }
     const struct sink_key key = feed->key;
-    return (sink->values.reading.snapshot != NULL ||
-            sink_check(sink, sink_values_renew(&sink->values))) &&
+    return (sink->values.reading.snapshot != NULL || sink_check(sink, sink_feed_renew(sink))) &&
            sink_event_operation(sink) && sink_feed_peek(sink) &&
            sink_event_finish(sink, &key,
                              feed->peeked && feed->wanted && sink_key_equal(&key, &feed->key));

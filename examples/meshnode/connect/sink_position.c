@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "audit/local.h"
 #include "connect/sink.h"
 
 /* Identifies the keys that the receiver holds. The order of the collections does not matter. */
@@ -21,13 +20,15 @@ static json_t *position_scope(const struct connector_settings *settings)
 }
 
 static bool position_store(struct connector *connector, const struct sink_position *position,
-                           const struct sink_reset *reset)
+                           const struct sink_reset *reset, const struct sink_ahead *ahead)
 {
+    char seen[2 * MESHSYNC_CURSOR_BYTES_MAX];
     char cursor[2 * MESHSYNC_CURSOR_BYTES_MAX];
     const struct sink_key *key = &position->key;
     meshsync_cursor_format(&position->cursor, cursor);
-    json_t *json =
-        json_pack("{s:s,s:o}", "cursor", cursor, "scope", position_scope(connector->settings));
+    meshsync_cursor_format(&ahead->cursor, seen);
+    json_t *json = json_pack("{s:s,s:s,s:b,s:o}", "cursor", cursor, "ahead", seen, "revoked",
+                             ahead->revoked, "scope", position_scope(connector->settings));
     const bool built = position->phase == SINK_FEED ||
                        json_put(json, "reset",
                                 json_pack("[s,I,b,s,o]", reset->version,
@@ -44,7 +45,7 @@ static bool position_store(struct connector *connector, const struct sink_positi
 bool sink_position_save(struct sink *sink)
 {
     sink->saved_ms = monotonic_ms();
-    sink->unsaved = !position_store(sink->connector, &sink->acked, &sink->reset);
+    sink->unsaved = !position_store(sink->connector, &sink->acked, &sink->reset, &sink->ahead);
     return !sink->unsaved;
 }
 
@@ -52,7 +53,7 @@ bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cur
 {
     const struct sink_position position = {.phase = SINK_FEED, .cursor = *cursor};
     const struct sink_reset none = {.since_ms = 0};
-    return position_store(connector, &position, &none);
+    return position_store(connector, &position, &none, &(struct sink_ahead){.revoked = false});
 }
 
 static bool position_parse_reset(struct sink *sink, json_t *json)
@@ -80,7 +81,11 @@ static meshsync_status position_parse(struct sink *sink, const json_t *json)
 {
     const char *cursor = json_string_value(json_object_get(json, "cursor"));
     json_t *reset = json_object_get(json, "reset");
-    if (cursor == NULL || meshsync_cursor_parse(cursor, &sink->acked.cursor, NULL) != MESHSYNC_OK ||
+    const char *ahead = json_string_value(json_object_get(json, "ahead"));
+    sink->ahead.revoked = json_is_true(json_object_get(json, "revoked"));
+    if (cursor == NULL || ahead == NULL ||
+        meshsync_cursor_parse(ahead, &sink->ahead.cursor, NULL) != MESHSYNC_OK ||
+        meshsync_cursor_parse(cursor, &sink->acked.cursor, NULL) != MESHSYNC_OK ||
         (reset != NULL && !position_parse_reset(sink, reset))) {
         return MESHSYNC_E_INVALID;
     }
@@ -138,17 +143,17 @@ static bool position_awaited(const struct connector *connector, bool note, bool 
 /* Stores the first position for start = now. All of a space that appeared later is new. */
 static bool position_start_now(struct connector *connector)
 {
-    struct sink_position position = {.phase = SINK_FEED};
+    meshsync_cursor cursor = {.len = 0};
     meshsync_error error;
     char *text = NULL;
     bool awaited = false;
     bool good = connector_load(connector, RECORD_CURSOR_KEY, &text);
     if (good && text == NULL) {
-        good = position_awaited(connector, false, &awaited) &&
-               (awaited ||
-                meshsync_space_cursor(connector->space, &position.cursor, &error) == MESHSYNC_OK ||
-                connector_retry(connector, "%s", error.message)) &&
-               position_store(connector, &position, NULL);
+        good =
+            position_awaited(connector, false, &awaited) &&
+            (awaited || meshsync_space_cursor(connector->space, &cursor, &error) == MESHSYNC_OK ||
+             connector_retry(connector, "%s", error.message)) &&
+            sink_position_adopt(connector, &cursor);
     }
     free(text);
     return good;

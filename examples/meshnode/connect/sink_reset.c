@@ -9,6 +9,7 @@ bool sink_reset_begin(struct sink *sink, const meshsync_cursor *cursor)
 {
     sink->acked = (struct sink_position){.phase = SINK_BEGIN, .cursor = *cursor};
     sink->read = sink->acked;
+    sink->ahead = (struct sink_ahead){.revoked = false};
     sink_feed_close(sink);
     sink_values_release(&sink->values); /* The snapshot may be older than the cursor. */
     json_decref(sink->reset.collections);
@@ -55,7 +56,7 @@ static bool reset_open_scan(struct sink *sink, const char *collection, meshsync_
 {
     struct reading *reading = &sink->values.reading;
     meshsync_scan_options options = {.size = sizeof options, .from = from};
-    if (!sink_check(sink, sink_values_renew(&sink->values))) {
+    if (!sink_check(sink, sink_feed_renew(sink))) {
         return false;
     }
     const struct open_table *table = tables_find(&reading->tables, collection);

@@ -39,8 +39,24 @@ void sink_add_bytes(struct json_buffer *out, meshsync_bytes bytes)
     }
 }
 
+static size_t value_count(meshsync_bytes text, char wanted)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < text.len && count <= SINK_EMBED_DEPTH_MAX; count++) {
+        const uint8_t *found = memchr(text.data + i, wanted, text.len - i);
+        if (found == NULL) {
+            break;
+        }
+        i = (size_t)(found - text.data) + 1;
+    }
+    return count;
+}
+
 static bool value_is_shallow(meshsync_bytes json)
 {
+    if (value_count(json, '{') + value_count(json, '[') <= SINK_EMBED_DEPTH_MAX) {
+        return true;
+    }
     int depth = 0;
     bool quoted = false;
     for (size_t i = 0; i < json.len && depth <= SINK_EMBED_DEPTH_MAX; i++) {
