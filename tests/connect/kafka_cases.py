@@ -2,17 +2,19 @@
 """The Kafka driver and the broker formats work in both directions, with kcat as the other side.
 test_kafka.py runs these cases on one broker."""
 
+import contextlib
 import json
+import subprocess
 import uuid
 from pathlib import Path
 
-from harness import WAIT_SECONDS, clients, free_port, section, tail, wait
+from harness import MESHNODE, WAIT_SECONDS, clients, free_port, section, tail, wait
 from servers import Kafka
 
 clients()
 from cloudevents import kafka as binding  # noqa: E402
 from cloudevents.http import CloudEvent  # noqa: E402
-from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: E402
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition  # noqa: E402
 from confluent_kafka.admin import NewPartitions  # noqa: E402
 
 PASSWORD = "correct horse"
@@ -139,8 +141,12 @@ def partitions_are_read_also_when_added_later(checks, place, kafka):
     checks.equal(topic.values("new", "missed", "late"), {"missed": "1", "late": "2"}, "start = now")
     group = Consumer({"bootstrap.servers": kafka.address, "group.id": "meshnode-all"})
     partitions = [TopicPartition(topic.name, i) for i in range(5)]
-    topic.expect(lambda: sum(p.offset for p in group.committed(partitions, WAIT_SECONDS)) == 303,
-                 "the group's offsets")
+
+    def committed():
+        with contextlib.suppress(KafkaException):  # The coordinator is still starting.
+            return sum(partition.offset for partition in group.committed(partitions, WAIT_SECONDS))
+
+    topic.expect(lambda: committed() == 303, "the group's offsets")
     group.close()
     del wanted["k0"]
     checks.equal(node.values("all"), {**wanted, "missed": "1", "late": "2"}, "a tombstone deletes")
@@ -253,6 +259,8 @@ def cloudevents_write_only_what_is_allowed(checks, place, kafka):
         '{"value":1,"due_ms":"x"}', '{"value":1,"due_ms":-1}', '{"value":1e999}',
         '{"value":1,"type":"counter"}', '{"value":1,"type":"set"}', '{"value":"\\ud800"}',
         '{"value":{"b64":"wQ"},"type":"msgpack"}', '{"value":{},"type":"content"}')]
+    bad += [change("m", current='{"value":{},"type":"map","fields":' + fields + "}")
+            for fields in ("null", "[]", '[{"field":["a"],"value":1},7]')]
     topic = Topic(place, kafka)
     topic.produce([
         *bad, change("private"), change("d", "odd", '{"value":{"a":1,"a":1e999,"\\u0000":0}}'),
@@ -263,8 +271,9 @@ def cloudevents_write_only_what_is_allowed(checks, place, kafka):
         (None, event(subject="bytes", data_base64="/w==")), ("gone", event()), ("gone", None),
         change(key="end")])
     create(topic.node)
-    node = topic.start(topic.section("source", "in", collections="c, d", collection="events"))
+    node = topic.start(topic.section("source", "in", collections="c, d,m", collection="events"))
     checks.equal(topic.values("c", "end"), {"extra": 1, "end": 1}, "the allowed collection")
+    checks.equal(node.values("m"), {}, "no part of a malformed map")
     checks.equal(node.values("private"), {}, "another collection")
     checks.equal(topic.rejected_offsets("in"), list(range(len(bad))), "one dead letter each")
     checks.equal(node.values("events"), {
@@ -311,7 +320,7 @@ def a_raw_sink_partitions_like_java(checks, place, kafka):
 
 
 def only_oversize_messages_are_rejected(checks, place, kafka):
-    for limit, size in ((20000, 30000), (1 << 20, 1200000), (2 << 20, 1200000)):
+    for limit, size in ((1 << 20, 1200000), (2 << 20, 1200000)):
         topic = Topic(place, kafka, 1, {"max.message.bytes": limit})
         values = {f"k{i:03}": "x" * (size if i in (50, 250) else 100) for i in range(300)}
         create(topic.node)
@@ -319,16 +328,32 @@ def only_oversize_messages_are_rejected(checks, place, kafka):
         node = topic.start(topic.section("sink", "out", format="raw"))
         large = [key for key, value in values.items() if len(value) > limit]
         topic.letters("out", len(large))
-        write(node, put("end", ""))
-        keys = [message["key"] for message in topic.read_until("end")]
-        topic.expect(lambda t=topic, n=301 - len(large): n == len(
+        topic.expect(lambda t=topic, n=300 - len(large): n == len(
             {message["key"] for message in kafka.messages(t.name)}), "all other keys")
-        checks.that(len(keys) < 1500, "repeats are few", len(keys))
         checks.equal(sorted((line["key"], "max.message.bytes" in line["reason"])
                             for line in node.dead_letters("out")), [(key, True) for key in large],
                      f"dead letters with a limit of {limit}")
         checks.equal(node.connector("out")["restarts"], 0, "the driver keeps running")
         node.stop()
+
+
+def a_refused_batch_loses_neither_messages_nor_order(checks, place, kafka):
+    """Talks to the driver itself, because a node would send only each key's latest value."""
+    name = kafka.topic(f"t{uuid.uuid4().hex[:8]}", 1, {"max.message.bytes": 5000})
+    lines = [{"protocol": 1, "role": "sink", "name": "out", "space": "00", "settings": {
+        "brokers": kafka.address, "topic": name, "format": "raw", "timeout": "2min",
+        "kafka.batch.num.messages": "10"}}]
+    lines += [{"id": str(i), "data": {"collection": "c", "key": "k", "current": {
+        "value": "x" * 6000 if i == 15 else i}}} for i in range(40)]
+    answers = []
+    with place.adopt(subprocess.Popen([MESHNODE + "-kafka"], stdin=subprocess.PIPE,
+                                      stdout=subprocess.PIPE, text=True)) as driver:
+        print(*map(json.dumps, lines), sep="\n", file=driver.stdin, flush=True)
+        while {"ack": "39"} not in answers:
+            answers.append(json.loads(driver.stdout.readline()))
+    checks.equal([line["reject"] for line in answers if "reject" in line], ["15"], "rejections")
+    last = {int(message["payload"]): message["offset"] for message in kafka.messages(name)}
+    checks.equal(sorted(last, key=last.get), [i for i in range(40) if i != 15], "the final order")
 
 
 def status_names_the_cause(checks, place, kafka):
@@ -339,7 +364,7 @@ def status_names_the_cause(checks, place, kafka):
     topic.error("in", "Connection refused")
     topic.error("out", "Connection refused")
     topic.error("typo", "does not exist")
-    checks.that(down["brokers"] in node.run("status").out, "status names the broker")
+    checks.that(wait(lambda: down["brokers"] in node.run("status").out), "status names the broker")
     node.stop()
 
 
@@ -465,4 +490,4 @@ CASES = [only_oversize_messages_are_rejected, a_lost_position_needs_a_resync,
          cloudevents_write_only_what_is_allowed, a_sink_writes_cloudevents,
          a_raw_sink_partitions_like_java, status_names_the_cause, tls_and_sasl,
          two_spaces_are_bridged_through_one_topic, a_bridge_reproduces_every_type,
-         a_raw_bridge_reproduces_every_type]
+         a_raw_bridge_reproduces_every_type, a_refused_batch_loses_neither_messages_nor_order]

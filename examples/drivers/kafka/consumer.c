@@ -22,7 +22,8 @@ struct consumer {
     bool moved;    /* The position is not yet committed. */
     bool reassign; /* The topic may have changed unnoticed. */
     struct text id, acknowledged;
-    int64_t lag, group_due_ms;
+    bool group_behind;
+    int64_t lag, group_updated_ms;
     size_t taken_bytes;
 };
 
@@ -210,10 +211,14 @@ static int consumer_update_group(struct consumer *consumer)
         const struct span position = scan_member(line, "ack");
         consumer->acknowledged.len = 0;
         text_add(&consumer->acknowledged, position.data, position.len);
+        consumer->group_behind = true;
     }
     const int64_t now_ms = driver_now_ms();
-    if (now_ms < consumer->group_due_ms) {
-        return (int)(consumer->group_due_ms - now_ms);
+    /* Unchanged offsets are repeated after a probe, in case the commit failed or has expired. */
+    const int64_t due_ms =
+        consumer->group_updated_ms + (consumer->group_behind ? GROUP_COMMIT_MS : kafka->probe_ms);
+    if (now_ms < due_ms) {
+        return consumer->group_behind ? (int)(due_ms - now_ms) : -1;
     }
     if (kafka_position_read(text_span(&consumer->acknowledged), kafka->topic_name, &durable)) {
         rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(durable.count);
@@ -223,9 +228,9 @@ static int consumer_update_group(struct consumer *consumer)
         }
         (void)rd_kafka_commit(kafka->client, list, 1); /* The library logs a failure. */
         rd_kafka_topic_partition_list_destroy(list);
-        consumer->group_due_ms = now_ms + GROUP_COMMIT_MS;
+        consumer->group_updated_ms = now_ms;
     }
-    consumer->acknowledged.len = 0;
+    consumer->group_behind = false;
     return -1;
 }
 
@@ -240,6 +245,7 @@ void kafka_source_run(struct kafka *kafka)
                     "the stored position is not one of topic %s; to discard it, " RESYNC,
                     kafka->topic_name, kafka->driver.name);
     }
+    text_add(&consumer.acknowledged, kafka->driver.position.data, kafka->driver.position.len);
     consumer_assign(&consumer);
     consumer_commit(&consumer);
     driver_ready(&kafka->driver);
