@@ -10,6 +10,7 @@ import json
 import random
 import threading
 import time
+from pathlib import Path
 
 from harness import SEED, SOAK, section, tail, wait
 
@@ -24,6 +25,7 @@ class Adapter:
     driver = None
     server = None  # Has kill() and start().
     server_kills = 2
+    commit_kills = 0  # For a source that makes a transaction of every few messages.
     source = None  # Settings of a source that writes to the collection "inbox".
     sink = None  # Settings of a sink for the collection "outbox".
     exactly_once = True  # Otherwise the source may lose or repeat messages at a kill.
@@ -141,15 +143,14 @@ class Inward(Flow):
 
     def verify(self, checks, label):
         def plain(messages):
-            """Sorted by key, and otherwise in order. A table's rows may also have their key."""
+            """Sorted by key, and otherwise in order."""
             return sorted(((key, value["n"], hash(value["text"])) for key, value in messages),
                           key=lambda message: message[0])
 
         if self.adapter.exactly_once:  # Other partitions may be behind the last message.
             checks.that(wait(lambda: plain(self.node.values("inbox").items()) ==
                              plain(dict(self.sent).items())), f"{label}: the final values")
-        got = plain((line["key"], line.get("row", line["value"]))
-                    for line in history(self.node, "inbox"))
+        got = plain((line["key"], line["value"]) for line in history(self.node, "inbox"))
         wanted = plain(self.sent)
         if self.adapter.exactly_once:
             checks.that(got == wanted, f"{label}: each message is in the history exactly once",
@@ -223,6 +224,22 @@ def kill(victim, adapter, node, flows):
         raise RuntimeError(f"there is no driver: {node.connector(victim)}")
 
 
+def kill_while_committing(flow):
+    """A node mostly waits, so few random kills fall within a commit. These kills hit a source
+    that commits its backlog one transaction at a time."""
+    node = flow.node
+    config = Path(node.config).read_text()
+    node.kill()
+    node.configure(config.replace("[source in]\n", "[source in]\nbatch = 1\n"))
+    for _ in range(flow.adapter.commit_kills):
+        flow.send(flow.values(300))
+        node.start()
+        if not wait(lambda: node.connector("in").get("processed"), 0.005):
+            raise RuntimeError(f"stuck: {node.connector('in')}")
+        node.kill()
+    node.configure(config).start()
+
+
 def run(checks, adapter):
     chance = random.Random(f"{SEED} {adapter.driver}")
     node = adapter.place.node(f"kills-{adapter.driver}")
@@ -255,6 +272,8 @@ def run(checks, adapter):
             kill(victim, adapter, node, flows)
             for burst in bursts:
                 burst.result()
+    if adapter.commit_kills:
+        kill_while_committing(flows["in"])
 
     for name, flow in flows.items():
         label = f"{adapter.driver} {name}, seed {SEED}"
@@ -262,7 +281,8 @@ def run(checks, adapter):
             flow.settle()
             flow.poison()
         flow.settle()
-        print(f"{label}: {len(victims)} kills, {flow.verify(checks, label)}", flush=True)
+        kills = len(victims) + adapter.commit_kills
+        print(f"{label}: {kills} kills, {flow.verify(checks, label)}", flush=True)
         wait(lambda flow=flow: len(node.dead_letters(flow.name)) >= flow.poisons)
         letters = node.dead_letters(name)
         checks.that(len(letters) == flow.poisons, f"{label}: {flow.poisons} dead letter",
