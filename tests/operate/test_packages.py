@@ -10,17 +10,21 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "packaging"))
 from tools import BUILD, ROOT, attempt, run, support  # noqa: E402
 
+CLIENTS = {"webhook": "libcurl", "postgres": "libpq", "kafka": "librdkafka", "nats": "libnats",
+           "mqtt": "libmosquitto", "pulsar": "python3"}
 UNIT = "lib/systemd/system/meshnode.service"
 FILES = {
     "libmeshsync0": ["usr/lib/*/libmeshsync.so.0"],
     "libmeshsync-dev": ["usr/include/meshsync/meshsync.h", "usr/lib/*/pkgconfig/meshsync.pc"],
     "meshnode": ["**/" + UNIT, "usr/share/man/man1/meshnode.1.gz",
+                 "usr/bin/meshnode-exec", "usr/bin/meshnode-schedule",
                  "usr/share/bash-completion/completions/meshnode",
                  "usr/share/zsh/vendor-completions/_meshnode",
                  "usr/share/fish/vendor_completions.d/meshnode.fish",
                  "usr/share/meshnode/prometheus/alerts.yml", "usr/share/meshnode/grafana/*.json",
                  *(f"usr/share/doc/meshnode/docs/runbooks/{page.name}"
                    for page in (ROOT / "docs/runbooks").iterdir())],
+    **{f"meshnode-{name}": [f"usr/bin/meshnode-{name}"] for name in CLIENTS},
 }
 
 
@@ -32,6 +36,10 @@ def test(checks):
             for pattern in patterns:
                 sizes = [path.stat().st_size for path in Path(place.path(name)).glob(pattern)]
                 checks.that(any(sizes), f"{name} contains {pattern}")
+        for name, client in CLIENTS.items():
+            needing = [path.parts[-3] for path in Path(place.folder).glob("*/DEBIAN/control")
+                       if re.search(f"Depends:.*{client}", path.read_text())]
+            checks.equal(needing, [f"meshnode-{name}"], f"the packages that need {client}")
         root = Path(place.path("meshnode"))
         conf = "/etc/meshnode/meshnode.conf"
         checks.equal((root / "DEBIAN/conffiles").read_text().split(), [conf], "edits are kept")

@@ -47,7 +47,7 @@ class Cluster:
         files = {}
         for source in volume["projected"]["sources"]:
             data = self.get("secret", source["secret"]["name"])["data"]
-            for item in source["secret"]["items"]:
+            for item in source["secret"].get("items", [{"key": key, "path": key} for key in data]):
                 files[item["path"]] = base64.b64decode(data[item["key"]]).decode()
         return volume["projected"]["defaultMode"], files
 

@@ -6,14 +6,17 @@ the pods that it stores form a mesh and survive a rolling update and the loss of
 import contextlib
 import copy
 import http.client
+import http.server
 import json
 import os
 import secrets
 import shutil
+import signal
 import socket
 import ssl
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 from pods import Cluster, Pod
@@ -118,6 +121,7 @@ def manifests(checks, api):
         checks.that(done.returncode == 0, f"{values} is valid", rendered.stderr + done.stderr)
     for wrong, message in (({"spaces": []}, "only join"), ({"image": {}}, "image.repository"),
                            ({"replica": 5}, "replica"), ({"node": {"dir": "/x"}}, "node.dir"),
+                           ({"sinks": {"a": {"driver": "exec", "space": "lab"}}}, "sinks.a.nodes"),
                            ({"peers": ["no-port"]}, "peers"),
                            ({"http": {**plaintext, "plaintext": False}}, "http.tlsSecret"),
                            ({"http": {**plaintext, "tokenSecret": ""}}, "http.tokenSecret")):
@@ -223,6 +227,37 @@ def lifecycle(checks, api, founder, pods):
     pods[1].stop()
 
 
+def connectors(checks, api, pod):
+    """A schedule calls a webhook over TLS, with files from Secrets."""
+    class Hook(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            events.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            self.send_response_only(204)
+            self.end_headers()
+
+    events = []
+    server = http.server.HTTPServer(("10.77.0.1", 8443), Hook)  # The pods' private bridge.
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(api.cert, api.key)
+    server.socket = context.wrap_socket(server.socket, server_side=True)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    pod.cluster.names[HOST] = ["10.77.0.1"]
+    run(*api.kubectl, "create", "secret", "generic", "hook", "--from-file=hook.secret=/dev/stdin",
+        data="whsec_" + TOKEN)
+    pod.start(api.change("upgrade", "lab", CHART, "-f", "-", values={
+        **FULL, "replicas": 1, "connectorSecrets": ["hook", "tls"],
+        "sources": {"tick": {"driver": "schedule", "space": "lab", "every": "1s",
+                             "collection": "ticks"}},
+        "sinks": {"hook": {"driver": "webhook", "space": "lab", "collections": "ticks",
+                           "url": f"https://{HOST}:8443/", "max_rejections": 1000000,
+                           "ca_file": "/run/connectors/tls.crt",
+                           "secret_file": "/run/connectors/hook.secret"}}}))
+    checks.that(support.until(lambda: events, SECONDS), "the pod's connectors run",
+                pod.execute("meshnode", "connector", "list").stdout)
+    os.kill(pod.pid, signal.SIGTERM)
+    checks.equal(pod.process.wait(SECONDS), 0, "and stop")
+
+
 def test(checks):
     with contextlib.ExitStack() as cleanup:
         place = cleanup.enter_context(support.Place("chart"))
@@ -250,6 +285,7 @@ def test(checks):
                           json.loads(run(*buildah, "inspect", "node"))["OCIv1"]["config"])
         pods = [Pod(cluster, number) for number in range(stateful_set["spec"]["replicas"])]
         lifecycle(checks, api, founder, pods)
+        connectors(checks, api, pods[0])
         if checks.failed:
             print((pods[0].folder / "log").read_text()[-8000:])
 

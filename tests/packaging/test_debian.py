@@ -47,6 +47,7 @@ def install(checks, root):
     inside(root, f"apt-get update && {apt} /opt/meshnode_*.deb")
     checks.equal(inside(root, "stat -c '%U %a' /var/lib/meshnode /var/lib/meshnode/identity.key"),
                  "meshnode 700\nmeshnode 600\n", "the installation creates a private node")
+    inside(root, f"{apt} /opt/meshnode-*.deb")
     inside(root, f"{apt} /opt/libmeshsync*.deb libc6-dev pkgconf && apt-get clean")
     flags = inside(root, "pkg-config --cflags --libs meshsync").split()
     run("cc", f"--sysroot={root}", ROOT / "examples/hello.c", *flags, "-o", root / "opt/hello")

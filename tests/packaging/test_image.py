@@ -5,10 +5,11 @@
 import json
 import os
 import signal
+import ssl
 import subprocess
 from pathlib import Path
 
-from tools import SECONDS, isolate, load_image, run, serve_names, support
+from tools import DRIVERS, SECONDS, attempt, isolate, load_image, run, serve_names, support
 
 
 def test(checks):
@@ -19,7 +20,13 @@ def test(checks):
         config = json.loads(run(*buildah, "inspect", "node"))["OCIv1"]["config"]
         root = run(*buildah, "mount", "node").strip()
         checks.equal(list(config["Volumes"]), ["/data"], "the volume")
-        checks.equal(os.listdir(root + "/usr/bin"), ["meshnode"], "the only program")
+        drivers = [f"meshnode-{name}" for name in DRIVERS]
+        checks.equal(sorted(os.listdir(root + "/usr/bin")), ["meshnode", *drivers], "the programs")
+        for driver in drivers:
+            done = attempt("chroot", root, f"/usr/bin/{driver}", data="{}\n")
+            checks.that(done.returncode == 2, f"{driver} has its libraries", done)
+        authorities = ssl.create_default_context(cafile=root + "/usr/lib/ssl/cert.pem")
+        checks.that(len(authorities.get_ca_certs()) > 50, "the public certificate authorities")
         checks.that(os.path.exists(root + "/usr/share/doc/libc6/copyright"), "licences")
         # buildah copies the resolver settings, but replaces a loopback address with a public one.
         # The address and the mount are private to the test.

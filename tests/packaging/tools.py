@@ -13,6 +13,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("MESHSYNC_BUILD", ROOT / "build"))
 DOWNLOADS = BUILD / "packaging"
+DRIVERS = ("exec", "kafka", "mqtt", "nats", "postgres", "schedule", "webhook")  # Those in C.
 SECONDS = 90  # The bound on each wait for a condition.
 
 sys.path.insert(0, str(ROOT / "tests" / "e2e"))
@@ -75,7 +76,8 @@ def serve_names(address, names):
 def load_image(place):
     """Builds the image and imports its archive. Returns the buildah command for a private storage,
     which holds the container "node"."""
-    archive = run("sh", ROOT / "deploy/image/build.sh", BUILD, place.path("image")).strip()
+    archive = run("sh", ROOT / "deploy/image/build.sh", BUILD, place.path("image"),
+                  *DRIVERS).strip()
     buildah = ("buildah", "--storage-driver", "vfs", "--root", place.path("storage"),
                "--runroot", place.path("run"))
     run(*buildah, "from", "--name", "node", f"oci-archive:{archive}")

@@ -78,6 +78,41 @@ cat home.conf >>$override
 as_analyst 'mkdir $notes; echo mine >$notes/old'
 check 'a folder in a home directory' 'sed "/^mkdir/d; s|/srv/shared|$notes|" shared.sh |
     sh -e && eventually "diff -r -x .meshsync notes $notes"'
+cp $conf plain.conf
+cat >/usr/local/bin/report <<'END'
+#!/bin/sh -e
+events=$(mktemp)
+cat >"$events"
+for driver in /usr/bin/meshnode-*; do
+    echo '{}' | "$driver" 2>/dev/null || [ $? = 2 ]
+done
+python3 -c 'import mmap; mmap.mmap(-1, 1, prot=7); open("/proc/cpuinfo")'
+mv "$events" /var/lib/reports/events
+meshnode -d /var/lib/meshnode put lab reports last done
+END
+chmod 755 /usr/local/bin/report
+meshnode collection lab reports --type register >/dev/null
+cat >>$conf <<END
+[source tick]
+driver = schedule
+space = lab
+collection = ticks
+every = 10s
+[sink report]
+driver = exec
+space = lab
+collections = ticks
+command = /usr/bin/tee /run/meshnode/events
+END
+check 'a schedule triggers a program in the sandbox' 'systemctl reload meshnode &&
+    eventually "grep meshsync.put /run/meshnode/events"'
+cat trigger.conf >>$override
+sed -i 's|^command = .*|command = /usr/local/bin/report|' $conf
+check 'a trigger with the exceptions of the guide' 'systemctl daemon-reload &&
+    systemctl restart meshnode && eventually "peer get lab reports last" &&
+    grep meshsync.put /var/lib/reports/events'
+cat plain.conf >$conf && cat shared.conf home.conf >$override
+systemctl daemon-reload && systemctl restart meshnode
 check 'maintenance' 'meshnode verify lab && meshnode space compact lab && meshnode audit log'
 check 'doctor finds nothing' 'eventually "meshnode doctor"'
 

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A wheel gets the licence of each bundled library, and is not built if one is unknown."""
+"""A wheel gets the licence of each bundled library, and is not built if one is unknown. Its
+meshnode comes with drivers."""
 
 import runpy
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -42,3 +45,10 @@ def test_a_library_without_a_licence_fails_the_build(tree, monkeypatch):
         SCRIPT["add_licenses"](tree, [ms._core.__file__])
     with pytest.raises(SystemExit, match="Debian package"):
         SCRIPT["license_text"](library)
+
+
+def test_meshnode_runs_the_drivers_of_triggers(tmp_path):
+    (tmp_path / "conf").write_text(
+        "[source tick]\ndriver = schedule\nspace = s\nevery = 1h\n"
+        f"[sink run]\ndriver = exec\nspace = s\ncommand = {sys.executable}\n")
+    subprocess.run(["meshnode", "config", "check", tmp_path / "conf"], check=True)
