@@ -251,6 +251,7 @@ def cloudevents_write_only_what_is_allowed(checks, place, kafka):
         return message.key, message.value, message.headers
 
     bad = [(None, body) for body in ("{", b'"\xff"', "[]", '{"a":1}', "", "[" * 100000,
+                                     event(subject="text", data="\ud800"), event(subject=7),
                                      event(data_base64="!"), event(type="meshsync.put"))]
     bad += [change(name) for name in ("meshsync.connectors", "c\0x", "", 7, "c" * 65)]
     bad += [change(key=key) for key in (7, {"b64": "!"}, "k" * 500)]

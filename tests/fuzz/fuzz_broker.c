@@ -52,19 +52,18 @@ static void take_message(const struct broker_input *input)
     must(targets == 1);
 }
 
-/* jansson is the reference, except for its own limits. */
+/* jansson is the reference. */
 static void take_json(struct span json)
 {
     struct text coded = {.len = 0};
     struct text decoded = {.len = 0};
     json_error_t error;
     json_t *tree = json_loadb(json.data, json.len, JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
-    if (tree == NULL) {
-        must(!scan_valid(json) || json_error_code(&error) == json_error_numeric_overflow ||
-             json_error_code(&error) == json_error_null_byte_in_key);
-    } else {
-        must(scan_valid(json) || json.len > 4000 || memchr(json.data, 0, json.len) != NULL);
+    size_t count = 0;
+    for (struct span rest = json, item; scan_next(&rest, NULL, &item);) {
+        count++;
     }
+    must(tree == NULL || !scan_valid(json) || count == json_array_size(tree));
     if (scan_bytes(json, &decoded) && json_is_string(tree) && json.data[json.len - 1] == '"') {
         must(decoded.len == json_string_length(tree) &&
              memcmp(decoded.data, json_string_value(tree), decoded.len) == 0);

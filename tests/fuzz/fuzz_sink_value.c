@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "connect/json_scan.h"
 #include "connect/sink_value.h"
+#include "reader/json_scan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

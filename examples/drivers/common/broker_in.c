@@ -357,10 +357,14 @@ static const char *decode_event(struct broker *broker, const struct broker_input
     }
     scan_members(input->body, names, MEMBERS, event);
     for (size_t i = 0; i < DATA; i++) {
+        const bool given = event[i].data != NULL && !span_is(event[i], "null");
         event[i] = decode_string(event[i], &broker->header_values[i]);
         if (i <= TYPE && event[i].len == 0) {
             return "a CloudEvent needs specversion, id, source and type; for plain messages, set "
                    "format = raw";
+        }
+        if (given && event[i].data == NULL) {
+            return "the subject or the content type is not a valid string";
         }
     }
     if (span_is(event[SOURCE], broker->driver->space)) {
@@ -383,6 +387,7 @@ static const char *decode_event(struct broker *broker, const struct broker_input
     } else if (plain.body.data[0] == '"') {
         plain.body = decode_string(plain.body, &broker->body);
         plain.content_type = span_of("text/plain");
+        problem = plain.body.data == NULL ? "the data is not valid Unicode" : NULL;
     } else {
         plain.content_type = span_of("application/json");
     }

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "connect/json_scan.h"
+#include "reader/json_scan.h"
 
 /* Changes searched for an owner's last write. A running owner repairs each foreign write. */
 enum { RECORD_HISTORY_MAX = 64 };

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "connect/json_scan.h"
+#include "reader/json_scan.h"
 
 /* The last write of a dropped row precedes its delete, which several nodes may have made. */
 enum { DROPPED_VERSIONS_MAX = 4 };

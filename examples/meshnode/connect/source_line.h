@@ -4,7 +4,7 @@
 #ifndef MESHNODE_CONNECT_SOURCE_LINE_H
 #define MESHNODE_CONNECT_SOURCE_LINE_H
 
-#include "connect/json_scan.h"
+#include "reader/json_scan.h"
 #include "reader/json_text.h"
 
 /* The operations come first. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Scans JSON in place. Each scan_ function returns the end of its token, or NULL if it is invalid. */
-#include "connect/json_scan.h"
+#include "reader/json_scan.h"
 
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Validates JSON and finds the members of an object in place, without building a tree. The text must
  * be followed by a zero byte, though not necessarily at once. */
-#ifndef MESHNODE_CONNECT_JSON_SCAN_H
-#define MESHNODE_CONNECT_JSON_SCAN_H
+#ifndef READER_JSON_SCAN_H
+#define READER_JSON_SCAN_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -26,7 +26,7 @@ bool json_scan_member(struct json_scan *scan, struct json_span *name, struct jso
 /* Returns true if the text is exactly one value, and removes the white space around it. */
 bool json_scan_valid(struct json_span *text);
 /* Decodes a scanned string into string.len bytes at `out`, and adds a zero. Returns false if it has
- * an unpaired surrogate. */
+ * an unpaired surrogate. `out` may be the string itself. */
 bool json_scan_string(struct json_span string, char *out, size_t *len);
 
 #endif
