@@ -389,7 +389,42 @@ static bool standby_inherit(struct failover *own, bool *dirty)
     return good;
 }
 
-static bool standby_prepare_source(struct failover *own, bool *dirty)
+static bool source_starts_now(const struct connector_settings *settings)
+{
+    for (size_t i = 0; settings->role == CONNECTOR_SOURCE && i < settings->passed_count; i++) {
+        if (strcmp(settings->passed[i].key, "start") == 0) {
+            return strcmp(settings->passed[i].value, "now") == 0;
+        }
+    }
+    return false;
+}
+
+/* With start = now, a resync would skip messages instead of repeating them. So a takeover saves the
+ * position, and an overlap returns to it. */
+static bool standby_mark_or_rewind(struct failover *own)
+{
+    struct record_value *value = &own->view.value;
+    struct record_value copy = *value;
+    struct record_view mark = {.hlc = 0};
+    char key[RECORD_KEY_BYTES];
+    (void)snprintf(key, sizeof key, "takeover.%s", own->connector->settings->label);
+    meshsync_status status = record_read(own->connector, key, true, &mark, &own->error);
+    if (status == MESHSYNC_OK && !own->view.overlap) {
+        memcpy(copy.owner, own->self, sizeof copy.owner);
+        status = record_write(own->connector, key, &copy, &mark, &own->error);
+    } else if (status == MESHSYNC_OK && mark.value.position != NULL) {
+        connector_log(
+            own->connector, MESHSYNC_LOG_WARN,
+            "returning to the last takeover: the connector has run in two places at once");
+        value->position = mark.value.position;
+        value->applied = 0;
+        mark.value.position = copy.position;
+    }
+    record_view_fini(&mark);
+    return failover_check(own, status);
+}
+
+static bool standby_prepare_source(struct failover *own, bool takeover, bool *dirty)
 {
     struct record_value *value = &own->view.value;
     if (own->connector->resync) {
@@ -404,6 +439,11 @@ static bool standby_prepare_source(struct failover *own, bool *dirty)
                               "the position at " RECORD_COLLECTION "/%s is damaged; start from the "
                               "beginning with 'meshnode connector resync'",
                               own->key);
+    }
+    const struct connector_settings *settings = own->connector->settings;
+    if ((takeover || own->view.overlap) && settings->nodes.count > 0 &&
+        source_starts_now(settings)) {
+        return standby_mark_or_rewind(own);
     }
     return standby_inherit(own, dirty);
 }
@@ -439,10 +479,10 @@ static bool standby_claim(struct standby *standby, bool mine)
     bool written = false;
     bool dirty = own->view.altered || own->view.overlap || value->released ||
                  (!mine && connector->settings->nodes.count > 0);
-    if (own->view.overlap && !connector->resync) {
+    if (own->view.overlap && !connector->resync && !source_starts_now(connector->settings)) {
         return connector_resync(connector, "the connector has run in two places at once");
     }
-    if (standby->adopt == NULL ? !standby_prepare_source(own, &dirty)
+    if (standby->adopt == NULL ? !standby_prepare_source(own, takeover, &dirty)
                                : !standby_prepare_sink(standby, takeover, &dirty)) {
         return false;
     }
@@ -561,7 +601,7 @@ static bool standby_prepare_space(struct failover *own)
     if (!allowed) {
         return connector_retry(connector,
                                "this device may not write to the space, as a source or a sink with "
-                               "'nodes' must; ask an administrator for the write role");
+                               "'nodes' must; ask an administrator for the role writer");
     }
     return failover_check(own, meshsync_collection_ensure(connector->space, RECORD_COLLECTION,
                                                           MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW,
