@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scans JSON in place. Each scan_ function returns the end of its token, or NULL if it is invalid. */
+/* Scans JSON in place. Each scan_ function returns the end of its token, or NULL on an error. */
 #include "reader/json_scan.h"
 
 #include <string.h>

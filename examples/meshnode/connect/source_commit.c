@@ -298,8 +298,8 @@ static enum outcome build(struct source *source, struct batch *batch)
     return outcome == BUILD_GOOD ? build_record(source, batch) : outcome;
 }
 
-/* Returns the end of the next batch, whose items begin before `limit`. A batch is whole transactions if one
- * fits, and otherwise a part of one. */
+/* Returns the end of the next batch, whose items begin before `limit`. A batch is whole
+ * transactions if one fits, and otherwise a part of one. */
 static size_t batch_end(const struct source *source, size_t limit, bool *whole)
 {
     const uint64_t commits_max = source->connector->settings->batch;
