@@ -7,6 +7,7 @@
  * transaction must come again, and no other may precede the position.
  */
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,8 +26,9 @@ struct stream {
     uint64_t received, acknowledged;
     uint64_t checked;    /* The fingerprint covers the transactions before this LSN. */
     uint64_t commit_lsn; /* Of the open transaction, or 0. */
+    uint64_t wal_end;    /* The sample behind the reported lag, or 0. */
     bool replay, skipping, has_changes, ended;
-    int64_t lag, status_ms, status_due_ms, check_due_ms, lag_due_ms;
+    int64_t status_ms, status_due_ms, check_due_ms, lag_due_ms;
 };
 
 static const char restored[] = "the server was restored to an earlier state";
@@ -188,9 +190,29 @@ static void read_acks(struct stream *stream)
     }
 }
 
+/* A busy server is always a little ahead, so the lag ends when the last sample is reached. */
+static void report_lag(struct stream *stream, int64_t now_ms)
+{
+    struct pg_source *source = stream->source;
+    const uint64_t done =
+        stream->received > source->position.lsn ? stream->received : source->position.lsn;
+    if (stream->wal_end != 0 && done >= stream->wal_end) {
+        stream->wal_end = 0;
+        text_add_str(&source->driver->out, "{\"lag\":0}\n");
+    }
+    if (now_ms >= stream->lag_due_ms && source->driver->out.len < (size_t)2 * PG_FLUSH_BYTES) {
+        const uint64_t end = pg_source_wal_end(source);
+        if (end > done || stream->lag_due_ms == 0) {
+            stream->wal_end = end;
+            text_printf(&source->driver->out, "{\"lag\":%" PRIu64 "}\n",
+                        end > done ? end - done : 0);
+        }
+        stream->lag_due_ms = now_ms + STATUS_MS_MAX;
+    }
+}
+
 static void run_timers(struct stream *stream)
 {
-    struct driver *driver = stream->source->driver;
     const int64_t now_ms = driver_now_ms();
     if (now_ms >= stream->status_due_ms) {
         send_status(stream, stream->acknowledged);
@@ -199,17 +221,7 @@ static void run_timers(struct stream *stream)
     if (now_ms >= stream->check_due_ms) {
         check_catalog(stream);
     }
-    if (now_ms >= stream->lag_due_ms && driver->out.len == 0) {
-        const uint64_t end = pg_source_wal_end(stream->source);
-        const uint64_t sent = stream->source->position.lsn;
-        const uint64_t done = stream->received > sent ? stream->received : sent;
-        const int64_t lag = end > done ? (int64_t)(end - done) : 0;
-        if (lag != stream->lag) {
-            driver_lag(driver, lag);
-        }
-        stream->lag = lag;
-        stream->lag_due_ms = now_ms + STATUS_MS_MAX;
-    }
+    report_lag(stream, now_ms);
 }
 
 /* Under back-pressure, the server is not read, but still gets its status messages. */
@@ -234,7 +246,7 @@ static void exchange(struct stream *stream, bool needs_input)
 
 void pg_stream_follow(struct pg_source *source, bool replay)
 {
-    struct stream stream = {.source = source, .replay = replay, .lag = -1};
+    struct stream stream = {.source = source, .replay = replay};
     PGresult *result = pg_query(
         source->sql, "SELECT max(setting) FROM pg_settings WHERE name = 'wal_sender_timeout'", NULL,
         NULL);
@@ -244,10 +256,10 @@ void pg_stream_follow(struct pg_source *source, bool replay)
     while (!stream.ended) {
         bool needs_input = false;
         read_acks(&stream);
-        run_timers(&stream);
         while (!needs_input && source->driver->out.len < PG_FLUSH_BYTES) {
             needs_input = !next_message(&stream);
         }
+        run_timers(&stream);
         exchange(&stream, needs_input);
     }
 }
