@@ -218,6 +218,9 @@ def spaces(checks, place):
     node.wait_state("follower", "running")
     node.must("space", "leave", "s", "--erase")
     waits("there is no space")
+    node.join(founder).wait_state("follower", "running")  # Its cursor is from the erased copy.
+    node.must("space", "leave", "s", "--erase")
+    waits("there is no space")
     node.must("space", "create", "s")
     checks.that(wait(lambda: node.values("c")), "a new space of that name starts over")
     node.wait_state("follower", "running")
@@ -332,6 +335,16 @@ def operating(checks, place):
     checks.equal(node.stop(), 0, "stop")
 
 
+def most_connectors(checks, place):
+    node, driver = place.node("most"), script(place, "one_of_many", IDLE)
+    node.within = ["sh", "-c", 'ulimit -n 1024; exec "$@"', "sh"]
+    node.configure(*(section(role, f"n{i}", driver=driver) + more for i in range(32)
+                     for role, more in (("source", ""), ("sink", "start = now\n")))).start()
+    checks.that(wait(lambda: [line["state"] for line in node.must("connector", "list").lines()]
+                     == ["running"] * 64), "64 connectors run within the usual descriptor limit")
+    checks.equal(node.stop(), 0, "stop")
+
+
 def guide(checks, place):
     text = Path(support.ROOT, "docs/guides/connectors.md").read_text()
     config = re.search(r"```ini\n(.*?)```", text, re.S)[1]
@@ -343,7 +356,8 @@ def guide(checks, place):
 def test(checks):
     with Place("engine") as place:
         concurrently(checks, (configuration, processes, failures, reloading, spaces, guide,
-                              runs_of_rejections, bounded_letters, operating), place)
+                              runs_of_rejections, bounded_letters, operating, most_connectors),
+                     place)
 
 
 if __name__ == "__main__":

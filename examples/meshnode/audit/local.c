@@ -29,11 +29,13 @@ meshsync_status local_repair(struct cli_context *ctx, meshsync_node *node, uint3
             index++;
             continue;
         }
+        const char *name = meshsync_space_name(space);
         *count += 1;
-        cli_warn(
-            ctx,
-            "discarding the damaged local space '%s', with any API tokens or audit records in it",
-            meshsync_space_name(space));
+        cli_warn(ctx, "discarding the damaged local space '%s', with %s", name,
+                 strncmp(name, "_connectors.", strlen("_connectors.")) == 0
+                     ? "the dead letters and the cursors of sinks; run 'meshnode connector resync' "
+                       "for each sink"
+                     : "any API tokens or audit records in it");
         status = meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error);
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;

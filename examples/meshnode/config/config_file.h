@@ -13,8 +13,8 @@ enum {
 
 /* A section header, a setting, or one item of a list. */
 struct config_entry {
-    const char *
-        key; /* In lower case and with '_' for '-', up to its first dot. For a header, the section's kind. */
+    /* In lower case and with '_' for '-', up to its first dot. For a header, the kind. */
+    const char *key;
     const char *value; /* Never empty, except as the name of a section that has none. */
     unsigned line;
     bool header;

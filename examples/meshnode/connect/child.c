@@ -254,7 +254,7 @@ static bool child_flush(struct child *child)
     return unsent->start == unsent->end;
 }
 
-/* Returns 0 if nothing is available. After the exit, that is the end, whoever holds the pipe. */
+/* Returns 0 if nothing is available. After the exit, that counts as the end of the pipe. */
 static size_t child_read(struct child *child, enum child_fd which, char *data, size_t len)
 {
     const ssize_t n = child->fds[which] >= 0 ? read(child->fds[which], data, len) : 0;

@@ -90,7 +90,8 @@ bool connectors_report(struct cli_context *ctx, json_t *line)
     return good;
 }
 
-/* Like connectors_next(), but also for a stopped node, and limited to the space of an HTTP request. Sets *code after a failure. */
+/* Like connectors_next(), but also for a stopped node, and limited to the space of an HTTP request.
+ * Sets *code after a failure. */
 static bool command_next(struct cli_context *ctx, struct connector_status *at, int *code)
 {
     if (ctx->daemon != NULL) {

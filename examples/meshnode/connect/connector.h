@@ -101,9 +101,9 @@ size_t connector_unsent(const struct connector *connector);
 char *connector_line(struct connector *connector, size_t *len);
 /*
  * Writes queued bytes, logs the driver's standard error, and waits up to timeout_ms (-1: no limit)
- * for one of `fds`, a wake-up, the queue becoming empty or, if `lines`, output of the driver. It may
- * return early, and also works without a driver. The driver's exit ends the attempt only if `lines`
- * is set, and only after connector_line() has returned every line.
+ * for one of `fds`, a wake-up, the queue becoming empty or, if `lines`, output of the driver. It
+ * may return early, and also works without a driver. The driver's exit ends the attempt only if
+ * `lines` is set, and only after connector_line() has returned every line.
  */
 bool connector_wait(struct connector *connector, bool lines, struct pollfd *fds, size_t fds_count,
                     int timeout_ms);

@@ -58,11 +58,13 @@ static meshsync_status letters_index(void *user, const char *key, meshsync_bytes
         list->items = items;
         list->capacity = capacity;
     }
-    char *copy = strdup(key);
-    if (copy == NULL) {
+    struct letter_ref *ref = &list->items[list->count];
+    *ref = (struct letter_ref){.time_us = letters_time(value), .bytes = value.len};
+    ref->key = strdup(key);
+    if (ref->key == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    list->items[list->count++] = (struct letter_ref){copy, letters_time(value), value.len};
+    list->count++;
     list->bytes += value.len;
     return MESHSYNC_OK;
 }

@@ -158,6 +158,7 @@ static meshsync_status state_copy_entry(void *user, const char *key, meshsync_by
 {
     struct state_copy *copy = user;
     const meshsync_bytes part = meshsync_bytes_of(key);
+    const meshsync_path path = {&part, 1};
     const meshsync_value value = meshsync_value_bytes(bytes.data, bytes.len);
     if (copy->keeps != NULL && copy->keeps(copy->user, key, bytes) == MESHSYNC_E_NOT_FOUND) {
         return MESHSYNC_OK;
@@ -165,8 +166,7 @@ static meshsync_status state_copy_entry(void *user, const char *key, meshsync_by
     meshsync_status status =
         copy->txn == NULL ? meshsync_txn_begin(copy->to, &copy->txn, copy->error) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
-        status = meshsync_txn_put(copy->txn, STATE_COLLECTION, &(meshsync_path){&part, 1}, &value,
-                                  NULL, copy->error);
+        status = meshsync_txn_put(copy->txn, STATE_COLLECTION, &path, &value, NULL, copy->error);
     }
     copy->bytes += STATE_KEY_BYTES + bytes.len;
     return status == MESHSYNC_OK && copy->bytes - copy->committed_bytes >= STATE_COPY_BYTES

@@ -337,7 +337,7 @@ bool connector_wait(struct connector *connector, bool lines, struct pollfd *fds,
     return connector_active(connector);
 }
 
-/* Reports how an attempt ended. Returns the pause before the next, or UINT64_MAX after a failure. */
+/* Reports how an attempt ended. Returns the pause before the next, or UINT64_MAX if it failed. */
 static uint64_t supervisor_conclude(struct supervisor *own)
 {
     struct connector *connector = &own->connector;

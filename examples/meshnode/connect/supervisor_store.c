@@ -11,8 +11,8 @@
 #include "doctor/findings.h"
 
 enum {
-    STORE_REJECTING = 100,       /* So many rejections in a row suggest a wrong setting. */
-    STORE_LOGGED_LETTERS = 100,  /* Beyond so many letters, only every hundredth is logged. */
+    STORE_REJECTING = 100,      /* Rejections in a row that suggest a wrong setting. */
+    STORE_LOGGED_LETTERS = 100, /* Beyond this number of letters, only every hundredth is logged. */
     STORE_SWEEP_MS = 3600 * 1000 /* Letters that expire within this time are deleted together. */
 };
 
@@ -160,7 +160,7 @@ bool connector_reject(struct connector *connector, const struct dead_letter *let
     (void)pthread_mutex_lock(&own->store_lock);
     const meshsync_status status = letters_store(connector, letter, &added_bytes, &error);
     const bool added = status == MESHSYNC_OK && added_bytes > 0;
-    const uint64_t count = own->letters_count += added;
+    const uint64_t count = atomic_fetch_add(&own->letters_count, added) + added;
     own->letters_bytes += added_bytes;
     const bool full = count > LETTERS_COUNT_MAX || own->letters_bytes > LETTERS_BYTES_MAX;
     (void)pthread_mutex_unlock(&own->store_lock);
