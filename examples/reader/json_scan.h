@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Validates JSON and finds the members of an object in place, without building a tree. The text
+/* Validates JSON and finds the members of an object in place, without a tree. The text
  * must be followed by a zero byte, though not necessarily at once. */
 #ifndef READER_JSON_SCAN_H
 #define READER_JSON_SCAN_H

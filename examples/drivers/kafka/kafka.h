@@ -29,7 +29,7 @@ struct kafka {
 rd_kafka_conf_t *kafka_configure(struct kafka *kafka);
 /* Returns once the topic is reachable. From then on, the process ends when it is not. */
 void kafka_connect(struct kafka *kafka, rd_kafka_conf_t *conf);
-/* Returns the first or the end offsets of `count` partitions, in a list that the caller destroys. */
+/* Returns the first or end offsets of `count` partitions, in a list that the caller destroys. */
 rd_kafka_topic_partition_list_t *kafka_offsets(struct kafka *kafka, int count, int64_t which);
 /* Flushes the output, and waits for the queue, a probe or input. Exits at the end of the input. */
 void kafka_wait(struct kafka *kafka, int timeout_ms);
