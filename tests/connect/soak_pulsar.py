@@ -97,7 +97,7 @@ def security(checks, server):
         tls | {"token_file": write("token", server.token())},
         tls | {"cert_file": server.cert, "key_file": server.key},
         {"username": "ann", "password_file": write("password", "secret")}], [
-        ({"token_file": write("wrong", "hunter2")}, "Authentication"),
+        ({"token_file": write("wrong", "hunter2")}, "check the credentials"),
         (tls | {"ca_file": None}, "certificate"),
         (tls | {"url": f"pulsar+ssl://localhost:{server.tls_port}"}, "certificate")])
 

@@ -210,6 +210,8 @@ def python_formats(checks, server):
                 {"value": {"b64": "_w"}, "type": "map"}, {"value": "{}", "type": "bytes"},
                 {"value": {"b64": "gaFhAQ"}, "type": "msgpack", "unpacked": {"a": 1}},
                 {"value": {"array": [1.5], "dtype": "f4", "shape": [1]}, "type": "array"},
+                {"value": {"a": 1}, "type": "map", "fields": [{"field": ["a"], "value": 1}]},
+                {"value": {"a": 1}, "type": "map", "fields": None},
                 {"value": {"content": "00", "size": 1}, "type": "content"}]
     events = [event("large", too_large=True), event("continued", continued=True),
               event("reset") | {"type": "meshsync.reset", "data": {"op": "reset"}},

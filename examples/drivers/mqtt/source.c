@@ -121,7 +121,7 @@ static void follow(struct driver *driver)
         char position[48];
         (void)snprintf(position, sizeof position, "\"%016" PRIx64 "-%" PRIu64 "\"", source.run,
                        commits);
-        driver_commit(driver, position);
+        text_printf(&driver->out, "{\"commit\":%s,\"repeatable\":false}\n", position);
         do {
             if (!driver_read_line(driver, &line)) {
                 return;

@@ -109,7 +109,9 @@ static void commit(void)
     text_add_quoted(&source.scratch, span_of(source.stream));
     text_printf(&source.scratch, ",\"sequence\":%" PRIu64 ",\"time_ns\":%" PRId64 "}",
                 source.at.sequence, source.at.time_ns);
-    driver_commit(source.driver, text_str(&source.scratch));
+    /* After a restart, the batch may end elsewhere or lack deleted messages. */
+    text_printf(&source.driver->out, "{\"commit\":%s,\"repeatable\":false}\n",
+                text_str(&source.scratch));
     driver_lag(source.driver, (int64_t)source.pending);
     driver_flush(source.driver);
     source.hole = 0;
@@ -165,6 +167,11 @@ static void on_idle(void)
         source.end = end_of(info);
         source.following = true;
         jsStreamInfo_Destroy(info);
+    }
+    if (source.pending > 0 && consumer->NumPending == 0) {
+        source.pending = 0; /* The remaining messages were deleted. */
+        driver_lag(source.driver, 0);
+        driver_flush(source.driver);
     }
     jsConsumerInfo_Destroy(consumer);
 }

@@ -346,7 +346,10 @@ class Decoder(Format):
         if "value" not in current:
             raise Rejected("data.current has no value")
         kind = string_of(current["type"]) if "type" in current else None
-        return put | typed_value(current["value"], kind) | expiry(current.get("due_ms"))
+        if current.get("fields") == "null":
+            raise Rejected("the sender omitted the map's exact fields, which exceed 4 MiB as JSON")
+        value = current.get("fields", current["value"])
+        return put | typed_value(value, kind) | expiry(current.get("due_ms"))
 
 
 class Encoder(Format):
@@ -398,6 +401,7 @@ class Encoder(Format):
 # Pulsar
 
 TIMEOUT_SECONDS = 30  # Of a request. It allows for a topic's move to another broker.
+CONNECT_SECONDS = 15  # Covers a TLS handshake on a slow link.
 WATCH_SECONDS = 2  # How often the driver looks for lost connections and new partitions.
 PREFETCH_MESSAGES = 200  # For each partition. It bounds the memory under back-pressure.
 PARTITIONS_MAX = 512  # Their positions fit the node's limit of 64 KiB.
@@ -437,7 +441,7 @@ class Connection(logging.Handler):
                                pulsar.AuthenticationTLS(cert, key) if cert else None)
 
     def emit(self, record: logging.LogRecord) -> None:
-        if "authentication" in record.getMessage().lower() or not self.warning:
+        if not self.warning:
             self.warning = " ".join(record.getMessage().split())
 
     def open(self) -> None:
@@ -447,6 +451,13 @@ class Connection(logging.Handler):
         self.client = self.pulsar.Client(
             self.url, self.authentication, TIMEOUT_SECONDS, stats_interval_in_seconds=0,
             tls_trust_certs_file_path=self.ca, tls_validate_hostname=True, logger=logger)
+        # The client retries a refused login without a warning, until its request times out.
+        timer = threading.Timer(CONNECT_SECONDS, lambda: self.fail(
+            "cannot connect" if self.warning else
+            "the broker refuses the login or does not answer; check the credentials and url"))
+        timer.start()
+        self.client.get_topic_partitions(self.topic)
+        timer.cancel()
 
     def fail(self, problem: object) -> NoReturn:
         detail = f" ({self.warning})" if self.warning else ""
@@ -541,6 +552,9 @@ class Source:
                     self.changed.notify_all()
             if end.entry_id() >= 0 and [end.ledger_id(), end.entry_id()] < self.marks[index][:2]:
                 fail(FATAL, f"topic {topics[index]} ends before the stored position; {self.remedy}")
+            # Reader.has_message_available() cannot tell this: it is also False after an error.
+            if end.entry_id() < 0 and self.marks[index] and self.marks[index][3] >= 0:
+                self.gap(topics[index])
             start = pulsar.MessageId(-1, *self.marks[index][4:] or (-1, -1), -1)
             self.readers.append(client.create_reader(topics[index], start,
                                                      receiver_queue_size=PREFETCH_MESSAGES))
@@ -557,9 +571,6 @@ class Source:
         reader, mark = self.readers[index], self.marks[index] or [-1] * 6
         seeking = mark[3] >= 0
         while True:
-            if seeking and not reader.has_message_available():
-                seeking = False
-                self.gap(topic)
             received = reader.read_next()
             at = received.message_id()
             place = [at.ledger_id(), at.entry_id(), at.batch_index(),
