@@ -191,6 +191,7 @@ def odd_messages():
     foreign = {"specversion": "1.0", "id": "1", "source": "app", "type": "sale"}
     events = [foreign | more for more in (
         {}, {"id": 1}, {"data": "é"}, {"data": ""}, {"data": [1.5]}, {"data_base64": "/w=="},
+        {"subject": 5}, {"subject": None}, {"subject": "\ud800"}, {"data": "\ud800"},
         {"data_base64": "!"}, {"data_base64": 5}, {"source": SPACE}, {"type": "meshsync.put"},
         {"data_base64": "e30=", "datacontenttype": "application/json"}, {"subject": "s"})]
     events += [event("e", **{"current": {"value": 1}} | data) for data in (

@@ -133,9 +133,7 @@ class Message:
 
 def is_json(data: bytes) -> bool:
     try:
-        value = DECODER.decode(data.decode())
-        if b"\\ud" in data or b"\\uD" in data:
-            to_json(value).encode()  # Refuses half a surrogate pair.
+        DECODER.decode(data.decode())
     except (ValueError, RecursionError):
         return False
     return True
@@ -152,13 +150,15 @@ def members(text: str | None) -> dict[str, str]:
 
 
 def string_of(text: str | None) -> str:
-    return str(json.loads(text)) if text and text[0] == '"' else ""
+    """Empty for any value but a string of valid Unicode."""
+    string = str(json.loads(text)) if text and text[0] == '"' else ""
+    return string if string.isascii() or not re.search(r"[\ud800-\udfff]", string) else ""
 
 
 def bytes_of(text: str | None) -> bytes | None:
     """Decodes a JSON string or {"b64":...}."""
     if text and text[0] == '"':
-        return string_of(text).encode()
+        return b"" if text == '""' else string_of(text).encode() or None
     inner = members(text) if text and "b64" in text else {}
     coded = inner["b64"] if [*inner] == ["b64"] else ""
     return from_b64(bytes_of(coded)) if coded.startswith('"') else None
@@ -303,6 +303,9 @@ class Decoder(Format):
         headers = {attribute: string_of(event.get(attribute)) for attribute in ATTRIBUTES}
         if not all(headers[attribute] for attribute in ATTRIBUTES[:4]):
             raise Rejected(f"a CloudEvent needs specversion, id, source and type; {hint}")
+        for attribute in ("subject", "datacontenttype"):
+            if event.get(attribute) not in (None, "null", '""') and not string_of(event[attribute]):
+                raise Rejected("the subject or the content type is not a valid string")
         if headers["source"] == self.space:
             return {}
         data, coded = event.get("data", "null"), event.get("data_base64", "null")
@@ -310,11 +313,13 @@ class Decoder(Format):
             return self.change(members(data))
         if coded != "null":
             content = from_b64(re.sub("[\r\n=]", "", string_of(coded)).encode(), b"+/")
-            if content is None or coded[0] != '"':
+            if content is None or not (string_of(coded) or coded == '""'):
                 raise Rejected("data_base64 is not base64")
             media_type = string_of(event.get("datacontenttype")) or "application/octet-stream"
         elif data[0] == '"':
             content, media_type = bytes_of(data), "text/plain"
+            if content is None:
+                raise Rejected("the data is not valid Unicode")
         else:
             content, media_type = data.encode(), "application/json"
         return self.plain(name, Message(key, content, headers | {"content-type": media_type}))
