@@ -142,6 +142,8 @@ def responses(checks, place):
             code, lines, _ = drive([{"id": "e", "status": status}], url=receiver.url,
                                    env={**os.environ, "http_proxy": other.url, "no_proxy": ""})
             checks.equal((code, [next(iter(line)) for line in lines]), wanted, f"status {status}")
+    events = [{"id": f"e{i}", "status": status} for i, status in enumerate([200] * 5 + [500])]
+    checks.equal(drive(events, url=receiver.url)[1][-1], {"ack": "e4"}, "a failure loses no ack")
     checks.equal(other.requests, [], "neither a redirect nor a proxy gets a loopback request")
     silent = Receiver(lambda _: threading.Event().wait())
     code, _, text = drive(url_file=place.write("url", silent.url + "/hidden"), timeout="100ms")

@@ -10,7 +10,7 @@
 #include <strings.h>
 #include <time.h>
 
-enum { ENDPOINT_TIMEOUT_MS = 30000, ENDPOINT_TIMEOUT_MS_MAX = 3600000 };
+enum { ENDPOINT_TIMEOUT_MS = 30000, ENDPOINT_TIMEOUT_MS_MAX = 3600000, ENDPOINT_FLUSH_MS = 10 };
 enum { KEY_BYTES_MIN = 24, KEY_BYTES_MAX = 64 }; /* As the specification requires. */
 
 static void endpoint_need(CURLcode code)
@@ -171,6 +171,20 @@ static size_t endpoint_receive(const char *data, size_t size, size_t count, void
     return size * count;
 }
 
+/* Waking the node for each acknowledgement would cost as much as a fast request. libcurl calls this
+ * during each request, at least once a second. */
+static int endpoint_progress(void *user, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+{
+    struct endpoint *endpoint = user;
+    const int64_t now_ms = driver_now_ms();
+    (void)a, (void)b, (void)c, (void)d;
+    if (endpoint->driver->out.len > 0 && now_ms >= endpoint->flushed_ms + ENDPOINT_FLUSH_MS) {
+        endpoint->flushed_ms = now_ms;
+        driver_flush(endpoint->driver);
+    }
+    return 0;
+}
+
 void endpoint_open(struct endpoint *endpoint, struct driver *driver, bool batched)
 {
     static const char type[] = "Content-Type:";
@@ -198,6 +212,10 @@ void endpoint_open(struct endpoint *endpoint, struct driver *driver, bool batche
     endpoint_need(curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, endpoint->error));
     endpoint_need(curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, endpoint_receive));
     endpoint_need(curl_easy_setopt(curl, CURLOPT_WRITEDATA, &endpoint->answer));
+    endpoint->driver = driver;
+    endpoint_need(curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, endpoint_progress));
+    endpoint_need(curl_easy_setopt(curl, CURLOPT_XFERINFODATA, endpoint));
+    endpoint_need(curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L));
 }
 
 static void endpoint_sign(struct endpoint *endpoint, const char *id, long long now,
@@ -240,6 +258,9 @@ long endpoint_post(struct endpoint *endpoint, const char *id, struct span body)
     endpoint_need(curl_easy_setopt(curl, CURLOPT_POSTFIELDS, body.data));
     const CURLcode code = curl_easy_perform(curl);
     endpoint_need(curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status));
+    if (code != CURLE_OK || status / 100 != 2) {
+        driver_flush(endpoint->driver);
+    }
     /* A receiver that refuses a large body may close the connection before it is sent. */
     if (code != CURLE_OK && status < 300) {
         driver_fail(DRIVER_RETRY, "cannot deliver to the webhook: %s%s",

@@ -74,7 +74,6 @@ static void webhook_settle(struct webhook *hook, const char *id, long rejection)
         driver_reject(&hook->driver, id, text_str(&reason), span_of(NULL));
         text_fini(&reason);
     }
-    driver_flush(&hook->driver);
 }
 
 static struct span webhook_events(const struct webhook *hook, size_t from, size_t to)
