@@ -27,7 +27,8 @@ struct endpoint {
 
 /* Reads and validates the settings, and contacts nothing. */
 void endpoint_open(struct endpoint *endpoint, struct driver *driver, bool batched);
-/* Returns the HTTP status. Ends the process if there is no response. Flushes the driver's output while it waits, and after any failure. */
+/* Returns the HTTP status. Ends the process if there is no response. Flushes the driver's
+ * output while it waits, and after any failure. */
 long endpoint_post(struct endpoint *endpoint, const char *id, struct span body);
 /* Returns the seconds that the last response's Retry-After asks for, or at most 0. */
 int64_t endpoint_retry_after(struct endpoint *endpoint);

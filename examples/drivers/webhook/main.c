@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The webhook driver: posts a sink's events to a URL, one request at a time and in order. */
 #include <poll.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "drivers/webhook/endpoint.h"
@@ -28,7 +27,7 @@ static void webhook_wait(int64_t seconds)
     struct pollfd input = {.fd = 0}; /* Reports only that the node has closed the pipe. */
     for (int64_t now_ms = driver_now_ms(); now_ms < until_ms; now_ms = driver_now_ms()) {
         if (poll(&input, 1, (int)(until_ms - now_ms)) > 0) {
-            _Exit(0);
+            driver_fail(DRIVER_RETRY, "stopped while waiting for Retry-After");
         }
     }
 }

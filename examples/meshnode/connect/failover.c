@@ -463,7 +463,7 @@ static bool standby_prepare_sink(struct standby *standby, bool takeover, bool *d
         return connector_resync(connector, "the previous owner left no cursor for this node");
     }
     if (connector->resync && json_object_size(cursors) > 0) {
-        (void)json_object_clear(cursors); /* Whoever takes over during the reset repeats it. */
+        (void)json_object_clear(cursors); /* A takeover during the reset repeats it. */
         *dirty = true;
     }
     return true;

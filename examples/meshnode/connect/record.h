@@ -46,8 +46,8 @@ struct record_progress record_progress(const struct record *record);
 bool record_has_standbys(const struct record *record);
 /* Adds the conditional write of the record, as the last operation before the commit. The previous
  * commit must have been reported to record_committed(). If the commit fails with
- * MESHSYNC_E_CONFLICT, return from source_run(): the next attempt finds out what happened. A failure
- * of this call does not end the attempt. */
+ * MESHSYNC_E_CONFLICT, return from source_run(): the next attempt finds out what happened. A
+ * failure of this call does not end the attempt. */
 meshsync_status record_put(struct record *record, meshsync_txn *txn,
                            const struct record_progress *progress, meshsync_error *error);
 /* Reports that the transaction of the last record_put() is durable. */

@@ -201,9 +201,9 @@ static meshsync_status view_parse(const char *key, const meshsync_value *stored,
                                   const uint8_t *device, struct record_value *value,
                                   meshsync_error *error)
 {
-    const char *last = strrchr(key, '/');
+    const char *last = strrchr(key, '/') + 1;
     const meshsync_status status = value_parse(stored, device, value, error);
-    if (last != strchr(key, '/') && strncmp(last + 1, value->owner, strlen(last + 1)) != 0) {
+    if (last != strchr(key, '/') + 1 && strncmp(last, value->owner, strlen(last)) != 0) {
         record_value_fini(value);
     }
     return status;
