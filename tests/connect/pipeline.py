@@ -23,6 +23,9 @@ PORT = re.compile(r"\b(5432|9092|7201|8201|972\d)\b")
 TABLES = {"pgbench_accounts": "aid", "pgbench_tellers": "tid", "pgbench_branches": "bid"}
 EDGES = ("berlin", "lima")
 CONNECTORS = ("ledger", "stream", "notify")
+PAY = ("touch busy; ((n += 100000)); while pay $n $((n++)); [ -e busy ]; do sleep 0.1; done "
+       ">/dev/null 2>&1 & payer=$!")
+PAUSE = "rm busy; wait $payer"
 
 
 def more_kills(shell, hub, postgres, guide, meanwhile):
@@ -31,8 +34,7 @@ def more_kills(shell, hub, postgres, guide, meanwhile):
              for word in ("pgbench -n", "python3 receiver.py")}
     victims = ["hub", *EDGES, *CONNECTORS, "postgres", "receiver"] * (4 if SOAK else 1)
     chance.shuffle(victims)
-    shell.expect("touch busy; for ((n = 1000; ; n++)); do [ -e busy ] || break; "
-                 "pay $n $n; sleep 0.1; done >/dev/null 2>&1 & payer=$!")
+    shell.expect(PAY)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         other = pool.submit(meanwhile)
         for victim in victims:
@@ -47,10 +49,13 @@ def more_kills(shell, hub, postgres, guide, meanwhile):
                 shell.expect(f"kill -9 $receiver; wait $receiver; {again['python3 receiver.py']}")
             elif victim in CONNECTORS:
                 assert wait(lambda name=victim: hub.kill_driver(name)), hub.connector(victim)
+            elif victim in EDGES:  # A node cannot start while a command has its store open.
+                shell.expect(f"kill -9 ${{pid[{victim}]}}; {PAUSE}; crash {victim}")
+                shell.expect(PAY)
             else:
                 shell.expect(f"crash {victim}")
         other.result()
-    shell.expect("rm busy; wait $payer")
+    shell.expect(PAUSE)
 
 
 def check_tables(checks, postgres, edge):
