@@ -241,9 +241,11 @@ def refusals(checks, server):
     db.refuses(checks, 1, "CREATE PUBLICATION")
     db.refuses(checks, 2, "typo", check=True, typo="1")
     checks.equal(db.slot(), "", "a refusal leaves no slot")
-    db.login("postgres", "password=two hunter2")
-    checks.that("hunter2" not in db.refuses(checks, 2, "connection string", check=True).stderr,
-                "the password is not quoted")
+    for text in (f"{server.conninfo()} password=two hunter2",
+                 *(f"postgresql://u:{key}@{server.address}" for key in ("a@hunter2", "hunter2/"))):
+        db.conninfo = server.place.write("invalid.conninfo", text)
+        checks.that("hunter2" not in db.refuses(checks, 2, "connection string", check=True).stderr,
+                    "the password is not quoted")
 
 
 def least_privilege(checks, server):
@@ -415,6 +417,34 @@ def pgbench(checks, server):
               - int(db.sql("select count(*) from pgbench_history")), 0, "nothing is lost")
 
 
+def many_tables(checks, server):
+    db = Database(server, "many", "create publication p for all tables")
+    node = db.capture()
+    db.expect(checks, lambda: bool(record(node).get("position")), True, "an empty publication")
+    names = [f"t{i}" for i in range(300)]
+    for statement in ("create table {0} (id int primary key, v int); insert into {0} values (1);",
+                      "update {0} set v = 1;"):
+        db.sql(f"begin; {''.join(map(statement.format, names))} commit")
+        for name in (names[-1], names[0]):
+            db.mirrors(checks, "more tables than fit one commit", name)
+
+
+def takeover(checks, server):
+    db = Database(server, "takeover", SIMPLE)
+    owner = server.place.node("owner")
+    standby = server.place.node("standby", None).join(owner)
+    nodes = ", ".join(node.must("id").one()["id"][:16] for node in (owner, standby))
+    for db.node in (owner, standby):
+        db.capture(nodes=nodes)
+    for change in ("", "insert into t values (3)"):
+        db.sql(change)
+        db.mirrors(checks, "the standby has the rows")
+    owner.kill()
+    db.sql("delete from t where id = 1")
+    db.mirrors(checks, "the standby takes over")
+    checks.that("resync" not in db.log(), "it continues from the same slot", db.log())
+
+
 CASES = [server_failures, pgbench, large_transaction, slots, back_pressure, changes_without_rows,
          schema_changes, types, shapes, toast_and_deferrable_keys, refused_rows, encoding,
-         refusals, least_privilege]
+         refusals, least_privilege, many_tables, *([takeover] if SOAK else [])]

@@ -30,6 +30,18 @@ const char *pg_conninfo(struct driver *driver)
         driver_fail(DRIVER_FATAL, "conninfo_file has no valid connection string; write "
                                   "\"host=HOST dbname=NAME user=ROLE\" or a postgresql:// URI");
     }
+    /* Part of such a password would become the host or the port, and appear in errors. */
+    for (const PQconninfoOption *at = options; at->keyword != NULL; at++) {
+        const char *value = at->val != NULL ? at->val : "";
+        if ((strcmp(at->keyword, "port") == 0 && value[strspn(value, "0123456789, ")] != '\0') ||
+            (strcmp(at->keyword, "host") == 0 && strchr("/@", *value) == NULL &&
+             strchr(value, '@') != NULL)) {
+            driver_fail(DRIVER_FATAL,
+                        "the connection string in conninfo_file has an invalid %s; in a "
+                        "URI, percent-encode the password",
+                        at->keyword);
+        }
+    }
     PQconninfoFree(options);
     return conninfo;
 }
