@@ -423,7 +423,7 @@ def many_tables(checks, server):
     db.expect(checks, lambda: bool(record(node).get("position")), True, "an empty publication")
     names = [f"t{i}" for i in range(300)]
     for statement in ("create table {0} (id int primary key, v int); insert into {0} values (1);",
-                      "update {0} set v = 1;"):
+                      "update {0} set v = 1;", "truncate {0};"):
         db.sql(f"begin; {''.join(map(statement.format, names))} commit")
         for name in (names[-1], names[0]):
             db.mirrors(checks, "more tables than fit one commit", name)

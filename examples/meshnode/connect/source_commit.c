@@ -184,6 +184,9 @@ static enum outcome build_operation(struct source *source, struct batch *batch,
     if (writer->created && batch->reads) {
         return BUILD_AGAIN; /* The view lacks the new collection. */
     }
+    if (writer->collections > SOURCE_TXN_COLLECTIONS_MAX) {
+        return BUILD_FULL;
+    }
     if (!located) {
         return build_failed(source, batch, item);
     }
@@ -282,6 +285,7 @@ static enum outcome build(struct source *source, struct batch *batch)
             ? BUILD_GOOD
             : build_error(source);
     writer->round++;
+    writer->collections = 0;
     for (size_t at = source->submitted; outcome == BUILD_GOOD && at < batch->end;) {
         struct source_item *item = source_item_at(source, at);
         batch->at = at;

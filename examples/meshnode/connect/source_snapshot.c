@@ -237,13 +237,16 @@ bool source_snapshot_sweep(struct source_snapshot *snapshot, meshsync_txn *txn, 
                sweep_check_guard(snapshot, json_object_iter_key(at));
     }
     snapshot->guards_checked = snapshot->guards_checked || good;
-    while (good && snapshot->sweeping != NULL && !sweep.stopped) {
+    while (good && snapshot->sweeping != NULL && !sweep.stopped &&
+           snapshot->writer->collections < SOURCE_TXN_COLLECTIONS_MAX) {
         void *at = snapshot->sweeping;
+        const uint64_t unseen = sweep.unseen;
         good = !json_is_true(json_object_iter_value(at)) ||
                sweep_collection(snapshot, json_object_iter_key(at), &sweep);
         snapshot->sweeping = sweep.stopped ? at : json_object_iter_next(snapshot->listed, at);
+        snapshot->writer->collections += sweep.unseen > unseen;
     }
-    *done = !sweep.stopped;
+    *done = snapshot->sweeping == NULL;
     return good;
 }
 

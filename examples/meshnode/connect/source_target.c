@@ -145,6 +145,7 @@ bool source_target_open(struct source_writer *writer, const char *name,
         !row_check(&writer->error, target_refresh(writer, target, type), &target->tables.error)) {
         return false;
     }
+    writer->collections += target->round != writer->round;
     target->round = writer->round;
     return true;
 }

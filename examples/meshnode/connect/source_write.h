@@ -9,6 +9,9 @@
 
 /* Open collections. A source that alternates between more opens them again. */
 enum { SOURCE_TARGETS_MAX = 1024 };
+/* A transaction holds 256 collections, of which the record and the lineage take two. The store
+ * notices more only when it commits. */
+enum { SOURCE_TXN_COLLECTIONS_MAX = 254 };
 
 /* A column whose usual values need no conversion from JSON. */
 struct source_column {
@@ -32,8 +35,9 @@ struct source_target {
 struct source_writer {
     meshsync_space *space;
     struct row_error error;
-    uint64_t round; /* Increment this for each transaction, so that new columns are noticed. */
-    bool created;   /* Set when a collection is created. */
+    uint64_t round;     /* Increment this for each transaction, so that new columns are noticed. */
+    bool created;       /* Set when a collection is created. */
+    size_t collections; /* Used by the transaction in progress. */
 
     /* Of the operation that was last given to source_locate(). */
     struct source_target *target;
