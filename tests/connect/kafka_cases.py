@@ -329,7 +329,7 @@ def only_oversize_messages_are_rejected(checks, place, kafka):
         node = topic.start(topic.section("sink", "out", format="raw"))
         large = [key for key, value in values.items() if len(value) > limit]
         topic.letters("out", len(large))
-        topic.expect(lambda t=topic, n=300 - len(large): n == len(
+        topic.expect(lambda t=topic, lost=large: 300 - len(lost) == len(
             {message["key"] for message in kafka.messages(t.name)}), "all other keys")
         checks.equal(sorted((line["key"], "max.message.bytes" in line["reason"])
                             for line in node.dead_letters("out")), [(key, True) for key in large],

@@ -37,7 +37,7 @@ struct driver {
 
 /* Both print one line on standard error. driver_fail() discards buffered output, and skips exit
  * handlers, so any thread may call it. */
-_Noreturn void driver_fail(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void driver_fail(int code, const char *format, ...) __attribute__((noreturn, format(printf, 2, 3)));
 void driver_log(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Returns monotonic time. */
 int64_t driver_now_ms(void);

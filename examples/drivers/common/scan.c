@@ -83,7 +83,7 @@ bool scan_next(struct span *rest, struct span *name, struct span *value)
         at = scan_mark(after, end, ':');
     }
     const char *after = scan_skip(at, end);
-    if (after == NULL) {
+    if (at == NULL || after == NULL) {
         return false;
     }
     *value = (struct span){at, (size_t)(after - at)};

@@ -43,7 +43,7 @@ static void producer_add(struct producer *producer, struct span line)
     }
     *event = (struct event){.len = line.len};
     memcpy(event->line, line.data, line.len);
-    *(producer->first != NULL ? &producer->last->next : &producer->first) = event;
+    *(producer->last != NULL ? &producer->last->next : &producer->first) = event;
     producer->last = event;
     producer->unsent = producer->unsent != NULL ? producer->unsent : event;
 }
@@ -185,6 +185,7 @@ static void producer_acknowledge(struct producer *producer)
             memcpy(id, event->id, sizeof id);
         }
         producer->first = event->next;
+        producer->last = producer->last != event ? producer->last : NULL;
         free(event);
     }
     if (id[0] != '\0') {
