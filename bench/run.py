@@ -22,7 +22,7 @@ import monitored
 import nodes
 import sinks
 import webhook
-from peers import files_table, http_table, kafka_table
+from peers import cdc_table, files_table, http_table, kafka_table
 from peers import table as table_of_peers
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -429,7 +429,7 @@ def main():
         **{name: table(group) for name, group in groups.items()},
         "large": table([result for name in LARGE for result in kept(name + "-large")]),
         "profile": profiles(), **peers("peers", table_of_peers), **peers("files", files_table),
-        **peers("http", http_table), **peers("kafka", kafka_table)})
+        **peers("http", http_table), **peers("kafka", kafka_table), **peers("cdc", cdc_table)})
     for line in table(results):
         print(line)
 

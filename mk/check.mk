@@ -54,6 +54,7 @@ bench-peers:
 	@$(PYTHON) bench/peers/files.py --build $(O)
 	@$(PYTHON) bench/peers/http_api.py --build $(O)
 	@$(PYTHON) bench/peers/kafka.py --build $(O)
+	@$(PYTHON) bench/peers/cdc.py --build $(O)
 	@$(PYTHON) bench/run.py --build $(O) --document
 
 abi-accept:
