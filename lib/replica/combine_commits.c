@@ -7,6 +7,37 @@
 /* Maximum size of a change that combines several commits, in bytes. */
 #define MSY_GROUP_BYTES_MAX 65536
 
+bool msy_group_names_add(struct msy_group_names *names, meshsync_bytes name)
+{
+    for (uint32_t i = names->count; i > 0; i--) {
+        if (msy_bytes_equal(msy_bytes(names->data[i - 1], names->len[i - 1]), name)) {
+            return true;
+        }
+    }
+    if (names->count == MSY_CHANGE_COLLECTIONS_MAX) {
+        return false;
+    }
+    names->data[names->count] = name.data;
+    names->len[names->count++] = (uint8_t)name.len;
+    return true;
+}
+
+/* Returns how many of the commits stay within the limit on collections, but at least 1. */
+static uint32_t group_fit_names(const struct msy_replica_event *events, uint32_t count)
+{
+    struct msy_group_names names;
+    names.count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct msy_intent intent;
+        for (size_t at = 0; msy_request_next(events[i].request, &at, &intent);) {
+            if (!msy_group_names_add(&names, intent.collection)) {
+                return i > 0 ? i : 1;
+            }
+        }
+    }
+    return count;
+}
+
 uint32_t msy_group_count(const struct msy_replica_event *events, uint32_t count)
 {
     uint64_t ops = 0;
@@ -25,5 +56,5 @@ uint32_t msy_group_count(const struct msy_replica_event *events, uint32_t count)
         }
         n++;
     }
-    return n;
+    return ops > MSY_CHANGE_COLLECTIONS_MAX ? group_fit_names(events, n) : n;
 }

@@ -5,6 +5,16 @@
 
 #include "replica/machine.h"
 
+/* The distinct collections of a change that is being planned. Set `count` to 0 first. */
+struct msy_group_names {
+    const uint8_t *data[MSY_CHANGE_COLLECTIONS_MAX]; /* Borrowed. */
+    uint8_t len[MSY_CHANGE_COLLECTIONS_MAX];
+    uint32_t count;
+};
+
+/* Adds a name unless it is present. Returns false if a change cannot hold another. */
+bool msy_group_names_add(struct msy_group_names *names, meshsync_bytes name);
+
 /* Returns how many events at the start of `events` to combine into one change. Only commits to the
  * same space are combined. An explicit transaction, or a commit with metadata, always gets its own
  * change. */

@@ -9,6 +9,7 @@
 #include "replica/access_track.h"
 #include "replica/apply.h"
 #include "replica/clock_skew.h"
+#include "replica/combine_commits.h"
 #include "replica/common.h"
 #include "replica/counter_reset.h"
 #include "replica/delete_guard.h"
@@ -161,6 +162,33 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
                            "the value has changed since it was read: read it again and retry");
 }
 
+/* Refuses a request for too many collections, which would fail the whole batch once applied. An
+ * intent that may write no op does not count, such as the delete of an absent key. */
+static meshsync_status commit_check_names(struct msy_commit *at, const struct msy_request *request,
+                                          meshsync_error *error)
+{
+    struct msy_group_names names;
+    struct msy_intent intent;
+    meshsync_status status = MESHSYNC_OK;
+    names.count = 0;
+    for (size_t position = 0;
+         status == MESHSYNC_OK && msy_request_next(request, &position, &intent);) {
+        struct msy_ws_leaf *kept = NULL;
+        bool writes = true;
+        if (intent.type == MSY_INTENT_DELETE || intent.type == MSY_INTENT_SET_REMOVE) {
+            status = commit_use_collection(at, intent.collection, false);
+            status = status == MESHSYNC_OK ? msy_commit_leaf(at, intent.path, &kept) : status;
+            writes = status == MESHSYNC_OK && !msy_leaf_empty(&kept->leaf);
+        }
+        if (writes && !msy_group_names_add(&names, intent.collection)) {
+            return msy_fail(error, MESHSYNC_E_LIMIT,
+                            "a transaction can change at most %d collections: split it",
+                            MSY_CHANGE_COLLECTIONS_MAX);
+        }
+    }
+    return status;
+}
+
 /* Runs all checks of a request before its first effect, so that the request is atomic. Conditions
  * are evaluated against the state before the request. E_NO_MEMORY and store damage fail the whole
  * batch. */
@@ -169,6 +197,8 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
 {
     struct msy_intent intent;
     size_t position = 0;
+    uint32_t lowest = UINT32_MAX; /* The range of the collections' numbers bounds their count. */
+    uint32_t highest = 0;
     while (msy_request_next(request, &position, &intent)) {
         bool control = intent.collection.len == 0;
         meshsync_status status = commit_use_collection(at, intent.collection, control);
@@ -178,6 +208,8 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
                             (int)intent.collection.len, (const char *)intent.collection.data);
         }
         if (status == MESHSYNC_OK) {
+            lowest = at->collection->number < lowest ? at->collection->number : lowest;
+            highest = at->collection->number > highest ? at->collection->number : highest;
             status = msy_permit_check(at, &intent, error);
         }
         if (status == MESHSYNC_OK) {
@@ -187,7 +219,8 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
             return status;
         }
     }
-    return MESHSYNC_OK;
+    return highest - lowest >= MSY_CHANGE_COLLECTIONS_MAX ? commit_check_names(at, request, error)
+                                                          : MESHSYNC_OK;
 }
 
 /* ---- Building the change ---- */

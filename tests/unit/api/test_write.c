@@ -409,6 +409,75 @@ static void test_limits(void **state)
     API_FAILS(MESHSYNC_E_INVALID, meshsync_txn_commit(txn, &options, NULL, &error));
 }
 
+enum { COLLECTIONS = MSY_CHANGE_COLLECTIONS_MAX + 1 };
+
+/* Puts a value in the collections from `first` to before `end`, or deletes it if it is NULL. */
+static meshsync_txn *spread(struct one *one, int first, int end, const meshsync_value *value)
+{
+    meshsync_error error = {0};
+    meshsync_txn *txn = NULL;
+    meshsync_bytes part;
+    const meshsync_path key = api_path(&part, "k", NULL);
+    API_OK(meshsync_txn_begin(one->space, &txn, &error));
+    for (int i = first; i < end; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "c%d", i);
+        API_OK(meshsync_collection_ensure(one->space, name, MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW,
+                                          NULL, 0, &error));
+        API_OK(value != NULL ? meshsync_txn_put(txn, name, &key, value, NULL, &error)
+                             : meshsync_txn_delete(txn, name, &key, NULL, &error));
+    }
+    return txn;
+}
+
+/* Holds up the writer, so that the next commits form one batch. */
+static void hold_writer(void *user, meshsync_status status, const meshsync_token *token,
+                        const meshsync_error *error)
+{
+    (void)status;
+    (void)token;
+    (void)error;
+    (void)uv_barrier_wait(user);
+    (void)uv_barrier_wait(user);
+}
+
+static void test_collection_limit(void **state)
+{
+    struct one *one = *state;
+    const meshsync_value value = meshsync_value_int(1);
+    meshsync_error error = {0};
+    struct answers answers = {0};
+    static meshsync_txn *txns[COLLECTIONS];
+    static uv_barrier_t gate;
+    API_OK(meshsync_txn_commit(spread(one, 0, COLLECTIONS, NULL), NULL, NULL, &error));
+    API_OK(meshsync_txn_commit(spread(one, 1, COLLECTIONS, &value), NULL, NULL, &error));
+
+    /* The limit does not apply to separate commits that are queued together. */
+    assert_int_equal(uv_sem_init(&answers.said, 0), 0);
+    assert_int_equal(uv_barrier_init(&gate, 2), 0);
+    for (int i = 0; i < COLLECTIONS; i++) {
+        txns[i] = spread(one, i, i + 1, &value);
+    }
+    API_OK(meshsync_txn_commit_async(spread(one, 0, 1, &value), NULL, hold_writer, &gate, &error));
+    (void)uv_barrier_wait(&gate);
+    for (int i = 0; i < COLLECTIONS; i++) {
+        API_OK(meshsync_txn_commit_async(txns[i], NULL, answered, &answers, &error));
+    }
+    (void)uv_barrier_wait(&gate);
+    for (int i = 0; i < COLLECTIONS; i++) {
+        uv_sem_wait(&answers.said);
+    }
+    assert_int_equal(answers.good, COLLECTIONS);
+
+    for (int i = 0; i < 2; i++) {
+        meshsync_txn *txn = spread(one, 0, COLLECTIONS, i == 0 ? &value : NULL);
+        assert_int_equal(meshsync_txn_commit(txn, NULL, NULL, &error), MESHSYNC_E_LIMIT);
+        assert_non_null(strstr(error.message, "256 collections"));
+    }
+    uv_barrier_destroy(&gate);
+    uv_sem_destroy(&answers.said);
+}
+
 /* A value takes the place of all fields below it, also of one that was just put with a context. */
 static void test_a_value_replaces_a_field_put_with_a_context(void **state)
 {
@@ -456,6 +525,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_threads_share_a_sync, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_refused, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_limits, one_open, one_close),
+        cmocka_unit_test_setup_teardown(test_collection_limit, one_open, one_close),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
