@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-SIZES = {"scale": 10, "transactions": 50_000, "samples": 3000, "rounds": 3}
+SIZES = {"scale": 10, "transactions": 50_000, "samples": 15_000, "rounds": 3}
 WARM_UP = 200  # Transactions before latency counts.
 # The history row is a transaction's last, so `sent` is the time just before its commit.
 HISTORY = """alter table pgbench_history add id serial primary key,
@@ -90,7 +90,21 @@ class Subscriber:
         self.server.kill()
 
 
-def measure(harness, origin, system, sizes):
+def latency(origin, system, samples):
+    """One long run, because a short one would either miss or overweight a flush of the memtable."""
+    arrivals = system.arrivals()
+    load = origin.place.adopt(subprocess.Popen(pgbench(origin, "-n", "-R", 200, "-T", 3600),
+                                               stdout=subprocess.DEVNULL))
+    delays = [(time.time() - sent) * 1000 for _, sent in
+              zip(range(WARM_UP + samples), arrivals, strict=False)][WARM_UP:]
+    load.kill()
+    load.wait()
+    arrivals.close()
+    return {"median": statistics.median(delays), "p99": statistics.quantiles(delays, n=100)[98],
+            "max": max(delays)}
+
+
+def measure(harness, origin, system, sizes, samples):
     def wait(condition):
         if not harness.wait(condition, 0.05):
             raise RuntimeError(f"{type(system).__name__} did not finish")
@@ -115,20 +129,13 @@ def measure(harness, origin, system, sizes):
     run(pgbench(origin, "-n", "-M", "prepared", "-t", count),
         env=dict(os.environ, PGOPTIONS="-c synchronous_commit=off"))
     found["catch-up"] = count / seconds(lambda: system.has(count))
-    arrivals = system.arrivals()
-    load = origin.place.adopt(subprocess.Popen(pgbench(origin, "-n", "-R", 200, "-T", 3600),
-                                               stdout=subprocess.DEVNULL))
-    delays = [(time.time() - sent) * 1000 for _, sent in
-              zip(range(WARM_UP + sizes["samples"]), arrivals, strict=False)][WARM_UP:]
-    load.kill()
-    load.wait()
-    arrivals.close()
+    if samples:
+        found.update(latency(origin, system, samples))
     system.close()
     wait_stopped()
     origin.sql("select pg_drop_replication_slot(slot_name) from pg_replication_slots")
     shutil.rmtree(system.folder)
-    return {**found, "median": statistics.median(delays),
-            "p99": statistics.quantiles(delays, n=100)[98]}
+    return found
 
 
 def main():
@@ -146,23 +153,24 @@ def main():
     harness.clients()
     found = {"conditions": {**sizes, "load": round(os.getloadavg()[0], 1)}}
     with harness.Place("cdc") as place:
-        def server(**more):
+        def server(level):
             # By default, a subscriber may wait 5 s before it starts a worker.
             return servers.Postgres(place, fsync="on", shared_buffers="512MB", max_wal_size="4GB",
-                                    wal_retrieve_retry_interval="20ms", **more).start()
+                                    wal_retrieve_retry_interval="20ms", wal_level=level).start()
 
-        origin = server()
+        origin = server("logical")
         run(pgbench(origin, "-i", "-s", given.scale))
         origin.sql(f"{HISTORY}; create publication p for all tables")
         systems = {"meshsync": lambda: Connector(harness, origin),
-                   "default": lambda: Subscriber(server(wal_level="replica"), origin, "off"),
-                   "synced": lambda: Subscriber(server(wal_level="replica"), origin, "on")}
+                   "default": lambda: Subscriber(server("replica"), origin, "off"),
+                   "synced": lambda: Subscriber(server("replica"), origin, "on")}
         rounds = {name: [] for name in systems}
         for name in list(systems) * given.rounds:
-            rounds[name].append(measure(harness, origin, systems[name](), sizes))
+            samples = 0 if rounds[name] else given.samples
+            rounds[name].append(measure(harness, origin, systems[name](), sizes, samples))
             print(name, json.dumps(rounds[name][-1]), flush=True)
     for name, results in rounds.items():
-        found[name] = {key: round(statistics.median(result[key] for result in results), 2)
+        found[name] = {key: round(statistics.median(one[key] for one in results if key in one), 2)
                        for key in results[0]}
     if sizes == SIZES:
         (ROOT / "bench/results/cdc.json").write_text(json.dumps(found, indent=1) + "\n")

@@ -6,7 +6,8 @@ from .table import lines_of, number
 WORKLOADS = (("snapshot", "Initial snapshot, rows/s", "at least", 0.5),
              ("catch-up", "Catch-up, transactions/s", "at least", 0.5),
              ("median", "Latency in ms, median", "", 0),
-             ("p99", "Latency in ms, p99", "at most", 2))
+             ("p99", "Latency in ms, p99", "at most", 2),
+             ("max", "Latency in ms, maximum", "", 0))
 
 
 def rows(found):

@@ -223,7 +223,7 @@ static void name_column(const struct pg_table *table, struct pg_column *column)
 {
     struct text name = {0};
     text_add_str(&name, column->name);
-    for (bool taken = !column->in_key && strcmp(column->name, "key") == 0; taken;) {
+    for (bool taken = !column->in_key && span_is(text_span(&name), "key"); taken;) {
         text_add_str(&name, "_");
         taken = false;
         for (size_t i = 0; i < table->count; i++) {

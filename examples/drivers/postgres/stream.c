@@ -3,8 +3,8 @@
  * Follows the replication stream, and confirms what the node has acknowledged.
  *
  * A server that was restored together with its slot reuses LSNs for other transactions. The stream
- * therefore starts at the last transaction that the node has, unless the slot has confirmed it. That
- * transaction must come again, and no other may precede the position.
+ * therefore starts at the last transaction that the node has, unless the slot has confirmed it.
+ * That transaction must come again, and no other may precede the position.
  */
 #include <errno.h>
 #include <inttypes.h>
