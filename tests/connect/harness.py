@@ -125,6 +125,8 @@ def section(role, name, settings=(), **more):
 class Node(support.Node):
     """A node that runs with a configuration file, on the same port after each restart."""
 
+    START_SECONDS = WAIT_SECONDS  # It first runs each driver, to check its settings.
+
     def __init__(self, place, name):
         super().__init__(place.path(name))
         self.place = place

@@ -88,6 +88,8 @@ def command(folder, *words, data=None, cwd=None, env=None, seconds=COMMAND_SECON
 class Node:
     """A data folder, and perhaps a node process that runs on it."""
 
+    START_SECONDS = 20
+
     def __init__(self, folder):
         self.folder = folder
         self.program = MESHNODE
@@ -114,7 +116,7 @@ class Node:
                                             stdin=subprocess.DEVNULL)
         self.addresses = []
         self.said = []
-        deadline = time.monotonic() + 20
+        deadline = time.monotonic() + self.START_SECONDS
         pending = b""
         while time.monotonic() < deadline:
             ready, _, _ = select.select([self.process.stdout], [], [], 0.2)
