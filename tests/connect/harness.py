@@ -95,8 +95,12 @@ def tail(path, lines=15):
 
 
 def wait(condition, pause=0.1):
-    """Calls condition until it holds; its last result."""
-    return until(condition, WAIT_SECONDS, pause)
+    """Calls condition until it holds; its last result. Most conditions start a process, so a long
+    wait polls less often. Otherwise waiting cases would starve the others on a busy machine."""
+    begin = time.monotonic()
+    while not (result := condition()) and (waited := time.monotonic() - begin) < WAIT_SECONDS:
+        time.sleep(max(pause, min(waited / 5, 10 * pause)))
+    return result
 
 
 def concurrently(checks, cases, *arguments, workers=None):

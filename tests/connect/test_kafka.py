@@ -17,7 +17,8 @@ def kills_and_pipeline(checks, place, kafka):
 def test(checks):
     with Place("kafka") as place:
         kafka = kafka_cases.broker(place).start()
-        concurrently(checks, kafka_cases.CASES, place, kafka)
+        with Place("kafka-cases") as cases:
+            concurrently(checks, kafka_cases.CASES, cases, kafka)
         concurrently(checks, [kills_and_pipeline], place, kafka)
 
 
