@@ -76,6 +76,25 @@ def keepalive(checks, server):
         checks.equal(source.keys(3), [*"123"], "the stall loses nothing")
 
 
+def overflow(checks, server):
+    """The backlog of a stalled source exceeds the socket's buffers and the broker's queue."""
+    own, count, keys = Mosquitto(server.place).start(), 2500, []
+    source = Driver(own.place, "source", settings := own.source("burst") | RAW)
+    source.commit(ack=False)
+    own.publish("burst", [(n, b"x" * 8000, {}) for n in range(count)])
+    source.send({"ack": source.position})
+    while max(keys, default=0) < 2500:
+        try:
+            keys += map(int, source.keys(1))
+        except (RuntimeError, BrokenPipeError):
+            source = Driver(own.place, "source", settings, source.position)
+        own.publish("burst", texts(count))
+        count += 1
+    # The full session refuses the later messages that are published between two connections.
+    checks.that([*dict.fromkeys(keys)] == sorted({*range(2500), *keys}),
+                "no message overtakes those that the broker omitted")
+
+
 def retained(checks, server):
     with Driver(server.place, "sink", server.sink("state") | {"format": "raw"}) as sink:
         sink.deliver(event("e1", "a/b+", current={"value": "v"}),
@@ -120,8 +139,8 @@ def security(checks, server):
 
 def test(checks):
     with Place("mqtt") as place:
-        concurrently(checks, [*CASES, kills, sessions, keepalive, retained, refusals, security],
-                     Mosquitto(place).start())
+        concurrently(checks, [*CASES, kills, sessions, keepalive, overflow, retained, refusals,
+                              security], Mosquitto(place).start())
 
 
 main(test)

@@ -107,7 +107,7 @@ def refusals(checks, server):
 
     events = [event("e1", current={"value": "x" * 2000}), event("e2", current={"value": "small"})]
     (sink := start()).send(*events)
-    sink.fails(checks, 1, "create one with the subjects full.>")
+    sink.fails(checks, 1, "one with the subjects full.>")
     server.create("full", max_bytes=1500, discard="new")
     (sink := start()).send(*events)
     sink.fails(checks, 1, "maximum bytes exceeded")

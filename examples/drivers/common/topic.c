@@ -84,8 +84,8 @@ struct span topic_key(struct text *buffer, enum topic_syntax syntax, const char 
     buffer->len = 0;
     for (const char *at = rest; *at != '\0'; at++) {
         char byte = *at;
-        const char *high = byte == '%' ? memchr(HEX, at[1], 16) : NULL;
-        const char *low = high != NULL ? memchr(HEX, at[2], 16) : NULL;
+        const char *high = byte == '%' && at[1] != '\0' ? strchr(HEX, at[1]) : NULL;
+        const char *low = high != NULL && at[2] != '\0' ? strchr(HEX, at[2]) : NULL;
         if (low != NULL) {
             byte = (char)((high - HEX) * 16 + (low - HEX));
             at += 2;

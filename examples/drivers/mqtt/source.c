@@ -16,6 +16,8 @@
 enum {
     /* Bounds the queue of PUBACK packets, also if the messages are echoes. */
     BATCH_PACKETS_MAX = 8192,
+    /* This many consecutive packet ids show that the broker numbers its messages in order. */
+    CONSECUTIVE_IDS_MIN = 500,
     /* Outlasts a long outage, yet frees the session of a connector that was removed. */
     SESSION_EXPIRY_MS = 7 * 24 * 3600 * 1000,
 };
@@ -27,6 +29,8 @@ static struct {
     const char *filter; /* `topic` without the prefix of a shared subscription. */
     bool strip_prefix, uncommitted;
     uint64_t run, received; /* Together, they name a dead letter. */
+    uint64_t stored, consecutive;
+    int packet_id;
     struct text scratch, key;
     struct text strings; /* The pointers to the current message's properties. */
 } source;
@@ -54,12 +58,29 @@ static void read_properties(struct broker_input *input, const mosquitto_property
     }
 }
 
+/* When its output queue overflows, Mosquitto omits messages but keeps them in the session. It would
+ * send them at the next connection, where they would overwrite later values, so reconnect now.
+ * Some gaps are permanent, so do that only if this connection has made progress. */
+static void check_packet_id(int id)
+{
+    bool next = id == source.packet_id + 1 || id == 1;
+    if (!next && source.consecutive >= CONSECUTIVE_IDS_MIN && source.stored > 0) {
+        driver_fail(DRIVER_RETRY, "the broker omitted messages; raise the limit of its queue, such "
+                                  "as max_queued_messages");
+    }
+    source.consecutive = next ? source.consecutive + 1 : 0;
+    source.packet_id = id;
+}
+
 static void on_message(struct mosquitto *client, void *user,
                        const struct mosquitto_message *message,
                        const mosquitto_property *properties)
 {
     (void)client;
     (void)user;
+    if (message->qos > 0) {
+        check_packet_id(message->mid);
+    }
     /* A session with a fixed client_id keeps the subscriptions of earlier configurations. */
     bool matches = false;
     if (mosquitto_topic_matches_sub(source.filter, message->topic, &matches) == MOSQ_ERR_SUCCESS &&
@@ -128,6 +149,7 @@ static void follow(struct driver *driver)
             }
         } while (!span_is(scan_member(line, "ack"), position));
         source.uncommitted = false;
+        source.stored = source.received;
     }
 }
 

@@ -96,7 +96,7 @@ static void wait_for_replies(void)
         if (status == NATS_NO_RESPONDERS) {
             driver_flush(publisher.broker->driver);
             driver_fail(DRIVER_RETRY,
-                        "no stream accepted a message; create one with the subjects %s.>",
+                        "no stream accepted a message; one with the subjects %s.> must be up",
                         publisher.prefix);
         }
         jetstream_check(status, "publish to NATS");
