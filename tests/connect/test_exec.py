@@ -116,15 +116,27 @@ def ignored_input(checks, place):
 
 def timeout(checks, place):
     node = trigger(place, "slow", """
-        test -e hurry && exit 0
+        test -s sleepers && exit 0
         trap '' TERM
         sleep 600 & echo $! >> sleepers
         wait""", timeout="1s")
     txn(node, [put("k", 1)])
     checks.that(wait(lambda: lines(place, "sleepers") and has_ended(lines(place, "sleepers")[0])
                      and "timed out" in Path(node.log).read_text()), "a timeout ends the group")
-    place.write("hurry", "")
     checks.that(processed(node, 1) and not node.dead_letters("x"), "and the event is tried again")
+
+
+def hanging_events(checks, place):
+    node = trigger(place, "hang", """
+        read -r event
+        case $event in *hang!*) exec sleep 600;; esac""", timeout="500ms", batch=1)
+    txn(node, [put(key, "hang!" if key in "abd" else 1) for key in "abcde"])
+    checks.that(processed(node, 2), "an event that always times out blocks no other")
+    checks.equal([(x["key"], "timed out" in x["reason"]) for x in node.dead_letters("x")],
+                 [(key, True) for key in "abd"], "it becomes one letter")
+    checks.that(wait(lambda: sum("timed out" in line and "dead letter" not in line
+                                 for line in lines(place, node.log)) >= 3 + 6 + 3),
+                "the second letter in a row takes twice as many tries")
 
 
 def shutdown(checks, place):
@@ -139,7 +151,7 @@ def shutdown(checks, place):
 def test(checks):
     with Place("exec") as place:
         concurrently(checks, [guide, quoting, poison, temporary_failure, ignored_input, timeout,
-                              shutdown], place)
+                              hanging_events, shutdown], place)
 
 
 main(test)

@@ -13,7 +13,7 @@ import threading
 import time
 from pathlib import Path
 
-from harness import WAIT_SECONDS, Place, concurrently, converged, main, section, tail, wait
+from harness import SOAK, WAIT_SECONDS, Place, concurrently, converged, main, section, tail, wait
 from servers import Postgres
 
 RECORDS = "meshsync.connectors"
@@ -33,6 +33,8 @@ def note(name, line):
 
 def produce(position):
     note("starts", json.dumps(position) + "\\n")
+    if os.path.exists(f"trimmed{position}"):
+        os._exit(2)
     with open("in") as file:
         count = 0
         while True:
@@ -256,10 +258,10 @@ def partition(checks, place):
            and not a.must("conflicts", "s").lines(), a, b)
 
 
-def return_with_unseen_commits(checks, place):
-    a, b = nodes = mesh(place, "tail", 2)
-    outside = Outside(place, "tail")
-    source = outside.section("source", "in", nodes, start="now")
+def return_with_unseen_commits(checks, place, name="tail", start="now", trimmed=False):
+    a, b = nodes = mesh(place, name, 2)
+    outside = Outside(place, name)
+    source = outside.section("source", "in", nodes, start=start)
     link = Link(a.configure(source))
     b.configure(source).start(listen=[], peers=[link.address])
     outside.put("1")
@@ -270,11 +272,79 @@ def return_with_unseen_commits(checks, place):
     a.kill()
     outside.delete("2")
     expect(checks, "the standby continues", outside.acked, b)
+    if trimmed:
+        (outside.folder / "trimmed1").touch()
     b.must("peer", "add", a.start().listen)
-    expect(checks, "start = now repeats the messages since the takeover",
+    expect(checks, "only the messages since the takeover are repeated",
            lambda: outside.read("starts")[:3] == [None, 1, 1], a, b)
     expect_roles(checks, a, b)
     expect(checks, "the key stays deleted", lambda: a.values("c") == b.values("c") == {"1": 0}, a)
+    checks.equal(None in outside.read("starts")[1:], trimmed, "a resync is the last resort")
+
+
+def return_to_topic(checks, place):
+    return_with_unseen_commits(checks, place, "topic", "beginning")
+
+
+def return_to_trimmed_topic(checks, place):
+    return_with_unseen_commits(checks, place, "trimmed", "beginning", trimmed=True)
+
+
+def return_after_two_takeovers(checks, place):
+    b, a, c = mesh(place, "twice", 3)
+    outside = Outside(place, "twice")
+    source = outside.section("source", "in", [a, b, c], start="beginning")
+    b.start()
+    c.start()
+    a.configure(source).start()
+    outside.put("1")
+    expect(checks, "all have the position", lambda: b.values("c") and c.values("c"), a, b)
+    b.stop()
+    c.stop()
+    outside.put("2")
+    expect(checks, "the owner commits alone", lambda: a.values("c") == outside.state, a)
+    a.kill()
+    outside.delete("2")
+    b.configure(source).start()
+    c.start()
+    expect(checks, "the second owner continues", outside.acked, b)
+    reload(c, source)
+    reload(b, outside.section("source", "in", [a, c], start="beginning"))
+    expect(checks, "and the third", lambda: outside.read("starts") == [None, 1, 3], c)
+    a.start()
+    expect(checks, "the overlap returns to the first takeover",
+           lambda: 1 in outside.read("starts")[3:] and a.values("c") == c.values("c") == {"1": 0}, a)
+
+
+def revocation_after_takeover(checks, place):
+    b, a = mesh(place, "void", 2)
+    outside = Outside(place, "void")
+    sink = outside.section("sink", "out", [a, b])
+    b.start().must("put", "s", "c", "k", "good")
+    expect_roles(checks, a.configure(sink).start())
+    reload(b, sink)
+    expect(checks, "the standby has a cursor", lambda: has_cursor(b), a, b)
+    b.stop()
+    a.must("put", "s", "c", "k", "bad")
+    expect(checks, "only the owner sees a write", lambda: outside.replica() == {"k": "bad"}, a)
+    a.kill()
+    other = place.node("void-peer", None).join(b.start()).start()
+    expect_roles(checks, b)
+    b.restart()
+    other.must("put", "s", "c", "later", "x")
+    expect(checks, "the standby continues", lambda: "later" in outside.events(), b)
+    checks.equal(outside.events().count("reset"), 1, "a new member causes no reset")
+    b.must("access", "revoke", "s", a.id)
+    expect(checks, "the revoked write leaves the replica",
+           lambda: outside.replica() == {"k": "good", "later": "x"}, b)
+
+
+def silent_standby(checks, place):
+    _, a, b, outside = behind_hub(checks, place, "silent")
+    reload(b)
+    outside.put("1")
+    expect(checks, "the source stops waiting for a live standby that is silent", outside.acked, a)
+    checks.that(f"standby {b.id[:16]} delays" in Path(a.log).read_text(), "and names it")
 
 
 def handover_after_compaction(checks, place):
@@ -555,7 +625,9 @@ def test(checks):
             takeover_through_hub, hub_and_owner_fail, bystander_leaves, standby_without_cursor,
             owner_removed_elsewhere, first_node_lacks_connector, owner_loses_rights, edge_devices,
             return_with_unseen_commits, handover_after_compaction,
-            foreign_writes, undo_is_no_echo, restored_backup], place)
+            foreign_writes, undo_is_no_echo, restored_backup, return_to_topic,
+            return_to_trimmed_topic, return_after_two_takeovers, revocation_after_takeover,
+            *([silent_standby] if SOAK else [])], place)
 
 
 if __name__ == "__main__":

@@ -289,6 +289,47 @@ def revocation_ahead(checks, place):
     revocation(checks, place, lagging=True)
 
 
+def revocation_in_crash(checks, place):
+    admin = place.node("judge").start()
+    thief = place.node("robber", space=None).join(admin).start()
+    tap = Tap(node := place.node("victim", space=None).join(admin))
+    node.peers.append(thief.listen)
+    tap.start().until(op="reset.end")
+    txn(admin, [put("k", "good")])
+    tap.until(key="k")
+    converged([admin, thief, node], "s", WAIT_SECONDS)
+    admin.stop()
+    txn(thief, [put("k", "bad")])
+    while tap.line().get("data", {}).get("current") != {"value": "bad"}:
+        pass
+    node.kill()
+    admin.must("access", "revoke", "s", thief.must("id").one()["id"])
+    admin.start()
+    node.configure().start()
+    wait(lambda: node.values("c") == {"k": "good"})
+    node.stop()
+    tap.configure()
+    events = tap.start().drain() + tap.drain()
+    checks.that(("snapshot", "k") in ops(events), "a value that no cursor covers is replaced")
+    stop(node)
+    checks.equal(tap.start().drain() + tap.drain(), [], "once")
+
+
+def hidden_changes_and_crash(checks, place):
+    node, tap = started(place, "hidden")
+
+    def saved():
+        before = node.must("status").one()["stats"]["changes_local"]
+        time.sleep(7)  # Longer than the interval of saves.
+        return node.must("status").one()["stats"]["changes_local"] == before
+    for value in ("x" * 1000, 1):
+        txn(node, [put("k", value, "meshsync.survey")])
+    checks.that(wait(saved), "an idle sink stops saving")
+    node.kill()
+    node.must("space", "compact", "s", "--force")
+    checks.equal(tap.start().drain() + tap.drain(), [], "compacted surveys cause no reset")
+
+
 def expiry_undo_erasure(checks, place):
     node, tap = started(place, "undo")
     txn(node, [put("k", 1), put("person", "secret")])
@@ -360,6 +401,19 @@ def node_events(checks, place):
     data = next(e["data"] for e in tap.until(op="guard") if e["type"] == "meshsync.guard")
     checks.equal((data["collection"], data["deleted"], data["node"]),
                  ("c", 5, node.must("id").one()["id"]), "a guard event")
+
+
+def alarm(checks, place):
+    node, tap = started(place, "alarm", events="alarm")
+    other = place.node("rival", space=None).join(node).start()
+    converged([node, other], "s", WAIT_SECONDS)
+    other.stop()
+    node.must("collection", "s", "disputed", "--type", "register")
+    other.must("collection", "s", "disputed", "--type", "counter")
+    other.start()
+    event = tap.until(op="alarm")[0]
+    checks.that(event["type"] == "meshsync.alarm" and "disputed" in event["data"]["message"],
+                "an alarm is sent, and no other node event", event)
 
 
 def three_writers(checks, place):
@@ -444,10 +498,11 @@ def test(checks):
         for name in ("relay", "tap", "tap2"):
             os.chmod(place.write(name, RELAY if name == "relay" else SOURCE.replace("NAME", name)),
                      0o755)
-        concurrently(checks, [three_writers, stalled, revocation, installed_snapshot, values,
+        concurrently(checks, [hidden_changes_and_crash, revocation_in_crash, alarm,
+                              three_writers, stalled, revocation, installed_snapshot, values,
                               large_values, window, start_now, filters, interrupted_reset, gaps,
                               expiry_undo_erasure, loops, rejects, node_events, saved_cursors,
-                              revocation_ahead], place, workers=5)
+                              revocation_ahead], place, workers=6)
 
 
 main(test)

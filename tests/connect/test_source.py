@@ -213,6 +213,36 @@ def dead_letters(checks, place):
     checks.equal(node.connector("in")["state"], "running", "scattered rejections are not a run")
 
 
+def many_letters(checks, place):
+    source = Source(place, "many")
+    source.commit(*({"reject": str(i % 2000), "reason": "no"} for i in range(2100)))
+    commits = source.node.must("status").one()["stats"]["changes_local"]
+    checks.that(commits < 100, "letters share commits", commits)
+    checks.equal(source.node.connector("in")["dead_letters"], 2000, "each counts once")
+    source.node.kill()
+    checks.equal(len(source.letters()), 2000, "and is durable before the position")
+
+
+def retry_after_delete(checks, place):
+    source = Source(place, "revive")
+    node = source.node
+    big = {"a": 1000}
+    source.commit(declare("t", a="i1"), declare("u", a="i1"), put("1", big, "u"),
+                  put("1", big, "t"), op("del", "1", "t"), put("2", big, "t"), op("del", "2", "t"),
+                  put("3", big, "t"))
+    for lines in ([op("del", "3", "t"), op("del", "4", "t"), put("4", big, "t")],
+                  [{"snapshot": ["u"]}, put("2", big, "u")]):
+        source.commit(*lines)
+        node.restart()
+        source.accept()
+    for name in "tu":
+        node.must("collection", "s", name, "--columns", "a:i8", "--widen")
+    node.must("connector", "retry", "in")
+    wait(lambda: "u/2" not in source.letters())
+    checks.equal((node.values("t"), node.values("u")), ({"4": big}, {"2": big}),
+                 "a retry revives no row that a delete or a snapshot has removed")
+
+
 def malformed(checks, place):
     source = Source(place, "malformed", batch=1, oversize="fail")
     source.commit(*(line for i in range(5) for line in (put("apart", i), source.end())))
@@ -380,7 +410,8 @@ def example(checks, place):
 def test(checks):
     with Place("source") as place:
         concurrently(checks, [operations, random_stream, dead_letters, malformed, oversize,
-                              snapshots, full_store, schedule, example], place)
+                              snapshots, full_store, schedule, example, many_letters,
+                              retry_after_delete], place)
 
 
 if __name__ == "__main__":

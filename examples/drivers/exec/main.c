@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The exec sink, which runs a program for each batch of events (docs/guides/triggers.md). */
 #include <poll.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -8,6 +9,7 @@
 
 enum {
     EXEC_TIMEOUT_MS = 5 * 60 * 1000,
+    EXEC_TRIES = 3,            /* Timeouts in a row that make an event a dead letter. */
     EXEC_MERGE_BYTES = 1 << 20 /* Batches that are already waiting share one run up to this size. */
 };
 
@@ -18,6 +20,7 @@ struct exec {
     size_t batch;       /* Events per run. */
     struct text events; /* Lines that are not yet settled. */
     size_t flushed;     /* The bytes of `events` that form whole batches. */
+    uint64_t tries;     /* Doubles with each such letter, so that an outage causes only a few. */
 };
 
 static void exec_configure(struct exec *exec)
@@ -48,6 +51,22 @@ static void exec_configure(struct exec *exec)
     driver_settings_done(driver);
 }
 
+/* Repeats a single event while it times out. An exit of the driver would lose the count. */
+static enum exec_outcome exec_run_single(struct exec *exec, struct span event,
+                                         char reason[EXEC_REASON_BYTES])
+{
+    for (uint64_t i = 0; i < exec->tries; i++) {
+        const enum exec_outcome outcome = exec_run(&exec->driver, &exec->program, event, reason);
+        if (outcome != EXEC_TIMED_OUT) {
+            return outcome;
+        }
+        (void)fprintf(stderr, "%s\n", reason);
+        driver_ready(&exec->driver);
+    }
+    exec->tries *= 2;
+    return EXEC_REJECTED;
+}
+
 /* Runs the program on `limit` events at a time. A run that fails is repeated in halves, until the
  * event that causes the failure is alone. */
 static void exec_deliver(struct exec *exec, struct span rest, size_t limit)
@@ -64,8 +83,11 @@ static void exec_deliver(struct exec *exec, struct span rest, size_t limit)
         char id[EVENT_ID_BYTES];
         char reason[EXEC_REASON_BYTES];
         driver_event_id(last, id);
-        const enum exec_outcome outcome = exec_run(&exec->driver, &exec->program, input, reason);
+        const enum exec_outcome outcome =
+            count == 1 ? exec_run_single(exec, input, reason)
+                       : exec_run(&exec->driver, &exec->program, input, reason);
         if (outcome == EXEC_DONE) {
+            exec->tries = EXEC_TRIES;
             driver_ack(&exec->driver, id);
         } else if (outcome != EXEC_LATER && count > 1) {
             exec_deliver(exec, input, (count + 1) / 2);
@@ -84,6 +106,7 @@ int main(void)
     static struct exec exec;
     struct text *events = &exec.events;
     driver_start(&exec.driver);
+    exec.tries = EXEC_TRIES;
     exec_configure(&exec);
     driver_ready(&exec.driver);
     do {

@@ -82,6 +82,8 @@ bool connector_fail(struct connector *connector, const char *format, ...)
 /* Stores a request to resync, and logs the reason. The next attempt has `resync` set. */
 bool connector_resync(struct connector *connector, const char *reason);
 
+/* If the driver's exit has failed the connector, makes that a retry and returns true. */
+bool connector_retract_failure(struct connector *connector);
 /* Call this once the stored position or cursor itself implies the resync. */
 bool connector_resync_done(struct connector *connector);
 /* Returns false if the attempt has ended or must stop. It is cheap enough for any loop. */
@@ -147,11 +149,17 @@ struct dead_letter {
     meshsync_bytes key;     /* The key itself, not an encoded path. Used with `collection`. */
     meshsync_bytes message; /* A source's raw message, of which 64 KiB are kept. */
     uint64_t time_us;       /* Set by connector_next_retry(). */
+    bool outdated;          /* Likewise; see connector_outdate_letters(). */
 };
 
-/* Stores a letter durably, replacing one with the same id. Call this before storing a position
- * past the message: a crash in between then replays the message, which leaves one letter. */
+/* Queues a letter, which replaces one with the same id. */
 bool connector_reject(struct connector *connector, const struct dead_letter *letter);
+/* Queues a mark on the letters of a key that the upstream may have deleted. NULL selects all. */
+bool connector_outdate_letters(struct connector *connector, const char *collection,
+                               const meshsync_bytes *key);
+/* Makes the queue durable, as connector_save() also does. Call this before storing a position past
+ * a message: a crash in between then replays the message, which leaves one letter. */
+bool connector_flush_letters(struct connector *connector);
 /* Returns the next letter that 'connector retry' has asked for, or NULL. It is valid
  * until the next call. Call this after each connector_wait(); it is cheap. */
 const struct dead_letter *connector_next_retry(struct connector *connector);

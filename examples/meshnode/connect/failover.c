@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define OVERLAP_REASON "the connector has run in two places at once"
+
 enum {
     FAILOVER_GRACE_MS = 10000, /* Lets an owner restart without losing the connector. */
     FAILOVER_SYNC_MS = 30000   /* How long a starting node waits to hear from its peers. */
@@ -221,7 +223,7 @@ static bool standby_fix_start(struct standby *standby)
     bool good = connector_load(connector, RECORD_CURSOR_KEY, &text);
     if (good && text == NULL) {
         good = failover_check(own, meshsync_space_cursor(connector->space, &end, &own->error)) &&
-               standby->adopt(connector, &end);
+               standby->adopt(connector, &end, false);
     }
     free(text);
     return good;
@@ -389,50 +391,90 @@ static bool standby_inherit(struct failover *own, bool *dirty)
     return good;
 }
 
-static bool source_starts_now(const struct connector_settings *settings)
+/* Returns the driver's `start`, or "". */
+static const char *source_start(const struct connector_settings *settings)
 {
-    for (size_t i = 0; settings->role == CONNECTOR_SOURCE && i < settings->passed_count; i++) {
+    for (size_t i = 0; i < settings->passed_count; i++) {
         if (strcmp(settings->passed[i].key, "start") == 0) {
-            return strcmp(settings->passed[i].value, "now") == 0;
+            return settings->passed[i].value;
+        }
+    }
+    return "";
+}
+
+/* Whether the source reads a log, whose replay repairs an overlap. That is not so for all: a patch
+ * that moves a key would start from a later value, and a schedule would tick twice. */
+static bool source_rewinds(const struct connector_settings *settings)
+{
+    return settings->role == CONNECTOR_SOURCE && settings->nodes.count > 0 &&
+           (source_start(settings)[0] != '\0' || strcmp(settings->driver, "kafka") == 0 ||
+            strcmp(settings->driver, "nats") == 0 || strcmp(settings->driver, "pulsar") == 0);
+}
+
+/* Whether an owner before the last may still return with commits that this node lacks. */
+static bool standby_misses_third_node(const struct failover *own)
+{
+    const struct connector_settings *settings = own->connector->settings;
+    for (size_t i = 0; i < settings->nodes.count; i++) {
+        if (i != own->rank && i != record_rank(settings, own->view.value.owner) &&
+            !(own->nodes[i].live && failover_has_peer(own, NULL))) {
+            return true;
         }
     }
     return false;
 }
 
-/* With start = now, a resync would skip messages instead of repeating them. So a takeover saves the
- * position, and an overlap returns to it. */
+/* A takeover marks the position that all owners share, an overlap returns to it, and a resync clears
+ * it. With start = now, a resync is no fallback, as it would skip messages. */
 static bool standby_mark_or_rewind(struct failover *own)
 {
+    struct connector *connector = own->connector;
     struct record_value *value = &own->view.value;
-    struct record_value copy = *value;
     struct record_view mark = {.hlc = 0};
+    const bool now = strcmp(source_start(connector->settings), "now") == 0;
     char key[RECORD_KEY_BYTES];
-    (void)snprintf(key, sizeof key, "takeover.%s", own->connector->settings->label);
-    meshsync_status status = record_read(own->connector, key, true, &mark, &own->error);
-    if (status == MESHSYNC_OK && !own->view.overlap) {
-        memcpy(copy.owner, own->self, sizeof copy.owner);
-        status = record_write(own->connector, key, &copy, &mark, &own->error);
-    } else if (status == MESHSYNC_OK && mark.value.position != NULL) {
-        connector_log(
-            own->connector, MESHSYNC_LOG_WARN,
-            "returning to the last takeover: the connector has run in two places at once");
-        value->position = mark.value.position;
-        value->applied = 0;
-        mark.value.position = copy.position;
+    (void)snprintf(key, sizeof key, "takeover.%s", connector->settings->label);
+    bool good = failover_check(own, record_read(connector, key, true, &mark, &own->error));
+    const bool marked = now ? mark.value.position != NULL : mark.value.serial != 0;
+    if (good && own->view.overlap && !connector->resync) {
+        if (mark.value.position != NULL && (now || !mark.overlap)) {
+            connector_log(connector, MESHSYNC_LOG_WARN,
+                          "returning to the position of the takeover: " OVERLAP_REASON);
+            free(value->position);
+            value->position = mark.value.position;
+            value->applied = 0;
+            value->rewound = !now;
+            mark.value.position = NULL;
+        } else if (!now) {
+            good = connector_resync(connector, OVERLAP_REASON);
+        }
+    } else if (good && (connector->resync || !marked || !standby_misses_third_node(own))) {
+        struct record_value next = {.serial = record_serial_next(mark.value.serial),
+                                    .position = value->position};
+        memcpy(next.owner, own->self, sizeof next.owner);
+        good = failover_check(own, record_write(connector, key, &next, &mark, &own->error));
     }
     record_view_fini(&mark);
-    return failover_check(own, status);
+    return good;
 }
 
 static bool standby_prepare_source(struct failover *own, bool takeover, bool *dirty)
 {
     struct record_value *value = &own->view.value;
+    const bool rewinds = source_rewinds(own->connector->settings);
+    /* This node does not see the deletes that another owner has read, or that a resync skips. */
+    if ((takeover || own->connector->resync) &&
+        !(connector_outdate_letters(own->connector, NULL, NULL) &&
+          connector_flush_letters(own->connector))) {
+        return false;
+    }
     if (own->connector->resync) {
         free(value->position);
         value->position = NULL;
         value->applied = 0;
+        value->rewound = false;
         *dirty = true;
-        return true;
+        return !rewinds || standby_mark_or_rewind(own);
     }
     if (own->view.altered && value->serial == 0) {
         return connector_fail(own->connector,
@@ -440,12 +482,8 @@ static bool standby_prepare_source(struct failover *own, bool takeover, bool *di
                               "beginning with 'meshnode connector resync'",
                               own->key);
     }
-    const struct connector_settings *settings = own->connector->settings;
-    if ((takeover || own->view.overlap) && settings->nodes.count > 0 &&
-        source_starts_now(settings)) {
-        return standby_mark_or_rewind(own);
-    }
-    return standby_inherit(own, dirty);
+    return ((rewinds && own->view.overlap) || standby_inherit(own, dirty)) &&
+           (!rewinds || !(takeover || own->view.overlap) || standby_mark_or_rewind(own));
 }
 
 static bool standby_prepare_sink(struct standby *standby, bool takeover, bool *dirty)
@@ -456,7 +494,7 @@ static bool standby_prepare_sink(struct standby *standby, bool takeover, bool *d
     const char *text = json_string_value(json_object_get(cursors, own->self));
     meshsync_cursor cursor;
     if (takeover && cursor_parse(connector, text, &cursor)) {
-        if (!standby->adopt(connector, &cursor)) {
+        if (!standby->adopt(connector, &cursor, true)) {
             return false;
         }
     } else if (takeover && !connector->resync) {
@@ -479,8 +517,9 @@ static bool standby_claim(struct standby *standby, bool mine)
     bool written = false;
     bool dirty = own->view.altered || own->view.overlap || value->released ||
                  (!mine && connector->settings->nodes.count > 0);
-    if (own->view.overlap && !connector->resync && !source_starts_now(connector->settings)) {
-        return connector_resync(connector, "the connector has run in two places at once");
+    if (own->view.overlap && !connector->resync && !source_rewinds(connector->settings) &&
+        strcmp(source_start(connector->settings), "now") != 0) {
+        return connector_resync(connector, OVERLAP_REASON);
     }
     if (standby->adopt == NULL ? !standby_prepare_source(own, takeover, &dirty)
                                : !standby_prepare_sink(standby, takeover, &dirty)) {

@@ -11,6 +11,7 @@
 
 #include "audit/local.h"
 #include "connect/state.h"
+#include "doctor/findings.h"
 #include "values/values.h"
 
 #define LETTERS_PREFIX "letter/"
@@ -160,22 +161,153 @@ static char *letters_encode(const struct connector *connector, const struct dead
     return text;
 }
 
-meshsync_status letters_store(const struct connector *connector, const struct dead_letter *letter,
-                              size_t *added_bytes, meshsync_error *error)
+static meshsync_status letters_need(bool good, meshsync_error *error)
+{
+    return good ? MESHSYNC_OK : daemon_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+}
+
+void letters_batch_fini(struct letters_batch *batch)
+{
+    json_decref(batch->texts);
+    json_decref(batch->index);
+    *batch = (struct letters_batch){.bytes = 0};
+}
+
+meshsync_status letters_flush(meshsync_node *node, struct letters_batch *batch,
+                              meshsync_error *error)
+{
+    const meshsync_status status =
+        batch->bytes > 0 ? state_put_all(node, batch->texts, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        (void)json_object_clear(batch->texts);
+        batch->bytes = 0;
+    }
+    return status;
+}
+
+static meshsync_status batch_get(meshsync_node *node, const struct letters_batch *batch,
+                                 const char *key, char **text, meshsync_error *error)
+{
+    const char *queued = json_string_value(json_object_get(batch->texts, key));
+    *text = queued != NULL ? strdup(queued) : NULL;
+    return queued != NULL ? letters_need(*text != NULL, error) : state_get(node, key, text, error);
+}
+
+/* Takes ownership of `text`. */
+static meshsync_status batch_put(struct letters_batch *batch, const char *key, json_t *text,
+                                 meshsync_error *error)
+{
+    batch->texts = batch->texts != NULL ? batch->texts : json_object();
+    batch->bytes += json_string_length(text);
+    return letters_need(json_object_set_new(batch->texts, key, text) == 0, error);
+}
+
+/* Returns the object at `name`, which is created if necessary, or NULL. */
+static json_t *index_child(json_t *parent, const char *name)
+{
+    if (json_object_get(parent, name) == NULL) {
+        (void)json_object_set_new(parent, name, json_object());
+    }
+    return json_object_get(parent, name);
+}
+
+static meshsync_status index_add(void *user, const char *stored, meshsync_bytes value)
+{
+    struct letters_batch *batch = user;
+    const size_t skip = value.len > LETTER_TIME_DIGITS ? LETTER_TIME_DIGITS : 0;
+    json_t *letter =
+        json_loadb((const char *)value.data + skip, value.len - skip, JSON_ALLOW_NUL, NULL);
+    const char *collection = json_text_at(letter, "collection");
+    char *key = json_dumps(json_object_get(letter, "key"), JSON_ENCODE_ANY);
+    const bool good =
+        key != NULL && (collection[0] == '\0' ||
+                        json_object_set_new(index_child(index_child(batch->index, collection), key),
+                                            stored, json_true()) == 0);
+    batch->indexed++;
+    free(key);
+    json_decref(letter);
+    return good ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+}
+
+meshsync_status letters_add(const struct connector *connector, struct letters_batch *batch,
+                            const struct dead_letter *letter, meshsync_error *error)
 {
     char key[STATE_KEY_BYTES];
     char *earlier = NULL;
     char *text = letters_encode(connector, letter);
     if (text == NULL) {
-        return daemon_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        return letters_need(false, error);
     }
     letters_key(connector->settings->label, letter->id, key);
-    meshsync_status status = state_get(connector->node, key, &earlier, error);
-    status = status == MESHSYNC_OK ? state_put(connector->node, key, text, error) : status;
-    *added_bytes = earlier == NULL ? strlen(text) : 0;
+    meshsync_status status = batch_get(connector->node, batch, key, &earlier, error);
+    status =
+        status == MESHSYNC_OK ? batch_put(batch, key, json_string_nocheck(text), error) : status;
+    if (status == MESHSYNC_OK && earlier == NULL) {
+        batch->added++;
+        batch->added_bytes += strlen(text);
+    }
+    /* The index keeps deleted letters, so it is rebuilt from time to time. */
+    if (batch->index != NULL && (batch->indexed > (size_t)2 * LETTERS_COUNT_MAX ||
+                                 index_add(batch, key, meshsync_bytes_of(text)) != MESHSYNC_OK)) {
+        json_decref(batch->index);
+        batch->index = NULL;
+    }
     free(earlier);
     free(text);
     return status;
+}
+
+/* Marks the letters in a part of the index, and empties that part. */
+static meshsync_status index_outdate(meshsync_node *node, struct letters_batch *batch, json_t *part,
+                                     meshsync_error *error)
+{
+    static const char mark[] = ",\"outdated\":true}";
+    meshsync_status status = MESHSYNC_OK;
+    for (void *at = json_object_iter(part); at != NULL && status == MESHSYNC_OK;
+         at = json_object_iter_next(part, at)) {
+        const char *key = json_object_iter_key(at);
+        json_t *child = json_object_iter_value(at);
+        char *text = NULL;
+        status = json_is_object(child) ? index_outdate(node, batch, child, error)
+                                       : batch_get(node, batch, key, &text, error);
+        if (text != NULL && strstr(text, mark) == NULL) {
+            status = batch_put(batch, key,
+                               json_sprintf("%.*s%s", (int)strlen(text) - 1, text, mark), error);
+        }
+        free(text);
+        if (status == MESHSYNC_OK && batch->bytes >= LETTERS_BATCH_BYTES) {
+            status = letters_flush(node, batch, error);
+        }
+    }
+    (void)json_object_clear(part);
+    return status;
+}
+
+meshsync_status letters_outdate(const struct connector *connector, struct letters_batch *batch,
+                                const char *collection, const meshsync_bytes *key,
+                                meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    if (batch->index == NULL) {
+        char prefix[STATE_KEY_BYTES];
+        letters_key(connector->settings->label, NULL, prefix);
+        batch->index = json_object();
+        batch->indexed = 0;
+        status = letters_flush(connector->node, batch, error);
+        status = status == MESHSYNC_OK
+                     ? state_scan(connector->node, prefix, index_add, batch, error)
+                     : status;
+    }
+    json_t *part = collection != NULL ? json_object_get(batch->index, collection) : batch->index;
+    if (status == MESHSYNC_OK && part != NULL && key != NULL) {
+        json_t *json = letters_bytes(*key);
+        char *name = json_dumps(json, JSON_ENCODE_ANY);
+        status = letters_need(name != NULL, error);
+        part = json_object_get(part, name);
+        free(name);
+        json_decref(json);
+    }
+    return status == MESHSYNC_OK ? index_outdate(connector->node, batch, part, error) : status;
 }
 
 meshsync_status letters_delete(const struct connector *connector, const char *id,

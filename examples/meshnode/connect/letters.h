@@ -8,6 +8,7 @@
 enum {
     LETTERS_COUNT_MAX = 10000,           /* Dead letters of one connector; the oldest give way. */
     LETTERS_BYTES_MAX = 32 << 20,        /* Total size of one connector's dead letters. */
+    LETTERS_BATCH_BYTES = 256 * 1024,    /* Enough to amortize a sync of the disk. */
     LETTER_MESSAGE_BYTES_MAX = 64 * 1024 /* What a dead letter keeps of a message. */
 };
 #define LETTERS_KEEP_US (UINT64_C(14) * 24 * 3600 * 1000 * 1000)
@@ -24,6 +25,16 @@ struct letters {
     uint64_t expired; /* Letters that are still stored, but not listed. */
 };
 
+/* What one thread has queued for a single commit. Starts as all zeros. */
+struct letters_batch {
+    json_t *texts; /* By the key under which they will be stored. */
+    size_t bytes;
+    size_t added, added_bytes; /* Letters that replace no other. */
+    json_t
+        *index; /* Collection, then key, then the stored keys of its letters. NULL until needed. */
+    size_t indexed;
+};
+
 /* A NULL label selects all connectors. Call letters_fini() even after a failure. */
 meshsync_status letters_list(meshsync_node *node, const char *label, struct letters *list,
                              meshsync_error *error);
@@ -31,9 +42,16 @@ void letters_fini(struct letters *list);
 /* Sets *letter to the JSON that cli.md shows, or to NULL if the letter was deleted meanwhile. */
 meshsync_status letters_read(meshsync_node *node, const struct letter_ref *ref, json_t **letter,
                              meshsync_error *error);
-/* Sets *added_bytes to the letter's size, or to 0 if it replaced another. */
-meshsync_status letters_store(const struct connector *connector, const struct dead_letter *letter,
-                              size_t *added_bytes, meshsync_error *error);
+meshsync_status letters_add(const struct connector *connector, struct letters_batch *batch,
+                            const struct dead_letter *letter, meshsync_error *error);
+/* See connector_outdate_letters(). */
+meshsync_status letters_outdate(const struct connector *connector, struct letters_batch *batch,
+                                const char *collection, const meshsync_bytes *key,
+                                meshsync_error *error);
+/* Stores `texts`, or keeps them after a failure. The caller resets the counts of added letters. */
+meshsync_status letters_flush(meshsync_node *node, struct letters_batch *batch,
+                              meshsync_error *error);
+void letters_batch_fini(struct letters_batch *batch);
 /* Returns MESHSYNC_E_NOT_FOUND if there is no such letter. */
 meshsync_status letters_delete(const struct connector *connector, const char *id,
                                meshsync_error *error);

@@ -284,6 +284,11 @@ struct record_progress record_progress(const struct record *record)
     return (struct record_progress){value->position, value->applied, value->partial};
 }
 
+bool record_is_rewound(const struct record *record)
+{
+    return record->failover.view.value.rewound;
+}
+
 bool record_has_standbys(const struct record *record)
 {
     return record->failover.connector->settings->nodes.count > 1;

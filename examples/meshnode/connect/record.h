@@ -18,8 +18,9 @@ enum { RECORD_BYTES_MAX = CONNECTOR_POSITION_BYTES_MAX + 4096 };
 
 struct record;
 
-/* Replaces the stored cursor of a sink durably, before this node takes it over. */
-typedef bool (*record_adopt_fn)(struct connector *connector, const meshsync_cursor *cursor);
+/* Replaces the stored cursor of a sink durably. `takeover`: another node has run the sink. */
+typedef bool (*record_adopt_fn)(struct connector *connector, const meshsync_cursor *cursor,
+                                bool takeover);
 
 /* Waits as a standby until this node owns the connector. Call it before loading a cursor or reading
  * connector->resync. A source passes NULL for `adopt`. */
@@ -42,6 +43,8 @@ struct record_progress {
 /* Where to start, valid until the first record_committed(). record_open() has already carried out
  * a requested resync, by storing a null position. */
 struct record_progress record_progress(const struct record *record);
+/* Whether an overlap has moved the position back instead of resyncing, with no commit since. */
+bool record_is_rewound(const struct record *record);
 /* Whether another node may replay this source's operations, which rules out increments. */
 bool record_has_standbys(const struct record *record);
 /* Adds the conditional write of the record, as the last operation before the commit. The previous

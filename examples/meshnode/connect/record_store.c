@@ -100,6 +100,7 @@ static meshsync_status value_take_members(const char *text, size_t len, struct r
     value->unreached = (uint64_t)unreached;
     value->partial = partial != 0;
     value->released = released != 0;
+    value->rewound = json_is_true(json_object_get(json, "rewound"));
     value->cursors = json_incref(cursors);
     json_decref(json);
     return good ? MESHSYNC_OK : MESHSYNC_E_INVALID;
@@ -146,10 +147,11 @@ static char *value_format(const struct record_value *value)
     char *text = value->cursors == NULL || cursors != NULL ? malloc(size) : NULL;
     if (text != NULL) {
         (void)snprintf(
-            text, size, "{\"owner\":\"%s\",\"serial\":%" PRIu64 ",\"position\":%s%s%s%s%s%s%s}",
+            text, size, "{\"owner\":\"%s\",\"serial\":%" PRIu64 ",\"position\":%s%s%s%s%s%s%s%s}",
             value->owner, value->serial, position, applied,
             value->partial ? ",\"partial\":true" : "", value->released ? ",\"released\":true" : "",
-            unreached, cursors != NULL ? ",\"cursors\":" : "", cursors != NULL ? cursors : "");
+            value->rewound ? ",\"rewound\":true" : "", unreached,
+            cursors != NULL ? ",\"cursors\":" : "", cursors != NULL ? cursors : "");
     }
     free(cursors);
     return text;

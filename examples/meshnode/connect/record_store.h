@@ -14,6 +14,7 @@ struct record_value {
     char *position;
     uint64_t applied;
     bool partial;
+    bool rewound;       /* See record_is_rewound(). */
     json_t *cursors;    /* Sink: maps standbys to the cursors up to which all is delivered. */
     uint64_t unreached; /* Sink: one bit for each entry of `nodes` that the owner sees as dead. */
 };

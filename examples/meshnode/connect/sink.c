@@ -121,7 +121,8 @@ static bool sink_wait(struct sink *sink, enum sink_pause pause)
     if (sink->unsaved && now_ms >= sink->saved_ms + SINK_SAVE_MS && !sink_position_save(sink)) {
         return false;
     }
-    int timeout_ms = sink->unsaved ? (int)(sink->saved_ms + SINK_SAVE_MS - now_ms) : -1;
+    const uint64_t due_ms = sink->unsaved ? sink->saved_ms + SINK_SAVE_MS : sink->skip_ms;
+    int timeout_ms = due_ms == 0 ? -1 : due_ms > now_ms ? (int)(due_ms - now_ms) : 0;
     if (pause == PAUSE_NONE) {
         timeout_ms = 0;
     } else if (pause == PAUSE_IDLE) {
@@ -138,6 +139,9 @@ static bool sink_wait(struct sink *sink, enum sink_pause pause)
     const bool good = record_wait(sink->record, true, fds, count, timeout_ms);
     if (pause == PAUSE_IDLE) {
         sink->woken_ms = local_now_us() / 1000;
+        if (sink->skip_ms == 0 && fds[0].revents != 0) {
+            sink->skip_ms = monotonic_ms() + SINK_SKIP_MS;
+        }
     }
     return good;
 }
@@ -161,6 +165,24 @@ static void sink_skip_to_end(struct sink *sink)
     sink_values_release(&sink->values);
 }
 
+/* The end also moves with other spaces, and so with each save, which must not cause another. */
+static bool sink_skip_if_due(struct sink *sink)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    if (sink->skip_ms == 0 || monotonic_ms() < sink->skip_ms) {
+        return true;
+    }
+    sink->skip_ms = 0;
+    if (sink->window.first == NULL &&
+        sink_check(sink, meshsync_space_get_info(sink->connector->space, &info,
+                                                 &sink->values.reading.error)) &&
+        info.changes != sink->skipped_changes) {
+        sink->skipped_changes = info.changes;
+        sink_skip_to_end(sink);
+    }
+    return connector_active(sink->connector);
+}
+
 void sink_run(struct connector *connector)
 {
     struct record *record = record_open(connector, sink_position_adopt);
@@ -168,6 +190,7 @@ void sink_run(struct connector *connector)
                         .record = record,
                         .settings = connector->settings,
                         .saved_ms = monotonic_ms(),
+                        .skip_ms = monotonic_ms() + SINK_SKIP_MS,
                         .values = {.reading = {.space = connector->space}}};
     bool good = record != NULL && sink_position_load(&sink);
     if (good && sink.settings->events != 0) {
@@ -178,7 +201,7 @@ void sink_run(struct connector *connector)
     bool intact = false; /* A failed burst may have taken an event without sending it. */
     while (good) {
         enum sink_pause pause = PAUSE_NONE;
-        good = sink_burst(&sink, &pause);
+        good = sink_skip_if_due(&sink) && sink_burst(&sink, &pause);
         intact = good;
         if (good) {
             sink_report(&sink, pause);

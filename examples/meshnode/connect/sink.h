@@ -19,6 +19,7 @@ enum {
     SINK_WINDOW_BYTES_MAX = 16 << 20, /* Unacknowledged events, which a driver may have to hold. */
     SINK_BATCH_BYTES = 1 << 20,       /* Large enough to amortize a driver's round trip. */
     SINK_SAVE_MS = 5000,              /* Each save of the position syncs the disk. */
+    SINK_SKIP_MS = 1000,              /* Between two looks for changes that the feed omits. */
     SINK_ID_BYTES = 96,
     SINK_NAME_BYTES = 24 /* See sink_random_name(). */
 };
@@ -76,6 +77,10 @@ struct sink_feed {
 struct sink_ahead {
     meshsync_cursor cursor; /* Of the last snapshot, or empty once the feed has caught up. */
     bool revoked;           /* A reset is due. */
+    /* No cursor covers what was sent before a crash or by another node. So the sink resets if it
+     * resumes before an access decision, or meets one after a takeover. */
+    uint64_t decision_lsn;
+    bool inherited;
 };
 
 struct sink_reset {
@@ -93,6 +98,8 @@ struct sink {
     struct sink_position read, acked;
     bool unsaved;
     uint64_t saved_ms;
+    uint64_t skip_ms;         /* When to look for changes that the feed omits, or 0. */
+    uint64_t skipped_changes; /* The space's number of changes at the last look. */
     struct sink_window window;
     struct sink_feed feed;
     struct sink_ahead ahead;
@@ -133,6 +140,8 @@ bool sink_wants_collection(const struct sink *sink, const char *name);
 bool sink_wants_key(const struct sink *sink, meshsync_bytes text);
 /* Like sink_values_renew(), for a snapshot whose values are sent. */
 meshsync_status sink_feed_renew(struct sink *sink);
+/* Assumes that an earlier attempt may have sent any value that the space has held. */
+bool sink_feed_resume(struct sink *sink);
 /* Sets feed.peeked if an event is waiting. */
 bool sink_feed_peek(struct sink *sink);
 /* Moves `read` past the peeked event, and makes it if it is wanted. */
@@ -150,7 +159,7 @@ bool sink_reset_step(struct sink *sink);
 bool sink_position_load(struct sink *sink);
 bool sink_position_save(struct sink *sink);
 /* A record_adopt_fn. */
-bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor);
+bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor, bool takeover);
 
 /* ---- sink_window.c ---- */
 /* Sends and clears `made` if it fits. */

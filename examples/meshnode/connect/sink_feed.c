@@ -53,7 +53,8 @@ static meshsync_status feed_move_ahead(struct sink *sink, const meshsync_cursor 
     if (status != MESHSYNC_OK && status != MESHSYNC_E_TIMEOUT) {
         return status;
     }
-    *ahead = (struct sink_ahead){.cursor = *next, .revoked = status == MESHSYNC_OK};
+    ahead->cursor = *next;
+    ahead->revoked = status == MESHSYNC_OK;
     sink->unsaved = true;
     return MESHSYNC_OK;
 }
@@ -67,6 +68,27 @@ meshsync_status sink_feed_renew(struct sink *sink)
         status = meshsync_snapshot_cursor(reading->snapshot, &cursor, &reading->error);
     }
     return status == MESHSYNC_OK ? feed_move_ahead(sink, &cursor) : status;
+}
+
+/* Grants count too, because they can take rights away. */
+static meshsync_status feed_find_decision(struct sink *sink)
+{
+    meshsync_decision decision = {.size = sizeof decision};
+    meshsync_status status = MESHSYNC_OK;
+    while ((status = meshsync_decision_next(sink->connector->space, &decision,
+                                            &sink->values.reading.error)) == MESHSYNC_OK) {
+        if (decision.place > sink->ahead.decision_lsn) {
+            sink->ahead.decision_lsn = decision.place;
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+bool sink_feed_resume(struct sink *sink)
+{
+    const bool good = sink_check(sink, sink_feed_renew(sink));
+    sink_values_release(&sink->values);
+    return good && sink_check(sink, feed_find_decision(sink));
 }
 
 static meshsync_status feed_reach_end(struct sink *sink)
@@ -135,9 +157,11 @@ static meshsync_status feed_classify(struct sink *sink)
     feed->wanted = false;
     if (event->type == MESHSYNC_EVENT_CONTROL) {
         tables_close(&sink->values.reading.tables); /* Their columns may have changed. */
+        status = sink->ahead.inherited ? feed_find_decision(sink) : MESHSYNC_OK;
+        sink->ahead.revoked = sink->ahead.revoked || event->lsn <= sink->ahead.decision_lsn;
     }
     if (event->type > MESHSYNC_EVENT_OTHER || event->lsn == feed->echo_lsn) {
-        return MESHSYNC_OK;
+        return status;
     }
     if (!sink_wants_collection(sink, event->collection)) {
         feed->echo_lsn = record_is_echo(sink->record, event) ? event->lsn : 0;

@@ -27,8 +27,9 @@ static bool position_store(struct connector *connector, const struct sink_positi
     const struct sink_key *key = &position->key;
     meshsync_cursor_format(&position->cursor, cursor);
     meshsync_cursor_format(&ahead->cursor, seen);
-    json_t *json = json_pack("{s:s,s:s,s:b,s:o}", "cursor", cursor, "ahead", seen, "revoked",
-                             ahead->revoked, "scope", position_scope(connector->settings));
+    json_t *json = json_pack("{s:s,s:s,s:b,s:b,s:o}", "cursor", cursor, "ahead", seen, "revoked",
+                             ahead->revoked, "inherited", ahead->inherited, "scope",
+                             position_scope(connector->settings));
     const bool built = position->phase == SINK_FEED ||
                        json_put(json, "reset",
                                 json_pack("[s,I,b,s,o]", reset->version,
@@ -49,11 +50,11 @@ bool sink_position_save(struct sink *sink)
     return !sink->unsaved;
 }
 
-bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor)
+bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor, bool takeover)
 {
     const struct sink_position position = {.phase = SINK_FEED, .cursor = *cursor};
     const struct sink_reset none = {.since_ms = 0};
-    return position_store(connector, &position, &none, &(struct sink_ahead){.revoked = false});
+    return position_store(connector, &position, &none, &(struct sink_ahead){.inherited = takeover});
 }
 
 static bool position_parse_reset(struct sink *sink, json_t *json)
@@ -83,6 +84,7 @@ static meshsync_status position_parse(struct sink *sink, const json_t *json)
     json_t *reset = json_object_get(json, "reset");
     const char *ahead = json_string_value(json_object_get(json, "ahead"));
     sink->ahead.revoked = json_is_true(json_object_get(json, "revoked"));
+    sink->ahead.inherited = json_is_true(json_object_get(json, "inherited"));
     if (cursor == NULL || ahead == NULL ||
         meshsync_cursor_parse(ahead, &sink->ahead.cursor, NULL) != MESHSYNC_OK ||
         meshsync_cursor_parse(cursor, &sink->acked.cursor, NULL) != MESHSYNC_OK ||
@@ -123,7 +125,7 @@ static bool position_resume(struct sink *sink, const json_t *json, const meshsyn
         return sink_reset_begin(sink, now ? &sink->acked.cursor : end);
     }
     sink->read = sink->acked;
-    return !changed || sink_position_save(sink);
+    return sink_feed_resume(sink) && (!changed || sink_position_save(sink));
 }
 
 /* Asks whether this sink was configured with its space before, or with `note`, records that it
@@ -153,7 +155,7 @@ static bool position_start_now(struct connector *connector)
             position_awaited(connector, false, &awaited) &&
             (awaited || meshsync_space_cursor(connector->space, &cursor, &error) == MESHSYNC_OK ||
              connector_retry(connector, "%s", error.message)) &&
-            sink_position_adopt(connector, &cursor);
+            sink_position_adopt(connector, &cursor, false);
     }
     free(text);
     return good;

@@ -54,6 +54,7 @@ static bool window_settle(struct sink *sink)
     sink->window.bytes -= mark->bytes;
     sink->acked.cursor = mark->cursor;
     sink->unsaved = true;
+    sink->skip_ms = sink->skip_ms != 0 ? sink->skip_ms : monotonic_ms() + SINK_SKIP_MS;
     if (mark->kind == SINK_RESET) {
         sink->acked.phase = SINK_KEYS;
     } else if (mark->kind == SINK_SNAPSHOT) {
@@ -161,7 +162,7 @@ bool sink_window_receive(struct sink *sink)
         }
         good = good && connector_active(sink->connector);
     }
-    return good;
+    return good && connector_flush_letters(sink->connector);
 }
 
 void sink_window_fini(struct sink_window *window)

@@ -153,6 +153,13 @@ static bool take_snapshot(struct source *source, const struct source_line *line)
     while (good && (source->snapshot = source_snapshot_new(&source->writer, line)) == NULL) {
         good = source_recover(source, &source->writer.error);
     }
+    json_t *names = good ? source_member_json(line, MEMBER_MAIN) : NULL;
+    good = good && (names != NULL || connector_retry(source->connector, "out of memory"));
+    for (size_t i = 0; good && i < json_array_size(names); i++) {
+        good = connector_outdate_letters(source->connector,
+                                         json_string_value(json_array_get(names, i)), NULL);
+    }
+    json_decref(names);
     return good;
 }
 
@@ -284,6 +291,10 @@ static void source_loop(struct source *source)
         }
     }
     (void)source_settle(source);
+    if (record_is_rewound(source->record) && connector_retract_failure(connector)) {
+        (void)connector_resync(connector,
+                               "the driver cannot return to the position of the takeover");
+    }
 }
 
 void source_run(struct connector *connector)

@@ -27,7 +27,8 @@ struct source_item {
     size_t next;              /* Distance to the next item. */
     uint64_t before;          /* Bytes of all earlier items' lines. */
     uint64_t applied;         /* The record's count if a commit ends with this item. */
-    bool rejected;            /* Its dead letter is stored. */
+    bool rejected;            /* Its dead letter is queued. */
+    bool written;             /* Into a transaction, which may have been discarded. */
     bool compared, unchanged; /* In a snapshot. */
 };
 
@@ -74,8 +75,11 @@ bool source_settle(struct source *source);
 bool source_recover(struct source *source, const struct row_error *error);
 
 /* ---- source_letters.c ---- */
-/* Stores the dead letter of a reject line, or of an operation that failed with writer.error. */
+/* Queues the dead letter of a reject line, or of an operation that failed with writer.error. */
 bool source_reject(struct source *source, const struct source_line *line);
+/* Keeps a retry from reviving what the located operation deletes. The history cannot: it omits
+ * deletes of absent keys, and is compacted. */
+bool source_note_delete(struct source *source, const struct source_line *line);
 /* Returns true if there is a dead letter for the key that the located patch starts from. */
 bool source_base_was_refused(const struct source *source);
 /* Applies a letter's operation if that is safe. No commit may be in progress. */

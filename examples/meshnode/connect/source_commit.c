@@ -156,6 +156,9 @@ static enum outcome build_failed(struct source *source, struct batch *batch,
                                  struct source_item *item)
 {
     struct source_writer *writer = &source->writer;
+    if (writer->no_base && !connector_flush_letters(source->connector)) {
+        return BUILD_ENDED;
+    }
     if (writer->no_base && source_base_was_refused(source)) { /* A resync would refuse it again. */
         (void)source_error(writer, MESHSYNC_E_INVALID,
                            "the value to patch is a dead letter: correct it upstream, and resync");
@@ -214,6 +217,10 @@ static enum outcome build_operation(struct source *source, struct batch *batch,
     if (!item->unchanged && !source_write(writer, batch->txn, line)) {
         return build_failed(source, batch, item);
     }
+    if (!item->written && !source_note_delete(source, line)) {
+        return BUILD_ENDED;
+    }
+    item->written = true;
     batch->operations++;
     connector_accepted(source->connector);
     return BUILD_GOOD;
@@ -298,6 +305,7 @@ static enum outcome build(struct source *source, struct batch *batch)
     if (source->snapshot != NULL) {
         source_snapshot_pause(source->snapshot);
     }
+    outcome = connector_flush_letters(source->connector) ? outcome : BUILD_ENDED;
     outcome = outcome == BUILD_GOOD ? build_settle(source) : outcome;
     return outcome == BUILD_GOOD ? build_record(source, batch) : outcome;
 }

@@ -65,6 +65,19 @@ bool source_reject(struct source *source, const struct source_line *line)
     return good;
 }
 
+bool source_note_delete(struct source *source, const struct source_line *line)
+{
+    struct source_target *target = source->writer.target;
+    struct table_key text;
+    if (line->kind != SOURCE_DEL && line->kind != SOURCE_MDEL && line->kind != SOURCE_REMOVE &&
+        !source_has(line, MEMBER_FROM)) {
+        return true;
+    }
+    const meshsync_bytes key =
+        key_to_text(&target->tables, target->name, source->writer.from.bytes, &text);
+    return connector_outdate_letters(source->connector, target->name, &key);
+}
+
 bool source_base_was_refused(const struct source *source)
 {
     const struct connector *connector = source->connector;
@@ -127,6 +140,9 @@ static bool retry_apply(struct source *source, const struct dead_letter *letter,
         !source_line_parse((const char *)letter->message.data, letter->message.len, &line, text) ||
         line.kind >= SOURCE_COMMIT) {
         return source_error(writer, MESHSYNC_E_INVALID, "it holds no valid operation");
+    }
+    if (letter->outdated) {
+        return source_error(writer, MESHSYNC_E_CONFLICT, "its key may have been deleted since");
     }
     writer->round++;
     if (!source_locate(writer, &line) ||

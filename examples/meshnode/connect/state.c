@@ -209,20 +209,50 @@ meshsync_status state_purge(meshsync_node *node, state_visitor keeps, void *user
     return status;
 }
 
+static meshsync_status state_commit(json_t *entries, meshsync_error *error)
+{
+    meshsync_txn *txn = NULL;
+    meshsync_status status = meshsync_txn_begin(state.space, &txn, error);
+    for (void *at = json_object_iter(entries); at != NULL && status == MESHSYNC_OK;
+         at = json_object_iter_next(entries, at)) {
+        const json_t *text = json_object_iter_value(at);
+        const meshsync_value value =
+            meshsync_value_bytes(json_string_value(text), json_string_length(text));
+        const meshsync_bytes part = meshsync_bytes_of(json_object_iter_key(at));
+        const meshsync_path path = {&part, 1};
+        state.written_bytes += STATE_CHANGE_BYTES + value.bytes.len;
+        status = json_is_null(text)
+                     ? meshsync_txn_delete(txn, STATE_COLLECTION, &path, NULL, error)
+                     : meshsync_txn_put(txn, STATE_COLLECTION, &path, &value, NULL, error);
+    }
+    if (status != MESHSYNC_OK) {
+        meshsync_txn_abort(txn);
+        return status;
+    }
+    return meshsync_txn_commit(txn, NULL, NULL, error);
+}
+
 meshsync_status state_put(meshsync_node *node, const char *key, const char *text,
                           meshsync_error *error)
 {
-    const meshsync_value value = meshsync_value_bytes(text, text != NULL ? strlen(text) : 0);
-    const meshsync_bytes part = meshsync_bytes_of(key);
+    json_t *entries =
+        json_pack("{s:o}", key, text != NULL ? json_string_nocheck(text) : json_null());
+    const meshsync_status status = entries != NULL
+                                       ? state_put_all(node, entries, error)
+                                       : daemon_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    json_decref(entries);
+    return status;
+}
+
+meshsync_status state_put_all(meshsync_node *node, json_t *entries, meshsync_error *error)
+{
     meshsync_space *space = NULL;
     (void)pthread_mutex_lock(&state.lock);
     meshsync_status status = state_find(node, error);
     status = status == MESHSYNC_OK ? state_ensure(state.generation, &space, error) : status;
     if (status == MESHSYNC_OK) {
         state.space = space;
-        state.written_bytes += STATE_CHANGE_BYTES + value.bytes.len;
-        status = text != NULL ? meshsync_put(space, STATE_COLLECTION, part, &value, NULL, error)
-                              : meshsync_delete(space, STATE_COLLECTION, part, NULL, error);
+        status = state_commit(entries, error);
     }
     if (status == MESHSYNC_OK && state.written_bytes > state.copied_bytes + STATE_HISTORY_BYTES &&
         state_rotate(NULL, NULL, error) != MESHSYNC_OK) {

@@ -4,6 +4,8 @@
 #ifndef MESHNODE_CONNECT_STATE_H
 #define MESHNODE_CONNECT_STATE_H
 
+#include <jansson.h>
+
 #include "cli.h"
 
 enum { STATE_KEY_BYTES = 256 };
@@ -18,6 +20,8 @@ meshsync_status state_scan(meshsync_node *node, const char *prefix, state_visito
 /* NULL deletes the key. */
 meshsync_status state_put(meshsync_node *node, const char *key, const char *text,
                           meshsync_error *error);
+/* Stores the strings of an object in one commit. A null deletes its key. */
+meshsync_status state_put_all(meshsync_node *node, json_t *entries, meshsync_error *error);
 /* Deletes the entries for which `keeps` returns MESHSYNC_E_NOT_FOUND, and all history. */
 meshsync_status state_purge(meshsync_node *node, state_visitor keeps, void *user,
                             meshsync_error *error);

@@ -298,6 +298,16 @@ static int supervisor_watch(struct supervisor *own, bool lines, int timeout_ms)
     return supervisor_sooner(timeout_ms, now_ms, own->quiet_ms + stall_ms);
 }
 
+bool connector_retract_failure(struct connector *connector)
+{
+    struct supervisor *own = connector->supervisor;
+    if (own->outcome != OUTCOME_FAIL || own->child.pid != 0) {
+        return false;
+    }
+    own->outcome = OUTCOME_RETRY;
+    return true;
+}
+
 bool connector_wait(struct connector *connector, bool lines, struct pollfd *fds, size_t fds_count,
                     int timeout_ms)
 {
@@ -393,6 +403,8 @@ static uint64_t supervisor_attempt(struct supervisor *own)
     if (supervisor_load_resync(own)) {
         (connector->settings->role == CONNECTOR_SOURCE ? source_run : sink_run)(connector);
     }
+    (void)connector_flush_letters(connector);
+    letters_batch_fini(&own->batch);
     if (own->child.pid != 0) {
         (void)child_stop(&own->child);
     }

@@ -44,6 +44,7 @@ struct supervisor {
 
     /* Only the connector's thread uses the rest. */
     struct child child;
+    struct letters_batch batch;
     enum supervisor_outcome outcome;
     char reason[CONNECTOR_ERROR_BYTES];
     uint64_t resyncs_seen;

@@ -44,7 +44,8 @@ bool connector_save(struct connector *connector, const char *key, const char *te
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     char full[STATE_KEY_BYTES];
-    return store_check(connector,
+    return connector_flush_letters(connector) &&
+           store_check(connector,
                        state_put(connector->node, store_key(connector, key, full), text, &error),
                        &error);
 }
@@ -151,24 +152,56 @@ void supervisor_sweep(struct supervisor *own)
     letters_fini(&list);
 }
 
+bool connector_flush_letters(struct connector *connector)
+{
+    struct supervisor *own = connector->supervisor;
+    struct letters_batch *batch = &own->batch;
+    if (batch->bytes == 0 && batch->added == 0) {
+        return true;
+    }
+    meshsync_error error = {.status = MESHSYNC_OK};
+    (void)pthread_mutex_lock(&own->store_lock);
+    const meshsync_status status = letters_flush(connector->node, batch, &error);
+    if (status == MESHSYNC_OK) {
+        own->letters_count += batch->added;
+        own->letters_bytes += batch->added_bytes;
+        batch->added = batch->added_bytes = 0;
+    }
+    const bool full =
+        own->letters_count > LETTERS_COUNT_MAX || own->letters_bytes > LETTERS_BYTES_MAX;
+    (void)pthread_mutex_unlock(&own->store_lock);
+    if (status == MESHSYNC_OK && (full || own->sweep_ms == 0)) {
+        supervisor_sweep(own);
+    }
+    return store_check(connector, status, &error);
+}
+
+bool connector_outdate_letters(struct connector *connector, const char *collection,
+                               const meshsync_bytes *key)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    return store_check(
+        connector,
+        letters_outdate(connector, &connector->supervisor->batch, collection, key, &error), &error);
+}
+
 bool connector_reject(struct connector *connector, const struct dead_letter *letter)
 {
     struct supervisor *own = connector->supervisor;
     meshsync_error error = {.status = MESHSYNC_OK};
     char text[CONNECTOR_ERROR_BYTES];
-    size_t added_bytes = 0;
-    (void)pthread_mutex_lock(&own->store_lock);
-    const meshsync_status status = letters_store(connector, letter, &added_bytes, &error);
-    const bool added = status == MESHSYNC_OK && added_bytes > 0;
-    const uint64_t count = atomic_fetch_add(&own->letters_count, added) + added;
-    own->letters_bytes += added_bytes;
-    const bool full = count > LETTERS_COUNT_MAX || own->letters_bytes > LETTERS_BYTES_MAX;
-    (void)pthread_mutex_unlock(&own->store_lock);
-    if (!added) { /* A replay does not count, so every restart gets further. */
-        return store_check(connector, status, &error) && connector_active(connector);
+    const size_t before = own->batch.added;
+    const meshsync_status status = letters_add(connector, &own->batch, letter, &error);
+    const bool added = own->batch.added > before;
+    const uint64_t count = own->letters_count + own->batch.added;
+    /* An operator who sees the state "rejecting" must find its letters. */
+    const bool due = own->batch.bytes >= LETTERS_BATCH_BYTES ||
+                     (added && own->rejections + 1 == STORE_REJECTING);
+    if (!store_check(connector, status, &error) || (due && !connector_flush_letters(connector))) {
+        return false;
     }
-    if (full || own->sweep_ms == 0) {
-        supervisor_sweep(own);
+    if (!added) { /* A replay does not count, so every restart gets further. */
+        return connector_active(connector);
     }
     if (count < STORE_LOGGED_LETTERS || count % STORE_LOGGED_LETTERS == 0) {
         connector_log(connector, MESHSYNC_LOG_WARN, "dead letter %" PRIu64 ", id %.200s: %s", count,
@@ -189,6 +222,9 @@ bool connector_delivered(struct connector *connector, const char *id)
 {
     struct supervisor *own = connector->supervisor;
     meshsync_error error = {.status = MESHSYNC_OK};
+    if (!connector_flush_letters(connector)) {
+        return false;
+    }
     (void)pthread_mutex_lock(&own->store_lock);
     const meshsync_status status = letters_delete(connector, id, &error);
     own->letters_count -= status == MESHSYNC_OK && own->letters_count > 0;
@@ -243,6 +279,7 @@ const struct dead_letter *connector_next_retry(struct connector *connector)
             .collection = json_string_value(json_object_get(json, "collection")),
             .key = own->retry.key.bytes,
             .message = meshsync_bytes_of(json_text_at(json, "message")),
+            .outdated = json_is_true(json_object_get(json, "outdated")),
             .time_us = ref->time_us};
         return &own->retry.letter;
     }
