@@ -13,6 +13,8 @@ import threading
 import time
 from pathlib import Path
 
+from broker_cases import RAW, texts
+from broker_servers import Nats
 from harness import SOAK, WAIT_SECONDS, Place, concurrently, converged, main, section, tail, wait
 from servers import Postgres
 
@@ -283,17 +285,33 @@ def return_with_unseen_commits(checks, place, name="tail", start="now", trimmed=
 
 
 def return_to_topic(checks, place):
-    return_with_unseen_commits(checks, place, "topic", "beginning")
+    a, b = nodes = mesh(place, "topic", 2)
+    server = Nats(place).start()
+    server.create("in")
+    source = section("source", "in", server.source("in") | RAW, collection="c", nodes=ids(nodes))
+    link = Link(a.configure(source))
+    b.configure(source).start(listen=[], peers=[link.address])
+    server.publish("in", texts(1))
+    expect(checks, "the standby has the position", lambda: "1" in b.values("c"), a, b)
+    link.cut()
+    server.publish("in", texts(2))
+    expect(checks, "the owner commits alone", lambda: "2" in a.values("c"), a)
+    a.kill()
+    expect(checks, "the standby continues", lambda: "2" in b.values("c"), b)
+    b.must("peer", "add", a.start().listen)
+    expect(checks, "the message that both have read is repeated",
+           lambda: len(b.must("history", "s", "c", "2").lines()) > 2, a, b)
+    checks.equal(len(b.must("history", "s", "c", "1").lines()), 1, "the earlier one is not")
 
 
 def return_to_trimmed_topic(checks, place):
-    return_with_unseen_commits(checks, place, "trimmed", "beginning", trimmed=True)
+    return_with_unseen_commits(checks, place, "trimmed", "earliest", trimmed=True)
 
 
 def return_after_two_takeovers(checks, place):
     b, a, c = mesh(place, "twice", 3)
     outside = Outside(place, "twice")
-    source = outside.section("source", "in", [a, b, c], start="beginning")
+    source = outside.section("source", "in", [a, b, c], start="earliest")
     b.start()
     c.start()
     a.configure(source).start()
@@ -309,11 +327,12 @@ def return_after_two_takeovers(checks, place):
     c.start()
     expect(checks, "the second owner continues", outside.acked, b)
     reload(c, source)
-    reload(b, outside.section("source", "in", [a, c], start="beginning"))
+    reload(b, outside.section("source", "in", [a, c], start="earliest"))
     expect(checks, "and the third", lambda: outside.read("starts") == [None, 1, 3], c)
     a.start()
     expect(checks, "the overlap returns to the first takeover",
-           lambda: 1 in outside.read("starts")[3:] and a.values("c") == c.values("c") == {"1": 0}, a)
+           lambda: 1 in outside.read("starts")[3:]
+           and a.values("c") == c.values("c") == {"1": 0}, a)
 
 
 def revocation_after_takeover(checks, place):

@@ -319,9 +319,9 @@ def hidden_changes_and_crash(checks, place):
     node, tap = started(place, "hidden")
 
     def saved():
-        before = node.must("status").one()["stats"]["changes_local"]
+        before = node.must("status").one()["stats"]["commits"]
         time.sleep(7)  # Longer than the interval of saves.
-        return node.must("status").one()["stats"]["changes_local"] == before
+        return node.must("status").one()["stats"]["commits"] == before
     for value in ("x" * 1000, 1):
         txn(node, [put("k", value, "meshsync.survey")])
     checks.that(wait(saved), "an idle sink stops saving")

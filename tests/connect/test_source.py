@@ -216,7 +216,7 @@ def dead_letters(checks, place):
 def many_letters(checks, place):
     source = Source(place, "many")
     source.commit(*({"reject": str(i % 2000), "reason": "no"} for i in range(2100)))
-    commits = source.node.must("status").one()["stats"]["changes_local"]
+    commits = source.node.must("status").one()["stats"]["commits"]
     checks.that(commits < 100, "letters share commits", commits)
     checks.equal(source.node.connector("in")["dead_letters"], 2000, "each counts once")
     source.node.kill()
