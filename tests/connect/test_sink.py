@@ -318,10 +318,13 @@ def revocation_in_crash(checks, place):
 def hidden_changes_and_crash(checks, place):
     node, tap = started(place, "hidden")
 
+    def written():
+        return max(path.stat().st_mtime_ns for path in Path(node.folder).rglob("*"))
+
     def saved():
-        before = node.must("status").one()["stats"]["commits"]
+        before = written()
         time.sleep(7)  # Longer than the interval of saves.
-        return node.must("status").one()["stats"]["commits"] == before
+        return written() == before
     for value in ("x" * 1000, 1):
         txn(node, [put("k", value, "meshsync.survey")])
     checks.that(wait(saved), "an idle sink stops saving")

@@ -216,8 +216,10 @@ def dead_letters(checks, place):
 def many_letters(checks, place):
     source = Source(place, "many")
     source.commit(*({"reject": str(i % 2000), "reason": "no"} for i in range(2100)))
-    commits = source.node.must("status").one()["stats"]["commits"]
-    checks.that(commits < 100, "letters share commits", commits)
+    # The node's statistics leave out local state. Each commit takes at least one write.
+    counts = Path(f"/proc/{source.node.process.pid}/io").read_text().split()
+    writes = int(counts[counts.index("syscw:") + 1])
+    checks.that(writes < 2000, "letters share commits", writes)
     checks.equal(source.node.connector("in")["dead_letters"], 2000, "each counts once")
     source.node.kill()
     checks.equal(len(source.letters()), 2000, "and is durable before the position")

@@ -424,8 +424,8 @@ static bool standby_misses_third_node(const struct failover *own)
     return false;
 }
 
-/* A takeover marks the position that all owners share, an overlap returns to it, and a resync clears
- * it. With start = now, a resync is no fallback, as it would skip messages. */
+/* A takeover marks the position that all owners share, an overlap returns to it, and a resync
+ * clears it. With start = now, a resync is no fallback, as it would skip messages. */
 static bool standby_mark_or_rewind(struct failover *own)
 {
     struct connector *connector = own->connector;
