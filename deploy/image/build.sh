@@ -69,6 +69,11 @@ for library in $later $(ldd "$root"/usr/bin/* $later |
     describe "$library"
 done
 [ -z "$(find "$root" -name 'libssl.so*')" ] || add_authorities
+if [ -e "$root/usr/bin/meshnode-schedule" ] && [ -d /usr/share/zoneinfo ]; then
+    mkdir "$root/usr/share/zoneinfo"
+    cp -R /usr/share/zoneinfo/[[:upper:]]* "$root/usr/share/zoneinfo"
+    describe /usr/share/zoneinfo/Etc/UTC
+fi
 cp -L /etc/os-release "$root/etc"
 echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
 # Without this, a name in /etc/hosts would resolve only to its first address.

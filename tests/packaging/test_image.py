@@ -28,6 +28,7 @@ def test(checks):
         authorities = ssl.create_default_context(cafile=root + "/usr/lib/ssl/cert.pem")
         checks.that(len(authorities.get_ca_certs()) > 50, "the public certificate authorities")
         checks.that(os.path.exists(root + "/usr/share/doc/libc6/copyright"), "licences")
+        checks.that(os.path.exists(root + "/usr/share/zoneinfo/Europe/Berlin"), "time zones")
         # buildah copies the resolver settings, but replaces a loopback address with a public one.
         # The address and the mount are private to the test.
         run("ip", "address", "add", "10.77.0.1/32", "dev", "lo")

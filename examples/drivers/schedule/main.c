@@ -3,8 +3,10 @@
  * tick, in Unix milliseconds. See docs/guides/triggers.md. */
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/timerfd.h>
 #include <time.h>
@@ -15,21 +17,50 @@
  * from a wrong clock, and would stop the schedule for as long. */
 enum { SCHEDULE_AHEAD_MS_MAX = 24 * 3600 * 1000 };
 
+#define SCHEDULE_DAY_MS INT64_C(86400000)
+
 struct schedule {
     int64_t every_ms, offset_ms;
     const char *collection, *key;
+    const char *zone; /* NULL for UTC. */
 };
 
 static struct driver driver;
+
+/* The C library would silently take an unknown zone for UTC. */
+static void schedule_use_zone(const char *zone)
+{
+    const char *folder = getenv("TZDIR");
+    char setting[PATH_MAX];
+    char magic[4];
+    (void)snprintf(setting, sizeof setting, ":%s/%s",
+                   folder != NULL ? folder : "/usr/share/zoneinfo", zone);
+    FILE *file = fopen(setting + 1, "re");
+    if (file == NULL || fread(magic, sizeof magic, 1, file) != 1 ||
+        memcmp(magic, "TZif", sizeof magic) != 0) {
+        driver_fail(DRIVER_FATAL,
+                    "unknown timezone '%s'; give a name such as Europe/Berlin, and install tzdata",
+                    zone);
+    }
+    (void)fclose(file);
+    if (setenv("TZ", setting, 1) != 0) {
+        driver_fail(DRIVER_RETRY, "out of memory");
+    }
+    tzset();
+}
 
 static struct schedule schedule_read(void)
 {
     if (!driver.is_source) {
         driver_fail(DRIVER_FATAL, "schedule is a source: write [source %s]", driver.name);
     }
-    (void)driver_require(&driver, "every");
+    if (driver_get(&driver, "every", NULL) == NULL) {
+        driver_fail(DRIVER_FATAL, "the setting 'every' is required; for 02:30 each day, write "
+                                  "every = 1d and offset = 2h30min");
+    }
     const struct schedule schedule = {.every_ms = driver_get_ms(&driver, "every", 0),
                                       .offset_ms = driver_get_ms(&driver, "offset", 0),
+                                      .zone = driver_get(&driver, "timezone", NULL),
                                       .collection = driver_get(&driver, "collection", "ticks"),
                                       .key = driver_get(&driver, "key", driver.name)};
     if (schedule.every_ms <= 0) {
@@ -37,6 +68,13 @@ static struct schedule schedule_read(void)
     }
     if (schedule.offset_ms >= schedule.every_ms) {
         driver_fail(DRIVER_FATAL, "offset must be less than every");
+    }
+    if (schedule.zone != NULL) {
+        schedule_use_zone(schedule.zone);
+        if (schedule.every_ms % SCHEDULE_DAY_MS != 0) {
+            driver_fail(DRIVER_FATAL, "timezone needs an interval of whole days; remove it, or use "
+                                      "one schedule for each time of day");
+        }
     }
     driver_settings_done(&driver);
     return schedule;
@@ -47,6 +85,27 @@ static int64_t schedule_now_ms(void)
     struct timespec now = {.tv_sec = 0};
     (void)clock_gettime(CLOCK_REALTIME, &now);
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+static int64_t schedule_zone_offset_ms(int64_t unix_ms)
+{
+    const time_t seconds = (time_t)(unix_ms / 1000);
+    struct tm local;
+    return localtime_r(&seconds, &local) != NULL ? (int64_t)local.tm_gmtoff * 1000 : 0;
+}
+
+/* Returns the Unix time of a tick. As in RFC 5545, a local time that occurs twice or never takes the zone's offset from before the change. */
+static int64_t schedule_tick_ms(const struct schedule *schedule, int64_t index)
+{
+    const int64_t local_ms = index * schedule->every_ms + schedule->offset_ms;
+    if (schedule->zone == NULL) {
+        return local_ms;
+    }
+    const int64_t before = schedule_zone_offset_ms(local_ms - SCHEDULE_DAY_MS);
+    const int64_t after = schedule_zone_offset_ms(local_ms + SCHEDULE_DAY_MS);
+    const bool changed = schedule_zone_offset_ms(local_ms - before) != before &&
+                         schedule_zone_offset_ms(local_ms - after) == after;
+    return local_ms - (changed ? after : before);
 }
 
 static void schedule_put(const struct schedule *schedule, int64_t tick_ms)
@@ -114,8 +173,11 @@ int main(void)
     driver_ready(&driver);
     for (bool open = true; open;) {
         const int64_t now_ms = schedule_now_ms();
-        const int64_t tick_ms =
-            now_ms - (now_ms + schedule.every_ms - schedule.offset_ms) % schedule.every_ms;
+        int64_t index = now_ms / schedule.every_ms + 1;
+        while (schedule_tick_ms(&schedule, index) > now_ms) {
+            index--;
+        }
+        const int64_t tick_ms = schedule_tick_ms(&schedule, index);
         if (last_ms > now_ms + SCHEDULE_AHEAD_MS_MAX) {
             last_ms = now_ms; /* Storing the start shows later whether the first tick was missed. */
             open = schedule_commit(last_ms);
@@ -124,7 +186,7 @@ int main(void)
             schedule_put(&schedule, tick_ms);
             open = schedule_commit(last_ms);
         } else {
-            open = schedule_sleep(timer, tick_ms + schedule.every_ms);
+            open = schedule_sleep(timer, schedule_tick_ms(&schedule, index + 1));
         }
     }
     return 0;
