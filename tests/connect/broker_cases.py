@@ -258,4 +258,18 @@ class Kills(kill_suite.Adapter):
         return [json.loads(body) for _, body, _ in self.server.read("out")]
 
 
-CASES = [bridge_raw, bridge_cloudevents, foreign_messages, raw_sink, latest, bad_settings]
+def series(checks, server):
+    server.create("series")
+    settings = server.source("series") | RAW | {"value": "json", "keep": "all"}
+    with Driver(server.place, "source", settings) as source:
+        source.until(lambda line: "ready" in line)
+        server.publish("series", [("oven", body, {}) for body in (b"1", b"1", b"\xef\xbb\xbf2")])
+        checks.equal(list({line["key"]: (line["key"][:5], line["value"])
+                           for line in source.take(3)}.values()),
+                     [("oven/", value) for value in "112"], "each message has its own key")
+    if key := {"mqtt": "topic", "nats": "subject"}.get(settings["driver"]):
+        Driver(server.place, "source", settings | {key: "a,b", "strip_prefix": None},
+               check=True).fails(checks, 2, "one filter")
+
+
+CASES = [bridge_raw, bridge_cloudevents, foreign_messages, raw_sink, latest, bad_settings, series]

@@ -222,7 +222,7 @@ def python_formats(checks, server):
         messages += python_encodes(checks, server, python, form, events)
     server.create("decode")
     server.publish("decode", messages)
-    for form in [{"collections": "c, d"}, {"collections": "*"},
+    for form in [{"collections": "c, d"}, {"collections": "*"}, {"collection": "c", "keep": "all"},
                  *(form | {"collection": "c"} for form in forms)]:
         decoder, lines, differences = python.Decoder(python.Settings(form), SPACE), {}, []
         with Driver(server.place, "source", server.source("decode") | form) as source:

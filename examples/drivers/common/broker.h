@@ -17,11 +17,12 @@ struct broker {
     enum broker_value value;
     const char *collection;  /* Source: receives raw messages and other producers' events. */
     const char *collections; /* Source: the collections that meshsync's events may write. */
+    bool keep_all;           /* Source: each message has its own key. */
     bool filter_logged;
-    struct text key, name, body, scratch, header_values[BROKER_HEADERS_MAX];
+    struct text key, unique, name, body, scratch, header_values[BROKER_HEADERS_MAX];
 };
 
-/* Reads the settings format, value, collection and collections. Give `broker` static storage. */
+/* Reads the settings format, value, keep, collection and collections. Give `broker` static storage. */
 void broker_configure(struct broker *broker, struct driver *driver);
 
 /* A message that a source received. */

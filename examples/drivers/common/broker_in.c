@@ -25,6 +25,12 @@ static bool has_prefix(struct span text, const char *prefix)
            strncasecmp(text.data, prefix, strlen(prefix)) == 0;
 }
 
+/* Producers on Windows often start JSON with a byte order mark, which RFC 8259 lets us skip. */
+static struct span without_bom(struct span json)
+{
+    return has_prefix(json, "\xef\xbb\xbf") ? (struct span){json.data + 3, json.len - 3} : json;
+}
+
 static bool name_is_writable(struct span name)
 {
     return name.len > 0 && name.len <= NAME_BYTES_MAX && !has_prefix(name, "meshsync.") &&
@@ -77,6 +83,10 @@ void broker_configure(struct broker *broker, struct driver *driver)
     if (broker->collection == NULL && broker->collections == NULL) {
         driver_fail(DRIVER_FATAL, "set 'collections' to the collections that a meshsync sink may "
                                   "write, or 'collection' for the events of other producers");
+    }
+    broker->keep_all = driver_get_choice(driver, "keep", "latest|all") == 1;
+    if (broker->keep_all && broker->collections != NULL) {
+        driver_fail(DRIVER_FATAL, "keep = all does not apply to 'collections'; remove one of them");
     }
     struct span name = span_of(broker->collection);
     name_check(name);
@@ -137,6 +147,7 @@ static const char *decode_body(struct text *out, enum broker_value as, struct sp
     if (body.len > VALUE_BYTES_MAX) {
         return too_large;
     }
+    body = as == BROKER_JSON ? without_bom(body) : body;
     text_add_str(out, ",\"value\":");
     const size_t start = out->len;
     /* Escapes can make bytes six times as long. */
@@ -238,14 +249,23 @@ static const char *decode_plain(struct broker *broker, const struct broker_input
         return NULL;
     }
     if (input->body.data == NULL && !typed) {
+        if (broker->keep_all) {
+            return NULL;
+        }
         return input->key.data == NULL && input->subject.len == 0
                    ? "the message has neither a key nor a body"
                    : decode_begin(broker, false, broker->collection,
                                   input->key.data != NULL ? input->key : input->subject);
     }
-    const char *problem =
-        decode_begin(broker, true, broker->collection,
-                     typed && input->key.data != NULL ? input->key : decode_key(broker, input));
+    struct span key = typed && input->key.data != NULL ? input->key : decode_key(broker, input);
+    if (broker->keep_all && !span_is(key, input->id)) {
+        broker->unique.len = 0;
+        text_add(&broker->unique, key.data, key.len);
+        text_add_str(&broker->unique, "/");
+        text_add_str(&broker->unique, input->id);
+        key = text_span(&broker->unique);
+    }
+    const char *problem = decode_begin(broker, true, broker->collection, key);
     if (problem != NULL) {
         return problem;
     }
@@ -352,10 +372,11 @@ static const char *decode_event(struct broker *broker, const struct broker_input
     static const char *const names[] = {"specversion",     "id",   "source",     "type", "subject",
                                         "datacontenttype", "data", "data_base64"};
     struct span event[MEMBERS];
-    if (!scan_valid(input->body)) {
+    const struct span body = without_bom(input->body);
+    if (!scan_valid(body)) {
         return "the body is not valid JSON in UTF-8; for plain messages, set format = raw";
     }
-    scan_members(input->body, names, MEMBERS, event);
+    scan_members(body, names, MEMBERS, event);
     for (size_t i = 0; i < DATA; i++) {
         const bool given = event[i].data != NULL && !span_is(event[i], "null");
         event[i] = decode_string(event[i], &broker->header_values[i]);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "drivers/common/topic.h"
 #include "drivers/mqtt/mqtt.h"
@@ -28,7 +29,8 @@ static struct {
     const char *topic;
     const char *filter; /* `topic` without the prefix of a shared subscription. */
     bool strip_prefix, uncommitted;
-    uint64_t run, received; /* Together, they name a dead letter. */
+    uint64_t run, received;
+    int64_t received_us;
     uint64_t stored, consecutive;
     int packet_id;
     struct text scratch, key;
@@ -72,6 +74,22 @@ static void check_packet_id(int id)
     source.packet_id = id;
 }
 
+/* MQTT gives a message no address, so its time of arrival, made unique, serves as one. */
+static const char *next_address(void)
+{
+    struct timespec now = {.tv_sec = 0};
+    struct tm utc = {.tm_sec = 0};
+    char text[32] = "";
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    const int64_t now_us = (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+    source.received_us = now_us > source.received_us ? now_us : source.received_us + 1;
+    (void)gmtime_r(&(time_t){(time_t)(source.received_us / 1000000)}, &utc);
+    (void)strftime(text, sizeof text, "%FT%T", &utc);
+    source.scratch.len = 0;
+    text_printf(&source.scratch, "%s.%06dZ", text, (int)(source.received_us % 1000000));
+    return text_str(&source.scratch);
+}
+
 static void on_message(struct mosquitto *client, void *user,
                        const struct mosquitto_message *message,
                        const mosquitto_property *properties)
@@ -87,10 +105,9 @@ static void on_message(struct mosquitto *client, void *user,
         !matches) {
         return;
     }
-    source.scratch.len = 0;
-    text_printf(&source.scratch, "%016" PRIx64 "/%" PRIu64, source.run, ++source.received);
+    source.received++;
     struct broker_input input = {
-        .id = text_str(&source.scratch),
+        .id = next_address(),
         .key = source.strip_prefix
                    ? topic_key(&source.key, TOPIC_MQTT, source.filter, message->topic)
                    : span_of(message->topic),
@@ -167,6 +184,11 @@ static const char *default_client_id(const struct driver *driver)
 static void read_topic(struct driver *driver)
 {
     const char *topic = driver_require(driver, "topic");
+    if (strchr(topic, ',') != NULL) {
+        driver_fail(
+            DRIVER_FATAL,
+            "topic takes one filter; add a source for each, and write + for a level with a comma");
+    }
     source.topic = topic;
     source.filter = topic;
     if (strncmp(topic, "$share/", 7) == 0) {

@@ -374,6 +374,10 @@ void jetstream_source(struct broker *broker)
     source.stream = jetstream_get_name(driver, "stream");
     source.filter = driver_get(driver, "subject", NULL);
     if (source.filter != NULL) {
+        if (strchr(source.filter, ',') != NULL) {
+            driver_fail(DRIVER_FATAL, "subject takes one filter; add a source for each, and write "
+                                      "* for a token with a comma");
+        }
         jetstream_check_subject(source.filter, true);
     }
     source.strip_prefix = driver_get_bool(driver, "strip_prefix", false);

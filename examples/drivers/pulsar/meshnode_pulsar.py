@@ -20,6 +20,7 @@ import re
 import sys
 import threading
 import time
+from codecs import BOM_UTF8
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NoReturn
@@ -238,6 +239,9 @@ class Decoder(Format):
         if self.collection is None and not self.collections:
             fail(FATAL, "set 'collections' to the collections that a meshsync sink may write, or "
                  "'collection' for the events of other producers")
+        self.keep_all = settings.choice("keep", "latest", "all") == "all"
+        if self.keep_all and self.collections:
+            fail(FATAL, "keep = all does not apply to 'collections'; remove one of them")
         for name in (self.collection, *self.collections):
             if name is not None and not is_writable(name):
                 fail(FATAL, f"invalid collection '{name}': use 1 to 64 bytes that do not start "
@@ -267,7 +271,7 @@ class Decoder(Format):
         if "specversion" in headers and not structured:
             return self.plain(name, Message(key, body, headers))
         if body is not None and not self.raw:
-            return self.event(name, key, body)
+            return self.event(name, key, body.removeprefix(BOM_UTF8))
         if body and self.space.encode() in body and is_json(body):
             event = members(body.decode())
             if (string_of(event.get("source")) == self.space
@@ -282,17 +286,22 @@ class Decoder(Format):
         if headers.get("source") == self.space:
             return {}
         if body is None and kind is None:
+            if self.keep_all:
+                return {}
             if key is None and not subject:
                 raise Rejected("the message has neither a key nor a body")
             return operation("del", self.collection, subject if key is None else key)
         if key is None or kind is None:
             unique = f"{headers.get('source', '')}/{headers['id']}" if headers.get("id") else name
             key = key or subject or unique.encode()
+        if self.keep_all and key != name.encode():
+            key += b"/" + name.encode()
         put, body = operation("put", self.collection, key), body or b""
-        if kind is not None:
-            return put | body_value(body, kind) | expiry(headers.get("duems"))
-        return put | body_value(
-            body, self.value if self.raw else media_kind(headers.get("content-type", ""), body))
+        due = None if kind is None else headers.get("duems")
+        if kind is None:
+            kind = self.value if self.raw else media_kind(headers.get("content-type", ""), body)
+        body = body.removeprefix(BOM_UTF8) if kind == "json" else body
+        return put | body_value(body, kind) | expiry(due)
 
     def event(self, name: str, key: bytes | None, body: bytes) -> dict[str, str]:
         """A CloudEvent in structured mode."""
