@@ -15,7 +15,7 @@ demo="$build iso-codes"
 check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev jq
     python3-dev python3-pytest python3-numpy python3-hypothesis"
 campaign="$check $servers clang-format clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
-    e2fsprogs xfsprogs btrfs-progs libfaketime prometheus debhelper systemd
+    e2fsprogs xfsprogs btrfs-progs libfaketime tzdata prometheus debhelper systemd
     zsh fish curl nodejs npm chromium procps"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"

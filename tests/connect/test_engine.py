@@ -97,8 +97,8 @@ def configuration(checks, place):
         checks.that(answer.code == 2 and message in answer.err and "hunter2" not in answer.err,
                     message, answer)
     os.symlink("good.sh", place.path("meshnode-mine"))
-    place.write("check.conf", f"[sink a]\n{good}collections =\n  x\n  y\n[source a]\n"
-                "driver = mine\nspace = s\n")
+    place.write("check.conf", f"[sink a]\n{good}bridge = yes\ncollections =\n  x\n  y\n"
+                "[source a]\ndriver = mine\nspace = s\n")
     answer = support.command(None, "config", "check", "check.conf", cwd=place.folder,
                              env={"PATH": place.folder})
     checks.that(answer.code == 0, "a relative file, a shared name and a driver in PATH", answer)

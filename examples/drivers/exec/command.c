@@ -62,22 +62,51 @@ static bool command_is_program(const char *path)
     return stat(path, &about) == 0 && S_ISREG(about.st_mode) && access(path, X_OK) == 0;
 }
 
-bool exec_exists(const char *name)
+/* The kernel would report these mistakes only at the first event, and obscurely. */
+static const char *command_check_script(const char *path)
 {
+    char start[256] = "";
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return NULL; /* A binary need not be readable. */
+    }
+    const size_t len = fread(start, 1, sizeof start - 1, file);
+    (void)fclose(file);
+    if (strncmp(start, "#!", 2) != 0) {
+        return strlen(start) == len
+                   ? "must start with a line such as #!/bin/sh, without a byte order mark"
+                   : NULL;
+    }
+    if (start[strcspn(start, "\r\n")] == '\r') {
+        return "has Windows line endings; save it with LF";
+    }
+    char *interpreter = start + 2 + strspn(start + 2, " \t");
+    interpreter[strcspn(interpreter, " \t\n")] = '\0';
+    return command_is_program(interpreter) ? NULL
+                                           : "names a missing interpreter; correct its #! line";
+}
+
+const char *exec_check(const char *name)
+{
+    const char *missing =
+        strchr(name, '=') != NULL
+            ? "is not an executable file; to set a variable, write env NAME=VALUE PROGRAM"
+            : "is not an executable file; check its mode, and write ./NAME for a program beside "
+              "the configuration file";
     const char *folders = getenv("PATH");
     if (strchr(name, '/') != NULL) {
-        return command_is_program(name);
+        return command_is_program(name) ? command_check_script(name) : missing;
     }
     for (const char *at = folders != NULL ? folders : "/bin:/usr/bin";; at++) {
         char path[PATH_MAX];
         const int len = (int)strcspn(at, ":");
         if (snprintf(path, sizeof path, "%.*s%s%s", len, at, len > 0 ? "/" : "", name) < PATH_MAX &&
             command_is_program(path)) {
-            return true;
+            return command_check_script(path);
         }
         at += len;
         if (*at == '\0') {
-            return false;
+            return missing;
         }
     }
 }

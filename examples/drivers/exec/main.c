@@ -10,6 +10,7 @@
 enum {
     EXEC_TIMEOUT_MS = 5 * 60 * 1000,
     EXEC_TRIES = 3,            /* Timeouts in a row that make an event a dead letter. */
+    EXEC_DEBOUNCES_MAX = 10,   /* Changes that never pause still start runs. */
     EXEC_MERGE_BYTES = 1 << 20 /* Batches that are already waiting share one run up to this size. */
 };
 
@@ -17,6 +18,7 @@ struct exec {
     struct driver driver;
     struct exec_program program;
     struct text command;
+    int64_t debounce_ms;
     size_t batch;       /* Events per run. */
     struct text events; /* Lines that are not yet settled. */
     size_t flushed;     /* The bytes of `events` that form whole batches. */
@@ -37,11 +39,13 @@ static void exec_configure(struct exec *exec)
         driver_fail(DRIVER_FATAL, "command %s", problem);
     }
     /* Later, the program may be missing only while it is being replaced. */
-    if (driver->check && !exec_exists(exec->program.argv[0])) {
-        driver_fail(DRIVER_FATAL,
-                    "command: '%s' is not an executable file; check its mode, and write ./NAME for "
-                    "a program beside the configuration file",
-                    exec->program.argv[0]);
+    problem = driver->check ? exec_check(exec->program.argv[0]) : NULL;
+    if (problem != NULL) {
+        driver_fail(DRIVER_FATAL, "command: '%s' %s", exec->program.argv[0], problem);
+    }
+    exec->debounce_ms = driver_get_ms(driver, "debounce", 0);
+    if (exec->debounce_ms > 0 && driver_get(driver, "batch", NULL) != NULL) {
+        driver_fail(DRIVER_FATAL, "with debounce, a run gets only the last event; remove batch");
     }
     exec->batch = (size_t)driver_get_int(driver, "batch", INT32_MAX, 1, INT32_MAX);
     exec->program.timeout_ms = driver_get_ms(driver, "timeout", EXEC_TIMEOUT_MS);
@@ -101,6 +105,55 @@ static void exec_deliver(struct exec *exec, struct span rest, size_t limit)
     }
 }
 
+/* Keeps the newest event, and acknowledges those before it. Returns true if any has arrived. */
+static bool exec_keep_last(struct exec *exec)
+{
+    char replaced[EVENT_ID_BYTES] = "";
+    bool arrived = false;
+    for (struct span line; driver_next_line(&exec->driver, &line);) {
+        if (driver_is_flush(line)) {
+            continue;
+        }
+        if (exec->events.len > 0) {
+            driver_event_id(text_span(&exec->events), replaced);
+        }
+        exec->events.len = 0;
+        text_add(&exec->events, line.data, line.len);
+        text_add_str(&exec->events, "\n");
+        arrived = true;
+    }
+    if (replaced[0] != '\0') {
+        driver_ack(&exec->driver, replaced);
+        driver_flush(&exec->driver);
+    }
+    return arrived;
+}
+
+/* Runs the program once after a series of events. The last stays unacknowledged until then, so a crash cannot lose the run. */
+static void exec_debounce(struct exec *exec)
+{
+    struct text *last = &exec->events;
+    int64_t due_ms = 0;
+    int64_t latest_ms = 0;
+    for (bool open = true; open;) {
+        struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+        const int64_t now_ms = driver_now_ms();
+        latest_ms = last->len > 0 ? latest_ms : now_ms + EXEC_DEBOUNCES_MAX * exec->debounce_ms;
+        due_ms = exec_keep_last(exec) ? now_ms + exec->debounce_ms : due_ms;
+        const int64_t left_ms = (due_ms < latest_ms ? due_ms : latest_ms) - now_ms;
+        if (last->len > 0 && left_ms <= 0) {
+            exec_deliver(exec, (struct span){text_str(last), last->len}, 1);
+            last->len = 0;
+        } else if (last->len == 0 ||
+                   poll(&input, 1, left_ms < EXEC_HEARTBEAT_MS ? (int)left_ms : EXEC_HEARTBEAT_MS) >
+                       0) {
+            open = driver_fill(&exec->driver);
+        } else {
+            driver_ready(&exec->driver);
+        }
+    }
+}
+
 int main(void)
 {
     static struct exec exec;
@@ -109,6 +162,10 @@ int main(void)
     exec.tries = EXEC_TRIES;
     exec_configure(&exec);
     driver_ready(&exec.driver);
+    if (exec.debounce_ms > 0) {
+        exec_debounce(&exec);
+        return 0;
+    }
     do {
         struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
         struct span line;

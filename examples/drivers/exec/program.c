@@ -16,8 +16,7 @@
 #include "drivers/exec/exec.h"
 
 enum {
-    PROGRAM_GRACE_MS = 1500,     /* From SIGTERM to SIGKILL; less than the node gives a driver. */
-    PROGRAM_HEARTBEAT_MS = 10000 /* Tells the node that the driver itself does not hang. */
+    PROGRAM_GRACE_MS = 1500, /* From SIGTERM to SIGKILL; less than the node gives a driver. */
 };
 
 struct run {
@@ -131,7 +130,7 @@ static void program_forward(struct run *run)
 static bool program_await(struct driver *driver, struct run *run, int64_t timeout_ms)
 {
     const int64_t begin_ms = driver_now_ms();
-    int64_t heartbeat_ms = PROGRAM_HEARTBEAT_MS;
+    int64_t heartbeat_ms = EXEC_HEARTBEAT_MS;
     while (waitpid(run->pid, &run->status, WNOHANG) != run->pid) {
         struct pollfd fds[] = {{.fd = run->output, .events = POLLIN},
                                {.fd = run->signals, .events = POLLIN}};
@@ -141,7 +140,7 @@ static bool program_await(struct driver *driver, struct run *run, int64_t timeou
             return false;
         }
         if (spent_ms >= heartbeat_ms) {
-            heartbeat_ms = spent_ms + PROGRAM_HEARTBEAT_MS;
+            heartbeat_ms = spent_ms + EXEC_HEARTBEAT_MS;
             driver_ready(driver);
         }
         (void)poll(fds, 2,

@@ -139,7 +139,8 @@ static void syntax_single(struct syntax *syntax, char *at)
                        "text follows the closing quote; quote the whole value");
     } else if (value != NULL && value[0] == '\0') {
         config_problem(syntax->file, syntax->line,
-                       "the value is empty; give one, or remove the line");
+                       "the value is empty; give one, or remove the line%s",
+                       *at != '\0' ? " (quote a value that starts with # or ;)" : "");
     } else if (value != NULL) {
         syntax_add(syntax, syntax->key, value, false);
     }
@@ -202,7 +203,8 @@ static char *syntax_next_line(char *out, int size, void *user)
 {
     struct syntax *syntax = user;
     if (syntax->pending != NULL) { /* The line is not quoted, since it may be a pasted secret. */
-        config_problem(syntax->file, syntax->line, "expected KEY = VALUE, as in no_create = yes");
+        config_problem(syntax->file, syntax->line,
+                       "expected KEY = VALUE; only a list can continue on another line");
         syntax->pending = NULL;
     }
     while (syntax->rest != NULL && syntax->rest[0] != '\0') {

@@ -17,6 +17,8 @@
 #include "connect/section.h"
 #include "values/values.h"
 
+#define CHILD_NODE "MESHNODE_DIR="
+
 enum {
     CHILD_PIPE_BYTES = 256 * 1024, /* All connectors together stay within a user's pipe quota. */
     CHILD_LOG_LINES_MAX = 200, /* Lines of a driver's standard error that are logged per minute. */
@@ -55,16 +57,21 @@ static void child_close(int *fd)
     *fd = -1;
 }
 
-/* Returns the node's environment without the socket on which it reports to systemd. */
-static char **child_environment(void)
+/* Returns the node's environment without the socket on which it reports to systemd. `node` replaces the entry for the node's directory, unless it is NULL. */
+static char **child_environment(char *node)
 {
     size_t count = 0;
     while (environ[count] != NULL) {
         count++;
     }
-    char **copy = calloc(count + 1, sizeof *copy);
-    for (size_t i = 0, kept = 0; copy != NULL && i < count; i++) {
-        if (strncmp(environ[i], "NOTIFY_SOCKET=", strlen("NOTIFY_SOCKET=")) != 0) {
+    char **copy = calloc(count + 2, sizeof *copy);
+    size_t kept = 0;
+    if (copy != NULL && node != NULL) {
+        copy[kept++] = node;
+    }
+    for (size_t i = 0; copy != NULL && i < count; i++) {
+        if (strncmp(environ[i], "NOTIFY_SOCKET=", strlen("NOTIFY_SOCKET=")) != 0 &&
+            strncmp(environ[i], CHILD_NODE, strlen(CHILD_NODE)) != 0) {
             copy[kept++] = environ[i];
         }
     }
@@ -102,10 +109,14 @@ static _Noreturn void child_execute(char *path, char **environment, const char *
 }
 
 /* Returns 0 or an errno. */
-static int child_fork(struct child *child, char *path, const char *directory)
+static int child_fork(struct child *child, char *path, const char *directory, const char *node_dir)
 {
     int ends[CHILD_FDS] = {-1, -1, -1, -1};
-    char **environment = child_environment();
+    char node[sizeof CHILD_NODE + PATH_MAX] = CHILD_NODE;
+    if (node_dir != NULL && realpath(node_dir, node + strlen(CHILD_NODE)) == NULL) {
+        return errno;
+    }
+    char **environment = child_environment(node_dir != NULL ? node : NULL);
     int number = environment != NULL ? 0 : ENOMEM;
     for (int i = 0; number == 0 && i < CHILD_FDS; i++) {
         int pair[2] = {-1, -1};
@@ -175,8 +186,9 @@ static bool child_greet(struct child *child, const struct connector_settings *se
 }
 
 bool child_start(struct child *child, const struct connector_settings *settings,
-                 const char *space_id, const char *position, meshsync_error *error)
+                 const struct connector *connector, const char *position, meshsync_error *error)
 {
+    const char *space_id = connector != NULL ? connector->space_id : NULL;
     char path[PATH_MAX];
     if (!child_locate(settings->driver, path)) {
         (void)daemon_fail(error, MESHSYNC_E_NOT_FOUND,
@@ -188,7 +200,8 @@ bool child_start(struct child *child, const struct connector_settings *settings,
     *child =
         (struct child){.fds = {-1, -1, -1, -1}, .label = space_id != NULL ? settings->label : NULL};
     const int number = child_greet(child, settings, space_id, position)
-                           ? child_fork(child, path, settings->directory)
+                           ? child_fork(child, path, settings->directory,
+                                        connector != NULL ? connector->daemon->dir : NULL)
                            : ENOMEM;
     if (number != 0) {
         (void)child_stop(child);

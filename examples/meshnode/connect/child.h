@@ -36,10 +36,10 @@ struct child_end {
     char reason[CHILD_MESSAGE_BYTES_MAX + 100];
 };
 
-/* Starts a driver and queues its first line. With a NULL `space_id`, the driver only checks its
+/* Starts a driver and queues its first line. With a NULL `connector`, the driver only checks its
  * settings. The process is killed when the calling thread ends. */
 bool child_start(struct child *child, const struct connector_settings *settings,
-                 const char *space_id, const char *position, meshsync_error *error);
+                 const struct connector *connector, const char *position, meshsync_error *error);
 /* Returns false if out of memory. */
 bool child_send(struct child *child, const void *data, size_t len);
 /* See connector_line(). */

@@ -74,7 +74,13 @@ static bool command_print(struct cli_context *ctx, const struct connector_status
     if (at->error[0] != '\0') {
         io_printf(io, "  %s\n", at->error);
     }
-    return true;
+    json_t *notes = connectors_notes(at->label);
+    const bool good = notes != NULL;
+    for (size_t i = 0; i < json_array_size(notes); i++) {
+        io_printf(io, "  note: %s\n", json_string_value(json_array_get(notes, i)));
+    }
+    json_decref(notes);
+    return good;
 }
 
 bool connectors_report(struct cli_context *ctx, json_t *line)
@@ -197,19 +203,19 @@ static int command_act(struct cli_context *ctx, const char *name, enum connector
 int cmd_connector_restart(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
-    return command_act(ctx, argv[0], CONNECTOR_DO_RESTART, "restarting ");
+    return command_act(ctx, argv[0], CONNECTOR_DO_RESTART, "restarting");
 }
 
 int cmd_connector_resync(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
-    return command_act(ctx, argv[0], CONNECTOR_DO_RESYNC, "resyncing ");
+    return command_act(ctx, argv[0], CONNECTOR_DO_RESYNC, "resyncing");
 }
 
 int cmd_connector_retry(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
-    return command_act(ctx, argv[0], CONNECTOR_DO_RETRY, "retrying the dead letters of ");
+    return command_act(ctx, argv[0], CONNECTOR_DO_RETRY, "retrying the dead letters of");
 }
 
 static void command_print_letter(struct cli_context *ctx, const json_t *letter)

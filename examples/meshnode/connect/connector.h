@@ -40,9 +40,12 @@ struct connector_settings {
     bool oversize_fails; /* Source: oversize = fail. */
 
     bool start_now;                   /* Sink: start = now. */
-    struct settings_list collections; /* Sink: empty means all. */
-    const char *prefix;               /* Sink: may be NULL. */
-    uint32_t events;                  /* Sink: mask of enum connector_events. */
+    struct settings_list collections; /* Sink: empty if all_collections is set. */
+    bool all_collections;
+    struct settings_list tags; /* Sink: patterns for the names of tags and aliases. */
+    bool bridge;               /* Sink: its name is that of a source on purpose. */
+    const char *prefix;        /* Sink: may be NULL. */
+    uint32_t events;           /* Sink: mask of enum connector_events. */
 
     bool start_given;
     uint64_t retry_min_ms, retry_max_ms;

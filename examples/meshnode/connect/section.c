@@ -17,6 +17,7 @@
 #define SECTION_WORD "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
 enum {
+    SECTION_LIST_BYTES_MAX = 16 << 10, /* Each item of a driver's list copies the earlier ones. */
     SECTION_RETRY_MIN_MS = 1000,
     SECTION_RETRY_MAX_MS = 5 * 60 * 1000,
     SECTION_STALL_MS = 15 * 60 * 1000 /* Longer than the drivers' own default timeouts. */
@@ -204,6 +205,10 @@ static bool section_set_sink(struct settings *settings, struct connector_setting
                            "a sink never sends meshsync's own collections; remove '%.64s'",
                            entry->value);
         }
+    } else if (strcmp(entry->key, "tags") == 0) {
+        settings_list_add(settings, &own->tags, entry->value);
+    } else if (strcmp(entry->key, "bridge") == 0) {
+        own->bridge = settings_boolean(settings, entry);
     } else if (strcmp(entry->key, "prefix") == 0) {
         own->prefix = entry->value;
     } else if (strcmp(entry->key, "stall_timeout") == 0) {
@@ -215,7 +220,9 @@ static bool section_set_sink(struct settings *settings, struct connector_setting
                                                                         : 0;
         own->events |= kind;
         if (kind == 0) {
-            config_problem(file, entry->line, "events takes alarm, member and guard, not '%.64s'",
+            config_problem(file, entry->line,
+                           "events takes alarm, member and guard, not '%.64s'; 'collections' and "
+                           "'tags' select changes",
                            entry->value);
         }
     } else {
@@ -228,6 +235,19 @@ static void section_pass(struct config_file *file, struct connector_settings *ow
                          const struct config_entry *entry)
 {
     const char *suffix = strrchr(entry->key, '_');
+    for (size_t i = 0; i < own->passed_count; i++) {
+        if (strcmp(own->passed[i].key, entry->key) == 0) { /* The next item of a list. */
+            const char *before = own->passed[i].value;
+            if (strlen(before) > SECTION_LIST_BYTES_MAX) {
+                config_problem(file, entry->line, "%s has more than 16 KiB; list fewer items",
+                               entry->key);
+                return;
+            }
+            const char *list = config_format(file, "%s, %s", before, entry->value);
+            own->passed[i].value = list != NULL ? list : before;
+            return;
+        }
+    }
     struct config_entry *passed = &own->passed[own->passed_count++];
     *passed = *entry;
     if (!section_is_word(entry->key)) {
@@ -269,6 +289,34 @@ bool connector_section_set(struct settings *settings, const struct config_entry 
     return true;
 }
 
+const struct connector_settings *connector_section_twin(const struct settings *settings,
+                                                        const struct connector_settings *sink)
+{
+    for (size_t i = 0; sink->role == CONNECTOR_SINK && i < settings->connectors_count; i++) {
+        const struct connector_settings *source = &settings->connectors[i];
+        if (source->role == CONNECTOR_SOURCE && strcmp(source->name, sink->name) == 0 &&
+            source->space != NULL && sink->space != NULL &&
+            strcmp(source->space, sink->space) == 0) {
+            return source;
+        }
+    }
+    return NULL;
+}
+
+/* Two systems under one name are usually meant as a pipeline, which would carry nothing. A path says nothing about the system. */
+static void section_check_twin(struct settings *settings, const struct connector_settings *sink)
+{
+    const struct connector_settings *source = connector_section_twin(settings, sink);
+    if (source != NULL && !sink->bridge && source->driver != NULL && sink->driver != NULL &&
+        strcmp(source->driver, sink->driver) != 0 &&
+        (source->driver[0] != '/' || sink->driver[0] != '/')) {
+        config_problem(&settings->file, sink->line,
+                       "[sink %.64s] would skip all that the source of the same name writes; "
+                       "rename the sink, or confirm this with bridge = yes",
+                       sink->name);
+    }
+}
+
 void connector_sections_finish(struct settings *settings)
 {
     for (size_t i = 0; i < settings->connectors_count; i++) {
@@ -281,6 +329,10 @@ void connector_sections_finish(struct settings *settings)
             own->start_now =
                 strcmp(own->driver, "exec") == 0 || strcmp(own->driver, "webhook") == 0;
         }
+        own->all_collections = own->collections.count + own->tags.count == 0 ||
+                               settings_list_has(&own->collections, "*");
+        own->collections.count = own->all_collections ? 0 : own->collections.count;
+        section_check_twin(settings, own);
         if (own->retry_max_ms == 0) {
             own->retry_max_ms =
                 own->retry_min_ms > SECTION_RETRY_MAX_MS ? own->retry_min_ms : SECTION_RETRY_MAX_MS;

@@ -14,5 +14,8 @@ void connector_sections_finish(struct settings *settings);
 bool connector_sections_have(const struct settings *settings,
                              const struct connector_settings *wanted);
 const char *connector_role_name(enum connector_role role);
+/* Returns the source whose changes a sink skips, or NULL. */
+const struct connector_settings *connector_section_twin(const struct settings *settings,
+                                                        const struct connector_settings *sink);
 
 #endif

@@ -184,6 +184,41 @@ bool connectors_next(struct connector_status *status)
     return next != NULL;
 }
 
+static bool service_add_notes(const struct supervisor *own, json_t *notes)
+{
+    const struct connector_settings *settings = own->connector.settings;
+    const struct settings *all = daemon_settings_hold(own->connector.daemon);
+    meshsync_space *space = NULL;
+    bool good = connector_section_twin(all, settings) == NULL ||
+                json_array_append_new(
+                    notes, json_sprintf("skips what source/%s writes", settings->name)) == 0;
+    daemon_settings_release(all);
+    if (meshsync_space_find(own->connector.node, settings->space, &space, NULL) != MESHSYNC_OK) {
+        return good;
+    }
+    for (size_t i = 0; good && i < settings->collections.count; i++) {
+        const char *name = settings->collections.items[i];
+        meshsync_collection_info info = {.size = sizeof info};
+        good = meshsync_collection_find(space, name, &info, NULL) != MESHSYNC_E_NOT_FOUND ||
+               json_array_append_new(notes,
+                                     json_sprintf("there is no collection '%s' yet", name)) == 0;
+    }
+    return good;
+}
+
+json_t *connectors_notes(const char *label)
+{
+    json_t *notes = json_array();
+    (void)pthread_rwlock_rdlock(&service_lock);
+    const struct supervisor *own = service_find(&service_running, label);
+    if (own != NULL && !service_add_notes(own, notes)) {
+        json_decref(notes);
+        notes = NULL;
+    }
+    (void)pthread_rwlock_unlock(&service_lock);
+    return notes;
+}
+
 meshsync_status connectors_act(const char *label, enum connector_action action,
                                meshsync_error *error)
 {

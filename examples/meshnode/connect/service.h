@@ -46,6 +46,8 @@ void connectors_check(struct settings *settings, const struct settings *now);
 bool connectors_next(struct connector_status *status);
 meshsync_status connectors_act(const char *label, enum connector_action action,
                                meshsync_error *error);
+/* Returns an array of the reasons why a healthy sink may send nothing, or NULL if out of memory. */
+json_t *connectors_notes(const char *label);
 /* Makes the connectors notice that a space was left. */
 void connectors_check_spaces(void);
 

@@ -24,6 +24,9 @@ enum {
     SINK_NAME_BYTES = 24 /* See sink_random_name(). */
 };
 
+/* Positions and dead letters treat tags as the keys of this collection, which no sink can send. */
+#define SINK_TAGS "meshsync.tags"
+
 enum sink_phase { SINK_FEED, SINK_BEGIN, SINK_KEYS };
 
 struct sink_position {
@@ -147,6 +150,18 @@ bool sink_feed_peek(struct sink *sink);
 /* Moves `read` past the peeked event, and makes it if it is wanted. */
 bool sink_feed_take(struct sink *sink);
 void sink_feed_close(struct sink *sink);
+
+/* ---- sink_tag.c ---- */
+/* Sets *key, and returns true if the settings select this tag or alias. */
+bool sink_tag_wanted(const struct sink *sink, meshsync_bytes name, struct sink_key *key);
+/* The same for the tag, if any, that a control event is about. */
+bool sink_tag_changed(const struct sink *sink, const meshsync_event *event, struct sink_key *key);
+bool sink_key_is_tag(const struct sink_key *key);
+/* Reads the first tag whose name follows the first `len` bytes of the key. */
+meshsync_status sink_tag_next(struct sink *sink, const struct sink_key *key, size_t len,
+                              meshsync_tag *tag);
+/* Adds the tag's present state to `line`. */
+meshsync_status sink_tag_describe(struct sink *sink, const struct sink_key *key);
 
 /* ---- sink_reset.c ---- */
 /* Starts a reset, after which the feed resumes at `cursor`. The window must be empty. */

@@ -90,12 +90,15 @@ static void event_add(struct json_buffer *line, const char *before, const char *
 static bool event_begin(struct sink *sink, const struct event_head *head)
 {
     struct json_buffer *line = &sink->line;
+    /* Without "collection" and "key", replicas do not take a tag for data. */
+    const bool tag = head->key != NULL && sink_key_is_tag(head->key);
+    const char *op = tag ? "tag" : head->op;
     const char *const parts[] = {"{\"id\":\"",
                                  head->id,
                                  "\",\"specversion\":\"1.0\",\"source\":\"",
                                  sink->connector->space_id,
                                  "\",\"type\":\"meshsync.",
-                                 head->op,
+                                 op,
                                  "\",\"time\":\"",
                                  event_time(sink, head->time_ms),
                                  "\""};
@@ -112,12 +115,12 @@ static bool event_begin(struct sink *sink, const struct event_head *head)
         json_buffer_string(line, subject, (size_t)(at - subject));
     }
     event_add(line, ",\"data\":{\"space\":", sink->settings->space);
-    if (head->key != NULL) {
+    if (head->key != NULL && !tag) {
         event_add(line, ",\"collection\":", head->key->collection);
     }
-    event_add(line, ",\"op\":", head->op);
+    event_add(line, ",\"op\":", op);
     if (head->key != NULL) {
-        json_buffer_text(line, ",\"key\":");
+        json_buffer_text(line, tag ? ",\"tag\":" : ",\"key\":");
         sink_add_bytes(line, head->text);
     }
     sink->made = event_mark(sink, head);
@@ -134,7 +137,9 @@ static bool event_end(struct sink *sink)
 bool sink_event_finish(struct sink *sink, const struct sink_key *key, bool again)
 {
     json_buffer_text(&sink->line, ",");
-    return sink_check(sink, sink_values_current(&sink->values, key, again, &sink->line)) &&
+    return sink_check(sink, sink_key_is_tag(key)
+                                ? sink_tag_describe(sink, key)
+                                : sink_values_current(&sink->values, key, again, &sink->line)) &&
            event_end(sink);
 }
 
@@ -220,7 +225,9 @@ bool sink_event_operation(struct sink *sink)
         return false;
     }
     sink->made->lsn = event->lsn;
-    event_add_content(&sink->line, &op);
+    if (event->type != MESHSYNC_EVENT_CONTROL) {
+        event_add_content(&sink->line, &op);
+    }
     json_buffer_add(&sink->line, sink->change.data, sink->change.len);
     return true;
 }
@@ -243,7 +250,7 @@ bool sink_event_reset(struct sink *sink, enum sink_kind kind)
     json_buffer_text(line, settings->start_now ? ",\"keys\":false" : ",\"keys\":true");
     json_buffer_text(line, ",\"collections\":");
     json_buffer_take(line, json_incref(sink->reset.collections));
-    json_buffer_text(line, settings->collections.count > 0 ? ",\"all\":false" : ",\"all\":true");
+    json_buffer_text(line, !settings->all_collections ? ",\"all\":false" : ",\"all\":true");
     event_add(line, ",\"prefix\":", settings->prefix != NULL ? settings->prefix : "");
     return event_end(sink);
 }
@@ -293,7 +300,9 @@ bool sink_event_retry(struct sink *sink, const struct dead_letter *letter)
         return false;
     }
     if (!sink_key_set(&key, letter->collection, packed.bytes) ||
-        !sink_wants_collection(sink, key.collection) || !sink_wants_key(sink, letter->key)) {
+        (sink_key_is_tag(&key) ? !sink_tag_wanted(sink, letter->key, &key)
+                               : !sink_wants_collection(sink, key.collection) ||
+                                     !sink_wants_key(sink, letter->key))) {
         connector_log(sink->connector, MESHSYNC_LOG_WARN,
                       "dead letter %s is not sent again, because the filters now exclude its key",
                       letter->id);

@@ -8,7 +8,7 @@
 bool sink_wants_collection(const struct sink *sink, const char *name)
 {
     const struct settings_list *list = &sink->settings->collections;
-    bool listed = list->count == 0;
+    bool listed = sink->settings->all_collections;
     for (size_t i = 0; i < list->count && !listed; i++) {
         listed = strcmp(list->items[i], name) == 0;
     }
@@ -157,6 +157,8 @@ static meshsync_status feed_classify(struct sink *sink)
     feed->wanted = false;
     if (event->type == MESHSYNC_EVENT_CONTROL) {
         tables_close(&sink->values.reading.tables); /* Their columns may have changed. */
+        feed->wanted = sink_tag_changed(sink, event, &feed->key);
+        feed->text.bytes = (meshsync_bytes){feed->key.bytes, feed->key.len};
         status = sink->ahead.inherited ? feed_find_decision(sink) : MESHSYNC_OK;
         sink->ahead.revoked = sink->ahead.revoked || event->lsn <= sink->ahead.decision_lsn;
     }

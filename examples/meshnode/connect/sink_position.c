@@ -16,6 +16,16 @@ static json_t *position_scope(const struct connector_settings *settings)
             return NULL;
         }
     }
+    const struct settings_list *tags = &settings->tags;
+    json_t *patterns = tags->count > 0 ? json_pack("{s:b}", "", settings->all_collections) : NULL;
+    bool good = tags->count == 0 || json_put(names, SINK_TAGS, patterns);
+    for (size_t i = 0; good && i < tags->count; i++) {
+        good = json_put(patterns, tags->items[i], json_true());
+    }
+    if (!good) {
+        json_decref(names);
+        return NULL;
+    }
     return json_pack("[b,s?,o]", settings->start_now, settings->prefix, names);
 }
 
@@ -118,7 +128,7 @@ static bool position_resume(struct sink *sink, const json_t *json, const meshsyn
     json_decref(scope);
     if (changed && !now) {
         connector_log(connector, MESHSYNC_LOG_INFO,
-                      "resetting: start, collections or prefix changed");
+                      "resetting: start, collections, tags or prefix changed");
     }
     if (connector->resync || (changed && (!now || sink->acked.phase != SINK_FEED))) {
         /* A reset without keys does not replace the backlog. */

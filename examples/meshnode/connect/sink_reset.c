@@ -21,11 +21,12 @@ bool sink_reset_begin(struct sink *sink, const meshsync_cursor *cursor)
 static meshsync_status reset_list(struct sink *sink, json_t *names)
 {
     const struct settings_list *given = &sink->settings->collections;
+    const bool all = sink->settings->all_collections;
     meshsync_collection_info info = {.size = sizeof info};
     meshsync_status status = names != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
-    for (uint32_t i = 0; status == MESHSYNC_OK && (given->count == 0 || i < given->count); i++) {
-        const char *name = given->count > 0 ? given->items[i] : info.name;
-        if (given->count == 0) {
+    for (uint32_t i = 0; status == MESHSYNC_OK && (all || i < given->count); i++) {
+        const char *name = all ? info.name : given->items[i];
+        if (all) {
             status = meshsync_collection_at(sink->connector->space, i, &info,
                                             &sink->values.reading.error);
         }
@@ -74,7 +75,10 @@ static bool reset_open_scan(struct sink *sink, const char *collection, meshsync_
 static bool reset_next_collection(struct sink *sink)
 {
     struct sink_reset *reset = &sink->reset;
-    const char *next = NULL;
+    const char *next =
+        sink->settings->tags.count > 0 && strcmp(SINK_TAGS, sink->read.key.collection) > 0
+            ? SINK_TAGS
+            : NULL;
     meshsync_scan_close(reset->scan);
     reset->scan = NULL;
     for (size_t i = 0; i < json_array_size(reset->collections); i++) {
@@ -116,6 +120,18 @@ static bool reset_next_key(struct sink *sink)
            (!sink_wants_key(sink, text.bytes) || sink_event_snapshot(sink, &key, text.bytes));
 }
 
+static bool reset_next_tag(struct sink *sink)
+{
+    struct sink_key *key = &sink->read.key;
+    meshsync_tag tag = {.size = sizeof tag};
+    const meshsync_status status = sink_tag_next(sink, key, key->len, &tag);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_END ? reset_next_collection(sink) : sink_check(sink, status);
+    }
+    const meshsync_bytes name = meshsync_bytes_of(tag.name);
+    return !sink_tag_wanted(sink, name, key) || sink_event_snapshot(sink, key, name);
+}
+
 bool sink_reset_step(struct sink *sink)
 {
     const struct sink_key *last = &sink->read.key;
@@ -125,6 +141,9 @@ bool sink_reset_step(struct sink *sink)
     if (sink->read.phase == SINK_BEGIN) {
         sink->read.phase = SINK_KEYS;
         return sink_event_reset(sink, SINK_RESET);
+    }
+    if (sink_key_is_tag(last)) {
+        return reset_next_tag(sink);
     }
     if (sink->reset.scan == NULL && last->collection[0] != '\0' &&
         !reset_open_scan(sink, last->collection, (meshsync_bytes){last->bytes, last->len})) {

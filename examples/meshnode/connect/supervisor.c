@@ -172,7 +172,7 @@ bool connector_spawn(struct connector *connector, const char *position)
     if (!connector_active(connector)) {
         return false;
     }
-    if (!child_start(&own->child, connector->settings, connector->space_id, position, &error)) {
+    if (!child_start(&own->child, connector->settings, connector, position, &error)) {
         return connector_retry(connector, "%s", error.message);
     }
     supervisor_show(own, CONNECTOR_STARTING, NULL);

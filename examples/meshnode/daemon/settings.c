@@ -16,10 +16,13 @@
 static bool settings_is_list(const char *section, const char *key)
 {
     const struct settings_list node = {(const char *[]){"listen", "peer", "hosts", "origins"}, 4};
-    const struct settings_list sink = {(const char *[]){"nodes", "collections", "events"}, 3};
-    return strcmp(section, "source") == 0
-               ? strcmp(key, "nodes") == 0
-               : settings_list_has(strcmp(section, "sink") == 0 ? &sink : &node, key);
+    const struct settings_list sink = {
+        (const char *[]){"nodes", "collections", "brokers", "events", "tags"}, 5};
+    const struct settings_list source = {sink.items, 3};
+    return settings_list_has(strcmp(section, "source") == 0 ? &source
+                             : strcmp(section, "sink") == 0 ? &sink
+                                                            : &node,
+                             key);
 }
 
 const char *settings_key(enum cli_option option, char out[SETTINGS_KEY_BYTES])
@@ -151,7 +154,7 @@ static const struct settings_section {
     void (*open)(struct settings *settings, const struct config_entry *header);
     /* Returns false if the key is unknown. */
     bool (*set)(struct settings *settings, const struct config_entry *entry);
-    const char *repeatable[3];
+    const char *repeatable[5];
     const char *hint;
 } settings_sections[] = {
     {"node",
@@ -166,8 +169,16 @@ static const struct settings_section {
      "the keys are listen, cert_file, key_file, token_file, token_role, plaintext, hosts, origins "
      "and audit_reads"},
     {"space", settings_open_space, settings_set_space, {NULL}, "the only key is ticket_file"},
-    {"source", connector_section_open, connector_section_set, {"nodes"}, ""},
-    {"sink", connector_section_open, connector_section_set, {"nodes", "collections", "events"}, ""},
+    {"source",
+     connector_section_open,
+     connector_section_set,
+     {"nodes", "collections", "brokers"},
+     ""},
+    {"sink",
+     connector_section_open,
+     connector_section_set,
+     {"nodes", "collections", "brokers", "events", "tags"},
+     ""},
 };
 
 /* Returns the line of an earlier entry with the same key in the same section, or 0. */
@@ -219,7 +230,7 @@ static void settings_set(struct settings *settings, const struct settings_sectio
 {
     struct config_file *file = &settings->file;
     bool repeatable = false;
-    for (size_t i = 0; i < 3 && section->repeatable[i] != NULL; i++) {
+    for (size_t i = 0; i < 5 && section->repeatable[i] != NULL; i++) {
         repeatable = repeatable || strcmp(section->repeatable[i], entry->key) == 0;
     }
     const unsigned earlier = repeatable ? 0 : settings_earlier_line(file, header, entry);
