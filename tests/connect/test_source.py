@@ -268,6 +268,22 @@ def malformed(checks, place):
                  "all complete transactions of a driver that exits are committed")
 
 
+def partial_commits(checks, place):
+    source = Source(place, "partial")
+    source.send(put("a", 1), {"commit": "half", "partial": True}, {"waiting": "for a lock"})
+    checks.equal(source.node.wait_state("in", "waiting")["error"], "for a lock", "a driver waits")
+    checks.that(source.record()["partial"], "a driver marks a commit as partial")
+    source.commit()
+    checks.equal((source.record().get("partial"), source.node.connector("in")["state"]),
+                 (None, "running"), "the next commit ends both")
+    source.send(*[op("del", "a")] * 66000)
+    wait(lambda: source.record().get("applied"))
+    source.node.restart()
+    source.accept()
+    source.send({"commit": "half", "partial": True})
+    checks.equal(source.accept(), None, "it cannot precede the repetition of a transaction")
+
+
 def oversize(checks, place):
     source = Source(place, "oversize")
     source.commit(*(put(str(i), {"a": "x" * 3 * MIB}) for i in range(3)))
@@ -411,7 +427,8 @@ def example(checks, place):
 
 def test(checks):
     with Place("source") as place:
-        concurrently(checks, [operations, random_stream, dead_letters, malformed, oversize,
+        concurrently(checks, [partial_commits,
+                              operations, random_stream, dead_letters, malformed, oversize,
                               snapshots, full_store, schedule, example, many_letters,
                               retry_after_delete], place)
 

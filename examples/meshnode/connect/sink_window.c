@@ -134,9 +134,12 @@ static bool window_answer(struct sink *sink, const char *line, size_t len)
     const json_t *ack = json_object_get(json, "ack");
     const json_t *reject = json_object_get(json, "reject");
     const json_t *reason = json_object_get(json, "reason");
+    const json_t *resync = json_object_get(json, "resync");
     bool good = false;
     if (json_is_text(ack) && json_object_size(json) == 1) {
         good = window_ack(sink, json_string_value(ack));
+    } else if (json_is_text(resync) && json_object_size(json) == 1) {
+        good = connector_resync(sink->connector, json_string_value(resync));
     } else if (json_is_text(reject) && json_is_text(reason) && json_object_size(json) == 2) {
         good = window_reject(sink, json_string_value(reject), json_string_value(reason));
     } else {

@@ -116,7 +116,8 @@ static bool take_operation(struct source *source, const struct source_line *line
 
 static bool take_commit(struct source *source, const struct source_line *line)
 {
-    if (source->open_count > 0 && source->open_count < source->skip) {
+    if ((source->open_count > 0 || source_member_is_true(line, MEMBER_PARTIAL)) &&
+        source->open_count < source->skip) {
         return connector_resync(source->connector,
                                 "the driver did not repeat a partly committed transaction");
     }
@@ -171,8 +172,9 @@ static bool declare_drop(struct source *source, const char *name, bool *dropped)
     const meshsync_drop_options options = {.size = sizeof options, .lineage = &lineage};
     struct source_writer *writer = &source->writer;
     meshsync_error error;
-    connector_log(source->connector, MESHSYNC_LOG_WARN, "replacing \"%s\": %s", name,
-                  writer->error.message);
+    /* The remedy after the semicolon is what happens here. */
+    connector_log(source->connector, MESHSYNC_LOG_WARN, "dropping and refilling \"%s\": %.*s", name,
+                  (int)strcspn(writer->error.message, ";"), writer->error.message);
     for (source->result.status = MESHSYNC_E_BUSY; source->result.status != MESHSYNC_OK;) {
         if (!source_submit(source) || !source_settle(source)) {
             return false;
@@ -219,6 +221,18 @@ static bool take_resync(struct source *source, const struct source_line *line)
     return false;
 }
 
+static bool take_waiting(struct source *source, const struct source_line *line)
+{
+    if (!source_drain(source)) { /* A later commit would end the state. */
+        return false;
+    }
+    json_t *reason = source_member_json(line, MEMBER_MAIN);
+    connector_blocked(source->connector, NULL); /* Replaces an earlier reason. */
+    connector_blocked(source->connector, json_string_value(reason));
+    json_decref(reason);
+    return true;
+}
+
 static bool source_take(struct source *source, const char *text, size_t len)
 {
     struct source_line line;
@@ -231,6 +245,7 @@ static bool source_take(struct source *source, const char *text, size_t len)
     case SOURCE_SNAPSHOT: return take_snapshot(source, &line);
     case SOURCE_DECLARE: return take_declare(source, &line);
     case SOURCE_RESYNC: return take_resync(source, &line);
+    case SOURCE_WAITING: return take_waiting(source, &line);
     case SOURCE_LAG: source->backlog = source_member(&line, MEMBER_MAIN).at[0] != '0'; return true;
     default: return take_operation(source, &line);
     }

@@ -260,7 +260,8 @@ static enum outcome build_record(struct source *source, const struct batch *batc
     source->next_position = NULL;
     if (last != NULL && last->line.kind == SOURCE_COMMIT) {
         progress.position = source->next_position = position_text(&last->line);
-        progress.partial = progress.applied > 0;
+        progress.partial =
+            progress.applied > 0 || source_member_is_true(&last->line, MEMBER_PARTIAL);
         if (progress.position == NULL) {
             (void)connector_retry(source->connector, "out of memory");
             return BUILD_ENDED;

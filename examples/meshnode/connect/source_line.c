@@ -13,8 +13,8 @@
 #define STRINGS (BIT(COLLECTION) | BIT(TYPE) | BIT(ID) | BIT(REASON))
 
 static const char *const member_names[SOURCE_MEMBERS] = {
-    "op",    "collection", "key",    "value",  "type",   "id",  "if_refused", "from",
-    "field", "delta",      "due_ms", "update", "reason", "raw", "columns",    "repeatable"};
+    "op",    "collection", "key",    "value",  "type", "id",      "if_refused", "from",   "field",
+    "delta", "due_ms",     "update", "reason", "raw",  "columns", "repeatable", "partial"};
 
 static const struct {
     const char *name;
@@ -28,12 +28,13 @@ static const struct {
     {"remove", TARGET | BIT(VALUE), BIT(ID)},
     {"mset", TARGET | BIT(FIELD) | BIT(VALUE), STORING},
     {"mdel", TARGET | BIT(FIELD), BIT(ID)},
-    {"commit", 0, BIT(REPEATABLE)},
+    {"commit", 0, BIT(REPEATABLE) | BIT(PARTIAL)},
     {"reject", BIT(REASON), BIT(RAW)},
     {"snapshot", 0, 0},
     {"declare", 0, BIT(TYPE) | BIT(KEY) | BIT(COLUMNS)},
     {"resync", 0, 0},
     {"lag", 0, 0},
+    {"waiting", 0, 0},
 };
 
 struct json_span source_member(const struct source_line *line, enum source_member member)
@@ -45,6 +46,11 @@ struct json_span source_member(const struct source_line *line, enum source_membe
 bool source_has(const struct source_line *line, enum source_member member)
 {
     return line->members[member].len > 0;
+}
+
+bool source_member_is_true(const struct source_line *line, enum source_member member)
+{
+    return source_has(line, member) && line->text[line->members[member].at] == 't';
 }
 
 static bool span_is(struct json_span span, const char *word)
@@ -110,7 +116,8 @@ static bool line_add(struct source_line *line, struct json_span name, struct jso
     if ((STRINGS >> member & 1) != 0 && value.at[0] != '"') {
         return line_fail(problem, member_names[member], "must be a string");
     }
-    if (member == MEMBER_REPEATABLE && value.at[0] != 't' && value.at[0] != 'f') {
+    if ((member == MEMBER_REPEATABLE || member == MEMBER_PARTIAL) && value.at[0] != 't' &&
+        value.at[0] != 'f') {
         return line_fail(problem, member_names[member], "must be true or false");
     }
     *given |= 1U << member;

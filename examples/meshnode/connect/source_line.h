@@ -23,6 +23,7 @@ enum source_kind {
     SOURCE_DECLARE,
     SOURCE_RESYNC,
     SOURCE_LAG,
+    SOURCE_WAITING,
     SOURCE_KINDS
 };
 
@@ -43,6 +44,7 @@ enum source_member {
     MEMBER_RAW,
     MEMBER_COLUMNS,
     MEMBER_REPEATABLE,
+    MEMBER_PARTIAL,
     SOURCE_MEMBERS
 };
 
@@ -61,6 +63,7 @@ bool source_line_parse(const char *text, size_t len, struct source_line *line,
                        char problem[JSON_MESSAGE_BYTES]);
 struct json_span source_member(const struct source_line *line, enum source_member member);
 bool source_has(const struct source_line *line, enum source_member member);
+bool source_member_is_true(const struct source_line *line, enum source_member member);
 /* Returns true if the member is this string. */
 bool source_member_is(const struct source_line *line, enum source_member member, const char *word);
 /* Returns the member as a new tree, or NULL if it is absent or has no such form. */
