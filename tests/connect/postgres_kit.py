@@ -2,6 +2,7 @@
 """Shared code for the tests of the PostgreSQL driver: a database with a node, or with a bare driver
 whose engine is the test."""
 
+import contextlib
 import json
 import os
 import subprocess
@@ -26,9 +27,19 @@ class Database:
     def sql(self, text):
         return self.server.sql(text, self.name)
 
+    @contextlib.contextmanager
+    def transaction(self, text):
+        """Runs statements, and commits them after the block. Yields the server's process id."""
+        with subprocess.Popen([f"{self.server.bin}/psql", "-XqAt", self.server.conninfo(self.name)],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as psql:
+            print(f"begin; {text}; select pg_backend_pid();", file=psql.stdin, flush=True)
+            yield int(psql.stdout.readline())
+            psql.communicate("commit;")
+
     def slot(self, expression="slot_name"):
         return self.sql(f"select {expression} from pg_replication_slots "
-                        "where database = current_database() and slot_name like 'meshsync%'")
+                        "where database = current_database() and slot_name like 'meshsync%' "
+                        "and not temporary")
 
     def run(self, role, **settings):
         """Starts the node with the connector "pg", or restarts it with other settings."""

@@ -95,6 +95,8 @@ def sink_existing_tables(checks, server):
     db.login("writer")
     db.once(**batch(row("k")))
     checks.equal(table(db, "t"), {"theirs": None, "k": 1}, "a role without the right to create")
+    db.refuses(checks, 1, 'GRANT CREATE ON SCHEMA "public" TO "writer"', **batch(row("k", 1, "v")))
+    db.refuses(checks, 1, "GRANT CREATE ON DATABASE", schema="new", **batch())
 
 
 def sink_resets(checks, server):
@@ -136,6 +138,9 @@ def sink_concurrent_writers(checks, server):
     db.sql("delete from t where key = 'done0'; insert into t values ('stray')")
     db.node.must("connector", "resync", "pg")
     db.expect(checks, lambda: table(db, "t"), wanted, "a resync repairs the table")
+    db.sql("drop table t")
+    write(db.node, put("new", 1))
+    db.expect(checks, lambda: table(db, "t"), {**wanted, "new": 1}, "a dropped table is refilled")
 
 
 CASES = [sink_values, sink_poison, sink_existing_tables, sink_resets, sink_concurrent_writers]

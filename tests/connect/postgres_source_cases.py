@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The PostgreSQL source keeps collections equal to the published tables."""
 
+import random
 import shutil
 import subprocess
 
-from harness import SOAK, wait
+from harness import SEED, SOAK, section, wait
 from postgres_kit import Database, Driver
 from servers import Postgres, output
 
@@ -225,6 +226,102 @@ def changes_without_rows(checks, server):
                  "a table that left the publication keeps its collection")
 
 
+def refreshes(checks, server):
+    """The tables a and b always have the same sum, and only b changes its shape."""
+    db = Database(server, "refresh", """
+        create table a (id int primary key, n int); insert into a values (1, 0);
+        create table b (like a including all); insert into b table a;
+        create publication p for all tables""")
+    node = db.capture()
+    db.mirrors(checks, "the snapshot", "b")
+    add = ["update a set n = n + 1;", "update b set n = n + 1;"]
+    changes = ["alter table b add c{0} int default {0};",
+               "truncate b; insert into b select id, n - 1 from a;",
+               "create table x{0} (id int primary key); insert into x{0} values (1);",
+               "create table gone (n int); insert into gone values (1); drop table gone;",
+               "alter table b add x int; update b set x = 1; alter table b drop x;"]
+    rounds = [[change] for change in changes]
+    rounds += [random.Random(SEED + i).choices(changes, k=6) for i in range(30 if SOAK else 1)]
+    count = 0
+    for burst in rounds:
+        steps = [step for change in burst for step in ("", change, "")]
+        db.sql("".join(f"begin; {step.format(count + i).join(add)} commit;"
+                       for i, step in enumerate(steps)))
+        count += len(steps)
+        db.mirrors(checks, str(burst), "b")
+    db.mirrors(checks, "the other table", "a")
+    checks.that("resync" not in db.log(), "migrations need no resync", db.log())
+    history = node.must("history", "s", "a", "1").lines()
+    checks.equal(sum(len(change["ops"]) for change in history), count + 1,
+                 "the other table gets each of its changes once")
+    [key] = node.values("meshsync.connectors")
+    for change in node.must("history", "s", "meshsync.connectors", key).lines():
+        state = change["ops"][0]["value"]
+        if state["position"] and not state.get("partial"):
+            a, b = (node.must("get", "s", name, "1", "--at", change["version"]).one()["value"]["n"]
+                    for name in "ab")
+            checks.equal(a, b, "a version that is not partial is consistent")
+
+
+def interrupted_refresh(checks, server):
+    db = Database(server, "interrupted", SIMPLE)
+    with Driver(db) as driver:
+        driver.transaction()
+        db.sql("begin; insert into t values (3); alter table t add x int;"
+               "insert into t values (4); alter table t drop x; commit")
+        _, during = driver.transaction()
+        keys, after = driver.transaction()
+        checks.equal(keys, list("1234"), "the table is read again")
+    checks.that("tables changed" in db.once(during).stdout, "an interrupted refresh resyncs")
+    db.sql("insert into t values (5)")
+    with Driver(db, after) as driver:
+        checks.equal(driver.transaction()[0], ["5"], "a finished one continues")
+
+
+def blocked_snapshots(checks, shared):
+    """An open transaction holds up all snapshots of its server, so this case has its own."""
+    server = Postgres(shared.place, wal_level="replica", max_replication_slots=2).start()
+    db = Database(server, "blocked", SIMPLE + "create table other (n int)")
+    db.refuses(checks, 1, "SET wal_level = logical")
+    server.stop()
+    server.settings["wal_level"] = "logical"
+    server.start()
+    for held, begin in (("lock t", db.capture),
+                        ("insert into other values (1)", lambda: db.sql("truncate t"))):
+        with db.transaction(held) as pid:
+            begin()
+            db.reports(checks, f"process {pid} ends")
+        db.mirrors(checks, "the snapshot follows the transaction")
+        db.node.wait_state("pg", "running")
+    wait(lambda: db.sql("select count(*) from pg_replication_slots") == "1")
+    db.sql("select pg_create_physical_replication_slot('last');"
+           "alter table t add n int; insert into t values (1)")
+    db.mirrors(checks, "without a spare slot, the source resyncs")
+    db.node.stop()
+    server.kill()
+
+
+def excluded_tables(checks, server):
+    db = Database(server, "excluded", SIMPLE + """create table log_1 (line text);
+        create publication everything for all tables""")
+    common = {"driver": "postgres", "conninfo_file": db.conninfo}
+    db.node = node = server.place.node(db.name).configure(
+        section("source", "pg", common, publication="everything", exclude_tables="x, log_*"),
+        section("sink", "out", common, schema="mesh")).start()
+    db.expect(checks, lambda: db.sql("select to_regclass('mesh.t')"), "mesh.t", "the sink writes")
+    db.expect(checks, lambda: db.sql("select count(*) from mesh.t"), "2", "the sink's rows")
+    db.sql("create table log_2 (n int); insert into log_2 values (1); truncate log_1;"
+           "insert into t values (3)")
+    db.mirrors(checks, "the stream")
+    checks.equal([line["name"] for line in node.must("collection", "list", "s").lines()],
+                 ["meshsync.connectors", "t"], "neither listed tables nor a sink's are captured")
+    checks.that("tables changed" not in db.log(), "they cause no refresh", db.log())
+    db.sql("create table late (id int); insert into late values (1)")
+    db.reports(checks, "exclude_tables")
+    db.sql("alter table late add primary key (id)")
+    db.mirrors(checks, "the source continues once the table has a key", "late")
+
+
 def refusals(checks, server):
     db = Database(server, "refusals")
     for i, (setup, published, words) in enumerate((
@@ -237,7 +334,8 @@ def refusals(checks, server):
             ('create schema x; create table x.y (id int primary key);'
              'create table "x.y" (id int primary key)', 'x.y, "x.y"', "share a collection"))):
         db.sql(f"{setup}; create publication p{i} for table {published}")
-        db.refuses(checks, 2, words, publication=f"p{i}")
+        final = words in ("omits operations", "is reserved", "share a collection")
+        db.refuses(checks, 2 if final else 1, words, publication=f"p{i}")
     db.refuses(checks, 1, "CREATE PUBLICATION")
     db.refuses(checks, 2, "typo", check=True, typo="1")
     checks.equal(db.slot(), "", "a refusal leaves no slot")
@@ -445,6 +543,7 @@ def takeover(checks, server):
     checks.that("resync" not in db.log(), "it continues from the same slot", db.log())
 
 
-CASES = [server_failures, pgbench, large_transaction, slots, back_pressure, changes_without_rows,
+CASES = [server_failures, blocked_snapshots, pgbench, large_transaction, slots, back_pressure,
          schema_changes, types, shapes, toast_and_deferrable_keys, refused_rows, encoding,
+         changes_without_rows, refreshes, interrupted_refresh, excluded_tables,
          refusals, least_privilege, many_tables, *([takeover] if SOAK else [])]

@@ -22,7 +22,8 @@ enum field {
     F_KEY_INDEX,
     F_BASE_TYPE,
     F_MODIFIER,
-    F_DIMENSIONS
+    F_DIMENSIONS,
+    F_OF_SINK
 };
 
 /* One row for each published column. The fields after those above only enter the fingerprint. They
@@ -32,6 +33,7 @@ enum field {
 static const char catalog_sql[] =
     "WITH tables AS MATERIALIZED (SELECT c.oid, c.oid::regclass::text AS sql_name,"
     "  concat(nullif(n.nspname, 'public') || '.', c.relname) AS name, c.relkind,"
+    "  obj_description(coalesce(pg_partition_root(c.oid), c.oid), 'pg_class') ~ $2 AS of_sink,"
     "  to_jsonb(t) AS published, i.indnkeyatts, NOT i.indimmediate AS deferred,"
     "  (i.indkey::int2[])[0:i.indnkeyatts - 1] AS key, leaves.*, md5(concat(p.oid, ' ', p.xmin,"
     "   ARRAY(SELECT r.oid FROM pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid ="
@@ -54,7 +56,7 @@ static const char catalog_sql[] =
     " identities, attname, atttypid, array_position(key, attnum),"
     " CASE WHEN y.typnamespace = 'pg_catalog'::regnamespace THEN y.typname END, base.modifier,"
     " CASE WHEN base.is_item AND y.typdelim = ',' THEN greatest(base.dimensions, 1) ELSE 0 END,"
-    " attnum, files, membership,"
+    " of_sink IS TRUE, attnum, files, membership,"
     " md5(ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = y.oid ORDER BY oid)::text),"
     " ARRAY(SELECT f.atttypid FROM pg_attribute f WHERE f.attrelid = y.typrelid ORDER BY f.attnum) "
     "FROM tables t LEFT JOIN pg_attribute a ON attrelid = t.oid AND attnum > 0 AND NOT attisdropped"
@@ -81,23 +83,72 @@ static const struct {
              {"date", "date", PG_DATE},           {"time", "time_of_day", PG_TEXT},
              {"timestamp", "time", PG_TIMESTAMP}, {"timestamptz", "time", PG_TIMESTAMP}};
 
+/* Takes the next pattern of a list with commas. */
+static bool next_pattern(const char **list, char pattern[256])
+{
+    *list += strspn(*list, ", ");
+    const size_t whole = strcspn(*list, ",");
+    size_t len = whole;
+    while (len > 0 && (*list)[len - 1] == ' ') {
+        len--;
+    }
+    (void)snprintf(pattern, 256, "%.*s", (int)len, *list);
+    *list += whole;
+    return whole > 0;
+}
+
+static bool matches(const char *list, const char *name)
+{
+    char pattern[256];
+    while (next_pattern(&list, pattern)) {
+        if (fnmatch(pattern, name, 0) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Capturing a table that a sink of this space writes would feed that sink its own output. */
+static bool is_excluded(const struct pg_source *source, const PGresult *catalog, int row)
+{
+    return pg_is_true(catalog, row, F_OF_SINK) ||
+           matches(source->exclude_tables, PQgetvalue(catalog, row, F_NAME));
+}
+
+/* Each row names its table and column, so a fingerprint can combine these in any order. */
+static uint64_t row_hash(const PGresult *catalog, int row)
+{
+    struct text text = {0};
+    for (int i = 0; i < PQnfields(catalog); i++) {
+        text_add(&text, PQgetvalue(catalog, row, i), (size_t)PQgetlength(catalog, row, i) + 1);
+    }
+    const uint64_t hash = pg_hash(text_span(&text));
+    text_fini(&text);
+    return hash;
+}
+
 static PGresult *catalog_read(struct pg_source *source, uint64_t *fingerprint)
 {
     struct text text = {0};
+    char mark[64];
+    (void)snprintf(mark, sizeof mark, PG_SINK_MARK, "[^ ]+", source->driver->space);
     text_printf(
         &text, catalog_sql,
         PQserverVersion(source->sql) < 150000
             ? "''"
             : "ARRAY(SELECT oid FROM pg_publication_namespace WHERE pnpubid = p.oid ORDER BY 1)");
-    PGresult *result = pg_query(source->sql, text_str(&text), source->publication, NULL);
-    text.len = 0;
+    PGresult *result = pg_query(source->sql, text_str(&text), source->publication, mark);
+    text.len = source->excluded.len = 0;
     text_printf(&text, "%s\n%s\n%s\n", source->prefix, source->text_columns, source->float_columns);
+    *fingerprint = pg_hash(text_span(&text));
     for (int row = 0; row < PQntuples(result); row++) {
-        for (int i = 0; i < PQnfields(result); i++) {
-            text_add(&text, PQgetvalue(result, row, i), (size_t)PQgetlength(result, row, i) + 1);
+        if (is_excluded(source, result, row)) {
+            const uint32_t oid = (uint32_t)strtoul(PQgetvalue(result, row, F_OID), NULL, 10);
+            text_add(&source->excluded, &oid, sizeof oid);
+        } else {
+            *fingerprint ^= row_hash(result, row);
         }
     }
-    *fingerprint = pg_hash(text_span(&text));
     text_fini(&text);
     return result;
 }
@@ -119,32 +170,12 @@ static int64_t number(const struct pg_source *source, int row, enum field which)
     return strtoll(field(source, row, which), NULL, 10);
 }
 
-/* Takes the next pattern of a list with commas. */
-static bool next_pattern(const char **list, char pattern[256])
-{
-    *list += strspn(*list, ", ");
-    const size_t whole = strcspn(*list, ",");
-    size_t len = whole;
-    while (len > 0 && (*list)[len - 1] == ' ') {
-        len--;
-    }
-    (void)snprintf(pattern, 256, "%.*s", (int)len, *list);
-    *list += whole;
-    return whole > 0;
-}
-
 static bool is_listed(const struct pg_source *source, int row, const char *list)
 {
-    char pattern[256];
     char name[1024];
     (void)snprintf(name, sizeof name, "%s.%s", field(source, row, F_NAME),
                    field(source, row, F_COLUMN));
-    while (next_pattern(&list, pattern)) {
-        if (fnmatch(pattern, name, 0) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return matches(list, name);
 }
 
 /* This is no failure, because dropping a column must not stop the source. */
@@ -285,14 +316,17 @@ static int load_table(struct pg_source *source, int first)
     table->oid = (uint32_t)number(source, first, F_OID);
     table->name = field(source, first, F_SQL_NAME);
     table->deferrable = pg_is_true(source->catalog, first, F_DEFERRABLE);
+    table->stale = true;
     table->columns = &source->columns[first];
     for (; row < PQntuples(source->catalog) && number(source, row, F_OID) == table->oid; row++) {
         load_column(source, table, row);
+        table->fingerprint ^= row_hash(source->catalog, row);
     }
     const char *problem = table_problem(source, table, first);
     if (problem != NULL) {
-        driver_fail(DRIVER_FATAL, "table %s %s, or remove the table from the publication",
-                    table->name, problem);
+        /* The next step of a migration often removes the cause. */
+        driver_fail(DRIVER_RETRY, "table %s %s, or list \"%s\" in exclude_tables", table->name,
+                    problem, field(source, first, F_NAME));
     }
     for (size_t i = 0; i < table->count; i++) {
         name_column(table, &table->columns[i]);
@@ -325,8 +359,22 @@ static void check_publication(struct pg_source *source)
     PQclear(result);
 }
 
+static void table_fini(struct pg_table *table)
+{
+    for (size_t i = 0; i < table->count; i++) {
+        text_fini(&table->columns[i].member);
+    }
+    text_fini(&table->collection);
+    text_fini(&table->select);
+}
+
 void pg_catalog_load(struct pg_source *source)
 {
+    struct pg_table *old_tables = source->tables;
+    struct pg_column *old_columns = source->columns;
+    const size_t old_count = source->count;
+    PQclear(source->catalog);
+    source->count = 0;
     source->catalog = catalog_read(source, &source->fingerprint);
     check_publication(source);
     const int rows = PQntuples(source->catalog);
@@ -336,20 +384,36 @@ void pg_catalog_load(struct pg_source *source)
         driver_fail(DRIVER_RETRY, "out of memory");
     }
     for (int row = 0; row < rows;) {
-        row = load_table(source, row);
+        row = is_excluded(source, source->catalog, row) ? row + 1 : load_table(source, row);
     }
+    for (size_t i = 0; i < old_count; i++) {
+        struct pg_table *table = pg_catalog_find(source, old_tables[i].oid);
+        if (table != NULL && table->fingerprint == old_tables[i].fingerprint) {
+            table->stale = old_tables[i].stale;
+        }
+        table_fini(&old_tables[i]);
+    }
+    free(old_tables);
+    free(old_columns);
     warn_unmatched(source, "text_columns", source->text_columns);
     warn_unmatched(source, "float_columns", source->float_columns);
 }
 
-static int table_order(const void *key, const void *item)
+/* A table starts with its oid, so this compares tables too. */
+static int oid_order(const void *left, const void *right)
 {
-    const uint32_t oid = *(const uint32_t *)key;
-    const struct pg_table *table = item;
-    return (oid > table->oid) - (oid < table->oid);
+    const uint32_t a = *(const uint32_t *)left;
+    const uint32_t b = *(const uint32_t *)right;
+    return (a > b) - (a < b);
 }
 
-const struct pg_table *pg_catalog_find(const struct pg_source *source, uint32_t oid)
+bool pg_catalog_excludes(const struct pg_source *source, uint32_t oid)
 {
-    return bsearch(&oid, source->tables, source->count, sizeof *source->tables, table_order);
+    const size_t count = source->excluded.len / sizeof oid;
+    return count > 0 && bsearch(&oid, source->excluded.data, count, sizeof oid, oid_order) != NULL;
+}
+
+struct pg_table *pg_catalog_find(const struct pg_source *source, uint32_t oid)
+{
+    return bsearch(&oid, source->tables, source->count, sizeof *source->tables, oid_order);
 }

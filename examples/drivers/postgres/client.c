@@ -46,7 +46,7 @@ const char *pg_conninfo(struct driver *driver)
     return conninfo;
 }
 
-PGconn *pg_connect(const char *conninfo, bool replication)
+PGconn *pg_try_connect(const char *conninfo, bool replication)
 {
     /* The connection string overrides the entries before it, but not those after it. */
     const char *const keys[] = {"fallback_application_name", "connect_timeout",  "keepalives_idle",
@@ -57,12 +57,21 @@ PGconn *pg_connect(const char *conninfo, bool replication)
                                   NULL};
     PGconn *connection = PQconnectdbParams(keys, values, 1);
     if (PQstatus(connection) != CONNECTION_OK) {
-        pg_fail(connection, NULL);
+        return connection;
     }
     pg_run(connection, session_sql);
     /* Such a database may hold any bytes, and the server would stop at the first invalid one. */
     if (span_is(span_of(PQparameterStatus(connection, "server_encoding")), "SQL_ASCII")) {
         pg_run(connection, "SET client_encoding = 'SQL_ASCII'");
+    }
+    return connection;
+}
+
+PGconn *pg_connect(const char *conninfo, bool replication)
+{
+    PGconn *connection = pg_try_connect(conninfo, replication);
+    if (PQstatus(connection) != CONNECTION_OK) {
+        pg_fail(connection, NULL);
     }
     return connection;
 }

@@ -7,9 +7,14 @@
 
 #include "drivers/common/driver.h"
 
+/* The comment on a sink's tables, from its name and the id of its space. */
+#define PG_SINK_MARK "meshsync sink %s of space %.16s"
+
 /* Returns the validated contents of conninfo_file. */
 const char *pg_conninfo(struct driver *driver);
 PGconn *pg_connect(const char *conninfo, bool replication);
+/* Leaves it to the caller to check PQstatus(). */
+PGconn *pg_try_connect(const char *conninfo, bool replication);
 
 bool pg_succeeded(const PGresult *result);
 /* Returns whether the result's SQLSTATE starts with `prefix`. */

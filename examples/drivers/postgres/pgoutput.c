@@ -88,6 +88,21 @@ static void take_change(struct cursor *in, struct pg_message *message)
     take_tuple(in, &message->after);
 }
 
+static void take_truncate(struct cursor *in, struct pg_message *message)
+{
+    const size_t count = take_number(in, 4);
+    (void)take(in, 1); /* Options. */
+    message->truncated = take(in, 4 * count);
+}
+
+bool pg_next_truncated(struct pg_message *message)
+{
+    struct cursor in = {message->truncated, false};
+    message->relation = (uint32_t)take_number(&in, 4);
+    message->truncated = in.rest;
+    return !in.failed;
+}
+
 bool pg_parse_message(struct span bytes, struct pg_message *message)
 {
     struct cursor in = {bytes, false};
@@ -116,7 +131,7 @@ bool pg_parse_message(struct span bytes, struct pg_message *message)
     case PG_INSERT:
     case PG_UPDATE:
     case PG_DELETE: take_change(&in, message); break;
-    case PG_TRUNCATE:
+    case PG_TRUNCATE: take_truncate(&in, message); break;
     case PG_ORIGIN:
     case PG_TYPE: return true; /* Their contents are not needed. */
     default: return false;

@@ -39,6 +39,7 @@ struct pg_message {
     uint64_t time_us; /* Of the commit. */
     bool wants_reply;
     uint32_t relation;
+    struct span truncated;
     struct pg_tuple before, after; /* For PG_RELATION, `after` has the names of the columns. */
     uint32_t types[PG_COLUMNS_MAX];
 };
@@ -46,5 +47,7 @@ struct pg_message {
 /* Both return false for malformed input. pg_parse_copy() removes the escapes in place. */
 bool pg_parse_message(struct span bytes, struct pg_message *message);
 bool pg_parse_copy(char *line, size_t len, struct pg_tuple *tuple);
+/* Sets `relation` to the next table of a PG_TRUNCATE. Returns false after the last. */
+bool pg_next_truncated(struct pg_message *message);
 
 #endif

@@ -43,6 +43,8 @@ struct pg_table {
     size_t count;
     size_t key[PG_KEY_COLUMNS_MAX], key_count; /* Indexes of columns. */
     bool deferrable;
+    uint64_t fingerprint;
+    bool stale; /* The next snapshot reads it, so its changes until then are skipped. */
 };
 
 /* Starts as all zeros, except for `out`. */

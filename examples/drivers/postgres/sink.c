@@ -30,7 +30,7 @@ struct change {
 struct sink {
     struct driver *driver;
     PGconn *sql;
-    const char *schema, *prefix;
+    const char *conninfo, *schema, *prefix;
     struct text mark; /* The comment on the tables of this sink. */
     void *targets;    /* A tree of tsearch(). */
     size_t targets_count;
@@ -71,6 +71,17 @@ static bool has_rows(PGresult *result)
     return found;
 }
 
+static void create_in(struct sink *sink, const char *kind, const char *name)
+{
+    PGresult *result = PQexec(sink->sql, text_str(&sink->statement));
+    if (pg_state_is(result, "42501")) {
+        driver_fail(DRIVER_RETRY,
+                    "cannot create the sink's tables: %s; run GRANT CREATE ON %s \"%s\" TO \"%s\"",
+                    pg_error(sink->sql, result), kind, name, PQuser(sink->sql));
+    }
+    PQclear(pg_check(sink->sql, result));
+}
+
 /* Any peer chooses collection names, and a reset deletes rows. So the sink writes only to tables
  * that carry its mark, and marks only new and empty ones. */
 static void table_claim(struct sink *sink, const char *name, const PGresult *found)
@@ -102,7 +113,7 @@ static void table_claim(struct sink *sink, const char *name, const PGresult *fou
     }
     text_printf(sql, "COMMENT ON TABLE %s IS ", name);
     pg_add_quoted(sql, '\'', text_str(&sink->mark));
-    pg_run(sink->sql, text_str(sql));
+    create_in(sink, "SCHEMA", sink->schema);
 }
 
 static void table_prepare(struct sink *sink, struct target *target)
@@ -261,6 +272,19 @@ static void send_sql(struct sink *sink, const char *sql)
     must_send(sink, PQsendQueryParams(sink->sql, sql, 0, NULL, NULL, NULL, NULL, 0));
 }
 
+/* Creating a dropped table again would silently leave it with only the later rows. The error may also be a trigger's, and the pipeline has failed, so another connection finds out. */
+static void resync_if_dropped(struct sink *sink, const struct target *target)
+{
+    PGconn *other = pg_connect(sink->conninfo, false);
+    const bool dropped =
+        has_rows(pg_query(other, "SELECT WHERE to_regclass($1) IS NULL", target->name.data, NULL));
+    PQfinish(other);
+    if (dropped) {
+        text_add_str(&sink->driver->out, "{\"resync\":\"a table was dropped or renamed\"}\n");
+        driver_flush(sink->driver);
+    }
+}
+
 /* Writes changes between two statements, in one round trip. Returns NULL or the server's refusal.
  * libpq reads results while it waits to send, so the pipeline cannot deadlock. */
 static const char *write_changes(struct sink *sink, const char *first, const struct change *changes,
@@ -281,6 +305,9 @@ static const char *write_changes(struct sink *sink, const char *first, const str
     must_send(sink, PQpipelineSync(sink->sql));
     for (size_t i = 0; i < count + 2; i++) {
         PGresult *result = PQgetResult(sink->sql);
+        if (i > 0 && i <= count && (pg_state_is(result, "42P01") || pg_state_is(result, "3F000"))) {
+            resync_if_dropped(sink, changes[i - 1].target);
+        }
         if (is_refusal(result)) {
             refusal = pg_error(sink->sql, result);
         } else if (PQresultStatus(result) != PGRES_PIPELINE_ABORTED) {
@@ -399,9 +426,9 @@ static void take_event(struct sink *sink, const char *id, struct span data)
     text_add(&sink->changes, &change, sizeof change);
 }
 
-static void sink_connect(struct sink *sink, const char *conninfo)
+static void sink_connect(struct sink *sink)
 {
-    sink->sql = pg_connect(conninfo, false);
+    sink->sql = pg_connect(sink->conninfo, false);
     /* Users' triggers expect their search path, and an acknowledged batch must be durable. */
     pg_run(sink->sql, "RESET search_path; SELECT set_config('synchronous_commit', 'local', false) "
                       "WHERE current_setting('synchronous_commit') = 'off'");
@@ -410,14 +437,14 @@ static void sink_connect(struct sink *sink, const char *conninfo)
                            NULL))) {
         text_add_str(cleared(&sink->statement), "CREATE SCHEMA ");
         pg_add_quoted(&sink->statement, '"', sink->schema);
-        pg_run(sink->sql, text_str(&sink->statement));
+        create_in(sink, "DATABASE", PQdb(sink->sql));
     }
 }
 
 void pg_sink_run(struct driver *driver)
 {
     static struct sink sink;
-    const char *conninfo = pg_conninfo(driver);
+    sink.conninfo = pg_conninfo(driver);
     char id[EVENT_ID_BYTES] = "";
     struct span line;
     sink.driver = driver;
@@ -427,8 +454,8 @@ void pg_sink_run(struct driver *driver)
         driver_fail(DRIVER_FATAL, "schema must have 1 to 63 bytes, and table_prefix at most 32");
     }
     driver_settings_done(driver);
-    text_printf(&sink.mark, "meshsync sink %s of space %.16s", driver->name, driver->space);
-    sink_connect(&sink, conninfo);
+    text_printf(&sink.mark, PG_SINK_MARK, driver->name, driver->space);
+    sink_connect(&sink);
     driver_ready(driver);
     while (driver_read_line(driver, &line)) {
         if (!driver_is_flush(line)) {

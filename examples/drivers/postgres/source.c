@@ -1,12 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Starts the source: checks the position against the server and the replication slot, or creates
- * the slot and sends a snapshot. */
+/*
+ * Starts the source: checks the position against the server and the replication slot, or creates
+ * the slot and sends a snapshot.
+ *
+ * If tables change while the stream runs, a refresh reads only these. A temporary slot exports a
+ * snapshot, the stream brings the other tables up to its LSN, and then the stale ones are copied.
+ * The commits in between are partial and have no fingerprint, so an interruption causes a resync.
+ */
 #include "drivers/postgres/source.h"
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum {
+    SLOT_WAIT_MS = 2000,       /* A shorter wait for a snapshot is not reported. */
+    REFRESH_ATTEMPTS_MAX = 100 /* With their pauses, they outlast 20 s of continuous migrations. */
+};
 
 /* ---- Positions ---- */
 
@@ -33,11 +45,12 @@ uint64_t pg_position_lsn(struct span position, const char *member)
 void pg_source_commit(struct pg_source *source)
 {
     const struct pg_position *at = &source->position;
+    const bool partial = source->refresh_lsn != 0;
     text_printf(&source->driver->out,
                 "{\"commit\":{\"lsn\":\"" PG_LSN "\",\"last\":\"" PG_LSN "\",\"time\":\"%" PRIu64
-                "\",\"system\":\"%s\",\"schema\":\"%" PRIx64 "\"}}\n",
+                "\",\"system\":\"%s\",\"schema\":\"%" PRIx64 "\"}%s}\n",
                 PG_LSN_PARTS(at->lsn), PG_LSN_PARTS(at->last_lsn), at->last_time_us, source->system,
-                source->fingerprint);
+                partial ? 0 : source->fingerprint, partial ? ",\"partial\":true" : "");
 }
 
 static void source_close(struct pg_source *source)
@@ -171,28 +184,83 @@ static bool slot_check(struct pg_source *source)
     return at->last_time_us != 0 && confirmed <= at->last_lsn;
 }
 
-/* Replaces the slot, and begins a transaction that sees exactly the changes before it. */
-static void slot_create(struct pg_source *source)
+/* Reports the process that `connection` waits for, unless it is `reported`. Returns its id. */
+static long slot_report_wait(struct pg_source *source, const PGconn *connection, long reported)
+{
+    char pid[16];
+    (void)snprintf(pid, sizeof pid, "%d", PQbackendPID(connection));
+    PGresult *result =
+        pg_query(source->sql, "SELECT coalesce((pg_blocking_pids($1))[1], -1)", pid, NULL);
+    const long blocker = strtol(PQgetvalue(result, 0, 0), NULL, 10);
+    PQclear(result);
+    if (blocker > 0 && blocker != reported) {
+        text_printf(&source->driver->out,
+                    "{\"waiting\":\"a snapshot cannot begin until the transaction of PostgreSQL "
+                    "process %ld ends; see pg_stat_activity\"}\n",
+                    blocker);
+    } else if (blocker == 0 && blocker != reported) {
+        text_add_str(&source->driver->out, "{\"waiting\":\"a snapshot cannot begin until a "
+                                           "prepared transaction ends; see pg_prepared_xacts\"}\n");
+    }
+    (void)driver_flush_within(source->driver, 0);
+    return blocker;
+}
+
+/* Creates the source's slot, or on any other connection a temporary one. The server first waits for all open write transactions. */
+static PGresult *slot_create(struct pg_source *source, PGconn *connection)
+{
+    const bool temporary = connection != source->stream;
+    struct pollfd input = {PQsocket(connection), POLLIN, 0};
+    char name[48];
+    char sql[160];
+    (void)snprintf(name, sizeof name, "meshsync_%d TEMPORARY", PQbackendPID(connection));
+    (void)snprintf(sql, sizeof sql, "CREATE_REPLICATION_SLOT %s LOGICAL pgoutput EXPORT_SNAPSHOT",
+                   temporary ? name : source->slot);
+    if (PQsendQuery(connection, sql) != 1) {
+        pg_fail(connection, NULL);
+    }
+    for (long blocker = -1; PQconsumeInput(connection) == 1 && PQisBusy(connection) == 1;) {
+        if (temporary) {
+            pg_stream_keep_alive(source);
+        }
+        if (poll(&input, 1, SLOT_WAIT_MS) == 0) {
+            blocker = slot_report_wait(source, connection, blocker);
+        }
+    }
+    return PQgetResult(connection);
+}
+
+/* Begins a transaction that sees exactly the changes before a new slot, and returns their end. Frees the result of slot_create(). */
+static uint64_t slot_use_snapshot(struct pg_source *source, PGresult *result)
 {
     struct text sql = {0};
-    (void)slot_confirmed(source); /* It refuses a slot of another program. */
-    PQclear(pg_query(source->sql,
-                     "SELECT pg_drop_replication_slot(slot_name) "
-                     "FROM pg_replication_slots WHERE slot_name = $1",
-                     source->slot, NULL));
-    text_printf(&sql, "CREATE_REPLICATION_SLOT %s LOGICAL pgoutput EXPORT_SNAPSHOT", source->slot);
-    PGresult *result = pg_query(source->stream, text_str(&sql), NULL, NULL);
     if (PQgetisnull(result, 0, 2)) {
         driver_fail(DRIVER_RETRY, "the server exported no snapshot");
     }
-    source->position.lsn = source->position.last_lsn = lsn_parse(PQgetvalue(result, 0, 1));
-    sql.len = 0;
+    const uint64_t lsn = lsn_parse(PQgetvalue(result, 0, 1));
     text_add_str(&sql,
                  "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT ");
     pg_add_quoted(&sql, '\'', PQgetvalue(result, 0, 2));
     pg_run(source->sql, text_str(&sql));
     PQclear(result);
     text_fini(&sql);
+    return lsn;
+}
+
+static void slot_replace(struct pg_source *source)
+{
+    (void)slot_confirmed(source); /* It refuses a slot of another program. */
+    PQclear(pg_query(source->sql,
+                     "SELECT pg_drop_replication_slot(slot_name) "
+                     "FROM pg_replication_slots WHERE slot_name = $1",
+                     source->slot, NULL));
+    PGresult *slot = slot_create(source, source->stream);
+    if (pg_state_is(slot, "55000") && strstr(pg_error(source->stream, slot), "wal_level") != NULL) {
+        driver_fail(DRIVER_RETRY, "the server lacks logical decoding; run ALTER SYSTEM SET "
+                                  "wal_level = logical, and restart it");
+    }
+    source->position.lsn = source->position.last_lsn =
+        slot_use_snapshot(source, pg_check(source->stream, slot));
 }
 
 static void slot_start(struct pg_source *source)
@@ -214,13 +282,18 @@ static void slot_start(struct pg_source *source)
 /* ---- The snapshot ---- */
 
 /* Checks the role's rights. In a transaction, it also locks the tables against a rewrite, after
- * which they would look empty. LOCK TABLE would need more than rights on the published columns. */
-static void snapshot_open_tables(struct pg_source *source)
+ * which they would look empty. LOCK TABLE would need more than rights on the published columns. Returns false if a schema, table or column is gone or locked. */
+static bool snapshot_open_tables(struct pg_source *source)
 {
     struct text sql = {0};
-    for (struct pg_table *table = source->tables; table < source->tables + source->count; table++) {
+    bool found = true;
+    for (size_t i = 0; found && i < source->count; i++) {
+        struct pg_table *table = &source->tables[i];
         sql.len = 0;
-        text_printf(&sql, "%s LIMIT 0", text_str(&table->select));
+        /* Waiting here with other tables locked could make a migration fail with a deadlock. */
+        text_printf(&sql,
+                    "SET LOCAL lock_timeout = '100ms'; %s LIMIT 0; SET LOCAL lock_timeout = 0",
+                    text_str(&table->select));
         PGresult *result = PQexec(source->sql, text_str(&sql));
         if (pg_state_is(result, "42501")) {
             driver_fail(DRIVER_RETRY,
@@ -228,9 +301,12 @@ static void snapshot_open_tables(struct pg_source *source)
                         "the table has row-level security",
                         table->name, pg_error(source->sql, result));
         }
-        PQclear(pg_check(source->sql, result));
+        found = !pg_state_is(result, "3F000") && !pg_state_is(result, "42P01") &&
+                !pg_state_is(result, "42703") && !pg_state_is(result, "55P03");
+        PQclear(found ? pg_check(source->sql, result) : result);
     }
     text_fini(&sql);
+    return found;
 }
 
 static void declare_column(struct text *out, struct pg_column *column)
@@ -278,42 +354,119 @@ static void snapshot_copy(struct pg_source *source, struct pg_table *table)
     PQclear(pg_check(source->sql, PQgetResult(source->sql)));
 }
 
+/* Sends the stale tables, and ends the snapshot's transaction. */
 static void snapshot_send(struct pg_source *source)
 {
     struct text *out = &source->driver->out;
-    /* The stream ignores policies, so a snapshot that they would filter must fail. */
-    pg_run(source->sql, "SET row_security = off");
-    snapshot_open_tables(source); /* A role that lacks rights must leave no slot behind. */
-    slot_create(source);
-    snapshot_open_tables(source);
-    if (pg_catalog_changed(source)) {
-        driver_fail(DRIVER_RETRY, "the published tables changed while the snapshot began");
-    }
-    driver_ready(source->driver);
+    struct pg_table *const end = source->tables + source->count;
+    const char *comma = "";
     text_add_str(out, "{\"snapshot\":[");
-    for (size_t i = 0; i < source->count; i++) {
-        text_printf(out, "%s%s", i > 0 ? "," : "", text_str(&source->tables[i].collection));
+    for (struct pg_table *table = source->tables; table < end; table++) {
+        if (table->stale) {
+            text_printf(out, "%s%s", comma, text_str(&table->collection));
+            comma = ",";
+        }
     }
     text_add_str(out, "]}\n");
-    for (size_t i = 0; i < source->count; i++) {
-        snapshot_declare(out, &source->tables[i]);
+    for (struct pg_table *table = source->tables; table < end; table++) {
+        if (table->stale) {
+            snapshot_declare(out, table);
+        }
     }
-    for (size_t i = 0; i < source->count; i++) {
-        snapshot_copy(source, &source->tables[i]);
+    for (struct pg_table *table = source->tables; table < end; table++) {
+        if (table->stale) {
+            snapshot_copy(source, table);
+        }
     }
     pg_run(source->sql, "COMMIT");
     pg_source_commit(source);
     driver_flush(source->driver);
 }
 
+static void snapshot_all(struct pg_source *source)
+{
+    (void)snapshot_open_tables(source); /* A role that lacks rights must leave no slot behind. */
+    slot_replace(source);
+    if (!snapshot_open_tables(source) || pg_catalog_changed(source)) {
+        driver_fail(DRIVER_RETRY, "the published tables changed while the snapshot began");
+    }
+    driver_ready(source->driver);
+    snapshot_send(source);
+}
+
+/* ---- Refreshes ---- */
+
+/* Returns the LSN of a snapshot that agrees with the catalog, or 0 if that has changed again. */
+static uint64_t refresh_attempt(struct pg_source *source)
+{
+    pg_catalog_load(source);
+    PGconn *connection = pg_try_connect(source->conninfo, true);
+    PGresult *slot = PQstatus(connection) == CONNECTION_OK ? slot_create(source, connection) : NULL;
+    if (!pg_succeeded(slot)) {
+        driver_log("cannot read only the changed tables: %s", pg_error(connection, slot));
+        PQclear(slot);
+        PQfinish(connection);
+        pg_source_resync(source, "the published tables changed");
+    }
+    const uint64_t lsn = slot_use_snapshot(source, slot);
+    PQfinish(connection);
+    if (snapshot_open_tables(source) && !pg_catalog_changed(source)) {
+        return lsn;
+    }
+    pg_run(source->sql, "ROLLBACK; SELECT pg_sleep(0.2)");
+    return 0;
+}
+
+void pg_source_refresh(struct pg_source *source)
+{
+    if (source->refresh_lsn != 0) {
+        return;
+    }
+    for (int attempt = 1; (source->refresh_lsn = refresh_attempt(source)) == 0; attempt++) {
+        if (attempt == REFRESH_ATTEMPTS_MAX) {
+            pg_source_resync(source, "the published tables keep changing");
+        }
+    }
+    /* The rest of the open transaction may omit tables, so it could not be repeated. */
+    pg_source_commit(source);
+}
+
+/* The stream is closed meanwhile, because nothing would answer the server during a long copy. */
+static void refresh_finish(struct pg_source *source)
+{
+    size_t stale = 0;
+    for (size_t i = 0; i < source->count; i++) {
+        stale += source->tables[i].stale;
+    }
+    driver_log("the published tables changed; reading %zu of %zu", stale, source->count);
+    PQfinish(source->stream);
+    slot_lock(source);
+    source->position.lsn = source->refresh_lsn;
+    source->refresh_lsn = 0;
+    snapshot_send(source);
+    source->stream = pg_connect(source->conninfo, true);
+}
+
+/* Returns true if a refresh is due. */
+static bool source_follow(struct pg_source *source)
+{
+    for (size_t i = 0; i < source->count; i++) {
+        source->tables[i].stale = false;
+    }
+    slot_start(source);
+    /* The server skips a gap silently, and only now can nobody else advance the slot. */
+    return pg_stream_follow(source, slot_check(source));
+}
+
 void pg_source_run(struct driver *driver)
 {
     static struct pg_source source;
-    const char *conninfo = pg_conninfo(driver);
+    source.conninfo = pg_conninfo(driver);
     source.driver = driver;
     source.rows.out = &driver->out;
     source.publication = driver_require(driver, "publication");
     source.prefix = driver_get(driver, "collection_prefix", "");
+    source.exclude_tables = driver_get(driver, "exclude_tables", "");
     source.text_columns = driver_get(driver, "text_columns", "");
     source.float_columns = driver_get(driver, "float_columns", "");
     source.check_ms = driver_get_ms(driver, "schema_check", 60000);
@@ -322,23 +475,25 @@ void pg_source_run(struct driver *driver)
     }
     driver_settings_done(driver);
 
-    source.sql = pg_connect(conninfo, false);
+    source.sql = pg_connect(source.conninfo, false);
     if (PQserverVersion(source.sql) < 130000) {
         driver_fail(DRIVER_FATAL, "the server is too old; a source needs PostgreSQL 13 or later");
     }
-    source.stream = pg_connect(conninfo, true);
+    /* The stream ignores policies, so a snapshot that they would filter must fail. */
+    pg_run(source.sql, "SET row_security = off");
+    source.stream = pg_connect(source.conninfo, true);
     slot_name(&source);
     slot_lock(&source);
     pg_catalog_load(&source);
     if (driver->position.data == NULL) {
-        snapshot_send(&source);
+        snapshot_all(&source);
     } else {
         position_load(&source);
         (void)slot_check(&source);
         driver_ready(driver);
     }
-    slot_start(&source);
-    /* The server skips a gap silently, and only now can nobody else advance the slot. */
-    pg_stream_follow(&source, slot_check(&source));
+    while (source_follow(&source)) {
+        refresh_finish(&source);
+    }
     source_close(&source);
 }

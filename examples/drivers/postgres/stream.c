@@ -32,7 +32,6 @@ struct stream {
 };
 
 static const char restored[] = "the server was restored to an earlier state";
-static const char changed[] = "the published tables changed";
 
 static void send_status(struct stream *stream, uint64_t confirmed)
 {
@@ -49,11 +48,16 @@ static void send_status(struct stream *stream, uint64_t confirmed)
     }
 }
 
+void pg_stream_keep_alive(struct pg_source *source)
+{
+    send_status(&(struct stream){.source = source}, 0);
+}
+
 static void check_catalog(struct stream *stream)
 {
     stream->checked = pg_source_wal_end(stream->source);
-    if (pg_catalog_changed(stream->source)) {
-        pg_source_resync(stream->source, changed);
+    if (stream->source->refresh_lsn == 0 && pg_catalog_changed(stream->source)) {
+        pg_source_refresh(stream->source);
     }
     stream->check_due_ms = driver_now_ms() + stream->source->check_ms;
 }
@@ -106,12 +110,12 @@ static void on_commit(struct stream *stream, const struct pg_message *message)
 
 static void on_relation(struct stream *stream, const struct pg_message *message)
 {
-    const struct pg_table *table = pg_catalog_find(stream->source, message->relation);
     if (stream->commit_lsn >= stream->checked) {
         check_catalog(stream);
     }
-    if (table == NULL) {
-        return; /* A partition whose changes are published as its root's. */
+    struct pg_table *table = pg_catalog_find(stream->source, message->relation);
+    if (table == NULL || stream->commit_lsn < stream->source->position.lsn) {
+        return; /* No change that this message describes is sent to the node. */
     }
     /* The message describes the table as it was then, and the catalog as it is now. */
     bool same = table->count == message->after.count;
@@ -120,21 +124,31 @@ static void on_relation(struct stream *stream, const struct pg_message *message)
                message->types[i] == table->columns[i].type_oid;
     }
     if (!same) {
-        pg_source_resync(stream->source, changed);
+        table->stale = true;
+        pg_source_refresh(stream->source);
     }
 }
 
 static void on_change(struct stream *stream, struct pg_message *message)
 {
     struct pg_source *source = stream->source;
-    if (stream->skipping) {
+    struct pg_table *table = pg_catalog_find(source, message->relation);
+    const bool is_past = stream->commit_lsn < source->position.lsn;
+    const char *problem = NULL;
+    if (stream->skipping ||
+        (table == NULL && (is_past || pg_catalog_excludes(source, message->relation)))) {
         return;
     }
-    const struct pg_table *table = pg_catalog_find(source, message->relation);
-    const char *problem =
-        stream->commit_lsn < source->position.lsn ? restored
-        : table == NULL                           ? changed
-                        : pg_rows_change(&source->rows, table, &message->before, &message->after);
+    if (is_past) {
+        problem = restored;
+    } else if (table == NULL) {
+        pg_source_refresh(source); /* The table is gone again, or is not visible yet. */
+    } else if (message->kind == PG_TRUNCATE) {
+        table->stale = true;
+        pg_source_refresh(source);
+    } else if (!table->stale) {
+        problem = pg_rows_change(&source->rows, table, &message->before, &message->after);
+    }
     if (problem != NULL) {
         pg_source_resync(source, problem);
     }
@@ -167,7 +181,11 @@ static bool next_message(struct stream *stream)
     case PG_INSERT:
     case PG_UPDATE:
     case PG_DELETE: on_change(stream, message); break;
-    case PG_TRUNCATE: pg_source_resync(source, "a table was truncated");
+    case PG_TRUNCATE:
+        while (pg_next_truncated(message)) {
+            on_change(stream, message);
+        }
+        break;
     default: break;
     }
     PQfreemem(bytes);
@@ -244,7 +262,14 @@ static void exchange(struct stream *stream, bool needs_input)
     }
 }
 
-void pg_stream_follow(struct pg_source *source, bool replay)
+/* Returns whether all transactions that the refresh's snapshot sees have been sent. */
+static bool refresh_reached(const struct stream *stream)
+{
+    const uint64_t next = stream->commit_lsn != 0 ? stream->commit_lsn : stream->received;
+    return stream->source->refresh_lsn != 0 && next >= stream->source->refresh_lsn;
+}
+
+bool pg_stream_follow(struct pg_source *source, bool replay)
 {
     struct stream stream = {.source = source, .replay = replay};
     PGresult *result = pg_query(
@@ -258,8 +283,12 @@ void pg_stream_follow(struct pg_source *source, bool replay)
         read_acks(&stream);
         while (!needs_input && source->driver->out.len < PG_FLUSH_BYTES) {
             needs_input = !next_message(&stream);
+            if (refresh_reached(&stream)) {
+                return true;
+            }
         }
         run_timers(&stream);
         exchange(&stream, needs_input);
     }
+    return false;
 }
