@@ -22,7 +22,8 @@ struct broker {
     struct text key, unique, name, body, scratch, header_values[BROKER_HEADERS_MAX];
 };
 
-/* Reads the settings format, value, keep, collection and collections. Give `broker` static storage. */
+/* Reads the settings format, value, keep, collection and collections. Give `broker` static
+ * storage. */
 void broker_configure(struct broker *broker, struct driver *driver);
 
 /* A message that a source received. */

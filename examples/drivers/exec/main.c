@@ -129,7 +129,8 @@ static bool exec_keep_last(struct exec *exec)
     return arrived;
 }
 
-/* Runs the program once after a series of events. The last stays unacknowledged until then, so a crash cannot lose the run. */
+/* Runs the program once after a series of events. The last stays unacknowledged until then, so a
+ * crash cannot lose the run. */
 static void exec_debounce(struct exec *exec)
 {
     struct text *last = &exec->events;

@@ -94,7 +94,8 @@ static int64_t schedule_zone_offset_ms(int64_t unix_ms)
     return localtime_r(&seconds, &local) != NULL ? (int64_t)local.tm_gmtoff * 1000 : 0;
 }
 
-/* Returns the Unix time of a tick. As in RFC 5545, a local time that occurs twice or never takes the zone's offset from before the change. */
+/* Returns the Unix time of a tick. As in RFC 5545, a local time that occurs twice or never takes
+ * the zone's offset from before the change. */
 static int64_t schedule_tick_ms(const struct schedule *schedule, int64_t index)
 {
     const int64_t local_ms = index * schedule->every_ms + schedule->offset_ms;

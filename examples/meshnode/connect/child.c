@@ -57,7 +57,8 @@ static void child_close(int *fd)
     *fd = -1;
 }
 
-/* Returns the node's environment without the socket on which it reports to systemd. `node` replaces the entry for the node's directory, unless it is NULL. */
+/* Returns the node's environment without the socket on which it reports to systemd. `node`
+ * replaces the entry for the node's directory, unless it is NULL. */
 static char **child_environment(char *node)
 {
     size_t count = 0;

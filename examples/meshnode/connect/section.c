@@ -303,7 +303,8 @@ const struct connector_settings *connector_section_twin(const struct settings *s
     return NULL;
 }
 
-/* Two systems under one name are usually meant as a pipeline, which would carry nothing. A path says nothing about the system. */
+/* Two systems under one name are usually meant as a pipeline, which would carry nothing. A path
+ * says nothing about the system. */
 static void section_check_twin(struct settings *settings, const struct connector_settings *sink)
 {
     const struct connector_settings *source = connector_section_twin(settings, sink);
