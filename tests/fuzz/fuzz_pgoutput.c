@@ -17,6 +17,11 @@ static void convert(const struct pg_table *table, char *bytes, size_t len)
     struct text out = {0};
     struct pg_rows rows = {.out = &out};
     if (pg_parse_message((struct span){bytes, len}, &message)) {
+        for (size_t i = 0; message.kind == PG_TRUNCATE && pg_next_truncated(&message); i++) {
+            if (i > len / 4) {
+                abort();
+            }
+        }
         (void)pg_rows_change(&rows, table, &message.before, &message.after);
         pg_rows_commit(&rows);
     }

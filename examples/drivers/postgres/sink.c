@@ -272,7 +272,8 @@ static void send_sql(struct sink *sink, const char *sql)
     must_send(sink, PQsendQueryParams(sink->sql, sql, 0, NULL, NULL, NULL, NULL, 0));
 }
 
-/* Creating a dropped table again would silently leave it with only the later rows. The error may also be a trigger's, and the pipeline has failed, so another connection finds out. */
+/* Creating a dropped table again would silently leave it with only the later rows. The error may
+ * also be a trigger's, and the pipeline has failed, so another connection finds out. */
 static void resync_if_dropped(struct sink *sink, const struct target *target)
 {
     PGconn *other = pg_connect(sink->conninfo, false);

@@ -206,7 +206,8 @@ static long slot_report_wait(struct pg_source *source, const PGconn *connection,
     return blocker;
 }
 
-/* Creates the source's slot, or on any other connection a temporary one. The server first waits for all open write transactions. */
+/* Creates the source's slot, or on any other connection a temporary one. The server first waits for
+ * all open write transactions. */
 static PGresult *slot_create(struct pg_source *source, PGconn *connection)
 {
     const bool temporary = connection != source->stream;
@@ -230,7 +231,8 @@ static PGresult *slot_create(struct pg_source *source, PGconn *connection)
     return PQgetResult(connection);
 }
 
-/* Begins a transaction that sees exactly the changes before a new slot, and returns their end. Frees the result of slot_create(). */
+/* Begins a transaction that sees exactly the changes before a new slot, and returns their end.
+ * Frees the result of slot_create(). */
 static uint64_t slot_use_snapshot(struct pg_source *source, PGresult *result)
 {
     struct text sql = {0};
@@ -282,7 +284,8 @@ static void slot_start(struct pg_source *source)
 /* ---- The snapshot ---- */
 
 /* Checks the role's rights. In a transaction, it also locks the tables against a rewrite, after
- * which they would look empty. LOCK TABLE would need more than rights on the published columns. Returns false if a schema, table or column is gone or locked. */
+ * which they would look empty. LOCK TABLE would need more than rights on the published columns.
+ * Returns false if a schema, table or column is gone or locked. */
 static bool snapshot_open_tables(struct pg_source *source)
 {
     struct text sql = {0};

@@ -36,7 +36,8 @@ struct pg_source {
     struct pg_message message;
 };
 
-/* Reads the published tables, and fails if one cannot be captured. Those that are new or changed since the last call are stale. */
+/* Reads the published tables, and fails if one cannot be captured. Those that are new or changed
+ * since the last call are stale. */
 void pg_catalog_load(struct pg_source *source);
 bool pg_catalog_changed(struct pg_source *source);
 /* Returns NULL if the table is not captured. */
@@ -52,7 +53,8 @@ uint64_t pg_source_wal_end(struct pg_source *source);
 /* Begins a refresh, unless one has begun. This invalidates all pointers to tables. */
 void pg_source_refresh(struct pg_source *source);
 
-/* Follows the started stream. Returns true at refresh_lsn, and false when the node closes the input. With `replay`, the stream must begin with the last transaction of the position. */
+/* Follows the started stream. Returns true at refresh_lsn, and false when the node closes the
+ * input. With `replay`, the stream must begin with the last transaction of the position. */
 bool pg_stream_follow(struct pg_source *source, bool replay);
 /* Keeps the server from ending a stream that is not being read. */
 void pg_stream_keep_alive(struct pg_source *source);
