@@ -4,6 +4,7 @@ jobs that run in parallel."""
 
 import glob
 import os
+import shutil
 import subprocess
 import sys
 import zlib
@@ -84,7 +85,9 @@ TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
                    "unit/wire/test_vectors")
 # The tests of tests/connect. TSan cannot follow the threads of client libraries.
-CONNECT_ASAN = ()
+CONNECT_ASAN = ("test_kills", "test_source", "test_exec", "test_webhook")
+# These run thousands of commands, which start slowly under ASan, so only their drivers have it.
+CONNECT_ASAN_DRIVERS = ("test_kafka", "test_nats", "test_mqtt")
 CONNECT_TSAN = ()
 TSAN_ENGINE = ("meshnode", f"{BUILD}/tsan/meshnode-exec", f"{BUILD}/tsan/meshnode-schedule")
 
@@ -128,7 +131,7 @@ def stale_names():
     names = (*TRIES, *STRIDED, *DEEP, *TSAN_SAMPLE, *TSAN_LONG, *VALGRIND_SAMPLE, *SIM_LONG,
              *STARTED_FIRST, *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
              *("e2e/" + name for name in E2E_LONG),
-             *("connect/" + name for name in (*CONNECT_ASAN, *CONNECT_TSAN)))
+             *("connect/" + name for name in CONNECT_ASAN + CONNECT_ASAN_DRIVERS + CONNECT_TSAN))
     return sorted({name for name in names if name not in programs and not (
         name.endswith("/") and any(program.startswith(name) for program in programs))})
 
@@ -299,11 +302,22 @@ def operations(context):
             for path in sorted(glob.glob("tests/operate/test_*.py"))]
 
 
-def connectors(flavour, names=("test_*",), **env):
+def plain_node_with_drivers(flavour):
+    """A copy of the plain meshnode that finds the drivers of another build beside itself."""
+    folder = f"{BUILD}/{flavour}/plain-node"
+    shutil.rmtree(folder, ignore_errors=True)
+    os.makedirs(folder)
+    for program in glob.glob(f"{BUILD}/meshnode") + glob.glob(f"{BUILD}/{flavour}/meshnode-*"):
+        shutil.copy(program, folder)
+    return f"{folder}/meshnode"
+
+
+def connectors(flavour, names=("test_*",), drivers_only=False, **env):
     """Tests of tests/connect, with the meshnode and the drivers of a build."""
     def jobs(context):
         del context
-        program = os.path.join(BUILD, "" if flavour == "plain" else flavour, "meshnode")
+        program = (plain_node_with_drivers(flavour) if drivers_only else
+                   os.path.join(BUILD, "" if flavour == "plain" else flavour, "meshnode"))
         wrapper = tsan_wrapper() if flavour == "tsan" else ()
         return [Job(f"{flavour} {path[len('tests/'):-3]}", [*wrapper, sys.executable, path], 1800,
                     environment_of(flavour, PYTHONDONTWRITEBYTECODE=1, **env,
@@ -314,7 +328,8 @@ def connectors(flavour, names=("test_*",), **env):
 
 def connectors_sample(context):
     """Each test runs either plain or under ASan, so that no server starts twice."""
-    return [*without(connectors("plain"), CONNECT_ASAN)(context),
+    return [*connectors("asan", CONNECT_ASAN_DRIVERS, drivers_only=True)(context),
+            *without(connectors("plain"), CONNECT_ASAN + CONNECT_ASAN_DRIVERS)(context),
             *connectors("asan", CONNECT_ASAN)(context), *connectors("tsan", CONNECT_TSAN)(context)]
 
 
