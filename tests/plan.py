@@ -84,12 +84,13 @@ TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store
              "unit/api/test_guard", "unit/api/test_undo")
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
                    "unit/wire/test_vectors")
-# The tests of tests/connect. TSan cannot follow the threads of client libraries.
+# The tests of tests/connect.
 CONNECT_ASAN = ("test_kills", "test_source", "test_exec", "test_webhook")
 # These run thousands of commands, which start slowly under ASan, so only their drivers have it.
 CONNECT_ASAN_DRIVERS = ("test_kafka", "test_nats", "test_mqtt")
-CONNECT_TSAN = ()
-TSAN_ENGINE = ("meshnode", f"{BUILD}/tsan/meshnode-exec", f"{BUILD}/tsan/meshnode-schedule")
+# The cases of test_kills that run under TSan, which cannot follow client libraries.
+CONNECT_TSAN = ("exec", "schedule")
+TSAN_ENGINE = ("meshnode", *(f"{BUILD}/tsan/meshnode-{name}" for name in CONNECT_TSAN))
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
@@ -131,7 +132,7 @@ def stale_names():
     names = (*TRIES, *STRIDED, *DEEP, *TSAN_SAMPLE, *TSAN_LONG, *VALGRIND_SAMPLE, *SIM_LONG,
              *STARTED_FIRST, *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
              *("e2e/" + name for name in E2E_LONG),
-             *("connect/" + name for name in CONNECT_ASAN + CONNECT_ASAN_DRIVERS + CONNECT_TSAN))
+             *("connect/" + name for name in CONNECT_ASAN + CONNECT_ASAN_DRIVERS))
     return sorted({name for name in names if name not in programs and not (
         name.endswith("/") and any(program.startswith(name) for program in programs))})
 
@@ -312,14 +313,15 @@ def plain_node_with_drivers(flavour):
     return f"{folder}/meshnode"
 
 
-def connectors(flavour, names=("test_*",), drivers_only=False, **env):
+def connectors(flavour, names=("test_*",), cases=(), drivers_only=False, **env):
     """Tests of tests/connect, with the meshnode and the drivers of a build."""
     def jobs(context):
         del context
         program = (plain_node_with_drivers(flavour) if drivers_only else
                    os.path.join(BUILD, "" if flavour == "plain" else flavour, "meshnode"))
         wrapper = tsan_wrapper() if flavour == "tsan" else ()
-        return [Job(f"{flavour} {path[len('tests/'):-3]}", [*wrapper, sys.executable, path], 1800,
+        return [Job(f"{flavour} {path[len('tests/'):-3]}",
+                    [*wrapper, sys.executable, path, *cases], 1800,
                     environment_of(flavour, PYTHONDONTWRITEBYTECODE=1, **env,
                                    MESHNODE=os.path.abspath(program)))
                 for name in names for path in sorted(glob.glob(f"tests/connect/{name}.py"))]
@@ -330,7 +332,8 @@ def connectors_sample(context):
     """Each test runs either plain or under ASan, so that no server starts twice."""
     return [*connectors("asan", CONNECT_ASAN_DRIVERS, drivers_only=True)(context),
             *without(connectors("plain"), CONNECT_ASAN + CONNECT_ASAN_DRIVERS)(context),
-            *connectors("asan", CONNECT_ASAN)(context), *connectors("tsan", CONNECT_TSAN)(context)]
+            *connectors("asan", CONNECT_ASAN)(context),
+            *connectors("tsan", ("test_kills",), CONNECT_TSAN)(context)]
 
 
 def end_to_end_long(context):
