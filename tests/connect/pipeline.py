@@ -62,7 +62,7 @@ def check_tables(checks, postgres, edge):
     name = os.path.basename(edge.folder)
     for table, key in TABLES.items():
         wanted = {str(row.pop(key)): row for row in postgres.rows(f"table {table}", "bank")}
-        checks.that(wait(lambda table=table, wanted=wanted: wanted == edge.values(table, "bank"), 2),
+        checks.that(wait(lambda table=table, rows=wanted: rows == edge.values(table, "bank"), 2),
                     f"{name} has {table}")
     # The only branch takes part in every transaction, and pgbench logs the amounts.
     balances = [line["value"]["bbalance"] for line in history(edge, "pgbench_branches", "bank")]
