@@ -99,7 +99,8 @@ static void endpoint_add_secret(struct endpoint *endpoint, const char *line, uns
     if (sodium_base642bin(key, sizeof key, line, strlen(line), NULL, &len, NULL, variant) != 0 ||
         len < KEY_BYTES_MIN) {
         driver_fail(DRIVER_FATAL,
-                    "secret_file: line %u must be whsec_ followed by 24 to 64 bytes in base64",
+                    "secret_file: line %u must be whsec_ followed by 24 to 64 bytes in base64, "
+                    "without a line break",
                     number);
     }
     if (endpoint->secrets_count == ENDPOINT_SECRETS_MAX) {
