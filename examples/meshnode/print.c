@@ -39,7 +39,8 @@ void print_value(struct cli_context *ctx, const meshsync_value *value)
         return;
     }
     const char *type = NULL;
-    json_t *json = value->type == MESHSYNC_VALUE_MSGPACK ? json_of_msgpack(value->bytes) : NULL;
+    json_t *json =
+        value->type == MESHSYNC_VALUE_MSGPACK ? json_of_msgpack(value->bytes, TIMES_AS_EXT) : NULL;
     json = json != NULL ? json : json_of_value(value, &type);
     char *text = NULL;
     if (json_is_text(json)) {

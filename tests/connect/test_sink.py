@@ -104,6 +104,20 @@ def values(checks, place):
     stop(node)
 
 
+def timestamps(checks, place):
+    node, tap = started(place, "timestamps")
+    times = {"1v9pVbkA": "2026-01-01T00:00:00Z", "1_8AD0JAaVW5AA": "2026-01-01T00:00:00.000250Z",
+             "xwz_AAAAAf__________": "1969-12-31T23:59:59.000000001Z",
+             "xwz_AAAAAAAAAQAAAAAA": {"ext": -1, "b64": "AAAAAAAAAQAAAAAA"}}
+    txn(node, [put(packed, {"b64": packed}, type="msgpack") for packed in times])
+    tap.drain()
+    checks.equal({key: current["unpacked"] for key, current in tap.table("c").items()}, times,
+                 "each size of timestamp is text, unless its year is out of range")
+    checks.equal(node.must("get", "s", "c", "1v9pVbkA").one()["unpacked"],
+                 {"ext": -1, "b64": "aVW5AA"}, "get keeps its form")
+    stop(node)
+
+
 def large_values(checks, place):
     node, tap = started(place, "large")
     txn(node, [put("k", "\1" * 800_000)])
@@ -505,7 +519,7 @@ def test(checks):
                               three_writers, stalled, revocation, installed_snapshot, values,
                               large_values, window, start_now, filters, interrupted_reset, gaps,
                               expiry_undo_erasure, loops, rejects, node_events, saved_cursors,
-                              revocation_ahead], place, workers=6)
+                              revocation_ahead, timestamps], place, workers=6)
 
 
 main(test)

@@ -122,8 +122,9 @@ bool reading_set_entry(struct reading *reading, const char *collection, json_t *
      * before reading the siblings. */
     const bool conflict = entry->siblings_count > 1;
     json_t *context = json_of_b64(entry->context.data, entry->context.len);
-    json_t *unpacked =
-        entry->value.type == MESHSYNC_VALUE_MSGPACK ? json_of_msgpack(entry->value.bytes) : NULL;
+    json_t *unpacked = entry->value.type == MESHSYNC_VALUE_MSGPACK
+                           ? json_of_msgpack(entry->value.bytes, TIMES_AS_EXT)
+                           : NULL;
     bool good = json_set_value(line, &entry->value) &&
                 (unpacked == NULL || json_put(line, "unpacked", unpacked)) &&
                 reading_set_expiry(reading, line) &&

@@ -127,7 +127,8 @@ static json_t *value_of_field(const meshsync_value *value)
                    : NULL;
         return json != NULL ? json : json_of_bytes(value->bytes);
     }
-    json = value->type == MESHSYNC_VALUE_MSGPACK ? json_of_msgpack(value->bytes) : NULL;
+    json =
+        value->type == MESHSYNC_VALUE_MSGPACK ? json_of_msgpack(value->bytes, TIMES_AS_TEXT) : NULL;
     return json != NULL ? json : json_of_value(value, &type);
 }
 
@@ -341,7 +342,7 @@ static meshsync_status value_add_entry(struct sink_values *values, const meshsyn
         status = status == MESHSYNC_OK && values->inexact ? value_add_fields(values, path) : status;
     } else {
         json_t *unpacked = entry->value.type == MESHSYNC_VALUE_MSGPACK
-                               ? json_of_msgpack(entry->value.bytes)
+                               ? json_of_msgpack(entry->value.bytes, TIMES_AS_TEXT)
                                : NULL;
         sink_add_value(out, &entry->value);
         if (unpacked != NULL) {

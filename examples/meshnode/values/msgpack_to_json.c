@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Converts MessagePack values to JSON, for display and for programs without a MessagePack decoder,
  * such as shell scripts. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "values/values.h"
 
 /* The library rejects values that are nested deeper than UNPACK_DEPTH_MAX. */
-enum { UNPACK_DEPTH_MAX = 64, UNPACK_EXT_ARRAY = 5 };
+enum { UNPACK_DEPTH_MAX = 64, UNPACK_EXT_ARRAY = 5, UNPACK_EXT_TIME = 0xff };
 
 struct unpack_level {
     json_t *into; /* The container being filled; owned by its parent. */
@@ -51,18 +53,50 @@ static json_t *unpack_data(meshsync_bytes *left, uint64_t len, bool text)
     return data == NULL ? NULL : text ? json_of_bytes(bytes) : json_b64_object(bytes);
 }
 
+/* Returns RFC 3339 text, or NULL if the timestamp is malformed or outside the years 1 to 9999. */
+static json_t *unpack_time(meshsync_bytes data)
+{
+    enum { SECONDS_BITS = 34, NS_PER_SECOND = 1000000000 };
+    const size_t len = data.len;
+    uint64_t ns = 0;
+    uint64_t seconds = 0;
+    struct tm utc;
+    char fraction[16] = "";
+    if ((len == 12 && !unpack_number(&data, 2, &ns)) ||
+        !unpack_number(&data, len == 4 ? 2 : 3, &seconds) || data.len != 0) {
+        return NULL;
+    }
+    if (len == 8) {
+        ns = seconds >> SECONDS_BITS;
+        seconds -= ns << SECONDS_BITS;
+    }
+    if (ns >= NS_PER_SECOND || gmtime_r(&(time_t){(time_t)seconds}, &utc) == NULL ||
+        utc.tm_year < 1 - 1900 || utc.tm_year > 9999 - 1900) {
+        return NULL;
+    }
+    if (ns > 0) {
+        (void)snprintf(fraction, sizeof fraction, ".%09u", (unsigned)ns);
+        fraction[ns % 1000 == 0 ? 7 : 10] = '\0';
+    }
+    return json_sprintf("%04d-%02d-%02dT%02d:%02d:%02d%sZ", utc.tm_year + 1900, utc.tm_mon + 1,
+                        utc.tm_mday, utc.tm_hour, utc.tm_min, utc.tm_sec, fraction);
+}
+
 /* Converts a MessagePack extension value to JSON. A numeric array gets its usual JSON form. Any
- * other type, such as a timestamp, becomes {"ext":type,"b64":data}. */
-static json_t *unpack_ext(meshsync_bytes *left, uint64_t len)
+ * other type becomes {"ext":type,"b64":data}, unless `times` asks for text. */
+static json_t *unpack_ext(meshsync_bytes *left, uint64_t len, enum msgpack_times times)
 {
     const uint8_t *type = unpack_take(left, 1);
-    if (type != NULL && *type == UNPACK_EXT_ARRAY && len <= left->len) {
+    if (type != NULL && len <= left->len) {
         const meshsync_value value = {.type = MESHSYNC_VALUE_ARRAY,
                                       .bytes = {left->data, (size_t)len}};
-        json_t *array = json_of_array(&value);
-        if (array != NULL) {
+        json_t *decoded = *type == UNPACK_EXT_ARRAY ? json_of_array(&value)
+                          : *type == UNPACK_EXT_TIME && times == TIMES_AS_TEXT
+                              ? unpack_time(value.bytes)
+                              : NULL;
+        if (decoded != NULL) {
             (void)unpack_take(left, len);
-            return array;
+            return decoded;
         }
     }
     json_t *json = type == NULL ? NULL : unpack_data(left, len, false);
@@ -73,7 +107,7 @@ static json_t *unpack_ext(meshsync_bytes *left, uint64_t len)
     return json;
 }
 
-static json_t *unpack_scalar(meshsync_bytes *left, int byte)
+static json_t *unpack_scalar(meshsync_bytes *left, int byte, enum msgpack_times times)
 {
     uint64_t number = 0;
     const char *type = NULL;
@@ -93,10 +127,10 @@ static json_t *unpack_scalar(meshsync_bytes *left, int byte)
         return unpack_data(left, number, false);
     }
     if (byte >= 0xc7 && byte <= 0xc9 && unpack_number(left, byte - 0xc7, &number)) {
-        return unpack_ext(left, number);
+        return unpack_ext(left, number, times);
     }
     if (byte >= 0xd4 && byte <= 0xd8) {
-        return unpack_ext(left, (uint64_t)1 << (byte - 0xd4));
+        return unpack_ext(left, (uint64_t)1 << (byte - 0xd4), times);
     }
     if (byte >= 0xd9 && byte <= 0xdb && unpack_number(left, byte - 0xd9, &number)) {
         return unpack_data(left, number, true);
@@ -107,7 +141,7 @@ static json_t *unpack_scalar(meshsync_bytes *left, int byte)
 }
 
 /* Reads one scalar, or the header of an array or map. The result's json is NULL on failure. */
-static struct unpack_item unpack_item(meshsync_bytes *left)
+static struct unpack_item unpack_item(meshsync_bytes *left, enum msgpack_times times)
 {
     struct unpack_item item = {.json = NULL};
     const uint8_t *first = unpack_take(left, 1);
@@ -122,7 +156,7 @@ static struct unpack_item unpack_item(meshsync_bytes *left)
         item.count = many ? item.count : (uint64_t)(byte & 15);
         item.json = item.count > left->len ? NULL : item.map ? json_object() : json_array();
     } else {
-        item.json = unpack_scalar(left, byte);
+        item.json = unpack_scalar(left, byte, times);
     }
     return item;
 }
@@ -142,15 +176,16 @@ static bool unpack_into(struct unpack_level *level, const json_t *name, json_t *
     return json_object_set_new(level->into, text, json) == 0;
 }
 
-json_t *json_of_msgpack(meshsync_bytes bytes)
+json_t *json_of_msgpack(meshsync_bytes bytes, enum msgpack_times times)
 {
     struct unpack_level levels[UNPACK_DEPTH_MAX];
     size_t depth = 0;
     json_t *root = NULL;
     bool good = true;
     do {
-        json_t *name = depth > 0 && levels[depth - 1].map ? unpack_item(&bytes).json : NULL;
-        const struct unpack_item item = unpack_item(&bytes);
+        json_t *name =
+            depth > 0 && levels[depth - 1].map ? unpack_item(&bytes, TIMES_AS_EXT).json : NULL;
+        const struct unpack_item item = unpack_item(&bytes, times);
         good = item.json != NULL && (item.count == 0 || depth < UNPACK_DEPTH_MAX);
         if (depth == 0) {
             root = item.json;

@@ -25,9 +25,11 @@ bool base64_parse(const char *text, size_t text_len, uint8_t **data, size_t *len
 /* The json_of functions return a new reference, or NULL if out of memory. */
 json_t *json_of_bytes(meshsync_bytes bytes); /* A string if valid UTF-8, otherwise {"b64":...}. */
 json_t *json_b64_object(meshsync_bytes bytes);
+/* Commands keep the form of timestamps that earlier releases printed. */
+enum msgpack_times { TIMES_AS_EXT, TIMES_AS_TEXT };
 /* Decodes MessagePack, using {"b64":...} for binary data and {"ext":...,"b64":...} for extensions.
  * Also returns NULL if the value has no JSON form. */
-json_t *json_of_msgpack(meshsync_bytes bytes);
+json_t *json_of_msgpack(meshsync_bytes bytes, enum msgpack_times times);
 json_t *json_of_b64(const void *data, size_t len); /* A plain base64url string. */
 json_t *json_of_hex(const uint8_t *data, size_t len);
 json_t *json_of_u64(uint64_t number); /* A string if the number exceeds 2^53. */
