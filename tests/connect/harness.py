@@ -157,7 +157,7 @@ class Node(support.Node):
 
     def must(self, *words, **more):
         """Like json(), but the command must succeed."""
-        answer = self.json(*words, **more)
+        answer = self.json(*words, **{"seconds": WAIT_SECONDS, **more})
         if answer.code != 0:
             raise RuntimeError(f"meshnode {words}: {answer}")
         return answer

@@ -506,9 +506,10 @@ def pgbench(checks, server):
             sum(row[column] for row in rows(f"pgbench_{name}")) for name, column in (
                 ("accounts", "abalance"), ("tellers", "tbalance"), ("branches", "bbalance"),
                 ("history", "delta")))
-        return len(set(sums.values()) - {()}) >= (30 if SOAK else 3)
+        return len(set(sums.values()) - {()})
 
-    checks.that(wait(balances) and max(map(len, sums.values())) == 1, "balances add up", sums)
+    sampled = all(wait(lambda n=n: balances() > n) for n in range(30 if SOAK else 3))
+    checks.that(sampled and max(map(len, sums.values())) == 1, "balances add up", sums)
     load.kill()
     load.wait()
     db.expect(checks, lambda: len(node.values("pgbench_history"))

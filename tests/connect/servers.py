@@ -9,7 +9,7 @@ import shutil
 import signal
 import subprocess
 
-from harness import WAIT_SECONDS, Server, clients, free_port, installed, jars
+from harness import WAIT_SECONDS, Server, clients, free_port, installed, jars, wait
 
 
 def output(argv, data=None, **options):
@@ -133,6 +133,13 @@ class Kafka(Server):
         admin = self.admin()
         from confluent_kafka.admin import NewTopic
         admin.create_topics([NewTopic(name, partitions, 1, config=dict(config))])[name].result()
+
+        def served():  # The controller answers before the broker has the partitions.
+            argv = ["kcat", "-b", self.address, "-C", "-t", name, "-eq",
+                    "-X", "fetch.wait.max.ms=10"]
+            return subprocess.run(argv, capture_output=True, timeout=WAIT_SECONDS).returncode == 0
+        if not wait(served):
+            raise RuntimeError(f"Kafka does not serve the new topic {name}")
         return name
 
     def messages(self, topic):

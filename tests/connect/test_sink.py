@@ -454,6 +454,7 @@ def three_writers(checks, place):
     for _ in range(30 if SOAK else 2):
         for node in nodes:
             node.kill()
+            txn(node, [put("offline", draw.random())])  # No later write resolves this conflict.
         write()
         for tap in taps:
             tap.start()
