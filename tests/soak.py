@@ -19,7 +19,8 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import plan  # noqa: E402  (in this directory)
 import run  # noqa: E402
 
-# The duration and test sizes of a full round, which takes about ten minutes on two cores.
+# The test sizes of a full round, which takes about half an hour on two cores. They shrink if less
+# than ROUND_SECONDS is left.
 ROUND_SECONDS = 600
 ROUND = {"swarm": 60, "kills": 100, "seconds": 14, "deep_seconds": 60, "fuzz_seconds": 30}
 ROUND_SEEDS = 1000000  # More seeds than any round uses.
