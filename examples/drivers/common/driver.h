@@ -57,6 +57,8 @@ int64_t driver_get_ms(struct driver *driver, const char *key, int64_t fallback_m
 int driver_get_choice(struct driver *driver, const char *key, const char *choices);
 /* Returns the path of a readable file, or NULL if the key is not set. */
 const char *driver_get_path(struct driver *driver, const char *key);
+/* Returns the path of cert_file, and sets *key to that of key_file. Both or neither are NULL. */
+const char *driver_get_certificate(struct driver *driver, const char **key);
 /* Returns the file's text without final line breaks, or NULL if the key is not set. The caller may
  * free it. */
 char *driver_get_secret(struct driver *driver, const char *key);

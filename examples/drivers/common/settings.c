@@ -196,3 +196,13 @@ void driver_settings_done(struct driver *driver)
         _exit(0);
     }
 }
+
+const char *driver_get_certificate(struct driver *driver, const char **key)
+{
+    const char *cert = driver_get_path(driver, "cert_file");
+    *key = driver_get_path(driver, "key_file");
+    if ((cert == NULL) != (*key == NULL)) {
+        driver_fail(DRIVER_FATAL, "cert_file and key_file must be set together");
+    }
+    return cert;
+}

@@ -114,11 +114,8 @@ static void check_option(int code, const char *key)
 static void set_tls(struct mosquitto *client, struct driver *driver, bool tls)
 {
     const char *ca = driver_get_path(driver, "ca_file");
-    const char *cert = driver_get_path(driver, "cert_file");
-    const char *key = driver_get_path(driver, "key_file");
-    if ((cert == NULL) != (key == NULL)) {
-        driver_fail(DRIVER_FATAL, "cert_file and key_file must be set together");
-    }
+    const char *key = NULL;
+    const char *cert = driver_get_certificate(driver, &key);
     if (tls) {
         /* libmosquitto takes a client certificate only with a CA file or directory. */
         check_option(

@@ -102,11 +102,8 @@ static bool set_servers(natsOptions *options, const char *urls)
 static void set_tls(natsOptions *options, struct driver *driver, bool tls)
 {
     const char *ca = driver_get_path(driver, "ca_file");
-    const char *cert = driver_get_path(driver, "cert_file");
-    const char *key = driver_get_path(driver, "key_file");
-    if ((cert == NULL) != (key == NULL)) {
-        driver_fail(DRIVER_FATAL, "cert_file and key_file must be set together");
-    }
+    const char *key = NULL;
+    const char *cert = driver_get_certificate(driver, &key);
     if (tls) {
         check_option(natsOptions_SetSecure(options, true), "url");
     } else if (ca != NULL || cert != NULL) {

@@ -67,11 +67,8 @@ static bool endpoint_set_url(struct endpoint *endpoint, struct driver *driver)
 static void endpoint_set_tls(struct endpoint *endpoint, struct driver *driver, bool tls)
 {
     const char *ca = driver_get_path(driver, "ca_file");
-    const char *cert = driver_get_path(driver, "cert_file");
-    const char *key = driver_get_path(driver, "key_file");
-    if ((cert == NULL) != (key == NULL)) {
-        driver_fail(DRIVER_FATAL, "cert_file and key_file must be set together");
-    }
+    const char *key = NULL;
+    const char *cert = driver_get_certificate(driver, &key);
     if (!tls && (ca != NULL || cert != NULL)) {
         driver_fail(DRIVER_FATAL, "ca_file and cert_file need a url that starts with https://");
     }
