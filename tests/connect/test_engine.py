@@ -108,12 +108,12 @@ def processes(checks, place):
     node = place.node("processes")
     node.within = ["sh", "-c", 'exec 7</dev/null; exec "$@"', "sh"]
     stubborn = f"""trap '' TERM; sleep 600 & echo $! >>"$0.children"\n{READY}wait"""
-    sleeper = scripted(place, "source", "sleeper", READY + "exec sleep 600", Hosts="a, b",
-                       **{"kafka.Odd-Key": "1", "key-file": "sleeper.sh"})
-    node.configure(sleeper, scripted(place, "sink", "stubborn", stubborn)).start()
-    pid = node.wait_state("sleeper", "running")["pid"]
-    checks.equal(logged(place, "sleeper.sh.hello")[0]["settings"],
-                 {"hosts": "a, b", "kafka.Odd-Key": "1", "key_file": place.path("sleeper.sh")},
+    passive = scripted(place, "source", "passive", READY + "exec sleep 600", Hosts="a, b",
+                       **{"kafka.Odd-Key": "1", "key-file": "passive.sh"})
+    node.configure(passive, scripted(place, "sink", "stubborn", stubborn)).start()
+    pid = node.wait_state("passive", "running")["pid"]
+    checks.equal(logged(place, "passive.sh.hello")[0]["settings"],
+                 {"hosts": "a, b", "kafka.Odd-Key": "1", "key_file": place.path("passive.sh")},
                  "the driver's settings")
     checks.that(wait(lambda: sorted(os.listdir(f"/proc/{pid}/fd")) == list("012")), "descriptors")
     masks = re.findall(r"Sig(?:Blk|Ign):\s(\w+)", Path(f"/proc/{pid}/status").read_text())
@@ -121,9 +121,9 @@ def processes(checks, place):
     pids = [node.wait_state("stubborn", "running")["pid"], *logged(place, "stubborn.sh.children")]
     checks.equal(node.stop(), 0, "a driver that ignores SIGTERM cannot hold up the node")
     checks.that(wait(lambda: all(map(gone, pids))), "its whole group ends")
-    checks.equal(node.connector("sleeper")["state"], "stopped", "a stopped node lists connectors")
-    checks.equal(node.run("connector", "restart", "sleeper").code, 3, "but cannot restart them")
-    pid = node.configure(sleeper).start().wait_state("sleeper", "running")["pid"]
+    checks.equal(node.connector("passive")["state"], "stopped", "a stopped node lists connectors")
+    checks.equal(node.run("connector", "restart", "passive").code, 3, "but cannot restart them")
+    pid = node.configure(passive).start().wait_state("passive", "running")["pid"]
     node.kill()
     checks.that(wait(lambda: gone(pid)), "a driver dies with its node")
 

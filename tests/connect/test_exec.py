@@ -116,12 +116,12 @@ def ignored_input(checks, place):
 
 def timeout(checks, place):
     node = trigger(place, "slow", """
-        test -s sleepers && exit 0
+        test -s hung.pid && exit 0
         trap '' TERM
-        sleep 600 & echo $! >> sleepers
+        sleep 600 & echo $! >> hung.pid
         wait""", timeout="1s")
     txn(node, [put("k", 1)])
-    checks.that(wait(lambda: lines(place, "sleepers") and has_ended(lines(place, "sleepers")[0])
+    checks.that(wait(lambda: lines(place, "hung.pid") and has_ended(lines(place, "hung.pid")[0])
                      and "timed out" in Path(node.log).read_text()), "a timeout ends the group")
     checks.that(processed(node, 1) and not node.dead_letters("x"), "and the event is tried again")
 

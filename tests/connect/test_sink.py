@@ -256,7 +256,7 @@ def gaps(checks, place):
 def installed_snapshot(checks, place):
     other = place.node("signer")
     txn(other, [put(key, 1) for key in "ab"])
-    tap = Tap(node := place.node("sleeper", space=None).join(other.start()))
+    tap = Tap(node := place.node("offline", space=None).join(other.start()))
     tap.start().until(key="b")
     tap.drain()
     converged([node, other], "s", WAIT_SECONDS)
