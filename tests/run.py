@@ -101,7 +101,8 @@ def tail(path):
     # Cases that passed must not push an early failure out of view.
     lines = [line for line, after in zip(lines, [*lines[1:], ""], strict=False)
              if not line.startswith(CASE_PASSED) and not after.startswith(CASE_PASSED)]
-    return lines[-TAIL_LINES:]
+    earlier = [line for line in lines[:-TAIL_LINES] if line.startswith("FAILED")]
+    return earlier[:REPEATED_FAILURES] + lines[-TAIL_LINES:]
 
 
 def figures(path):

@@ -415,7 +415,13 @@ def tokens(scene):
     page.get_by_label("Space", exact=True).select_option("other")
     scene.shows("This is the only node")
     brief = do(scene.amber, "token", "create", "brief", "--role", "read", "--expires", "1s")
-    page.goto(f"{scene.origin}/#token={brief['token']}")
+    # The link is opened just before a frame is drawn, so the hashchange event comes second.
+    page.evaluate("""async (token) => {
+        const {session} = await import("./ui/api.js");
+        await new Promise(requestAnimationFrame);
+        requestAnimationFrame(() => { location.hash = `#token=${token}`; });
+        session.redraw();
+    }""", brief["token"])
     scene.shows("The token has expired")
     scene.inspect("expired")
     scene.go("data?space=lab&collection=notes&key=plan")

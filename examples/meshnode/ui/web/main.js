@@ -206,6 +206,11 @@ function anchorRow() {
 let returnTo = "";
 
 function draw() {
+  // A frame can precede the hashchange event, and pin() would then overwrite the token.
+  if (location.hash.startsWith("#token=")) {
+    signIn(location.hash.slice("#token=".length));
+    history.replaceState(null, "", "#/overview"); // Bookmarks must not contain the token.
+  }
   const focused = document.activeElement;
   const row = anchorRow();
   const rowTop = row?.getBoundingClientRect().top ?? 0;
@@ -240,10 +245,6 @@ session.redraw = () => {
 
 let place = { view: "", key: "" };
 function navigate() {
-  if (location.hash.startsWith("#token=")) {
-    signIn(location.hash.slice("#token=".length));
-    history.replaceState(null, "", "#/overview"); // Bookmarks must not contain the token.
-  }
   const { view, params } = route();
   const before = place;
   place = { view: view.name, key: params.key === undefined ? "" : `key-${encode(params.key)}` };
