@@ -161,6 +161,14 @@ enum cli_option {
     CLI_OPT_CHANGES,
     CLI_OPT_ALLOW_GAPS,
     CLI_OPT_AUDIT_MAX,
+    CLI_OPT_ENCRYPT,
+    CLI_OPT_COST,
+    CLI_OPT_NEW_SECRET_FILE,
+    CLI_OPT_NEW_SECRET_COMMAND,
+    CLI_OPT_OLD_SECRET_FILE,
+    CLI_OPT_CONVERT,
+    CLI_OPT_SECRET_FILE,
+    CLI_OPT_SECRET_COMMAND,
     CLI_OPT_COUNT
 };
 
@@ -276,13 +284,14 @@ bool cli_given(const struct cli_args *args, enum cli_option option);
 const char *cli_text_at(const struct cli_args *args, enum cli_option option, int index);
 /* Returns the bytes of an argument that is a key or a value. NULL gives no bytes. */
 meshsync_bytes cli_bytes(const struct cli_args *args, const char *text);
-/* Serializes the command line for a running node as zero-terminated words, omitting --dir. The
- * caller frees *words. Returns false if out of memory. */
+/* Serializes the command line for a running node as zero-terminated words, omitting --dir and the
+ * source of the secret. The caller frees *words. Returns false if out of memory. */
 bool cli_words(const struct cli_command *command, const struct cli_args *args, char **words,
                size_t *len);
 /* Returns the option's long name without the dashes. */
 const char *cli_option_name(enum cli_option option);
-/* Returns true if the command takes the option. All take -d, --json and --help. */
+/* Returns true if the command takes the option. All take -d, --json and --help, and those that
+ * use a node take --secret-file and --secret-command. */
 bool cli_accepts(const struct cli_command *command, enum cli_option option);
 /* Returns true if the option takes exactly one value. */
 bool cli_option_is_single(enum cli_option option);

@@ -23,6 +23,12 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv);
 int cmd_repair(struct cli_context *ctx, int argc, char **argv);
 int cmd_restore(struct cli_context *ctx, int argc, char **argv);
 
+/* Key protection and encryption at rest. */
+int cmd_key_status(struct cli_context *ctx, int argc, char **argv);
+int cmd_key_protect(struct cli_context *ctx, int argc, char **argv);
+int cmd_key_unprotect(struct cli_context *ctx, int argc, char **argv);
+int cmd_encrypt(struct cli_context *ctx, int argc, char **argv);
+
 /* Status reports. */
 int cmd_status(struct cli_context *ctx, int argc, char **argv);
 int cmd_peers(struct cli_context *ctx, int argc, char **argv);
