@@ -71,9 +71,10 @@ struct meshsync_node {
     struct msy_notices notices;
     struct msy_spaces spaces;
     struct msy_writer writer;
-    struct msy_network *network; /* Owned. */
-    struct msy_files *files;     /* Owned by lib/files. See node/files_hooks.h. */
-    struct msy_folders *folders; /* Owned by lib/folder, or NULL. */
+    struct msy_network *network;   /* Owned. */
+    struct msy_files *files;       /* Owned by lib/files. See node/files_hooks.h. */
+    struct msy_folders *folders;   /* Owned by lib/folder, or NULL. */
+    struct msy_couriers *couriers; /* Owned by lib/courier, or NULL. See node/courier_hooks.h. */
     struct msy_waits waits;
     struct msy_watches watches;
     pthread_t compactor; /* The background compaction thread. It must be joined if `compacts` is

@@ -34,7 +34,8 @@ enum msy_share_op {
     MSY_SHARE_NOTICE = 18,
     MSY_SHARE_COMPACT = 19,
     MSY_SHARE_FILES = 20,
-    MSY_SHARE_SPACE_PEER_AT = 21
+    MSY_SHARE_SPACE_PEER_AT = 21,
+    MSY_SHARE_SPACE_RELAY = 24
 };
 
 /* A request or a reply. The meaning of the arguments depends on the operation. */

@@ -346,13 +346,13 @@ struct msy_replica {
     bool spaces_changed;
     uint32_t space_changed; /* Number of the space that changed, or 0 if several did. */
     struct msy_sweep sweep;
-    bool refusal_written; /* True if this batch stored why peers refuse this device. */
-    bool swept;           /* True if this batch deleted expired values or rows of an erased
+    bool note_written; /* True if this batch stored a refusal by a peer, or a row about a relay. */
+    bool swept;        /* True if this batch deleted expired values or rows of an erased
                              space. */
-    bool compacted;       /* True if this batch compacted changes or recorded a peer's
+    bool compacted;    /* True if this batch compacted changes or recorded a peer's
                              compaction. */
-    bool repaired;        /* True if this batch rewrote a record of the log or of the state. */
-    bool worked;          /* True if background work wrote to the store in this batch. */
+    bool repaired;     /* True if this batch rewrote a record of the log or of the state. */
+    bool worked;       /* True if background work wrote to the store in this batch. */
     struct msy_lease leases[MSY_LEASES_MAX];
     bool leases_ended;              /* True if a contained snapshot may no longer be leased. */
     uint32_t jobs_due;              /* A bit for each job that has work (replica/background.h). */

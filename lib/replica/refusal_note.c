@@ -41,7 +41,7 @@ static meshsync_status refusal_store(struct msy_replica *replica, struct msy_spa
     if (status != MESHSYNC_OK || proven || (same && note->seq == 0)) {
         return status;
     }
-    replica->refusal_written = true;
+    replica->note_written = true;
     space->warned = false;
     status = msy_refusal_write(replica->txn, space->number, note);
     if (status == MESHSYNC_OK && note->reason != MESHSYNC_REFUSAL_NONE) {

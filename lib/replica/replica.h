@@ -85,7 +85,10 @@ enum msy_replica_event_type {
     MSY_REPLICA_LEASE = 18,
     /* `bytes` is a page of a tag of `space` (wire/tag_item.h). Answered by DONE if this node has
      * computed it. For a peer's page, a SNAPSHOTS effect reports the progress. */
-    MSY_REPLICA_TAG = 19
+    MSY_REPLICA_TAG = 19,
+    /* Store a local row about the relay of `space`. `bytes` is its enum msy_relay_row and its value
+     * (access/relay_record.h). With no bytes, admit the waiting guests now. Answered by DONE. */
+    MSY_REPLICA_RELAY = 24
 };
 
 /* The result of an OFFER event. */

@@ -321,6 +321,7 @@ static meshsync_status replica_event(struct msy_replica *replica,
         return open && !space->row.left ? msy_install_stage(replica, space, &events[0])
                                         : replica_no_space(replica, events, 1);
     case MSY_REPLICA_TAG: return msy_tags_event(replica, space, &events[0]);
+    case MSY_REPLICA_RELAY: return replica_no_space(replica, events, 1);
     case MSY_REPLICA_ERASURE:
         return open ? msy_erasure_event(replica, space, &events[0])
                     : replica_no_space(replica, events, 1);
@@ -527,7 +528,7 @@ static meshsync_status replica_run(struct msy_replica *replica,
     /* A refused commit may still have assigned a collection number, which must be stored. */
     *wrote = replica->lsn_last != lsn_before || replica->spaces_changed || replica->numbers_dirty ||
              replica->repaired || replica->swept || replica->compacted || replica->worked ||
-             replica->refusal_written || msy_peers_due(replica);
+             replica->note_written || msy_peers_due(replica);
     if (*wrote) {
         status = replica_flush(replica);
         if (status != MESHSYNC_OK) {
@@ -567,7 +568,7 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
     replica->upgraded = false;
     replica->repaired = false;
     replica->decided_lsn = 0;
-    replica->refusal_written = false;
+    replica->note_written = false;
     replica->swept = false;
     replica->compacted = false;
     replica->worked = false;
