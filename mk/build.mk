@@ -2,7 +2,8 @@
 # Sources, and how they become the library, meshnode, the small programs, tests and fuzzers.
 
 LIB_DIRS := base clock wire secure store log leaf access state undo verify replica peer \
-    presence sync mesh couple system net node api table content content_store transfer files folder
+    presence sync mesh couple system net node api table content content_store transfer files \
+    folder relay
 LIB_SOURCES := $(sort $(wildcard $(addprefix lib/,$(addsuffix /*.c,$(LIB_DIRS)))))
 SIM_SOURCES := $(sort $(wildcard lib/sim/*.c))
 # The file reader is part of both meshnode and the Python extension.

@@ -136,6 +136,13 @@ int cmd_audit_log(struct cli_context *ctx, int argc, char **argv);
 int cmd_audit_export(struct cli_context *ctx, int argc, char **argv);
 int cmd_audit_verify(struct cli_context *ctx, int argc, char **argv);
 
+/* commands/mailbox.c */
+int cmd_relay_create(struct cli_context *ctx, int argc, char **argv);
+int cmd_relay_ticket(struct cli_context *ctx, int argc, char **argv);
+int cmd_relay_list(struct cli_context *ctx, int argc, char **argv);
+int cmd_relay_quota(struct cli_context *ctx, int argc, char **argv);
+int cmd_relay_delete(struct cli_context *ctx, int argc, char **argv);
+
 /* Each of these handlers is in a file named after its command. */
 int cmd_txn(struct cli_context *ctx, int argc, char **argv);
 int cmd_import(struct cli_context *ctx, int argc, char **argv);

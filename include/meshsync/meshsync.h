@@ -46,6 +46,7 @@
 #include <meshsync/options.h>
 #include <meshsync/queue.h>
 #include <meshsync/read.h>
+#include <meshsync/relay.h>
 #include <meshsync/roles.h>
 #include <meshsync/space.h>
 #include <meshsync/space_relay.h>

@@ -47,6 +47,8 @@ struct msy_net_port {
     bool (*busy)(void *node);
     /* Passes an event to the content transfer. An error closes its session. May be NULL. */
     meshsync_status (*content)(void *node, const struct msy_content_link *content);
+    /* Takes ownership of the socket of a mailbox session. May be NULL. */
+    void (*mailbox)(void *node, int fd, const struct msy_mesh_effect *effect);
     /* Called when there is new information about which changes a peer has. */
     void (*held)(void *node);
     /* Lets the node process the application's pending waits and watches. `committed` is true if

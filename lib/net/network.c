@@ -108,6 +108,7 @@ static void net_perform_one(struct msy_network *net, const struct msy_mesh_effec
         return;
     case MSY_MESH_CONTENT: net_content(net, link, &effect->content); return;
     case MSY_MESH_PEER: net_peer(net, effect); return;
+    case MSY_MESH_MAILBOX:
     case MSY_MESH_SYNCED:
     case MSY_MESH_ALARM:
     case MSY_MESH_MEMBER:

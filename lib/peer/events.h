@@ -220,7 +220,10 @@ enum msy_mesh_effect_type {
         12, /* Save the address `text` of `device` for the next run. If `status` is not
                             OK, delete the saved address instead. */
     MSY_MESH_CONTENT = 13, /* Pass `content` to the content transfer. */
-    MSY_MESH_MEMBER = 20   /* Notification: the state of `device` changed to `id` (enum
+    /* `device` wants a mailbox, so the host takes `link` over. `bytes` holds the sending and the
+     * receiving struct msy_noise_cipher, which the host wipes. Needs MSY_FEATURE_MAILBOX. */
+    MSY_MESH_MAILBOX = 14,
+    MSY_MESH_MEMBER = 20 /* Notification: the state of `device` changed to `id` (enum
                             meshsync_member_state). */
 };
 

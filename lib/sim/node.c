@@ -370,6 +370,7 @@ static void node_perform(struct msy_sim_node *node, const struct msy_mesh_effect
     msy_sim_app_notice(node, effect);
     switch (effect->type) {
     case MSY_MESH_BEACON_DUE: node_beacon_due(node); return;
+    case MSY_MESH_MAILBOX: return; /* Simulated nodes do not offer the feature. */
     case MSY_MESH_BEACON: msy_sim_net_beacon(node, effect->bytes); return;
     case MSY_MESH_DIAL: msy_sim_net_dial(node, effect->link, effect->text); return;
     case MSY_MESH_SEND:

@@ -71,10 +71,11 @@ enum msy_feature {
     MSY_FEATURE_SHARE = 4096, /* SHARE, PART and FETCH. */
     MSY_FEATURE_SHORT = 8192, /* A shorter handshake payload, and pushed changes that omit the space
                                  id. */
-    MSY_FEATURE_SPACE_V2 = 16384, /* Spaces of version 2. */
-    MSY_FEATURE_CONTENTS = 32768, /* The messages of wire/content_link.h. */
-    MSY_FEATURE_TOTALS = 65536,   /* Spaces whose state digest hashes the total of each counter. */
-    MSY_FEATURE_TRIMMED = 262144, /* Redacted changes, and trimmed ones in MENDED. */
+    MSY_FEATURE_SPACE_V2 = 16384,  /* Spaces of version 2. */
+    MSY_FEATURE_CONTENTS = 32768,  /* The messages of wire/content_link.h. */
+    MSY_FEATURE_TOTALS = 65536,    /* Spaces whose state digest hashes the total of each counter. */
+    MSY_FEATURE_TRIMMED = 262144,  /* Redacted changes, and trimmed ones in MENDED. */
+    MSY_FEATURE_MAILBOX = 1048576, /* A responder serves mailboxes; an initiator wants one. */
     MSY_FEATURE_SNAPSHOTS = 524288, /* SNAPSHOT, GET_IMAGE, IMAGE and TAG. */
     MSY_FEATURE_REASONS = 4194304   /* An OPEN message that refuses a space carries the current
                                      reason. */

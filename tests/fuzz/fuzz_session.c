@@ -196,6 +196,7 @@ static void fuzz_perform(struct fuzz_side *side, const struct msy_mesh_effect *e
     case MSY_MESH_ALARM:
     case MSY_MESH_SAVE_ADDRESS:
     case MSY_MESH_CONTENT:
+    case MSY_MESH_MAILBOX:
     case MSY_MESH_MEMBER:
     case MSY_MESH_BEACON_DUE:
     case MSY_MESH_ACKED: return;

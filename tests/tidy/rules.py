@@ -42,6 +42,7 @@ MAY_INCLUDE = {
     "transfer": (*TOOLS, "content/content.h", "content_store/content_store.h"),
     "files": (*STATE, "system", "net/net.h", "node", "api", "content/content.h",
               "content_store/content_store.h", "transfer/transfer.h"),
+    "relay": (*DATA, "system", "net", "node", "api", "content_store/disk.h"),
     "folder": (*STATE, "system", "node", "api", "content/content.h", "store/resident.h",
                "content_store/content_store.h", "files/files.h"),
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h",

@@ -349,6 +349,7 @@ static void node_perform(struct rig_node *node, const struct msy_mesh_effect *ef
         node->content_counts[effect->content.type] += 1;
         return;
     case MSY_MESH_SAVE_ADDRESS:
+    case MSY_MESH_MAILBOX:
     case MSY_MESH_MEMBER:
     case MSY_MESH_ACKED: return;
     case MSY_MESH_BEACON_DUE: node->beacons_due += 1; return;

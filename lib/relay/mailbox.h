@@ -1,0 +1,191 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A device's connection to one mailbox of a relay (docs/internals/relay.md). A client has its own
+ * socket and no thread, and needs no started network. Its calls block. One thread at a time may use
+ * it, except for wake and cancel. Calls connect when needed, and resume after a lost connection.
+ *
+ * Replies are checked for their form and order only. The relay may lie about everything else.
+ *
+ *   E_UNREACHABLE  no connection        E_AUTH         another key answers at the address
+ *   E_NOT_FOUND    no such mailbox      E_UNSUPPORTED  the node is of an earlier release
+ *   E_REFUSED      the role is too low  E_EXISTS       the mailbox serves another space
+ *   E_STORE_FULL   the quota is used    E_DISK_FULL, E_IO, E_STORE_CORRUPT  the relay's disk
+ */
+#ifndef MSY_RELAY_MAILBOX_H
+#define MSY_RELAY_MAILBOX_H
+
+#include <meshsync/relay.h>
+#include <meshsync/sync.h>
+
+#include "base/buf.h"
+#include "secure/identity.h"
+
+/* Maximum size of a blob, of a piece of an envelope, and of the data in one reply. */
+#define MSY_MAILBOX_PIECE_BYTES_MAX (1u << 20)
+/* Envelopes up to this size are stored in the relay's index, and are read many at a time. */
+#define MSY_MAILBOX_INLINE_BYTES_MAX (64u << 10)
+/* Maximum size of a join request. */
+#define MSY_MAILBOX_JOIN_BYTES_MAX 4096u
+/* Maximum length of a mailbox's allow list: the members, with room for those that have left. */
+#define MSY_MAILBOX_DEVICES_MAX 1024u
+/* Maximum number of blob names in one message. */
+#define MSY_MAILBOX_NAMES_MAX 8192u
+
+enum { MSY_MAILBOX_ID_BYTES = 16, MSY_MAILBOX_SECRET_BYTES = 32, MSY_BLOB_NAME_BYTES = 32 };
+
+struct msy_mailbox_address {
+    char address[MESHSYNC_ADDRESS_BYTES_MAX];
+    uint8_t relay_key[32];
+    uint8_t id[MSY_MAILBOX_ID_BYTES];
+};
+struct msy_mailbox_ticket {
+    struct msy_mailbox_address at;
+    uint8_t secret[MSY_MAILBOX_SECRET_BYTES];
+};
+/* Ignores surrounding white space. Fails with E_INVALID. */
+meshsync_status msy_mailbox_ticket_parse(const char *text, struct msy_mailbox_ticket *ticket,
+                                         meshsync_error *error);
+void msy_mailbox_ticket_format(const struct msy_mailbox_ticket *ticket,
+                               char text[MESHSYNC_MAILBOX_TICKET_BYTES_MAX]);
+
+enum msy_mailbox_role { MSY_MAILBOX_GUEST = 0, MSY_MAILBOX_LISTED = 1, MSY_MAILBOX_ADMIN = 2 };
+
+/* A place in the sequence of items; all zero is the start. The random mark tells an item from one
+ * that got the same number after the relay was restored from an older copy. */
+struct msy_mailbox_position {
+    uint64_t seq, mark;
+};
+
+/* Every reply carries the state. A guest learns only `role` and `has_request`. */
+struct msy_mailbox_state {
+    uint64_t role;        /* enum msy_mailbox_role. */
+    uint64_t has_request; /* 1 while the mailbox holds this guest's join request. */
+    uint64_t version;     /* Changes with the blobs, the allow list, the quota and any drop. */
+    uint64_t run;         /* Changes when the relay restarts, after which blobs may be missing. */
+    uint64_t first, last; /* Items before `first` were dropped. Numbers start at 1, with gaps. */
+    uint64_t quota_bytes, envelope_bytes, blob_bytes;
+    uint64_t envelopes, blobs;
+    uint64_t blob_drops; /* Number of blobs ever dropped. */
+};
+
+struct msy_mailbox; /* Opaque. */
+
+/* Does not connect. `alloc` and `identity` must outlive the client. */
+meshsync_status msy_mailbox_new(struct msy_alloc *alloc, const struct msy_identity *identity,
+                                const struct msy_mailbox_address *at, struct msy_mailbox **client,
+                                meshsync_error *error);
+void msy_mailbox_free(struct msy_mailbox *client);
+/* Any thread, never blocks: ends the current or next msy_mailbox_wait() or msy_mailbox_sleep(). */
+void msy_mailbox_wake(struct msy_mailbox *client);
+/* Any thread, never blocks: the current call and all later ones return E_CANCELLED. */
+void msy_mailbox_cancel(struct msy_mailbox *client);
+/* Closes the socket, as on a metered link. The next call connects again. */
+void msy_mailbox_disconnect(struct msy_mailbox *client);
+bool msy_mailbox_connected(const struct msy_mailbox *client);
+/* Gets the bytes received and sent so far. */
+void msy_mailbox_traffic(const struct msy_mailbox *client, uint64_t *in, uint64_t *out);
+
+/* Returns the state in the last reply. msy_mailbox_refresh() asks for it, also for a guest. */
+const struct msy_mailbox_state *msy_mailbox_state(const struct msy_mailbox *client);
+meshsync_status msy_mailbox_refresh(struct msy_mailbox *client, meshsync_error *error);
+
+/* Returns OK on a wake, on a new connection, if the role or the state's version differs from that
+ * at the previous return, or if a read after `after` (unless NULL) has a result. That read then
+ * needs no round trip. Otherwise returns E_TIMEOUT; UINT64_MAX waits forever. After a failure to
+ * connect, the next call first sleeps for a growing time, so a loop needs no pause of its own. */
+meshsync_status msy_mailbox_wait(struct msy_mailbox *client,
+                                 const struct msy_mailbox_position *after, uint64_t timeout_ms,
+                                 meshsync_error *error);
+/* Waits for a wake only. Returns OK, E_TIMEOUT or E_CANCELLED. */
+meshsync_status msy_mailbox_sleep(struct msy_mailbox *client, uint64_t timeout_ms);
+
+/* ---- The allow list ---- */
+
+/* Uses a ticket: the list becomes this device alone, as administrator. An administrator may repeat
+ * the call, which then changes nothing. `purpose` is a constant secret of the space. The relay gets
+ * a hash of it, by which it refuses a second space. */
+meshsync_status msy_mailbox_claim(struct msy_mailbox *client,
+                                  const uint8_t secret[MSY_MAILBOX_SECRET_BYTES],
+                                  meshsync_bytes purpose, meshsync_error *error);
+struct msy_mailbox_device {
+    uint8_t key[32];
+    uint8_t role; /* LISTED or ADMIN. */
+};
+/* Adding never lowers a role, and grants at most the caller's own. Only an administrator may
+ * replace the list, and the new list must have an administrator. */
+meshsync_status msy_mailbox_allow(struct msy_mailbox *client,
+                                  const struct msy_mailbox_device *devices, uint32_t count,
+                                  bool replace, meshsync_error *error);
+
+/* ---- Items: envelopes and join requests ---- */
+
+struct msy_mailbox_item {
+    struct msy_mailbox_position at;
+    bool is_join;
+    const uint8_t *sender; /* The device that uploaded it. */
+    uint64_t size;
+    meshsync_bytes bytes; /* All of it, or empty if size > MSY_MAILBOX_INLINE_BYTES_MAX. */
+};
+struct msy_mailbox_page {
+    /* The mailbox has no such position, so it has lost items. The page starts at its first item. */
+    bool reset;
+    bool skipped;                    /* Items after the position were dropped. */
+    bool more;                       /* More items follow this page. */
+    struct msy_mailbox_position end; /* Where to continue, also if the page is empty. */
+    struct msy_cursor items;
+};
+/* Reads up to about 1 MiB of items in order. The page stays valid until the next read or wait. */
+meshsync_status msy_mailbox_read(struct msy_mailbox *client, struct msy_mailbox_position after,
+                                 struct msy_mailbox_page *page, meshsync_error *error);
+bool msy_mailbox_page_next(struct msy_mailbox_page *page, struct msy_mailbox_item *item);
+/* Reads exactly `len` bytes of an item, and reads ahead, so small sequential reads are cheap.
+ * Returns E_FORGOTTEN if the item was dropped meanwhile. */
+meshsync_status msy_mailbox_read_range(struct msy_mailbox *client,
+                                       const struct msy_mailbox_item *item, uint64_t offset,
+                                       void *out, size_t len, meshsync_error *error);
+
+/* Starts an envelope of any length. Make no other request before its commit or abort. A device has
+ * one upload at a time. If `replace_before` is not 0 (administrators only), the commit also drops
+ * the items before that number, atomically, and they do not count against the quota. */
+void msy_mailbox_put_begin(struct msy_mailbox *client, uint64_t replace_before);
+meshsync_status msy_mailbox_put_write(struct msy_mailbox *client, meshsync_bytes bytes,
+                                      meshsync_error *error);
+/* Returns once the envelope is durable. One of up to 1 MiB takes one round trip in all. */
+meshsync_status msy_mailbox_put_commit(struct msy_mailbox *client, struct msy_mailbox_position *at,
+                                       meshsync_error *error);
+void msy_mailbox_put_abort(struct msy_mailbox *client);
+/* Posts a join request in place of this device's earlier one. Guests may call it. Other requests
+ * can displace it, which clears `has_request` and ends a wait. */
+meshsync_status msy_mailbox_join(struct msy_mailbox *client, meshsync_bytes request,
+                                 meshsync_error *error);
+/* Drops the items before a number. Administrators only. */
+meshsync_status msy_mailbox_drop(struct msy_mailbox *client, uint64_t before,
+                                 meshsync_error *error);
+
+/* ---- Blobs. `names` holds any number of names, one after the other. ---- */
+
+/* Sets present[i] to 1 or 0. */
+meshsync_status msy_mailbox_blobs_have(struct msy_mailbox *client, const uint8_t *names,
+                                       size_t count, uint8_t *present, meshsync_error *error);
+/* Queues a blob, which replaces any of that name. Full batches are sent without waiting. Other
+ * requests may come between these calls. The flush returns once all blobs are durable. Either call
+ * may report the failure of an earlier batch. */
+meshsync_status msy_mailbox_blob_put(struct msy_mailbox *client, const uint8_t *name,
+                                     meshsync_bytes bytes, meshsync_error *error);
+meshsync_status msy_mailbox_blobs_flush(struct msy_mailbox *client, meshsync_error *error);
+/* Receives the blobs in order; a missing one is empty. It must not call the client. Any status but
+ * OK ends the call, which returns it and leaves `error` alone. */
+typedef meshsync_status (*msy_mailbox_blob_fn)(void *user, size_t index, meshsync_bytes bytes);
+meshsync_status msy_mailbox_blobs_get(struct msy_mailbox *client, const uint8_t *names,
+                                      size_t count, msy_mailbox_blob_fn each, void *user,
+                                      meshsync_error *error);
+/* Appends the next names after `after` (NULL to start), in ascending order: up to
+ * MSY_MAILBOX_NAMES_MAX, and none at the end. */
+meshsync_status msy_mailbox_blobs_list(struct msy_mailbox *client, const uint8_t *after,
+                                       struct msy_buf *names, meshsync_error *error);
+/* Administrators only. Returns E_CONFLICT if an envelope has arrived after the item `read_to`,
+ * since it may use the blobs. UINT64_MAX drops them regardless. */
+meshsync_status msy_mailbox_blobs_drop(struct msy_mailbox *client, const uint8_t *names,
+                                       size_t count, uint64_t read_to, meshsync_error *error);
+
+#endif
