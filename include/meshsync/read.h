@@ -165,6 +165,20 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_hold(meshsync_
  */
 MESHSYNC_API void meshsync_snapshot_let_go(meshsync_snapshot *snapshot);
 
+/**
+ * End the validity of all keys and values that were borrowed from a snapshot so far, even if it is
+ * held. The snapshot keeps showing the same state, and its open scans continue where they were.
+ *
+ * On an encrypted node, a snapshot keeps the pages that it has decrypted, so that borrowed values
+ * stay valid. Beyond a limit (256 MiB by default), reads return MESHSYNC_E_LIMIT. Call this function
+ * in a loop that reads more. It is cheap enough to call before every read, and does nothing on an
+ * unencrypted node or an expired snapshot. Accepts NULL.
+ *
+ * @threads One at a time per snapshot. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API void meshsync_snapshot_release(meshsync_snapshot *snapshot);
+
 /** Identifies the state that a snapshot shows. */
 typedef struct meshsync_snapshot_info {
     size_t size;                           /**< Set this to the sizeof of the struct. */

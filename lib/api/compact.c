@@ -81,7 +81,7 @@ meshsync_status meshsync_shrink(const char *folder, uint64_t *freed_bytes, meshs
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_reserve_std_fds();
     msy_thread_guard_files(&guard);
-    status = msy_store_shrink(&alloc, folder, freed_bytes != NULL ? freed_bytes : &ignored,
+    status = msy_store_shrink(&alloc, folder, NULL, freed_bytes != NULL ? freed_bytes : &ignored,
                               msy_check_inner(&inner));
     msy_thread_unguard(&guard);
     return msy_check_forward(status, &inner, "shrink", error);

@@ -120,6 +120,16 @@ void meshsync_snapshot_let_go(meshsync_snapshot *snapshot)
     }
 }
 
+void meshsync_snapshot_release(meshsync_snapshot *snapshot)
+{
+    if (msy_read_acquire(snapshot, &snapshot, NULL) == MESHSYNC_OK) {
+        if (snapshot->open) {
+            msy_store_release(snapshot->txn, 0);
+        }
+        (void)msy_read_release(snapshot, MESHSYNC_OK);
+    }
+}
+
 /* ---- Snapshot information ---- */
 
 /* Fails for a snapshot of an earlier version, because digests are stored only for the current

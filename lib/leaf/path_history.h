@@ -44,6 +44,7 @@ struct msy_pathlog_change {
     uint32_t ops_count, collections_count;
     uint32_t checksum; /* Of the record. */
     uint64_t round;    /* The cache's round in which the record was last read. */
+    uint64_t releases; /* msy_store_releases() at that time. */
 };
 
 struct msy_pathlog {
@@ -78,8 +79,8 @@ void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, con
  * a later transaction, which uses each only if its record has not been rewritten. */
 void msy_pathlog_swap(struct msy_pathlog *a, struct msy_pathlog *b);
 void msy_pathlog_fini(struct msy_pathlog *back);
-/* Loads the change at an LSN. The result is valid until back->generation changes. A discarded
- * change is loaded without ops. Returns E_STORE_CORRUPT if the record is damaged or lost. */
+/* Loads the change at an LSN. The result is valid until back->generation changes or the
+ * store releases it. A discarded change is loaded without ops. Returns E_STORE_CORRUPT if the record is damaged or lost. */
 meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
                                    struct msy_pathlog_change **change);
 /* Like msy_pathlog_change(), for a change with a live op, which cannot have been discarded. */

@@ -67,6 +67,13 @@ meshsync_status msy_history_record(struct msy_store_txn *txn, uint64_t lsn,
  * some other way. */
 meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
                                        struct msy_record *record);
+/* Like msy_history_record_raw(), for a caller that needs only the flags, space, hash and lengths,
+ * and the header of the change. An encrypted store then decrypts only the start of the record. */
+meshsync_status msy_history_record_head(struct msy_store_txn *txn, uint64_t lsn,
+                                        struct msy_record *record);
+/* Gets `len` bytes of the payload of op `index`, for which a leaf has the offset leaf_at. */
+meshsync_status msy_history_payload(struct msy_store_txn *txn, uint64_t lsn, uint32_t index,
+                                    uint32_t leaf_at, uint32_t len, meshsync_bytes *payload);
 /* Verifying this much takes under a millisecond, even outside the page cache. */
 enum { MSY_RECORD_SLICE_BYTES = 256 << 10 };
 /* The progress of verifying a record. Initialize with zeros. */

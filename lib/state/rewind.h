@@ -165,6 +165,7 @@ struct msy_rewind {
 
     struct msy_vector vector; /* Parsed vector of the CLEAR payload at vector_of. */
     const uint8_t *vector_of;
+    uint64_t releases; /* msy_store_releases() when `removals` and `vector_of` were valid. */
     struct msy_change_header *header, *scratch; /* Owned; too large for a stack frame. */
 };
 

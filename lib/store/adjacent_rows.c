@@ -52,7 +52,7 @@ meshsync_status msy_store_look_ahead(struct msy_store_txn *txn, enum msy_table t
                                      struct msy_store_gap *gap)
 {
     if (gap->verified && gap->from_len > 0 && gap->changes_count == txn->changes_count &&
-        key.len <= MSY_STORE_KEY_BYTES_MAX &&
+        gap->releases == msy_store_releases(txn) && key.len <= MSY_STORE_KEY_BYTES_MAX &&
         msy_bytes_compare(key, msy_bytes(gap->from, gap->from_len)) >= 0 &&
         (gap->to.data == NULL || msy_bytes_compare(key, gap->to) < 0)) {
         *value = (meshsync_bytes){NULL, 0};
@@ -67,6 +67,7 @@ meshsync_status msy_store_look_ahead(struct msy_store_txn *txn, enum msy_table t
         memcpy(gap->from, key.data, key.len);
         gap->from_len = key.len;
         gap->changes_count = txn->changes_count;
+        gap->releases = msy_store_releases(txn);
         gap->to = after.data == NULL || (newer.data != NULL && msy_bytes_compare(newer, after) < 0)
                       ? newer
                       : after;

@@ -20,6 +20,7 @@ struct shrink {
     struct journaled_store *store;
     struct msy_lmdb_store *tree;
     int folder_fd;
+    const uint8_t *key;
     struct stat before, after;
     meshsync_error *error;
 };
@@ -127,6 +128,7 @@ static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc,
     }
     const struct msy_store_options options = {.alloc = alloc,
                                               .path = folder,
+                                              .key = at->key,
                                               .map_bytes = (uint64_t)at->before.st_size +
                                                            SHRINK_MAP_MORE_BYTES};
     meshsync_status status = msy_store_open_lmdb(&options, &store, at->error);
@@ -144,11 +146,11 @@ static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc,
     return status;
 }
 
-meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, uint64_t *freed_bytes,
-                                 meshsync_error *error)
+meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
+                                 uint64_t *freed_bytes, meshsync_error *error)
 {
-    struct shrink at = {.folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
-                        .error = error};
+    struct shrink at = {
+        .folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC), .key = key, .error = error};
     *freed_bytes = 0;
     if (at.folder_fd < 0) {
         return shrink_fail(error, "open the node's folder");

@@ -79,6 +79,11 @@ bool msy_store_is_suspect(const struct msy_store *store)
     return store->suspect;
 }
 
+bool msy_store_is_encrypted(const struct msy_store *store)
+{
+    return store->encrypted;
+}
+
 void msy_store_close(struct msy_store *store)
 {
     if (store != NULL) {
@@ -195,6 +200,38 @@ meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, m
     }
     meshsync_status status = txn->ops->get(txn, table, key, value);
     return store_check_read(txn, table, key, value, status);
+}
+
+void msy_store_clamp(struct msy_store_range *range, size_t total)
+{
+    range->total = total;
+    range->at = range->at < total ? range->at : total;
+    range->len = range->len < total - range->at ? range->len : total - range->at;
+}
+
+meshsync_bytes msy_store_cut(meshsync_bytes value, struct msy_store_range *range)
+{
+    msy_store_clamp(range, value.len);
+    return msy_bytes(range->at > 0 ? value.data + range->at : value.data, range->len);
+}
+
+meshsync_status msy_store_get_range(struct msy_store_txn *txn, enum msy_table table,
+                                    meshsync_bytes key, struct msy_store_range *range,
+                                    meshsync_bytes *bytes)
+{
+    *bytes = (meshsync_bytes){NULL, 0};
+    if (!store_key_valid(table, key) || (table != MSY_TABLE_LOG && table != MSY_TABLE_STATE)) {
+        return MESHSYNC_E_INVALID;
+    }
+    if (txn->ops->get_range == NULL) {
+        const meshsync_status status = msy_store_get(txn, table, key, bytes);
+        *bytes = msy_store_cut(*bytes, range);
+        return status;
+    }
+    return msy_store_read_fails(txn)
+               ? txn->failed
+               : store_check_read(txn, table, key, bytes,
+                                  txn->ops->get_range(txn, table, key, range, bytes));
 }
 
 static meshsync_status store_reserve(struct msy_store_txn *txn, enum msy_table table,
@@ -372,8 +409,12 @@ meshsync_status msy_store_prev(struct msy_store_iter *iter, meshsync_bytes *key,
 bool msy_store_each(struct msy_store_each *row)
 {
     if (row->status == MESHSYNC_OK && row->iter != NULL) {
+        if (row->releases) {
+            msy_store_release(row->txn, row->mark);
+        }
         row->status = msy_store_next(row->iter, &row->key, &row->value);
     } else if (row->status == MESHSYNC_OK) {
+        row->mark = msy_store_mark(row->txn);
         row->status = msy_store_iter_open(row->txn, row->table, &row->iter);
         if (row->status == MESHSYNC_OK) {
             row->status = msy_store_seek(row->iter, row->from.len > 0 ? row->from : row->prefix,
@@ -523,7 +564,9 @@ meshsync_status msy_store_share(struct msy_store_txn *txn, struct msy_store_txn 
     struct msy_store_txn *made = NULL;
     meshsync_status status = txn->ops->share(txn, &made);
     if (status == MESHSYNC_OK) {
+        struct msy_page_pins *pins = made->pins;
         *made = *txn; /* Copy the common header. */
+        made->pins = pins;
         *out = made;
     }
     return status;

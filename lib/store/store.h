@@ -7,7 +7,7 @@
  * Only one write transaction can be open at a time, and it must begin and end on the same thread.
  * Any number of read transactions can be open, but each may be used by only one thread at a time.
  * Returned keys and values are valid until the transaction ends. In a write transaction, the next
- * put or delete also invalidates them.
+ * put or delete also invalidates them. A loop that reads much must call msy_store_release().
  */
 #ifndef MSY_STORE_STORE_H
 #define MSY_STORE_STORE_H
@@ -29,7 +29,8 @@ enum {
 #define MSY_META_FORKS "forks"   /* be64: number of forks found; see log/lookup_forks.c. */
 #define MSY_META_TIMED                                                                             \
     "timed" /* u8, set to 1 if any value has an expiry time; see log/ttl_queue.h. */
-enum { MSY_META_NEEDS_COMPACTED = 1, MSY_META_NEEDS_EXCLUDED = 2 };
+enum { MSY_META_NEEDS_COMPACTED = 1, MSY_META_NEEDS_EXCLUDED = 2, MSY_META_NEEDS_ENCRYPTED = 256 };
+enum { MSY_STORE_SECRET_BYTES = 32 };
 
 /* The table numbers are part of the disk format, so add new tables only at the end. META, SPACES,
  * CLOCK, HEADS, DIGEST and RECENT are called the small tables. Their rows are stored together in
@@ -71,6 +72,8 @@ struct msy_store_stats {
     uint64_t entries[MSY_TABLE_COUNT];
     uint64_t readers_count; /* Reader slots in use, including those kept for reuse. */
     uint64_t last_txn_id;
+    /* Encrypted stores: the size of the page cache, and the most that a transaction has pinned. */
+    uint64_t cached_bytes, pinned_bytes_peak;
     bool usage_only; /* Set by msy_store_get_usage(), to skip counting entries. */
 };
 
@@ -85,6 +88,11 @@ struct msy_store_options {
      * long as several commits, so a process that writes only once is faster without one. */
     uint32_t direct_count;
     bool read_only;
+    /* The key of an encrypted store (MSY_STORE_SECRET_BYTES), or NULL for a plain one. It is used
+     * only while opening, and several stores may share it. */
+    const uint8_t *key;
+    /* See msy_store_limit_pins(). The page cache takes a quarter as much. 0 selects 256 MiB. */
+    uint64_t pinned_bytes_max;
 };
 
 /* Gets the version of the LMDB library. */
@@ -94,7 +102,7 @@ void msy_store_library(int *major, int *minor, int *patch);
  * Opens a store on disk. Returns E_STORE_LOCKED if another writer, in this or another process, has
  * the store open. Writers hold an advisory lock on a file next to the data. Any number of read-only
  * stores can be open alongside the writer. Returns E_STORE_CORRUPT if the files are not a valid
- * store.
+ * store. Returns E_SECRET if the key is missing or wrong, or is given for a plain store with rows.
  */
 meshsync_status msy_store_open_lmdb(const struct msy_store_options *options,
                                     struct msy_store **store, meshsync_error *error);
@@ -102,9 +110,16 @@ meshsync_status msy_store_open_lmdb(const struct msy_store_options *options,
  * if the writer is of an earlier release. */
 bool msy_store_find_writer(int folder_fd, int32_t *pid);
 /* Shrinks a store's file by removing its free pages. Returns E_STORE_LOCKED if a writer or a reader
- * has the store open. */
-meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, uint64_t *freed_bytes,
-                                 meshsync_error *error);
+ * has the store open. `key` is as in the options. */
+meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
+                                 uint64_t *freed_bytes, meshsync_error *error);
+/* Replaces the data file of a writable store in `folder` by a compact copy that is encrypted with
+ * `key`, or is plain if `key` is NULL. Takes bounded memory. After a crash the folder has the old
+ * file or the new one. Afterwards, even on failure, the store may only be closed; until then it
+ * keeps other writers out. Returns E_STORE_LOCKED if a reader has the store open. */
+meshsync_status msy_store_convert(struct msy_store *store, const char *folder, const uint8_t *key,
+                                  meshsync_error *error);
+bool msy_store_is_encrypted(const struct msy_store *store);
 /* Opens a store in memory, for the simulator. A simulated crash aborts any open transaction, but
  * committed data survives. */
 meshsync_status msy_store_open_memory(struct msy_alloc *alloc, struct msy_store **store,
@@ -150,6 +165,39 @@ bool msy_store_read_fails(struct msy_store_txn *txn);
 meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes *value);
 
+/* Gets range->len bytes from offset range->at of a value in LOG or STATE, or as many as it has. An
+ * encrypted store decrypts only those. */
+struct msy_store_range {
+    size_t at, len;
+    size_t total; /* Receives the length of the whole value. */
+};
+meshsync_status msy_store_get_range(struct msy_store_txn *txn, enum msy_table table,
+                                    meshsync_bytes key, struct msy_store_range *range,
+                                    meshsync_bytes *bytes);
+
+/*
+ * A transaction of an encrypted store pins the pages that it has decrypted. To bound them:
+ *
+ *     const uint32_t mark = msy_store_mark(txn);
+ *     while (...) {
+ *         msy_store_release(txn, mark);
+ *
+ * A release ends the validity of all that was read after the mark, except the current rows of open
+ * cursors. Mark 0 is the start of the transaction. Both calls are cheap enough for every row, and
+ * do nothing on a plain store.
+ */
+uint32_t msy_store_mark(const struct msy_store_txn *txn);
+void msy_store_release(struct msy_store_txn *txn, uint32_t mark);
+/* Changes whenever a release frees pages. A cache of pointers into the store compares it. */
+uint64_t msy_store_releases(const struct msy_store_txn *txn);
+/* Makes reads return E_LIMIT while the transaction pins more than pinned_bytes_max. This is for
+ * transactions whose releases are up to the application. */
+void msy_store_limit_pins(struct msy_store_txn *txn);
+/* True once after a read was refused for that limit. */
+bool msy_store_pins_refused(struct msy_store_txn *txn);
+/* True if the transaction's store is encrypted, so that a read costs in proportion to its size. */
+bool msy_store_decrypts(const struct msy_store_txn *txn);
+
 /* A row next to a missing key. key.data is NULL if there is no such row. */
 struct msy_store_row {
     meshsync_bytes key, value;
@@ -172,7 +220,7 @@ struct msy_store_gap {
     uint8_t from[MSY_STORE_GAP_KEY_BYTES];
     size_t from_len;
     meshsync_bytes to; /* The next key that exists, or NULL. */
-    uint64_t changes_count;
+    uint64_t changes_count, releases;
     struct msy_store_neighbours beside;
     bool verified; /* Cleared by each search. The owner sets it if the neighbours are intact. */
 };
@@ -236,6 +284,8 @@ struct msy_store_each {
     meshsync_bytes key, value; /* The current row. */
     meshsync_status status;    /* Set by the loop body. Any status but OK ends the scan. */
     struct msy_store_iter *iter;
+    bool releases; /* Set it to call msy_store_release() before each row. */
+    uint32_t mark;
 };
 /*
  * Advances a scan to its next row. Typical use:

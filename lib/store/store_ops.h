@@ -77,6 +77,10 @@ struct msy_store_ops {
     /* If NULL, msy_store_look_slowly() is used. */
     meshsync_status (*look)(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                             meshsync_bytes *value, struct msy_store_neighbours *beside);
+    /* If NULL, the range is cut from the whole value. */
+    meshsync_status (*get_range)(struct msy_store_txn *txn, enum msy_table table,
+                                 meshsync_bytes key, struct msy_store_range *range,
+                                 meshsync_bytes *bytes);
     /* If NULL, the checksum is computed on every read. */
     bool (*checksum_ok)(struct msy_store_txn *txn, const struct msy_store_part *part);
     /* Implements msy_store_is_newest(). It is looked up in txn->store->ops, not in txn->ops. NULL
@@ -100,6 +104,7 @@ struct msy_store_repack {
 struct msy_store {
     const struct msy_store_ops *ops; /* Static. */
     bool read_only;
+    bool encrypted;
     bool suspect;               /* True if the file may be corrupt. */
     bool checksummed;           /* True if values outside LOG and STATE end with a checksum. */
     _Atomic uint32_t forked;    /* enum msy_store_has: whether an actor's history has forked. */
@@ -131,6 +136,7 @@ struct msy_store_txn {
     meshsync_status failed; /* Set by an implementation when the transaction can only abort. */
     /* The last two large values that a writer has verified since it last changed a row. */
     const uint8_t *verified[2];
+    struct msy_page_pins *pins; /* Set by an encrypted store, and otherwise NULL. */
 };
 
 struct msy_store_iter {
@@ -140,6 +146,11 @@ struct msy_store_iter {
     enum msy_store_place place;
     uint64_t changes_count; /* The transaction's changes_count at the last move. */
 };
+
+/* Sets range->total, and shortens the range to lie within a value of that length. */
+void msy_store_clamp(struct msy_store_range *range, size_t total);
+/* Returns a range of a whole value. */
+meshsync_bytes msy_store_cut(meshsync_bytes value, struct msy_store_range *range);
 
 /* adjacent_rows.c: a generic version of msy_store_look(), for implementations that have no faster
  * one. */

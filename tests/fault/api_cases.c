@@ -322,6 +322,7 @@ static meshsync_status case_snapshot_facts(struct api_world *world)
     meshsync_status status = meshsync_snapshot_open(world->spaces[0], &snapshot, &world->error);
     if (status == MESHSYNC_OK) {
         status = meshsync_snapshot_hold(snapshot, &world->error);
+        meshsync_snapshot_release(snapshot);
         meshsync_snapshot_let_go(snapshot);
     }
     if (status == MESHSYNC_OK) {
@@ -917,7 +918,7 @@ const struct api_case api_cases[] = {
     {"meshsync_txn_commit_async", case_txn_async},
     {"meshsync_txn_commit_queued", case_txn_queued},
     {"meshsync_snapshot_hold meshsync_snapshot_let_go meshsync_snapshot_get_info "
-     "meshsync_snapshot_collection meshsync_snapshot_count",
+     "meshsync_snapshot_collection meshsync_snapshot_count meshsync_snapshot_release",
      case_snapshot_facts},
     {"meshsync_snapshot_renew meshsync_snapshot_resume meshsync_snapshot_share meshsync_scan_take",
      case_snapshot_shared},

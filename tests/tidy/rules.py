@@ -14,7 +14,7 @@ MAY_INCLUDE = {
     "clock": ("base",),
     "wire": ("base", "clock"),
     "secure": ("base", "clock", "wire"),
-    "store": ("base", "clock"),
+    "store": ("base", "clock", "secure"),
     "log": (*TOOLS, "store/store.h"),
     "leaf": DATA,
     "access": (*DATA, "leaf"),
@@ -80,6 +80,7 @@ CORE_PORTS = {
     "lib/base/entropy.c": "the entropy port",
     "lib/store/lmdb_store.h": "readers of many threads share one environment",
     "lib/store/journaled.h": "readers of many threads share what is in memory",
+    "lib/store/page_cache.h": "readers of many threads share decrypted pages",
     "lib/store/store_memory.c": "readers of many threads share one map",
 }
 PUBLIC_MAY_INCLUDE = ("stddef.h", "stdint.h")
