@@ -38,8 +38,10 @@ typedef enum meshsync_access_reason {
     MESHSYNC_ACCESS_REMOVED = 8,  /**< An administrator revoked the device. */
     MESHSYNC_ACCESS_LET_IN = 9,   /**< A member admitted the device, which joined with a limited-use
                                        ticket. */
-    MESHSYNC_ACCESS_CLOSED = 10   /**< The device's ticket has not admitted it.
+    MESHSYNC_ACCESS_CLOSED = 10,  /**< The device's ticket has not admitted it.
                                        meshsync_access.words gives the cause. */
+    MESHSYNC_ACCESS_UNLABELLED =
+        11 /**< The device is waiting for the label that the space requires. Since 0.3. */
 } meshsync_access_reason;
 
 /** Size of the explanation in meshsync_access.words, including the terminating zero. */
@@ -162,6 +164,11 @@ typedef struct meshsync_space_plan {
                                allows compaction, as in all other spaces. Compaction requires some
                                trust: nodes accept the list of compacted changes from any member
                                that has the delete right (see docs/guides/compaction.md). */
+    /** NULL, or a label such as "eu" that the space requires forever. The founder has the label.
+     * Other devices receive no data until an administrator grants it. A label has up to
+     * MESHSYNC_NAME_BYTES_MAX ASCII letters, digits, dots, dashes and underscores, and begins with a
+     * letter or digit. A version 1 space cannot require one. Since 0.3. */
+    const char *label;
 } meshsync_space_plan;
 
 /**
@@ -249,6 +256,9 @@ typedef struct meshsync_grant {
  level of 0, makes a member a signer and keeps its rights and level. */
     uint64_t level; /**< 2 to MESHSYNC_LEVEL_MAX to make the device an administrator of that level,
                          otherwise 0. */
+    /** NULL, or the label that the space requires. It is needed for a device that is not a member
+     * of such a space. A member keeps the label until it is revoked. Since 0.3. */
+    const char *label;
 } meshsync_grant;
 
 /**
@@ -355,6 +365,33 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_recover(meshsync
                                                                         const char *key,
                                                                         const uint8_t *instead,
                                                                         meshsync_error *error);
+
+/**
+ * Like meshsync_access_replace(), and grant the new device the label that the space requires. A
+ * label never passes from one device to another by itself.
+ *
+ * @param[in] label  As in meshsync_grant.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_access_replace_with(meshsync_space *space, const uint8_t *old_device,
+                             const uint8_t *new_device, const char *label, meshsync_error *error);
+
+/**
+ * Like meshsync_access_recover(), and grant this device the label that the space requires.
+ *
+ * @param[in] label  As in meshsync_grant.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_recover_with(meshsync_space *space,
+                                                                             const char *key,
+                                                                             const uint8_t *instead,
+                                                                             const char *label,
+                                                                             meshsync_error *error);
 
 /** One access decision: a grant or a revocation. */
 typedef struct meshsync_decision {

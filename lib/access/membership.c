@@ -496,6 +496,41 @@ meshsync_status msy_access_next(struct msy_store_txn *txn, uint32_t space, uint8
     return status;
 }
 
+meshsync_status msy_access_label(struct msy_store_txn *txn, uint32_t space,
+                                 char label[MESHSYNC_NAME_BYTES_MAX + 1])
+{
+    struct msy_space_row_descriptor row = {.version = 0};
+    const meshsync_status status = msy_access_row(txn, space, &row);
+    memcpy(label, row.label, sizeof row.label);
+    msy_wipe(&row, sizeof row);
+    return status;
+}
+
+meshsync_status msy_access_recipients(struct msy_store_txn *txn, uint32_t space,
+                                      struct msy_perms *perms, struct msy_buf *devices)
+{
+    uint8_t device[32] = {0};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; perms != NULL && status == MESHSYNC_OK; i++) {
+        const uint8_t *id = msy_perms_device(perms, i);
+        if (id == NULL) {
+            return MESHSYNC_OK;
+        }
+        const struct msy_rules_answer now = msy_perms_now(perms, id);
+        if (now.member && now.level != 0) {
+            status = msy_buf_append(devices, id, sizeof device);
+        }
+    }
+    while (status == MESHSYNC_OK && (status = msy_access_next(txn, space, device)) == MESHSYNC_OK) {
+        struct msy_access access;
+        status = msy_access_may(txn, space, device, NULL, &access);
+        if (status == MESHSYNC_OK && access.member) {
+            status = msy_buf_append(devices, device, sizeof device);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 static meshsync_status access_see_genesis(void *user, const struct access_value *value, bool *stop)
 {
     *(uint64_t *)user = value->lsn;

@@ -92,6 +92,13 @@ meshsync_status msy_access_row(struct msy_store_txn *txn, uint32_t space,
  * the last device.
  */
 meshsync_status msy_access_next(struct msy_store_txn *txn, uint32_t space, uint8_t device[32]);
+/* Gets the label that the space requires, or "". A device without it is not a member. */
+meshsync_status msy_access_label(struct msy_store_txn *txn, uint32_t space,
+                                 char label[MESHSYNC_NAME_BYTES_MAX + 1]);
+/* Appends to `devices` the 32-byte ids of all devices that may receive the space's data now, which
+ * are the members without the recovery key. `perms` is NULL only for a version 1 space. */
+meshsync_status msy_access_recipients(struct msy_store_txn *txn, uint32_t space,
+                                      struct msy_perms *perms, struct msy_buf *devices);
 /* Gets the LSN of the space's genesis record, or 0 if this node does not have it. */
 meshsync_status msy_access_genesis(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);
 /* The contents of the genesis record, even if it was later overwritten or deleted. */

@@ -22,6 +22,7 @@ struct msy_records_entry {
     bool own;
     bool signer;
     bool stolen;
+    bool labelled; /* True if the decision lists the label that the space requires. */
     bool compared; /* True once the `late` field has been computed (access/dependent_members.c). */
     bool late;     /* True if this join is concurrent with its ticket's withdrawal, or later. */
     uint32_t actions;
@@ -52,6 +53,7 @@ struct msy_records {
     uint32_t tips_count, tips_cap;
     struct msy_records_dot *kills;
     uint32_t kills_count, kills_cap;
+    char label[MESHSYNC_NAME_BYTES_MAX + 1]; /* The label that the space requires, or "". */
     uint64_t lsn;         /* LSN of the last change that wrote one of these records. */
     uint32_t paths_count; /* Number of control paths that hold these records. */
 };
@@ -60,6 +62,7 @@ struct msy_records_source {
     struct msy_store_txn *txn;
     uint32_t space;
     const uint8_t *id; /* The space id. */
+    const char *label; /* The label that the space requires. NULL or "" for none. */
     struct msy_sig_cache *verified;
     const struct msy_records *earlier; /* Records collected earlier from the same space and store,
                                           or NULL. They are not read again. */

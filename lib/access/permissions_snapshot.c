@@ -529,6 +529,11 @@ bool msy_perms_upgraded(const struct msy_perms *perms)
     return perms->upgraded;
 }
 
+const char *msy_perms_label(const struct msy_perms *perms)
+{
+    return perms->source.label;
+}
+
 bool msy_perms_lenient(const struct msy_perms *perms)
 {
     return perms->lenient;

@@ -27,6 +27,8 @@ bool msy_perms_upgraded(const struct msy_perms *perms);
 /* True if policies may be changed by any member that has all permissions, not only by
  * administrators. */
 bool msy_perms_lenient(const struct msy_perms *perms);
+/* Returns the label that the space requires, or "". Every member has that label. */
+const char *msy_perms_label(const struct msy_perms *perms);
 /* Returns a device's current permissions. */
 struct msy_rules_answer msy_perms_now(const struct msy_perms *perms, const uint8_t device[32]);
 /* Gets a device's current permissions and the reason for them. access->why is MSY_ACCESS_STRANGER

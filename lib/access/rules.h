@@ -13,7 +13,10 @@
  * The cutoff lists changes instead of a time, so a device cannot evade a decision by backdating a
  * change.
  *
- * This release ignores the fields `parts`, `labels` and `until_ms` of decisions.
+ * If the space requires a label, only the decisions of administrators admit devices, and a decision
+ * that lacks the label is a revocation.
+ *
+ * This release ignores the fields `parts` and `until_ms` of decisions.
  */
 #ifndef MSY_ACCESS_RULES_H
 #define MSY_ACCESS_RULES_H
@@ -58,6 +61,7 @@ struct msy_rules_record {
     uint32_t actions; /* Bitmask of enum msy_action; 0 in a member record. */
     uint32_t level;   /* The level that a decision grants. */
     bool revokes;     /* True if the decision revokes the device. */
+    bool labelled;    /* True if the decision grants the label that the space requires. */
     bool signer;      /* True if the decision names the device as a signer. */
     bool own;         /* True if the record admits or invites another device of the author's
                          user. */
@@ -82,6 +86,7 @@ struct msy_rules_input {
     uint32_t devices_count;
     uint32_t keys_count; /* Number of invitation keys. */
     uint32_t founder;
+    bool needs_label;    /* True if the space requires a label. */
     int32_t recovery;    /* Device index of the recovery key, or MSY_RULES_NONE. */
     const bool *ignored; /* NULL, or one flag per record: true to evaluate the rules without it. */
 };

@@ -24,6 +24,7 @@ struct msy_terms {
                              increments. */
     bool lenient;         /* True if any device with all permissions may change policies. */
     bool version3;        /* True if the space is created with version 3. */
+    char label[MESHSYNC_NAME_BYTES_MAX + 1]; /* The label that every member needs, or "". */
 };
 
 /* Appends the encoded terms to `out`. */

@@ -12,6 +12,7 @@ enum {
     DESCRIPTOR_SPACE_V3 = 16,
     DESCRIPTOR_LOCAL = 32,
     DESCRIPTOR_DETACHED = 64, /* Set together with LEFT, which is how earlier releases read it. */
+    DESCRIPTOR_LABEL = 128,   /* The required label follows the name. */
     RECORD_VERSION_MIN = 1
 };
 
@@ -23,6 +24,7 @@ void msy_space_row_write(const struct msy_space_row_descriptor *row, struct msy_
                   (row->version >= 2 ? DESCRIPTOR_SPACE_V2 : 0) |
                   (row->version >= 3 ? DESCRIPTOR_SPACE_V3 : 0) |
                   (row->local ? DESCRIPTOR_LOCAL : 0) |
+                  (row->label[0] != 0 ? DESCRIPTOR_LABEL : 0) |
                   (row->detached ? DESCRIPTOR_DETACHED | DESCRIPTOR_LEFT : 0) |
                   (row->totals ? DESCRIPTOR_TOTALS : 0));
     size_t name_len = strlen(row->name);
@@ -36,6 +38,10 @@ void msy_space_row_write(const struct msy_space_row_descriptor *row, struct msy_
     (void)msy_buf_append_be64(out, row->created_lsn);
     (void)msy_buf_append_u8(out, (uint8_t)name_len);
     (void)msy_buf_append(out, row->name, name_len);
+    if (row->label[0] != 0) {
+        (void)msy_buf_append_u8(out, (uint8_t)strlen(row->label));
+        (void)msy_buf_append(out, row->label, strlen(row->label));
+    }
 }
 
 meshsync_status msy_space_row_read(meshsync_bytes value, struct msy_space_row_descriptor *row)
@@ -59,6 +65,12 @@ meshsync_status msy_space_row_read(meshsync_bytes value, struct msy_space_row_de
         return MESHSYNC_E_STORE_CORRUPT;
     }
     (void)msy_cursor_copy(&cursor, row->name, name_len);
+    uint8_t label_len = 0;
+    if ((flags & DESCRIPTOR_LABEL) != 0 &&
+        (!msy_cursor_u8(&cursor, &label_len) || label_len > MESHSYNC_NAME_BYTES_MAX ||
+         !msy_cursor_copy(&cursor, row->label, label_len))) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
     row->joining = (flags & DESCRIPTOR_JOINING) != 0;
     row->local = (flags & DESCRIPTOR_LOCAL) != 0;
     row->detached = (flags & DESCRIPTOR_DETACHED) != 0;

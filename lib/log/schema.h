@@ -35,6 +35,7 @@ enum {
 #define MSY_META_LSN "lsn"                         /* be64: the last LSN assigned */
 #define MSY_META_SPACE_NEXT "space-next"           /* be64 */
 #define MSY_META_COLLECTION_NEXT "collection-next" /* be64 */
+#define MSY_META_SUCCESSION "succession"           /* The earlier keys: see secure/succession.h. */
 #define MSY_META_IDENTITY "identity" /* Public key of the device that owns the store. */
 #define MSY_META_REMOVED                                                                           \
     "removed"                    /* + be32 space, be32 collection -> recent deletions
@@ -249,6 +250,8 @@ struct msy_space_row_descriptor {
     bool totals;   /* True if the stored digests hash counter totals instead of individual
                     increments. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    /* The label that the space requires, or "". It comes from the ticket until the terms arrive. */
+    char label[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 
 void msy_space_row_write(const struct msy_space_row_descriptor *row, struct msy_buf *out);

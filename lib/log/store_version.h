@@ -18,8 +18,9 @@ enum msy_need {
     MSY_NEED_TOTALS = 64,                          /* Some space hashes counter totals instead of
                                                       increments. */
     MSY_NEED_SNAPSHOTS = 128,                      /* Some space holds a signed snapshot. */
+    MSY_NEED_LABELS = 512,                         /* Some space requires a label. */
     MSY_NEED_ALL = MSY_NEED_COMPACTED | MSY_NEED_EXCLUDED | MSY_NEED_TRIMMED | MSY_NEED_WATERMARKS |
-                   MSY_NEED_TOTALS | MSY_NEED_SNAPSHOTS
+                   MSY_NEED_TOTALS | MSY_NEED_SNAPSHOTS | MSY_NEED_LABELS
 };
 
 /* Records that, from this commit on, only a library with the given feature can read the store. txn

@@ -126,6 +126,7 @@ struct msy_mesh_link {
     uint8_t hash[64]; /* Noise handshake hash. */
     uint8_t device[MSY_DEVICE_BYTES];
     uint8_t instance[MSY_INSTANCE_BYTES];
+    struct msy_buf former; /* The earlier keys that the peer has proved, newest first. */
     uint64_t version;
     uint64_t offered;       /* Feature bits in our greeting. */
     uint64_t features;      /* Feature bits that both sides offered. */
@@ -187,6 +188,7 @@ struct msy_mesh_space {
     uint32_t needs;  /* Feature bits that a peer must have before we send it data. */
     uint32_t ticket; /* Incremented whenever the ticket that we present changes. */
     bool joining;
+    bool labelled; /* True if the space requires a label. */
     bool newcomer; /* True if this node joined the space and has not yet caught up. */
     bool seen;     /* True if the last reload of the space list found this space. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];

@@ -12,24 +12,39 @@ enum {
     TICKET_VERSION_MAX = 3, /* The first byte of a ticket is the version of its space. */
     /* The prefix of a version 3 ticket is still "mst2", so that programs which look for that prefix
      * keep working. Earlier releases refuse the ticket because of its first byte. */
-    TICKET_PREFIX_MAX = 2,
+    TICKET_PREFIX_PLAIN = 2,
+    TICKET_PREFIX_MAX = 3, /* The prefix of a ticket with a label or a mailbox. */
+    /* Flags in the first byte. They make earlier releases refuse the ticket under any prefix. */
+    TICKET_HAS_LABEL = 0x40,
+    TICKET_HAS_MAILBOX = 0x80,
+    TICKET_FLAGS = TICKET_HAS_LABEL | TICKET_HAS_MAILBOX,
     TICKET_CHECK_BYTES = 4,
     TICKET_RANDOM_BYTES = 20, /* Random part of the seed; the rest identifies the issuer. */
     TICKET_FIXED_BYTES = 1 + MESHSYNC_SPACE_ID_BYTES + MSY_SIGN_PUBLIC_BYTES +
                          MSY_SPACE_NONCE_BYTES + MSY_SPACE_SECRET_BYTES + MSY_SIGN_SEED_BYTES + 8 +
                          4 + 4,
     TICKET_BYTES_MAX = TICKET_FIXED_BYTES + 2 + MESHSYNC_NAME_BYTES_MAX + 1 +
-                       MSY_TICKET_ADDRESSES_MAX * (2 + MSY_TICKET_ADDRESS_BYTES_MAX - 1) +
-                       TICKET_CHECK_BYTES,
+                       MSY_TICKET_ADDRESSES_MAX * (2 + MSY_TICKET_ADDRESS_BYTES_MAX - 1) + 2 +
+                       MESHSYNC_NAME_BYTES_MAX + MSY_SIGN_PUBLIC_BYTES + MSY_TICKET_MAILBOX_BYTES +
+                       2 + MSY_TICKET_ADDRESS_BYTES_MAX - 1 + TICKET_CHECK_BYTES,
     JOIN_BYTES = MESHSYNC_SPACE_ID_BYTES + MSY_SIGN_PUBLIC_BYTES
 };
 
 static const char ticket_prefix[] = "mst1"; /* The digit is ticket_digit(). */
 
-static int ticket_digit(uint8_t version)
+/* Returns the digit of the prefix that goes with a ticket's first byte, or 0 if there is none. */
+static int ticket_digit(uint8_t first)
 {
-    return version == TICKET_VERSION_MAX ? TICKET_PREFIX_MAX : version;
+    const int version = first & ~TICKET_FLAGS;
+    if (version < TICKET_VERSION || version > TICKET_VERSION_MAX) {
+        return 0;
+    }
+    if ((first & TICKET_FLAGS) != 0) {
+        return TICKET_PREFIX_MAX;
+    }
+    return version == TICKET_VERSION_MAX ? TICKET_PREFIX_PLAIN : version;
 }
+
 static const char join_label[] = "meshsync join 1";
 _Static_assert(TICKET_FIXED_BYTES == 145, "the layout in docs/internals/ticket.md");
 _Static_assert(sizeof ticket_prefix + (TICKET_BYTES_MAX + 2) / 3 * 4 <= MSY_TICKET_TEXT_BYTES_MAX,
@@ -62,6 +77,22 @@ static const char *ticket_name_error(meshsync_bytes name)
                : "its name must be UTF-8 without NUL bytes";
 }
 
+bool msy_label_valid(meshsync_bytes label)
+{
+    bool good = label.len > 0 && label.len <= MESHSYNC_NAME_BYTES_MAX;
+    for (size_t i = 0; good && i < label.len; i++) {
+        const uint8_t c = label.data[i];
+        good = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+               (i > 0 && (c == '.' || c == '-' || c == '_'));
+    }
+    return good;
+}
+
+static const char *ticket_label_error(meshsync_bytes label)
+{
+    return msy_label_valid(label) ? NULL : "its label is malformed";
+}
+
 /* Validates an address in a ticket. Control characters are rejected, because the address is logged
  * and passed to the DNS resolver. */
 static const char *ticket_address_error(meshsync_bytes address)
@@ -78,6 +109,9 @@ static const char *ticket_address_error(meshsync_bytes address)
 static const char *ticket_space_error(const struct msy_ticket *ticket)
 {
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
+    if (ticket->label[0] != 0 && ticket->version < 2) {
+        return "a space of version 1 cannot require a label";
+    }
     msy_space_id(space, ticket->founder, ticket->nonce);
     return memcmp(space, ticket->space, sizeof space) == 0
                ? NULL
@@ -118,7 +152,8 @@ static const char *ticket_write(const struct msy_ticket *ticket, uint8_t bytes[T
     if (version > TICKET_VERSION_MAX) {
         return "its version is too new";
     }
-    bytes[(*len)++] = (uint8_t)version;
+    bytes[(*len)++] = (uint8_t)(version | (ticket->label[0] != 0 ? TICKET_HAS_LABEL : 0U) |
+                                (ticket->has_mailbox ? TICKET_HAS_MAILBOX : 0U));
     ticket_put(bytes, len, ticket->space, sizeof ticket->space);
     ticket_put(bytes, len, ticket->founder, sizeof ticket->founder);
     ticket_put(bytes, len, ticket->nonce, sizeof ticket->nonce);
@@ -135,6 +170,16 @@ static const char *ticket_write(const struct msy_ticket *ticket, uint8_t bytes[T
     bytes[(*len)++] = (uint8_t)ticket->addresses_count;
     for (uint32_t i = 0; problem == NULL && i < ticket->addresses_count; i++) {
         problem = ticket_put_text(bytes, len, ticket->addresses[i], sizeof ticket->addresses[i],
+                                  ticket_address_error);
+    }
+    if (problem == NULL && ticket->label[0] != 0) {
+        problem =
+            ticket_put_text(bytes, len, ticket->label, sizeof ticket->label, ticket_label_error);
+    }
+    if (problem == NULL && ticket->has_mailbox) {
+        ticket_put(bytes, len, ticket->relay_key, sizeof ticket->relay_key);
+        ticket_put(bytes, len, ticket->mailbox, sizeof ticket->mailbox);
+        problem = ticket_put_text(bytes, len, ticket->relay_address, sizeof ticket->relay_address,
                                   ticket_address_error);
     }
     ticket_checksum((meshsync_bytes){bytes, *len}, check);
@@ -165,6 +210,13 @@ meshsync_status msy_ticket_encode(const struct msy_ticket *ticket, char *text,
 
 /* ---- Decoding ---- */
 
+/* The strings of a binary ticket, before validation. */
+struct ticket_strings {
+    bool has_label;
+    meshsync_bytes name, label, relay;
+    meshsync_bytes addresses[MSY_TICKET_ADDRESSES_MAX];
+};
+
 /* Reads a length-prefixed string. Returns false if the input is truncated. */
 static bool ticket_get_text(struct msy_cursor *cursor, meshsync_bytes *text)
 {
@@ -174,8 +226,8 @@ static bool ticket_get_text(struct msy_cursor *cursor, meshsync_bytes *text)
 
 /* Reads the fields of a binary ticket. Strings are not copied or validated yet, because the
  * checksum must be verified first. Returns false if the input is truncated. */
-static bool ticket_read(struct msy_cursor *cursor, struct msy_ticket *ticket, meshsync_bytes *name,
-                        meshsync_bytes addresses[MSY_TICKET_ADDRESSES_MAX])
+static bool ticket_read(struct msy_cursor *cursor, struct msy_ticket *ticket,
+                        struct ticket_strings *strings)
 {
     uint8_t count = 0;
     if (!msy_cursor_copy(cursor, ticket->space, sizeof ticket->space) ||
@@ -184,24 +236,41 @@ static bool ticket_read(struct msy_cursor *cursor, struct msy_ticket *ticket, me
         !msy_cursor_copy(cursor, ticket->discovery, sizeof ticket->discovery) ||
         !msy_cursor_copy(cursor, ticket->invite_seed, sizeof ticket->invite_seed) ||
         !msy_cursor_be64(cursor, &ticket->expires_ms) || !msy_cursor_be32(cursor, &ticket->role) ||
-        !msy_cursor_be32(cursor, &ticket->uses_max) || !ticket_get_text(cursor, name) ||
+        !msy_cursor_be32(cursor, &ticket->uses_max) || !ticket_get_text(cursor, &strings->name) ||
         !msy_cursor_u8(cursor, &count)) {
         return false;
     }
     ticket->addresses_count = count;
     for (uint32_t i = 0; i < count && i < MSY_TICKET_ADDRESSES_MAX; i++) {
-        if (!ticket_get_text(cursor, &addresses[i])) {
+        if (!ticket_get_text(cursor, &strings->addresses[i])) {
             return false;
         }
     }
-    return true;
+    if (strings->has_label && !ticket_get_text(cursor, &strings->label)) {
+        return false;
+    }
+    return !ticket->has_mailbox ||
+           (msy_cursor_copy(cursor, ticket->relay_key, sizeof ticket->relay_key) &&
+            msy_cursor_copy(cursor, ticket->mailbox, sizeof ticket->mailbox) &&
+            ticket_get_text(cursor, &strings->relay));
+}
+
+static const char *ticket_copy_address(char *to, meshsync_bytes address)
+{
+    const char *problem = ticket_address_error(address);
+    if (problem != NULL || address.len >= MSY_TICKET_ADDRESS_BYTES_MAX) {
+        return problem != NULL ? problem : "an address is too long";
+    }
+    memcpy(to, address.data, address.len);
+    return NULL;
 }
 
 /* Validates the strings and copies them into the ticket, whose string fields must be zeroed.
  * Returns NULL on success, or a description of the error. */
-static const char *ticket_copy_strings(struct msy_ticket *ticket, meshsync_bytes name,
-                                       const meshsync_bytes addresses[MSY_TICKET_ADDRESSES_MAX])
+static const char *ticket_copy_strings(struct msy_ticket *ticket,
+                                       const struct ticket_strings *strings)
 {
+    const meshsync_bytes name = strings->name;
     const char *problem = ticket_name_error(name);
     if (problem != NULL || name.len >= sizeof ticket->name) {
         return problem != NULL ? problem : "its name is too long";
@@ -209,14 +278,19 @@ static const char *ticket_copy_strings(struct msy_ticket *ticket, meshsync_bytes
     if (name.len > 0) {
         memcpy(ticket->name, name.data, name.len);
     }
-    for (uint32_t i = 0; i < ticket->addresses_count; i++) {
-        problem = ticket_address_error(addresses[i]);
-        if (problem != NULL || addresses[i].len >= sizeof ticket->addresses[i]) {
-            return problem != NULL ? problem : "an address is too long";
-        }
-        memcpy(ticket->addresses[i], addresses[i].data, addresses[i].len);
+    for (uint32_t i = 0; problem == NULL && i < ticket->addresses_count; i++) {
+        problem = ticket_copy_address(ticket->addresses[i], strings->addresses[i]);
     }
-    return ticket_space_error(ticket);
+    if (problem == NULL && ticket->has_mailbox) {
+        problem = ticket_copy_address(ticket->relay_address, strings->relay);
+    }
+    if (problem == NULL && strings->has_label) {
+        problem = ticket_label_error(strings->label);
+        if (problem == NULL) {
+            memcpy(ticket->label, strings->label.data, strings->label.len);
+        }
+    }
+    return problem != NULL ? problem : ticket_space_error(ticket);
 }
 
 static bool ticket_checksum_good(meshsync_bytes bytes)
@@ -235,14 +309,14 @@ static bool ticket_checksum_good(meshsync_bytes bytes)
 static const char *ticket_open(meshsync_bytes bytes, struct msy_ticket *ticket)
 {
     struct msy_cursor cursor;
-    meshsync_bytes name = {NULL, 0};
-    meshsync_bytes addresses[MSY_TICKET_ADDRESSES_MAX] = {{NULL, 0}};
     uint8_t version = 0;
     msy_cursor_init(&cursor, bytes);
     (void)msy_cursor_u8(&cursor, &version);
-    ticket->version = version;
-    bool whole = ticket_read(&cursor, ticket, &name, addresses) &&
-                 msy_cursor_left(&cursor) >= TICKET_CHECK_BYTES;
+    struct ticket_strings strings = {.has_label = (version & TICKET_HAS_LABEL) != 0};
+    ticket->has_mailbox = (version & TICKET_HAS_MAILBOX) != 0;
+    ticket->version = version & ~(uint32_t)TICKET_FLAGS;
+    bool whole =
+        ticket_read(&cursor, ticket, &strings) && msy_cursor_left(&cursor) >= TICKET_CHECK_BYTES;
     if (!ticket_checksum_good(bytes)) {
         return whole ? "it was altered: wrong checksum; copy it again"
                      : "it was cut short or altered";
@@ -253,7 +327,7 @@ static const char *ticket_open(meshsync_bytes bytes, struct msy_ticket *ticket)
     if (!whole || msy_cursor_left(&cursor) != TICKET_CHECK_BYTES) {
         return "its fields do not match its length";
     }
-    return ticket_copy_strings(ticket, name, addresses);
+    return ticket_copy_strings(ticket, &strings);
 }
 
 /* Decodes the base64url part of the text. Returns NULL on success, or a description of the
@@ -284,7 +358,7 @@ meshsync_status msy_ticket_decode(const char *text, size_t text_len, struct msy_
     if (text_len <= common || memcmp(text, ticket_prefix, common) != 0 || text[common] < '0' ||
         text[common] > '9') {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "invalid ticket: a ticket begins with \"mst1\" or \"mst2\"");
+                        "invalid ticket: a ticket begins with \"mst1\", \"mst2\" or \"mst3\"");
     }
     const int version = text[common] - '0';
     if (version < TICKET_VERSION || version > TICKET_PREFIX_MAX) {

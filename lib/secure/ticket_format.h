@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Invitation tickets, which hold everything that a new node needs to find and join a space. The
- * text form is "mst1" ("mst2" for version 2 or 3), followed by the base64url encoding of the
+ * text form is "mst1" ("mst2" for version 2 or 3, "mst3" with a label or mailbox), followed by the base64url encoding of the
  * fields and a checksum. docs/internals/ticket.md describes the format. */
 #ifndef MSY_SECURE_TICKET_FORMAT_H
 #define MSY_SECURE_TICKET_FORMAT_H
@@ -13,6 +13,7 @@ enum {
     MSY_TICKET_ADDRESSES_MAX = 8,
     MSY_TICKET_ADDRESS_BYTES_MAX = 300,
     MSY_TICKET_TEXT_BYTES_MAX = 4096,
+    MSY_TICKET_MAILBOX_BYTES = 16,
     MSY_SPACE_SECRET_BYTES = 32,
     MSY_SPACE_NONCE_BYTES = 16
 };
@@ -31,9 +32,17 @@ struct msy_ticket {
                                                   limit. */
     uint32_t addresses_count;
     char addresses[MSY_TICKET_ADDRESSES_MAX][MSY_TICKET_ADDRESS_BYTES_MAX]; /* "host:port" */
-    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Suggested local name. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];  /* Suggested local name. */
+    char label[MESHSYNC_NAME_BYTES_MAX + 1]; /* The label that the space requires, or "". */
+    bool has_mailbox; /* True if the fields below name the space's mailbox. */
+    uint8_t relay_key[MSY_SIGN_PUBLIC_BYTES];
+    uint8_t mailbox[MSY_TICKET_MAILBOX_BYTES];
+    char relay_address[MSY_TICKET_ADDRESS_BYTES_MAX];
 };
 
+/* True for 1 to MESHSYNC_NAME_BYTES_MAX ASCII letters, digits, dots, dashes and underscores that
+ * begin with a letter or digit. */
+bool msy_label_valid(meshsync_bytes label);
 /* BLAKE2b-128 of "meshsync space 1" || founder || nonce. */
 void msy_space_id(uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                   const uint8_t founder[MSY_SIGN_PUBLIC_BYTES],

@@ -77,6 +77,7 @@ enum msy_feature {
     MSY_FEATURE_TRIMMED = 262144,  /* Redacted changes, and trimmed ones in MENDED. */
     MSY_FEATURE_MAILBOX = 1048576, /* A responder serves mailboxes; an initiator wants one. */
     MSY_FEATURE_SNAPSHOTS = 524288, /* SNAPSHOT, GET_IMAGE, IMAGE and TAG. */
+    MSY_FEATURE_LABELS = 2097152,   /* Spaces that require a label. */
     MSY_FEATURE_REASONS = 4194304   /* An OPEN message that refuses a space carries the current
                                      reason. */
 };
