@@ -500,8 +500,12 @@ meshsync_status msy_access_label(struct msy_store_txn *txn, uint32_t space,
                                  char label[MESHSYNC_NAME_BYTES_MAX + 1])
 {
     struct msy_space_row_descriptor row = {.version = 0};
-    const meshsync_status status = msy_access_row(txn, space, &row);
-    memcpy(label, row.label, sizeof row.label);
+    struct msy_access_terms terms = {.version = 0};
+    meshsync_status status = msy_access_row(txn, space, &row);
+    if (status == MESHSYNC_OK && row.version >= 2 && row.label[0] == 0) {
+        status = msy_access_terms(txn, space, &terms); /* The ticket may have been edited. */
+    }
+    memcpy(label, terms.version >= 2 ? terms.terms.label : row.label, sizeof row.label);
     msy_wipe(&row, sizeof row);
     return status;
 }

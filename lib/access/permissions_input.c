@@ -151,6 +151,17 @@ static bool records_decision(meshsync_bytes array, struct msy_decision *decision
     return true;
 }
 
+static bool records_has_label(struct msy_decision_list labels, const char *required)
+{
+    meshsync_bytes label;
+    while (msy_decision_next_label(&labels, &label)) {
+        if (msy_bytes_equal(label, msy_key_name(required))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Parses a version 2 invitation, or the version 1 form [1, role, expires, uses], which grants all
  * permissions of its issuer. */
 static bool records_invitation(meshsync_bytes array, struct msy_records_entry *record)
@@ -255,6 +266,7 @@ static meshsync_status records_value(struct records_at *at, const struct msy_pat
         return status;
     }
     if (at->type == MSY_RULES_DECISION) {
+        record.labelled = records_has_label(decision.labels, at->from->label);
         status = records_tips(list, decision, &record);
         status = status == MESHSYNC_OK ? records_supersedes(list, change, said, &record) : status;
     }
@@ -416,14 +428,16 @@ meshsync_status msy_records_collect(struct msy_records *list, const struct msy_r
     bool done = false;
     meshsync_status status =
         msy_control_number(from->txn, from->space, msy_bytes(NULL, 0), &number);
+    memcpy(list->label, from->label, strlen(from->label));
     if (status != MESHSYNC_OK) { /* If not found, no control record has been written yet. */
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    if (from->earlier != NULL) {
+    if (from->earlier != NULL && strcmp(from->earlier->label, from->label) == 0) {
         status = records_extend(list, from, number, &done);
     }
     if (status == MESHSYNC_OK && !done) {
         msy_records_fini(list);
+        memcpy(list->label, from->label, strlen(from->label));
         status = records_of_all_types(&at, number);
     }
     if (list->records_count > 1) {

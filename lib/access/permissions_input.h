@@ -62,7 +62,7 @@ struct msy_records_source {
     struct msy_store_txn *txn;
     uint32_t space;
     const uint8_t *id; /* The space id. */
-    const char *label; /* The label that the space requires. NULL or "" for none. */
+    const char *label; /* The label that the space requires, or "". */
     struct msy_sig_cache *verified;
     const struct msy_records *earlier; /* Records collected earlier from the same space and store,
                                           or NULL. They are not read again. */

@@ -271,6 +271,7 @@ static meshsync_status perms_records(struct msy_perms *perms, struct msy_store_t
                                             .revokes = gathered->revokes,
                                             .own = gathered->own,
                                             .signer = gathered->signer,
+                                            .labelled = gathered->labelled,
                                             .limited = gathered->uses != 0,
                                             .time_ms = gathered->time_ms};
         if (gathered->type != MSY_RULES_DECISION) {
@@ -439,6 +440,7 @@ static meshsync_status perms_build(struct msy_perms *perms, struct msy_store_txn
         (void)msy_perms_find(perms, terms->terms.recovery, &perms->recovery);
         input.recovery = (int32_t)perms->recovery;
     }
+    input.needs_label = perms->source.label[0] != 0;
     input.chains = perms->chains;
     input.chains_count = perms->chains_count;
     input.records = perms->records;
@@ -470,15 +472,16 @@ meshsync_status msy_perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn
     perms->alloc = alloc;
     msy_records_init(&perms->source, alloc);
     meshsync_status status = msy_access_row(txn, space, &row);
-    const struct msy_records_source from = {.txn = txn,
-                                            .space = space,
-                                            .id = row.id,
-                                            .verified = verified,
-                                            .earlier = earlier != NULL ? &earlier->source : NULL};
+    struct msy_records_source from = {.txn = txn,
+                                      .space = space,
+                                      .id = row.id,
+                                      .verified = verified,
+                                      .earlier = earlier != NULL ? &earlier->source : NULL};
     if (status == MESHSYNC_OK) {
         status = msy_access_terms(txn, space, &terms);
     }
     if (status == MESHSYNC_OK) {
+        from.label = terms.version >= 2 ? terms.terms.label : row.label;
         status = msy_records_collect(&perms->source, &from);
     }
     if (status == MESHSYNC_OK) {

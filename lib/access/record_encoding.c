@@ -10,7 +10,7 @@
 #include "base/limits.h"
 #include "wire/msgpack_check.h"
 
-/* Maximum length of the list `parts` in an access decision. The list has no effect yet. */
+/* Maximum length of the list `parts` in an access decision. */
 #define MSY_DECISION_PARTS_MAX 64
 /* Maximum length of the list `labels` in an access decision. The list has no effect yet. */
 #define MSY_DECISION_LABELS_MAX 16
@@ -325,4 +325,18 @@ meshsync_status msy_decision_tips(struct msy_tip *tips, uint32_t count, struct m
         *from = (struct msy_decision_list){.items = msy_buf_bytes(items), .count = named};
     }
     return status;
+}
+
+struct msy_decision_list msy_decision_label(const char *label,
+                                            uint8_t item[MSY_DECISION_LABEL_BYTES])
+{
+    const meshsync_bytes text = msy_bytes(label, strlen(label));
+    const size_t head = text.len < 32 ? 1 : 2; /* MessagePack's fixstr or str 8. */
+    if (text.len == 0) {
+        return (struct msy_decision_list){.count = 0};
+    }
+    item[0] = (uint8_t)(head == 1 ? 0xa0 | text.len : 0xd9);
+    item[1] = (uint8_t)text.len;
+    memcpy(item + head, text.data, text.len);
+    return (struct msy_decision_list){msy_bytes(item, head + text.len), 1};
 }

@@ -72,6 +72,11 @@ meshsync_status msy_decision_write_invite(const struct msy_decision_invite *invi
 meshsync_status msy_decision_tips(struct msy_tip *tips, uint32_t count, struct msy_buf *items,
                                   struct msy_decision_list *from);
 
+enum { MSY_DECISION_LABEL_BYTES = 2 + MESHSYNC_NAME_BYTES_MAX };
+/* Returns a list, stored in `item`, of one valid label. The list is empty if `label` is "". */
+struct msy_decision_list msy_decision_label(const char *label,
+                                            uint8_t item[MSY_DECISION_LABEL_BYTES]);
+
 enum { MSY_DECISION_HASH_BYTES = 8 }; /* Length of the hash prefix stored in a tip. */
 /* These functions remove the first item from a list, and return false if the list is empty. A tip
  * holds only the first 8 bytes of its hash. */

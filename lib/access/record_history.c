@@ -161,6 +161,8 @@ meshsync_status msy_query_cutoff(struct msy_query *query, struct msy_store_txn *
     if (perms != NULL) {
         msy_perms_why(perms, device, &now);
     }
+    /* What a device wrote while it waited for its label takes effect with the grant. */
+    const bool waits = perms != NULL && !now.member && msy_perms_label(perms)[0] != 0;
     query->from_count = 0;
     msy_vector_init(&chains, query->alloc);
     status = msy_history_tips(txn, MSY_TABLE_CLOCK, space, &chains);
@@ -171,7 +173,7 @@ meshsync_status msy_query_cutoff(struct msy_query *query, struct msy_store_txn *
         if (status != MESHSYNC_OK || memcmp(epoch.device, device, sizeof epoch.device) != 0) {
             continue;
         }
-        if (now.why == MSY_ACCESS_REMOVED) {
+        if (now.why == MSY_ACCESS_REMOVED || waits) {
             status = query_last_as_member(txn, space, perms, device, &tip);
         }
         if (status == MESHSYNC_OK && tip.seq > 0) {

@@ -49,15 +49,17 @@ static meshsync_status refusal_ticket(struct msy_perms_cache *cache, struct msy_
     struct msy_perms *perms = NULL;
     bool valid = false;
     bool open = false;
-    meshsync_status status = claim->proof != NULL
-                                 ? msy_perms_cache_may_join(cache, txn, space, claim, &open)
-                                 : MESHSYNC_OK;
+    char label[MESHSYNC_NAME_BYTES_MAX + 1];
+    meshsync_status status = msy_access_label(txn, space, label);
+    if (status == MESHSYNC_OK && claim->proof != NULL) {
+        status = msy_perms_cache_may_join(cache, txn, space, claim, &open);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_query_invite(txn, space, claim->invite, invite);
     }
-    if (open) { /* If the ticket is valid but has a use limit, a member must still admit the
-                   device. */
-        *reason = invite->uses != 0 ? MESHSYNC_REFUSAL_PENDING : MESHSYNC_REFUSAL_NONE;
+    if (open) { /* A use limit or a required label still calls for an access decision. */
+        *reason =
+            invite->uses != 0 || label[0] != 0 ? MESHSYNC_REFUSAL_PENDING : MESHSYNC_REFUSAL_NONE;
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (status == MESHSYNC_OK) {
@@ -245,6 +247,17 @@ static meshsync_status refusal_joining(struct refusal_self *at, int32_t *reason)
     return status;
 }
 
+/* Names the label and the full id, which an administrator needs for a device it has not seen. */
+static void refusal_unlabelled(const struct refusal_self *at, meshsync_error *text)
+{
+    char id[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    msy_hex_encode(id, at->claim.device, MESHSYNC_NODE_ID_BYTES);
+    (void)msy_fail(
+        text, MESHSYNC_E_REFUSED,
+        "waiting for an administrator to grant the label %s to this device, %s, in \"%s\"",
+        at->row.label, id, at->row.name);
+}
+
 static meshsync_status refusal_explain(struct refusal_self *at, meshsync_refusal *refusal)
 {
     struct msy_refusal_note *note = &at->note;
@@ -261,6 +274,9 @@ static meshsync_status refusal_explain(struct refusal_self *at, meshsync_refusal
         (void)msy_fail(&text, MESHSYNC_E_REFUSED,
                        "this device was removed from \"%s\"%s; its local data stays readable",
                        at->row.name, by);
+    } else if (!at->row.joining && !at->access.member && at->row.label[0] != 0) {
+        refusal->reason = MESHSYNC_REFUSAL_PENDING;
+        refusal_unlabelled(at, &text);
     } else if (!at->row.joining && !at->access.member) {
         refusal->reason = MESHSYNC_REFUSAL_INVITER;
         (void)msy_fail(&text, MESHSYNC_E_REFUSED,
@@ -276,7 +292,10 @@ static meshsync_status refusal_explain(struct refusal_self *at, meshsync_refusal
             (void)snprintf(by, sizeof by, ", according to peer %016llx",
                            (unsigned long long)msy_get_be64(note->device));
         }
-        if (refusal->reason != MESHSYNC_REFUSAL_NONE) {
+        if (at->row.joining && at->row.label[0] != 0 &&
+            refusal->reason <= MESHSYNC_REFUSAL_PENDING) {
+            refusal_unlabelled(at, &text);
+        } else if (refusal->reason != MESHSYNC_REFUSAL_NONE) {
             (void)msy_fail(&text, MESHSYNC_E_REFUSED, "this device is not admitted to \"%s\"%s: %s",
                            at->row.name, by, msy_refusal_text(refusal->reason));
         }

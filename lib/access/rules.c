@@ -23,7 +23,7 @@ struct msy_rules_why msy_rules_why(struct msy_rules *rules, uint32_t device)
          i = rules->records[i].next_about) {
         bool counts = rules_applies(&rules->records[i], view.levels) &&
                       rules->records[i].superseded != rules->looks &&
-                      rules->input.records[i].revokes == view.revoked;
+                      rules_revokes(rules, &rules->input.records[i]) == view.revoked;
         why.decided =
             counts && (why.decided == MSY_RULES_NONE || i < why.decided) ? i : why.decided;
     }

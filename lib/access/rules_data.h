@@ -63,6 +63,12 @@ static inline uint32_t rules_author(const struct msy_rules *rules,
     return rules->input.chains[record->at.chain].device;
 }
 
+static inline bool rules_revokes(const struct msy_rules *rules,
+                                 const struct msy_rules_record *decision)
+{
+    return decision->revokes || (rules->input.needs_label && !decision->labelled);
+}
+
 static inline bool rules_ignores(const struct msy_rules *rules, uint32_t record)
 {
     return rules->input.ignored != NULL && rules->input.ignored[record];

@@ -23,6 +23,9 @@ static void rules_admit(struct msy_rules *rules, uint32_t device, uint32_t actio
                         int32_t under)
 {
     struct rules_device *state = &rules->devices[device];
+    if (rules->input.needs_label) {
+        return; /* Only an administrator can grant the label. */
+    }
     if (!state->admitted) {
         state->admitted_by = (int32_t)by;
         state->under = under;

@@ -52,7 +52,7 @@ static struct rules_view rules_combine(struct msy_rules *rules, uint32_t device,
         if (rules_applies(&rules->records[i], levels) &&
             rules->records[i].superseded != rules->looks) {
             view.decided = true;
-            view.revoked = view.revoked || record->revokes;
+            view.revoked = view.revoked || rules_revokes(rules, record);
             view.signer = view.signer && record->signer;
             view.actions &= record->actions;
             view.level = view.level > record->level ? view.level : record->level;

@@ -3,17 +3,19 @@
 #include "access/terms.h"
 
 #include "secure/crypto.h"
+#include "secure/ticket_format.h"
 #include "wire/msgpack_check.h"
 
 enum { TERMS_VERSION = 1, TERMS_ELEMENTS = 5 };
-enum { TERMS_TOTALS = 1, TERMS_LENIENT = 2, TERMS_SPACE_V3 = 8 };
+enum { TERMS_TOTALS = 1, TERMS_LENIENT = 2, TERMS_LABEL = 4, TERMS_SPACE_V3 = 8 };
 
-/* Encodes [1, recovery key or nil, sealed, old keys, random, compactable, flags]. */
+/* Encodes [1, recovery key or nil, sealed, old keys, random, compactable, flags], with the label as an eighth element if there is one. */
 meshsync_status msy_terms_write(const struct msy_terms *terms,
                                 const uint8_t random[MSY_TERMS_RANDOM_BYTES], struct msy_buf *out)
 {
+    const meshsync_bytes label = msy_bytes(terms->label, strlen(terms->label));
     const size_t start = msy_buf_begin(out);
-    (void)msy_mp_put_array(out, TERMS_ELEMENTS + 2);
+    (void)msy_mp_put_array(out, TERMS_ELEMENTS + (label.len > 0 ? 3 : 2));
     (void)msy_mp_put_uint(out, TERMS_VERSION);
     (void)(terms->has_recovery
                ? msy_mp_put_bin(out, msy_bytes(terms->recovery, sizeof terms->recovery))
@@ -22,9 +24,12 @@ meshsync_status msy_terms_write(const struct msy_terms *terms,
     (void)msy_mp_put_uint(out, 0);
     (void)msy_mp_put_bin(out, msy_bytes(random, MSY_TERMS_RANDOM_BYTES));
     (void)msy_mp_put_uint(out, terms->compactable ? 1 : 0);
-    (void)msy_mp_put_uint(out, (terms->totals ? TERMS_TOTALS : 0U) |
-                                   (terms->lenient ? TERMS_LENIENT : 0U) |
-                                   (terms->version3 ? TERMS_SPACE_V3 : 0U));
+    (void)msy_mp_put_uint(
+        out, (terms->totals ? TERMS_TOTALS : 0U) | (terms->lenient ? TERMS_LENIENT : 0U) |
+                 (terms->version3 ? TERMS_SPACE_V3 : 0U) | (label.len > 0 ? TERMS_LABEL : 0U));
+    if (label.len > 0) {
+        (void)msy_mp_put_str(out, label);
+    }
     return msy_buf_end(out, start);
 }
 
@@ -63,5 +68,13 @@ bool msy_terms_read(meshsync_bytes bytes, struct msy_terms *terms)
     terms->totals = flagged && (flags & TERMS_TOTALS) != 0;
     terms->lenient = flagged && (flags & TERMS_LENIENT) != 0;
     terms->version3 = flagged && (flags & TERMS_SPACE_V3) != 0;
+    if (flagged && (flags & TERMS_LABEL) != 0) {
+        meshsync_bytes label;
+        if (count <= TERMS_ELEMENTS + 2 || !msy_mp_str(&cursor, &label) ||
+            !msy_label_valid(label)) {
+            label = msy_bytes("?", 1); /* Keep the space closed: the API cannot grant this. */
+        }
+        memcpy(terms->label, label.data, label.len);
+    }
     return true;
 }

@@ -60,6 +60,8 @@ static void access_format_reason(struct msy_store_txn *txn, const meshsync_space
         [MESHSYNC_ACCESS_DECIDED] = "an administrator set its rights",
         [MESHSYNC_ACCESS_REMOVED] = "an administrator removed it",
         [MESHSYNC_ACCESS_LET_IN] = "a member admitted it",
+        [MESHSYNC_ACCESS_UNLABELLED] =
+            "it is waiting for an administrator to grant the required label",
     };
     static const char *const decided[] = {
         [MESHSYNC_ACCESS_DECIDED] = "set its rights",
@@ -120,6 +122,9 @@ static meshsync_status access_read_ticket(meshsync_node *node, struct msy_store_
     if (status == MESHSYNC_OK && perms != NULL) {
         if (msy_guests_ticket(perms, access->device, &ticket)) {
             memcpy(access->ticket, ticket.key, sizeof access->ticket);
+        }
+        if (msy_perms_label(perms)[0] != 0 && access->reason == MESHSYNC_ACCESS_CLOSED) {
+            access->reason = MESHSYNC_ACCESS_UNLABELLED;
         }
         status = msy_guests_find(perms, txn, space, MSY_GUESTS_LATE, NULL);
         access->withdrawn = msy_guests_has(perms, MSY_GUESTS_LATE, access->device) ? 1 : 0;

@@ -27,6 +27,16 @@ static meshsync_status decide_leave(meshsync_node *node, meshsync_status status,
     return status;
 }
 
+static meshsync_status decide_check_label(const char *label, meshsync_error *error)
+{
+    return label == NULL || msy_label_valid(msy_key_name(label))
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "a label must be 1 to %d ASCII letters, digits, dots, dashes or "
+                          "underscores, and begin with a letter or digit",
+                          MESHSYNC_NAME_BYTES_MAX);
+}
+
 /* ---- Spaces ---- */
 
 meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name,
@@ -54,6 +64,14 @@ meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name
     if (status == MESHSYNC_OK && full.version > 2) {
         status = msy_fail(error, MESHSYNC_E_INVALID, "plan: version %llu is not 1 or 2",
                           (unsigned long long)full.version);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_check_label(full.label, error);
+    }
+    if (status == MESHSYNC_OK && full.label != NULL && full.version == 1) {
+        status =
+            msy_fail(error, MESHSYNC_E_INVALID,
+                     "a space of version 1 has no administrators, so it cannot require a label");
     }
     if (status == MESHSYNC_OK && full.compactable > 1) {
         status = msy_fail(error, MESHSYNC_E_INVALID, "plan: compactable is neither 0 nor 1");
@@ -163,6 +181,9 @@ meshsync_status meshsync_access_grant(meshsync_space *space, const meshsync_gran
     if (status == MESHSYNC_OK && (full.rights != MESHSYNC_ACTION_SIGN || full.level != 0)) {
         status = decide_check_rights(full.rights, MESHSYNC_ACTION_SIGN, "grant: rights", error);
     }
+    if (status == MESHSYNC_OK) {
+        status = decide_check_label(full.label, error);
+    }
     if (status == MESHSYNC_OK && (full.level == 1 || full.level > MESHSYNC_LEVEL_MAX)) {
         status = msy_fail(error, MESHSYNC_E_INVALID, "grant: level %llu is not 0, or 2 to %d",
                           (unsigned long long)full.level, MESHSYNC_LEVEL_MAX);
@@ -174,7 +195,7 @@ meshsync_status meshsync_access_grant(meshsync_space *space, const meshsync_gran
         return status;
     }
     status = msy_decide_grant(space, full.device, (uint32_t)full.rights, (uint32_t)full.level,
-                              msy_check_inner(&inner));
+                              full.label, msy_check_inner(&inner));
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -201,8 +222,18 @@ meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *dev
 meshsync_status meshsync_access_replace(meshsync_space *space, const uint8_t *old_device,
                                         const uint8_t *new_device, meshsync_error *error)
 {
+    return meshsync_access_replace_with(space, old_device, new_device, NULL, error);
+}
+
+meshsync_status meshsync_access_replace_with(meshsync_space *space, const uint8_t *old_device,
+                                             const uint8_t *new_device, const char *label,
+                                             meshsync_error *error)
+{
     meshsync_error inner;
     meshsync_status status = msy_check_given(old_device, "old_device", error);
+    if (status == MESHSYNC_OK) {
+        status = decide_check_label(label, error);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_check_given(new_device, "new_device", error);
     }
@@ -212,22 +243,32 @@ meshsync_status meshsync_access_replace(meshsync_space *space, const uint8_t *ol
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_decide_replace(space, old_device, new_device, msy_check_inner(&inner));
+    status = msy_decide_replace(space, old_device, new_device, label, msy_check_inner(&inner));
     return decide_leave(space->node, status, &inner, error);
 }
 
 meshsync_status meshsync_access_recover(meshsync_space *space, const char *key,
                                         const uint8_t *instead, meshsync_error *error)
 {
+    return meshsync_access_recover_with(space, key, instead, NULL, error);
+}
+
+meshsync_status meshsync_access_recover_with(meshsync_space *space, const char *key,
+                                             const uint8_t *instead, const char *label,
+                                             meshsync_error *error)
+{
     meshsync_error inner;
     meshsync_status status = msy_check_given(key, "key", error);
+    if (status == MESHSYNC_OK) {
+        status = decide_check_label(label, error);
+    }
     if (status == MESHSYNC_OK) {
         status = decide_enter(&space, error);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_decide_recover(space, key, instead, msy_check_inner(&inner));
+    status = msy_decide_recover(space, key, instead, label, msy_check_inner(&inner));
     return decide_leave(space->node, status, &inner, error);
 }
 

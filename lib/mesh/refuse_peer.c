@@ -61,7 +61,7 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
     const bool member = may;
     if (status == MESHSYNC_OK && !member && ports->refusal != NULL) {
         status = ports->refusal(ports->user, txn, space->number, &claim, &verdict);
-    } else if (status == MESHSYNC_OK && !member && channel->has_invite) {
+    } else if (status == MESHSYNC_OK && !member && channel->has_invite && !space->labelled) {
         status = ports->may_join(ports->user, txn, space->number, &claim, &may);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
@@ -78,7 +78,10 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
         verdict.reason = MESHSYNC_REFUSAL_PENDING; /* We can admit the peer after we sync. */
     }
     *reason = verdict.reason;
-    if (may || (space->joining && refusals_trusts(space, channel, &claim, &verdict))) {
+    if (space->labelled && space->joining) {
+        /* The issuer of our ticket, or even the founder, may have lost the label. */
+        *reason = *reason == MESHSYNC_REFUSAL_REMOVED ? *reason : MESHSYNC_REFUSAL_STILL_JOINING;
+    } else if (may || (space->joining && refusals_trusts(space, channel, &claim, &verdict))) {
         *reason = MESHSYNC_REFUSAL_NONE;
     } else if (space->joining && *reason == MESHSYNC_REFUSAL_UNKNOWN_DEVICE) {
         *reason = MESHSYNC_REFUSAL_STILL_JOINING;

@@ -160,6 +160,7 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
             memcmp(space->invite_seed, row.invite_seed, sizeof row.invite_seed) != 0;
         const uint32_t needs = (row.version >= 2 ? MSY_FEATURE_SPACE_V2 : 0U) |
                                (row.totals ? MSY_FEATURE_TOTALS : 0U) |
+                               (row.label[0] != 0 ? MSY_FEATURE_LABELS : 0U) |
                                (row.version >= 3 ? MSY_FEATURE_SNAPSHOTS : 0U);
         space->ticket += ticket ? 1 : 0;
         if (ticket || (space->version != 0 && space->needs != needs)) {
@@ -167,6 +168,7 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
         }
         space->seen = true;
         space->joining = row.joining;
+        space->labelled = row.label[0] != 0;
         space->newcomer = space->newcomer || row.joining;
         space->version = row.version;
         space->needs = needs;

@@ -52,6 +52,7 @@ struct decide_spec {
     bool out;
     bool signer;
     bool stolen;
+    const char *label; /* The label that the caller grants, or NULL. */
     bool always; /* True if the rights also apply retroactively to the device's earlier changes. */
 };
 
@@ -112,6 +113,28 @@ static const char *decide_remedy(uint32_t level)
                                            : "nobody outranks the recovery key";
 }
 
+/* Checks that a grant names the required label, unless the device already has it. */
+static meshsync_status decide_check_label(struct decide *decide, const uint8_t device[32],
+                                          const struct decide_spec *spec)
+{
+    char name[DECIDE_LABEL_BYTES];
+    const char *required = msy_perms_label(decide->perms);
+    if (spec->label != NULL && strcmp(spec->label, required) != 0) {
+        return msy_fail(decide->error, MESHSYNC_E_INVALID,
+                        "cannot grant the label %s: \"%s\" requires %s%s", spec->label,
+                        decide->space->name, required[0] != 0 ? "the label " : "no label",
+                        required);
+    }
+    if (required[0] != 0 && spec->label == NULL && !spec->out &&
+        !msy_perms_now(decide->perms, device).member) {
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                        "\"%s\" requires the label %s, which %s lacks: if the device qualifies, "
+                        "grant the label too",
+                        decide->space->name, required, decide_name(decide, device, name));
+    }
+    return MESHSYNC_OK;
+}
+
 /* Checks that the signer, decide->author, may change the access of `device`. The signer must be an
  * administrator, and must outrank the device at both its current and its new level. */
 static meshsync_status decide_check(struct decide *decide, const uint8_t device[32],
@@ -142,7 +165,7 @@ static meshsync_status decide_check(struct decide *decide, const uint8_t device[
                         "an administrator of level %u can grant the levels %u to %d only",
                         (unsigned)decide->level, (unsigned)decide->level + 1, MSY_RULES_LEVELS - 1);
     }
-    return MESHSYNC_OK;
+    return decide_check_label(decide, device, spec);
 }
 
 /* ---- Devices in the control records ---- */
@@ -254,6 +277,8 @@ static meshsync_status decide_put(struct decide *decide, const uint8_t device[32
                                     .level = spec->level};
     const uint32_t number = msy_space_in(decide->txn, decide->space->number);
     struct msy_theft theft;
+    uint8_t label[MSY_DECISION_LABEL_BYTES];
+    decision.labels = msy_decision_label(spec->out ? "" : msy_perms_label(decide->perms), label);
     msy_theft_init(&theft, &decide->space->node->alloc);
     meshsync_status status = msy_query_read(&decide->query, decide->txn, number, device);
     if (status == MESHSYNC_OK && spec->stolen) {
@@ -355,9 +380,11 @@ static meshsync_status decide_signer(struct decide *decide, const uint8_t device
 }
 
 static meshsync_status decide_try_grant(meshsync_space *space, const uint8_t device[32],
-                                        uint32_t actions, uint32_t level, meshsync_error *error)
+                                        uint32_t actions, uint32_t level, const char *label,
+                                        meshsync_error *error)
 {
     struct decide_spec spec = {.actions = actions & MSY_ACTIONS_ALL,
+                               .label = label,
                                .signer = (actions & MESHSYNC_ACTION_SIGN) != 0,
                                .level = level == 0 ? MSY_RULES_LEVEL_OTHERS : level};
     struct decide decide;
@@ -425,7 +452,8 @@ static meshsync_status decide_try_revoke(meshsync_space *space, const uint8_t de
 }
 
 static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t from[32],
-                                          const uint8_t to[32], meshsync_error *error)
+                                          const uint8_t to[32], const char *label,
+                                          meshsync_error *error)
 {
     const struct decide_spec out = {.out = true, .level = MSY_RULES_LEVEL_OTHERS};
     struct decide decide;
@@ -434,7 +462,7 @@ static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t f
     if (status == MESHSYNC_OK) {
         const struct msy_rules_answer now = msy_perms_now(decide.perms, from);
         const struct decide_spec spec = {
-            .actions = now.actions, .signer = now.signer, .level = now.level};
+            .actions = now.actions, .signer = now.signer, .level = now.level, .label = label};
         if (!now.member || memcmp(from, to, 32) == 0) {
             status = msy_fail(error, now.member ? MESHSYNC_E_INVALID : MESHSYNC_E_NOT_FOUND,
                               now.member ? "%s cannot replace itself"
@@ -471,11 +499,11 @@ static bool decide_again(meshsync_status status, uint32_t *tries)
 }
 
 meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
-                                 uint32_t level, meshsync_error *error)
+                                 uint32_t level, const char *label, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_E_CONFLICT;
     for (uint32_t tries = 0; decide_again(status, &tries);) {
-        status = decide_try_grant(space, device, actions, level, error);
+        status = decide_try_grant(space, device, actions, level, label, error);
     }
     return status;
 }
@@ -491,11 +519,11 @@ meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32
 }
 
 meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32],
-                                   const uint8_t to[32], meshsync_error *error)
+                                   const uint8_t to[32], const char *label, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_E_CONFLICT;
     for (uint32_t tries = 0; decide_again(status, &tries);) {
-        status = decide_try_replace(space, from, to, error);
+        status = decide_try_replace(space, from, to, label, error);
     }
     return status;
 }
@@ -503,11 +531,19 @@ meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32]
 /* Commits a change, signed by the recovery key, that makes this node an administrator. The recovery
  * key acts as a separate device, so this node applies the change as if it came from a peer. */
 static meshsync_status decide_recover(struct decide *decide, const uint8_t seed[32],
-                                      const uint8_t *instead)
+                                      const uint8_t *instead, const char *label)
 {
-    const struct decide_spec own = {.actions = MSY_ACTIONS_ALL, .level = DECIDE_LEVEL_FOUNDER};
+    const struct decide_spec own = {
+        .actions = MSY_ACTIONS_ALL, .level = DECIDE_LEVEL_FOUNDER, .label = label};
     const struct decide_spec out = {.out = true, .level = MSY_RULES_LEVEL_OTHERS};
     meshsync_status status = MESHSYNC_OK;
+    if (decide->level != 0 && msy_perms_label(decide->perms)[0] != 0 &&
+        !msy_perms_now(decide->perms, decide->space->node->id).member) {
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                        "this device cannot confirm the recovery key of \"%s\": use the key on a "
+                        "device that has the label %s",
+                        decide->space->name, msy_perms_label(decide->perms));
+    }
     if (decide->level != 0) {
         return msy_fail(decide->error, MESHSYNC_E_REFUSED, "this is not the recovery key of \"%s\"",
                         decide->space->name);
@@ -530,7 +566,7 @@ static meshsync_status decide_recover(struct decide *decide, const uint8_t seed[
 }
 
 meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const uint8_t *instead,
-                                   meshsync_error *error)
+                                   const char *label, meshsync_error *error)
 {
     struct decide decide;
     uint8_t seed[MSY_SIGN_SEED_BYTES];
@@ -542,7 +578,7 @@ meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const
     msy_sign_public(author, seed);
     status = decide_init(&decide, space, author, error);
     if (status == MESHSYNC_OK) {
-        status = decide_recover(&decide, seed, instead);
+        status = decide_recover(&decide, seed, instead, label);
     }
     decide_fini(&decide);
     msy_wipe(seed, sizeof seed);

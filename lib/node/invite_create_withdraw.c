@@ -152,6 +152,7 @@ static void invites_ticket(meshsync_node *node, const struct msy_space_row_descr
     memcpy(ticket->founder, row->founder, sizeof ticket->founder);
     memcpy(ticket->nonce, row->nonce, sizeof ticket->nonce);
     memcpy(ticket->discovery, row->discovery, sizeof ticket->discovery);
+    memcpy(ticket->label, row->label, sizeof ticket->label);
     memcpy(ticket->name, row->name, sizeof ticket->name);
     ticket->expires_ms = expires_ms;
     node->entropy.fill(node->entropy.user, ticket->invite_seed, sizeof ticket->invite_seed);

@@ -168,13 +168,15 @@ static bool call_name(meshsync_bytes bytes, char name[MESHSYNC_NAME_BYTES_MAX + 
 static meshsync_status call_create(struct call *call)
 {
     const struct msy_share_message *request = call->request;
+    char label[MESHSYNC_NAME_BYTES_MAX + 1];
     const meshsync_space_plan plan = {
-        .size = sizeof plan, .version = request->a, .compactable = request->b & 1};
+        .label = label, .size = sizeof plan, .version = request->a, .compactable = request->b & 1};
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     char key[MESHSYNC_RECOVERY_KEY_BYTES] = "";
     meshsync_space *space = NULL;
     if (!call_name(request->text, name) || name[0] == '\0' || request->a > 2 ||
-        request->b > MSY_ADMIN_CREATE_LOCAL) {
+        request->b > MSY_ADMIN_CREATE_LOCAL || !call_name(request->data, label) ||
+        (label[0] != '\0' && (request->a == 1 || !msy_label_valid(request->data)))) {
         return call_malformed(call);
     }
     meshsync_status status = msy_buf_reserve(&call->data, sizeof key);

@@ -49,7 +49,8 @@ static meshsync_status admin_create_in_owner(meshsync_node *node, const char *na
         .request = {.code = MSY_SHARE_CREATE,
                     .a = plan != NULL ? plan->version : 0,
                     .b = (compactable ? 1u : 0u) | (key != NULL ? 2u : 0u),
-                    .text = msy_key_name(name)},
+                    .text = msy_key_name(name),
+                    .data = msy_key_name(plan != NULL && plan->label != NULL ? plan->label : "")},
         .result = key};
     if (key != NULL) {
         memset(key, 0, MESHSYNC_RECOVERY_KEY_BYTES);
@@ -80,6 +81,9 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                                       .terms = &terms};
     struct msy_answer answer = {.space = 0};
     uint8_t seed[MSY_SIGN_SEED_BYTES];
+    if (plan != NULL && plan->label != NULL) {
+        memcpy(terms.label, plan->label, strlen(plan->label));
+    }
     if (keyed) {
         node->entropy.fill(node->entropy.user, seed, sizeof seed);
         msy_sign_public(terms.recovery, seed);

@@ -104,6 +104,7 @@ static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_t
     memcpy(info->id, row.id, sizeof info->id);
     memcpy(info->founder, row.founder, sizeof info->founder);
     memcpy(info->name, row.name, sizeof info->name);
+    memcpy(info->label, row.label, sizeof info->label);
     info->joined = row.joining ? 0 : 1;
     info->left = row.left || row.detached ? 1 : 0;
     info->space_version = row.version;

@@ -261,7 +261,7 @@ static meshsync_status admit_revoke_late(struct msy_replica *replica, struct msy
 static bool admit_enabled(const struct msy_space_state *space)
 {
     return space != NULL && space->row.version >= 2 && !space->erased && !space->row.left &&
-           !space->row.joining;
+           !space->row.joining && space->row.label[0] == 0;
 }
 
 /* Processes each waiting device whose delay has elapsed: removes the device from the list, and

@@ -154,6 +154,7 @@ static meshsync_status spaces_choose_nonce(struct msy_replica *replica,
     }
     struct msy_terms chosen =
         event->terms != NULL ? *event->terms : (struct msy_terms){.totals = true};
+    memcpy(row->label, chosen.label, sizeof row->label);
     chosen.version3 = row->version == 3;
     meshsync_status status = msy_terms_write(&chosen, row->nonce, terms);
     if (status == MESHSYNC_OK) {
@@ -367,6 +368,7 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
     row.version = ticket->version >= 2 ? ticket->version : 1;
     memcpy(row.id, ticket->space, sizeof row.id);
     memcpy(row.founder, ticket->founder, sizeof row.founder);
+    memcpy(row.label, ticket->label, sizeof row.label);
     memcpy(row.nonce, ticket->nonce, sizeof row.nonce);
     memcpy(row.discovery, ticket->discovery, sizeof row.discovery);
     memcpy(row.invite_seed, ticket->invite_seed, sizeof row.invite_seed);
@@ -411,13 +413,32 @@ static meshsync_status spaces_learn_version(struct msy_replica *replica,
     return status == MESHSYNC_OK ? msy_replica_put_row(replica, space) : status;
 }
 
+/* Takes the required label from the terms once they arrive, because a ticket can be edited. */
+static meshsync_status spaces_learn_label(struct msy_replica *replica,
+                                          struct msy_space_state *space)
+{
+    struct msy_access_terms found;
+    const meshsync_status status = msy_access_terms(replica->txn, space->number, &found);
+    if (status != MESHSYNC_OK || found.version < 2 ||
+        strcmp(found.terms.label, space->row.label) == 0) {
+        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+    }
+    memcpy(space->row.label, found.terms.label, sizeof space->row.label);
+    msy_replica_space_changed(replica, space);
+    return msy_replica_put_row(replica, space);
+}
+
 meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_state *space)
 {
     bool member = false;
     if (!space->row.joining) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = spaces_learn_version(replica, space, false);
+    meshsync_status status = spaces_learn_label(replica, space);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = spaces_learn_version(replica, space, false);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -84,6 +84,7 @@ static meshsync_status space_invite(struct msy_sim_node *node, meshsync_error *e
     memset(ticket, 0, sizeof *ticket);
     ticket->version = row.version;
     memcpy(ticket->space, row.id, sizeof ticket->space);
+    memcpy(ticket->label, row.label, sizeof ticket->label);
     memcpy(ticket->founder, row.founder, sizeof ticket->founder);
     memcpy(ticket->nonce, row.nonce, sizeof ticket->nonce);
     memcpy(ticket->discovery, row.discovery, sizeof ticket->discovery);

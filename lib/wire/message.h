@@ -49,7 +49,8 @@ enum msy_message_type {
     MSY_MESSAGE_GET_IMAGE = 46,
     MSY_MESSAGE_IMAGE = 47,
     MSY_MESSAGE_SNAPSHOT = 128,
-    MSY_MESSAGE_TAG = 129
+    MSY_MESSAGE_TAG = 129,
+    MSY_MESSAGE_SUCCESSION = 130
 };
 
 /* Feature bits that a node announces in the handshake. A session may use the features that both

@@ -22,13 +22,18 @@ enum { ACCESS_ACTIONS_COUNT = sizeof access_actions / sizeof access_actions[0] }
 
 static const char *access_reason_name(int32_t reason)
 {
-    static const char *const names[] = {
-        [MESHSYNC_ACCESS_STRANGER] = "stranger", [MESHSYNC_ACCESS_UNINVITED] = "uninvited",
-        [MESHSYNC_ACCESS_LATE] = "late",         [MESHSYNC_ACCESS_UNPROVEN] = "unproven",
-        [MESHSYNC_ACCESS_INVITED] = "invited",   [MESHSYNC_ACCESS_FOUNDER] = "founder",
-        [MESHSYNC_ACCESS_RECOVERY] = "recovery", [MESHSYNC_ACCESS_DECIDED] = "decided",
-        [MESHSYNC_ACCESS_REMOVED] = "removed",   [MESHSYNC_ACCESS_LET_IN] = "let in",
-        [MESHSYNC_ACCESS_CLOSED] = "closed"};
+    static const char *const names[] = {[MESHSYNC_ACCESS_STRANGER] = "stranger",
+                                        [MESHSYNC_ACCESS_UNINVITED] = "uninvited",
+                                        [MESHSYNC_ACCESS_LATE] = "late",
+                                        [MESHSYNC_ACCESS_UNPROVEN] = "unproven",
+                                        [MESHSYNC_ACCESS_INVITED] = "invited",
+                                        [MESHSYNC_ACCESS_FOUNDER] = "founder",
+                                        [MESHSYNC_ACCESS_RECOVERY] = "recovery",
+                                        [MESHSYNC_ACCESS_DECIDED] = "decided",
+                                        [MESHSYNC_ACCESS_REMOVED] = "removed",
+                                        [MESHSYNC_ACCESS_LET_IN] = "let in",
+                                        [MESHSYNC_ACCESS_UNLABELLED] = "unlabelled",
+                                        [MESHSYNC_ACCESS_CLOSED] = "closed"};
     return reason >= MESHSYNC_ACCESS_STRANGER && reason <= MESHSYNC_ACCESS_CLOSED ? names[reason]
                                                                                   : "unknown";
 }
