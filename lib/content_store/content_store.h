@@ -40,6 +40,10 @@ struct msy_cstore_options {
     const struct msy_clock *clock; /* Borrowed. NULL selects the system's clock. */
     uint64_t bytes_max;            /* 0 selects half of the free space at creation. */
     bool read_only;                /* Opening fails with E_NOT_FOUND if there is no store yet. */
+    /* The node's store key, or NULL for a plain store, and the id of the space. They are used only
+     * while opening, which fails with E_SECRET unless the store was created with the same. */
+    const uint8_t *key;
+    meshsync_bytes space;
     /* Optional. Called on any thread, without a lock, after bytes were found damaged or gone. The
      * writing process has already dropped them, and has queued the content if it is kept. A
      * read-only process should ask the writing one to call msy_cstore_verify(). */
@@ -60,6 +64,10 @@ meshsync_status msy_cstore_sync(struct msy_cstore *store, meshsync_error *error)
 meshsync_status msy_cstore_resume(struct msy_cstore *store);
 /* From now on, keeps few pages of the index mapped. Lookups in random order become slower. */
 void msy_cstore_limit_resident(struct msy_cstore *store);
+/* Copies all rows and bytes into a new store with another key, and syncs that. No other thread may
+ * use either store. */
+meshsync_status msy_cstore_convert(struct msy_cstore *from, struct msy_cstore *to,
+                                   meshsync_error *error);
 /* Removes the directory of a closed store, with all that it holds. It need not exist. */
 meshsync_status msy_cstore_destroy(const char *path, meshsync_error *error);
 meshsync_status msy_cstore_disk_new(struct msy_alloc *alloc, struct msy_cstore_disk **disk);
@@ -195,7 +203,18 @@ struct msy_cstore_added {
     uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX]; /* The bytes of an inline content. */
     struct msy_cstore_stamp stamp;              /* Of a regular file. */
 };
+/* A temporary file that is encrypted with a random key. Copy the struct to read it elsewhere. */
+struct msy_cstore_spool {
+    uint8_t keys[64];
+    uint64_t size;
+};
+/* Start with a zeroed spool and an empty file. Both calls return 0 or an errno value. */
+int msy_cstore_spool_write(struct msy_cstore_spool *spool, struct msy_alloc *alloc, int fd,
+                           uint64_t offset, meshsync_bytes bytes);
+int msy_cstore_spool_read(const struct msy_cstore_spool *spool, struct msy_alloc *alloc, int fd,
+                          struct msy_cstore_range range, void *buffer);
 struct msy_cstore_source {
+    const struct msy_cstore_spool *spool; /* Set if the file is one. */
     int fd; /* A regular file is read from its start, anything else until it ends. */
     /* The file's absolute path, to register it as an in-place copy. NULL copies the bytes. */
     const char *in_place;
@@ -243,7 +262,8 @@ meshsync_status msy_cstore_save(struct msy_cstore *store, const struct msy_conte
                                 int fd, const struct msy_cstore_progress *progress,
                                 meshsync_error *error);
 /* Appends the zero-terminated path of the store's read-only plain file, to map or hard-link it.
- * Returns E_NOT_FOUND if the content is packed, incomplete, only in place, or in memory. */
+ * Returns E_NOT_FOUND if the content is packed, incomplete, only in place, encrypted, or in
+ * memory. */
 meshsync_status msy_cstore_path(struct msy_cstore *store, const struct msy_content_root *root,
                                 struct msy_buf *path);
 

@@ -153,6 +153,12 @@ struct msy_files_space *msy_files_find(const struct msy_files *files, uint32_t n
 /* Gets the content directory of a space, followed by `suffix`. Needs no turn. */
 void msy_files_path(const meshsync_space *space, const char *suffix,
                     char path[MSY_FILES_PATH_BYTES_MAX]);
+/* Gets the name of a space's directory: its id or, with a store key, a keyed hash of it. */
+enum { MSY_FILES_NAME_BYTES = 2 * MESHSYNC_SPACE_ID_BYTES + 1 };
+void msy_files_space_name(const uint8_t *key, const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
+                          char name[MSY_FILES_NAME_BYTES]);
+/* Marks the directory of a space that is being erased, so that a crash cannot leave it behind. */
+#define MSY_FILES_LEAVING ".leaving"
 /* Reports a failed system call with the status that corresponds to errno. Needs no turn. */
 meshsync_status msy_files_fail_errno(meshsync_error *error, const char *verb, const char *path);
 void msy_files_notice(meshsync_node *node, uint32_t space, meshsync_status status,
