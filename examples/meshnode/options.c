@@ -185,6 +185,8 @@ static const struct cli_option_info parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_OLD_SECRET_FILE] = {"old-secret-file", "FILE",
                                  "if the node still has the secret in FILE, change it first", 0},
     [CLI_OPT_CONVERT] = {"convert", NULL, "with --encrypt, first encrypt an unencrypted node", 0},
+    [CLI_OPT_DECRYPTED_MAX] = {"decrypted-max", "BYTES",
+                               "memory for the decrypted pages of one read (default: 256MiB)", 0},
     [CLI_OPT_SECRET_FILE] = {"secret-file", "FILE", "read the node's secret from FILE", 0},
     [CLI_OPT_SECRET_COMMAND] = {"secret-command", "COMMAND",
                                 "run this shell command, which prints the node's secret", 0},

@@ -318,6 +318,8 @@ class snapshot
     {
         return detail::done([&](auto *error) { return meshsync_snapshot_renew(raw(), error); });
     }
+    /** Invalidates the results of earlier reads; see meshsync_snapshot_release(). */
+    void release() noexcept { meshsync_snapshot_release(raw()); }
     /** Returns the feed position just after this snapshot, for use with after(). */
     result<meshsync_cursor> cursor()
     {

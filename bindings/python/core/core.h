@@ -38,6 +38,7 @@ struct core_node {
     int active;     /* Number of calls in progress. close() waits for them. */
     int views;      /* Number of zero-copy views in use. */
     bool closed;
+    bool encrypted; /* True if reads hold decrypted pages until their snapshot releases them. */
 };
 
 struct core_space {

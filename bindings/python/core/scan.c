@@ -345,15 +345,19 @@ static PyObject *scan_iter(PyObject *self)
 }
 
 /* Counts the entries of a scan. Needs the GIL, but releases it while it reads. */
-static meshsync_status scan_count(meshsync_scan *scan, Py_ssize_t *total, meshsync_error *error)
+static meshsync_status scan_count(const struct core_snapshot *source, meshsync_scan *scan,
+                                  Py_ssize_t *total, meshsync_error *error)
 {
     meshsync_entry entries[SCAN_COUNT_BATCH];
+    /* On an encrypted node, all values of a batch are in memory together. */
+    const size_t wanted = source->space->node->encrypted ? SCAN_READY_MAX : SCAN_COUNT_BATCH;
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && PyErr_CheckSignals() == 0) {
         PyThreadState *state = PyEval_SaveThread();
         for (int i = 0; status == MESHSYNC_OK && i < SCAN_COUNT_BATCHES; i++) {
             size_t count = 0;
-            status = meshsync_scan_take(scan, entries, SCAN_COUNT_BATCH, &count, error);
+            meshsync_snapshot_release(source->handle);
+            status = meshsync_scan_take(scan, entries, wanted, &count, error);
             *total += (Py_ssize_t)count;
         }
         PyEval_RestoreThread(state);
@@ -375,7 +379,7 @@ Py_ssize_t core_scan_count(struct core_table *table, PyObject *part)
         meshsync_status status =
             meshsync_scan_open(source->handle, table->name, &range.options, &scan, &error);
         if (status == MESHSYNC_OK) {
-            status = scan_count(scan, &total, &error);
+            status = scan_count(source, scan, &total, &error);
             meshsync_scan_close(scan);
         }
         core_snapshot_unlock(source);

@@ -65,6 +65,10 @@ int core_snapshot_lock(struct core_snapshot *self)
         core_snapshot_unlock(self);
         return -1;
     }
+    /* Earlier values have all been converted, and the views of an encrypted node are copies. */
+    if (self->space->node->encrypted) {
+        meshsync_snapshot_release(self->handle);
+    }
     return self->lasting ? snapshot_keep_or_unlock(self) : 0;
 }
 
@@ -282,6 +286,7 @@ static PyObject *snapshot_conflicts(struct core_snapshot *self, PyObject *args)
             Py_CLEAR(all);
         }
         Py_XDECREF(one);
+        meshsync_snapshot_release(self->handle);
     }
     meshsync_scan_close(scan);
     core_snapshot_unlock(self);

@@ -3,13 +3,15 @@
  * Implements Table.view(): zero-copy access to a value in the store's memory.
  *
  * Each view keeps its snapshot open, so closing the snapshot is deferred until the last view is
- * released. A node cannot be closed while views are in use.
+ * released. A node cannot be closed while views are in use. On an encrypted node, a view has its own
+ * copy, so that it never keeps the snapshot from releasing its decrypted pages.
  */
 #include "core.h"
 
 struct core_view {
     PyObject_HEAD struct core_snapshot *snapshot;
     meshsync_bytes bytes;
+    PyObject *copy; /* The owner of `bytes` on an encrypted node. */
 };
 
 static void view_dealloc(PyObject *object)
@@ -23,6 +25,7 @@ static void view_dealloc(PyObject *object)
     }
     core_snapshot_close_deferred(self->snapshot);
     Py_CLEAR(self->snapshot);
+    Py_CLEAR(self->copy);
     core_free(object);
 }
 
@@ -54,6 +57,14 @@ static PyObject *view_new(struct core_snapshot *snapshot, meshsync_bytes bytes)
     self->bytes = bytes;
     snapshot->views += 1;
     snapshot->space->node->views += 1;
+    if (snapshot->space->node->encrypted) {
+        self->copy = PyBytes_FromStringAndSize((const char *)bytes.data, (Py_ssize_t)bytes.len);
+        if (self->copy == NULL) {
+            Py_DECREF((PyObject *)self);
+            return NULL;
+        }
+        self->bytes.data = (const uint8_t *)PyBytes_AsString(self->copy);
+    }
     PyObject *view = PyMemoryView_FromObject((PyObject *)self);
     Py_DECREF((PyObject *)self); /* The memoryview holds a reference. */
     return view;

@@ -157,6 +157,7 @@ meshsync_status token_list(meshsync_node *node, struct token **tokens, size_t *c
     while (status == MESHSYNC_OK && *count < stored &&
            (status = meshsync_scan_next(scan, &entry, error)) == MESHSYNC_OK) {
         status = token_decode(entry.value.bytes, &(*tokens)[(*count)++]);
+        meshsync_snapshot_release(snapshot);
     }
     meshsync_scan_close(scan);
     meshsync_snapshot_close(snapshot);

@@ -156,6 +156,8 @@ int cmd_diff(struct cli_context *ctx, int argc, char **argv)
     }
     while (status == MESHSYNC_OK && code == CLI_EXIT_DONE && io_alive(&ctx->io)) {
         meshsync_difference difference = {.size = sizeof difference};
+        meshsync_snapshot_release(versions[0].snapshot);
+        meshsync_snapshot_release(versions[1].snapshot);
         status = meshsync_diff_next(diff, &difference, &error);
         if (status == MESHSYNC_OK) {
             code = diff_print(ctx, versions, &difference) ? CLI_EXIT_DONE : no_memory(ctx);

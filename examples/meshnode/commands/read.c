@@ -221,6 +221,7 @@ static int scan_all(struct reading *reading, const char *collection,
         meshsync_scan_open(reading->snapshot, collection, options, &scan, &reading->error);
     while (status == MESHSYNC_OK && code == CLI_EXIT_DONE && io_alive(&ctx->io)) {
         meshsync_entry entry;
+        meshsync_snapshot_release(reading->snapshot);
         status = meshsync_scan_next(scan, &entry, &reading->error);
         if (status == MESHSYNC_OK && !scan_print(reading, collection, &entry)) {
             code = no_memory(ctx);
@@ -303,6 +304,7 @@ static int members_list(struct reading *reading, const char *collection, const c
     while (status == MESHSYNC_OK && code == CLI_EXIT_DONE && io_alive(&ctx->io)) {
         uint8_t part[MESHSYNC_PATH_BYTES_MAX];
         size_t len = 0;
+        meshsync_snapshot_release(reading->snapshot);
         status = meshsync_scan_next(scan, &entry, &reading->error);
         if (status == MESHSYNC_OK &&
             (meshsync_entry_part(entry.key, 1, part, &len) != MESHSYNC_OK ||
@@ -319,6 +321,7 @@ static int members_ask(struct reading *reading, char **argv, int argc)
     const meshsync_bytes key = meshsync_bytes_of(argv[2]);
     int code = CLI_EXIT_DONE;
     for (int i = 3; i < argc; i++) {
+        meshsync_snapshot_release(reading->snapshot);
         const meshsync_bytes element = meshsync_bytes_of(argv[i]);
         meshsync_status status =
             meshsync_set_contains(reading->snapshot, argv[1], key, element, &reading->error);
@@ -529,6 +532,7 @@ int cmd_conflicts(struct cli_context *ctx, int argc, char **argv)
     meshsync_status status = meshsync_conflicts_open(reading.snapshot, &scan, &reading.error);
     while (status == MESHSYNC_OK && io_alive(&ctx->io)) {
         meshsync_entry entry;
+        meshsync_snapshot_release(reading.snapshot);
         status = meshsync_scan_next(scan, &entry, &reading.error);
         if (status == MESHSYNC_OK) {
             status = conflict_print(&reading, scan, &entry);

@@ -292,6 +292,7 @@ json_t *reading_nested(struct reading *reading, const char *collection, const me
     *status = meshsync_scan_open(reading->snapshot, collection, &options, &scan, &reading->error);
     while (*status == MESHSYNC_OK) {
         meshsync_entry entry;
+        meshsync_snapshot_release(reading->snapshot);
         *status = meshsync_scan_next(scan, &entry, &reading->error);
         if (*status != MESHSYNC_OK) {
             break;

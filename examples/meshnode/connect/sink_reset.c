@@ -102,6 +102,7 @@ static bool reset_next_key(struct sink *sink)
     struct sink_key key = sink->read.key;
     struct table_key text;
     meshsync_entry entry;
+    meshsync_snapshot_release(sink->values.reading.snapshot);
     const meshsync_status status =
         meshsync_scan_next(sink->reset.scan, &entry, &sink->values.reading.error);
     if (status == MESHSYNC_E_END) {

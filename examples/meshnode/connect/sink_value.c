@@ -251,6 +251,7 @@ static meshsync_status value_add_fields(struct sink_values *values, const meshsy
             }
         }
         json_buffer_text(out, "}");
+        meshsync_snapshot_release(reading->snapshot);
     }
     meshsync_scan_close(scan);
     json_buffer_text(out, "]");
@@ -298,6 +299,7 @@ static meshsync_status value_walk(struct sink_values *values, const meshsync_pat
             sink_add_bytes(&values->current, name);
         }
         bytes += name.data != NULL ? name.len + entry.value.bytes.len + strlen("\"\",") : 0;
+        meshsync_snapshot_release(reading->snapshot);
         status = bytes > SINK_VALUE_BYTES_MAX ? MESHSYNC_E_LIMIT : MESHSYNC_OK;
     }
     meshsync_scan_close(scan);
@@ -364,6 +366,7 @@ static meshsync_status value_read(struct sink_values *values, bool *container)
     const meshsync_bytes key = {values->last.bytes, values->last.len};
     const meshsync_path path = {&key, 1};
     meshsync_entry entry;
+    meshsync_snapshot_release(reading->snapshot);
     meshsync_status status =
         meshsync_get(reading->snapshot, values->last.collection, &path, &entry, &reading->error);
     if (status != MESHSYNC_OK) {

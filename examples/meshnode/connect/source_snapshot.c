@@ -127,6 +127,7 @@ static bool snapshot_get(const struct source_writer *writer, meshsync_snapshot *
 {
     const meshsync_path path = {&writer->key.bytes, 1};
     uint64_t due_ms = 0;
+    meshsync_snapshot_release(view);
     return meshsync_get(view, writer->target->name, &path, entry, NULL) == MESHSYNC_OK &&
            entry->kind == 0 && entry->siblings_count == 1 &&
            meshsync_entry_due(view, &due_ms, NULL) == MESHSYNC_OK && due_ms == 0;
@@ -185,8 +186,12 @@ static bool sweep_collection(struct source_snapshot *snapshot, const char *name,
     size_t count = 0;
     meshsync_status status = meshsync_scan_open(snapshot->stored, name, &options, &scan, &error);
     snapshot->from_len = 0;
-    while (status == MESHSYNC_OK && !sweep->stopped &&
-           (status = meshsync_scan_take(scan, &entry, 1, &count, &error)) == MESHSYNC_OK) {
+    while (status == MESHSYNC_OK && !sweep->stopped) {
+        meshsync_snapshot_release(snapshot->stored);
+        status = meshsync_scan_take(scan, &entry, 1, &count, &error);
+        if (status != MESHSYNC_OK) {
+            break;
+        }
         sweep->keys++;
         if (hash_set_has(&snapshot->seen, seen_hash(snapshot, name, entry.key))) {
             continue;

@@ -24,6 +24,7 @@ static bool whole_counter(struct source_writer *writer, meshsync_txn *txn, const
         return row_fail(&writer->error, "value", problem);
     }
     meshsync_status status = meshsync_txn_snapshot(txn, &view, &error);
+    meshsync_snapshot_release(view);
     status = status == MESHSYNC_OK ? meshsync_get(view, name, &path, &entry, &error) : status;
     const uint64_t delta = (uint64_t)wanted.value.integer -
                            (status == MESHSYNC_OK ? (uint64_t)entry.value.integer : 0);

@@ -318,6 +318,7 @@ static json_t *patch_base(struct source_writer *writer, meshsync_txn *txn)
     meshsync_entry entry = {.kind = 0};
     meshsync_status status = meshsync_txn_snapshot(txn, &view, error);
     if (status == MESHSYNC_OK) {
+        meshsync_snapshot_release(view);
         status = target->table->typed
                      ? meshsync_table_get(target->table->handle, view, path.parts[0], &row, error)
                      : meshsync_get(view, target->name, &path, &entry, error);

@@ -95,6 +95,7 @@ static meshsync_status state_each(const char *prefix, state_visitor visit, void 
         status = meshsync_entry_part(entry.key, 0, (uint8_t *)key, &len);
         key[len] = '\0';
         status = status == MESHSYNC_OK ? visit(user, key, entry.value.bytes) : status;
+        meshsync_snapshot_release(snapshot);
         if (status != MESHSYNC_OK && error->status != status) {
             (void)daemon_fail(error, status, "%s", meshsync_strerror(status));
         }

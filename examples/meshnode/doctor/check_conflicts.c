@@ -91,6 +91,7 @@ static meshsync_status conflicts_walk(struct probe *probe, meshsync_snapshot *sn
     bool handled = false;
     while (conflicts_is_late(tally) == 0) {
         meshsync_entry entry;
+        meshsync_snapshot_release(snapshot);
         const meshsync_status status = meshsync_scan_next(scan, &entry, &probe->error);
         if (status != MESHSYNC_OK) {
             return status;

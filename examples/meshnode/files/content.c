@@ -221,6 +221,7 @@ static int pin_scan(struct reading *reading, const char *collection, struct pin_
     while (status == MESHSYNC_OK &&
            (status = meshsync_scan_next(scan, &entry, &reading->error)) == MESHSYNC_OK) {
         status = entry.value.type == MESHSYNC_VALUE_CONTENT ? pin_add(list, &entry.value) : status;
+        meshsync_snapshot_release(reading->snapshot);
     }
     meshsync_scan_close(scan);
     if (status != MESHSYNC_E_END) {

@@ -250,6 +250,7 @@ static meshsync_status export_is_typed(struct export_run *run, const struct open
     meshsync_status status = meshsync_scan_open(run->reading.snapshot, run->collection, &options,
                                                 &scan, &run->reading.error);
     while (status == MESHSYNC_OK && !*typed && io_alive(&run->reading.ctx->io)) {
+        meshsync_snapshot_release(run->reading.snapshot);
         status = meshsync_scan_next(scan, &entry, &run->reading.error);
         *typed = status == MESHSYNC_OK && value_is_typed(&entry.value);
     }
@@ -270,6 +271,7 @@ static int export_values(struct export_run *run, bool csv)
     }
     while (status == MESHSYNC_OK && code == CLI_EXIT_DONE && io_alive(&ctx->io)) {
         meshsync_entry entry;
+        meshsync_snapshot_release(run->reading.snapshot);
         status = meshsync_scan_next(scan, &entry, &run->reading.error);
         if (status == MESHSYNC_OK && !(csv ? export_csv(run, &entry) : export_jsonl(run, &entry))) {
             code = export_fail(run, &entry);

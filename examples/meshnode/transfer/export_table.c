@@ -36,6 +36,7 @@ static int export_each(struct table_export *export, export_row_fn take)
                                                 &scan, &reading->error);
     while (status == MESHSYNC_OK && code == CLI_EXIT_DONE && io_alive(&reading->ctx->io)) {
         meshsync_table_row row = {.size = sizeof row};
+        meshsync_snapshot_release(reading->snapshot);
         status = meshsync_table_next(export->table->handle, scan, &row, &reading->error);
         code = status == MESHSYNC_OK ? take(export, &row) : code;
     }
