@@ -80,6 +80,7 @@ TESTS := \
     tests/sim/test_parallel_fetch.c \
     tests/sim/test_priority.c \
     tests/sim/test_refusals.c \
+    tests/sim/test_residency.c \
     tests/sim/test_repair.c \
     tests/sim/test_revocation.c \
     tests/sim/test_revocation_races.c \

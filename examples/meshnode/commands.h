@@ -51,6 +51,8 @@ int cmd_space_upgrade(struct cli_context *ctx, int argc, char **argv);
 int cmd_access_grant(struct cli_context *ctx, int argc, char **argv);
 int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv);
 int cmd_access_replace(struct cli_context *ctx, int argc, char **argv);
+int cmd_key_rotate(struct cli_context *ctx, int argc, char **argv);
+int cmd_key_discard(struct cli_context *ctx, int argc, char **argv);
 int cmd_access_recover(struct cli_context *ctx, int argc, char **argv);
 int cmd_access_log(struct cli_context *ctx, int argc, char **argv);
 

@@ -18,6 +18,7 @@ static const struct {
     const char *advice;      /* Text that is appended to the message. */
 } remedies[] = {
     {NULL, "commit with the option mass", "pass --mass", ""},
+    {NULL, "grant the label too", "pass --label with that label", ""},
     {"space upgrade", "upgrade anyway", "pass --anyway", ""},
     {"sync", "use wait to", "use 'meshnode wait SPACE --peers N' to", ""},
     {"sync", "no peer to sync with", NULL, " (--peer HOST:PORT, or 'meshnode peer add')"},

@@ -48,6 +48,7 @@
 #include <meshsync/read.h>
 #include <meshsync/relay.h>
 #include <meshsync/roles.h>
+#include <meshsync/rotation.h>
 #include <meshsync/space.h>
 #include <meshsync/space_relay.h>
 #include <meshsync/stats.h>

@@ -738,3 +738,48 @@ meshsync_status msy_access_author(struct msy_store_txn *txn, uint32_t space, uin
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
+
+struct access_rotation {
+    struct msy_store_txn *txn;
+    uint32_t space;
+    uint8_t *device;
+    bool found;
+};
+
+/* The old key writes the member record of its successor, which signs the old key in element 5. */
+static meshsync_status access_see_rotation(void *user, const struct access_value *value, bool *stop)
+{
+    struct access_rotation *at = (struct access_rotation *)user;
+    struct msy_space_row_descriptor row;
+    struct msy_cursor cursor;
+    meshsync_bytes skipped;
+    uint8_t author[32];
+    uint8_t proof[MSY_SIGN_BYTES];
+    uint64_t at_ms = 0;
+    uint32_t count = 0;
+    msy_cursor_init(&cursor, value->array);
+    bool good = msy_mp_array(&cursor, &count) && count > 5;
+    for (uint32_t i = 0; good && i < 5; i++) {
+        good = msy_mp_raw(&cursor, &skipped);
+    }
+    if (!good || !msy_mp_bin_copy(&cursor, proof, sizeof proof)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_access_author(at->txn, at->space, value->lsn, author, &at_ms);
+    status = status == MESHSYNC_OK ? msy_access_row(at->txn, at->space, &row) : status;
+    at->found = *stop =
+        status == MESHSYNC_OK && msy_ticket_check(row.id, at->device, author, proof);
+    if (at->found) {
+        memcpy(at->device, author, sizeof author);
+    }
+    msy_wipe(&row, sizeof row);
+    return status;
+}
+
+meshsync_status msy_access_previous(struct msy_store_txn *txn, uint32_t space, uint8_t device[32])
+{
+    struct access_rotation at = {.txn = txn, .space = space, .device = device};
+    const meshsync_status status =
+        access_each(txn, space, "member", device, access_see_rotation, &at);
+    return status == MESHSYNC_OK && !at.found ? MESHSYNC_E_END : status;
+}

@@ -24,7 +24,8 @@ const char *msy_refusal_text(int32_t reason)
     case MESHSYNC_REFUSAL_TICKET_UNKNOWN:
         return "its ticket is unknown; the device that made the ticket must sync first";
     case MESHSYNC_REFUSAL_PENDING:
-        return "it is waiting for a member with the invite right to admit it";
+        return "it is waiting for a member with the invite right to admit it, or for a required "
+               "label";
     case MESHSYNC_REFUSAL_TICKET_USED_UP:
         return "its ticket is used up; it must join again with a new ticket";
     case MESHSYNC_REFUSAL_TICKET_EXPIRED:

@@ -126,7 +126,7 @@ struct msy_mesh_link {
     uint8_t hash[64]; /* Noise handshake hash. */
     uint8_t device[MSY_DEVICE_BYTES];
     uint8_t instance[MSY_INSTANCE_BYTES];
-    struct msy_buf former; /* The earlier keys that the peer has proved, newest first. */
+    struct msy_buf former; /* The peer's unverified succession (secure/succession.h). */
     uint64_t version;
     uint64_t offered;       /* Feature bits in our greeting. */
     uint64_t features;      /* Feature bits that both sides offered. */

@@ -38,6 +38,7 @@ PREFIX = Option("k", "z")
 CONTEXT = Option("{context}", "AA", "!")
 SECONDS = Option("5", "6", "soon")
 SPAN = Option("30d", "12h", "long")
+GRANTED_LABEL = Option("eu", "us", "e u", shown_by="tests/e2e/test_residency.py")
 FILES = "tests/e2e/test_files.py"
 ON_FILES = Option(shown_by=FILES)
 PROGRESS = Option(shown_by=FILES + ' "-v"')
@@ -124,7 +125,8 @@ COMMANDS = {
     "peers": Command("peers"),
     "nodes": Command("nodes"),
     "space create": Command("space create new", probe="space compact new --dry-run", options={
-        "version": Option("2", "1", "9"), "compactable": Option(needs="--version 2")}),
+        "version": Option("2", "1", "9"), "compactable": Option(needs="--version 2"),
+        "require-label": Option("eu", "us", "e u")}),
     "space list": Command("space list"),
     "space info": Command("space info s"),
     "space join": Command("space join {ticket}", {"as": Option("a", "b", "")}),
@@ -144,14 +146,20 @@ COMMANDS = {
         "uses": Option("3", "4", "many"), "mine": FLAG, "list": FLAG,
         "withdraw": Option("{invite}", "yy", "zz")}),
     "access explain": Command("access explain s {guest} read"),
-    "access grant": Command("access grant s {guest} admin", {"level": Option("3", "4", "1")}),
+    "access grant": Command("access grant s {guest} admin", {
+        "level": Option("3", "4", "1"),
+        "label": replace(GRANTED_LABEL, base="access grant eu " + "ab" * 32 + " admin")}),
     "access revoke": Command("access revoke s {guest}", probe="space invite s --list", options={
         "with-invited": FLAG, "withdraw-tickets": FLAG, "dry-run": FLAG,
         "stolen": Option(shown_by="tests/e2e/test_signers.py")}),
-    "access replace": Command("access replace s {guest} " + "ab" * 32, {"withdraw-tickets": FLAG},
-                              "space invite s --list"),
-    "access recover": Command("access recover s {guest}", {"withdraw-tickets": FLAG},
-                              "space invite s --list", "{key}"),
+    "access replace": Command("access replace s {guest} " + "ab" * 32, {
+        "withdraw-tickets": FLAG,
+        "label": replace(GRANTED_LABEL, base="access replace eu {guest} " + "ab" * 32)},
+        "space invite s --list"),
+    "access recover": Command("access recover s {guest}", {
+        "withdraw-tickets": FLAG,
+        "label": replace(GRANTED_LABEL, base="access recover eu", data="{eu_key}")},
+        "space invite s --list", "{key}"),
     "access name": Command("access name s office"),
     "access log": Command("access log s"),
     "access": Command("access s"),

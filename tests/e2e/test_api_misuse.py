@@ -41,6 +41,7 @@ space_verify_watched:progress add:token delete:token put_field:token set_add:tok
 wait_queued:token wait_peer:token wait_peer_queued:token wait_agreed:token
 collection_ensure:merge_name txn_commit_queued:options
 space_create_with:plan space_create_with:key access_recover:instead
+access_recover_with:instead access_recover_with:label access_replace_with:label
 space_compact:options space_compact:report
 table_open:options table_close:table table_decode:snapshot table_drop:options table_drop:token
 table_to_arrow:options table_load:options table_load:report set_interrupt:handler

@@ -71,6 +71,9 @@ def fixture(place):
     do(guest, "space join " + do(node, "space invite s")["ticket"])
     facts["invite"] = do(node, "space invite s --list")["id"]
     facts["guest"] = do(guest, "id")["id"]
+    facts["eu_key"] = do(node, "space create eu --require-label eu")["recovery_key"]
+    for device in (facts["guest"], "ab" * 32):
+        do(node, f"access grant eu {device} writer --label eu")
     facts["guarded"] = write(*[("add", "gs", "k", element) for element in "xyz"],
                              *[("mset", "gm", "k", 1, ["f", part]) for part in "xyz"])
     facts["version"] = write(*[("put", "r", key, 0.5) for key in ("a", "k1", "k2", "k3", "z")],

@@ -884,6 +884,7 @@ const struct api_case api_cases[] = {
     {"meshsync_access_next meshsync_access_explain", case_access},
     {"meshsync_space_create_with meshsync_access_grant meshsync_access_revoke "
      "meshsync_access_invited meshsync_access_replace meshsync_access_recover "
+     "meshsync_access_replace_with meshsync_access_recover_with "
      "meshsync_decision_next meshsync_invite_create meshsync_invite_next "
      "meshsync_invite_withdraw",
      case_decide},

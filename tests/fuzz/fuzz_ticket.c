@@ -40,6 +40,7 @@ static void take(const char *text, size_t len)
     meshsync_status status = msy_ticket_decode(text, len, &ticket, &error);
     if (status == MESHSYNC_OK) {
         must(msy_ticket_encode(&ticket, again, &error) == MESHSYNC_OK);
+        must((text[3] == '3') == (ticket.has_mailbox || ticket.label[0] != 0));
         must(strlen(again) == len && memcmp(again, text, len) == 0);
         return;
     }
@@ -63,7 +64,9 @@ static void take_content(const uint8_t *data, size_t size)
     msy_hash(check, sizeof check, parts, 2);
     memcpy(bytes + len, check, CHECK_BYTES);
     size_t n = msy_base64url_encode(text + PREFIX_BYTES, bytes, len + CHECK_BYTES);
-    take(text, PREFIX_BYTES + n);
+    for (text[3] = '1'; text[3] <= '3'; text[3]++) {
+        take(text, PREFIX_BYTES + n);
+    }
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -139,7 +139,8 @@ static struct msy_rules_answer oracle_all(const struct oracle *oracle, const str
     for (int i = 0; i < oracle->world->count; i++) {
         const struct world_change *change = &oracle->world->changes[i];
         if (set_has(of, i)) {
-            all.member = all.member && !change->out;
+            all.member =
+                all.member && !change->out && !(oracle->world->needs_label && change->unlabelled);
             all.actions &= change->actions;
             all.level = all.level > change->level ? all.level : change->level;
         }
@@ -166,7 +167,7 @@ struct msy_rules_answer oracle_may(struct oracle *oracle, int device, int at)
     struct msy_rules_answer answer = oracle_all(oracle, &decided);
     if (set_count(&decided) == 0) {
         bool above = device == WORLD_FOUNDER || device == WORLD_RECOVERY;
-        answer.member = above || oracle->let_in[device];
+        answer.member = above || (oracle->let_in[device] && !oracle->world->needs_label);
         answer.actions = above ? MSY_ACTIONS_ALL : oracle->joined[device];
     }
     answer.actions = answer.member ? answer.actions : 0;
@@ -334,6 +335,7 @@ static void fold_decision(struct world_fold *made, const struct world *world,
                                         .level = change->level,
                                         .revokes = change->out,
                                         .own = change->own,
+                                        .labelled = !change->unlabelled,
                                         .from = places,
                                         .from_count = from,
                                         .kills = killed,
@@ -351,6 +353,7 @@ void world_fold_make(struct world_fold *made, struct msy_alloc *alloc, const str
                                            .devices_count = WORLD_DEVICES,
                                            .keys_count = WORLD_KEYS,
                                            .founder = WORLD_FOUNDER,
+                                           .needs_label = world->needs_label,
                                            .recovery = WORLD_RECOVERY};
     fold_chains(made, world, set);
     for (int i = 0; i < world->count; i++) {

@@ -42,6 +42,7 @@ struct world_change {
     int subject; /* Device, or key of an invitation. */
     uint32_t actions, level;
     bool out, own;
+    bool unlabelled;        /* True for a decision that lacks the label. */
     struct world_set from;  /* Of a decision. */
     struct world_set kills; /* Earlier decisions, or writes. */
 };
@@ -49,6 +50,7 @@ struct world_change {
 struct world {
     struct world_change changes[WORLD_CHANGES_MAX];
     int count;
+    bool needs_label;
 };
 
 /* What can be left out of the rules. */

@@ -351,6 +351,18 @@ static const char *check_rules(const struct world_set *set, enum world_rule with
     return wrong;
 }
 
+/* The same records in a space that requires a label, which some decisions lack. */
+static const char *check_labels(const struct world_set *all)
+{
+    run.world.needs_label = true;
+    for (int i = 0; i < run.world.count; i++) {
+        run.world.changes[i].unlabelled = draw(.2);
+    }
+    const char *wrong = check_rules(all, WORLD_ALL_RULES);
+    run.world.needs_label = false;
+    return wrong;
+}
+
 /* As if a device had decided nothing from this level down. */
 static void forget(const struct world_set *all, uint32_t level)
 {
@@ -452,6 +464,7 @@ static void test_worlds(void **state)
         wrong = wrong != NULL ? wrong : check_rules(&all, WORLD_ALL_RULES);
         wrong = wrong != NULL ? wrong : check_rules(&run.logs[0], WORLD_ALL_RULES);
         wrong = wrong != NULL ? wrong : check_seniors(&all);
+        wrong = wrong != NULL ? wrong : check_labels(&all);
         if (wrong != NULL) {
             fail_msg("%s: MESHSYNC_DECISIONS=1 MESHSYNC_SEED=%llu", wrong,
                      (unsigned long long)seed);

@@ -77,7 +77,7 @@ static void print_log(void *user, int32_t level, const char *component, const ch
     (void)fprintf(stderr, "%s: %s\n", component, message);
 }
 
-void club_begin(int32_t version)
+void club_prepare(int32_t version)
 {
     meshsync_sim_options options;
     meshsync_error error = {0};
@@ -91,6 +91,12 @@ void club_begin(int32_t version)
     club->space_terms =
         (struct msy_terms){.has_recovery = true, .totals = true, .compactable = club_compactable};
     memcpy(club->space_terms.recovery, msy_identity_public(club->nodes[R]->identity), 32);
+}
+
+void club_begin(int32_t version)
+{
+    meshsync_error error = {0};
+    club_prepare(version);
     assert_int_equal(meshsync_sim_begin(club, &club_collection, 1, &error), MESHSYNC_OK);
 }
 

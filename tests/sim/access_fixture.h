@@ -33,6 +33,8 @@ meshsync_status club_try_put(uint32_t node, const char *key, const char *text);
 void club_put(uint32_t node, const char *key);
 bool club_has(uint32_t node, const char *key);
 void club_begin(int32_t version);
+/* The first half of club_begin(): the nodes exist, but the space does not. */
+void club_prepare(int32_t version);
 /* Links between the nodes of two groups, given as bits. */
 void club_link_groups(uint32_t left, uint32_t right, bool up);
 /* The space, for calls of the public API. */

@@ -209,26 +209,30 @@ static PyObject *access_done(meshsync_status status, const meshsync_error *error
     Py_RETURN_NONE;
 }
 
-/* access_create(node, name, version, compactable): creates a space and returns its recovery key. */
+/* access_create(node, name, version, compactable, label, keyed): creates a space and returns its recovery key. */
 static PyObject *access_create(PyObject *module, PyObject *args)
 {
     struct core_node *node = NULL;
     const char *name = NULL;
-    char key[MESHSYNC_RECOVERY_KEY_BYTES];
+    char key[MESHSYNC_RECOVERY_KEY_BYTES] = "";
     unsigned char version = 0;
-    int compactable = 0;
+    int compactable = 0, keyed = 0;
+    const char *label = NULL;
     meshsync_space *space = NULL;
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!sbp", core.node, &node, &name, &version, &compactable) ||
+    if (!PyArg_ParseTuple(args, "O!sbpzp", core.node, &node, &name, &version, &compactable,
+                          &label, &keyed) ||
         core_check(node) != 0) {
         return NULL;
     }
-    const meshsync_space_plan plan = {
-        .size = sizeof plan, .version = version, .compactable = compactable ? 1 : 0};
+    const meshsync_space_plan plan = {.size = sizeof plan,
+                                      .version = version,
+                                      .compactable = compactable ? 1 : 0,
+                                      .label = label};
     PyThreadState *state = core_release_gil(node);
     const meshsync_status status =
-        meshsync_space_create_with(node->handle, name, &plan, key, &space, &error);
+        meshsync_space_create_with(node->handle, name, &plan, keyed ? key : NULL, &space, &error);
     core_acquire_gil(node, state);
     PyObject *text = status == MESHSYNC_OK ? PyUnicode_FromString(key) : core_raise(status, &error);
     explicit_bzero(key, sizeof key);
@@ -272,21 +276,22 @@ static PyObject *access_name(PyObject *module, PyObject *args)
     return access_done(status, &error);
 }
 
-/* access_grant(space, device, rights, level) */
+/* access_grant(space, device, rights, level, label) */
 static PyObject *access_grant(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     const char *device = NULL;
     unsigned long long rights = 0, level = 0;
+    const char *label = NULL;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!sKK", core.space, &space, &device, &rights, &level) ||
+    if (!PyArg_ParseTuple(args, "O!sKKz", core.space, &space, &device, &rights, &level, &label) ||
         core_check(space->node) != 0 || access_id(device, id) != 0) {
         return NULL;
     }
     const meshsync_grant grant = {
-        .size = sizeof grant, .device = id, .rights = rights, .level = level};
+        .size = sizeof grant, .device = id, .rights = rights, .level = level, .label = label};
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_access_grant(space->handle, &grant, &error);
     core_acquire_gil(space->node, state);
@@ -313,40 +318,41 @@ static PyObject *access_revoke(PyObject *module, PyObject *args)
     return access_done(status, &error);
 }
 
-/* access_replace(space, old_device, new_device) */
+/* access_replace(space, old_device, new_device, label) */
 static PyObject *access_replace(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
-    const char *old_device = NULL, *new_device = NULL;
+    const char *old_device = NULL, *new_device = NULL, *label = NULL;
     uint8_t old_id[MESHSYNC_NODE_ID_BYTES], new_id[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!ss", core.space, &space, &old_device, &new_device) ||
+    if (!PyArg_ParseTuple(args, "O!ssz", core.space, &space, &old_device, &new_device, &label) ||
         core_check(space->node) != 0 || access_id(old_device, old_id) != 0 ||
         access_id(new_device, new_id) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
-    const meshsync_status status = meshsync_access_replace(space->handle, old_id, new_id, &error);
+    const meshsync_status status =
+        meshsync_access_replace_with(space->handle, old_id, new_id, label, &error);
     core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }
 
-/* access_recover(space, key, instead): `instead` is the device to revoke, or None. */
+/* access_recover(space, key, instead, label): `instead` is the device to revoke, or None. */
 static PyObject *access_recover(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
-    const char *key = NULL, *instead = NULL;
+    const char *key = NULL, *instead = NULL, *label = NULL;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!sz", core.space, &space, &key, &instead) ||
+    if (!PyArg_ParseTuple(args, "O!szz", core.space, &space, &key, &instead, &label) ||
         core_check(space->node) != 0 || (instead != NULL && access_id(instead, id) != 0)) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
-    const meshsync_status status =
-        meshsync_access_recover(space->handle, key, instead != NULL ? id : NULL, &error);
+    const meshsync_status status = meshsync_access_recover_with(
+        space->handle, key, instead != NULL ? id : NULL, label, &error);
     core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }

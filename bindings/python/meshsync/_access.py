@@ -19,7 +19,7 @@ from ._values import from_us
 
 _ACTIONS = {"read": 1, "write": 2, "delete": 4, "tag": 8, "invite": 16, "sign": 32}
 _REASONS = ("stranger", "uninvited", "late", "unproven", "invited", "founder", "recovery",
-            "decided", "removed", "let in", "closed")
+            "decided", "removed", "let in", "closed", "unlabelled")
 _ROLES = {"reader": 1, "writer": 7, "member": 31}
 _GRANTS = {**_ROLES, "admin": _ROLES["member"], "signer": _ACTIONS["sign"]}
 _REVOKE_INVITED, _REVOKE_STOLEN = 1, 2
@@ -275,7 +275,8 @@ class AccessMixin(SpaceBase):
         """
         _core.access_name(self, name)
 
-    def grant(self, device: str | Access, role: str, *, level: int | None = None) -> None:
+    def grant(self, device: str | Access, role: str, *, level: int | None = None,
+              label: str | None = None) -> None:
         """Set the role of a device, reinstating the device if it was revoked.
 
         Args:
@@ -286,6 +287,8 @@ class AccessMixin(SpaceBase):
                 the member's other rights, and any other role ends it.
             level: For "admin", the level from 2 (the default) to 15. A smaller number means more
                 authority: level 2 outranks level 3.
+            label: The label that the space requires. A device that is not a member needs it, and
+                keeps it until the device is revoked.
         """
         if role != "admin" and level is not None:
             raise Invalid(f"level={level} applies only to the role 'admin', not to {role!r}")
@@ -296,7 +299,7 @@ class AccessMixin(SpaceBase):
             raise Invalid(f"level={level} is out of range: it must be from {_ADMIN_LEVEL} to "
                           f"{_LEVEL_MAX}")
         _core.access_grant(self, device_of(self, device), _GRANTS[role],
-                           level if role == "admin" else 0)
+                           level if role == "admin" else 0, label)
 
     def revoke(self, device: str | Access, *, with_invited: bool = False,
                withdraw_tickets: bool = False, dry_run: bool = False,
@@ -329,29 +332,31 @@ class AccessMixin(SpaceBase):
             targets = [one for one in targets if one]
         return self._check_tickets(targets, withdraw_tickets, dry_run)
 
-    def replace(self, old: str | Access, new: str | Access, *,
+    def replace(self, old: str | Access, new: str | Access, *, label: str | None = None,
                 withdraw_tickets: bool = False) -> Revoked:
         """Give the rights of the device `old` to the device `new`, and revoke `old`.
 
-        Open tickets are handled as in revoke().
+        Open tickets are handled as in revoke(). The new device does not inherit a required label:
+        pass `label` as in grant().
         """
         withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
         old = device_of(self, old)
-        _core.access_replace(self, old, device_of(self, new))
+        _core.access_replace(self, old, device_of(self, new), label)
         return self._check_tickets([explain(self, old, "read", None, None)], withdraw_tickets)
 
-    def recover(self, key: str, instead: str | Access | None = None, *,
+    def recover(self, key: str, instead: str | Access | None = None, *, label: str | None = None,
                 withdraw_tickets: bool = False) -> Revoked:
         """Use the recovery key to make this device an administrator of level 1.
 
         Args:
             key: The recovery key from Node.create_administered().
             instead: A device to revoke at the same time, such as a lost founder.
+            label: The label that the space requires, if this device has lost it.
             withdraw_tickets: See revoke().
         """
         withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
         old = None if instead is None else device_of(self, instead)
-        _core.access_recover(self, str(key), old)
+        _core.access_recover(self, str(key), old, label)
         targets = [] if old is None else [explain(self, old, "read", None, None)]
         return self._check_tickets(targets, withdraw_tickets)
 

@@ -10,6 +10,7 @@ replicas: 3
 # The spaces that each pod joins. Each Secret holds a ticket under the key "ticket".
 #   - name: lab
 #     ticketSecret: lab-ticket
+#     requireLabel: eu # Optional. See docs/guides/residency.md.
 spaces: []
 
 # Nodes outside this release, as HOST:PORT.

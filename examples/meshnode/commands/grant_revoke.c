@@ -100,7 +100,8 @@ int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
-    meshsync_grant grant = {.size = sizeof grant, .device = device};
+    meshsync_grant grant = {
+        .size = sizeof grant, .device = device, .label = cli_text(&ctx->args, CLI_OPT_LABEL)};
     (void)argc;
     int code = grant_read_options(ctx, argv[2], &grant);
     if (code == CLI_EXIT_DONE) {
@@ -340,7 +341,8 @@ int cmd_access_replace(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    meshsync_status status = meshsync_access_replace(space, old_device, new_device, &error);
+    meshsync_status status = meshsync_access_replace_with(
+        space, old_device, new_device, cli_text(&ctx->args, CLI_OPT_LABEL), &error);
     return status == MESHSYNC_OK
                ? grant_report_replacement(ctx, space, argv[0], new_device, old_device)
                : cli_error(ctx, status, &error);
@@ -361,7 +363,8 @@ int cmd_access_recover(struct cli_context *ctx, int argc, char **argv)
         code = read_text(ctx, GRANT_KEY_BYTES_MAX, &key, &len);
     }
     if (code == CLI_EXIT_DONE) {
-        meshsync_status status = meshsync_access_recover(space, key, instead, &error);
+        meshsync_status status = meshsync_access_recover_with(
+            space, key, instead, cli_text(&ctx->args, CLI_OPT_LABEL), &error);
         if (status == MESHSYNC_OK) {
             status = meshsync_node_id(ctx->node, own);
         }

@@ -29,6 +29,7 @@ static json_t *space_json(const meshsync_space_info *info)
                 json_put(line, "members", json_of_u64(info->members)) &&
                 json_put(line, "joined", json_boolean(info->joined != 0)) &&
                 json_put(line, "left", json_boolean(info->left != 0)) &&
+                (info->label[0] == '\0' || json_put(line, "label", json_string(info->label))) &&
                 json_put(line, "space_version", json_of_u64(info->space_version));
     if (!good) {
         json_decref(line);
@@ -70,6 +71,11 @@ static int space_print_result(struct cli_context *ctx, meshsync_space *space, co
         io_text(&ctx->io, "', id ");
         print_hex(ctx, info.id, sizeof info.id);
         io_text(&ctx->io, "\n");
+        meshsync_refusal refusal = {.size = sizeof refusal};
+        if (info.label[0] != '\0' && meshsync_space_refusal(space, &refusal, NULL) == MESHSYNC_OK &&
+            refusal.reason != MESHSYNC_REFUSAL_NONE) {
+            io_printf(&ctx->io, "%s\n", refusal.message);
+        }
         if (key[0] != '\0') {
             io_printf(&ctx->io,
                       "\nrecovery key, shown only now:\n\n    %s\n\nWrite it down and keep it off "
@@ -83,6 +89,7 @@ static int space_print_result(struct cli_context *ctx, meshsync_space *space, co
     json_t *line = json_object();
     if (!json_put(line, "name", json_string(info.name)) ||
         !json_put(line, "id", json_of_hex(info.id, sizeof info.id)) ||
+        (info.label[0] != '\0' && !json_put(line, "label", json_string(info.label))) ||
         (ctx->created && !json_put(line, "new_node", json_true())) ||
         (key[0] != '\0' && !json_put(line, "recovery_key", json_string(key)))) {
         json_decref(line);
@@ -117,6 +124,7 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
     meshsync_space_plan plan = {.size = sizeof plan,
+                                .label = cli_text(&ctx->args, CLI_OPT_REQUIRE_LABEL),
                                 .compactable = cli_given(&ctx->args, CLI_OPT_COMPACTABLE) ? 1 : 0};
     char key[MESHSYNC_RECOVERY_KEY_BYTES] = "";
     if (version != NULL && (!parse_u64(version, 2, &plan.version) || plan.version == 0)) {
@@ -169,9 +177,10 @@ int cmd_space_list(struct cli_context *ctx, int argc, char **argv)
         if (!ctx->json) {
             print_bytes(ctx, meshsync_bytes_of(info.name));
             io_printf(&ctx->io,
-                      ": %" PRIu64 " change%s, %" PRIu64 " %s, %" PRIu64 " member%s%s%s\n",
+                      ": %" PRIu64 " change%s, %" PRIu64 " %s, %" PRIu64 " member%s%s%s%s%s\n",
                       info.changes, plural_s(info.changes), info.entries,
                       entries_noun(info.entries), info.members, plural_s(info.members),
+                      info.label[0] != '\0' ? ", requires the label " : "", info.label,
                       info.joined ? "" : ", not admitted yet", info.left ? ", left" : "");
         }
     }
@@ -189,6 +198,9 @@ static void space_print(struct cli_context *ctx, const meshsync_space_info *info
               "\ntips     %" PRIu64 "\nheads    %" PRIu64 "\nkind     version %" PRIu64 "\n",
               info->changes, info->entries, info->members, info->tips, info->heads,
               info->space_version);
+    if (info->label[0] != '\0') {
+        io_printf(&ctx->io, "label    %s\n", info->label);
+    }
 }
 
 int cmd_space_info(struct cli_context *ctx, int argc, char **argv)

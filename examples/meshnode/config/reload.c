@@ -68,6 +68,7 @@ static bool reload_spaces_differ(const struct settings *a, const struct settings
     for (size_t i = 0; i < a->spaces_count; i++) {
         for (size_t k = 0; k < b->spaces_count; k++) {
             common += !reload_differs(a->spaces[i].name, b->spaces[k].name) &&
+                      !reload_differs(a->spaces[i].label, b->spaces[k].label) &&
                       !reload_differs(a->spaces[i].ticket_path, b->spaces[k].ticket_path);
         }
     }

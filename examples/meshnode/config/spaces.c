@@ -60,11 +60,34 @@ static int spaces_join(struct cli_context *ctx, const struct settings_space *wan
     return CLI_EXIT_DONE;
 }
 
+static int spaces_check_label(struct cli_context *ctx, const struct settings_space *wanted)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_space *space = NULL;
+    meshsync_status status = meshsync_space_find(ctx->node, wanted->name, &space, &error);
+    status = status == MESHSYNC_OK ? meshsync_space_get_info(space, &info, &error) : status;
+    if (status != MESHSYNC_OK) {
+        return cli_fail(ctx, status, "[space %s]: cannot check require_label: %s", wanted->name,
+                        error.message);
+    }
+    return strcmp(info.label, wanted->label) == 0
+               ? CLI_EXIT_DONE
+               : cli_fail(
+                     ctx, MESHSYNC_E_INVALID,
+                     "[space %s]: the space does not require the label %.80s; correct "
+                     "require_label, or run 'meshnode space leave --erase' and use another ticket",
+                     wanted->name, wanted->label);
+}
+
 int config_spaces_join(struct cli_context *ctx, const struct settings *settings)
 {
     int code = CLI_EXIT_DONE;
     for (size_t i = 0; code == CLI_EXIT_DONE && i < settings->spaces_count; i++) {
         code = spaces_join(ctx, &settings->spaces[i]);
+        if (code == CLI_EXIT_DONE && settings->spaces[i].label != NULL) {
+            code = spaces_check_label(ctx, &settings->spaces[i]);
+        }
     }
     return code;
 }

@@ -44,6 +44,7 @@ struct connector_settings {
     bool all_collections;
     struct settings_list tags; /* Sink: patterns for the names of tags and aliases. */
     bool bridge;               /* Sink: its name is that of a source on purpose. */
+    const char *space_label;   /* The label for which the destination qualifies, or NULL. */
     const char *prefix;        /* Sink: may be NULL. */
     uint32_t events;           /* Sink: mask of enum connector_events. */
 

@@ -209,6 +209,8 @@ static bool section_set_sink(struct settings *settings, struct connector_setting
         settings_list_add(settings, &own->tags, entry->value);
     } else if (strcmp(entry->key, "bridge") == 0) {
         own->bridge = settings_boolean(settings, entry);
+    } else if (strcmp(entry->key, "space_label") == 0) {
+        own->space_label = entry->value;
     } else if (strcmp(entry->key, "prefix") == 0) {
         own->prefix = entry->value;
     } else if (strcmp(entry->key, "stall_timeout") == 0) {

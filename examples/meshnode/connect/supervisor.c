@@ -238,6 +238,7 @@ static meshsync_space *supervisor_space(const struct connector *connector,
                                         meshsync_space_info *info, meshsync_error *error)
 {
     const char *name = connector->settings->space;
+    const char *label = connector->settings->space_label;
     meshsync_space *space = NULL;
     *info = (meshsync_space_info){.size = sizeof *info};
     meshsync_status status = meshsync_space_find(connector->node, name, &space, error);
@@ -253,6 +254,15 @@ static meshsync_space *supervisor_space(const struct connector *connector,
         status = daemon_fail(
             error, MESHSYNC_E_STATE,
             "this node is not admitted to the space '%s' yet; connect it to a member", name);
+    } else if (status == MESHSYNC_OK && connector->settings->role == CONNECTOR_SINK &&
+               strcmp(info->label, label != NULL ? label : "") != 0) {
+        status = info->label[0] != '\0'
+                     ? daemon_fail(error, MESHSYNC_E_REFUSED,
+                                   "the space '%s' requires a label; if the destination qualifies, "
+                                   "set space_label = %s",
+                                   name, info->label)
+                     : daemon_fail(error, MESHSYNC_E_INVALID,
+                                   "the space '%s' requires no label; remove space_label", name);
     }
     return status == MESHSYNC_OK ? space : NULL;
 }

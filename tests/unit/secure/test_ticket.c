@@ -123,6 +123,40 @@ static void what_goes_in_comes_out(void **state)
     assert_round_trip(&ticket);
 }
 
+static void a_label_and_a_mailbox_need_mst3(void **state)
+{
+    struct msy_ticket ticket;
+    struct msy_ticket again;
+    char text[MSY_TICKET_TEXT_BYTES_MAX];
+    (void)state;
+    for (int form = 1; form <= 3; form++) {
+        ticket_make(&ticket);
+        ticket.version = 3;
+        memset(ticket.label, 'e', (form & 1) != 0 ? sizeof ticket.label - 1 : 0);
+        if ((form & 2) != 0) {
+            ticket.has_mailbox = true;
+            fill(ticket.relay_key, sizeof ticket.relay_key, 7);
+            fill(ticket.mailbox, sizeof ticket.mailbox, 9);
+            memset(ticket.relay_address, 'r', sizeof ticket.relay_address - 1);
+        }
+        assert_int_equal(msy_ticket_encode(&ticket, text, NULL), MESHSYNC_OK);
+        assert_memory_equal(text, "mst3", PREFIX_BYTES);
+        assert_int_equal(msy_ticket_decode(text, strlen(text), &again, NULL), MESHSYNC_OK);
+        assert_memory_equal(&again, &ticket, sizeof ticket);
+        for (size_t len = 0; len < strlen(text); len++) {
+            assert_int_equal(msy_ticket_decode(text, len, &again, NULL), MESHSYNC_E_INVALID);
+        }
+        text[3] = '2';
+        assert_int_equal(msy_ticket_decode(text, strlen(text), &again, NULL),
+                         MESHSYNC_E_UNSUPPORTED);
+    }
+    ticket.version = 1;
+    assert_int_equal(msy_ticket_encode(&ticket, text, NULL), MESHSYNC_E_INVALID);
+    ticket.version = 3;
+    ticket.label[1] = '\n';
+    assert_int_equal(msy_ticket_encode(&ticket, text, NULL), MESHSYNC_E_INVALID);
+}
+
 /* The layout of docs/internals/ticket.md, byte by byte. */
 static void the_bytes_are_as_documented(void **state)
 {
@@ -266,11 +300,11 @@ static void other_versions_are_told_apart_from_damage(void **state)
     assert_int_equal(msy_ticket_decode(text, strlen(text), &ticket, &error),
                      MESHSYNC_E_UNSUPPORTED);
     assert_non_null(strstr(error.message, "version 1, not 2"));
-    text[3] = '3';
+    text[3] = '4';
     assert_int_equal(msy_ticket_decode(text, strlen(text), &ticket, &error),
                      MESHSYNC_E_UNSUPPORTED);
-    assert_non_null(strstr(error.message, "mst3"));
-    assert_int_equal(msy_ticket_decode("mst3", 4, &ticket, NULL), MESHSYNC_E_UNSUPPORTED);
+    assert_non_null(strstr(error.message, "mst4"));
+    assert_int_equal(msy_ticket_decode("mst4", 4, &ticket, NULL), MESHSYNC_E_UNSUPPORTED);
     assert_int_equal(msy_ticket_decode("mst0", 4, &ticket, NULL), MESHSYNC_E_UNSUPPORTED);
     assert_int_equal(msy_ticket_decode("http://x", 8, &ticket, &error), MESHSYNC_E_INVALID);
     assert_non_null(strstr(error.message, "mst1"));
@@ -458,6 +492,7 @@ int main(void)
         cmocka_unit_test(fields_that_make_no_sense_are_refused),
         cmocka_unit_test(texts_of_wrong_lengths_are_refused),
         cmocka_unit_test(what_could_not_be_read_is_not_written),
+        cmocka_unit_test(a_label_and_a_mailbox_need_mst3),
         cmocka_unit_test(a_proof_lets_in_whom_it_names),
     };
     return cmocka_run_group_tests(tests, start, NULL);

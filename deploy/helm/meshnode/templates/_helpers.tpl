@@ -43,6 +43,9 @@ peer = {{ . }}
 
 [space {{ .name }}]
 ticket_file = /run/meshnode/{{ .name }}.ticket
+{{- with .requireLabel }}
+require_label = {{ . }}
+{{- end }}
 {{- else }}
 {{- fail "pods only join spaces: set spaces[0].name and spaces[0].ticketSecret" }}
 {{- end }}
