@@ -203,16 +203,11 @@ struct msy_cstore_added {
     uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX]; /* The bytes of an inline content. */
     struct msy_cstore_stamp stamp;              /* Of a regular file. */
 };
-/* A temporary file that is encrypted with a random key. Copy the struct to read it elsewhere. */
+/* A file that meshsync_spool_write() has encrypted. */
 struct msy_cstore_spool {
-    uint8_t keys[64];
+    uint8_t key[32];
     uint64_t size;
 };
-/* Start with a zeroed spool and an empty file. Both calls return 0 or an errno value. */
-int msy_cstore_spool_write(struct msy_cstore_spool *spool, struct msy_alloc *alloc, int fd,
-                           uint64_t offset, meshsync_bytes bytes);
-int msy_cstore_spool_read(const struct msy_cstore_spool *spool, struct msy_alloc *alloc, int fd,
-                          struct msy_cstore_range range, void *buffer);
 struct msy_cstore_source {
     const struct msy_cstore_spool *spool; /* Set if the file is one. */
     int fd; /* A regular file is read from its start, anything else until it ends. */
