@@ -174,6 +174,8 @@ static const struct cli_option_info parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_AUDIT_MAX] = {"audit-max", "BYTES", "size limit of the access log (default: 512MiB)",
                            0},
     [CLI_OPT_LABEL] = {"label", "LABEL", "grant the label that the space requires", 0},
+    [CLI_OPT_ROTATE_KEY] = {"rotate-key", "IDS",
+                            "first rotate the device key if its id is one of IDS", 0},
     [CLI_OPT_REQUIRE_LABEL] = {"require-label", "LABEL",
                                "send data only to devices that were granted LABEL", 0},
     [CLI_OPT_ENCRYPT] = {"encrypt", NULL, "encrypt a new node, and refuse an unencrypted one", 0},

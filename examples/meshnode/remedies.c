@@ -19,6 +19,8 @@ static const struct {
 } remedies[] = {
     {NULL, "commit with the option mass", "pass --mass", ""},
     {NULL, "grant the label too", "pass --label with that label", ""},
+    {NULL, "proceed anyway", "pass --anyway", ""},
+    {NULL, "discard the old keys", "run 'meshnode key discard'", ""},
     {"space upgrade", "upgrade anyway", "pass --anyway", ""},
     {"sync", "use wait to", "use 'meshnode wait SPACE --peers N' to", ""},
     {"sync", "no peer to sync with", NULL, " (--peer HOST:PORT, or 'meshnode peer add')"},

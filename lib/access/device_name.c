@@ -8,6 +8,7 @@
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "leaf/leaf.h"
+#include "secure/succession.h"
 #include "wire/msgpack_check.h"
 
 /* True if the text starts with a control character or a character that changes text direction. */
@@ -78,8 +79,9 @@ static meshsync_status name_choose(struct msy_store_txn *txn, uint32_t space,
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_device_name(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
-                                char name[MESHSYNC_NAME_BYTES_MAX + 1])
+/* Returns E_NOT_FOUND if this key has no name record. */
+static meshsync_status name_read(struct msy_store_txn *txn, uint32_t space,
+                                 const uint8_t device[32], char name[MESHSYNC_NAME_BYTES_MAX + 1])
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
@@ -96,7 +98,21 @@ meshsync_status msy_device_name(struct msy_store_txn *txn, uint32_t space, const
         status = name_choose(txn, space, &leaf, device, name);
     }
     msy_leaf_fini(&leaf);
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    return status;
+}
+
+meshsync_status msy_device_name(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
+                                char name[MESHSYNC_NAME_BYTES_MAX + 1])
+{
+    uint8_t key[32];
+    memcpy(key, device, sizeof key);
+    meshsync_status status = name_read(txn, space, key, name);
+    /* A device keeps its name when it rotates its key. */
+    for (uint32_t i = 0; status == MESHSYNC_E_NOT_FOUND && i < MSY_SUCCESSION_LINKS_MAX; i++) {
+        status = msy_access_previous(txn, space, key);
+        status = status == MESHSYNC_OK ? name_read(txn, space, key, name) : status;
+    }
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 const char *msy_device_label(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],

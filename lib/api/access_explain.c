@@ -123,7 +123,12 @@ static meshsync_status access_read_ticket(meshsync_node *node, struct msy_store_
         if (msy_guests_ticket(perms, access->device, &ticket)) {
             memcpy(access->ticket, ticket.key, sizeof access->ticket);
         }
-        if (msy_perms_label(perms)[0] != 0 && access->reason == MESHSYNC_ACCESS_CLOSED) {
+        uint32_t index = 0;
+        /* A rotated key has no ticket, but a decision names it. */
+        const bool waits = access->reason == MESHSYNC_ACCESS_CLOSED ||
+                           (access->reason == MESHSYNC_ACCESS_STRANGER &&
+                            msy_perms_find(perms, access->device, &index) != NULL);
+        if (msy_perms_label(perms)[0] != 0 && waits) {
             access->reason = MESHSYNC_ACCESS_UNLABELLED;
         }
         status = msy_guests_find(perms, txn, space, MSY_GUESTS_LATE, NULL);

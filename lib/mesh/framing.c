@@ -30,6 +30,7 @@ void msy_mesh_link_free(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_noise_cipher_wipe(&link->receiving);
     msy_buf_fini(&link->in);
     msy_buf_fini(&link->message);
+    msy_buf_fini(&link->former);
     msy_buf_fini(&link->plain);
     msy_buf_fini(&link->out);
     msy_free(mesh->alloc, link->expected, link->expected_cap * sizeof *link->expected);

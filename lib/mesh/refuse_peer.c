@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "mesh/rotated_keys.h"
 #include "secure/ticket_format.h"
 
 /*
@@ -63,6 +64,10 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
         status = ports->refusal(ports->user, txn, space->number, &claim, &verdict);
     } else if (status == MESHSYNC_OK && !member && channel->has_invite && !space->labelled) {
         status = ports->may_join(ports->user, txn, space->number, &claim, &may);
+    }
+    if (status == MESHSYNC_OK && !may && !space->labelled &&
+        verdict.reason == MESHSYNC_REFUSAL_UNKNOWN_DEVICE) {
+        status = msy_rotated_is_member(mesh, txn, link, space->number, &may);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         /* The member records are damaged. A peer that already has access keeps it, because we may

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "mesh/heartbeat.h"
+#include "mesh/rotated_keys.h"
 #include "mesh/space_negotiation.h"
 #include "mesh/subsystems.h"
 #include "peer/peer.h"
@@ -125,6 +126,9 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     link->hello = (link->features & MSY_FEATURE_BRIEF) != 0;
     if (!link->hello) {
         msy_session_numbers(mesh, link, MSY_MESSAGE_HELLO, hello, mesh->offer.unknown ? 3 : 2);
+    }
+    if (link->state == MSY_LINK_LIVE) {
+        msy_rotated_send(mesh, link);
     }
     if (mesh->offer.unknown && link->state == MSY_LINK_LIVE) {
         session_unknown(mesh, link);
@@ -266,6 +270,9 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
     if (type >= MSY_CONTENT_GET && type <= MSY_CONTENT_READY &&
         (link->features & MSY_FEATURE_CONTENTS) != 0) {
         return msy_content_on_message(mesh, link, type, content);
+    }
+    if (type == MSY_MESSAGE_SUCCESSION) {
+        return msy_rotated_on_message(link, content);
     }
     msy_on_message on = msy_subsystems_message(type);
     if (on != NULL) {

@@ -3,6 +3,7 @@
 #include "node/control_write.h"
 
 #include "base/path_encoding.h"
+#include "node/recovery_key_commit.h"
 #include "wire/value.h"
 
 static meshsync_status admin_add(struct msy_request *request, const struct msy_intent *record,
@@ -57,6 +58,25 @@ meshsync_status msy_admin_write_from(meshsync_space *space, const struct msy_int
         /* Cannot fail, because a token always has room for one change. */
         (void)msy_token_make(&answer.tip, answer.tip.seq > 0 ? 1 : 0, token);
     }
+    return status;
+}
+
+meshsync_status msy_admin_write_as(meshsync_space *space, const uint8_t seed[32], uint32_t version,
+                                   const struct msy_intent *record, meshsync_error *error)
+{
+    struct msy_request request;
+    struct msy_recovery_change change = {
+        .space = space, .seed = seed, .version = version, .request = &request};
+    msy_request_init(&request, &space->node->alloc);
+    meshsync_status status = admin_add(&request, record, error);
+    status = status == MESHSYNC_OK
+                 ? msy_node_begin_read(space->node, &change.txn, error)
+                 : msy_fail(error, status, "control record: %s", meshsync_strerror(status));
+    if (status == MESHSYNC_OK) {
+        status = msy_recovery_commit(&change, error);
+        msy_node_end_read(change.txn);
+    }
+    msy_request_fini(&request);
     return status;
 }
 

@@ -106,7 +106,7 @@ static meshsync_status recovery_header(const struct msy_recovery_change *foreign
         msy_access_row(foreign->txn, msy_space_in(foreign->txn, foreign->space->number), &row);
     memcpy(header->space, row.id, sizeof header->space);
     msy_wipe(&row, sizeof row);
-    header->version = 2; /* Grants and revocations require change format 2. */
+    header->version = foreign->version != 0 ? foreign->version : 2;
     header->flags = MSY_CHANGE_EXPLICIT;
     if (status == MESHSYNC_OK) {
         status = recovery_epoch(foreign, header);
@@ -130,6 +130,11 @@ static meshsync_status recovery_ops(const struct msy_recovery_change *foreign,
         meshsync_bytes rest = intent.path;
         meshsync_bytes device = {NULL, 0};
         uint32_t index = 0;
+        if (foreign->version != 0) { /* Such records apply whether or not they supersede others. */
+            status = msy_builder_op(builder, msy_bytes(NULL, 0), MSY_OP_VALUE, intent.path,
+                                    intent.payload, &index);
+            continue;
+        }
         bool good = msy_path_next(&rest, scratch, &device); /* The path has two components: "access"
                                                                and the device id. */
         good = good && msy_path_next(&rest, scratch, &device);

@@ -9,11 +9,12 @@
 
 struct msy_recovery_change {
     meshsync_space *space;
-    struct msy_store_txn *txn;         /* Borrowed. A read transaction on the state that the new
+    struct msy_store_txn *txn; /* Borrowed. A read transaction on the state that the new
                                           change is based on. */
-    const uint8_t *seed;               /* The secret seed of the recovery key. */
-    const struct msy_request *request; /* The grants and revocations, as PUTs to paths under
-                                          "access". */
+    const uint8_t *seed;       /* The seed of the recovery key, or of an old device key. */
+    uint32_t
+        version; /* The change format that the records need, or 0 for grants and revocations. */
+    const struct msy_request *request; /* PUTs of control records. */
 };
 
 /* Builds the change and waits until the writer has applied it. */

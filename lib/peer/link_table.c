@@ -67,6 +67,7 @@ static void link_init(struct msy_mesh *mesh, struct msy_mesh_link *link)
     link->sent_ms = mesh->now_ms;
     link->message_bytes_max = MSY_MESSAGE_BYTES_MAX;
     msy_buf_init(&link->in, mesh->alloc, MSY_LINK_LENGTH_BYTES + MSY_NOISE_MESSAGE_BYTES_MAX);
+    msy_buf_init(&link->former, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
     msy_buf_init(&link->message, mesh->alloc,
                  MSY_MESSAGE_HEAD_BYTES + MSY_MESSAGE_BYTES_MAX + MSY_NOISE_MESSAGE_BYTES_MAX);
     msy_buf_init(&link->plain, mesh->alloc, MSY_SESSION_OUT_BYTES_HARD);

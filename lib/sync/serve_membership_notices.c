@@ -54,6 +54,17 @@ static meshsync_status introduce_root(const struct msy_mesh *mesh, struct msy_st
     return ordinal != UINT64_MAX ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
+/* The first change of a rotated key has dependencies, and may hold the application's data. */
+static bool introduce_is_join(struct msy_mesh *mesh, const struct msy_record *record)
+{
+    meshsync_bytes header_bytes;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    return msy_change_parse_header(record->change, &mesh->header, &header_bytes, &signature,
+                                   &body) == MESHSYNC_OK &&
+           mesh->header.heads_count == 0;
+}
+
 /* Reads and verifies this device's first change in the space. */
 static meshsync_status introduce_first(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        struct msy_mesh_space *space, struct msy_record *record)
@@ -78,7 +89,9 @@ static meshsync_status introduce_first(struct msy_mesh *mesh, struct msy_store_t
         return status;
     }
     status = msy_history_actor(txn, space->number, &root, &first.actor);
-    return status == MESHSYNC_OK ? msy_serve_check(mesh, record, &first) : status;
+    status = status == MESHSYNC_OK ? msy_serve_check(mesh, record, &first) : status;
+    return status == MESHSYNC_OK && !introduce_is_join(mesh, record) ? MESHSYNC_E_NOT_FOUND
+                                                                     : status;
 }
 
 meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *txn,

@@ -84,7 +84,7 @@ static bool failover_list_nodes(struct failover *own)
         struct failover_node node = {.live = false};
         memcpy(node.id, member.id, sizeof node.id);
         meshsync_hex_format(node.id, sizeof node.id, node.hex);
-        const size_t rank = record_rank(connector->settings, node.hex);
+        const size_t rank = record_rank(connector, node.hex);
         if (!member_is_live(&member) && member.since_ms > own->loss_ms) {
             own->loss_ms = member.since_ms;
         }
@@ -94,9 +94,9 @@ static bool failover_list_nodes(struct failover *own)
         if (member_is_live(&member) && !failover_may_write(own, node.id, &node.live)) {
             return false;
         }
-        if (!own->nodes[rank].live) {
+        if (!own->nodes[rank].live || record_same_node(connector, node.hex, own->nodes[rank].hex)) {
             own->nodes[rank] = node;
-        } else if (node.live && strcmp(node.hex, own->nodes[rank].hex) != 0) {
+        } else if (node.live && !record_same_node(connector, own->nodes[rank].hex, node.hex)) {
             return connector_fail(own->connector, "nodes: %s matches two nodes; give more digits",
                                   connector->settings->nodes.items[rank]);
         }
@@ -364,7 +364,8 @@ static bool standby_inherit_from(struct failover *own, const char *key, const ch
     struct record_view other = {.hlc = 0};
     const bool good =
         failover_check(own, record_read(own->connector, key, true, &other, &own->error));
-    if (good && other.hlc > own->view.hlc && strcmp(other.value.owner, id) == 0) {
+    if (good && other.hlc > own->view.hlc &&
+        record_same_node(own->connector, id, other.value.owner)) {
         const struct record_value previous = own->view.value;
         own->view.value = other.value;
         own->view.value.serial = previous.serial;
@@ -376,13 +377,18 @@ static bool standby_inherit_from(struct failover *own, const char *key, const ch
     return good;
 }
 
-/* A source keeps its position when `nodes` is added or removed, although its key changes. */
+/* A source keeps its position when `nodes` is added or removed, or when the node gets a new id, although its key changes. */
 static bool standby_inherit(struct failover *own, bool *dirty)
 {
     const struct connector_settings *settings = own->connector->settings;
     char key[RECORD_KEY_BYTES];
     bool good =
         settings->nodes.count > 0 || standby_inherit_from(own, settings->label, own->self, dirty);
+    char earlier[RECORD_ID_BYTES];
+    for (uint32_t age = 1; good && record_id_at(own->connector, own->self, age, earlier); age++) {
+        (void)snprintf(key, sizeof key, "%s/%.16s", settings->label, earlier);
+        good = standby_inherit_from(own, key, earlier, dirty);
+    }
     for (size_t i = 0; good && i < settings->nodes.count; i++) {
         const char *id = own->nodes[i].hex;
         (void)snprintf(key, sizeof key, "%s/%.16s", settings->label, id);
@@ -416,7 +422,7 @@ static bool standby_misses_third_node(const struct failover *own)
 {
     const struct connector_settings *settings = own->connector->settings;
     for (size_t i = 0; i < settings->nodes.count; i++) {
-        if (i != own->rank && i != record_rank(settings, own->view.value.owner) &&
+        if (i != own->rank && i != record_rank(own->connector, own->view.value.owner) &&
             !(own->nodes[i].live && failover_has_peer(own, NULL))) {
             return true;
         }
@@ -491,7 +497,11 @@ static bool standby_prepare_sink(struct standby *standby, bool takeover, bool *d
     struct failover *own = standby->own;
     struct connector *connector = own->connector;
     json_t *cursors = own->view.value.cursors;
-    const char *text = json_string_value(json_object_get(cursors, own->self));
+    const char *text = NULL;
+    char id[RECORD_ID_BYTES];
+    for (uint32_t age = 0; text == NULL && record_id_at(connector, own->self, age, id); age++) {
+        text = json_string_value(json_object_get(cursors, id));
+    }
     meshsync_cursor cursor;
     if (takeover && cursor_parse(connector, text, &cursor)) {
         if (!standby->adopt(connector, &cursor, true)) {
@@ -516,7 +526,7 @@ static bool standby_claim(struct standby *standby, bool mine)
     const bool takeover = !mine && value->serial != 0;
     bool written = false;
     bool dirty = own->view.altered || own->view.overlap || value->released ||
-                 (!mine && connector->settings->nodes.count > 0);
+                 (strcmp(value->owner, own->self) != 0 && connector->settings->nodes.count > 0);
     if (own->view.overlap && !connector->resync && !source_rewinds(connector->settings) &&
         strcmp(source_start(connector->settings), "now") != 0) {
         return connector_resync(connector, OVERLAP_REASON);
@@ -541,7 +551,7 @@ static bool standby_owner_is_live(const struct standby *standby)
 {
     const struct failover *own = standby->own;
     const struct record_value *value = &own->view.value;
-    const size_t rank = record_rank(own->connector->settings, value->owner);
+    const size_t rank = record_rank(own->connector, value->owner);
     meshsync_member_info member = {.size = sizeof member};
     char hex[RECORD_ID_BYTES];
     if (value->released || rank < CONNECTOR_NODES_MAX) {
@@ -594,7 +604,7 @@ static bool standby_decide(struct standby *standby)
     struct failover *own = standby->own;
     struct connector *connector = own->connector;
     const struct record_value *value = &own->view.value;
-    const bool mine = strcmp(value->owner, own->self) == 0;
+    const bool mine = record_same_node(connector, own->self, value->owner);
     const bool listed = own->rank < CONNECTOR_NODES_MAX;
     if (connector->settings->nodes.count == 0 || (mine && listed)) {
         return standby_claim(standby, mine);

@@ -240,7 +240,7 @@ struct record *record_open(struct connector *connector, record_adopt_fn adopt)
     }
     (void)meshsync_node_id(connector->node, id);
     meshsync_hex_format(id, sizeof id, own->self);
-    own->rank = record_rank(settings, own->self);
+    own->rank = record_rank(connector, own->self);
     (void)snprintf(own->key, sizeof own->key, "%s%s%.16s", settings->label, shared ? "" : "/",
                    shared ? "" : own->self);
     /* The previous attempt may have ended while it withheld an acknowledgement. */
@@ -378,7 +378,7 @@ static bool record_set_cursor(struct failover *own, const char *id, const meshsy
     for (void *at = json_object_iter(value->cursors); at != NULL;) {
         const char *other = json_object_iter_key(at);
         at = json_object_iter_next(value->cursors, at);
-        if (record_rank(own->connector->settings, other) == CONNECTOR_NODES_MAX) {
+        if (record_rank(own->connector, other) == CONNECTOR_NODES_MAX) {
             (void)json_object_del(value->cursors, other);
         }
     }

@@ -3,6 +3,7 @@
 #include "connect/record_store.h"
 
 #include <inttypes.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,11 +17,42 @@ enum { RECORD_LINEAGE_STEPS_MAX = 4096 };
 
 static const json_int_t number_max = INT64_C(1) << 53;
 
-size_t record_rank(const struct connector_settings *settings, const char *id)
+bool record_id_at(const struct connector *connector, const char *id, uint32_t index,
+                  char earlier[RECORD_ID_BYTES])
 {
-    for (size_t i = 0; i < settings->nodes.count; i++) {
-        if (strncmp(id, settings->nodes.items[i], strlen(settings->nodes.items[i])) == 0) {
-            return i;
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    size_t len = 0;
+    if (sodium_hex2bin(device, sizeof device, id, strlen(id), NULL, &len, NULL) != 0 ||
+        len != sizeof device ||
+        (index > 0 && meshsync_access_previous_at(connector->space, device, index - 1, device,
+                                                  NULL) != MESHSYNC_OK)) {
+        return false;
+    }
+    meshsync_hex_format(device, sizeof device, earlier);
+    return true;
+}
+
+bool record_same_node(const struct connector *connector, const char *id, const char *earlier)
+{
+    char found[RECORD_ID_BYTES];
+    for (uint32_t age = 0; record_id_at(connector, id, age, found); age++) {
+        if (strcmp(found, earlier) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+size_t record_rank(const struct connector *connector, const char *id)
+{
+    const struct connector_settings *settings = connector->settings;
+    char found[RECORD_ID_BYTES];
+    for (uint32_t age = 0; settings->nodes.count > 0 && record_id_at(connector, id, age, found);
+         age++) {
+        for (size_t i = 0; i < settings->nodes.count; i++) {
+            if (strncmp(found, settings->nodes.items[i], strlen(settings->nodes.items[i])) == 0) {
+                return i;
+            }
         }
     }
     return CONNECTOR_NODES_MAX;
@@ -179,7 +211,7 @@ static meshsync_status store_get(const struct connector *connector, const char *
 /* Lower is better. */
 static size_t value_order(const struct connector *connector, const struct record_value *value)
 {
-    return value->released ? SIZE_MAX : record_rank(connector->settings, value->owner);
+    return value->released ? SIZE_MAX : record_rank(connector, value->owner);
 }
 
 /* Takes ownership of a sibling. Every node with the same `nodes` chooses the same one. */

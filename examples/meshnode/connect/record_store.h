@@ -37,8 +37,13 @@ struct record_receipt {
     uint64_t lsn; /* Of the receipt in this node's log, or 0 if there is no valid one. */
 };
 
-/* Returns the index of a node in `nodes`, or CONNECTOR_NODES_MAX. */
-size_t record_rank(const struct connector_settings *settings, const char *id);
+/* Returns the index of a node in `nodes`, under any id that it has had, or CONNECTOR_NODES_MAX. */
+size_t record_rank(const struct connector *connector, const char *id);
+/* Gets the id of node `id` before `index` key rotations. Returns false if there were fewer. */
+bool record_id_at(const struct connector *connector, const char *id, uint32_t index,
+                  char earlier[RECORD_ID_BYTES]);
+/* True if `earlier` is, or once was, the id of node `id`. */
+bool record_same_node(const struct connector *connector, const char *id, const char *earlier);
 void record_value_fini(struct record_value *value);
 void record_view_fini(struct record_view *view);
 /* Returns the serial that follows. */

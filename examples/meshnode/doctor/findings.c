@@ -42,6 +42,7 @@ static const struct kind {
                                 "M access explain S N read"},
     [FINDING_SPACE_LEFT] = {"space-left", KIND_ERROR | KIND_SPACE, "not-admitted",
                             "meshnode help space join"},
+    [FINDING_OLD_KEY_VALID] = {"old-key-valid", KIND_SPACE, "not-admitted", "M access S"},
     [FINDING_NO_PEER_ADDRESS] = {"no-peer-address", KIND_ERROR, "connection-failed",
                                  "meshnode help peer add"},
     [FINDING_DIAL_FAILED] = {"dial-failed", KIND_ERROR, "connection-failed", "M peers"},
