@@ -37,6 +37,7 @@
 #include <meshsync/compact.h>
 #include <meshsync/content.h>
 #include <meshsync/diff.h>
+#include <meshsync/encryption.h>
 #include <meshsync/erase.h>
 #include <meshsync/export.h>
 #include <meshsync/folder.h>

@@ -74,6 +74,34 @@ typedef enum meshsync_exchange {
                                     has discovered. */
 } meshsync_exchange;
 
+/** The maximum length of a secret, in bytes. */
+#define MESHSYNC_SECRET_BYTES_MAX 4096
+
+/** Why a secret is needed. */
+typedef enum meshsync_secret_purpose {
+    MESHSYNC_SECRET_EXISTING = 0, /**< To unlock a node or a backup. */
+    MESHSYNC_SECRET_NEW = 1       /**< To protect a key from now on. A prompt should ask twice. */
+} meshsync_secret_purpose;
+
+/**
+ * Supplies the secret that protects a node (encryption.h). The function writes up to
+ * MESHSYNC_SECRET_BYTES_MAX bytes to `secret`, which the library wipes, and their number to `len`.
+ * If it has no secret, it returns an error status and may write a message to `error`.
+ *
+ * It runs on the calling thread, only during the call that received the options, and only if a
+ * secret is needed. `purpose` is an enum meshsync_secret_purpose.
+ */
+typedef meshsync_status (*meshsync_secret_fn)(void *user, int32_t purpose, uint8_t *secret,
+                                              size_t *len, meshsync_error *error);
+
+/** The cost of deriving a key from a secret with Argon2id, and therefore of each guess. */
+typedef enum meshsync_cost {
+    MESHSYNC_COST_DEFAULT = 0, /**< 3 passes over 256 MiB. */
+    MESHSYNC_COST_LOW = 1,     /**< 2 passes over 64 MiB, for small devices. */
+    MESHSYNC_COST_MINIMAL = 2  /**< 1 pass over 8 KiB. Only for randomly generated secrets, which
+                                    must have at least 32 bytes. */
+} meshsync_cost;
+
 /** The options of a node. Initialize the struct with meshsync_options_init(). */
 typedef struct meshsync_options {
     size_t size;                    /**< Set by meshsync_options_init(). Do not change it. */
@@ -147,6 +175,14 @@ typedef struct meshsync_options {
                                          NULL, means `content` in the node's folder. */
     uint64_t content_bytes_max;     /**< Disk space for the files of each space, in bytes: 1 MiB to
                                          1 PiB. 0 means as last set, or half the free space. */
+    meshsync_secret_fn secret;      /**< Supplies the secret of a protected node. Default NULL. */
+    void *secret_user;              /**< First argument of `secret`. Default NULL. */
+    uint64_t
+        encrypt; /**< With 1, a new node is encrypted at rest and its key is protected. An existing node that is not encrypted is refused. With 0, the default, an existing node opens either way. */
+    uint64_t protect; /**< Like `encrypt`, but only for the identity key. */
+    uint64_t cost;    /**< The enum meshsync_cost of a new secret. Default MESHSYNC_COST_DEFAULT. */
+    uint64_t
+        pinned_bytes_max; /**< Limit on the decrypted pages that one snapshot of an encrypted node holds, in bytes: 1 MiB to 16 TiB. The page cache takes a quarter as much. The default, 0, selects 256 MiB. */
 } meshsync_options;
 
 /**

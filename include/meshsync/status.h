@@ -57,6 +57,7 @@ typedef int32_t meshsync_status;
     X(MESHSYNC_E_PERMISSION, -107, "permission denied by the system")                              \
     X(MESHSYNC_E_CLOCK, -108, "system clock is implausible")                                       \
     X(MESHSYNC_E_RESOURCE, -109, "out of descriptors, threads or reader slots")                    \
+    X(MESHSYNC_E_SECRET, -110, "this node is locked")                                              \
     X(MESHSYNC_E_UNREACHABLE, -200, "peer cannot be reached")                                      \
     X(MESHSYNC_E_PROTOCOL, -201, "peer violated the protocol")                                     \
     X(MESHSYNC_E_AUTH, -202, "peer could not be authenticated")                                    \

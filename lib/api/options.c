@@ -16,7 +16,7 @@
 #define OPTION_DAY_MS ((uint64_t)24 * 3600 * 1000)
 
 _Static_assert(sizeof(meshsync_options) ==
-                   offsetof(meshsync_options, content_bytes_max) + sizeof(uint64_t),
+                   offsetof(meshsync_options, pinned_bytes_max) + sizeof(uint64_t),
                "meshsync_options ends in padding");
 
 static const struct msy_option option_table[] = {
@@ -64,6 +64,12 @@ static const struct msy_option option_table[] = {
     {"content_path", MSY_OPTION_TEXT, offsetof(meshsync_options, content_path), 0, 0, 0, false},
     {"content_bytes_max", MSY_OPTION_BYTES, offsetof(meshsync_options, content_bytes_max), 0,
      OPTION_MIB, 1024 * OPTION_TIB, true},
+    {"encrypt", MSY_OPTION_U64, offsetof(meshsync_options, encrypt), 0, 0, 1, false},
+    {"protect", MSY_OPTION_U64, offsetof(meshsync_options, protect), 0, 0, 1, false},
+    {"cost", MSY_OPTION_U64, offsetof(meshsync_options, cost), MESHSYNC_COST_DEFAULT,
+     MESHSYNC_COST_DEFAULT, MESHSYNC_COST_MINIMAL, false},
+    {"pinned_bytes_max", MSY_OPTION_BYTES, offsetof(meshsync_options, pinned_bytes_max), 0,
+     OPTION_MIB, 16 * OPTION_TIB, true},
 };
 
 const struct msy_option *msy_options_table(size_t *count)

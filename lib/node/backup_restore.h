@@ -19,6 +19,10 @@ struct msy_backup_job {
     meshsync_status (*prepare)(void *user);
     void (*undo)(void *user);
     void *user;
+    /* When restoring: supplies the secret, or is NULL. */
+    const meshsync_options *options;
+    /* When restoring: unless NULL, receives the store key of an encrypted node before `prepare`. */
+    const uint8_t **key;
 };
 
 meshsync_status msy_backup_write(meshsync_node *node, const char *file,

@@ -63,6 +63,8 @@ struct meshsync_node {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     struct msy_entropy entropy;
     struct msy_identity *identity;
+    struct msy_keyring *keyring; /* Owned. NULL if simulated, or read-only and not encrypted. */
+    const uint8_t *store_key;    /* Points into the keyring. */
     struct msy_store *store;
     struct msy_addrfile *remember;           /* The network addresses saved in the node's folder, or
                                                 NULL for a read-only or simulated node. */
@@ -116,6 +118,12 @@ static inline uint64_t msy_node_mono_ms(const meshsync_node *node)
 static inline uint64_t msy_node_unix_ms(const meshsync_node *node)
 {
     return msy_clock_unix_of(node->simulation != NULL ? &node->simulation->clock : NULL);
+}
+
+/* Returns the 32-byte key of an encrypted node, or NULL. Derive a key from it for each purpose. */
+static inline const uint8_t *msy_node_store_key(const meshsync_node *node)
+{
+    return node->store_key;
 }
 
 /* Returns E_FORKED unless this is the process that opened the node. */
