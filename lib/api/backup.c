@@ -9,7 +9,7 @@ meshsync_status meshsync_known_peers(const char *folder, uint32_t *count, meshsy
     if (status == MESHSYNC_OK) {
         status = msy_check_given(count, "count", error);
     }
-    return status == MESHSYNC_OK ? msy_addrfile_count(folder, count, error) : status;
+    return status == MESHSYNC_OK ? msy_addrfile_count(folder, NULL, count, error) : status;
 }
 
 meshsync_status meshsync_set_aside(const char *folder, meshsync_error *error)

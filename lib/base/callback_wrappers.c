@@ -64,3 +64,9 @@ void msy_call_close(meshsync_close_fn fn, void *user)
 {
     fn(user);
 }
+
+meshsync_status msy_call_secret(const meshsync_options *options, int32_t purpose, uint8_t *secret,
+                                size_t *len, meshsync_error *error)
+{
+    return options->secret(options->secret_user, purpose, secret, len, error);
+}

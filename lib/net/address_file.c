@@ -145,7 +145,7 @@ static void file_read(struct msy_addrfile *saved)
 }
 
 struct msy_addrfile *msy_addrfile_new(struct msy_alloc *alloc, const char *folder,
-                                      const struct msy_log *log)
+                                      const uint8_t *key, const struct msy_log *log)
 {
     struct msy_addrfile *saved = msy_new(alloc, sizeof *saved);
     if (saved == NULL) {
@@ -161,6 +161,8 @@ struct msy_addrfile *msy_addrfile_new(struct msy_alloc *alloc, const char *folde
         return NULL;
     }
     _Static_assert(sizeof saved->folder >= PATH_MAX, "realpath needs PATH_MAX bytes");
+    saved->alloc = alloc;
+    saved->key = key;
     saved->log = log;
     if (realpath(folder, saved->folder) == NULL) {
         saved->folder[0] = '\0'; /* Opening the empty path will fail later, which reports the
@@ -316,11 +318,11 @@ void msy_addrfile_export(struct msy_addrfile *saved, char *text, size_t size)
     (void)pthread_mutex_unlock(&saved->lock);
 }
 
-meshsync_status msy_addrfile_import(struct msy_alloc *alloc, const char *folder, char *text,
-                                    meshsync_error *error)
+meshsync_status msy_addrfile_import(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
+                                    char *text, meshsync_error *error)
 {
     char *rest = NULL;
-    struct msy_addrfile *saved = msy_addrfile_new(alloc, folder, NULL);
+    struct msy_addrfile *saved = msy_addrfile_new(alloc, folder, key, NULL);
     if (saved == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory for peer addresses");
     }
@@ -336,11 +338,12 @@ meshsync_status msy_addrfile_import(struct msy_alloc *alloc, const char *folder,
     return status;
 }
 
-meshsync_status msy_addrfile_count(const char *folder, uint32_t *count, meshsync_error *error)
+meshsync_status msy_addrfile_count(const char *folder, const uint8_t *key, uint32_t *count,
+                                   meshsync_error *error)
 {
     struct msy_alloc alloc;
     msy_alloc_init(&alloc, NULL, NULL, 0);
-    struct msy_addrfile *saved = msy_addrfile_new(&alloc, folder, NULL);
+    struct msy_addrfile *saved = msy_addrfile_new(&alloc, folder, key, NULL);
     if (saved == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory for peer addresses");
     }

@@ -37,6 +37,8 @@ struct msy_advertised_address {
 };
 
 struct msy_addrfile {
+    struct msy_alloc *alloc;
+    const uint8_t *key;        /* The store key of an encrypted node, or NULL. Borrowed. */
     const struct msy_log *log; /* Borrowed; may be NULL. */
     char folder[4096];         /* An absolute path, because the host program may change its working
                                   directory. */
@@ -62,7 +64,7 @@ struct msy_addrfile {
 /* Loads the address file, skipping malformed lines. If the file is unreadable, logs a warning.
  * Returns NULL if out of memory. */
 struct msy_addrfile *msy_addrfile_new(struct msy_alloc *alloc, const char *folder,
-                                      const struct msy_log *log);
+                                      const uint8_t *key, const struct msy_log *log);
 /* Writes the address file durably if the lists have changed. Blocks on disk I/O. After a failure,
  * the next call retries. Only the first of consecutive failures is logged. */
 meshsync_status msy_addrfile_save(struct msy_addrfile *remember, meshsync_error *error);
@@ -71,10 +73,14 @@ meshsync_status msy_addrfile_save(struct msy_addrfile *remember, meshsync_error 
 void msy_addrfile_export(struct msy_addrfile *remember, char *text, size_t size);
 /* Adds the lines that msy_addrfile_export() produced to the address file in `folder`. Modifies
  * `text`. */
-meshsync_status msy_addrfile_import(struct msy_alloc *alloc, const char *folder, char *text,
-                                    meshsync_error *error);
+meshsync_status msy_addrfile_import(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
+                                    char *text, meshsync_error *error);
 /* Counts the addresses of other nodes in a folder's address file. */
-meshsync_status msy_addrfile_count(const char *folder, uint32_t *count, meshsync_error *error);
+meshsync_status msy_addrfile_count(const char *folder, const uint8_t *key, uint32_t *count,
+                                   meshsync_error *error);
+/* Encrypts the address file with `to`, unless it has that key already. `from` may be NULL. */
+meshsync_status msy_addrfile_convert(struct msy_alloc *alloc, const char *folder,
+                                     const uint8_t *from, const uint8_t *to, meshsync_error *error);
 /* Discards all peer addresses and stores none from now on. */
 void msy_addrfile_no_peers(struct msy_addrfile *remember);
 /* Saves pending changes, then frees the object. */

@@ -12,6 +12,7 @@
 #include "base/close_on_fork.h"
 #include "node/sealed_file.h"
 #include "node/share_client.h"
+#include "secure/keyring.h"
 
 enum {
     BACKUP_VERSION = 1,
@@ -350,7 +351,7 @@ static meshsync_status restore_fill(struct restore *restore)
     status = status == MESHSYNC_OK ? restore_files(restore) : status;
     if (status == MESHSYNC_OK) {
         restore->header[BACKUP_AT_SETTINGS - 1] = 0;
-        status = msy_addrfile_import(restore->alloc, restore->folder,
+        status = msy_addrfile_import(restore->alloc, restore->folder, NULL,
                                      (char *)restore->header + BACKUP_AT_ADDRESSES, restore->error);
     }
     if (status == MESHSYNC_OK) {

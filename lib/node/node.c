@@ -16,6 +16,7 @@
 #include "node/folder_check.h"
 #include "node/net_callbacks.h"
 #include "node/share_client.h"
+#include "secure/keyring.h"
 #include "system/clock.h"
 
 /* ---- Opening: the folder, the store, the identity ---- */
@@ -155,7 +156,8 @@ static meshsync_status node_open_writer(meshsync_node *node, meshsync_error *err
         const meshsync_status status = msy_client_open(node, error);
         return status == MESHSYNC_OK ? msy_writer_init(&node->writer, node, error) : status;
     }
-    node->remember = msy_addrfile_new(&node->alloc, node->options.path, &node->log);
+    node->remember =
+        msy_addrfile_new(&node->alloc, node->options.path, node->store_key, &node->log);
     if (node->remember == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }

@@ -21,7 +21,7 @@
 #include "base/buf.h"
 #include "base/error.h"
 #include "base/file_owner.h"
-#include "secure/identity.h"
+#include "secure/keyring.h"
 
 enum {
     KEY_VERSION_AT = 6,

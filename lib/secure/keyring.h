@@ -55,4 +55,21 @@ meshsync_status msy_keyring_save(struct msy_keyring *ring, const char *folder,
 /* Makes the pending key the current one, and that the newest previous one. There must be room. */
 void msy_keyring_promote(struct msy_keyring *ring);
 
+/*
+ * Reads folder/identity.key. If the file is missing and `create` is set, creates it with mode 0600
+ * and syncs it and the folder. If several processes create it concurrently, all get the identity
+ * that was written first. docs/internals/identity.md describes the format.
+ *
+ * - E_PERMISSION: other users have access to the file, or this process has none.
+ * - E_STORE_CORRUPT: the file is damaged or is not a regular file.
+ * - E_STORE_VERSION: the file has an unknown format version.
+ * - E_NOT_FOUND: the file does not exist and `create` is false.
+ */
+meshsync_status msy_identity_load(const char *folder, bool create, struct msy_entropy entropy,
+                                  struct msy_identity **identity, meshsync_error *error);
+/* Writes the identity file for a seed into folder. Returns E_EXISTS, and leaves the file unchanged,
+ * if one exists. A failure leaves no partial file behind. */
+meshsync_status msy_identity_store(const char *folder, const uint8_t seed[MSY_SIGN_SEED_BYTES],
+                                   meshsync_error *error);
+
 #endif

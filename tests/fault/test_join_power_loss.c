@@ -45,7 +45,7 @@ static int join_lost(enum disk_lie lie, const char *ticket, uint64_t seed)
         api_folder(state);
         assert_true(disk_rebuild(disk, cut, &random, &fates, state));
         api_join(folder, state, "n");
-        struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL);
+        struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL, NULL);
         assert_non_null(remember);
         lost += msy_addrfile_peer_at(remember, 0, text) && strcmp(text, join_address) == 0 ? 0 : 1;
         msy_addrfile_free(remember, &alloc);
@@ -67,7 +67,7 @@ static void test_peers_are_known_after_a_cut(void **state)
     api_folder(folder);
     struct msy_alloc alloc;
     msy_alloc_init(&alloc, NULL, NULL, 0);
-    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL);
+    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL, NULL);
     msy_addrfile_add_listen(remember, join_address,
                             true); /* Tickets name where it listened last. */
     msy_addrfile_free(remember, &alloc);

@@ -18,7 +18,7 @@ static void test_over_a_restart(void **state)
     (void)state;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     api_folder(folder);
-    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL);
+    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL, NULL);
     assert_non_null(remember);
     assert_false(msy_addrfile_peer_at(remember, 0, text));
     msy_addrfile_add_peer(remember, "10.0.0.1:1");
@@ -29,7 +29,7 @@ static void test_over_a_restart(void **state)
     msy_addrfile_add_listen(remember, "127.0.0.1:10", false);
     msy_addrfile_free(remember, &alloc);
 
-    remember = msy_addrfile_new(&alloc, folder, NULL);
+    remember = msy_addrfile_new(&alloc, folder, NULL, NULL);
     assert_true(msy_addrfile_peer_at(remember, 0, text));
     assert_string_equal(text, "10.0.0.1:1");
     assert_true(msy_addrfile_peer_at(remember, 1, text));
@@ -43,7 +43,7 @@ static void test_over_a_restart(void **state)
     msy_addrfile_remove_peer(remember, "10.0.0.9:9");
     msy_addrfile_free(remember, &alloc);
 
-    remember = msy_addrfile_new(&alloc, folder, NULL);
+    remember = msy_addrfile_new(&alloc, folder, NULL, NULL);
     assert_true(msy_addrfile_peer_at(remember, 0, text));
     assert_string_equal(text, "10.0.0.1:1");
     assert_false(msy_addrfile_peer_at(remember, 1, text));
@@ -59,7 +59,7 @@ static void test_bounded(void **state)
     (void)state;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     api_folder(folder);
-    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL);
+    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL, NULL);
     for (uint32_t i = 0; i < MSY_ADDRFILE_PEERS_MAX + 10; i++) {
         (void)snprintf(text, sizeof text, "10.0.0.1:%u", (unsigned)i + 1);
         msy_addrfile_add_peer(remember, text);
@@ -89,7 +89,7 @@ static void test_damage(void **state)
     (void)fprintf(file, "\npeer\npeer \npeer 1.2.3.4\npeer 1.2.3.4:5\npeer 1.2.3.4:5\nlisten x\n"
                         "told\ntold \ntold 1.2.3.4:5\ntold AAAA 1.2.3.4:5\n");
     assert_int_equal(fclose(file), 0);
-    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL);
+    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL, NULL);
     assert_true(msy_addrfile_peer_at(remember, 0, text));
     assert_string_equal(text, "1.2.3.4:5");
     assert_false(msy_addrfile_peer_at(remember, 1, text));
@@ -107,7 +107,7 @@ static void test_none_wanted(void **state)
     (void)state;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     api_folder(folder);
-    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL);
+    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL, NULL);
     assert_non_null(remember);
     msy_addrfile_add_peer(remember, "10.0.0.1:1");
     msy_addrfile_add_listen(remember, "127.0.0.1:9", true);
@@ -117,8 +117,8 @@ static void test_none_wanted(void **state)
     assert_false(msy_addrfile_peer_at(remember, 0, text));
     msy_addrfile_free(remember, &alloc);
 
-    remember =
-        msy_addrfile_new(&alloc, folder, NULL); /* Nor later; where it listened is another thing. */
+    remember = msy_addrfile_new(&alloc, folder, NULL,
+                                NULL); /* Nor later; where it listened is another thing. */
     assert_false(msy_addrfile_peer_at(remember, 0, text));
     assert_true(msy_addrfile_listen_at(remember, 0, text));
     msy_addrfile_free(remember, &alloc);
@@ -135,7 +135,7 @@ static void test_what_peers_told(void **state)
     (void)state;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     api_folder(folder);
-    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL);
+    struct msy_addrfile *remember = msy_addrfile_new(&alloc, folder, NULL, NULL);
     for (uint32_t i = 0; i < MSY_ADDRFILE_ADVERTISED_MAX + 10; i++) {
         (void)snprintf(text, sizeof text, "[2001:db8::1]:%u", (unsigned)i + 1);
         msy_addrfile_add_advertised(remember, device, text);
@@ -147,7 +147,7 @@ static void test_what_peers_told(void **state)
     msy_addrfile_add_listen(remember, "[::1]:9", true);
     msy_addrfile_free(remember, &alloc);
 
-    remember = msy_addrfile_new(&alloc, folder, NULL);
+    remember = msy_addrfile_new(&alloc, folder, NULL, NULL);
     assert_true(msy_addrfile_advertised_at(remember, 0, &told));
     assert_memory_equal(told.device, device, sizeof device);
     (void)snprintf(text, sizeof text, "[2001:db8::1]:%u", MSY_ADDRFILE_ADVERTISED_MAX + 9);

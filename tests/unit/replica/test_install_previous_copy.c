@@ -8,6 +8,7 @@
 #include <meshsync/version.h>
 
 #include "install_kit.h"
+#include "secure/keyring.h"
 #include "unit/api/api_kit.h"
 
 static const char secret[] = "only in the old copy";

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "secure/identity.h"
+#include "secure/keyring.h"
 #include "unit/secure/secure_kit.h"
 
 enum { FILE_BYTES = 48, VERSION_AT = 6, NOBODY = 65534, MAKERS = 8, KEYS = 300 };
