@@ -42,7 +42,8 @@ FAST_SOURCES := $(wildcard lib/clock/*.c) \
     $(addprefix lib/state/,merge_rules.c point_read.c scan.c ttl_read_filter.c) \
     $(addprefix lib/store/,adjacent_rows.c lmdb_assert_recovery.c lmdb_checked_btree.c \
         lmdb_page_check.c lmdb_scan.c lmdb_small_tables.c memtable.c store.c store_lmdb.c \
-        store_journaled.c store_memory.c treap.c) \
+        store_journaled.c store_memory.c treap.c encrypted_node.c encrypted_pages.c \
+        encrypted_read.c page_cache.c) \
     $(addprefix lib/wire/,change_build.c change_hash.c change_parse.c msgpack_check.c \
         msgpack_put.c value.c value_ttl.c)
 ifneq ($(filter-out $(LIB_SOURCES),$(FAST_SOURCES)),)

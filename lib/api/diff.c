@@ -206,6 +206,7 @@ static meshsync_status diff_step(meshsync_diff *diff, meshsync_difference *diffe
     if (status != MESHSYNC_OK) {
         return status;
     }
+    msy_store_release(diff->txn, 0);
     status = msy_diff_next(&diff->diff, &full, msy_check_inner(&inner));
     if (status == MESHSYNC_OK) {
         return msy_check_write_sized(difference, &full, sizeof full, "difference", error);

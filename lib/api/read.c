@@ -60,6 +60,7 @@ meshsync_status msy_read_enter(meshsync_snapshot *snapshot, const char *collecti
                                meshsync_bytes *name, meshsync_error *error)
 {
     meshsync_status status = msy_snapshot_check(snapshot, error);
+    status = status == MESHSYNC_OK ? msy_store_check_pins(snapshot->txn, error) : status;
     if (status == MESHSYNC_OK) {
         status = msy_check_name(collection, "collection name", error);
     }
@@ -314,6 +315,8 @@ static inline meshsync_status scan_check(meshsync_scan *scan, meshsync_error *er
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_snapshot_check(scan->snapshot, error);
+    status = status == MESHSYNC_OK ? msy_store_check_pins(scan->snapshot->txn, error) : status;
+    scan->steps = status == MESHSYNC_OK ? scan->steps : 0;
     return status != MESHSYNC_OK || scan->open
                ? status
                : msy_fail(error, MESHSYNC_E_EXPIRED, "the scan's snapshot was renewed");

@@ -153,8 +153,10 @@ static meshsync_status selection_scan(struct msy_selection *selection, const cha
     if (status != MESHSYNC_OK) {
         return tag != NULL && msy_references_unreadable(status) ? MESHSYNC_OK : status;
     }
+    const uint32_t mark = msy_store_mark(snapshot->txn);
     while (status == MESHSYNC_OK &&
            (status = msy_files_archive_tick(selection->archive)) == MESHSYNC_OK) {
+        msy_store_release(snapshot->txn, mark);
         status = msy_references_scan(&scan, &snapshot->view, selection_visit, selection);
     }
     msy_snapshot_free(snapshot);

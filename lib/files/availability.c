@@ -124,6 +124,7 @@ static meshsync_status availability_scan(struct tag_check *check, const char *ta
     }
     if (status == MESHSYNC_OK) {
         while (status == MESHSYNC_OK && (status = msy_content_call_tick(call)) == MESHSYNC_OK) {
+            msy_store_release(snapshot->txn, 0);
             status = msy_references_scan(&scan, &snapshot->view, availability_visit, check);
         }
         msy_snapshot_free(snapshot);

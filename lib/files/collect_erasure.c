@@ -90,7 +90,9 @@ static meshsync_status eraser_read_log(struct msy_files_space *own)
     if (status != MESHSYNC_OK) {
         return status;
     }
+    const uint32_t mark = msy_store_mark(txn);
     for (uint32_t i = 0; i < MSY_FILES_SLICE_ITEMS && status == MESHSYNC_OK; i++) {
+        msy_store_release(txn, mark);
         status = msy_feed_read(&own->eraser->feed, txn, &event, NULL);
         if (status == MESHSYNC_OK && event.type == MESHSYNC_EVENT_PUT &&
             msy_references_decode(&event.value, &reference)) {
@@ -242,8 +244,10 @@ static meshsync_status eraser_search_history(struct msy_files_space *own, struct
     meshsync_status status = msy_keylog_init(&eraser->keylog, own->alloc, &query, NULL);
     status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     eraser->work += ERASER_HISTORY_COST;
+    const uint32_t mark = msy_store_mark(txn);
     while (status == MESHSYNC_OK &&
            (status = msy_keylog_next(&eraser->keylog, txn, &change, NULL)) == MESHSYNC_OK) {
+        msy_store_release(txn, mark);
         for (size_t i = 0; i < change.ops_count; i++) {
             struct msy_reference reference;
             if (msy_references_decode(&change.ops[i].value, &reference) &&

@@ -212,8 +212,10 @@ static meshsync_status follower_read(struct msy_files_space *own, struct msy_vie
     struct msy_follower *follower = own->follower;
     meshsync_event event;
     meshsync_status status = follower->has_feed ? MESHSYNC_OK : follower_start(own);
+    const uint32_t mark = msy_store_mark(view->txn);
     for (uint32_t work = 0;
          status == MESHSYNC_OK && work < MSY_FILES_SLICE_ITEMS * FOLLOWER_UPDATE_COST; work++) {
+        msy_store_release(view->txn, mark);
         status = msy_feed_read(&follower->feed, view->txn, &event, NULL);
         status = status == MESHSYNC_OK ? follower_handle(own, view, &event, &work) : status;
         if (status == MESHSYNC_OK) {

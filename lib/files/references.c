@@ -82,9 +82,11 @@ static meshsync_status references_scan_collection(struct msy_reference_scan *sca
     if (view->schema.type != MESHSYNC_REGISTER && view->schema.type != MESHSYNC_MAP) {
         status = MESHSYNC_E_END;
     }
+    const uint32_t mark = msy_store_mark(view->txn);
     for (uint64_t count = 0; status == MESHSYNC_OK &&
                              (status = msy_scanner_next(&scanner, &entry, NULL)) == MESHSYNC_OK;
          count++) {
+        msy_store_release(view->txn, mark);
         if (scan->is_sample && count == REFERENCES_SAMPLE_VALUES) {
             status = MESHSYNC_E_END;
             break;
@@ -154,7 +156,9 @@ static meshsync_status references_search(meshsync_space *space, const char *tag,
     if (status != MESHSYNC_OK) {
         return tag != NULL && msy_references_unreadable(status) ? MESHSYNC_OK : status;
     }
+    const uint32_t mark = msy_store_mark(snapshot->txn);
     while (status == MESHSYNC_OK && (status = msy_interrupt_poll(NULL)) == MESHSYNC_OK) {
+        msy_store_release(snapshot->txn, mark);
         status = msy_references_scan(&scan, &snapshot->view, references_found, totals);
     }
     msy_snapshot_free(snapshot);

@@ -119,20 +119,15 @@ meshsync_status msy_control_next(struct msy_store_txn *txn, uint32_t space, cons
 meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
                                     meshsync_bytes *payload)
 {
-    struct msy_record record;
     if (entry->payload.data != NULL) {
         *payload = entry->payload;
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_history_record_raw(txn, entry->lsn, &record);
+    const meshsync_status status = msy_history_payload(
+        txn, entry->lsn, entry->index, entry->payload_at, entry->payload_len, payload);
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        return status;
     }
-    const uint32_t at = msy_record_payload_at(&record, entry->index, entry->payload_at);
-    if (at > record.change.len || entry->payload_len > record.change.len - at) {
-        return msy_store_suspect(txn, entry->lsn, MESHSYNC_E_STORE_CORRUPT);
-    }
-    *payload = msy_bytes(record.change.data + at, entry->payload_len);
     const struct msy_store_part part = {entry->lsn, *payload, entry->payload_crc};
     return msy_store_checksum_ok(txn, &part)
                ? MESHSYNC_OK
@@ -229,7 +224,7 @@ meshsync_status msy_control_record_at(struct msy_store_txn *txn, uint32_t space,
 {
     enum { CHECKED_BYTES_MAX = 4096 };
     uint64_t indexed = lsn;
-    meshsync_status status = msy_history_record_raw(txn, lsn, record);
+    meshsync_status status = msy_history_record_head(txn, lsn, record);
     if (status == MESHSYNC_OK && record->all.len <= CHECKED_BYTES_MAX) {
         indexed = msy_record_checksum_ok(record, lsn) ? lsn : 0;
     } else if (status == MESHSYNC_OK) {

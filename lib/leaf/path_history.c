@@ -228,7 +228,14 @@ static uint32_t pathlog_checksum(const struct msy_record *record)
     return msy_get_be32(record->all.data + record->all.len - MSY_RECORD_CRC_BYTES);
 }
 
-/* Points a change of an earlier round at its record. Returns false if it must be loaded again. */
+static bool pathlog_is_current(const struct msy_pathlog *back,
+                               const struct msy_pathlog_change *change)
+{
+    return change->round == back->round && (back->copy != NULL || change->discarded ||
+                                            change->releases == msy_store_releases(back->txn));
+}
+
+/* Points a change that is not current at its record. Returns false if it must be loaded again. */
 static bool pathlog_renew(struct msy_pathlog *back, struct msy_pathlog_change *change)
 {
     struct msy_record record;
@@ -246,6 +253,7 @@ static bool pathlog_renew(struct msy_pathlog *back, struct msy_pathlog_change *c
                      (name->len > 0 ? (uintptr_t)name->data - (uintptr_t)change->bytes.data : 0);
     }
     change->bytes = record.change;
+    change->releases = msy_store_releases(back->txn);
     change->round = back->round;
     return true;
 }
@@ -311,8 +319,9 @@ meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
         change = change->next;
     }
     /* A stale entry stays behind its replacement until the cache is emptied. */
-    *out = change != NULL && (change->round == back->round || pathlog_renew(back, change)) ? change
-                                                                                           : NULL;
+    *out = change != NULL && (pathlog_is_current(back, change) || pathlog_renew(back, change))
+               ? change
+               : NULL;
     if (*out != NULL) {
         return MESHSYNC_OK;
     }
@@ -324,6 +333,7 @@ meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
         return status;
     }
     change->lsn = lsn;
+    change->releases = msy_store_releases(back->txn);
     change->round = back->round;
     back->bytes_kept += back->round > 0 && change->size < PATHLOG_SWAPPED_BYTES_MIN
                             ? PATHLOG_SWAPPED_BYTES_MIN

@@ -95,7 +95,9 @@ meshsync_status msy_writers_read(struct msy_writers *writers, const struct msy_w
     if (change != NULL) {
         msy_change_init(change, writers->alloc);
     }
+    const uint32_t mark = msy_store_mark(of->txn);
     while (status == MESHSYNC_OK && build->lsn < past && build->left > 0) {
+        msy_store_release(of->txn, mark);
         struct msy_record record;
         const uint64_t from = build->lsn;
         status = msy_history_record_from(of->txn, &build->lsn, &record);

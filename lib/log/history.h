@@ -67,7 +67,7 @@ meshsync_status msy_history_record(struct msy_store_txn *txn, uint64_t lsn,
  * some other way. */
 meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
                                        struct msy_record *record);
-/* Like msy_history_record_raw(), for a caller that needs only the flags, space, hash and lengths,
+/* Like msy_history_record_raw(), for a caller that needs only the flags, space, hash and all.len,
  * and the header of the change. An encrypted store then decrypts only the start of the record. */
 meshsync_status msy_history_record_head(struct msy_store_txn *txn, uint64_t lsn,
                                         struct msy_record *record);

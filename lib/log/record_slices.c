@@ -1,9 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Verifies the checksum of a log record in slices. Declared in log/history.h. */
+/* Reads and verifies a log record in parts. Declared in log/history.h. */
 #include "log/log.h"
+
+#include "wire/change.h"
 
 /* The disk reads this far ahead of the checksum, also between two steps. */
 enum { SLICES_AHEAD_BYTES = 4 * MSY_RECORD_SLICE_BYTES };
+
+/* This much of a record is in its first encrypted page. Up to twice as much is read whole. */
+enum { SLICES_HEAD_BYTES = 4000 };
 
 static size_t slices_min(size_t a, size_t b)
 {
@@ -45,4 +50,100 @@ meshsync_status msy_history_record_slice(struct msy_store_txn *txn, uint64_t lsn
     }
     check->lsn = 0;
     return msy_store_suspect(txn, lsn, MESHSYNC_E_STORE_CORRUPT);
+}
+
+static meshsync_status slices_get(struct msy_store_txn *txn, uint64_t lsn,
+                                  struct msy_store_range *range, meshsync_bytes *bytes)
+{
+    uint8_t key[8];
+    return msy_store_suspect(
+        txn, lsn, msy_store_get_range(txn, MSY_TABLE_LOG, msy_key_log(key, lsn), range, bytes));
+}
+
+/* Reads a record, or only the start of a long one in an encrypted store. In that case it sets
+ * *change_len, cuts record->change short, and leaves the trailer empty. */
+static meshsync_status slices_start(struct msy_store_txn *txn, uint64_t lsn,
+                                    struct msy_record *record, size_t *change_len)
+{
+    struct msy_store_range range = {.len = SLICES_HEAD_BYTES};
+    meshsync_bytes start = {NULL, 0};
+    const meshsync_status status =
+        msy_store_decrypts(txn) ? slices_get(txn, lsn, &range, &start) : MESHSYNC_E_NOT_FOUND;
+    *change_len = 0;
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? msy_history_record_raw(txn, lsn, record) : status;
+    }
+    if (start.len == range.total) {
+        return msy_store_suspect(txn, lsn, msy_record_read(start, record));
+    }
+    const size_t len = msy_get_be32(start.data + MSY_RECORD_HEAD_BYTES - 4);
+    if (len < 2 * (size_t)SLICES_HEAD_BYTES || start.data[0] != MSY_RECORD_VERSION ||
+        len > range.total - MSY_RECORD_HEAD_BYTES - MSY_RECORD_CRC_BYTES) {
+        return msy_history_record_raw(txn, lsn, record);
+    }
+    *record = (struct msy_record){
+        .all = {start.data, range.total},
+        .flags = start.data[1],
+        .space = msy_get_be32(start.data + 2),
+        .hash = start.data + 6,
+        .change = {start.data + MSY_RECORD_HEAD_BYTES, start.len - MSY_RECORD_HEAD_BYTES}};
+    *change_len = len;
+    return MESHSYNC_OK;
+}
+
+static __attribute__((noinline)) bool slices_has_header(meshsync_bytes change)
+{
+    struct msy_change_header header;
+    meshsync_bytes ignored;
+    const uint8_t *signature = NULL;
+    return msy_change_parse_header(change, &header, &ignored, &signature, &ignored) == MESHSYNC_OK;
+}
+
+meshsync_status msy_history_record_head(struct msy_store_txn *txn, uint64_t lsn,
+                                        struct msy_record *record)
+{
+    size_t change_len = 0;
+    const meshsync_status status = slices_start(txn, lsn, record, &change_len);
+    return change_len == 0 || slices_has_header(record->change)
+               ? status
+               : msy_history_record_raw(txn, lsn, record);
+}
+
+/* Like msy_record_payload_at(), for a record whose trailer has not been read. */
+static meshsync_status slices_payload_at(struct msy_store_txn *txn, uint64_t lsn,
+                                         const struct msy_record *record, uint32_t index,
+                                         uint32_t *at)
+{
+    const size_t back = MSY_RECORD_CRC_BYTES + 4 * ((size_t)index + 1);
+    struct msy_store_range range = {
+        .at = back < record->all.len ? record->all.len - back : SIZE_MAX, .len = 4};
+    meshsync_bytes bytes;
+    const meshsync_status status = slices_get(txn, lsn, &range, &bytes);
+    *at = bytes.len == 4 ? msy_get_be32(bytes.data) : UINT32_MAX;
+    return status;
+}
+
+meshsync_status msy_history_payload(struct msy_store_txn *txn, uint64_t lsn, uint32_t index,
+                                    uint32_t leaf_at, uint32_t len, meshsync_bytes *payload)
+{
+    struct msy_record record;
+    size_t change_len = 0;
+    uint32_t at = leaf_at;
+    meshsync_status status = slices_start(txn, lsn, &record, &change_len);
+    if (status == MESHSYNC_OK && change_len == 0) {
+        at = msy_record_payload_at(&record, index, leaf_at);
+        change_len = record.change.len;
+    } else if (status == MESHSYNC_OK && (record.flags & MSY_RECORD_OFFSETS) != 0) {
+        status = slices_payload_at(txn, lsn, &record, index, &at);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    if ((size_t)at + len <= record.change.len) {
+        *payload = msy_bytes(record.change.data + at, len);
+        return MESHSYNC_OK;
+    }
+    struct msy_store_range range = {.at = MSY_RECORD_HEAD_BYTES + (size_t)at, .len = len};
+    return (size_t)at + len <= change_len ? slices_get(txn, lsn, &range, payload)
+                                          : msy_store_suspect(txn, lsn, MESHSYNC_E_STORE_CORRUPT);
 }

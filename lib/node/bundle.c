@@ -156,8 +156,10 @@ static meshsync_status bundle_plan(const struct msy_bundle *bundle, struct msy_s
                                              bundle->vector.tips, bundle->vector.count);
     status = status == MESHSYNC_OK ? msy_watermark_read(txn, stream->space, &watermark) : status;
     status = status == MESHSYNC_OK ? msy_stream_copy(&probe, stream) : status;
+    const uint32_t mark = msy_store_mark(txn);
     while (status == MESHSYNC_OK && probe.count > 0 &&
            probe.segments[0].next_lsn < watermark.past) {
+        msy_store_release(txn, mark);
         struct msy_record record;
         status = msy_history_record_raw(txn, probe.segments[0].next_lsn, &record);
         if (status == MESHSYNC_OK) {
@@ -184,7 +186,9 @@ static meshsync_status bundle_put_image(struct msy_bundle *bundle, const struct 
     struct msy_buf rows;
     meshsync_status status = MESHSYNC_OK;
     msy_buf_init(&rows, bundle->alloc, MSY_MESSAGE_BYTES_MAX);
+    const uint32_t mark = msy_store_mark(pins->txn);
     while (status == MESHSYNC_OK && !msy_image_at_end(&position)) {
+        msy_store_release(pins->txn, mark);
         const struct msy_image_position after = position;
         msy_buf_reset(&rows);
         status = msy_image_read(pins->txn, pins->space, cert->digest, &position,
@@ -331,7 +335,9 @@ static meshsync_status bundle_put_all(struct msy_bundle *bundle, struct msy_stre
         msy_vector_fini(&now);
         status = status == MESHSYNC_OK ? status : bundle_unreadable(bundle, status);
     }
+    const uint32_t mark = msy_store_mark(txn);
     while (status == MESHSYNC_OK && stream->count > 0) {
+        msy_store_release(txn, mark);
         status = bundle_emit(bundle, bundle_put_message(bundle, stream, txn));
     }
     return status;

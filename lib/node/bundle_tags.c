@@ -80,7 +80,9 @@ static meshsync_status tags_put_one(struct msy_bundle *bundle, struct msy_store_
     meshsync_status status = MESHSYNC_OK;
     memcpy(page.tag, entry, sizeof page.tag);
     msy_buf_init(&rows, bundle->alloc, MSY_ITEM_BYTES_MAX + 2 * TAGS_PAGE_BYTES);
+    const uint32_t mark = msy_store_mark(txn);
     while (status == MESHSYNC_OK && page.type == MSY_PAGE_MORE) {
+        msy_store_release(txn, mark);
         status = msy_tag_serve(txn, space, &page, TAGS_PAGE_BYTES, &rows);
         if (status != MESHSYNC_OK || (page.type > MSY_PAGE_LAST && page.after.len > 0)) {
             status = tags_fail(bundle, status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status);

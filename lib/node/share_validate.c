@@ -49,7 +49,7 @@ static meshsync_status validate_exact(struct validation *check, const struct msy
                                                                        : MESHSYNC_E_INVALID;
             continue;
         }
-        status = fits ? msy_history_record_raw(check->txn, lsn, &record) : MESHSYNC_E_INVALID;
+        status = fits ? msy_history_record_head(check->txn, lsn, &record) : MESHSYNC_E_INVALID;
         if (status == MESHSYNC_OK && record.space != check->work->event.space) {
             status = MESHSYNC_E_INVALID;
         }

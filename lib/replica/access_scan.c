@@ -186,7 +186,9 @@ static meshsync_status scan_range(struct msy_access_scan *scan, const uint8_t de
     }
     const bool overtaken = scan->overtaken;
     uint64_t next = scan->seq_next != 0 ? scan->seq_next : behind + 1;
+    const uint32_t mark = msy_store_mark(scan->replica->txn);
     while (next <= last && status == MESHSYNC_OK && scan_spend(scan)) {
+        msy_store_release(scan->replica->txn, mark);
         uint64_t seq = next;
         uint64_t lsn = 0;
         status = msy_history_find(scan->replica->txn, scan->space->number, chain, seq, NULL, &lsn);

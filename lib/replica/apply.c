@@ -696,7 +696,9 @@ meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_stat
     at.range = &range;
     at.saved = range.first + (msy_range_is_paused(at.slice) ? 1 : 0);
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(replica->txn);
     for (uint32_t i = range.first; i < range.end && status == MESHSYNC_OK; i++) {
+        msy_store_release(replica->txn, mark);
         const bool same = i > range.first && change->ops[i].collection == at.op->collection;
         at.op = &change->ops[i];
         at.index = i;

@@ -102,7 +102,7 @@ static meshsync_status commit_check_copy(const struct msy_commit *at, meshsync_b
     while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0 &&
            msy_cursor_varint(&cursor, &lsn) && msy_cursor_varint(&cursor, &index)) {
         struct msy_record record = {.space = at->space->number};
-        status = lsn < origin.swap_lsn ? msy_history_record_raw(at->replica->txn, lsn, &record)
+        status = lsn < origin.swap_lsn ? msy_history_record_head(at->replica->txn, lsn, &record)
                                        : MESHSYNC_OK;
         if (status == MESHSYNC_E_NOT_FOUND ||
             (status == MESHSYNC_OK && record.space != at->space->number)) {
@@ -199,7 +199,9 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
     size_t position = 0;
     uint32_t lowest = UINT32_MAX; /* The range of the collections' numbers bounds their count. */
     uint32_t highest = 0;
+    const uint32_t mark = msy_store_mark(at->replica->txn);
     while (msy_request_next(request, &position, &intent)) {
+        msy_store_release(at->replica->txn, mark);
         bool control = intent.collection.len == 0;
         meshsync_status status = commit_use_collection(at, intent.collection, control);
         if (status == MESHSYNC_E_NOT_FOUND ||
@@ -242,7 +244,9 @@ static meshsync_status commit_apply_request(struct msy_commit *at,
     struct msy_intent intent;
     size_t position = 0;
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(at->replica->txn);
     while (status == MESHSYNC_OK && msy_request_next(request, &position, &intent)) {
+        msy_store_release(at->replica->txn, mark);
         status = commit_use_collection(at, intent.collection, true);
         if (status == MESHSYNC_OK) {
             status = msy_commit_intent(at, &intent);

@@ -296,7 +296,7 @@ meshsync_status msy_replica_ref(struct msy_replica *replica, uint64_t lsn, struc
         return MESHSYNC_OK;
     }
     struct msy_tip name;
-    meshsync_status status = msy_history_record_raw(replica->txn, lsn, &record);
+    meshsync_status status = msy_history_record_head(replica->txn, lsn, &record);
     if (status == MESHSYNC_OK) { /* Verify the record, because the reference will become part of a
                                     signed change. */
         status =

@@ -169,7 +169,9 @@ static meshsync_status fold_stored_op(struct fold *at, const struct msy_change *
 static meshsync_status fold_log(struct fold *at, struct msy_change *change)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(at->replica->txn);
     for (uint64_t lsn = 1; status == MESHSYNC_OK; lsn++) {
+        msy_store_release(at->replica->txn, mark);
         struct msy_record record;
         status = msy_history_record_from(at->replica->txn, &lsn, &record);
         if (status != MESHSYNC_OK || record.space != at->space->number ||
@@ -237,7 +239,9 @@ static meshsync_status fold_upgrade(struct fold *at, bool converts)
     meshsync_status status = converts ? fold_log(at, change) : MESHSYNC_OK;
     msy_change_fini(change);
     msy_free(alloc, change, sizeof *change);
+    const uint32_t mark = msy_store_mark(at->replica->txn);
     while (status == MESHSYNC_OK) {
+        msy_store_release(at->replica->txn, mark);
         status = fold_flush(at, true);
         status = status == MESHSYNC_OK ? fold_derive_some(at, from, &from_len) : status;
     }

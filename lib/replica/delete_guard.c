@@ -442,7 +442,9 @@ static meshsync_status guard_count(struct guard_group *group)
 {
     meshsync_bytes cleared = {NULL, 0};
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(group->replica->txn);
     for (uint32_t i = 0; i < group->count && status == MESHSYNC_OK; i++) {
+        msy_store_release(group->replica->txn, mark);
         const struct guard_item *item = &group->items[i];
         if (cleared.data != NULL && item->path.len >= cleared.len &&
             memcmp(item->path.data, cleared.data, cleared.len) == 0) {

@@ -150,7 +150,9 @@ meshsync_status msy_sweep_step(struct msy_replica *replica, struct msy_replica_l
         msy_store_expect_many(replica->txn);
         replica->swept = true;
     }
+    const uint32_t mark = msy_store_mark(replica->txn);
     while (status == MESHSYNC_OK && !enough) {
+        msy_store_release(replica->txn, mark);
         status = sweep_row(replica);
         enough = replica->sweep.space == 0 || brake->enough(brake);
     }

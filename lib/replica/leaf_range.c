@@ -91,7 +91,9 @@ meshsync_status msy_range_some(struct msy_replica *replica, meshsync_bytes prefi
     }
     /* Flush first, so that the scan also finds the leaves that exist only in memory. */
     status = msy_writeset_flush_leaves(&replica->set);
+    const uint32_t mark = msy_store_mark(replica->txn);
     do {
+        msy_store_release(replica->txn, mark);
         if (status == MESHSYNC_OK) {
             status = range_collect(replica, prefix, from, skip, portion);
         }

@@ -541,7 +541,9 @@ static meshsync_status exclude_all(struct exclude *at, const struct msy_exclusio
     if (status == MESHSYNC_OK) { /* The rebuild starts from the stored leaves, so flush them. */
         status = msy_writeset_flush_leaves(&replica->set);
     }
+    const uint32_t mark = msy_store_mark(replica->txn);
     for (uint32_t done = 0, taken = 0; done < count && status == MESHSYNC_OK; done += taken) {
+        msy_store_release(replica->txn, mark);
         status = exclude_part(at, marks + done, count - done, &taken);
     }
     if (status == MESHSYNC_OK && at->rebuild_only && at->changed) {

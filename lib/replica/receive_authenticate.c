@@ -706,7 +706,9 @@ static meshsync_status receive_all(struct msy_replica *replica, struct msy_space
                                    struct receive_counts *counts)
 {
     meshsync_status status = receive_prove(replica, space, items, count);
+    const uint32_t mark = msy_store_mark(replica->txn);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        msy_store_release(replica->txn, mark);
         status = receive_one(replica, space, &items[i], counts);
         if (status != MESHSYNC_OK) {
             return status;

@@ -106,7 +106,9 @@ static meshsync_status repair_previous(struct msy_replica *replica, uint32_t spa
         return MESHSYNC_E_NO_MEMORY;
     }
     msy_change_init(before, replica->alloc);
+    const uint32_t mark = msy_store_mark(replica->txn);
     for (uint64_t at = 1; at < lsn && status == MESHSYNC_OK; at++) {
+        msy_store_release(replica->txn, mark);
         status = msy_history_record_from(replica->txn, &at, &record);
         if (status != MESHSYNC_OK || at >= lsn) {
             break;

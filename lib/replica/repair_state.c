@@ -159,7 +159,9 @@ static meshsync_status repair_follow(struct msy_replica *replica, struct msy_rep
                                      uint64_t until, uint32_t *left)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(replica->txn);
     while (*left > 0 && repair->lsn <= until && status == MESHSYNC_OK) {
+        msy_store_release(replica->txn, mark);
         struct msy_record record;
         uint64_t lsn = repair->lsn;
         uint32_t ops = 0;
@@ -187,7 +189,8 @@ static meshsync_status repair_check_complete(struct msy_replica *replica,
     uint64_t expected = repair->changes;
     struct msy_store_each row = {.txn = replica->txn,
                                  .table = MSY_TABLE_BY_ACTOR,
-                                 .prefix = msy_bytes(prefix, sizeof prefix)};
+                                 .prefix = msy_bytes(prefix, sizeof prefix),
+                                 .releases = true};
     msy_put_be32(prefix, repair->space);
     if (repair->seen != expected && msy_store_has_compacted(replica->txn)) {
         expected = 0;
@@ -320,7 +323,9 @@ static meshsync_status repair_compare(struct msy_replica *replica, struct msy_re
     if (status == MESHSYNC_OK) {
         status = msy_store_iter_open(msy_replay_model(repair->replay), MSY_TABLE_STATE, &model);
     }
+    const uint32_t mark = msy_store_mark(replica->txn);
     while (status == MESHSYNC_OK && *left > 0 && !end) {
+        msy_store_release(replica->txn, mark);
         status = repair_leaf(replica, repair, stored, model, left, &end);
         repair_spend(left, 1);
     }

@@ -70,8 +70,10 @@ static meshsync_status sign_weigh(struct msy_replica *replica, struct msy_space_
     uint64_t lsn = 0;
     meshsync_status status = msy_sign_sealed_lsn(replica, space, &lsn);
     *more = false;
+    const uint32_t mark = msy_store_mark(replica->txn);
     while (status == MESHSYNC_OK && seal->since.unsealed_bytes < enough && !*more &&
            seal->since.weighed_lsn <= replica->lsn_last) {
+        msy_store_release(replica->txn, mark);
         struct msy_record record;
         lsn = seal->since.weighed_lsn;
         status = msy_history_peek_from(replica->txn, &lsn, &record);

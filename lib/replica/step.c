@@ -393,7 +393,9 @@ static meshsync_status replica_batch(struct msy_replica *replica,
                                      const struct msy_replica_event *events, uint32_t count)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(replica->txn);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK;) {
+        msy_store_release(replica->txn, mark);
         uint32_t taken = 1;
         status = replica_event(replica, &events[i], count - i, &taken);
         i += taken;

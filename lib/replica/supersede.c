@@ -451,7 +451,7 @@ static meshsync_status supersede_last_complete(struct msy_replica *replica,
         *named = supersede_is_complete(slot->flags);
         return status;
     }
-    status = msy_history_record_raw(replica->txn, lsn, &record);
+    status = msy_history_record_head(replica->txn, lsn, &record);
     *named = status == MESHSYNC_OK && supersede_is_complete(record.flags);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }

@@ -252,7 +252,9 @@ static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_
 {
     struct msy_record record;
     struct msy_epoch epoch;
+    const uint32_t mark = msy_store_mark(txn);
     for (;;) {
+        msy_store_release(txn, mark);
         uint64_t lsn = feed->next_lsn;
         meshsync_status status = msy_history_record_from(txn, &lsn, &record);
         if (status == MESHSYNC_OK && lsn != feed->next_lsn) {
@@ -439,7 +441,9 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
     if (looked != MESHSYNC_OK) {
         return msy_fail(error, looked, "the log cannot be read");
     }
+    const uint32_t mark = msy_store_mark(txn);
     for (;;) {
+        msy_store_release(txn, mark);
         if (feed->parsed_lsn != feed->next_lsn) {
             meshsync_status status = feed_load(feed, txn);
             if (status == MESHSYNC_E_END) {

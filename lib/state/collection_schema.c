@@ -274,7 +274,8 @@ meshsync_status msy_schema_has_data(struct msy_store_txn *txn, uint32_t space,
     struct msy_store_each row = {
         .txn = txn,
         .table = MSY_TABLE_STATE,
-        .prefix = msy_key_state(prefix, space, schema->collection, msy_bytes(NULL, 0))};
+        .prefix = msy_key_state(prefix, space, schema->collection, msy_bytes(NULL, 0)),
+        .releases = true};
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_leaf_init(&leaf, &alloc);
     while (msy_store_each(&row)) {

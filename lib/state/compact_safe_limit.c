@@ -58,7 +58,7 @@ static meshsync_status limit_find_later(struct msy_store_txn *txn, uint64_t firs
 {
     uint8_t from[8];
     struct msy_store_each row = {
-        .txn = txn, .table = MSY_TABLE_LOG, .from = msy_key_log(from, first)};
+        .txn = txn, .table = MSY_TABLE_LOG, .from = msy_key_log(from, first), .releases = true};
     *found = (struct limit_found){0};
     while (msy_store_each(&row)) {
         struct msy_record record;
@@ -99,7 +99,7 @@ meshsync_status msy_limit_count_changes(struct msy_store_txn *txn, uint32_t spac
 {
     uint8_t key[8];
     struct msy_store_each row = {
-        .txn = txn, .table = MSY_TABLE_LOG, .from = msy_key_log(key, from)};
+        .txn = txn, .table = MSY_TABLE_LOG, .from = msy_key_log(key, from), .releases = true};
     *count = 0;
     while (msy_store_each(&row)) {
         struct msy_record record;

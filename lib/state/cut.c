@@ -190,7 +190,9 @@ static meshsync_status cut_touch(struct msy_cut *cut, struct msy_store_txn *txn,
     }
     msy_change_init(change, alloc);
     memset(cut->touched.data, 0, CUT_TOUCHED_BYTES);
+    const uint32_t mark = msy_store_mark(txn);
     for (uint64_t lsn = cut->from; lsn <= cut->last && status == MESHSYNC_OK && left > 0; lsn++) {
+        msy_store_release(txn, mark);
         if ((lsn - cut->from) / 8 >= cut->gaps.len) {
             break;
         }

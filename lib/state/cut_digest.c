@@ -67,7 +67,9 @@ static meshsync_status sum_op(struct sum *sum, const struct msy_pathlog_change *
  * not use counter totals. The ops are read from the log, because the leaf does not list them. */
 static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_t lsn)
 {
+    const uint32_t mark = msy_store_mark(sum->txn);
     while (lsn != 0) {
+        msy_store_release(sum->txn, mark);
         struct msy_pathlog_change *found = NULL;
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
@@ -162,8 +164,10 @@ static meshsync_status sum_leaf(struct sum *sum, meshsync_bytes key, meshsync_by
 static meshsync_status sum_collection(struct sum *sum, uint32_t number, uint8_t digest[32])
 {
     uint8_t prefix[MSY_STATE_PREFIX_BYTES];
-    struct msy_store_each row = {
-        .txn = sum->txn, .table = MSY_TABLE_STATE, .prefix = msy_bytes(prefix, sizeof prefix)};
+    struct msy_store_each row = {.txn = sum->txn,
+                                 .table = MSY_TABLE_STATE,
+                                 .prefix = msy_bytes(prefix, sizeof prefix),
+                                 .releases = true};
     const meshsync_bytes sums = {sum->dots.sums, sizeof sum->dots.sums};
     msy_put_be32(prefix, sum->space);
     msy_put_be32(prefix + 4, number);
@@ -180,8 +184,10 @@ static meshsync_status sum_all(struct sum *sum, uint8_t running[MESHSYNC_DIGEST_
                                uint64_t *entries)
 {
     uint8_t prefix[5] = {0};
-    struct msy_store_each row = {
-        .txn = sum->txn, .table = MSY_TABLE_NAMES, .prefix = msy_bytes(prefix, sizeof prefix)};
+    struct msy_store_each row = {.txn = sum->txn,
+                                 .table = MSY_TABLE_NAMES,
+                                 .prefix = msy_bytes(prefix, sizeof prefix),
+                                 .releases = true};
     msy_put_be32(prefix, sum->space);
     while (msy_store_each(&row)) {
         uint8_t digest[32];

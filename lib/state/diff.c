@@ -78,6 +78,24 @@ static void diff_free_filter(struct msy_diff *diff)
     }
 }
 
+static void diff_free_path(struct msy_diff *diff, const struct msy_diff_path *path)
+{
+    const union {
+        const uint8_t *read;
+        void *any;
+    } copy = {.read = path->collection};
+    if (msy_store_decrypts(diff->txn)) {
+        msy_free(diff->alloc, copy.any, (size_t)path->collection_len + path->path_len);
+    }
+}
+
+static void diff_keep_paths(struct msy_diff *diff, uint32_t count)
+{
+    while (diff->paths_count > count) {
+        diff_free_path(diff, &diff->paths[--diff->paths_count]);
+    }
+}
+
 void msy_diff_end(struct msy_diff *diff)
 {
     for (size_t i = 0; i < 2; i++) {
@@ -90,13 +108,13 @@ void msy_diff_end(struct msy_diff *diff)
     }
     msy_store_iter_close(diff->iter);
     diff_free_filter(diff);
+    diff_keep_paths(diff, 0);
     msy_free(diff->alloc, diff->paths, diff->paths_cap * sizeof *diff->paths);
     memset(diff->views, 0, sizeof diff->views);
     memset(diff->rewinds, 0, sizeof diff->rewinds);
     diff->iter = NULL;
     diff->txn = NULL;
     diff->paths = NULL;
-    diff->paths_count = 0;
     diff->paths_cap = 0;
     diff->paths_next = 0;
 }
@@ -127,6 +145,7 @@ static void diff_sort_paths(struct msy_diff *diff)
     for (uint32_t i = 1; i < diff->paths_count; i++) {
         if (diff_order(&paths[kept], &paths[i]) == 0) {
             paths[kept].below = paths[kept].below || paths[i].below;
+            diff_free_path(diff, &paths[i]);
         } else {
             kept += 1;
             paths[kept] = paths[i];
@@ -134,10 +153,10 @@ static void diff_sort_paths(struct msy_diff *diff)
     }
     diff->paths_count = kept + 1;
     if (diff->paths_count > diff->paths_max / 2) {
-        diff->paths_count = diff->paths_max / 2;
-        diff->bound = paths[diff->paths_count - 1];
+        diff_keep_paths(diff, diff->paths_max / 2);
         diff->left_out = true;
     }
+    diff->bound = paths[diff->paths_count - 1];
 }
 
 /* Returns true if the path can be skipped. This is the case if it was already compared, or if the
@@ -171,6 +190,16 @@ static meshsync_status diff_add_path(struct msy_diff *diff, const struct msy_dif
         return MESHSYNC_E_NO_MEMORY;
     }
     diff->paths[diff->paths_count] = *path;
+    if (msy_store_decrypts(diff->txn)) { /* The change is released before the path is used. */
+        uint8_t *copy = msy_new(diff->alloc, (size_t)path->collection_len + path->path_len);
+        if (copy == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        diff->paths[diff->paths_count].collection =
+            memcpy(copy, path->collection, path->collection_len);
+        diff->paths[diff->paths_count].path =
+            memcpy(copy + path->collection_len, path->path, path->path_len);
+    }
     diff->paths_count += 1;
     return MESHSYNC_OK;
 }
@@ -291,10 +320,12 @@ static meshsync_status diff_collect(struct msy_diff *diff)
 {
     meshsync_status status = MESHSYNC_OK;
     diff_want_all(diff);
-    diff->paths_count = 0;
+    diff_keep_paths(diff, 0);
     diff->paths_next = 0;
     diff->left_out = false;
+    const uint32_t mark = msy_store_mark(diff->txn);
     for (uint64_t lsn = diff->first_lsn; status == MESHSYNC_OK; lsn++) {
+        msy_store_release(diff->txn, mark);
         struct msy_record record;
         status = msy_history_record_from(diff->txn, &lsn, &record);
         if (status == MESHSYNC_E_END || lsn > diff->last_lsn) {
@@ -422,7 +453,7 @@ static meshsync_status diff_step(struct msy_diff *diff, meshsync_error *error)
         }
         status = diff_collect(diff);
         if (status != MESHSYNC_OK) {
-            diff->paths_count = 0;
+            diff_keep_paths(diff, 0);
             diff->left_out = true;
             return msy_fail(error, status, "a change between the versions cannot be read");
         }
@@ -485,7 +516,9 @@ meshsync_status msy_diff_next(struct msy_diff *diff, meshsync_difference *differ
                               meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_E_NOT_FOUND;
+    const uint32_t mark = msy_store_mark(diff->txn);
     while (status == MESHSYNC_E_NOT_FOUND) {
+        msy_store_release(diff->txn, mark);
         if (!diff->pending) {
             status = diff->whole ? diff_step_whole(diff) : diff_step(diff, error);
             if (status != MESHSYNC_OK) {

@@ -73,7 +73,7 @@ static meshsync_status keylog_leaf(struct msy_keylog *keylog, struct msy_store_t
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         const uint64_t lsn = leaf->entries[i].lsn;
         struct msy_record record;
-        status = msy_history_record_raw(txn, lsn, &record);
+        status = msy_history_record_head(txn, lsn, &record);
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         status = status == MESHSYNC_OK && lsn != leaf->last_lsn ? keylog_push(keylog, lsn) : status;
     }
@@ -87,7 +87,8 @@ static meshsync_status keylog_leaves(struct msy_keylog *keylog, struct msy_store
     meshsync_bytes path = msy_bytes(keylog->path, keylog->path_len);
     struct msy_store_each row = {.txn = txn,
                                  .table = MSY_TABLE_STATE,
-                                 .prefix = msy_key_state(bytes, keylog->space, collection, path)};
+                                 .prefix = msy_key_state(bytes, keylog->space, collection, path),
+                                 .releases = true};
     meshsync_status status = MESHSYNC_OK;
     while (msy_store_each(&row)) {
         row.status = keylog_leaf(keylog, txn, leaf, row.key, row.value);
@@ -281,7 +282,9 @@ meshsync_status msy_keylog_next(struct msy_keylog *keylog, struct msy_store_txn 
     meshsync_status status = MESHSYNC_OK;
     keylog->pathlog.txn = txn;
     keylog->ops_count = 0;
+    const uint32_t mark = msy_store_mark(txn);
     while (status == MESHSYNC_OK && keylog->ops_count == 0) {
+        msy_store_release(txn, mark);
         struct msy_pathlog_change *found = NULL;
         if (keylog->lsns_count == 0) {
             return MESHSYNC_E_END;

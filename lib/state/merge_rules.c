@@ -30,7 +30,7 @@ static meshsync_status merge_header(struct msy_view *view, uint64_t lsn, uint64_
 {
     struct msy_record record;
     uint64_t indexed = 0;
-    meshsync_status status = msy_history_record_raw(view->txn, lsn, &record);
+    meshsync_status status = msy_history_record_head(view->txn, lsn, &record);
     if (status == MESHSYNC_OK) {
         status = msy_store_suspect(view->txn, lsn, msy_control_header(&record, &view->header));
     }

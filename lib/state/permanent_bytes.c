@@ -71,7 +71,7 @@ static meshsync_status permanent_change(struct permanent *at, const struct msy_t
     uint64_t lsn = 0;
     meshsync_status status =
         msy_history_find(at->pins.txn, at->pins.space, &tip->actor, tip->seq, tip->hash, &lsn);
-    status = status == MESHSYNC_OK ? msy_history_record_raw(at->pins.txn, lsn, &record) : status;
+    status = status == MESHSYNC_OK ? msy_history_record_head(at->pins.txn, lsn, &record) : status;
     at->bytes += status == MESHSYNC_OK ? record.all.len + PERMANENT_INDEX_BYTES : 0;
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
@@ -80,8 +80,10 @@ static meshsync_status permanent_image(struct permanent *at)
 {
     uint8_t prefix[MSY_PIN_PREFIX_BYTES];
     uint8_t counter[MSY_IMAGE_KEY_BYTES_MAX] = {0}; /* The last SUM key, without its actor. */
-    struct msy_store_each each = {
-        .txn = at->pins.txn, .table = MSY_TABLE_NAMES, .prefix = msy_bytes(prefix, sizeof prefix)};
+    struct msy_store_each each = {.txn = at->pins.txn,
+                                  .table = MSY_TABLE_NAMES,
+                                  .prefix = msy_bytes(prefix, sizeof prefix),
+                                  .releases = true};
     msy_put_be32(prefix, at->pins.space);
     prefix[4] = MSY_NAME_ROW_PIN;
     msy_put_be32(prefix + 5, at->pins.slot);

@@ -110,7 +110,9 @@ static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, u
     if (status == MESHSYNC_OK) {
         status = msy_watermarks_read(txn, space, MSY_WATERMARKS_LOWEST, &watermark);
     }
+    const uint32_t mark = msy_store_mark(txn);
     for (; last > 0 && status == MESHSYNC_OK; last--) {
+        msy_store_release(txn, mark);
         struct msy_record record;
         meshsync_bytes header_bytes;
         meshsync_bytes body;

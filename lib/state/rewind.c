@@ -195,7 +195,7 @@ static meshsync_status rewind_dot_available(struct msy_rewind *rewind,
     meshsync_status status = msy_history_find(rewind->pathlog.txn, rewind->pathlog.space,
                                               &name->ref.actor, name->ref.seq, prefix, &lsn);
     if (status == MESHSYNC_OK) {
-        status = msy_history_record_raw(rewind->pathlog.txn, lsn, &record);
+        status = msy_history_record_head(rewind->pathlog.txn, lsn, &record);
     }
     if (status != MESHSYNC_OK || msy_record_is_stub(&record)) {
         return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
@@ -439,7 +439,9 @@ static meshsync_status rewind_check_early(struct msy_rewind *rewind)
 static meshsync_status rewind_list_all(struct msy_rewind *rewind, uint64_t lsn)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(rewind->pathlog.txn);
     while (lsn != 0 && status == MESHSYNC_OK) {
+        msy_store_release(rewind->pathlog.txn, mark);
         struct msy_pathlog_change *found = NULL;
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
@@ -583,7 +585,9 @@ meshsync_status msy_rewind_some(struct msy_rewind *rewind, meshsync_bytes key,
         status = msy_rewind_load_ancestors(rewind, key, rewind->all ? 0 : rewind->horizon, scan);
         scan->stage = status == MESHSYNC_OK ? MSY_SCAN_PATH : scan->stage;
     }
+    uint32_t mark = msy_store_mark(rewind->pathlog.txn);
     while (status == MESHSYNC_OK && !rewind_done(rewind, scan->lsn)) {
+        msy_store_release(rewind->pathlog.txn, mark);
         const uint64_t read = rewind->pathlog.bytes_read;
         uint64_t before = 0;
         bool counts = false;
@@ -591,6 +595,11 @@ meshsync_status msy_rewind_some(struct msy_rewind *rewind, meshsync_bytes key,
             return MESHSYNC_E_BUSY;
         }
         status = rewind_change(rewind, leaf, scan->lsn, &before, &counts);
+        for (uint32_t i = 0; msy_store_decrypts(rewind->pathlog.txn) && i < leaf->entries_count;
+             i++) {
+            /* A restored entry points into its change. */
+            mark = leaf->entries[i].lsn == scan->lsn ? msy_store_mark(rewind->pathlog.txn) : mark;
+        }
         scan->last = scan->last == 0 && counts ? scan->lsn : scan->last;
         if (status == MESHSYNC_OK && before == 0) {
             status = rewind_continue(rewind, scan->lsn, &before);
@@ -630,14 +639,19 @@ static void rewind_drop_vectors(struct msy_rewind_clears *clears)
     }
 }
 
+void msy_rewind_drop_vectors(struct msy_rewind *rewind)
+{
+    rewind_drop_vectors(&rewind->own);
+    rewind_drop_vectors(&rewind->removals);
+    rewind->vector_of = NULL;
+}
+
 void msy_rewind_suspend(struct msy_rewind *rewind, struct msy_leaf *leaf,
                         struct msy_rewind_scan *scan)
 {
     for (uint32_t i = 0; i < leaf->entries_count; i++) {
         leaf->entries[i].payload = msy_bytes(NULL, 0);
     }
-    rewind_drop_vectors(&rewind->own);
-    rewind_drop_vectors(&rewind->removals);
-    rewind->vector_of = NULL;
+    msy_rewind_drop_vectors(rewind);
     scan->stale = true;
 }

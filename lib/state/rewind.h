@@ -215,6 +215,8 @@ struct msy_rewind_scan; /* See state/rewind_scan.h. */
 /* Like msy_rewind(). After E_BUSY, raise scan->left and call again with the same key and leaf. */
 meshsync_status msy_rewind_some(struct msy_rewind *rewind, meshsync_bytes key,
                                 struct msy_leaf *leaf, struct msy_rewind_scan *scan);
+/* Drops the pointers to the payloads of CLEAR ops, which are then read again when needed. */
+void msy_rewind_drop_vectors(struct msy_rewind *rewind);
 /* Drops all pointers into the store, except in rewind->pathlog. The leaf loses its payloads. */
 void msy_rewind_suspend(struct msy_rewind *rewind, struct msy_leaf *leaf,
                         struct msy_rewind_scan *scan);

@@ -149,6 +149,16 @@ meshsync_status msy_rewind_load_ancestors(struct msy_rewind *rewind, meshsync_by
     return status;
 }
 
+/* Forgets the vectors if the store has released pages since they were read. */
+static void rewind_drop_released(struct msy_rewind *rewind)
+{
+    const uint64_t releases = msy_store_releases(rewind->pathlog.txn);
+    if (releases != rewind->releases) {
+        rewind->releases = releases;
+        msy_rewind_drop_vectors(rewind);
+    }
+}
+
 static meshsync_status rewind_read_vector(struct msy_rewind *rewind, meshsync_bytes payload)
 {
     if (rewind->vector_of == payload.data) {
@@ -221,6 +231,7 @@ static meshsync_status rewind_cleared(struct msy_rewind *rewind,
                                       const struct msy_tip *tip, bool *cleared)
 {
     meshsync_status status = MESHSYNC_OK;
+    rewind_drop_released(rewind);
     for (uint32_t i = clears->count; i > 0 && !*cleared && status == MESHSYNC_OK; i--) {
         const struct msy_rewind_clear *clear = &clears->items[i - 1];
         if (clear->lsn > lsn) {

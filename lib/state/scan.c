@@ -92,7 +92,9 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
     if (status == MESHSYNC_OK && view->over != NULL) {
         status = msy_store_iter_open(view->over, MSY_TABLE_STATE, &over);
     }
+    const uint32_t mark = msy_store_mark(view->txn);
     while (status == MESHSYNC_OK && !*lives) {
+        msy_store_release(view->txn, mark);
         const struct msy_view_range range = {.iter = iter,
                                              .over = over,
                                              .low = msy_bytes(low, low_len),
@@ -487,7 +489,12 @@ meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry
             return status;
         }
     }
+    uint32_t mark = 0;
     for (uint32_t tries = 1; !walk->done && walk->left > 0; tries++) {
+        if (tries > 1) {
+            mark = tries == 2 ? msy_store_mark(walk->view->txn) : mark;
+            msy_store_release(walk->view->txn, mark);
+        }
         if (tries % SCAN_SKIPS_PER_POLL == 0 && msy_interrupt_poll(error) != MESHSYNC_OK) {
             return MESHSYNC_E_CANCELLED;
         }

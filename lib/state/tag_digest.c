@@ -194,10 +194,12 @@ meshsync_status msy_tag_sum_some(struct msy_tag_source *source, struct msy_tag_p
         msy_access_totals(log->txn, log->space, digest_has, &user, &walk.totals);
     size_t bytes = 0;
     const uint64_t before = log->bytes_read;
+    const uint32_t mark = msy_store_mark(log->txn);
     for (uint32_t i = 0;
          i < paths_max && bytes + log->bytes_read - before < DIGEST_READ_BYTES_MAX &&
          status == MESHSYNC_OK;
          i++) {
+        msy_store_release(log->txn, mark);
         status = msy_source_next(source, NULL, position);
         status = status == MESHSYNC_OK ? digest_add_path(&walk) : status;
         for (uint32_t k = 0; k < source->items_count; k++) {
@@ -228,7 +230,9 @@ meshsync_status msy_tag_digest(struct msy_store_txn *txn, uint32_t space, const 
         msy_source_use_pin(source, &entry);
         status = msy_source_use_tag(source, tag);
     }
+    const uint32_t mark = msy_store_mark(txn);
     while (status == MESHSYNC_OK) {
+        msy_store_release(txn, mark);
         status = msy_tag_sum_some(source, &position, UINT32_MAX, sum);
     }
     if (status == MESHSYNC_E_END) {

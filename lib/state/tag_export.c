@@ -73,9 +73,11 @@ meshsync_status msy_tag_export(const struct msy_tag_export *of, struct msy_tag_p
     meshsync_status status = MESHSYNC_OK;
     const struct msy_pathlog *log = &of->tag->rewind.pathlog;
     const uint64_t read_max = of->for_peer ? UINT64_MAX : log->bytes_read + EXPORT_READ_BYTES_MAX;
+    const uint32_t mark = msy_store_mark(log->txn);
     for (uint32_t i = 0; i < of->paths_max && log->bytes_read < read_max && out->len < of->bytes &&
                          status == MESHSYNC_OK;
          i++) {
+        msy_store_release(log->txn, mark);
         if (!export_is_split(position)) {
             memset(position->id, 0, sizeof position->id);
             status = msy_source_next(of->base, of->tag, position);

@@ -61,7 +61,7 @@ meshsync_status msy_ttl_count_expired(const struct msy_view *view, meshsync_byte
                                       uint64_t *count)
 {
     uint8_t prefix[MSY_KEY_BYTES_MAX];
-    struct msy_store_each row = {.txn = view->txn, .table = MSY_TABLE_STATE};
+    struct msy_store_each row = {.txn = view->txn, .table = MSY_TABLE_STATE, .releases = true};
     struct msy_leaf leaf;
     uint32_t number = 0;
     meshsync_status status = msy_control_number(view->txn, view->space, collection, &number);

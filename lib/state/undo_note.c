@@ -31,7 +31,7 @@ meshsync_status msy_undo_note_at(struct msy_store_txn *txn, uint32_t space, uint
                                  struct msy_change_header *scratch, meshsync_bytes *note)
 {
     struct msy_record record;
-    meshsync_status status = msy_history_record_raw(txn, lsn, &record);
+    meshsync_status status = msy_history_record_head(txn, lsn, &record);
     *note = msy_bytes(NULL, 0);
     if (status != MESHSYNC_OK || record.space != space || msy_record_is_stub(&record)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;

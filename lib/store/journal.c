@@ -5,6 +5,10 @@
  *   header   be32 "mjn1", be32 CRC32C of the rest, be64 salt, be64 base,
  *            be64 record number (from 1), be32 length without block padding
  *   per row  u8 kind, u8 table, be16 key length, be32 value length, key, value
+ *
+ * An encrypted record fills its blocks. Its header is followed by u8 4, a nonce, the ciphertext of
+ * (be32 length of the rows, rows, zeros) and a tag. An earlier release fails on that unknown kind. If
+ * the magic differed instead, it would take the journal for empty and delete it.
  */
 #include "store/journal.h"
 
@@ -18,6 +22,7 @@
 
 #include "base/error.h"
 #include "base/file_owner.h"
+#include "secure/aead.h"
 #include "store/file_preallocation.h"
 
 enum {
@@ -25,9 +30,12 @@ enum {
     JOURNAL_CRC_FROM = 8,
     JOURNAL_HEAD_BYTES = 36,
     JOURNAL_ROW_BYTES = 8,
+    JOURNAL_NONCE_AT = JOURNAL_HEAD_BYTES + 1,
+    JOURNAL_CIPHER_AT = JOURNAL_NONCE_AT + MSY_AEAD_NONCE_BYTES,
+    JOURNAL_CIPHER_ROWS_AT = JOURNAL_CIPHER_AT + 4,
 };
 
-enum journal_kind { JOURNAL_PUT = 1, JOURNAL_DEL = 2, JOURNAL_APPEND = 3 };
+enum journal_kind { JOURNAL_PUT = 1, JOURNAL_DEL = 2, JOURNAL_APPEND = 3, JOURNAL_ENCRYPTED = 4 };
 
 /* The file grows by this many blocks at a time. */
 enum { JOURNAL_GROW_BLOCKS = 64 };
@@ -38,6 +46,17 @@ static uint64_t journal_blocks(uint64_t bytes)
 {
     return (bytes + MSY_JOURNAL_BLOCK_BYTES - 1) / MSY_JOURNAL_BLOCK_BYTES *
            MSY_JOURNAL_BLOCK_BYTES;
+}
+
+static size_t journal_tag_bytes(const struct msy_journal *journal)
+{
+    return journal->key != NULL ? MSY_AEAD_TAG_BYTES : 0;
+}
+
+/* The associated data of a record fixes its place in its series. */
+static meshsync_bytes journal_context(const uint8_t *head)
+{
+    return msy_bytes(head + JOURNAL_CRC_FROM, JOURNAL_NONCE_AT - JOURNAL_CRC_FROM);
 }
 
 void msy_journal_init(struct msy_journal *journal, struct msy_alloc *alloc, int folder_fd)
@@ -127,7 +146,8 @@ meshsync_status msy_journal_start(struct msy_journal *journal, uint64_t base)
 
 meshsync_status msy_journal_begin(struct msy_journal *journal, uint64_t rows_count, uint64_t bytes)
 {
-    uint64_t len = JOURNAL_HEAD_BYTES + rows_count * JOURNAL_ROW_BYTES + bytes;
+    const size_t rows_at = journal->key != NULL ? JOURNAL_CIPHER_ROWS_AT : JOURNAL_HEAD_BYTES;
+    uint64_t len = rows_at + rows_count * JOURNAL_ROW_BYTES + bytes + journal_tag_bytes(journal);
     uint64_t blocks = journal_blocks(len);
     msy_buf_reset(&journal->record);
     if (blocks > MSY_JOURNAL_RECORD_BYTES_MAX || journal->next + blocks > MSY_JOURNAL_BYTES_MAX ||
@@ -135,7 +155,7 @@ meshsync_status msy_journal_begin(struct msy_journal *journal, uint64_t rows_cou
         !journal_grow(journal, journal->next + blocks)) {
         return MESHSYNC_E_RESOURCE;
     }
-    journal->record.len = JOURNAL_HEAD_BYTES;
+    journal->record.len = rows_at;
     return MESHSYNC_OK;
 }
 
@@ -164,14 +184,24 @@ meshsync_status msy_journal_write(struct msy_journal *journal)
 {
     uint8_t *head = journal->record.data;
     size_t len = journal->record.len;
-    size_t blocks = (size_t)journal_blocks(len);
+    size_t blocks = (size_t)journal_blocks(len + journal_tag_bytes(journal));
+    memset(head + len, 0, blocks - len);
+    len = journal->key != NULL ? blocks : len;
     msy_put_be32(head, JOURNAL_MAGIC);
     msy_put_be64(head + 8, journal->salt);
     msy_put_be64(head + 16, journal->base);
     msy_put_be64(head + 24, journal->count + 1);
     msy_put_be32(head + 32, (uint32_t)len);
+    if (journal->key != NULL) {
+        head[JOURNAL_HEAD_BYTES] = JOURNAL_ENCRYPTED;
+        msy_put_be32(head + JOURNAL_CIPHER_AT,
+                     (uint32_t)(journal->record.len - JOURNAL_CIPHER_ROWS_AT));
+        msy_aead_seal(
+            head + JOURNAL_NONCE_AT,
+            msy_bytes(head + JOURNAL_CIPHER_AT, len - JOURNAL_CIPHER_AT - MSY_AEAD_TAG_BYTES),
+            journal_context(head), journal->key);
+    }
     msy_put_be32(head + 4, msy_crc32c(0, head + JOURNAL_CRC_FROM, len - JOURNAL_CRC_FROM));
-    memset(head + len, 0, blocks - len);
     journal->at = journal->next;
     if (journal_put(journal, head, blocks)) {
         journal->next += blocks;
@@ -345,7 +375,26 @@ static meshsync_status journal_replay_rows(const uint8_t *bytes, size_t len, msy
     return status;
 }
 
-meshsync_status msy_journal_read(struct msy_alloc *alloc, int folder_fd, uint64_t base,
+/* Decrypts in place. */
+static meshsync_status journal_replay(const uint8_t *key, uint8_t *head, size_t len,
+                                      msy_journal_fn fn, void *user)
+{
+    enum { OVERHEAD_BYTES = JOURNAL_CIPHER_ROWS_AT + MSY_AEAD_TAG_BYTES };
+    if (key == NULL) {
+        return journal_replay_rows(head + JOURNAL_HEAD_BYTES, len - JOURNAL_HEAD_BYTES, fn, user);
+    }
+    if (len < OVERHEAD_BYTES ||
+        !msy_aead_open(head + JOURNAL_CIPHER_AT,
+                       msy_bytes(head + JOURNAL_NONCE_AT, len - JOURNAL_NONCE_AT),
+                       journal_context(head), key) ||
+        msy_get_be32(head + JOURNAL_CIPHER_AT) > len - OVERHEAD_BYTES) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    return journal_replay_rows(head + JOURNAL_CIPHER_ROWS_AT,
+                               msy_get_be32(head + JOURNAL_CIPHER_AT), fn, user);
+}
+
+meshsync_status msy_journal_read(const struct msy_journal *journal, uint64_t base,
                                  msy_journal_fn fn, void *user, uint64_t *count,
                                  meshsync_error *error)
 {
@@ -353,15 +402,14 @@ meshsync_status msy_journal_read(struct msy_alloc *alloc, int folder_fd, uint64_
     struct journal_head head;
     size_t end = 0;
     *count = 0;
-    msy_buf_init(&file, alloc, MSY_JOURNAL_BYTES_MAX);
-    meshsync_status status = journal_load(folder_fd, &file, error);
+    msy_buf_init(&file, journal->record.alloc, MSY_JOURNAL_BYTES_MAX);
+    meshsync_status status = journal_load(journal->folder_fd, &file, error);
     if (status == MESHSYNC_OK) {
         status = journal_measure(&file, base, &end, count, error);
     }
     for (size_t at = 0; at < end && journal_read_head(&file, at, &head) && status == MESHSYNC_OK;
          at += (size_t)journal_blocks(head.len)) {
-        status = journal_replay_rows(file.data + at + JOURNAL_HEAD_BYTES,
-                                     head.len - JOURNAL_HEAD_BYTES, fn, user);
+        status = journal_replay(journal->key, file.data + at, head.len, fn, user);
         if (status != MESHSYNC_OK) {
             status = msy_fail(error, status, "applying the journal: %s", meshsync_strerror(status));
         }

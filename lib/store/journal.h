@@ -41,7 +41,8 @@ struct msy_journal {
     uint64_t next;         /* Offset of the next record. */
     uint64_t salt;         /* Random tag that distinguishes the current records from stale data. */
     uint64_t base;
-    uint64_t count; /* Number of records since the B-tree commit `base`. */
+    const uint8_t *key; /* Borrowed. Encrypts the records, unless it is NULL. */
+    uint64_t count;     /* Number of records since the B-tree commit `base`. */
 };
 
 /* Takes ownership of folder_fd. */
@@ -75,7 +76,7 @@ typedef meshsync_status (*msy_journal_fn)(void *user, const struct msy_memtable_
  * Returns E_STORE_CORRUPT without calling fn if a corrupt record precedes a valid one. Does the
  * same if the journal was written for a commit newer than `base`.
  */
-meshsync_status msy_journal_read(struct msy_alloc *alloc, int folder_fd, uint64_t base,
+meshsync_status msy_journal_read(const struct msy_journal *journal, uint64_t base,
                                  msy_journal_fn fn, void *user, uint64_t *count,
                                  meshsync_error *error);
 

@@ -55,6 +55,7 @@ struct journaled_store {
     struct msy_store head;
     struct msy_alloc *alloc;     /* Borrowed. */
     struct msy_store *tree;      /* Owned. The LMDB store. */
+    struct msy_store *rows;      /* The encrypted store above `tree` (owned), or else `tree`. */
     struct msy_journal journal;  /* Used only by the writer. */
     pthread_mutex_t turn;        /* Held by the writing thread. */
     struct msy_memtable *spare;  /* Owned. An empty memtable for the next flush, or NULL. */
@@ -93,6 +94,10 @@ void msy_journaled_free_iters(struct journaled_txn *txn);
 meshsync_status msy_journaled_look(struct msy_store_txn *txn, enum msy_table table,
                                    meshsync_bytes key, meshsync_bytes *value,
                                    struct msy_store_neighbours *beside);
+meshsync_status msy_journaled_get_range(struct msy_store_txn *txn, enum msy_table table,
+                                        meshsync_bytes key, struct msy_store_range *range,
+                                        meshsync_bytes *bytes);
+meshsync_status msy_journaled_get_stats(struct msy_store *store, struct msy_store_stats *stats);
 bool msy_journaled_checksum_ok(struct msy_store_txn *txn, const struct msy_store_part *part);
 meshsync_status msy_journaled_share(struct msy_store_txn *txn, struct msy_store_txn **out);
 bool msy_journaled_is_newest(struct msy_store_txn *txn);

@@ -127,6 +127,7 @@ static meshsync_status iter_choose(struct journaled_iter *iter, meshsync_bytes *
 {
     struct journaled_side *tree = &iter->in_tree;
     struct journaled_side *memory = &iter->in_memory;
+    uint32_t mark = UINT32_MAX;
     while (tree->status == MESHSYNC_OK || memory->status == MESHSYNC_OK) {
         int order = tree->status == MESHSYNC_OK ? -1 : 1;
         if (tree->status == MESHSYNC_OK && memory->status == MESHSYNC_OK) {
@@ -145,6 +146,8 @@ static meshsync_status iter_choose(struct journaled_iter *iter, meshsync_bytes *
             return MESHSYNC_OK;
         }
         (void)__atomic_fetch_add(&iter_txn(iter)->store->skips_count, 1, __ATOMIC_RELAXED);
+        mark = mark == UINT32_MAX ? msy_store_mark(iter->head.txn) : mark;
+        msy_store_release(iter->head.txn, mark);
         iter_step(iter);
     }
     return tree->status;

@@ -366,8 +366,8 @@ static meshsync_status open_find_data(struct opening *opening)
     if (!there) {
         return open_create(opening);
     }
-    if (!opening->options->read_only) { /* Remove the copy left by an interrupted shrink. */
-        (void)unlinkat(opening->dir_fd, MSY_LMDB_NEW_NAME, 0);
+    if (!opening->options->read_only) {
+        msy_lmdb_remove_copies(opening->dir_fd);
     }
     /* Reject an empty file here, because LMDB would silently treat it as a new store. */
     if (!S_ISREG(data.st_mode) || data.st_size == 0) {
@@ -702,4 +702,21 @@ meshsync_status msy_store_open_lmdb(const struct msy_store_options *options, str
     }
     msy_lmdb_close(&store->head);
     return status;
+}
+
+void msy_lmdb_remove_copies(int folder_fd)
+{
+    static const char *const names[] = {MSY_LMDB_DATA_NAME, MSY_LMDB_NEW_NAME, MSY_JOURNAL_NAME,
+                                        "lock.mdb", "writer.lock"};
+    const int fd =
+        openat(folder_fd, MSY_LMDB_CONVERT_NAME, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    /* After a failure, the next open tries again. */
+    (void)unlinkat(folder_fd, MSY_LMDB_NEW_NAME, 0);
+    if (fd >= 0) {
+        for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+            (void)unlinkat(fd, names[i], 0);
+        }
+        (void)close(fd);
+        (void)unlinkat(folder_fd, MSY_LMDB_CONVERT_NAME, AT_REMOVEDIR);
+    }
 }

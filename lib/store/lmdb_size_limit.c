@@ -2,6 +2,8 @@
 /* Enforces the size limit of an LMDB store, and estimates its remaining capacity. */
 #include "store/lmdb_size_limit.h"
 
+#include "store/encrypted.h"
+
 /*
  * Weight of free disk space in msy_lmdb_capacity(), which determines how large the memtable may
  * grow. Free disk space is multiplied by this factor, but the room below the size limit is not. The
@@ -67,7 +69,7 @@ uint64_t msy_lmdb_spare(struct msy_store_txn *base)
 
 uint64_t msy_store_free_bytes(struct msy_store_txn *base)
 {
-    struct msy_store_txn *tree = msy_store_on_disk(base);
+    struct msy_store_txn *tree = msy_encrypted_below(msy_store_on_disk(base));
     if (tree->ops->spare != msy_lmdb_spare) {
         return UINT64_MAX;
     }

@@ -14,6 +14,8 @@
 #define MSY_LMDB_DATA_NAME "data.mdb"
 /* Temporary name of a data file while a store is being created or shrunk. */
 #define MSY_LMDB_NEW_NAME "new.mdb"
+/* Temporary folder of the copy while a store is being converted. */
+#define MSY_LMDB_CONVERT_NAME "converting"
 /* Maximum number of read transactions kept for reuse. Each occupies a slot in LMDB's reader table.
  * Keeping more than one per reading thread would not help. */
 #define MSY_LMDB_IDLE_MAX 32
@@ -234,6 +236,9 @@ meshsync_status msy_lmdb_put_next(struct msy_store_iter *iter, meshsync_bytes ke
 meshsync_status msy_lmdb_remove(struct msy_store_txn *txn, enum msy_table table);
 /* Gets the size of all used pages, as the transaction sees it. */
 meshsync_status msy_lmdb_used_bytes(struct msy_lmdb_txn *txn, uint64_t *used);
+
+/* Removes the copies that an interrupted shrink or conversion has left. */
+void msy_lmdb_remove_copies(int folder_fd);
 
 /* Copies the store and checks each page. */
 meshsync_status msy_lmdb_copy(struct msy_store *store, int fd, meshsync_error *error);

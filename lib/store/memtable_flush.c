@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "store/encrypted.h"
 #include "store/lmdb_store.h"
 #include "store/resident.h"
 
@@ -59,7 +60,7 @@ static meshsync_status write_back_table(const struct msy_memtable *memtable, enu
     meshsync_status status = MESHSYNC_OK;
     bool found = msy_memtable_find(memtable, MSY_MEMTABLE_NEWEST, table, MSY_MOVE_FIRST,
                                    (meshsync_bytes){NULL, 0}, &row);
-    if (found && !msy_table_is_small(table)) {
+    if (found && !msy_table_is_small(table) && !msy_store_decrypts(tree)) {
         status = msy_store_iter_open(tree, table, &iter);
     }
     while (found && status == MESHSYNC_OK) {
@@ -70,7 +71,8 @@ static meshsync_status write_back_table(const struct msy_memtable *memtable, enu
         }
         status = row.del ? write_back_del(tree, &row) : write_back_put(tree, iter, &row);
         if (resident != NULL && ++resident->weight % WRITE_BACK_RESIDENT_ROWS == 0) {
-            msy_lmdb_limit_resident(((struct msy_lmdb_txn *)tree)->store, resident);
+            msy_lmdb_limit_resident(((struct msy_lmdb_txn *)msy_encrypted_below(tree))->store,
+                                    resident);
         }
         found = msy_memtable_next(memtable, MSY_MEMTABLE_NEWEST, &row);
     }
@@ -82,7 +84,7 @@ static meshsync_status write_back_table(const struct msy_memtable *memtable, enu
 
 meshsync_status msy_write_back(const struct journaled_store *store, struct msy_store_txn *tree)
 {
-    struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)tree;
+    struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)msy_encrypted_below(tree);
     meshsync_status status = MESHSYNC_OK;
     struct msy_store_resident resident = {0};
     const bool is_limited = __atomic_load_n(&store->early_flushes, __ATOMIC_RELAXED) > 0;

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "base/error.h"
+
 /* Under AddressSanitizer, every release takes effect at once, and a page is poisoned while only the
  * cache has it. Small tests thus find stale pointers. */
 #if defined(__SANITIZE_ADDRESS__)
@@ -23,8 +25,9 @@
 
 enum {
     CACHE_PINNED_BYTES_DEFAULT = 256 << 20,
-    CACHE_SHARE = 4,           /* The cache takes this fraction of the limit on pins. */
-    CACHE_BUCKET_BYTES = 4096, /* One bucket for each page. */
+    CACHE_PINNED_BYTES_MIN = 256 << 10, /* Above what a new transaction may inherit. */
+    CACHE_SHARE = 4,                    /* The cache takes this fraction of the limit on pins. */
+    CACHE_BUCKET_BYTES = 4096,          /* One bucket for each page. */
     CACHE_BUCKETS_MAX = 1 << 22,
     PINS_SLACK_SHARE = 256, /* A release waits until it frees this fraction of the limit. */
     PINS_KEPT_BYTES = 128 << 10,
@@ -67,7 +70,7 @@ meshsync_status msy_page_cache_init(struct msy_page_cache *cache, struct msy_all
         limit = alloc->bytes_max / 4; /* A node has up to three stores. */
     }
     cache->alloc = alloc;
-    cache->pinned_bytes_max = limit;
+    cache->pinned_bytes_max = limit > CACHE_PINNED_BYTES_MIN ? limit : CACHE_PINNED_BYTES_MIN;
     cache->queue_lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     for (uint32_t i = 0; i < MSY_PAGE_CACHE_LOCKS; i++) {
         cache->locks[i] = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
@@ -274,10 +277,9 @@ static bool pins_grow(struct msy_page_pins *pins)
 meshsync_status msy_page_pins_add(struct msy_page_pins *pins, struct msy_cached_page *page)
 {
     struct msy_page_cache *cache = pins->cache;
-    pins->refused = pins->limited && msy_page_pins_bytes(pins) > cache->pinned_bytes_max;
-    if (pins->refused || (pins->count == pins->cap && !pins_grow(pins))) {
+    if (pins->count == pins->cap && !pins_grow(pins)) {
         msy_page_cache_drop(cache, page);
-        return pins->refused ? MESHSYNC_E_LIMIT : MESHSYNC_E_NO_MEMORY;
+        return MESHSYNC_E_NO_MEMORY;
     }
     pins_push(pins, page);
     const uint64_t bytes = msy_page_pins_bytes(pins);
@@ -327,8 +329,6 @@ void msy_page_pins_fini(struct msy_page_pins *pins)
 
 void msy_page_pins_recycle(struct msy_page_pins *pins)
 {
-    pins->limited = false;
-    pins->refused = false;
     if (pins->cap > PINS_CAP_MIN) {
         msy_page_pins_fini(pins);
     } else if (CACHE_POISONS || msy_page_pins_bytes(pins) > PINS_KEPT_BYTES) {
@@ -356,20 +356,15 @@ uint64_t msy_store_releases(const struct msy_store_txn *txn)
     return txn->pins != NULL ? txn->pins->releases : 0;
 }
 
-void msy_store_limit_pins(struct msy_store_txn *txn)
+meshsync_status msy_store_check_pins(const struct msy_store_txn *txn, meshsync_error *error)
 {
-    if (txn->pins != NULL) {
-        txn->pins->limited = true;
-    }
-}
-
-bool msy_store_pins_refused(struct msy_store_txn *txn)
-{
-    const bool refused = txn->pins != NULL && txn->pins->refused;
-    if (refused) {
-        txn->pins->refused = false;
-    }
-    return refused;
+    const struct msy_page_pins *pins = txn->pins;
+    return pins == NULL || msy_page_pins_bytes(pins) <= pins->cache->pinned_bytes_max
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_LIMIT,
+                          "the snapshot keeps over %llu KiB of decrypted pages: call "
+                          "meshsync_snapshot_release(), or raise pinned_bytes_max",
+                          (unsigned long long)(pins->cache->pinned_bytes_max >> 10));
 }
 
 bool msy_store_decrypts(const struct msy_store_txn *txn)

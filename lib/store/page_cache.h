@@ -79,7 +79,6 @@ struct msy_page_pins {
     uint32_t count, cap;
     uint64_t releases;
     struct msy_page_path *paths;
-    bool limited, refused; /* See msy_store_limit_pins(). */
 };
 
 void msy_page_pins_fini(struct msy_page_pins *pins);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "store/encrypted.h"
 #include "store/lmdb_size_limit.h"
 
 enum {
@@ -39,6 +40,14 @@ static size_t repack_rows_per_page(const struct repack_run *run, size_t bytes)
     return (run->page_bytes - REPACK_PAGE_HEAD_BYTES) / (bytes + REPACK_ROW_HEAD_BYTES);
 }
 
+/* Identifies the page of the current row. */
+static uintptr_t repack_page(const struct repack_run *run, const struct msy_store_each *row)
+{
+    return msy_store_decrypts(row->txn)
+               ? ((const struct msy_encrypted_iter *)row->iter)->path.pages[0]->id.number
+               : (uintptr_t)row->key.data / run->page_bytes;
+}
+
 /* Reads the next run from the B-tree, and moves the pass beyond it. Returns true if it is sparse.
  * A damaged table is left as it is. */
 static bool repack_next_run(struct repack_run *run, struct msy_store_repack *pass)
@@ -64,13 +73,14 @@ static bool repack_next_run(struct repack_run *run, struct msy_store_repack *pas
             row.status = MESHSYNC_E_END;
         } else {
             const size_t fit = repack_rows_per_page(run, row.key.len + row.value.len);
-            pages += page != (uintptr_t)row.key.data / run->page_bytes ? 1 : 0;
-            page = (uintptr_t)row.key.data / run->page_bytes;
+            pages += page != repack_page(run, &row) ? 1 : 0;
+            page = repack_page(run, &row);
             bytes += fit >= 2 ? run->page_bytes / fit : row.key.len + REPACK_ROW_HEAD_BYTES;
-            /* A cursor verifies the whole value in NAMES, and otherwise its first page. */
-            outside +=
-                fit >= 2 ? 0
-                         : 1 + (row.table == MSY_TABLE_NAMES ? row.value.len / run->page_bytes : 0);
+            /* A cursor verifies the whole value in NAMES or an encrypted store, and otherwise its first page. */
+            outside += fit >= 2 ? 0
+                                : 1 + (row.table == MSY_TABLE_NAMES || msy_store_decrypts(row.txn)
+                                           ? row.value.len / run->page_bytes
+                                           : 0);
             run->rows += 1;
         }
     }
@@ -102,7 +112,7 @@ static meshsync_status repack_copy(struct repack_run *run)
     return row.status == MESHSYNC_OK ? run->copy.failed : row.status;
 }
 
-/* Ascending inserts leave pages half full. Three of every seven rows are therefore inserted in a
+/* Ascending inserts leave LMDB's pages half full. Three of every seven rows are therefore inserted in a
  * later round, which fills the pages without splitting them again. */
 static meshsync_status repack_rewrite(const struct repack_run *run)
 {
@@ -116,7 +126,7 @@ static meshsync_status repack_rewrite(const struct repack_run *run)
             at += 8 + key.len + value.len;
             if (round == 0) {
                 status = msy_store_del(run->txn, run->table, key);
-            } else if (round == 1 + i % 7 % 2) {
+            } else if (round == 1 + (msy_store_decrypts(run->txn) ? 0 : i % 7 % 2)) {
                 status = msy_store_put(run->txn, run->table, key, value, MSY_PUT_ANY);
             }
         }
@@ -151,9 +161,12 @@ meshsync_status msy_store_repack(struct msy_store_txn *txn, struct msy_alloc *al
     if (free_bytes < REPACK_FREE_BYTES_MIN || free_bytes == UINT64_MAX) {
         return MESHSYNC_OK;
     }
-    struct msy_lmdb_txn *tree = (struct msy_lmdb_txn *)msy_store_on_disk(txn);
-    struct repack_run run = {
-        .txn = txn, .table = MSY_TABLE_STATE, .page_bytes = tree->store->page_bytes, .rows = 1};
+    struct msy_lmdb_txn *tree = (struct msy_lmdb_txn *)msy_encrypted_below(msy_store_on_disk(txn));
+    struct repack_run run = {.txn = txn,
+                             .table = MSY_TABLE_STATE,
+                             .page_bytes = msy_store_decrypts(txn) ? MSY_BNODE_BYTES
+                                                                   : tree->store->page_bytes,
+                             .rows = 1};
     if (pass->tables_left == 0) {
         if (msy_lmdb_used_bytes(tree, &used) != MESHSYNC_OK ||
             deletes < used / REPACK_DELETE_BYTES) {

@@ -1,20 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Returns free pages to the file system by replacing the data file with a compact copy. LMDB itself
  * never shrinks the file. After a crash the folder has either the old file or the new one, and both
- * have the same rows. */
+ * have the same rows. Conversion to another key replaces the file in the same way. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/file_owner.h"
 #include "store/file_preallocation.h"
 #include "store/journaled.h"
 #include "store/lmdb_check_file.h"
 #include "store/lmdb_store.h"
+#include "store/resident.h"
 
 /* Extra size of the memory map, needed to replay commits that are still in the journal. */
 #define SHRINK_MAP_MORE_BYTES (UINT64_C(1) << 30)
+
+/* A conversion commits this much at a time, because LMDB holds a transaction's pages in memory. */
+enum { CONVERT_COMMIT_BYTES = 16 << 20 };
 
 struct shrink {
     struct journaled_store *store;
@@ -43,15 +49,21 @@ static meshsync_status shrink_bar_readers(const struct shrink *at)
                     "a program has the store open for reading: close it and try again");
 }
 
-/* Writes the new file and validates it, because the old file is about to be replaced. */
-static meshsync_status shrink_copy(struct shrink *at, int fd)
+static meshsync_status shrink_match_owner(const struct shrink *at, int fd)
 {
-    msy_disk_disable_cow(fd);
     if (fchown(fd, at->before.st_uid, at->before.st_gid) != 0 ||
         fchmod(fd, at->before.st_mode & 0777) != 0) {
         return shrink_fail(at->error, "give the copy the owner and mode of " MSY_LMDB_DATA_NAME);
     }
-    meshsync_status status = msy_store_copy(&at->store->head, fd, at->error);
+    return MESHSYNC_OK;
+}
+
+/* Writes the new file and validates it, because the old file is about to be replaced. */
+static meshsync_status shrink_copy(struct shrink *at, int fd)
+{
+    msy_disk_disable_cow(fd);
+    meshsync_status status = shrink_match_owner(at, fd);
+    status = status == MESHSYNC_OK ? msy_store_copy(&at->store->head, fd, at->error) : status;
     if (status == MESHSYNC_E_DISK_FULL) {
         return msy_fail(at->error, status,
                         "not enough disk space for a copy of the data: free some space, or back up "
@@ -69,7 +81,7 @@ static bool shrink_sync_names(const struct shrink *at)
     return fsync(at->folder_fd) == 0 || errno == EINVAL;
 }
 
-static meshsync_status shrink_switch(struct shrink *at)
+static meshsync_status shrink_switch(struct shrink *at, const char *copy)
 {
     /* Remove the journal. Commit numbers restart in the copy, so the old journal would look
      * corrupt. */
@@ -84,7 +96,7 @@ static meshsync_status shrink_switch(struct shrink *at)
     }
     /* Remove LMDB's reader table too, because it records the old file's last commit number. */
     if (unlinkat(at->folder_fd, "lock.mdb", 0) != 0 ||
-        renameat(at->folder_fd, MSY_LMDB_NEW_NAME, at->folder_fd, MSY_LMDB_DATA_NAME) != 0 ||
+        renameat(at->folder_fd, copy, at->folder_fd, MSY_LMDB_DATA_NAME) != 0 ||
         !shrink_sync_names(at)) {
         return shrink_fail(at->error, "rename the copy to " MSY_LMDB_DATA_NAME);
     }
@@ -104,7 +116,7 @@ static meshsync_status shrink_run(struct shrink *at)
     status = shrink_copy(at, fd);
     (void)close(fd); /* The copy was synced. */
     if (status == MESHSYNC_OK) {
-        status = shrink_switch(at);
+        status = shrink_switch(at, MSY_LMDB_NEW_NAME);
     }
     if (status != MESHSYNC_OK) {
         (void)unlinkat(at->folder_fd, MSY_LMDB_NEW_NAME, 0); /* If this fails, the next open tries
@@ -113,10 +125,8 @@ static meshsync_status shrink_run(struct shrink *at)
     return status;
 }
 
-static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc, const char *folder)
+static meshsync_status shrink_find(struct shrink *at)
 {
-    struct msy_store *store = NULL;
-    /* Check before opening, because opening would create a missing store. */
     if (fstatat(at->folder_fd, MSY_LMDB_DATA_NAME, &at->before, AT_SYMLINK_NOFOLLOW) != 0) {
         return shrink_fail(at->error, "look for " MSY_LMDB_DATA_NAME);
     }
@@ -126,12 +136,23 @@ static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc,
             MSY_LMDB_DATA_NAME
             " is a link, so the copy could be on another disk: link the whole folder instead");
     }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc, const char *folder)
+{
+    struct msy_store *store = NULL;
+    /* Check before opening, because opening would create a missing store. */
+    meshsync_status status = shrink_find(at);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     const struct msy_store_options options = {.alloc = alloc,
                                               .path = folder,
                                               .key = at->key,
                                               .map_bytes = (uint64_t)at->before.st_size +
                                                            SHRINK_MAP_MORE_BYTES};
-    meshsync_status status = msy_store_open_lmdb(&options, &store, at->error);
+    status = msy_store_open_lmdb(&options, &store, at->error);
     if (status == MESHSYNC_E_STORE_LOCKED) {
         return msy_fail(at->error, status, "a node is running on %.120s: stop it first", folder);
     }
@@ -160,5 +181,116 @@ meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, co
     if (status == MESHSYNC_OK && at.after.st_size < at.before.st_size) {
         *freed_bytes = (uint64_t)(at.before.st_size - at.after.st_size);
     }
+    return status;
+}
+
+/* ---- Conversion ---- */
+
+struct convert {
+    struct msy_store *to;
+    struct msy_store_txn *txn; /* Of `to`, or NULL. */
+    uint64_t bytes;
+};
+
+static meshsync_status convert_commit(struct convert *copy)
+{
+    struct msy_store_txn *txn = copy->txn;
+    copy->txn = NULL;
+    copy->bytes = 0;
+    return txn != NULL ? msy_store_commit(txn) : MESHSYNC_OK;
+}
+
+static meshsync_status convert_row(struct convert *copy, const struct msy_store_each *row)
+{
+    meshsync_status status =
+        copy->txn == NULL ? msy_store_begin(copy->to, MSY_TXN_WRITE, &copy->txn) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        msy_store_expect_many(copy->txn);
+        status = msy_store_put(copy->txn, row->table, row->key, row->value,
+                               msy_table_is_small(row->table) ? MSY_PUT_ANY : MSY_PUT_APPEND);
+    }
+    copy->bytes += row->key.len + row->value.len;
+    if (status == MESHSYNC_E_INVALID) { /* The keys are out of order. */
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    return status == MESHSYNC_OK && copy->bytes >= CONVERT_COMMIT_BYTES ? convert_commit(copy)
+                                                                        : status;
+}
+
+static meshsync_status convert_rows(struct msy_store *from, struct msy_store *to)
+{
+    struct convert copy = {.to = to};
+    struct msy_store_resident resident = {0};
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_store_begin(from, MSY_TXN_READ, &txn);
+    for (int i = 0; i < MSY_TABLE_COUNT && status == MESHSYNC_OK; i++) {
+        struct msy_store_each row = {.txn = txn, .table = (enum msy_table)i, .releases = true};
+        msy_store_allow_interrupt(txn);
+        while (msy_store_each(&row)) {
+            row.status = convert_row(&copy, &row);
+            msy_store_limit_resident(from, &resident, 1 + (uint32_t)(row.value.len >> 12));
+        }
+        status = row.status;
+    }
+    status = status == MESHSYNC_OK ? convert_commit(&copy) : status;
+    msy_store_abort(copy.txn);
+    msy_store_abort(txn);
+    return status;
+}
+
+static meshsync_status convert_copy(struct shrink *at, const char *path)
+{
+    /* Rows that just fit two to a page of one tree may take a page each in the other. */
+    const struct msy_store_options options = {.alloc = at->store->alloc,
+                                              .path = path,
+                                              .key = at->key,
+                                              .map_bytes = 3 * (uint64_t)at->before.st_size +
+                                                           SHRINK_MAP_MORE_BYTES};
+    struct msy_store *to = NULL;
+    if (mkdirat(at->folder_fd, MSY_LMDB_CONVERT_NAME, 0700) != 0) {
+        return shrink_fail(at->error, "create the folder " MSY_LMDB_CONVERT_NAME);
+    }
+    msy_owner_match_folder(at->folder_fd, MSY_LMDB_CONVERT_NAME);
+    meshsync_status status = msy_store_open_lmdb(&options, &to, at->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const int fd = ((struct msy_lmdb_store *)((struct journaled_store *)to)->tree)->data_fd;
+    status = msy_store_flush(&at->store->head); /* The journal is removed before the rename. */
+    status = status == MESHSYNC_OK ? convert_rows(&at->store->head, to) : status;
+    if (status != MESHSYNC_OK) {
+        status = msy_fail(at->error, status, "cannot make a converted copy of the store: %s",
+                          meshsync_strerror(status));
+    }
+    status = status == MESHSYNC_OK ? shrink_match_owner(at, fd) : status;
+    status = status == MESHSYNC_OK ? msy_lmdb_check_pages(options.alloc, fd, at->error) : status;
+    msy_store_close(to);
+    return status;
+}
+
+meshsync_status msy_store_convert(struct msy_store *store, const char *folder, const uint8_t *key,
+                                  meshsync_error *error)
+{
+    struct journaled_store *from = (struct journaled_store *)store;
+    struct shrink at = {.store = from,
+                        .tree = (struct msy_lmdb_store *)from->tree,
+                        .folder_fd = from->journal.folder_fd,
+                        .key = key,
+                        .error = error};
+    const size_t size = strlen(folder) + sizeof "/" MSY_LMDB_CONVERT_NAME;
+    char *path = msy_new(from->alloc, size);
+    at.tree->unsure = true;
+    if (path == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    (void)snprintf(path, size, "%s/" MSY_LMDB_CONVERT_NAME, folder);
+    meshsync_status status = shrink_find(&at);
+    status = status == MESHSYNC_OK ? shrink_bar_readers(&at) : status;
+    status = status == MESHSYNC_OK ? convert_copy(&at, path) : status;
+    if (status == MESHSYNC_OK) {
+        status = shrink_switch(&at, MSY_LMDB_CONVERT_NAME "/" MSY_LMDB_DATA_NAME);
+    }
+    msy_lmdb_remove_copies(at.folder_fd);
+    msy_free(from->alloc, path, size);
     return status;
 }

@@ -91,7 +91,7 @@ struct msy_store_options {
     /* The key of an encrypted store (MSY_STORE_SECRET_BYTES), or NULL for a plain one. It is used
      * only while opening, and several stores may share it. */
     const uint8_t *key;
-    /* See msy_store_limit_pins(). The page cache takes a quarter as much. 0 selects 256 MiB. */
+    /* See msy_store_check_pins(). The page cache takes a quarter as much. 0 selects 256 MiB. */
     uint64_t pinned_bytes_max;
 };
 
@@ -190,11 +190,9 @@ uint32_t msy_store_mark(const struct msy_store_txn *txn);
 void msy_store_release(struct msy_store_txn *txn, uint32_t mark);
 /* Changes whenever a release frees pages. A cache of pointers into the store compares it. */
 uint64_t msy_store_releases(const struct msy_store_txn *txn);
-/* Makes reads return E_LIMIT while the transaction pins more than pinned_bytes_max. This is for
- * transactions whose releases are up to the application. */
-void msy_store_limit_pins(struct msy_store_txn *txn);
-/* True once after a read was refused for that limit. */
-bool msy_store_pins_refused(struct msy_store_txn *txn);
+/* Returns E_LIMIT if the transaction pins more than pinned_bytes_max. Call it before a read whose
+ * release is up to the application. No operation thus fails halfway for this limit. */
+meshsync_status msy_store_check_pins(const struct msy_store_txn *txn, meshsync_error *error);
 /* True if the transaction's store is encrypted, so that a read costs in proportion to its size. */
 bool msy_store_decrypts(const struct msy_store_txn *txn);
 

@@ -9,6 +9,7 @@
 
 #include "base/buf.h"
 #include "base/error.h"
+#include "store/encrypted.h"
 #include "store/lmdb_size_limit.h"
 #include "store/lmdb_store.h"
 #include "store/memtable_flush.h"
@@ -53,7 +54,7 @@ static meshsync_status write_back_begin(struct journaled_store *store, struct ms
     if (store->spare == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    meshsync_status status = msy_store_begin(store->tree, MSY_TXN_WRITE, &tree);
+    meshsync_status status = msy_store_begin(store->rows, MSY_TXN_WRITE, &tree);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -142,9 +143,10 @@ static meshsync_status journaled_begin_read(struct journaled_store *store,
     struct msy_store_txn *tree = NULL;
     uint64_t base = 0;
     struct journaled_txn *txn = journaled_take_reader(store, &memtable, &base);
-    meshsync_status status = msy_store_begin(store->tree, MSY_TXN_READ, &tree);
+    meshsync_status status = msy_store_begin(store->rows, MSY_TXN_READ, &tree);
     uint64_t snapshot = msy_memtable_committed(memtable);
-    bool needs = status == MESHSYNC_OK && snapshot > 0 && msy_lmdb_txn_id(tree) == base;
+    bool needs =
+        status == MESHSYNC_OK && snapshot > 0 && msy_lmdb_txn_id(msy_encrypted_below(tree)) == base;
     if (needs && txn == NULL) {
         txn = (struct journaled_txn *)msy_new(store->alloc, sizeof *txn);
         status = txn == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
@@ -152,6 +154,7 @@ static meshsync_status journaled_begin_read(struct journaled_store *store,
     if (needs && status == MESHSYNC_OK) {
         txn->store = store;
         txn->tree = tree;
+        txn->head.pins = tree->pins;
         txn->memtable = memtable;
         txn->snapshot = snapshot;
         *out = &txn->head;
@@ -190,6 +193,8 @@ static meshsync_status writer_spill(struct journaled_txn *txn)
         txn->head.failed = status;
         return status;
     }
+    /* Marks and pinned pages carry over to the new transaction. */
+    txn->head.pins = tree->pins = txn->tree != NULL ? txn->tree->pins : tree->pins;
     txn->before = txn->tree;
     txn->tree = tree;
     txn->memtable = NULL;
@@ -199,7 +204,7 @@ static meshsync_status writer_spill(struct journaled_txn *txn)
 /* Returns the size that the memtable may reach before the B-tree's free space is checked again. */
 static uint64_t writer_budget(const struct journaled_store *store, struct msy_store_txn *tree)
 {
-    uint64_t room = msy_lmdb_capacity(tree) / JOURNALED_ROOM_SHARE;
+    uint64_t room = msy_lmdb_capacity(msy_encrypted_below(tree)) / JOURNALED_ROOM_SHARE;
     return room < store->memtable_bytes_max ? room : store->memtable_bytes_max;
 }
 
@@ -214,7 +219,7 @@ static meshsync_status writer_start(struct journaled_store *store, struct journa
         empty = true;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_store_begin(store->tree, MSY_TXN_READ, &txn->tree);
+        status = msy_store_begin(store->rows, MSY_TXN_READ, &txn->tree);
     }
     bool no_slot = status == MESHSYNC_E_RESOURCE; /* If reader slots run out, write the B-tree
                                                      directly, which needs no slot. */
@@ -224,6 +229,7 @@ static meshsync_status writer_start(struct journaled_store *store, struct journa
     if (empty && !no_slot) {
         store->room_bytes = writer_budget(store, txn->tree);
     }
+    txn->head.pins = no_slot ? NULL : txn->tree->pins;
     txn->memtable = store->memtable;
     txn->snapshot = MSY_MEMTABLE_NEWEST;
     status = MESHSYNC_OK;
@@ -310,7 +316,7 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
         return MESHSYNC_E_RESOURCE;
     }
     if (empty) {
-        uint64_t base = msy_lmdb_txn_id(txn->tree);
+        uint64_t base = msy_lmdb_txn_id(msy_encrypted_below(txn->tree));
         status = msy_journal_start(&store->journal, msy_lmdb_commit_id(store->tree, base));
         (void)pthread_mutex_lock(&store->lock);
         store->base = base;
@@ -348,7 +354,7 @@ static bool writer_has_disk(struct journaled_txn *txn)
         return true;
     }
     bytes += JOURNALED_RESERVE_BYTES;
-    bool fits = msy_lmdb_has_disk(txn->tree, JOURNALED_RESERVE_SHARE * bytes);
+    bool fits = msy_lmdb_has_disk(msy_encrypted_below(txn->tree), JOURNALED_RESERVE_SHARE * bytes);
     store->reserved_bytes = fits ? bytes : store->reserved_bytes;
     return fits;
 }
@@ -367,7 +373,7 @@ static meshsync_status writer_commit(struct journaled_txn *txn)
         return MESHSYNC_OK;
     }
     if (status == MESHSYNC_E_RESOURCE && !in_tree && !txn->head.uses_reserve &&
-        !msy_lmdb_has_disk(txn->tree, txn->bytes)) {
+        !msy_lmdb_has_disk(msy_encrypted_below(txn->tree), txn->bytes)) {
         status = MESHSYNC_E_DISK_FULL;
     }
     if (status == MESHSYNC_E_RESOURCE) {
@@ -502,8 +508,9 @@ static meshsync_status journaled_del(struct msy_store_txn *base, enum msy_table 
     const struct msy_memtable_row row = {.table = table, .del = true, .key = key};
     meshsync_status status = MESHSYNC_OK;
     if (txn->memtable != NULL) {
+        struct msy_store_range nothing = {0};
         meshsync_bytes value;
-        status = journaled_get(base, table, key, &value);
+        status = msy_journaled_get_range(base, table, key, &nothing, &value);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -520,48 +527,6 @@ static meshsync_status journaled_del(struct msy_store_txn *base, enum msy_table 
 }
 
 /* ---- The store as a whole ---- */
-
-/* Adjusts the B-tree's entry count for the rows that the memtable adds and deletes. */
-static meshsync_status journaled_count(struct journaled_txn *txn, enum msy_table table,
-                                       uint64_t *entries)
-{
-    struct msy_memtable_row row;
-    bool found = msy_memtable_find(txn->memtable, txn->snapshot, table, MSY_MOVE_FIRST,
-                                   (meshsync_bytes){NULL, 0}, &row);
-    while (found) {
-        meshsync_bytes value;
-        meshsync_status status = txn->tree->ops->get(txn->tree, table, row.key, &value);
-        if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
-            return status;
-        }
-        *entries += status == MESHSYNC_E_NOT_FOUND && !row.del ? 1 : 0;
-        *entries -= status == MESHSYNC_OK && row.del ? 1 : 0;
-        found = msy_memtable_next(txn->memtable, txn->snapshot, &row);
-    }
-    return MESHSYNC_OK;
-}
-
-static meshsync_status journaled_get_stats(struct msy_store *base, struct msy_store_stats *stats)
-{
-    struct msy_store_txn *snapshot = NULL;
-    meshsync_status status = msy_store_begin(base, MSY_TXN_READ, &snapshot);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    /* The snapshot may be a plain B-tree snapshot. */
-    struct journaled_txn *txn = snapshot->ops == base->ops ? journaled_txn(snapshot) : NULL;
-    const bool counts = txn != NULL && !stats->usage_only;
-    status = msy_lmdb_snapshot_stats(txn != NULL ? txn->tree : snapshot, stats);
-    for (int i = 0; i < MSY_TABLE_COUNT && counts && status == MESHSYNC_OK; i++) {
-        status = journaled_count(txn, (enum msy_table)i, &stats->entries[i]);
-    }
-    if (txn != NULL) {
-        stats->used_bytes += msy_memtable_bytes(txn->memtable);
-    }
-    msy_store_abort(snapshot);
-    stats->last_txn_id += __atomic_load_n(&journaled_store(base)->commits_count, __ATOMIC_RELAXED);
-    return status;
-}
 
 static meshsync_status journaled_copy(struct msy_store *base, int fd, meshsync_error *error)
 {
@@ -635,6 +600,7 @@ static void journaled_free(struct journaled_store *store)
     msy_memtable_release(store->memtable);
     msy_memtable_release(store->spare);
     msy_journal_fini(&store->journal);
+    msy_store_close(store->rows != store->tree ? store->rows : NULL);
     msy_store_close(store->tree);
     (void)pthread_mutex_destroy(&store->lock);
     (void)pthread_mutex_destroy(&store->turn);
@@ -673,7 +639,8 @@ static const struct msy_store_ops journaled_ops = {
     .iter_open = msy_journaled_iter_open,
     .iter_close = msy_journaled_iter_close,
     .move = msy_journaled_move,
-    .get_stats = journaled_get_stats,
+    .get_stats = msy_journaled_get_stats,
+    .get_range = msy_journaled_get_range,
     .copy = journaled_copy,
     .sweep_readers = journaled_sweep_readers,
     .flush = journaled_rest,
@@ -734,8 +701,8 @@ static meshsync_status open_read(struct journaled_store *store, meshsync_error *
     }
     uint64_t mark = msy_lmdb_commit_id(store->tree, store->base);
     status = mark == 0 ? msy_fail(error, MESHSYNC_E_IO, "cannot read the last commit's page")
-                       : msy_journal_read(store->alloc, store->journal.folder_fd, mark, open_row,
-                                          store->memtable, &count, error);
+                       : msy_journal_read(&store->journal, mark, open_row, store->memtable, &count,
+                                          error);
     if (status == MESHSYNC_OK && count > 0) {
         msy_memtable_commit(store->memtable);
     }
@@ -790,7 +757,14 @@ meshsync_status msy_store_open_journaled(struct msy_store *tree,
     }
     store->memtable_bytes_max = JOURNALED_BYTES_MAX;
     store->direct_count = options->direct_count;
-    status = open_journal(store, error);
+    const bool has_journal =
+        options->key != NULL && faccessat(folder_fd, MSY_JOURNAL_NAME, F_OK, 0) == 0;
+    status = msy_encrypted_open(tree, options, has_journal, &store->rows, error);
+    store->head.encrypted = store->rows != tree;
+    if (store->head.encrypted) {
+        store->journal.key = ((struct msy_encrypted_store *)store->rows)->keys->journal;
+    }
+    status = status == MESHSYNC_OK ? open_journal(store, error) : status;
     if (status != MESHSYNC_OK) {
         journaled_free(store);
         return status;

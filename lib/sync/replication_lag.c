@@ -113,7 +113,7 @@ static uint64_t lag_written_ms(struct msy_mesh *mesh, struct msy_store_txn *txn,
     meshsync_bytes body;
     const uint8_t *signature = NULL;
     const bool found =
-        msy_history_record_raw(txn, lsn, &record) == MESHSYNC_OK && !msy_record_is_stub(&record) &&
+        msy_history_record_head(txn, lsn, &record) == MESHSYNC_OK && !msy_record_is_stub(&record) &&
         msy_change_parse_header(record.change, &mesh->header, &header, &signature, &body) ==
             MESHSYNC_OK;
     return found ? msy_hlc_ms(mesh->header.hlc) : 0;

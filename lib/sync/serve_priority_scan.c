@@ -141,7 +141,9 @@ static meshsync_status order_record(struct msy_mesh *mesh, struct msy_store_txn 
 static meshsync_status order_pass(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                   const struct msy_mesh_space *space, struct msy_serve_order *order)
 {
+    const uint32_t mark = msy_store_mark(txn);
     for (uint32_t i = 0; i < MSY_SERVE_ORDER_RECORDS_MAX; i++) {
+        msy_store_release(txn, mark);
         struct msy_record record;
         if (order->lsn < order->low || order->lsn == 0) {
             return MESHSYNC_E_END;

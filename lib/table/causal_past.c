@@ -114,7 +114,7 @@ static meshsync_status past_read(struct msy_causal_past *past, struct msy_view *
     const struct msy_change_header *header = &view->header;
     struct msy_record record;
     struct msy_tip tip = {.seq = 0};
-    meshsync_status status = msy_history_record_raw(view->txn, *lsn, &record);
+    meshsync_status status = msy_history_record_head(view->txn, *lsn, &record);
     if (status == MESHSYNC_E_NOT_FOUND) {
         status = msy_history_record_from(view->txn, lsn, &record);
     }

@@ -65,9 +65,11 @@ static meshsync_status drop_add_keys(struct drop *drop, meshsync_txn *txn, struc
         return status;
     }
     const bool flat = view->schema.type == MESHSYNC_REGISTER && !msy_schema_is_mixed(&view->schema);
+    const uint32_t mark = msy_store_mark(view->txn);
     while (status == MESHSYNC_OK &&
            request->intents_count < (flat ? DROP_VALUES_MAX : DROP_MAPS_MAX) &&
            request->bytes.len < MESHSYNC_TXN_BYTES_MAX / 2 - DROP_RECORDS_BYTES) {
+        msy_store_release(view->txn, mark);
         status = msy_scanner_next(&walk, &entry, error);
         if (status == MESHSYNC_OK) {
             meshsync_bytes key;

@@ -35,6 +35,7 @@ static meshsync_status get_enter(meshsync_table **table, meshsync_snapshot **sna
     }
     status = msy_table_check_space(*table, (*snapshot)->space, error);
     status = status == MESHSYNC_OK ? msy_snapshot_check(*snapshot, error) : status;
+    status = status == MESHSYNC_OK ? msy_store_check_pins((*snapshot)->txn, error) : status;
     return status == MESHSYNC_OK ? status
                                  : msy_table_release(*table, msy_read_release(*snapshot, status));
 }
@@ -252,7 +253,8 @@ static meshsync_status get_check_scan(meshsync_scan *scan, meshsync_error *error
     if (scan->open && scan->snapshot->open && scan->steps++ % GET_STEPS_PER_CHECK != 0) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status = msy_snapshot_check(scan->snapshot, error);
+    meshsync_status status = msy_snapshot_check(scan->snapshot, error);
+    status = status == MESHSYNC_OK ? msy_store_check_pins(scan->snapshot->txn, error) : status;
     return status != MESHSYNC_OK || scan->open
                ? status
                : msy_fail(error, MESHSYNC_E_EXPIRED, "the scan's snapshot was renewed");

@@ -315,6 +315,7 @@ static meshsync_status open_check_rows(meshsync_table *table, meshsync_error *er
     }
     for (uint64_t rows = 1; status == MESHSYNC_OK; rows++) {
         meshsync_table_row row = {.size = sizeof row};
+        meshsync_snapshot_release(snapshot);
         status = meshsync_table_next((meshsync_table *)table->handle, scan, &row, error);
         if (status == MESHSYNC_OK && rows % OPEN_POLL_ROWS == 0) {
             status = msy_interrupt_poll(error);

@@ -75,7 +75,9 @@ static meshsync_status inspect_rows(struct inspect *at, meshsync_scan *handle,
     const uint64_t most = msy_catalog_was_retyped(&at->table->catalog) ? UINT64_MAX : 1;
     meshsync_status status = MESHSYNC_OK;
     meshsync_scan *scan = (meshsync_scan *)msy_handle_get(handle, MSY_HANDLE_SCAN, &status, error);
+    const uint32_t mark = status == MESHSYNC_OK ? msy_store_mark(scan->snapshot->txn) : 0;
     for (uint64_t rows = 0; rows < most && status == MESHSYNC_OK; rows++) {
+        msy_store_release(scan->snapshot->txn, mark);
         meshsync_table_row row = {.size = sizeof row};
         status = msy_table_next(at->reader, scan, &row, error);
         if (status == MESHSYNC_OK) {

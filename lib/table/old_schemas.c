@@ -95,7 +95,7 @@ static meshsync_status old_author(struct msy_view *view, uint64_t lsn,
                                   struct msy_old_author *author)
 {
     struct msy_record record;
-    meshsync_status status = msy_history_record_raw(view->txn, lsn, &record);
+    meshsync_status status = msy_history_record_head(view->txn, lsn, &record);
     if (status == MESHSYNC_OK) {
         status = msy_record_is_stub(&record) ? MESHSYNC_E_NOT_FOUND
                                              : msy_control_header(&record, &view->header);

@@ -366,6 +366,7 @@ static meshsync_status put_prepare(struct msy_row_write *write, const meshsync_t
     meshsync_status status = msy_txn_rows_open(write->txn, &put_hooks, &write->rows, error);
     if (status == MESHSYNC_OK) {
         const struct msy_table_view at = {&write->rows->view, write->txn};
+        msy_store_release(at.view->txn, 0);
         status = msy_catalog_refresh(&table->catalog, at, error);
     }
     if (status == MESHSYNC_OK && catalog->mismatch.status != MESHSYNC_OK) {

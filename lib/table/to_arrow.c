@@ -397,7 +397,9 @@ static meshsync_status export_row(struct exporter *at, meshsync_table_row *row, 
 static meshsync_status export_gather(struct exporter *at)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(at->snapshot->txn);
     for (size_t i = 0; i < at->options.keys_count && status == MESHSYNC_OK; i++) {
+        msy_store_release(at->snapshot->txn, mark);
         meshsync_table_row row = {.size = sizeof row};
         status = msy_check_bytes(at->options.keys[i], "a key", &at->error);
         if (status == MESHSYNC_OK) {
@@ -425,7 +427,9 @@ static meshsync_status export_scan(struct exporter *at)
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     meshsync_scan *scan = (meshsync_scan *)msy_handle_get(handle, MSY_HANDLE_SCAN, &status, NULL);
+    const uint32_t mark = msy_store_mark(at->snapshot->txn);
     while (status == MESHSYNC_OK) {
+        msy_store_release(at->snapshot->txn, mark);
         status = msy_table_next(at->table, scan, &row, &at->error);
         if (status == MESHSYNC_E_END) {
             status = MESHSYNC_OK;

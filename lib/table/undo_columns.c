@@ -91,7 +91,9 @@ static meshsync_status restore_find_values(const struct restore *restore, meshsy
     if (status == MESHSYNC_OK) {
         scan = (meshsync_scan *)msy_handle_get(handle, MSY_HANDLE_SCAN, &status, error);
     }
+    const uint32_t mark = status == MESHSYNC_OK ? msy_store_mark(scan->snapshot->txn) : 0;
     for (uint64_t rows = 1; status == MESHSYNC_OK; rows++) {
+        msy_store_release(scan->snapshot->txn, mark);
         meshsync_table_row row;
         status = msy_table_next(table, scan, &row, error);
         for (size_t i = 0; i < row.cells_count && i < restore->now.slots_count; i++) {

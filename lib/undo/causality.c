@@ -52,7 +52,7 @@ static meshsync_status causality_list(const struct causality_read *at, uint64_t 
     struct msy_record record;
     uint8_t key[8];
     struct msy_store_each row = {
-        .txn = at->txn, .table = MSY_TABLE_LOG, .from = msy_key_log(key, from)};
+        .txn = at->txn, .table = MSY_TABLE_LOG, .from = msy_key_log(key, from), .releases = true};
     while (msy_store_each(&row)) {
         const uint64_t lsn = row.key.len == sizeof key ? msy_get_be64(row.key.data) : 0;
         row.status = lsn != 0 ? msy_store_suspect(at->txn, lsn, msy_record_read(row.value, &record))
@@ -125,7 +125,7 @@ static meshsync_status causality_change(const struct causality_read *at, uint32_
     int64_t before = CAUSALITY_NONE;
     int64_t ignored = CAUSALITY_NONE;
     const uint64_t lsn = at->seen->lsns[number];
-    meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
+    meshsync_status status = msy_history_record_head(at->txn, lsn, &record);
     if (status == MESHSYNC_OK) {
         status = msy_store_suspect(at->txn, lsn, msy_control_header(&record, at->header));
     }
@@ -157,7 +157,9 @@ meshsync_status msy_causality_init(struct msy_causality *seen, struct msy_alloc 
     at.header = (struct msy_change_header *)msy_new(alloc, sizeof *at.header);
     status = seen->first != NULL && seen->line != NULL && at.header != NULL ? MESHSYNC_OK
                                                                             : MESHSYNC_E_NO_MEMORY;
+    const uint32_t mark = msy_store_mark(txn);
     for (uint32_t i = 0; i < seen->count && status == MESHSYNC_OK; i++) {
+        msy_store_release(txn, mark);
         seen->first[i] = seen->causes_count;
         status = causality_change(&at, i);
         seen->first[i + 1] = seen->causes_count;

@@ -179,7 +179,7 @@ meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn)
         return MESHSYNC_OK;
     }
     at->header_lsn = 0;
-    meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
+    meshsync_status status = msy_history_record_head(at->txn, lsn, &record);
     if (status == MESHSYNC_OK) {
         status = msy_store_suspect(at->txn, lsn, msy_control_header(&record, at->header));
     }

@@ -149,7 +149,9 @@ meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_pathlog *back, u
     struct msy_change_header *header =
         (struct msy_change_header *)msy_new(undo->alloc, sizeof *header);
     meshsync_status status = header != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    const uint32_t mark = msy_store_mark(back->txn);
     for (uint64_t lsn = undo->last; lsn >= undo->from && status == MESHSYNC_OK; lsn--) {
+        msy_store_release(back->txn, mark);
         struct msy_record record;
         meshsync_bytes note = {NULL, 0};
         status = msy_history_record_until(back->txn, &lsn, &record);

@@ -147,7 +147,9 @@ static meshsync_status select_check_device(const struct selector *at, struct msy
 static meshsync_status select_check_stubs(struct selector *at, uint64_t stop)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(at->txn);
     for (uint64_t lsn = stop + 1; status == MESHSYNC_OK; lsn++) {
+        msy_store_release(at->txn, mark);
         struct msy_record record;
         struct msy_tip tip;
         status = msy_stubs_next(at->txn, &lsn, at->watermark.past);
@@ -240,7 +242,9 @@ static meshsync_status select_changes(struct selector *at, meshsync_error *error
     }
     const struct msy_cut *cut = at->choice->cut;
     const uint64_t first = cut != NULL && cut->from > 1 ? cut->from : 1;
+    const uint32_t mark = msy_store_mark(at->txn);
     while (last >= first && status == MESHSYNC_OK) {
+        msy_store_release(at->txn, mark);
         struct msy_record record;
         status = msy_history_record_until(at->txn, &last, &record);
         last = status == MESHSYNC_E_END ? 0 : last;
@@ -365,7 +369,9 @@ static meshsync_status select_ranges(struct selector *at)
     struct msy_pathlog back;
     msy_pathlog_init(&back, undo->alloc, at->txn, undo->space);
     meshsync_status status = msy_undo_load(undo, &back, at->watermark.past);
+    const uint32_t mark = msy_store_mark(at->txn);
     for (size_t i = 0; i < undo->flags.len && status == MESHSYNC_OK; i++) {
+        msy_store_release(at->txn, mark);
         const struct msy_undo_page *page =
             &undo->pages[undo->pages_count - 1 - i / MSY_UNDO_PAGE_LSNS];
         const uint64_t lsn = page->first_lsn + i % MSY_UNDO_PAGE_LSNS;

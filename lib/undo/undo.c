@@ -249,6 +249,7 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
 {
     const size_t bytes = at->request->bytes.len;
     at->request_begun = at->request->intents_count;
+    at->header_lsn = msy_store_decrypts(at->txn) ? 0 : at->header_lsn; /* It may be released. */
     at->undo->visited += 1;
     meshsync_status status = msy_undo_poll(at->undo, 1);
     status = status == MESHSYNC_OK ? undo_enter(at, key) : status;
@@ -338,7 +339,8 @@ static meshsync_status undo_below(struct msy_undo *undo, struct msy_undo_path *a
     struct msy_store_each row = {.txn = at->txn,
                                  .table = MSY_TABLE_STATE,
                                  .prefix = prefix,
-                                 .from = msy_bytes(undo->next, undo->next_len)};
+                                 .from = msy_bytes(undo->next, undo->next_len),
+                                 .releases = true};
     bool full = false;
     while (msy_store_each(&row)) {
         row.status = undo_path(at, row.key, row.value, &undo->step);
@@ -365,7 +367,9 @@ static meshsync_status undo_below_pinned(struct msy_undo *undo, struct msy_undo_
     memcpy(high, prefix.data, prefix.len);
     (void)msy_key_after(high, &range.high.len);
     meshsync_status status = msy_store_iter_open(at->txn, MSY_TABLE_STATE, &range.iter);
+    const uint32_t mark = msy_store_mark(at->txn);
     while (status == MESHSYNC_OK && (status = msy_view_seek(&range, &key, &value)) == MESHSYNC_OK) {
+        msy_store_release(at->txn, mark);
         if (key.len >= sizeof at->full_key) {
             status = MESHSYNC_E_STORE_CORRUPT;
             break;
@@ -438,7 +442,9 @@ meshsync_status msy_undo_step(struct msy_undo *undo, struct msy_store_txn *txn,
     memcpy(undo->before, undo->next, undo->next_len);
     memset(&undo->step, 0, sizeof undo->step);
     meshsync_status status = undo_path_init(at, undo, txn, request);
+    const uint32_t mark = msy_store_mark(txn);
     while (status == MESHSYNC_OK && undo->place < undo->places_count) {
+        msy_store_release(txn, mark);
         status = undo_range(undo, at);
         undo->next_len = at->full_len;
         memcpy(undo->next, at->full_key, at->full_len);

@@ -192,8 +192,10 @@ static meshsync_status compacted_check_marks(struct msy_store_txn *txn, uint32_t
     uint8_t prefix[5];
     struct compacted_marks marks = {0};
     meshsync_status ended = MESHSYNC_OK;
-    struct msy_store_each row = {
-        .txn = txn, .table = MSY_TABLE_NAMES, .prefix = msy_bytes(prefix, sizeof prefix)};
+    struct msy_store_each row = {.txn = txn,
+                                 .table = MSY_TABLE_NAMES,
+                                 .prefix = msy_bytes(prefix, sizeof prefix),
+                                 .releases = true};
     msy_put_be32(prefix, space);
     prefix[4] = MSY_NAME_ROW_DEAD;
     while (msy_store_each(&row)) {

@@ -138,7 +138,9 @@ static meshsync_status replay_build_lists(struct msy_model *at, uint32_t first)
     msy_passes_close(&at->pass_ops);
     meshsync_status status = msy_passes_open(
         &at->pass_ops, at->alloc, left < REPLAY_GROUP_PASSES ? left : REPLAY_GROUP_PASSES);
+    const uint32_t mark = msy_store_mark(at->txn);
     for (uint64_t lsn = 1; status == MESHSYNC_OK; lsn = at->lsn + 1) {
+        msy_store_release(at->txn, mark);
         struct msy_record record;
         at->lsn = msy_log_index_from(at->log_index, at->space, lsn);
         status = at->lsn == UINT64_MAX ? MESHSYNC_E_END
@@ -157,7 +159,9 @@ static meshsync_status replay_listed(struct msy_model *at, struct msy_verify_wat
     uint32_t count = 0;
     msy_passes_begin(&at->pass_ops, list);
     meshsync_status status = msy_passes_next(&at->pass_ops, &at->lsn, &count);
+    const uint32_t mark = msy_store_mark(at->txn);
     while (status == MESHSYNC_OK) {
+        msy_store_release(at->txn, mark);
         struct msy_record record;
         status = msy_history_record_raw(at->txn, at->lsn, &record);
         if (status == MESHSYNC_OK) {
@@ -229,7 +233,9 @@ static meshsync_status replay_compare_model(struct msy_model *at, uint64_t *know
         .txn = at->model, .table = MSY_TABLE_STATE, .prefix = msy_bytes(prefix, sizeof prefix)};
     *known = 0;
     msy_put_be32(prefix, at->space);
+    const uint32_t mark = msy_store_mark(at->txn);
     while (msy_store_each(&row)) {
+        msy_store_release(at->txn, mark);
         at->report->leaves += 1;
         row.status = replay_compare_leaf(at, row.key, row.value, known);
     }
@@ -277,8 +283,10 @@ static meshsync_status replay_drop_stored(struct msy_model *at)
 static meshsync_status replay_count_stored(struct msy_model *at)
 {
     uint8_t prefix[4];
-    struct msy_store_each row = {
-        .txn = at->txn, .table = MSY_TABLE_STATE, .prefix = msy_bytes(prefix, sizeof prefix)};
+    struct msy_store_each row = {.txn = at->txn,
+                                 .table = MSY_TABLE_STATE,
+                                 .prefix = msy_bytes(prefix, sizeof prefix),
+                                 .releases = true};
     at->stored = (uint64_t *)msy_new_array(at->alloc, at->passes, sizeof *at->stored);
     if (at->stored == NULL) {
         return MESHSYNC_E_NO_MEMORY;
@@ -408,7 +416,9 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
     if (status == MESHSYNC_OK) {
         status = replay_count_stored(&at);
     }
+    const uint32_t mark = msy_store_mark(at.txn);
     for (at.pass = 0; at.pass < at.passes && status == MESHSYNC_OK; at.pass++) {
+        msy_store_release(at.txn, mark);
         if (at.pass % REPLAY_GROUP_PASSES == 0) {
             status = replay_build_lists(&at, at.pass);
         }

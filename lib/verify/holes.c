@@ -15,7 +15,9 @@ static int holes_order(const void *a, const void *b)
 
 static meshsync_status holes_follow(struct msy_holes *holes, struct msy_actor chain)
 {
+    const uint32_t mark = msy_store_mark(holes->txn);
     for (;;) {
+        msy_store_release(holes->txn, mark);
         struct msy_epoch epoch;
         const meshsync_status status = msy_history_epoch(holes->txn, holes->space, &chain, &epoch);
         if (status != MESHSYNC_OK || !epoch.has_predecessor) {
@@ -88,13 +90,15 @@ meshsync_status msy_holes_continued(const struct msy_holes *holes, const struct 
 meshsync_status msy_holes_check_index(const struct msy_holes *holes, meshsync_verify_report *report)
 {
     uint8_t prefix[4];
-    struct msy_store_each row = {
-        .txn = holes->txn, .table = MSY_TABLE_BY_ACTOR, .prefix = msy_bytes(prefix, sizeof prefix)};
+    struct msy_store_each row = {.txn = holes->txn,
+                                 .table = MSY_TABLE_BY_ACTOR,
+                                 .prefix = msy_bytes(prefix, sizeof prefix),
+                                 .releases = true};
     msy_put_be32(prefix, holes->space);
     while (msy_store_each(&row)) {
         struct msy_record record;
         const uint64_t lsn = row.value.len == 8 ? msy_get_be64(row.value.data) : 0;
-        const meshsync_status status = msy_history_record_raw(holes->txn, lsn, &record);
+        const meshsync_status status = msy_history_record_head(holes->txn, lsn, &record);
         if (status == MESHSYNC_E_NOT_FOUND) {
             const bool first = report->first_damaged_lsn == 0 || lsn < report->first_damaged_lsn;
             report->first_damaged_lsn = first ? lsn : report->first_damaged_lsn;

@@ -33,7 +33,9 @@ meshsync_status msy_log_index_read(struct msy_log_index *log_index, struct msy_a
                                    struct msy_store_txn *txn)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(txn);
     for (uint64_t lsn = 1; status == MESHSYNC_OK; lsn++) {
+        msy_store_release(txn, mark);
         struct msy_record record;
         status = msy_history_record_from(txn, &lsn, &record);
         if (status == MESHSYNC_OK) {

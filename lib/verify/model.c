@@ -263,7 +263,7 @@ static meshsync_status model_save_excluded(struct msy_model *at, meshsync_bytes 
     memcpy(value, header->actor.id, 16);
     msy_put_be64(value + 16, header->seq);
     msy_put_be64(value + 24, head.number);
-    meshsync_status status = msy_history_record_raw(at->txn, at->lsn, &record);
+    meshsync_status status = msy_history_record_head(at->txn, at->lsn, &record);
     if (status != MESHSYNC_OK) {
         return status;
     }

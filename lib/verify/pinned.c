@@ -46,8 +46,10 @@ static meshsync_status pinned_slot(const struct msy_pins *pins, const struct msy
                                    struct msy_change *scratch, uint64_t *damaged)
 {
     uint8_t digest[MSY_IMAGE_DIGEST_BYTES] = {0};
+    uint8_t after[MSY_IMAGE_KEY_BYTES_MAX];
     struct msy_image_row row = {.key = {NULL, 0}};
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(pins->txn);
     while ((status = msy_pins_next(pins, row.key, &row)) == MESHSYNC_OK) {
         msy_image_digest_add(&msy_hasher_default, digest, &row);
         if (row.type == MSY_IMAGE_CHANGE) {
@@ -61,6 +63,8 @@ static meshsync_status pinned_slot(const struct msy_pins *pins, const struct msy
             return status;
         }
         *damaged += bad ? 1 : 0;
+        row.key.data = memcpy(after, row.key.data, row.key.len);
+        msy_store_release(pins->txn, mark);
     }
     if (status == MESHSYNC_E_END && msy_slot_seals(slot) &&
         memcmp(digest, slot->cert.digest, sizeof digest) != 0) {

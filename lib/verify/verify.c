@@ -497,7 +497,9 @@ static meshsync_status verify_log(struct verify_log *at)
     /* Bound the loop by the last LSN: if log pages are damaged, every read fails and none returns
      * E_END. */
     meshsync_status status = msy_history_last_lsn(at->txn, &last);
+    const uint32_t mark = msy_store_mark(at->txn);
     while (status == MESHSYNC_OK && lsn <= last) {
+        msy_store_release(at->txn, mark);
         struct msy_record record;
         bool good = false;
         status = msy_history_record_from(at->txn, &lsn, &record);
@@ -643,7 +645,9 @@ static meshsync_status verify_all(struct msy_alloc *alloc, struct msy_store_txn 
     struct msy_space_row_descriptor row;
     uint32_t number = 0;
     meshsync_status status = msy_history_next_space(txn, &number, &row);
+    const uint32_t mark = msy_store_mark(txn);
     while (status == MESHSYNC_OK) {
+        msy_store_release(txn, mark);
         meshsync_verify_report report = {.size = sizeof report};
         struct verify_log at = {.alloc = alloc,
                                 .txn = txn,

@@ -115,8 +115,7 @@ static meshsync_status read_from(struct world *world, uint64_t base, uint8_t fir
 {
     struct told told = {.first = first};
     meshsync_error error = {0};
-    meshsync_status status =
-        msy_journal_read(&world->alloc, world->folder_fd, base, tell, &told, count, &error);
+    meshsync_status status = msy_journal_read(&world->journal, base, tell, &told, count, &error);
     assert_int_equal(told.rows_count, status == MESHSYNC_OK ? *count * 3 : 0);
     assert_true(status == MESHSYNC_OK || error.message[0] != '\0');
     return status;
@@ -168,9 +167,8 @@ static void what_was_written_is_read(void **state)
     assert_int_equal(world->journal.next, (1 + 1 + 1 + 2 + 4 + 1) * BLOCK);
     struct told told = {.first = 1, .fail_at = 5};
     uint64_t count = 0;
-    assert_int_equal(
-        msy_journal_read(&world->alloc, world->folder_fd, COMMIT(7), tell, &told, &count, NULL),
-        MESHSYNC_E_NO_MEMORY);
+    assert_int_equal(msy_journal_read(&world->journal, COMMIT(7), tell, &told, &count, NULL),
+                     MESHSYNC_E_NO_MEMORY);
     assert_int_equal(told.rows_count, 5);
     world->alloc.fail_at = 1;
     assert_int_equal(read_from(world, COMMIT(7), 1, &count), MESHSYNC_E_NO_MEMORY);
