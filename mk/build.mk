@@ -236,3 +236,6 @@ $(E2E_HELPERS): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
     $(call objects,$(EXAMPLE_SOURCES) $(BENCH_SOURCES) $(BENCH_SUPPORT_SOURCES) $(TESTS) \
     $(TEST_SUPPORT) $(TEST_INTERPOSE) $(FUZZ_SOURCES) $(FUZZ_SUPPORT_SOURCES) \
     $(FUZZ_REPLAY_SOURCE) $(E2E_SOURCES)) $(TEST_PROGRAMS_CXX:$(O)/%=$(O)/obj/%.o))
+
+# This test replaces pthread_create(), and finds the sanitizer's version with RTLD_NEXT.
+$(O)/tests/fault/test_syscalls: private SAN_STATIC_gcc :=
