@@ -12,13 +12,14 @@
 #include "peer/peer.h"
 #include "presence/presence.h"
 #include "sync/sync.h"
+#include "wire/link_preamble.h"
 
 /* Maximum plaintext size of a record: the most that Noise can encrypt in one message. */
 #define MSY_RECORD_PLAIN_BYTES_MAX 65519u
 
 enum { LINK_PREAMBLE_BYTES = 4 };
 
-static const uint8_t link_preamble[LINK_PREAMBLE_BYTES] = {'m', 's', 'y', 1};
+static const uint8_t link_preamble[] = MSY_LINK_PREAMBLE;
 
 void msy_mesh_link_free(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
@@ -70,7 +71,7 @@ void msy_mesh_link_up(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     }
     link->greet_by_ms = mesh->now_ms + MSY_HANDSHAKE_MS_MAX;
     msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, link->greet_by_ms);
-    meshsync_status status = msy_buf_append(&link->out, link_preamble, sizeof link_preamble);
+    meshsync_status status = msy_buf_append(&link->out, link_preamble, LINK_PREAMBLE_BYTES);
     if (status != MESHSYNC_OK) {
         msy_mesh_link_close(mesh, link, status, "out of memory");
         return;

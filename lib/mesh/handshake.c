@@ -10,6 +10,7 @@
 #include "mesh/session.h"
 #include "peer/peer.h"
 #include "presence/presence.h"
+#include "wire/link_preamble.h"
 
 /* Minimum number of tips for comparing a version vector by sketch. A smaller vector is sent in
  * full, because a sketch would save little and take longer. */
@@ -27,10 +28,6 @@ enum {
         MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS | MSY_FEATURE_TRIMMED | MSY_FEATURE_SNAPSHOTS |
         MSY_FEATURE_REASONS | MSY_FEATURE_CONTENTS | MSY_FEATURE_LABELS
 };
-
-/* The Noise prologue, which includes the plaintext preambles of both sides. It can be a constant,
- * because a link with any other preamble is closed before the handshake. */
-static const char handshake_prologue[] = "meshsync link 1 msy\x01msy\x01";
 
 /* Returns MSY_FEATURE_ALONE if we have no session. The flag asks our first peer to push the changes
  * that we lack. The flag is omitted while the log is damaged, because new changes may depend on the
@@ -112,11 +109,12 @@ void msy_handshake_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     uint8_t public_key[MSY_DH_BYTES];
     uint8_t secret[MSY_DH_BYTES];
     link->offered = handshake_offered(mesh, link);
+    if (!link->accepted) { /* From an initiator, this bit asks for a mailbox session. */
+        link->offered &= ~(uint64_t)MSY_FEATURE_MAILBOX;
+    }
     msy_identity_dh(mesh->identity, public_key, secret);
-    msy_noise_init(
-        &link->noise, !link->accepted, &(struct msy_noise_keys){secret, public_key},
-        (meshsync_bytes){(const uint8_t *)handshake_prologue, sizeof handshake_prologue - 1},
-        mesh->entropy);
+    msy_noise_init(&link->noise, !link->accepted, &(struct msy_noise_keys){secret, public_key},
+                   msy_key_name(MSY_LINK_PROLOGUE), mesh->entropy);
     msy_wipe(secret, sizeof secret);
     if (!link->accepted) {
         if ((link->offered & MSY_FEATURE_SHORT) != 0) {
@@ -178,8 +176,27 @@ static bool handshake_greeting(struct msy_mesh *mesh, struct msy_mesh_link *link
     memcpy(link->instance, greeting.instance, sizeof link->instance);
     link->version = msy_min_u64(greeting.version_max, mesh->offer.version_max);
     link->alone = (greeting.features & MSY_FEATURE_ALONE) != 0;
-    link->features = greeting.features & link->offered & HANDSHAKE_FEATURES;
+    link->features = greeting.features & link->offered & (HANDSHAKE_FEATURES | MSY_FEATURE_MAILBOX);
     return true;
+}
+
+/* Gives a mailbox session to the host. It never becomes live here, so no subsystem can tell the
+ * device anything, or count it as a peer. */
+static void handshake_hand_over(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    const size_t size = sizeof link->sending;
+    uint8_t *ciphers = msy_effect_alloc(mesh, 2 * size);
+    struct msy_mesh_effect *effect =
+        ciphers != NULL ? msy_effect_add(mesh, MSY_MESH_MAILBOX) : NULL;
+    if (effect != NULL) {
+        memcpy(ciphers, &link->sending, size);
+        memcpy(ciphers + size, &link->receiving, size);
+        effect->link = link->number;
+        effect->bytes = msy_bytes(ciphers, 2 * size);
+        memcpy(effect->device, link->device, sizeof effect->device);
+        link->lost = true;
+    }
+    msy_mesh_link_move(link, MSY_LINK_GONE);
 }
 
 static void handshake_done(struct msy_mesh *mesh, struct msy_mesh_link *link)
@@ -187,6 +204,10 @@ static void handshake_done(struct msy_mesh *mesh, struct msy_mesh_link *link)
     memcpy(link->hash, link->noise.h, sizeof link->hash);
     msy_noise_split(&link->noise, &link->sending, &link->receiving);
     msy_noise_fini(&link->noise);
+    if ((link->features & MSY_FEATURE_MAILBOX) != 0) {
+        handshake_hand_over(mesh, link);
+        return;
+    }
     msy_mesh_link_move(link, MSY_LINK_LIVE);
     msy_session_start(mesh, link);
 }

@@ -19,8 +19,9 @@ struct msy_lookup {
                                 machine. */
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
     struct msy_address address;
-    pthread_mutex_t lock;    /* Guards the members below. */
-    struct msy_network *net; /* NULL if the lookup was abandoned. */
+    pthread_mutex_t lock;     /* Guards the members below. */
+    void (*wake)(void *user); /* NULL if the lookup was abandoned. */
+    void *user;
     bool done;
     int result; /* Result of getaddrinfo. */
     struct addrinfo *found;
@@ -48,15 +49,76 @@ static void *lookup_main(void *user)
     lookup->result = result;
     lookup->found = result == 0 ? found : NULL;
     lookup->done = true;
-    bool abandoned = lookup->net == NULL;
+    bool abandoned = lookup->wake == NULL;
     if (!abandoned) {
-        msy_network_wake(lookup->net);
+        lookup->wake(lookup->user);
     }
     (void)pthread_mutex_unlock(&lookup->lock);
     if (abandoned) {
         lookup_free(lookup);
     }
     return NULL;
+}
+
+struct msy_lookup *msy_lookup_start(const struct msy_address *address, void (*wake)(void *user),
+                                    void *user)
+{
+    struct msy_alloc alloc;
+    pthread_t thread;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    struct msy_lookup *lookup = (struct msy_lookup *)msy_new(&alloc, sizeof *lookup);
+    if (lookup == NULL || pthread_mutex_init(&lookup->lock, NULL) != 0) {
+        msy_free(&alloc, lookup, sizeof *lookup);
+        return NULL;
+    }
+    lookup->alloc = alloc;
+    lookup->wake = wake;
+    lookup->user = user;
+    lookup->address = *address;
+    if (msy_thread_start(&thread, "meshsync-name", true, lookup_main, lookup, NULL) !=
+        MESHSYNC_OK) {
+        lookup_free(lookup);
+        return NULL;
+    }
+    return lookup;
+}
+
+bool msy_lookup_done(struct msy_lookup *lookup)
+{
+    (void)pthread_mutex_lock(&lookup->lock);
+    const bool done = lookup->done;
+    (void)pthread_mutex_unlock(&lookup->lock);
+    return done;
+}
+
+void msy_lookup_finish(struct msy_lookup *lookup, struct msy_dns_result *answer)
+{
+    memcpy(answer->text, lookup->text, sizeof answer->text);
+    answer->result = lookup->result;
+    answer->found = lookup->found;
+    lookup->found = NULL;
+    lookup_free(lookup);
+}
+
+void msy_lookup_abandon(struct msy_lookup *lookup)
+{
+    (void)pthread_mutex_lock(&lookup->lock);
+    const bool done = lookup->done;
+    lookup->wake = NULL;
+    if (!done) {
+        /* The lookup thread will still run meshsync code, so prevent the library from being
+         * unloaded. */
+        msy_gateway_pin_library();
+    }
+    (void)pthread_mutex_unlock(&lookup->lock);
+    if (done) {
+        lookup_free(lookup);
+    }
+}
+
+static void dns_wake(void *net)
+{
+    msy_network_wake((struct msy_network *)net);
 }
 
 static struct msy_lookup *dns_find(const struct msy_network *net, const char *text)
@@ -73,28 +135,15 @@ static struct msy_lookup *dns_find(const struct msy_network *net, const char *te
 static struct msy_lookup *dns_begin(struct msy_network *net, const char *text,
                                     const struct msy_address *address)
 {
-    struct msy_alloc alloc;
-    meshsync_error error;
-    pthread_t thread;
     struct msy_lookup *lookup = dns_find(net, text);
     if (lookup != NULL || net->lookups_count >= MSY_DNS_LOOKUPS_MAX) {
         return lookup;
     }
-    msy_alloc_init(&alloc, NULL, NULL, 0);
-    lookup = (struct msy_lookup *)msy_new(&alloc, sizeof *lookup);
-    if (lookup == NULL || pthread_mutex_init(&lookup->lock, NULL) != 0) {
-        msy_free(&alloc, lookup, sizeof *lookup);
+    lookup = msy_lookup_start(address, dns_wake, net);
+    if (lookup == NULL) {
         return NULL;
     }
-    lookup->alloc = alloc;
-    lookup->net = net;
-    lookup->address = *address;
     (void)snprintf(lookup->text, sizeof lookup->text, "%s", text);
-    if (msy_thread_start(&thread, "meshsync-name", true, lookup_main, lookup, &error) !=
-        MESHSYNC_OK) {
-        lookup_free(lookup);
-        return NULL;
-    }
     lookup->next = net->lookups;
     net->lookups = lookup;
     net->lookups_count += 1;
@@ -125,27 +174,19 @@ static void dns_report(struct msy_network *net, const struct addrinfo *found)
 bool msy_dns_take(struct msy_network *net, struct msy_dns_result *answer)
 {
     struct msy_lookup **at = &net->lookups;
-    bool done = false;
-    while (*at != NULL && !done) {
-        (void)pthread_mutex_lock(&(*at)->lock);
-        done = (*at)->done;
-        (void)pthread_mutex_unlock(&(*at)->lock);
-        at = done ? at : &(*at)->next;
+    while (*at != NULL && !msy_lookup_done(*at)) {
+        at = &(*at)->next;
     }
-    if (!done) {
+    if (*at == NULL) {
         return false;
     }
     struct msy_lookup *lookup = *at;
     *at = lookup->next;
     net->lookups_count -= 1;
-    memcpy(answer->text, lookup->text, sizeof answer->text);
-    answer->result = lookup->result;
-    answer->found = lookup->found;
-    lookup->found = NULL;
     if (lookup->reports_all) {
-        dns_report(net, answer->found);
+        dns_report(net, lookup->found);
     }
-    lookup_free(lookup);
+    msy_lookup_finish(lookup, answer);
     return true;
 }
 
@@ -154,18 +195,7 @@ void msy_dns_abandon(struct msy_network *net)
     while (net->lookups != NULL) {
         struct msy_lookup *lookup = net->lookups;
         net->lookups = lookup->next;
-        (void)pthread_mutex_lock(&lookup->lock);
-        bool done = lookup->done;
-        lookup->net = NULL;
-        if (!done) {
-            /* The lookup thread will still run meshsync code, so prevent the library from being
-             * unloaded. */
-            msy_gateway_pin_library();
-        }
-        (void)pthread_mutex_unlock(&lookup->lock);
-        if (done) {
-            lookup_free(lookup);
-        }
+        msy_lookup_abandon(lookup);
     }
     net->lookups_count = 0;
 }

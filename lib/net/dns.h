@@ -35,6 +35,14 @@ struct msy_dns_result {
                                               freeaddrinfo(). */
 };
 
+/* A single lookup, for any thread. `wake` is called once it is done, unless it was abandoned.
+ * Returns NULL if resources are exhausted. Finishing, once done, or abandoning frees the lookup. */
+struct msy_lookup *msy_lookup_start(const struct msy_address *address, void (*wake)(void *user),
+                                    void *user);
+bool msy_lookup_done(struct msy_lookup *lookup);
+void msy_lookup_finish(struct msy_lookup *lookup, struct msy_dns_result *answer);
+void msy_lookup_abandon(struct msy_lookup *lookup);
+
 /* Call these functions on the loop thread only. */
 /* Starts resolving the host of an address. Returns false if too many lookups are running or
  * resources are exhausted. */

@@ -363,6 +363,16 @@ void msy_link_close(struct msy_link *link)
     msy_link_mark(link);
 }
 
+int msy_link_take_socket(struct msy_link *link)
+{
+    const int fd = link->fd;
+    link->fd = -1;
+    link_drop_socket(link);
+    link->closing = true;
+    link_fail(link, MESHSYNC_E_CANCELLED, "handed over");
+    return fd;
+}
+
 static void link_flush(struct msy_link *link)
 {
     int flags = MSG_NOSIGNAL | MSG_DONTWAIT;

@@ -93,6 +93,8 @@ void msy_link_resolved(struct msy_network *net, const char *text, int result,
                        const struct addrinfo *found);
 void msy_link_send(struct msy_link *link, meshsync_bytes bytes);
 void msy_link_close(struct msy_link *link);
+/* Ends a link silently, and returns its open socket. */
+int msy_link_take_socket(struct msy_link *link);
 /* Reads once and passes the data to the mesh state machine. Returns false if there is nothing more
  * to read in this loop iteration. */
 bool msy_link_read(struct msy_link *link);

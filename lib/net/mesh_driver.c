@@ -42,6 +42,7 @@ meshsync_status msy_network_open_mesh(struct msy_network *net, meshsync_error *e
         .metered = atomic_load(&net->metered),
         .exchange = port->options->exchange,
         .full_until_ms = net->full_until_ms,
+        .offer.features = port->mailbox != NULL ? MSY_FEATURE_MAILBOX : 0,
     };
     net->mesh_timer_ms = 0;
     (void)pthread_mutex_lock(&net->mesh_lock);

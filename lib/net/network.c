@@ -76,6 +76,15 @@ static void net_content(struct msy_network *net, struct msy_link *link,
     msy_network_post(net, &close);
 }
 
+static void net_mailbox(struct msy_network *net, struct msy_link *link,
+                        const struct msy_mesh_effect *effect)
+{
+    if (link != NULL) {
+        net->port.mailbox(net->port.node, msy_link_take_socket(link), effect);
+    }
+    msy_wipe((void *)(uintptr_t)effect->bytes.data, effect->bytes.len);
+}
+
 static void net_perform_one(struct msy_network *net, const struct msy_mesh_effect *effect)
 {
     const struct msy_net_port *port = &net->port;
@@ -108,7 +117,7 @@ static void net_perform_one(struct msy_network *net, const struct msy_mesh_effec
         return;
     case MSY_MESH_CONTENT: net_content(net, link, &effect->content); return;
     case MSY_MESH_PEER: net_peer(net, effect); return;
-    case MSY_MESH_MAILBOX:
+    case MSY_MESH_MAILBOX: net_mailbox(net, link, effect); return;
     case MSY_MESH_SYNCED:
     case MSY_MESH_ALARM:
     case MSY_MESH_MEMBER:

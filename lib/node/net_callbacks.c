@@ -6,6 +6,7 @@
 #include "couple/couple.h"
 #include "node/common.h"
 #include "node/files_hooks.h"
+#include "node/relay_hooks.h"
 
 static void port_notice(void *node, meshsync_event_type type, uint32_t space, const uint8_t *device,
                         const char *message)
@@ -98,6 +99,7 @@ struct msy_net_port msy_node_net_port(meshsync_node *node)
         .submit = port_submit,
         .busy = port_busy,
         .content = port_content,
+        .mailbox = msy_relay_hooks.adopt,
         .held = port_held,
         .turn = port_turn,
         .stop = port_stop,

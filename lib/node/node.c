@@ -15,6 +15,7 @@
 #include "node/files_hooks.h"
 #include "node/folder_check.h"
 #include "node/net_callbacks.h"
+#include "node/relay_hooks.h"
 #include "node/share_client.h"
 #include "secure/keyring.h"
 #include "system/clock.h"
@@ -338,6 +339,7 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
         status = msy_writer_start(&node->writer, error);
     }
     status = status == MESHSYNC_OK ? msy_files_hooks.open(node, error) : status;
+    status = status == MESHSYNC_OK ? msy_relay_hooks.open(node, error) : status;
     if (status != MESHSYNC_OK) {
         msy_folder_explain_denied(options->path, error);
         msy_node_finish(node);
@@ -444,6 +446,7 @@ void msy_node_finish(meshsync_node *node)
     msy_compact_join(node);
     msy_progress_drain(&node->progress);
     msy_files_hooks.stop(node);
+    msy_relay_hooks.close(node);
     msy_waits_end(node);
     msy_watches_end(node); /* Also ends the watches of a node that was never started. */
     node->finishing = true;

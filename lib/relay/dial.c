@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Connects to a relay, and performs the initiator's side of the handshake. The device reveals its
+ * key only after the relay has proved the pinned one. */
+#include "relay/dial.h"
+
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+
+#include "base/close_on_fork.h"
+#include "base/interrupt.h"
+#include "net/dns.h"
+#include "net/link_socket.h"
+#include "system/clock.h"
+#include "wire/link_preamble.h"
+#include "wire/message.h"
+
+/* A device gives up a connection to a relay after this silence, which is two heartbeats. */
+#define MSY_MAILBOX_SILENT_MS_MAX 60000u
+
+void msy_relay_dial_signal(void *dial)
+{
+    (void)eventfd_write(((struct msy_relay_dial *)dial)->event_fd, 1); /* Cannot overflow. */
+}
+
+meshsync_status msy_relay_dial_poll(struct msy_relay_dial *dial, short events, uint64_t until_ms)
+{
+    struct pollfd fds[2] = {{dial->event_fd, POLLIN, 0}, {dial->stream.fd, events, 0}};
+    const uint64_t now_ms = msy_clock_mono_ms();
+    const uint64_t wait_ms = until_ms > now_ms ? until_ms - now_ms : 0;
+    if (atomic_load(&dial->cancelled)) {
+        return MESHSYNC_E_CANCELLED;
+    }
+    const int ready = poll(fds, events != 0 ? 2 : 1, wait_ms < INT32_MAX ? (int)wait_ms : -1);
+    if (ready < 0 && errno != EINTR) {
+        return MESHSYNC_E_RESOURCE;
+    }
+    if (ready < 0 && msy_interrupt_poll(NULL) != MESHSYNC_OK) {
+        return MESHSYNC_E_CANCELLED;
+    }
+    if (fds[0].revents != 0) {
+        eventfd_t count;
+        (void)eventfd_read(dial->event_fd, &count);
+    }
+    return fds[1].revents != 0 ? MESHSYNC_OK : ready == 0 ? MESHSYNC_E_TIMEOUT : MESHSYNC_E_BUSY;
+}
+
+/* Waits once, and moves bytes in both directions. */
+static meshsync_status dial_pump(struct msy_relay_dial *dial, uint64_t until_ms)
+{
+    struct msy_relay_stream *stream = &dial->stream;
+    const uint64_t silent_ms = dial->active_ms + MSY_MAILBOX_SILENT_MS_MAX;
+    meshsync_status status =
+        msy_relay_dial_poll(dial, msy_relay_queued(&stream->out) > 0 ? POLLIN | POLLOUT : POLLIN,
+                            until_ms < silent_ms ? until_ms : silent_ms);
+    if (status == MESHSYNC_E_TIMEOUT && silent_ms <= until_ms) {
+        dial->errno_value = ETIMEDOUT;
+        return MESHSYNC_E_UNREACHABLE;
+    }
+    if (status == MESHSYNC_OK) {
+        dial->active_ms = msy_clock_mono_ms();
+        /* If sending fails, reading does too, but only after the relay's last reply. */
+        (void)msy_relay_stream_send(stream, msy_bytes(NULL, 0));
+        status = msy_relay_stream_fill(stream);
+    }
+    return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_relay_dial_receive(struct msy_relay_dial *dial, uint64_t until_ms,
+                                       struct msy_mailbox_reply *reply)
+{
+    meshsync_bytes message;
+    meshsync_status status;
+    while ((status = msy_relay_stream_peek(&dial->stream, MSY_MAILBOX_MESSAGE_BYTES_MAX,
+                                           &message)) == MESHSYNC_E_BUSY) {
+        status = dial_pump(dial, until_ms == 0               ? UINT64_MAX
+                                 : atomic_load(&dial->woken) ? 0
+                                                             : until_ms);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    dial->stream.plain.at += message.len;
+    return msy_mailbox_reply_get(message, reply) ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+}
+
+static meshsync_status dial_connect(struct msy_relay_dial *dial, const struct sockaddr *to,
+                                    socklen_t to_len)
+{
+    const int one = 1;
+    msy_relay_stream_close(&dial->stream);
+    const int fd = socket(to->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    dial->errno_value = fd >= 0 && connect(fd, to, to_len) == 0 ? 0 : errno;
+    msy_inherit_register(fd);
+    dial->stream.fd = fd;
+    if (dial->errno_value == EINPROGRESS) {
+        const uint64_t until_ms = msy_clock_mono_ms() + MSY_LINK_CONNECT_MS_MAX;
+        socklen_t len = sizeof dial->errno_value;
+        meshsync_status status = MESHSYNC_E_BUSY;
+        while (status == MESHSYNC_E_BUSY) {
+            status = msy_relay_dial_poll(dial, POLLOUT, until_ms);
+        }
+        dial->errno_value = ETIMEDOUT;
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_E_UNREACHABLE : status;
+        }
+        (void)getsockopt(fd, SOL_SOCKET, SO_ERROR, &dial->errno_value, &len);
+    }
+    if (dial->errno_value != 0) {
+        return MESHSYNC_E_UNREACHABLE;
+    }
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one); /* Fails on Unix sockets. */
+    return MESHSYNC_OK;
+}
+
+static meshsync_status dial_by_name(struct msy_relay_dial *dial, const struct msy_address *address)
+{
+    struct msy_dns_result answer;
+    struct msy_lookup *lookup = msy_lookup_start(address, msy_relay_dial_signal, dial);
+    if (lookup == NULL) {
+        return MESHSYNC_E_RESOURCE;
+    }
+    const uint64_t until_ms = msy_clock_mono_ms() + MSY_LINK_DNS_MS_MAX;
+    while (!msy_lookup_done(lookup)) {
+        const meshsync_status waited = msy_relay_dial_poll(dial, 0, until_ms);
+        if (waited != MESHSYNC_E_BUSY) {
+            msy_lookup_abandon(lookup);
+            dial->lookup_result = EAI_AGAIN;
+            return waited;
+        }
+    }
+    msy_lookup_finish(lookup, &answer);
+    dial->lookup_result = answer.result;
+    meshsync_status status = MESHSYNC_E_UNREACHABLE;
+    const struct addrinfo *at = answer.found;
+    for (int i = 0; at != NULL && i < MSY_LINK_TARGETS_MAX && status == MESHSYNC_E_UNREACHABLE;
+         i++, at = at->ai_next) {
+        status = dial_connect(dial, at->ai_addr, at->ai_addrlen);
+    }
+    if (answer.found != NULL) {
+        freeaddrinfo(answer.found);
+    }
+    return status;
+}
+
+static meshsync_status dial_write(struct msy_relay_dial *dial, struct msy_noise *noise,
+                                  meshsync_bytes payload)
+{
+    struct msy_buf *out = &dial->stream.out.buf;
+    meshsync_status status = msy_buf_append_be16(out, 0);
+    const size_t start = out->len;
+    status = status == MESHSYNC_OK ? msy_noise_write(noise, payload, out) : status;
+    if (status == MESHSYNC_OK) {
+        msy_put_be16(out->data + start - 2, (uint16_t)(out->len - start));
+    }
+    return status;
+}
+
+/* Reads the relay's preamble and its handshake message. */
+static meshsync_status dial_read(struct msy_relay_dial *dial, struct msy_noise *noise,
+                                 struct msy_buf *payload)
+{
+    const uint64_t until_ms = dial->active_ms + (uint64_t)2 * MSY_HANDSHAKE_MS_MAX;
+    const size_t len = sizeof MSY_LINK_PREAMBLE - 1;
+    struct msy_relay_queue *raw = &dial->stream.raw;
+    meshsync_bytes record = {NULL, 0};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && msy_relay_queued(raw) < len) {
+        status = dial_pump(dial, until_ms);
+    }
+    if (status != MESHSYNC_OK || memcmp(raw->buf.data, MSY_LINK_PREAMBLE, len) != 0) {
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_PROTOCOL;
+    }
+    raw->at = len;
+    while (status == MESHSYNC_OK &&
+           (status = msy_relay_stream_record(&dial->stream, &record)) == MESHSYNC_E_BUSY) {
+        status = dial_pump(dial, until_ms);
+    }
+    return status == MESHSYNC_OK ? msy_noise_read(noise, record, payload) : status;
+}
+
+static meshsync_status dial_greet(struct msy_relay_dial *dial, struct msy_noise *noise,
+                                  struct msy_buf *payload)
+{
+    struct msy_greeting greeting;
+    uint8_t pinned[MSY_DH_BYTES];
+    meshsync_status status =
+        msy_buf_append(&dial->stream.out.buf, MSY_LINK_PREAMBLE, sizeof MSY_LINK_PREAMBLE - 1);
+    status = status == MESHSYNC_OK ? dial_write(dial, noise, msy_bytes(NULL, 0)) : status;
+    status = status == MESHSYNC_OK ? dial_read(dial, noise, payload) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!msy_identity_dh_public(dial->at.relay_key, pinned) ||
+        memcmp(pinned, noise->rs, sizeof pinned) != 0) {
+        return MESHSYNC_E_AUTH;
+    }
+    if (!msy_greeting_get(msy_buf_bytes(payload), &greeting)) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    if ((greeting.features & MSY_FEATURE_MAILBOX) == 0 || greeting.version_min > 1) {
+        return MESHSYNC_E_UNSUPPORTED;
+    }
+    greeting =
+        (struct msy_greeting){.version_min = 1, .version_max = 1, .features = MSY_FEATURE_MAILBOX};
+    memcpy(greeting.device, msy_identity_public(dial->identity), sizeof greeting.device);
+    msy_buf_reset(payload);
+    status = msy_greeting_put(payload, &greeting);
+    status = status == MESHSYNC_OK ? dial_write(dial, noise, msy_buf_bytes(payload)) : status;
+    if (status == MESHSYNC_OK) {
+        msy_noise_split(noise, &dial->stream.sending, &dial->stream.receiving);
+    }
+    return status;
+}
+
+static meshsync_status dial_handshake(struct msy_relay_dial *dial)
+{
+    struct msy_noise noise;
+    struct msy_buf payload;
+    uint8_t public_key[MSY_DH_BYTES];
+    uint8_t secret[MSY_DH_BYTES];
+    dial->active_ms = msy_clock_mono_ms();
+    msy_identity_dh(dial->identity, public_key, secret);
+    msy_noise_init(&noise, true, &(struct msy_noise_keys){secret, public_key},
+                   msy_key_name(MSY_LINK_PROLOGUE), msy_crypto_entropy());
+    msy_wipe(secret, sizeof secret);
+    msy_buf_init(&payload, dial->alloc, MSY_NOISE_MESSAGE_BYTES_MAX);
+    const meshsync_status status = dial_greet(dial, &noise, &payload);
+    msy_buf_fini(&payload);
+    msy_noise_fini(&noise);
+    return status;
+}
+
+meshsync_status msy_relay_dial_open(struct msy_relay_dial *dial)
+{
+    struct msy_address address;
+    dial->errno_value = dial->lookup_result = 0;
+    meshsync_status status = atomic_load(&dial->cancelled)
+                                 ? MESHSYNC_E_CANCELLED
+                                 : msy_address_parse(dial->at.address, &address, NULL);
+    if (status == MESHSYNC_OK) {
+        status = address.numeric ? dial_connect(dial, (const struct sockaddr *)&address.sockaddr,
+                                                address.sockaddr_len)
+                                 : dial_by_name(dial, &address);
+    }
+    status = status == MESHSYNC_OK ? dial_handshake(dial) : status;
+    if (status == MESHSYNC_E_TIMEOUT) {
+        dial->errno_value = ETIMEDOUT;
+        return MESHSYNC_E_UNREACHABLE;
+    }
+    return status;
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A device's end of a mailbox session: connecting, and blocking until a reply arrives. */
+#ifndef MSY_RELAY_DIAL_H
+#define MSY_RELAY_DIAL_H
+
+#include <stdatomic.h>
+
+#include "relay/stream.h"
+
+struct msy_relay_dial {
+    struct msy_alloc *alloc;
+    const struct msy_identity *identity;
+    struct msy_mailbox_address at;
+    struct msy_relay_stream stream;
+    int event_fd; /* Signalled after setting a flag below. */
+    _Atomic bool woken, cancelled;
+    uint64_t active_ms; /* When bytes last moved. */
+    int errno_value;    /* Why connecting failed, or 0. */
+    int lookup_result;  /* Why the DNS lookup failed, or 0. */
+};
+
+void msy_relay_dial_signal(void *dial);
+/* Waits for socket events, which may be 0, or a signal. Returns OK for an event, E_BUSY for a
+ * signal, E_TIMEOUT or E_CANCELLED. */
+meshsync_status msy_relay_dial_poll(struct msy_relay_dial *dial, short events, uint64_t until_ms);
+/* Connects and authenticates. The relay then sends a first reply unasked. */
+meshsync_status msy_relay_dial_open(struct msy_relay_dial *dial);
+/* Takes the next reply. Unless `until_ms` is 0, returns E_TIMEOUT at that time or on a wake. */
+meshsync_status msy_relay_dial_receive(struct msy_relay_dial *dial, uint64_t until_ms,
+                                       struct msy_mailbox_reply *reply);
+
+#endif
