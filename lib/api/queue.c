@@ -19,7 +19,7 @@ struct meshsync_queue {
     meshsync_space *space; /* NULL if the queue has only node events. */
     struct msy_exclusive exclusive;
     struct msy_feed_reader reader;
-    struct msy_mailbox *mailbox; /* Owned. */
+    struct msy_events *mailbox; /* Owned. */
 };
 
 static void queue_release(struct msy_owned *owned)
@@ -27,7 +27,7 @@ static void queue_release(struct msy_owned *owned)
     meshsync_queue *queue = (meshsync_queue *)(void *)owned;
     meshsync_node *node = queue->node;
     msy_handle_end(queue->handle, node->finishing);
-    msy_mailbox_close(queue->mailbox);
+    msy_events_close(queue->mailbox);
     if (queue->space != NULL) {
         msy_feed_fini(&queue->reader);
     }
@@ -50,10 +50,10 @@ static meshsync_status queue_open_mailbox(meshsync_queue *queue,
                                  full.prefix.len > 0 || full.from.len > 0 || full.control != 0)) {
         msy_check_warn(node, MSY_WARN_NO_SPACE);
     }
-    uint32_t flags = (queue->space != NULL ? MSY_MAILBOX_COMMITS : 0u) |
-                     (full.log != 0 ? MSY_MAILBOX_LOGS : 0u) |
-                     (node->read_only ? MSY_MAILBOX_POLLING : 0u);
-    return msy_mailbox_open(&node->notices, &node->alloc, flags, &queue->mailbox, error);
+    uint32_t flags = (queue->space != NULL ? MSY_EVENTS_COMMITS : 0u) |
+                     (full.log != 0 ? MSY_EVENTS_LOGS : 0u) |
+                     (node->read_only ? MSY_EVENTS_POLLING : 0u);
+    return msy_events_open(&node->notices, &node->alloc, flags, &queue->mailbox, error);
 }
 
 static meshsync_status queue_open(meshsync_node *node, meshsync_space *space,
@@ -81,11 +81,11 @@ static meshsync_status queue_open(meshsync_node *node, meshsync_space *space,
         status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     if (status != MESHSYNC_OK) {
-        msy_mailbox_close(queue->mailbox);
+        msy_events_close(queue->mailbox);
         msy_free(&node->alloc, queue, sizeof *queue);
         return status;
     }
-    msy_mailbox_wake(queue->mailbox); /* Events may already be pending. */
+    msy_events_wake(queue->mailbox); /* Events may already be pending. */
     msy_node_own(node, &queue->owned);
     *out = (meshsync_queue *)queue->handle;
     return MESHSYNC_OK;
@@ -168,16 +168,16 @@ static meshsync_status queue_take(meshsync_queue *queue, meshsync_event *event,
         if (attempt == 1) {
             /* Reset the file descriptor before the final check for events, not after it. If an
              * event arrives after that check, it makes the descriptor readable again. */
-            msy_mailbox_reset(queue->mailbox);
+            msy_events_reset(queue->mailbox);
         }
-        if (msy_mailbox_take(queue->mailbox, &notice)) {
+        if (msy_events_take(queue->mailbox, &notice)) {
             queue_event(queue, &notice, event);
             status = MESHSYNC_OK;
         } else if (queue->space != NULL && !atomic_load(&queue->space->erased)) {
             status = msy_feed_step(&queue->reader, queue->space, event, error);
         }
         if (status == MESHSYNC_OK && attempt == 1) {
-            msy_mailbox_wake(queue->mailbox); /* More events may be pending. */
+            msy_events_wake(queue->mailbox); /* More events may be pending. */
         }
     }
     return status;
@@ -267,7 +267,7 @@ meshsync_status meshsync_queue_wake(meshsync_queue *queue)
 {
     meshsync_status status = queue_enter(&queue, NULL);
     if (status == MESHSYNC_OK) {
-        msy_mailbox_interrupt(queue->mailbox);
+        msy_events_interrupt(queue->mailbox);
     }
     return status;
 }

@@ -39,7 +39,7 @@ static void hooks_completed(meshsync_space *space, const struct msy_content_root
     (void)root;
     struct msy_folders *folders = msy_folders_of(space->node);
     if (folders != NULL && !atomic_exchange(&folders->has_new_contents, true)) {
-        msy_mailbox_wake(folders->mailbox);
+        msy_events_wake(folders->mailbox);
     }
 }
 
@@ -48,7 +48,7 @@ static void hooks_rules_changed(meshsync_space *space)
     struct msy_folders *folders = msy_folders_of(space->node);
     if (folders != NULL) {
         atomic_store(&folders->has_new_rules, true);
-        msy_mailbox_wake(folders->mailbox);
+        msy_events_wake(folders->mailbox);
     }
 }
 

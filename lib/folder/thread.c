@@ -136,9 +136,9 @@ static void thread_wait(struct msy_folders *folders, uint64_t due_ms)
     (void)eventfd_read(folders->wake_fd, &count);
     const bool has_news = folders->polled[1].revents != 0;
     if (has_news) {
-        msy_mailbox_reset(folders->mailbox);
+        msy_events_reset(folders->mailbox);
     }
-    while (has_news && msy_mailbox_take(folders->mailbox, &notice)) {
+    while (has_news && msy_events_take(folders->mailbox, &notice)) {
         /* Only the wake-up matters. */
     }
     const bool has_new_contents = atomic_exchange(&folders->has_new_contents, false);
@@ -185,7 +185,7 @@ static void thread_free(struct msy_folders *folders)
     }
     msy_store_close(folders->store);
     if (folders->mailbox != NULL) {
-        msy_mailbox_close(folders->mailbox);
+        msy_events_close(folders->mailbox);
     }
     if (folders->wake_fd >= 0) {
         (void)close(folders->wake_fd);
@@ -208,8 +208,8 @@ static meshsync_status thread_new(meshsync_node *node, meshsync_error *error)
     meshsync_status status =
         folders->wake_fd < 0
             ? msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "cannot create a descriptor")
-            : msy_mailbox_open(&node->notices, &node->alloc, MSY_MAILBOX_COMMITS, &folders->mailbox,
-                               error);
+            : msy_events_open(&node->notices, &node->alloc, MSY_EVENTS_COMMITS, &folders->mailbox,
+                              error);
     if (status == MESHSYNC_OK) {
         status = msy_thread_start(&folders->thread, "meshsync-folder", false, thread_main, folders,
                                   error);

@@ -28,10 +28,10 @@ typedef meshsync_status (*msy_folders_job_fn)(struct msy_folders *folders, void 
 struct msy_folders {
     meshsync_node *node;
     pthread_t thread;
-    struct msy_mailbox *mailbox; /* Readable after commits and when contents arrive. */
-    int wake_fd;                 /* Readable when a caller waits. */
-    _Atomic bool is_stopping;    /* Work is cancelled, but jobs are still answered. */
-    _Atomic bool must_load;      /* Loading the stored folders has failed. */
+    struct msy_events *mailbox; /* Readable after commits and when contents arrive. */
+    int wake_fd;                /* Readable when a caller waits. */
+    _Atomic bool is_stopping;   /* Work is cancelled, but jobs are still answered. */
+    _Atomic bool must_load;     /* Loading the stored folders has failed. */
     _Atomic bool must_exit, has_new_contents, has_new_rules;
     struct msy_store *store; /* Set by the thread before the first folder appears. */
     uint32_t last_number;

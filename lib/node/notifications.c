@@ -42,19 +42,19 @@ static int mailbox_descriptor(bool polling)
     return fd;
 }
 
-meshsync_status msy_mailbox_open(struct msy_notices *notices, struct msy_alloc *alloc,
-                                 uint32_t flags, struct msy_mailbox **out, meshsync_error *error)
+meshsync_status msy_events_open(struct msy_notices *notices, struct msy_alloc *alloc,
+                                uint32_t flags, struct msy_events **out, meshsync_error *error)
 {
-    struct msy_mailbox *mailbox = (struct msy_mailbox *)msy_new(alloc, sizeof *mailbox);
+    struct msy_events *mailbox = (struct msy_events *)msy_new(alloc, sizeof *mailbox);
     if (mailbox == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     mailbox->notices = notices;
     mailbox->alloc = alloc;
     mailbox->last = &mailbox->first;
-    mailbox->commits = (flags & MSY_MAILBOX_COMMITS) != 0;
-    mailbox->logs = (flags & MSY_MAILBOX_LOGS) != 0;
-    mailbox->polling = (flags & MSY_MAILBOX_POLLING) != 0;
+    mailbox->commits = (flags & MSY_EVENTS_COMMITS) != 0;
+    mailbox->logs = (flags & MSY_EVENTS_LOGS) != 0;
+    mailbox->polling = (flags & MSY_EVENTS_POLLING) != 0;
     mailbox->fd = mailbox_descriptor(mailbox->polling);
     if (mailbox->fd < 0) {
         int code = errno;
@@ -73,7 +73,7 @@ meshsync_status msy_mailbox_open(struct msy_notices *notices, struct msy_alloc *
     return MESHSYNC_OK;
 }
 
-static void mailbox_free_mail(const struct msy_mailbox *mailbox, struct msy_mail *mail)
+static void mailbox_free_mail(const struct msy_events *mailbox, struct msy_mail *mail)
 {
     if (mail != NULL) {
         msy_free(mailbox->alloc, mail, mail->size);
@@ -82,14 +82,14 @@ static void mailbox_free_mail(const struct msy_mailbox *mailbox, struct msy_mail
 
 /* Frees the mailbox if it is closed and no commit result is still expected. The caller must hold
  * the lock. */
-static void mailbox_free_if_unused(struct msy_mailbox *mailbox)
+static void mailbox_free_if_unused(struct msy_events *mailbox)
 {
     if (mailbox->closed && mailbox->outstanding == 0) {
         msy_free(mailbox->alloc, mailbox, sizeof *mailbox);
     }
 }
 
-void msy_mailbox_close(struct msy_mailbox *mailbox)
+void msy_events_close(struct msy_events *mailbox)
 {
     struct msy_notices *notices = mailbox->notices;
     (void)pthread_mutex_lock(&notices->lock);
@@ -111,7 +111,7 @@ void msy_mailbox_close(struct msy_mailbox *mailbox)
 
 /* ---- The descriptor ---- */
 
-void msy_mailbox_wake(const struct msy_mailbox *mailbox)
+void msy_events_wake(const struct msy_events *mailbox)
 {
     const uint64_t one = 1;
     if (!mailbox->polling) {
@@ -121,26 +121,26 @@ void msy_mailbox_wake(const struct msy_mailbox *mailbox)
     }
 }
 
-void msy_mailbox_reset(const struct msy_mailbox *mailbox)
+void msy_events_reset(const struct msy_events *mailbox)
 {
     uint64_t count = 0;
     ssize_t got = read(mailbox->fd, &count, sizeof count);
     (void)got; /* The read fails only if the descriptor was already reset. */
 }
 
-void msy_mailbox_interrupt(struct msy_mailbox *mailbox)
+void msy_events_interrupt(struct msy_events *mailbox)
 {
     struct msy_notices *notices = mailbox->notices;
     (void)pthread_mutex_lock(&notices->lock);
     mailbox->woken = true;
-    msy_mailbox_wake(mailbox);
+    msy_events_wake(mailbox);
     (void)pthread_mutex_unlock(&notices->lock);
 }
 
 /* ---- Notifications ---- */
 
 /* Allocates a mailbox entry with space for a message of message_len bytes. */
-static struct msy_mail *mail_new(struct msy_mailbox *mailbox, const struct msy_notice *notice,
+static struct msy_mail *mail_new(struct msy_events *mailbox, const struct msy_notice *notice,
                                  size_t message_len)
 {
     size_t size = sizeof(struct msy_mail) + message_len + 1;
@@ -165,18 +165,18 @@ static void mail_set_message(struct msy_mail *mail, const char *message)
     }
 }
 
-static bool mailbox_full(const struct msy_mailbox *mailbox)
+static bool mailbox_full(const struct msy_events *mailbox)
 {
     return mailbox->count + mailbox->outstanding >= MESHSYNC_QUEUE_EVENTS_MAX;
 }
 
-static void mailbox_add(struct msy_mailbox *mailbox, struct msy_mail *mail)
+static void mailbox_add(struct msy_events *mailbox, struct msy_mail *mail)
 {
     mail->next = NULL;
     *mailbox->last = mail;
     mailbox->last = &mail->next;
     mailbox->count += 1;
-    msy_mailbox_wake(mailbox);
+    msy_events_wake(mailbox);
 }
 
 void msy_notices_post(struct msy_notices *notices, const struct msy_notice *notice)
@@ -185,7 +185,7 @@ void msy_notices_post(struct msy_notices *notices, const struct msy_notice *noti
     struct msy_notice now = *notice;
     now.unix_ms = msy_clock_unix_of(notices->clock);
     (void)pthread_mutex_lock(&notices->lock);
-    for (struct msy_mailbox *at = notices->first; at != NULL; at = at->next) {
+    for (struct msy_events *at = notices->first; at != NULL; at = at->next) {
         if (notice->type == MESHSYNC_EVENT_LOG && !at->logs) {
             continue;
         }
@@ -198,7 +198,7 @@ void msy_notices_post(struct msy_notices *notices, const struct msy_notice *noti
             mailbox_add(at, mail);
         } else {
             at->overflow = true;
-            msy_mailbox_wake(at);
+            msy_events_wake(at);
         }
     }
     (void)pthread_mutex_unlock(&notices->lock);
@@ -207,16 +207,16 @@ void msy_notices_post(struct msy_notices *notices, const struct msy_notice *noti
 void msy_notices_committed(struct msy_notices *notices)
 {
     (void)pthread_mutex_lock(&notices->lock);
-    for (struct msy_mailbox *at = notices->first; at != NULL; at = at->next) {
+    for (struct msy_events *at = notices->first; at != NULL; at = at->next) {
         if (at->commits) {
-            msy_mailbox_wake(at);
+            msy_events_wake(at);
         }
     }
     (void)pthread_mutex_unlock(&notices->lock);
 }
 
 /* Fills in a notification about the mailbox itself (WOKEN or OVERFLOW). */
-static void mailbox_self_notice(const struct msy_mailbox *mailbox, struct msy_notice *notice,
+static void mailbox_self_notice(const struct msy_events *mailbox, struct msy_notice *notice,
                                 meshsync_event_type type)
 {
     memset(notice, 0, sizeof *notice);
@@ -224,7 +224,7 @@ static void mailbox_self_notice(const struct msy_mailbox *mailbox, struct msy_no
     notice->unix_ms = msy_clock_unix_of(mailbox->notices->clock);
 }
 
-bool msy_mailbox_take(struct msy_mailbox *mailbox, struct msy_notice *notice)
+bool msy_events_take(struct msy_events *mailbox, struct msy_notice *notice)
 {
     struct msy_notices *notices = mailbox->notices;
     bool got = true;
@@ -253,7 +253,7 @@ bool msy_mailbox_take(struct msy_mailbox *mailbox, struct msy_notice *notice)
 
 /* ---- Results of commits ---- */
 
-meshsync_status msy_mail_reserve(struct msy_mailbox *mailbox, meshsync_event_type type,
+meshsync_status msy_mail_reserve(struct msy_events *mailbox, meshsync_event_type type,
                                  uint64_t number, uint32_t space, struct msy_mail **out,
                                  meshsync_error *error)
 {
@@ -275,7 +275,7 @@ meshsync_status msy_mail_reserve(struct msy_mailbox *mailbox, meshsync_event_typ
 void msy_mail_deliver(struct msy_mail *mail, meshsync_status status, const meshsync_token *token,
                       const char *message)
 {
-    struct msy_mailbox *mailbox = mail->mailbox;
+    struct msy_events *mailbox = mail->mailbox;
     struct msy_notices *notices = mailbox->notices;
     struct msy_notice *notice = &mail->notice;
     (void)pthread_mutex_lock(&notices->lock);
@@ -298,7 +298,7 @@ void msy_mail_deliver(struct msy_mail *mail, meshsync_status status, const meshs
 
 void msy_mail_cancel(struct msy_mail *mail)
 {
-    struct msy_mailbox *mailbox = mail->mailbox;
+    struct msy_events *mailbox = mail->mailbox;
     struct msy_notices *notices = mailbox->notices;
     (void)pthread_mutex_lock(&notices->lock);
     mailbox->outstanding -= 1;

@@ -38,7 +38,7 @@ struct msy_notice {
 /* A mailbox entry: a notification followed by the text of its message. */
 struct msy_mail {
     struct msy_mail *next;
-    struct msy_mailbox
+    struct msy_events
         *mailbox; /* Borrowed. The mailbox is not freed while any of its entries is reserved for a
                      commit result. */
     size_t size;
@@ -46,13 +46,13 @@ struct msy_mail {
     char message[];
 };
 
-struct msy_mailbox {
-    struct msy_mailbox *next, **link; /* msy_notices.lock guards these links and all other members
+struct msy_events {
+    struct msy_events *next, **link; /* msy_notices.lock guards these links and all other members
                                          except fd. */
-    struct msy_notices *notices;      /* Borrowed. */
+    struct msy_notices *notices;     /* Borrowed. */
     struct msy_alloc *alloc;
     struct msy_mail *first, **last; /* Owned. */
-    struct msy_mail *taken;         /* Owned. The entry that msy_mailbox_take() returned last, kept
+    struct msy_mail *taken;         /* Owned. The entry that msy_events_take() returned last, kept
                                        because the caller may still be using its message. */
     uint32_t count;                 /* Number of queued notifications. */
     uint32_t outstanding;           /* Number of entries reserved for results that have not arrived
@@ -72,41 +72,41 @@ struct msy_clock;
 struct msy_notices {
     const struct msy_clock *clock; /* Borrowed. NULL selects the system clock. */
     pthread_mutex_t lock;          /* Guards the mailboxes. */
-    struct msy_mailbox *first;
+    struct msy_events *first;
 };
 
-enum msy_mailbox_flags {
-    MSY_MAILBOX_COMMITS = 1, /* Make the descriptor readable after commits, too. */
-    MSY_MAILBOX_LOGS = 2,    /* Receive log messages, too. */
-    MSY_MAILBOX_POLLING = 4 /* A timer makes the descriptor readable. Used by read-only nodes, which
+enum msy_events_flags {
+    MSY_EVENTS_COMMITS = 1, /* Make the descriptor readable after commits, too. */
+    MSY_EVENTS_LOGS = 2,    /* Receive log messages, too. */
+    MSY_EVENTS_POLLING = 4  /* A timer makes the descriptor readable. Used by read-only nodes, which
                                are not signalled on commits. */
 };
 
 meshsync_status msy_notices_init(struct msy_notices *notices);
 void msy_notices_fini(struct msy_notices *notices);
-/* Opens a mailbox. flags is a bit mask of msy_mailbox_flags. */
-meshsync_status msy_mailbox_open(struct msy_notices *notices, struct msy_alloc *alloc,
-                                 uint32_t flags, struct msy_mailbox **out, meshsync_error *error);
-void msy_mailbox_close(struct msy_mailbox *mailbox);
+/* Opens a mailbox. flags is a bit mask of msy_events_flags. */
+meshsync_status msy_events_open(struct msy_notices *notices, struct msy_alloc *alloc,
+                                uint32_t flags, struct msy_events **out, meshsync_error *error);
+void msy_events_close(struct msy_events *mailbox);
 /* Puts a copy of the notification into every mailbox that accepts its type. */
 void msy_notices_post(struct msy_notices *notices, const struct msy_notice *notice);
-/* Wakes the mailboxes that were opened with MSY_MAILBOX_COMMITS. */
+/* Wakes the mailboxes that were opened with MSY_EVENTS_COMMITS. */
 void msy_notices_committed(struct msy_notices *notices);
 /* Takes the oldest notification, or returns false if there is none. If notifications were dropped,
  * returns OVERFLOW after the queued notifications. The notification's message is valid until the
  * next call. */
-bool msy_mailbox_take(struct msy_mailbox *mailbox, struct msy_notice *notice);
-/* msy_mailbox_wake() makes the descriptor readable, and msy_mailbox_reset() makes it not
+bool msy_events_take(struct msy_events *mailbox, struct msy_notice *notice);
+/* msy_events_wake() makes the descriptor readable, and msy_events_reset() makes it not
  * readable. */
-void msy_mailbox_wake(const struct msy_mailbox *mailbox);
-void msy_mailbox_reset(const struct msy_mailbox *mailbox);
-/* Makes the next msy_mailbox_take() return WOKEN. */
-void msy_mailbox_interrupt(struct msy_mailbox *mailbox);
+void msy_events_wake(const struct msy_events *mailbox);
+void msy_events_reset(const struct msy_events *mailbox);
+/* Makes the next msy_events_take() return WOKEN. */
+void msy_events_interrupt(struct msy_events *mailbox);
 
 /* Reserves a mailbox entry for a commit's result before the commit begins, so that the result is
  * never dropped. The caller must later call either msy_mail_deliver() or msy_mail_cancel(), even if
  * the mailbox has been closed. Returns E_BUSY if the mailbox is full. */
-meshsync_status msy_mail_reserve(struct msy_mailbox *mailbox, meshsync_event_type type,
+meshsync_status msy_mail_reserve(struct msy_events *mailbox, meshsync_event_type type,
                                  uint64_t number, uint32_t space, struct msy_mail **out,
                                  meshsync_error *error);
 void msy_mail_deliver(struct msy_mail *mail, meshsync_status status, const meshsync_token *token,

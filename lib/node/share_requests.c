@@ -413,11 +413,11 @@ static meshsync_status call_notice(struct call *call)
     struct msy_share_session *session = call->session;
     struct msy_notice notice;
     if (session->mailbox == NULL) {
-        const meshsync_status status = msy_mailbox_open(&call->node->notices, &call->node->alloc, 0,
-                                                        &session->mailbox, &call->error);
+        const meshsync_status status = msy_events_open(&call->node->notices, &call->node->alloc, 0,
+                                                       &session->mailbox, &call->error);
         return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
     }
-    if (!msy_mailbox_take(session->mailbox, &notice)) {
+    if (!msy_events_take(session->mailbox, &notice)) {
         return MESHSYNC_E_END;
     }
     call->reply.a = notice.message != NULL ? 1 : 0;
@@ -495,7 +495,7 @@ void msy_share_session_init(struct msy_share_session *session, meshsync_node *no
 void msy_share_session_fini(struct msy_share_session *session)
 {
     if (session->mailbox != NULL) {
-        msy_mailbox_close(session->mailbox);
+        msy_events_close(session->mailbox);
     }
     msy_share_link_close(&session->link);
 }

@@ -9,10 +9,10 @@
 struct msy_share_session {
     struct msy_share_link link; /* Must be the first member. */
     meshsync_node *node;
-    const uint8_t *store;        /* The id from msy_share_store_id(). Borrowed. */
-    struct msy_mailbox *mailbox; /* Owned. NULL until the client asks for notifications. */
-    int folder_fd;               /* The node's folder. Borrowed. */
-    bool greeted;                /* True once the handshake has succeeded. */
+    const uint8_t *store;       /* The id from msy_share_store_id(). Borrowed. */
+    struct msy_events *mailbox; /* Owned. NULL until the client asks for notifications. */
+    int folder_fd;              /* The node's folder. Borrowed. */
+    bool greeted;               /* True once the handshake has succeeded. */
 };
 
 /* The caller must then set the folder, and the link's socket and wait function. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Connects to a relay, and performs the initiator's side of the handshake. The device reveals its
- * key only after the relay has proved the pinned one. */
+/* Connects to a relay, and performs the initiator's side of the handshake. The device names its
+ * mailbox only after the relay has proved the pinned key. */
 #include "relay/dial.h"
 
 #include <errno.h>
@@ -13,6 +13,7 @@
 #include "base/interrupt.h"
 #include "net/dns.h"
 #include "net/link_socket.h"
+#include "secure/succession.h"
 #include "system/clock.h"
 #include "wire/link_preamble.h"
 #include "wire/message.h"
@@ -184,11 +185,26 @@ static meshsync_status dial_read(struct msy_relay_dial *dial, struct msy_noise *
     return status == MESHSYNC_OK ? msy_noise_read(noise, record, payload) : status;
 }
 
+/* The relay speaks first. If it has rotated its key, that reply proves the earlier ones. */
+static meshsync_status dial_check_key(struct msy_relay_dial *dial, const uint8_t *key)
+{
+    struct msy_mailbox_reply first;
+    const meshsync_status status = msy_relay_dial_receive(dial, 0, &first);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!msy_succession_proves(first.data, key, dial->at.relay_key)) {
+        return MESHSYNC_E_AUTH;
+    }
+    return first.status == MESHSYNC_OK || first.status == MESHSYNC_E_NOT_FOUND ? first.status
+                                                                               : MESHSYNC_E_IO;
+}
+
 static meshsync_status dial_greet(struct msy_relay_dial *dial, struct msy_noise *noise,
                                   struct msy_buf *payload)
 {
     struct msy_greeting greeting;
-    uint8_t pinned[MSY_DH_BYTES];
+    uint8_t key[MSY_DH_BYTES];
     meshsync_status status =
         msy_buf_append(&dial->stream.out.buf, MSY_LINK_PREAMBLE, sizeof MSY_LINK_PREAMBLE - 1);
     status = status == MESHSYNC_OK ? dial_write(dial, noise, msy_bytes(NULL, 0)) : status;
@@ -196,13 +212,11 @@ static meshsync_status dial_greet(struct msy_relay_dial *dial, struct msy_noise 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (!msy_identity_dh_public(dial->at.relay_key, pinned) ||
-        memcmp(pinned, noise->rs, sizeof pinned) != 0) {
-        return MESHSYNC_E_AUTH;
-    }
-    if (!msy_greeting_get(msy_buf_bytes(payload), &greeting)) {
+    if (!msy_greeting_get(msy_buf_bytes(payload), &greeting) ||
+        !msy_identity_dh_public(greeting.device, key) || memcmp(key, noise->rs, sizeof key) != 0) {
         return MESHSYNC_E_PROTOCOL;
     }
+    memcpy(key, greeting.device, sizeof key);
     if ((greeting.features & MSY_FEATURE_MAILBOX) == 0 || greeting.version_min > 1) {
         return MESHSYNC_E_UNSUPPORTED;
     }
@@ -214,6 +228,7 @@ static meshsync_status dial_greet(struct msy_relay_dial *dial, struct msy_noise 
     status = status == MESHSYNC_OK ? dial_write(dial, noise, msy_buf_bytes(payload)) : status;
     if (status == MESHSYNC_OK) {
         msy_noise_split(noise, &dial->stream.sending, &dial->stream.receiving);
+        status = dial_check_key(dial, key);
     }
     return status;
 }

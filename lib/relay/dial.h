@@ -23,7 +23,7 @@ void msy_relay_dial_signal(void *dial);
 /* Waits for socket events, which may be 0, or a signal. Returns OK for an event, E_BUSY for a
  * signal, E_TIMEOUT or E_CANCELLED. */
 meshsync_status msy_relay_dial_poll(struct msy_relay_dial *dial, short events, uint64_t until_ms);
-/* Connects and authenticates. The relay then sends a first reply unasked. */
+/* Connects, and authenticates the relay. */
 meshsync_status msy_relay_dial_open(struct msy_relay_dial *dial);
 /* Takes the next reply. Unless `until_ms` is 0, returns E_TIMEOUT at that time or on a wake. */
 meshsync_status msy_relay_dial_receive(struct msy_relay_dial *dial, uint64_t until_ms,

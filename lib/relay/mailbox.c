@@ -1,289 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The mailbox client. Requests are pipelined and answered in order. Each may be repeated, so after
- * a lost connection the client sends the unanswered ones again. */
+/* The operations of a mailbox client. */
 #include "relay/mailbox.h"
 
 #include <errno.h>
-#include <netdb.h>
 #include <sys/eventfd.h>
 
 #include "base/close_on_fork.h"
 #include "base/error.h"
-#include "relay/dial.h"
+#include "relay/pipeline.h"
 #include "system/clock.h"
 
-/* First pause between attempts to reach a relay. It doubles after each attempt. */
-#define MSY_MAILBOX_RETRY_MS_MIN 50u
-/* Longest pause between attempts to reach a relay. */
-#define MSY_MAILBOX_RETRY_MS_MAX 10000u
-/* How long a device tries to resume the transfer of a large envelope. A relay can restart in it. */
-#define MSY_MAILBOX_RESUME_MS_MAX 60000u
-
-enum {
-    MAILBOX_WINDOW = MSY_MAILBOX_WINDOW_BYTES / MSY_MAILBOX_PIECE_BYTES_MAX,
-    MAILBOX_GET_NAMES = 512, /* Names whose blobs do not fit in the reply are sent again. */
-    MAILBOX_TRIES = 3
-};
-
-struct mailbox_pending {
-    uint32_t op;
-    struct msy_mailbox_fields fields;
-    struct msy_buf message;
-};
-
-struct msy_mailbox {
-    struct msy_relay_dial dial;
-    struct msy_mailbox_state state;
-    struct mailbox_pending pending[MAILBOX_WINDOW]; /* A ring of the unanswered requests. */
-    uint64_t answered, asked;
-    struct msy_mailbox_reply reply; /* The last one. */
-    bool is_broken;                 /* True if a request could not be sent on this connection. */
-    uint64_t retry_ms, retry_at_ms, connected_ms;
-    uint64_t seen_version; /* At the last return from a wait, or UINT64_MAX. */
-
-    struct msy_buf page_bytes;
-    struct msy_mailbox_page page;
-    struct msy_mailbox_position page_after;
-    bool has_page; /* True if a wait has fetched a page that was not read yet. */
-    struct msy_buf block;
-    struct msy_mailbox_fields block_of; /* The request that `block` answers. */
-
-    struct msy_buf piece, blobs; /* Not yet sent. */
-    struct msy_mailbox_fields upload;
-    meshsync_status upload_failed, blobs_failed;
-};
-
-static uint64_t mailbox_random(void)
-{
-    uint64_t number = 0;
-    const struct msy_entropy entropy = msy_crypto_entropy();
-    entropy.fill(entropy.user, (uint8_t *)&number, sizeof number);
-    return number;
-}
-
-static uint64_t mailbox_min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-/* Returns the text for a status that a relay may report, or NULL. */
-static const char *mailbox_refusal(meshsync_status status)
-{
-    switch (status) {
-    case MESHSYNC_E_NOT_FOUND: return "has no such mailbox: ask its operator for a new ticket";
-    case MESHSYNC_E_EXISTS: return "uses this mailbox for another space: create another mailbox";
-    case MESHSYNC_E_REFUSED:
-        return "does not allow this device to do that yet: an administrator must connect to it";
-    case MESHSYNC_E_STORE_FULL: return "has a full mailbox: ask its operator to raise the quota";
-    case MESHSYNC_E_DISK_FULL: return "has a full disk: tell its operator";
-    case MESHSYNC_E_STORE_CORRUPT: return "has damaged data: tell its operator";
-    case MESHSYNC_E_IO: return "cannot use its storage: tell its operator";
-    case MESHSYNC_E_UNSUPPORTED: return "runs a release without this function: upgrade it";
-    case MESHSYNC_E_FORGOTTEN: return "has dropped the envelope";
-    case MESHSYNC_E_CONFLICT: return "has a mailbox that changed meanwhile: try again";
-    case MESHSYNC_E_LIMIT: return "has a full allow list: an administrator must connect to it";
-    case MESHSYNC_E_INVALID: return "rejects the request as invalid";
-    default: return NULL;
-    }
-}
-
-static meshsync_status mailbox_explain(const struct msy_mailbox *client, meshsync_status status,
-                                       meshsync_error *error)
-{
-    const struct msy_relay_dial *dial = &client->dial;
-    const char *text = mailbox_refusal(status);
-    if (status == MESHSYNC_OK) {
-        return status;
-    }
-    if (status == MESHSYNC_E_UNREACHABLE && dial->lookup_result != 0) {
-        return msy_fail(error, status, "cannot look up the relay %.100s: %s", dial->at.address,
-                        gai_strerror(dial->lookup_result));
-    }
-    if (status == MESHSYNC_E_UNREACHABLE) {
-        return msy_fail_errno(error, status,
-                              dial->errno_value != 0 ? dial->errno_value : ECONNRESET,
-                              "cannot reach the relay at %.100s", dial->at.address);
-    }
-    if (status == MESHSYNC_E_AUTH) {
-        text = "has another key than its ticket names: if it was replaced, get a new ticket";
-    } else if (status == MESHSYNC_E_PROTOCOL) {
-        text = "sent an invalid reply: check the address";
-    }
-    return text != NULL ? msy_fail(error, status, "the relay at %.100s %s", dial->at.address, text)
-                        : msy_fail(error, status, "%s", meshsync_strerror(status));
-}
-
-/* ---- The pipeline ---- */
-
-static struct mailbox_pending *mailbox_slot(struct msy_mailbox *client, uint64_t number)
-{
-    return &client->pending[number % MAILBOX_WINDOW];
-}
-
-/* Retires the oldest request. The failure of an upload is kept for a later call. */
-static void mailbox_retire(struct msy_mailbox *client, meshsync_status status)
-{
-    const struct mailbox_pending *oldest = mailbox_slot(client, client->answered++);
-    if (oldest->op == MSY_PUT_PIECE && oldest->fields.at.mark == client->upload.at.mark &&
-        client->upload_failed == MESHSYNC_OK) {
-        client->upload_failed = status;
-    } else if (oldest->op == MSY_PUT_BLOBS && client->blobs_failed == MESHSYNC_OK) {
-        client->blobs_failed = status;
-    }
-}
-
-static meshsync_status mailbox_give_up(struct msy_mailbox *client, meshsync_status status)
-{
-    msy_mailbox_disconnect(client);
-    while (client->answered < client->asked) {
-        mailbox_retire(client, status);
-    }
-    return status;
-}
-
-static meshsync_status mailbox_take(struct msy_mailbox *client, uint64_t until_ms)
-{
-    struct msy_mailbox_reply *reply = &client->reply;
-    const meshsync_status status = msy_relay_dial_receive(&client->dial, until_ms, reply);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    /* A relay must not be able to pass for a local failure, such as a closing node. */
-    if (reply->status != MESHSYNC_OK && mailbox_refusal(reply->status) == NULL) {
-        reply->status = MESHSYNC_E_IO;
-    }
-    if (reply->state.version != 0) {
-        client->state = reply->state;
-    }
-    return MESHSYNC_OK;
-}
-
-static meshsync_status mailbox_transmit(struct msy_mailbox *client, const struct msy_buf *message)
-{
-    if (client->state.role == MSY_MAILBOX_GUEST && message->len > MSY_MAILBOX_GUEST_BYTES_MAX) {
-        return MESHSYNC_E_REFUSED;
-    }
-    client->dial.active_ms = msy_clock_mono_ms();
-    return msy_relay_stream_send(&client->dial.stream, msy_buf_bytes(message));
-}
-
-static meshsync_status mailbox_connect(struct msy_mailbox *client)
-{
-    const struct msy_mailbox_request request = {.op = MSY_LIST_STATE, .id = client->dial.at.id};
-    struct msy_buf message;
-    msy_buf_init(&message, client->dial.alloc, MSY_MAILBOX_GUEST_BYTES_MAX);
-    meshsync_status status = msy_mailbox_request_put(&message, &request);
-    status = status == MESHSYNC_OK ? msy_relay_dial_open(&client->dial) : status;
-    status = status == MESHSYNC_OK ? mailbox_take(client, 0) : status;
-    status = status == MESHSYNC_OK ? client->reply.status : status;
-    status = status == MESHSYNC_OK ? mailbox_transmit(client, &message) : status;
-    status = status == MESHSYNC_OK ? mailbox_take(client, 0) : status;
-    status = status == MESHSYNC_OK ? client->reply.status : status;
-    msy_buf_fini(&message);
-    for (uint64_t i = client->answered; i < client->asked && status == MESHSYNC_OK; i++) {
-        status = mailbox_transmit(client, &mailbox_slot(client, i)->message);
-    }
-    client->seen_version = UINT64_MAX;
-    client->connected_ms = msy_clock_mono_ms();
-    client->retry_at_ms =
-        client->connected_ms + client->retry_ms - mailbox_random() % (client->retry_ms / 2);
-    client->retry_ms = mailbox_min(2 * client->retry_ms, MSY_MAILBOX_RETRY_MS_MAX);
-    return status;
-}
-
-/* Waits for the reply to the oldest request, and returns a failure of the connection. */
-static meshsync_status mailbox_receive(struct msy_mailbox *client)
-{
-    const struct mailbox_pending *oldest = mailbox_slot(client, client->answered);
-    const bool resumes =
-        (oldest->op == MSY_PUT_PIECE || oldest->op == MSY_READ_RANGE) && oldest->fields.number > 0;
-    uint64_t until_ms = 0;
-    meshsync_status status = MESHSYNC_OK;
-    if (client->is_broken) {
-        msy_mailbox_disconnect(client);
-    }
-    for (int tries = 1; status == MESHSYNC_OK || status == MESHSYNC_E_TIMEOUT; tries++) {
-        status = msy_mailbox_connected(client) ? MESHSYNC_OK : mailbox_connect(client);
-        const bool is_down =
-            status != MESHSYNC_OK && (client->dial.errno_value | client->dial.lookup_result) != 0;
-        status = status == MESHSYNC_OK ? mailbox_take(client, 0) : status;
-        if (status == MESHSYNC_OK) {
-            mailbox_retire(client, client->reply.status);
-            return status;
-        }
-        const uint64_t now_ms = msy_clock_mono_ms();
-        until_ms = tries == 1 ? now_ms + MSY_MAILBOX_RESUME_MS_MAX : until_ms;
-        if (status != MESHSYNC_E_UNREACHABLE ||
-            (resumes ? now_ms >= until_ms : is_down || tries == MAILBOX_TRIES)) {
-            break;
-        }
-        msy_mailbox_disconnect(client);
-        status = resumes && tries > 1 ? MESHSYNC_E_BUSY : MESHSYNC_OK;
-        while (status == MESHSYNC_E_BUSY) {
-            status = msy_relay_dial_poll(&client->dial, 0, client->retry_at_ms);
-        }
-    }
-    return mailbox_give_up(client, status);
-}
-
-/* Queues a request. The last reply stays valid unless the window is full. */
-static meshsync_status mailbox_send(struct msy_mailbox *client, uint32_t op,
-                                    const struct msy_mailbox_fields *fields, meshsync_bytes data)
-{
-    struct msy_mailbox_request request = {.op = op, .id = client->dial.at.id, .data = data};
-    request.fields = fields != NULL ? *fields : request.fields;
-    meshsync_status status = atomic_load(&client->dial.cancelled) ? MESHSYNC_E_CANCELLED
-                             : client->asked - client->answered == MAILBOX_WINDOW
-                                 ? mailbox_receive(client)
-                                 : MESHSYNC_OK;
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    struct mailbox_pending *slot = mailbox_slot(client, client->asked);
-    slot->op = op;
-    slot->fields = request.fields;
-    msy_buf_reset(&slot->message);
-    status = msy_mailbox_request_put(&slot->message, &request);
-    if (status == MESHSYNC_OK) {
-        client->asked += 1;
-        client->has_page = false;
-        client->is_broken = client->is_broken || !msy_mailbox_connected(client) ||
-                            mailbox_transmit(client, &slot->message) != MESHSYNC_OK;
-    }
-    return status;
-}
-
-/* Waits for all replies, and returns the status of the last. */
-static meshsync_status mailbox_drain(struct msy_mailbox *client)
-{
-    meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && client->answered < client->asked) {
-        status = mailbox_receive(client);
-    }
-    return status == MESHSYNC_OK ? client->reply.status : status;
-}
-
-static meshsync_status mailbox_call(struct msy_mailbox *client, uint32_t op,
-                                    const struct msy_mailbox_fields *fields, meshsync_bytes data,
-                                    meshsync_error *error)
-{
-    const meshsync_status status = mailbox_send(client, op, fields, data);
-    return mailbox_explain(client, status == MESHSYNC_OK ? mailbox_drain(client) : status, error);
-}
-
-static meshsync_status mailbox_invalid(struct msy_mailbox *client, meshsync_error *error)
-{
-    return mailbox_explain(client, mailbox_give_up(client, MESHSYNC_E_PROTOCOL), error);
-}
-
-/* True if this request is unanswered, and has the given place in the pipeline. */
-static bool mailbox_is_pending(struct msy_mailbox *client, uint64_t number, uint32_t op,
-                               const struct msy_mailbox_fields *fields)
-{
-    const struct mailbox_pending *slot = mailbox_slot(client, number);
-    return number >= client->answered && number < client->asked && slot->op == op &&
-           memcmp(&slot->fields, fields, sizeof *fields) == 0;
-}
+enum { MAILBOX_GET_NAMES = 512 }; /* Names whose blobs do not fit in the reply are sent again. */
 
 /* ---- The client ---- */
 
@@ -310,7 +37,7 @@ meshsync_status msy_mailbox_new(struct msy_alloc *alloc, const struct msy_identi
     msy_relay_stream_init(&made->dial.stream, alloc);
     msy_buf_init(&made->piece, alloc, MSY_MAILBOX_MESSAGE_BYTES_MAX);
     made->page_bytes = made->block = made->blobs = made->piece;
-    for (int i = 0; i < MAILBOX_WINDOW; i++) {
+    for (int i = 0; i < MSY_PIPELINE_WINDOW; i++) {
         made->pending[i].message = made->piece;
     }
     *client = made;
@@ -324,7 +51,7 @@ void msy_mailbox_free(struct msy_mailbox *client)
     }
     msy_relay_stream_close(&client->dial.stream);
     msy_inherit_close(client->dial.event_fd);
-    for (int i = 0; i < MAILBOX_WINDOW; i++) {
+    for (int i = 0; i < MSY_PIPELINE_WINDOW; i++) {
         msy_buf_fini(&client->pending[i].message);
     }
     msy_buf_fini(&client->page_bytes);
@@ -376,7 +103,7 @@ const struct msy_mailbox_state *msy_mailbox_state(const struct msy_mailbox *clie
 
 meshsync_status msy_mailbox_refresh(struct msy_mailbox *client, meshsync_error *error)
 {
-    return mailbox_call(client, MSY_LIST_STATE, NULL, msy_bytes(NULL, 0), error);
+    return msy_pipeline_call(client, MSY_LIST_STATE, NULL, msy_bytes(NULL, 0), error);
 }
 
 meshsync_status msy_mailbox_claim(struct msy_mailbox *client,
@@ -389,7 +116,7 @@ meshsync_status msy_mailbox_claim(struct msy_mailbox *client,
     memcpy(data, secret, MSY_MAILBOX_SECRET_BYTES);
     msy_hash(data + MSY_MAILBOX_SECRET_BYTES, MSY_HASH_BYTES, parts, 3);
     const meshsync_status status =
-        mailbox_call(client, MSY_ALLOW_CLAIM, NULL, msy_bytes(data, sizeof data), error);
+        msy_pipeline_call(client, MSY_ALLOW_CLAIM, NULL, msy_bytes(data, sizeof data), error);
     msy_wipe(data, sizeof data);
     return status != MESHSYNC_E_REFUSED
                ? status
@@ -403,8 +130,8 @@ meshsync_status msy_mailbox_allow(struct msy_mailbox *client,
                                   bool replace, meshsync_error *error)
 {
     _Static_assert(sizeof *devices == 33, "the struct is the wire format");
-    return mailbox_call(client, replace ? MSY_ALLOW_REPLACE : MSY_ALLOW_ADD, NULL,
-                        msy_bytes(devices, count * sizeof *devices), error);
+    return msy_pipeline_call(client, replace ? MSY_ALLOW_REPLACE : MSY_ALLOW_ADD, NULL,
+                             msy_bytes(devices, count * sizeof *devices), error);
 }
 
 /* ---- Reading and waiting ---- */
@@ -420,7 +147,7 @@ static meshsync_status mailbox_keep_page(struct msy_mailbox *client,
     client->page_after = after;
     return status != MESHSYNC_OK || msy_mailbox_page_get(reply, after.seq, &client->page)
                ? status
-               : mailbox_give_up(client, MESHSYNC_E_PROTOCOL);
+               : msy_pipeline_give_up(client, MESHSYNC_E_PROTOCOL);
 }
 
 meshsync_status msy_mailbox_read(struct msy_mailbox *client, struct msy_mailbox_position after,
@@ -429,12 +156,12 @@ meshsync_status msy_mailbox_read(struct msy_mailbox *client, struct msy_mailbox_
     meshsync_status status = MESHSYNC_OK;
     if (!client->has_page || memcmp(&after, &client->page_after, sizeof after) != 0) {
         const struct msy_mailbox_fields fields = {.at = after};
-        status = mailbox_call(client, MSY_READ_ITEMS, &fields, msy_bytes(NULL, 0), NULL);
+        status = msy_pipeline_call(client, MSY_READ_ITEMS, &fields, msy_bytes(NULL, 0), NULL);
         status = status == MESHSYNC_OK ? mailbox_keep_page(client, after) : status;
     }
     client->has_page = false;
     *page = status == MESHSYNC_OK ? client->page : (struct msy_mailbox_page){.end = after};
-    return mailbox_explain(client, status, error);
+    return msy_pipeline_explain(client, status, error);
 }
 
 static meshsync_status mailbox_sleep(struct msy_mailbox *client, uint64_t until_ms)
@@ -458,8 +185,8 @@ meshsync_status msy_mailbox_sleep(struct msy_mailbox *client, uint64_t timeout_m
 /* Frees the buffers of large transfers. */
 static void mailbox_trim(struct msy_mailbox *client)
 {
-    for (uint64_t i = client->asked; i < client->answered + MAILBOX_WINDOW; i++) {
-        msy_relay_buf_trim(&mailbox_slot(client, i)->message);
+    for (uint64_t i = client->asked; i < client->answered + MSY_PIPELINE_WINDOW; i++) {
+        msy_relay_buf_trim(&msy_pipeline_slot(client, i)->message);
     }
     msy_relay_buf_trim(&client->page_bytes);
     msy_relay_buf_trim(&client->block);
@@ -472,24 +199,26 @@ static meshsync_status mailbox_listen(struct msy_mailbox *client,
 {
     struct msy_mailbox_fields fields = {.number = client->seen_version, .flags = after != NULL};
     fields.at = after != NULL ? *after : fields.at;
-    meshsync_status status = mailbox_is_pending(client, client->asked - 1, MSY_READ_WAIT, &fields)
-                                 ? MESHSYNC_OK
-                                 : mailbox_send(client, MSY_READ_WAIT, &fields, msy_bytes(NULL, 0));
+    meshsync_status status =
+        msy_pipeline_is_pending(client, client->asked - 1, MSY_READ_WAIT, &fields)
+            ? MESHSYNC_OK
+            : msy_pipeline_send(client, MSY_READ_WAIT, &fields, msy_bytes(NULL, 0));
     if (status == MESHSYNC_OK) {
-        status = client->is_broken ? MESHSYNC_E_UNREACHABLE : mailbox_take(client, until_ms);
+        status = client->is_broken ? MESHSYNC_E_UNREACHABLE : msy_pipeline_take(client, until_ms);
     }
     if (status == MESHSYNC_E_TIMEOUT) {
         return atomic_exchange(&client->dial.woken, false) ? MESHSYNC_OK : status;
     }
     if (status != MESHSYNC_OK) {
-        return mailbox_give_up(client, status) == MESHSYNC_E_UNREACHABLE ? MESHSYNC_E_BUSY : status;
+        return msy_pipeline_give_up(client, status) == MESHSYNC_E_UNREACHABLE ? MESHSYNC_E_BUSY
+                                                                              : status;
     }
-    mailbox_retire(client, client->reply.status);
+    msy_pipeline_retire(client, client->reply.status);
     if (client->answered < client->asked) {
         return MESHSYNC_E_BUSY;
     }
     if (client->reply.status != MESHSYNC_OK) {
-        return mailbox_give_up(client, client->reply.status);
+        return msy_pipeline_give_up(client, client->reply.status);
     }
     if (after != NULL && client->state.role != MSY_MAILBOX_GUEST) {
         status = mailbox_keep_page(client, *after);
@@ -516,15 +245,15 @@ meshsync_status msy_mailbox_wait(struct msy_mailbox *client,
                      : mailbox_listen(client, after, until_ms);
     }
     if (status == MESHSYNC_E_BUSY) {
-        status = mailbox_sleep(client, mailbox_min(until_ms, client->retry_at_ms));
+        status = mailbox_sleep(client, msy_relay_min(until_ms, client->retry_at_ms));
         if (status == MESHSYNC_E_TIMEOUT && client->retry_at_ms <= until_ms) {
             client->is_broken = false;
-            status = mailbox_connect(client);
-            status = status == MESHSYNC_OK ? status : mailbox_give_up(client, status);
+            status = msy_pipeline_connect(client);
+            status = status == MESHSYNC_OK ? status : msy_pipeline_give_up(client, status);
         }
     }
     client->seen_version = status == MESHSYNC_OK ? client->state.version : client->seen_version;
-    return mailbox_explain(client, status, error);
+    return msy_pipeline_explain(client, status, error);
 }
 
 /* Fetches the block at an offset, and asks for the next ones if the reader is sequential. */
@@ -534,26 +263,28 @@ static meshsync_status mailbox_fetch(struct msy_mailbox *client,
     const uint64_t step = MSY_MAILBOX_PIECE_BYTES_MAX;
     const struct msy_mailbox_fields wanted = {.at = item->at, .number = offset};
     const bool sequential = client->block.len > 0 && client->block_of.number + step == offset;
-    const bool is_asked = mailbox_is_pending(client, client->answered, MSY_READ_RANGE, &wanted);
+    const bool is_asked =
+        msy_pipeline_is_pending(client, client->answered, MSY_READ_RANGE, &wanted);
     const uint64_t number = is_asked ? client->answered : client->asked;
     meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && client->asked - number < (sequential ? MAILBOX_WINDOW : 1u)) {
+    while (status == MESHSYNC_OK &&
+           client->asked - number < (sequential ? MSY_PIPELINE_WINDOW : 1u)) {
         const struct msy_mailbox_fields next = {item->at, offset + (client->asked - number) * step,
                                                 0};
         if (next.number >= item->size) {
             break;
         }
-        status = mailbox_send(client, MSY_READ_RANGE, &next, msy_bytes(NULL, 0));
+        status = msy_pipeline_send(client, MSY_READ_RANGE, &next, msy_bytes(NULL, 0));
     }
     while (status == MESHSYNC_OK && client->answered <= number) {
-        status = mailbox_receive(client);
+        status = msy_pipeline_receive(client);
     }
     status = status == MESHSYNC_OK ? client->reply.status : status;
     msy_buf_reset(&client->block);
     client->block_of = wanted;
     const meshsync_bytes data = client->reply.data;
-    if (status == MESHSYNC_OK && data.len != mailbox_min(step, item->size - offset)) {
-        return mailbox_give_up(client, MESHSYNC_E_PROTOCOL);
+    if (status == MESHSYNC_OK && data.len != msy_relay_min(step, item->size - offset)) {
+        return msy_pipeline_give_up(client, MESHSYNC_E_PROTOCOL);
     }
     return status == MESHSYNC_OK ? msy_buf_append(&client->block, data.data, data.len) : status;
 }
@@ -572,12 +303,12 @@ meshsync_status msy_mailbox_read_range(struct msy_mailbox *client,
                                      memcmp(&wanted, &client->block_of, sizeof wanted) != 0)) {
             const meshsync_status status = mailbox_fetch(client, item, wanted.number);
             if (status != MESHSYNC_OK) {
-                return mailbox_explain(client, status, error);
+                return msy_pipeline_explain(client, status, error);
             }
         }
         const meshsync_bytes from =
             item->bytes.len > 0 ? item->bytes : msy_buf_bytes(&client->block);
-        const size_t n = mailbox_min(len - done, from.len - within);
+        const size_t n = msy_relay_min(len - done, from.len - within);
         memcpy((uint8_t *)out + done, from.data + within, n);
         done += n;
     }
@@ -588,7 +319,7 @@ meshsync_status msy_mailbox_read_range(struct msy_mailbox *client,
 
 void msy_mailbox_put_begin(struct msy_mailbox *client, uint64_t replace_before)
 {
-    client->upload = (struct msy_mailbox_fields){.at = {replace_before, mailbox_random()}};
+    client->upload = (struct msy_mailbox_fields){.at = {replace_before, msy_pipeline_random()}};
     client->upload_failed = MESHSYNC_OK;
     msy_buf_reset(&client->piece);
 }
@@ -598,19 +329,20 @@ meshsync_status msy_mailbox_put_write(struct msy_mailbox *client, meshsync_bytes
 {
     struct msy_buf *piece = &client->piece;
     for (size_t done = 0; done < bytes.len && client->upload_failed == MESHSYNC_OK;) {
-        const size_t n = mailbox_min(bytes.len - done, MSY_MAILBOX_PIECE_BYTES_MAX - piece->len);
+        const size_t n = msy_relay_min(bytes.len - done, MSY_MAILBOX_PIECE_BYTES_MAX - piece->len);
         meshsync_status status;
         if (n > 0) {
             status = msy_buf_append(piece, bytes.data + done, n);
             done += n;
         } else {
-            status = mailbox_send(client, MSY_PUT_PIECE, &client->upload, msy_buf_bytes(piece));
+            status =
+                msy_pipeline_send(client, MSY_PUT_PIECE, &client->upload, msy_buf_bytes(piece));
             client->upload.number += piece->len;
             msy_buf_reset(piece);
         }
         client->upload_failed = status != MESHSYNC_OK ? status : client->upload_failed;
     }
-    return mailbox_explain(client, client->upload_failed, error);
+    return msy_pipeline_explain(client, client->upload_failed, error);
 }
 
 meshsync_status msy_mailbox_put_commit(struct msy_mailbox *client, struct msy_mailbox_position *at,
@@ -619,15 +351,15 @@ meshsync_status msy_mailbox_put_commit(struct msy_mailbox *client, struct msy_ma
     meshsync_status status = client->upload_failed;
     client->upload.flags = 1;
     if (status == MESHSYNC_OK) {
-        status = mailbox_call(client, MSY_PUT_PIECE, &client->upload, msy_buf_bytes(&client->piece),
-                              NULL);
+        status = msy_pipeline_call(client, MSY_PUT_PIECE, &client->upload,
+                                   msy_buf_bytes(&client->piece), NULL);
         status = client->upload_failed != MESHSYNC_OK ? client->upload_failed : status;
     }
     if (status == MESHSYNC_OK) {
         *at = client->reply.fields.at;
         client->upload.number = 0;
     }
-    (void)mailbox_explain(client, status, error);
+    (void)msy_pipeline_explain(client, status, error);
     msy_mailbox_put_abort(client);
     return status;
 }
@@ -636,9 +368,9 @@ void msy_mailbox_put_abort(struct msy_mailbox *client)
 {
     if (client->upload.number > 0 && msy_mailbox_connected(client)) {
         /* If this fails, the next upload or the need for space discards the pieces. */
-        (void)mailbox_call(client, MSY_PUT_ABORT, &client->upload, msy_bytes(NULL, 0), NULL);
+        (void)msy_pipeline_call(client, MSY_PUT_ABORT, &client->upload, msy_bytes(NULL, 0), NULL);
     } else if (client->upload.number > 0) {
-        (void)mailbox_give_up(client, MESHSYNC_E_UNREACHABLE);
+        (void)msy_pipeline_give_up(client, MESHSYNC_E_UNREACHABLE);
     }
     client->upload.number = 0;
     msy_relay_buf_trim(&client->piece);
@@ -647,21 +379,26 @@ void msy_mailbox_put_abort(struct msy_mailbox *client)
 meshsync_status msy_mailbox_join(struct msy_mailbox *client, meshsync_bytes request,
                                  meshsync_error *error)
 {
-    return mailbox_call(client, MSY_PUT_JOIN, NULL, request, error);
+    return msy_pipeline_call(client, MSY_PUT_JOIN, NULL, request, error);
 }
 
 meshsync_status msy_mailbox_drop(struct msy_mailbox *client, uint64_t before, meshsync_error *error)
 {
     const struct msy_mailbox_fields fields = {.at.seq = before};
-    return mailbox_call(client, MSY_DROP_ITEMS, &fields, msy_bytes(NULL, 0), error);
+    return msy_pipeline_call(client, MSY_DROP_ITEMS, &fields, msy_bytes(NULL, 0), error);
 }
 
 /* ---- Blobs ---- */
 
+static meshsync_status mailbox_invalid(struct msy_mailbox *client, meshsync_error *error)
+{
+    return msy_pipeline_explain(client, msy_pipeline_give_up(client, MESHSYNC_E_PROTOCOL), error);
+}
+
 static meshsync_bytes mailbox_names(const uint8_t *names, size_t from, size_t count, size_t most)
 {
     return msy_bytes(names + from * MSY_BLOB_NAME_BYTES,
-                     mailbox_min(count - from, most) * MSY_BLOB_NAME_BYTES);
+                     msy_relay_min(count - from, most) * MSY_BLOB_NAME_BYTES);
 }
 
 meshsync_status msy_mailbox_blobs_have(struct msy_mailbox *client, const uint8_t *names,
@@ -669,7 +406,7 @@ meshsync_status msy_mailbox_blobs_have(struct msy_mailbox *client, const uint8_t
 {
     for (size_t done = 0; done < count;) {
         const meshsync_bytes part = mailbox_names(names, done, count, MSY_MAILBOX_NAMES_MAX);
-        const meshsync_status status = mailbox_call(client, MSY_LIST_HAVE, NULL, part, error);
+        const meshsync_status status = msy_pipeline_call(client, MSY_LIST_HAVE, NULL, part, error);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -689,12 +426,12 @@ static meshsync_status mailbox_blobs_end(struct msy_mailbox *client, meshsync_st
 {
     if (client->blobs_failed != MESHSYNC_OK) {
         status = client->blobs_failed;
-        (void)mailbox_send(client, MSY_LIST_STATE, NULL, msy_bytes(NULL, 0));
-        (void)mailbox_drain(client);
+        (void)msy_pipeline_send(client, MSY_LIST_STATE, NULL, msy_bytes(NULL, 0));
+        (void)msy_pipeline_drain(client);
     }
     client->blobs_failed = MESHSYNC_OK;
     msy_relay_buf_trim(&client->blobs);
-    return mailbox_explain(client, status, error);
+    return msy_pipeline_explain(client, status, error);
 }
 
 meshsync_status msy_mailbox_blob_put(struct msy_mailbox *client, const uint8_t *name,
@@ -703,7 +440,7 @@ meshsync_status msy_mailbox_blob_put(struct msy_mailbox *client, const uint8_t *
     struct msy_buf *batch = &client->blobs;
     meshsync_status status = MESHSYNC_OK;
     if (batch->len > 0 && batch->len + bytes.len > MSY_MAILBOX_PIECE_BYTES_MAX) {
-        status = mailbox_send(client, MSY_PUT_BLOBS, NULL, msy_buf_bytes(batch));
+        status = msy_pipeline_send(client, MSY_PUT_BLOBS, NULL, msy_buf_bytes(batch));
         msy_buf_reset(batch);
     }
     if (status != MESHSYNC_OK || client->blobs_failed != MESHSYNC_OK) {
@@ -713,25 +450,25 @@ meshsync_status msy_mailbox_blob_put(struct msy_mailbox *client, const uint8_t *
     (void)msy_buf_append(batch, name, MSY_BLOB_NAME_BYTES);
     (void)msy_buf_append_varint(batch, bytes.len);
     (void)msy_buf_append(batch, bytes.data, bytes.len);
-    return mailbox_explain(client, msy_buf_end(batch, start), error);
+    return msy_pipeline_explain(client, msy_buf_end(batch, start), error);
 }
 
 meshsync_status msy_mailbox_blobs_flush(struct msy_mailbox *client, meshsync_error *error)
 {
     /* A put always leaves its blob in the batch, so an empty one has none before it. */
     const meshsync_bytes batch = msy_buf_bytes(&client->blobs);
-    return mailbox_blobs_end(client,
-                             batch.len > 0 ? mailbox_call(client, MSY_PUT_BLOBS, NULL, batch, NULL)
-                                           : MESHSYNC_OK,
-                             error);
+    return mailbox_blobs_end(
+        client,
+        batch.len > 0 ? msy_pipeline_call(client, MSY_PUT_BLOBS, NULL, batch, NULL) : MESHSYNC_OK,
+        error);
 }
 
 static meshsync_status mailbox_blobs_ask(struct msy_mailbox *client, const uint8_t *names,
                                          size_t from, size_t count)
 {
     return from == count ? MESHSYNC_OK
-                         : mailbox_send(client, MSY_READ_BLOBS, NULL,
-                                        mailbox_names(names, from, count, MAILBOX_GET_NAMES));
+                         : msy_pipeline_send(client, MSY_READ_BLOBS, NULL,
+                                             mailbox_names(names, from, count, MAILBOX_GET_NAMES));
 }
 
 meshsync_status msy_mailbox_blobs_get(struct msy_mailbox *client, const uint8_t *names,
@@ -740,7 +477,7 @@ meshsync_status msy_mailbox_blobs_get(struct msy_mailbox *client, const uint8_t 
 {
     meshsync_status status = mailbox_blobs_ask(client, names, 0, count);
     for (size_t done = 0; done < count && status == MESHSYNC_OK;) {
-        status = mailbox_drain(client);
+        status = msy_pipeline_drain(client);
         if (status != MESHSYNC_OK) {
             break;
         }
@@ -763,15 +500,15 @@ meshsync_status msy_mailbox_blobs_get(struct msy_mailbox *client, const uint8_t 
             }
         }
     }
-    return mailbox_explain(client, status, error);
+    return msy_pipeline_explain(client, status, error);
 }
 
 meshsync_status msy_mailbox_blobs_list(struct msy_mailbox *client, const uint8_t *after,
                                        struct msy_buf *names, meshsync_error *error)
 {
     const size_t width = MSY_BLOB_NAME_BYTES;
-    meshsync_status status = mailbox_call(client, MSY_LIST_NAMES, NULL,
-                                          msy_bytes(after, after != NULL ? width : 0), error);
+    meshsync_status status = msy_pipeline_call(client, MSY_LIST_NAMES, NULL,
+                                               msy_bytes(after, after != NULL ? width : 0), error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -794,8 +531,8 @@ meshsync_status msy_mailbox_blobs_drop(struct msy_mailbox *client, const uint8_t
     const struct msy_mailbox_fields fields = {.at.seq = read_to};
     meshsync_status status = MESHSYNC_OK;
     for (size_t done = 0; done < count && status == MESHSYNC_OK; done += MSY_MAILBOX_NAMES_MAX) {
-        status = mailbox_call(client, MSY_DROP_BLOBS, &fields,
-                              mailbox_names(names, done, count, MSY_MAILBOX_NAMES_MAX), error);
+        status = msy_pipeline_call(client, MSY_DROP_BLOBS, &fields,
+                                   mailbox_names(names, done, count, MSY_MAILBOX_NAMES_MAX), error);
     }
     return status;
 }

@@ -151,9 +151,10 @@ static void session_send(struct msy_relay_session *session)
 }
 
 /* Sends a reply without a state. A failure ends the session. */
-static void session_announce(struct msy_relay_session *session, meshsync_status status)
+static void session_announce(struct msy_relay_session *session, meshsync_status status,
+                             meshsync_bytes data)
 {
-    const struct msy_mailbox_reply reply = {.status = status};
+    const struct msy_mailbox_reply reply = {.status = status, .data = data};
     msy_buf_reset(&session->replies);
     const bool good = msy_mailbox_reply_put(&session->replies, &reply) == MESHSYNC_OK;
     session_send(session);
@@ -264,7 +265,8 @@ static void server_finish(struct msy_relay *relay, const struct msy_relay_sessio
         if (status == MESHSYNC_OK) {
             session_send(at);
         } else if (culprit == NULL || culprit == at) {
-            session_announce(at, status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_IO : status);
+            session_announce(at, status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_IO : status,
+                             msy_bytes(NULL, 0));
         } else {
             msy_relay_stream_close(&at->stream);
         }
@@ -438,6 +440,23 @@ static uint64_t server_source(const struct msy_relay *relay, int fd)
     return msy_hash_short(relay->source_key, host);
 }
 
+static void server_greet(meshsync_node *node, struct msy_relay_session *session,
+                         meshsync_status status)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_bytes succession = {NULL, 0};
+    meshsync_status read = msy_node_begin_read(node, &txn, NULL);
+    if (read == MESHSYNC_OK) {
+        read = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_SUCCESSION), &succession);
+    }
+    if (read == MESHSYNC_OK || read == MESHSYNC_E_NOT_FOUND) {
+        session_announce(session, status, succession);
+    } else {
+        msy_relay_stream_close(&session->stream);
+    }
+    msy_node_end_read(txn);
+}
+
 static void server_adopt(void *user, int fd, const struct msy_mesh_effect *effect)
 {
     meshsync_node *node = user;
@@ -454,7 +473,7 @@ static void server_adopt(void *user, int fd, const struct msy_mesh_effect *effec
     memcpy(&session->stream.sending, effect->bytes.data, cipher_bytes);
     memcpy(&session->stream.receiving, effect->bytes.data + cipher_bytes, cipher_bytes);
     memcpy(session->device, effect->device, sizeof session->device);
-    session_announce(session, relay != NULL ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND);
+    server_greet(node, session, relay != NULL ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND);
     if (relay != NULL && !relay->has_thread) {
         relay->has_thread = msy_thread_start(&relay->thread, "meshsync-boxes", false, server_main,
                                              relay, NULL) == MESHSYNC_OK;

@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sends a mailbox client's requests, which are answered in order. Each may be repeated, so after a
+ * lost connection the client sends the unanswered ones again. */
+#include "relay/pipeline.h"
+
+#include <errno.h>
+#include <netdb.h>
+
+#include "base/error.h"
+#include "system/clock.h"
+
+enum { PIPELINE_TRIES = 3 }; /* If the relay accepts connections, but closes them. */
+
+uint64_t msy_pipeline_random(void)
+{
+    uint64_t number = 0;
+    const struct msy_entropy entropy = msy_crypto_entropy();
+    entropy.fill(entropy.user, (uint8_t *)&number, sizeof number);
+    return number;
+}
+
+/* Returns the text for a status that a relay may report, or NULL. */
+static const char *pipeline_refusal(meshsync_status status)
+{
+    switch (status) {
+    case MESHSYNC_E_NOT_FOUND: return "has no such mailbox: ask its operator for a new ticket";
+    case MESHSYNC_E_EXISTS: return "uses this mailbox for another space: create another mailbox";
+    case MESHSYNC_E_REFUSED:
+        return "does not allow this device to do that yet: an administrator must connect to it";
+    case MESHSYNC_E_STORE_FULL: return "has a full mailbox: ask its operator to raise the quota";
+    case MESHSYNC_E_DISK_FULL: return "has a full disk: tell its operator";
+    case MESHSYNC_E_STORE_CORRUPT: return "has damaged data: tell its operator";
+    case MESHSYNC_E_IO: return "cannot use its storage: tell its operator";
+    case MESHSYNC_E_UNSUPPORTED: return "runs a release without this function: upgrade it";
+    case MESHSYNC_E_FORGOTTEN: return "has dropped the envelope";
+    case MESHSYNC_E_CONFLICT: return "has a mailbox that changed meanwhile: try again";
+    case MESHSYNC_E_LIMIT: return "has a full allow list: an administrator must connect to it";
+    case MESHSYNC_E_INVALID: return "rejects the request as invalid";
+    default: return NULL;
+    }
+}
+
+meshsync_status msy_pipeline_explain(const struct msy_mailbox *client, meshsync_status status,
+                                     meshsync_error *error)
+{
+    const struct msy_relay_dial *dial = &client->dial;
+    const char *text = pipeline_refusal(status);
+    if (status == MESHSYNC_OK) {
+        return status;
+    }
+    if (status == MESHSYNC_E_UNREACHABLE && dial->lookup_result != 0) {
+        return msy_fail(error, status, "cannot look up the relay %.100s: %s", dial->at.address,
+                        gai_strerror(dial->lookup_result));
+    }
+    if (status == MESHSYNC_E_UNREACHABLE) {
+        return msy_fail_errno(error, status,
+                              dial->errno_value != 0 ? dial->errno_value : ECONNRESET,
+                              "cannot reach the relay at %.100s", dial->at.address);
+    }
+    if (status == MESHSYNC_E_AUTH) {
+        text = "has another key than its ticket names: if it was replaced, get a new ticket";
+    } else if (status == MESHSYNC_E_PROTOCOL) {
+        text = "sent an invalid reply: check the address";
+    }
+    return text != NULL ? msy_fail(error, status, "the relay at %.100s %s", dial->at.address, text)
+                        : msy_fail(error, status, "%s", meshsync_strerror(status));
+}
+
+struct msy_pipeline_request *msy_pipeline_slot(struct msy_mailbox *client, uint64_t number)
+{
+    return &client->pending[number % MSY_PIPELINE_WINDOW];
+}
+
+void msy_pipeline_retire(struct msy_mailbox *client, meshsync_status status)
+{
+    const struct msy_pipeline_request *oldest = msy_pipeline_slot(client, client->answered++);
+    if (oldest->op == MSY_PUT_PIECE && oldest->fields.at.mark == client->upload.at.mark &&
+        client->upload_failed == MESHSYNC_OK) {
+        client->upload_failed = status;
+    } else if (oldest->op == MSY_PUT_BLOBS && client->blobs_failed == MESHSYNC_OK) {
+        client->blobs_failed = status;
+    }
+}
+
+meshsync_status msy_pipeline_give_up(struct msy_mailbox *client, meshsync_status status)
+{
+    msy_mailbox_disconnect(client);
+    while (client->answered < client->asked) {
+        msy_pipeline_retire(client, status);
+    }
+    return status;
+}
+
+meshsync_status msy_pipeline_take(struct msy_mailbox *client, uint64_t until_ms)
+{
+    struct msy_mailbox_reply *reply = &client->reply;
+    const meshsync_status status = msy_relay_dial_receive(&client->dial, until_ms, reply);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    /* A relay must not be able to pass for a local failure, such as a closing node. */
+    if (reply->status != MESHSYNC_OK && pipeline_refusal(reply->status) == NULL) {
+        reply->status = MESHSYNC_E_IO;
+    }
+    if (reply->state.version != 0) {
+        client->state = reply->state;
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status pipeline_transmit(struct msy_mailbox *client, const struct msy_buf *message)
+{
+    if (client->state.role == MSY_MAILBOX_GUEST && message->len > MSY_MAILBOX_GUEST_BYTES_MAX) {
+        return MESHSYNC_E_REFUSED;
+    }
+    client->dial.active_ms = msy_clock_mono_ms();
+    return msy_relay_stream_send(&client->dial.stream, msy_buf_bytes(message));
+}
+
+meshsync_status msy_pipeline_connect(struct msy_mailbox *client)
+{
+    const struct msy_mailbox_request request = {.op = MSY_LIST_STATE, .id = client->dial.at.id};
+    struct msy_buf message;
+    msy_buf_init(&message, client->dial.alloc, MSY_MAILBOX_GUEST_BYTES_MAX);
+    meshsync_status status = msy_mailbox_request_put(&message, &request);
+    status = status == MESHSYNC_OK ? msy_relay_dial_open(&client->dial) : status;
+    status = status == MESHSYNC_OK ? pipeline_transmit(client, &message) : status;
+    status = status == MESHSYNC_OK ? msy_pipeline_take(client, 0) : status;
+    status = status == MESHSYNC_OK ? client->reply.status : status;
+    msy_buf_fini(&message);
+    for (uint64_t i = client->answered; i < client->asked && status == MESHSYNC_OK; i++) {
+        status = pipeline_transmit(client, &msy_pipeline_slot(client, i)->message);
+    }
+    client->seen_version = UINT64_MAX;
+    client->connected_ms = msy_clock_mono_ms();
+    client->retry_at_ms =
+        client->connected_ms + client->retry_ms - msy_pipeline_random() % (client->retry_ms / 2);
+    client->retry_ms = msy_relay_min(2 * client->retry_ms, MSY_MAILBOX_RETRY_MS_MAX);
+    return status;
+}
+
+meshsync_status msy_pipeline_receive(struct msy_mailbox *client)
+{
+    const struct msy_pipeline_request *oldest = msy_pipeline_slot(client, client->answered);
+    const bool resumes =
+        (oldest->op == MSY_PUT_PIECE || oldest->op == MSY_READ_RANGE) && oldest->fields.number > 0;
+    uint64_t until_ms = 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (client->is_broken) {
+        msy_mailbox_disconnect(client);
+    }
+    for (int tries = 1; status == MESHSYNC_OK || status == MESHSYNC_E_TIMEOUT; tries++) {
+        status = msy_mailbox_connected(client) ? MESHSYNC_OK : msy_pipeline_connect(client);
+        const bool is_down =
+            status != MESHSYNC_OK && (client->dial.errno_value | client->dial.lookup_result) != 0;
+        status = status == MESHSYNC_OK ? msy_pipeline_take(client, 0) : status;
+        if (status == MESHSYNC_OK) {
+            msy_pipeline_retire(client, client->reply.status);
+            return status;
+        }
+        const uint64_t now_ms = msy_clock_mono_ms();
+        until_ms = tries == 1 ? now_ms + MSY_MAILBOX_RESUME_MS_MAX : until_ms;
+        if (status != MESHSYNC_E_UNREACHABLE ||
+            (resumes ? now_ms >= until_ms : is_down || tries == PIPELINE_TRIES)) {
+            break;
+        }
+        msy_mailbox_disconnect(client);
+        status = resumes && tries > 1 ? MESHSYNC_E_BUSY : MESHSYNC_OK;
+        while (status == MESHSYNC_E_BUSY) {
+            status = msy_relay_dial_poll(&client->dial, 0, client->retry_at_ms);
+        }
+    }
+    return msy_pipeline_give_up(client, status);
+}
+
+meshsync_status msy_pipeline_send(struct msy_mailbox *client, uint32_t op,
+                                  const struct msy_mailbox_fields *fields, meshsync_bytes data)
+{
+    struct msy_mailbox_request request = {.op = op, .id = client->dial.at.id, .data = data};
+    request.fields = fields != NULL ? *fields : request.fields;
+    meshsync_status status = atomic_load(&client->dial.cancelled) ? MESHSYNC_E_CANCELLED
+                             : client->asked - client->answered == MSY_PIPELINE_WINDOW
+                                 ? msy_pipeline_receive(client)
+                                 : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct msy_pipeline_request *slot = msy_pipeline_slot(client, client->asked);
+    slot->op = op;
+    slot->fields = request.fields;
+    msy_buf_reset(&slot->message);
+    status = msy_mailbox_request_put(&slot->message, &request);
+    if (status == MESHSYNC_OK) {
+        client->asked += 1;
+        client->has_page = false;
+        client->is_broken = client->is_broken || !msy_mailbox_connected(client) ||
+                            pipeline_transmit(client, &slot->message) != MESHSYNC_OK;
+    }
+    return status;
+}
+
+meshsync_status msy_pipeline_drain(struct msy_mailbox *client)
+{
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && client->answered < client->asked) {
+        status = msy_pipeline_receive(client);
+    }
+    return status == MESHSYNC_OK ? client->reply.status : status;
+}
+
+meshsync_status msy_pipeline_call(struct msy_mailbox *client, uint32_t op,
+                                  const struct msy_mailbox_fields *fields, meshsync_bytes data,
+                                  meshsync_error *error)
+{
+    const meshsync_status status = msy_pipeline_send(client, op, fields, data);
+    return msy_pipeline_explain(client, status == MESHSYNC_OK ? msy_pipeline_drain(client) : status,
+                                error);
+}
+
+bool msy_pipeline_is_pending(struct msy_mailbox *client, uint64_t number, uint32_t op,
+                             const struct msy_mailbox_fields *fields)
+{
+    const struct msy_pipeline_request *slot = msy_pipeline_slot(client, number);
+    return number >= client->answered && number < client->asked && slot->op == op &&
+           memcmp(&slot->fields, fields, sizeof *fields) == 0;
+}

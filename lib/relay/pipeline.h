@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state of a mailbox client, and its pipeline of requests. */
+#ifndef MSY_RELAY_PIPELINE_H
+#define MSY_RELAY_PIPELINE_H
+
+#include "relay/dial.h"
+
+/* First pause between attempts to reach a relay. It doubles after each attempt. */
+#define MSY_MAILBOX_RETRY_MS_MIN 50u
+/* Longest pause between attempts to reach a relay. */
+#define MSY_MAILBOX_RETRY_MS_MAX 10000u
+/* How long a device tries to resume the transfer of a large envelope. A relay can restart in it. */
+#define MSY_MAILBOX_RESUME_MS_MAX 60000u
+
+enum { MSY_PIPELINE_WINDOW = MSY_MAILBOX_WINDOW_BYTES / MSY_MAILBOX_PIECE_BYTES_MAX };
+
+struct msy_pipeline_request {
+    uint32_t op;
+    struct msy_mailbox_fields fields;
+    struct msy_buf message;
+};
+
+struct msy_mailbox {
+    struct msy_relay_dial dial;
+    struct msy_mailbox_state state;
+    struct msy_pipeline_request
+        pending[MSY_PIPELINE_WINDOW]; /* A ring of the unanswered requests. */
+    uint64_t answered, asked;
+    struct msy_mailbox_reply reply; /* The last one. */
+    bool is_broken;                 /* True if a request could not be sent on this connection. */
+    uint64_t retry_ms, retry_at_ms, connected_ms;
+    uint64_t seen_version; /* At the last return from a wait, or UINT64_MAX. */
+
+    struct msy_buf page_bytes;
+    struct msy_mailbox_page page;
+    struct msy_mailbox_position page_after;
+    bool has_page; /* True if a wait has fetched a page that was not read yet. */
+    struct msy_buf block;
+    struct msy_mailbox_fields block_of; /* The request that `block` answers. */
+
+    struct msy_buf piece, blobs; /* Not yet sent. */
+    struct msy_mailbox_fields upload;
+    meshsync_status upload_failed, blobs_failed;
+};
+
+static inline uint64_t msy_relay_min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+uint64_t msy_pipeline_random(void);
+meshsync_status msy_pipeline_explain(const struct msy_mailbox *client, meshsync_status status,
+                                     meshsync_error *error);
+struct msy_pipeline_request *msy_pipeline_slot(struct msy_mailbox *client, uint64_t number);
+/* Retires the oldest request. The failure of an upload is kept for a later call. */
+void msy_pipeline_retire(struct msy_mailbox *client, meshsync_status status);
+meshsync_status msy_pipeline_give_up(struct msy_mailbox *client, meshsync_status status);
+meshsync_status msy_pipeline_take(struct msy_mailbox *client, uint64_t until_ms);
+meshsync_status msy_pipeline_connect(struct msy_mailbox *client);
+/* Waits for the reply to the oldest request, and returns a failure of the connection. */
+meshsync_status msy_pipeline_receive(struct msy_mailbox *client);
+/* Queues a request. The last reply stays valid unless the window is full. */
+meshsync_status msy_pipeline_send(struct msy_mailbox *client, uint32_t op,
+                                  const struct msy_mailbox_fields *fields, meshsync_bytes data);
+/* Waits for all replies, and returns the status of the last. */
+meshsync_status msy_pipeline_drain(struct msy_mailbox *client);
+meshsync_status msy_pipeline_call(struct msy_mailbox *client, uint32_t op,
+                                  const struct msy_mailbox_fields *fields, meshsync_bytes data,
+                                  meshsync_error *error);
+/* True if this request is unanswered, and has the given place in the pipeline. */
+bool msy_pipeline_is_pending(struct msy_mailbox *client, uint64_t number, uint32_t op,
+                             const struct msy_mailbox_fields *fields);
+
+#endif
