@@ -96,17 +96,36 @@ static int compact_read(struct msy_cstore *store, const struct msy_cs_record *re
     struct msy_cs_file file;
     struct msy_cstore_range range = {0};
     int result = msy_cs_file_open(&store->disk, record->is.file, MSY_CS_READ, &file);
+    const struct msy_cs_region region = msy_cs_region_of(store, record, &file);
     memset(data, 0, record->root.size);
     if (result == 0 && (record->is.flags & MSY_CS_DAMAGED) != 0) {
-        result = msy_cs_file_read(&file, record->is.offset, data, record->root.size);
-        result = result == ENODATA ? 0 : result;
+        result = msy_cs_region_read(&region, 0, data, record->root.size);
+        result = result == ENODATA || result == MSY_CS_EFORGED ? 0 : result;
     }
     while (result == 0 && msy_cs_range_find(store, record, range.end, &range)) {
-        result = msy_cs_file_read(&file, record->is.offset + range.first, data + range.first,
-                                  range.end - range.first);
+        result =
+            msy_cs_region_read(&region, range.first, data + range.first, range.end - range.first);
+        result = result == MSY_CS_EFORGED ? 0 : result; /* The hashes still reveal the damage. */
     }
     msy_cs_file_close(&file);
     return result;
+}
+
+/* Absent chunks are not encrypted, or storing them later would rewrite their neighbours. */
+static void compact_write(struct msy_cstore *store, const struct msy_cs_record *record,
+                          const struct msy_cs_file *file, const uint8_t *data)
+{
+    const struct msy_cs_region region = msy_cs_region_of(store, record, file);
+    struct msy_cstore_range range = {0};
+    if (store->key == NULL || (record->is.flags & MSY_CS_DAMAGED) != 0) {
+        (void)msy_cs_check_errno(store,
+                                 msy_cs_region_write(&region, 0, msy_bytes(data, region.size)));
+        return;
+    }
+    while (msy_cs_ok(store) && msy_cs_range_find(store, record, range.end, &range)) {
+        const meshsync_bytes bytes = {data + range.first, range.end - range.first};
+        (void)msy_cs_check_errno(store, msy_cs_region_write(&region, range.first, bytes));
+    }
 }
 
 /* Copies an entry to the current pack. One that cannot be read stays, because the error may be
@@ -118,7 +137,6 @@ static void compact_move(struct msy_cstore *store, struct msy_cs_record *record,
     if (!msy_cs_check(store, msy_buf_reserve(buffer, record->root.size))) {
         return;
     }
-    const meshsync_bytes bytes = {buffer->data, record->root.size};
     const int result = compact_read(store, record, buffer->data);
     if (result == ENOENT || result == ENODATA) {
         msy_cs_drop_bytes(store, record);
@@ -126,7 +144,7 @@ static void compact_move(struct msy_cstore *store, struct msy_cs_record *record,
     } else if (result != EIO && result != EBADMSG && msy_cs_check_errno(store, result)) {
         msy_cs_detach(store, record);
         if (msy_cs_open_for_writing(store, record, &to)) {
-            (void)msy_cs_check_errno(store, msy_cs_file_write(&to, record->is.offset, bytes));
+            compact_write(store, record, &to, buffer->data);
         }
         msy_cs_file_close(&to);
     }
@@ -171,9 +189,9 @@ static meshsync_status compact_punch(struct msy_cstore *store, uint64_t number,
     if (msy_cs_pack_get(store, number, &pack) && memcmp(&pack, synced, sizeof pack) == 0 &&
         msy_cs_check_errno(store, msy_cs_file_open(&store->disk, number, MSY_CS_WRITE, &file))) {
         while (msy_cs_entry_find(store, number, gap.first, &record)) {
-            gap.end = record.is.offset - MSY_CS_ENTRY_HEAD_BYTES;
+            gap.end = record.is.offset - msy_cs_head_bytes(store);
             (void)msy_cs_check_errno(store, msy_cs_file_zero(&file, gap));
-            gap.first = record.is.offset + record.root.size;
+            gap.first = record.is.offset + msy_cs_region_bytes(store->key, record.root.size);
         }
         (void)msy_cs_check_errno(store,
                                  msy_cs_ok(store) ? msy_cs_file_resize(&file, gap.first) : 0);

@@ -314,7 +314,8 @@ meshsync_status msy_cstore_move_out(struct msy_cstore *store, const struct msy_c
                                     const char *path)
 {
     uint64_t number = 0;
-    if (root->size <= MSY_CSTORE_PACKED_BYTES_MAX || store->disk.memory != NULL) {
+    if (root->size <= MSY_CSTORE_PACKED_BYTES_MAX || store->disk.memory != NULL ||
+        store->key != NULL) {
         return MESHSYNC_E_UNSUPPORTED;
     }
     meshsync_status status = copies_move(store, root, path, false, &number);

@@ -232,8 +232,8 @@ int msy_cs_file_read(const struct msy_cs_file *file, uint64_t offset, void *buff
     if (file->memory != NULL) {
         const struct memory_file *found = *memory_lock(file->memory, file->number);
         const bool has = found != NULL && offset + len <= found->bytes.len;
-        if (has && len > 0) {
-            memcpy(buffer, found->bytes.data + offset, len);
+        if (found != NULL && offset < found->bytes.len && len > 0) {
+            memcpy(buffer, found->bytes.data + offset, has ? len : found->bytes.len - offset);
         }
         return memory_unlock(file->memory, has ? 0 : ENODATA);
     }

@@ -30,7 +30,7 @@ void msy_cs_file_name(uint64_t number, char name[MSY_CS_NAME_BYTES]);
 int msy_cs_file_open(const struct msy_cs_disk *disk, uint64_t number, enum msy_cs_mode mode,
                      struct msy_cs_file *file);
 void msy_cs_file_close(struct msy_cs_file *file);
-/* Returns ENODATA if the file is too short. */
+/* Returns ENODATA if the file is too short, after reading what it has. */
 int msy_cs_file_read(const struct msy_cs_file *file, uint64_t offset, void *buffer, size_t len);
 int msy_cs_file_write(const struct msy_cs_file *file, uint64_t offset, meshsync_bytes bytes);
 int msy_cs_file_zero(const struct msy_cs_file *file, struct msy_cstore_range range);

@@ -28,6 +28,7 @@ enum {
 /* Address space of the index, beyond twice its size at opening: room for five million files. */
 #define INDEX_MAP_BYTES (UINT64_C(8) << 30)
 enum {
+    INDEX_PINNED_BYTES_MAX = 64 << 20, /* If encrypted, each space caches a quarter of this. */
     INDEX_READERS_MAX = 16, /* The writer has one snapshot, and other processes need no slot. */
     INDEX_DIRECT_COUNT = 8  /* A command that adds one file is faster without a journal. */
 };
@@ -158,6 +159,8 @@ meshsync_status msy_cs_open_index(struct msy_cstore *store, meshsync_error *erro
         .readers_max = INDEX_READERS_MAX,
         .direct_count = INDEX_DIRECT_COUNT,
         .read_only = store->options.read_only,
+        .key = store->index_key,
+        .pinned_bytes_max = INDEX_PINNED_BYTES_MAX,
     };
     status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &store->index, error) : status;
     msy_buf_fini(&path);
@@ -434,6 +437,8 @@ meshsync_status msy_cs_end(struct msy_cstore *store)
     if (store->options.read_only ||
         (status != MESHSYNC_OK && status != MESHSYNC_E_END && status != MESHSYNC_E_NOT_FOUND)) {
         msy_cs_end_reading(store);
+    } else if (store->key != NULL && store->txn != NULL) {
+        msy_store_release(store->txn, 0);
     }
     (void)pthread_mutex_unlock(&store->lock);
     return status;

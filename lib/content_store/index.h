@@ -64,6 +64,7 @@ struct msy_cstore {
     struct msy_buf path;
     int dir_fd;
     struct msy_cs_disk disk;
+    uint8_t *key, *index_key; /* Of the data files and the index, or NULL. One allocation. */
 
     pthread_mutex_t sync_lock; /* Taken before `lock`. */
     pthread_mutex_t lock;      /* Guards all that follows. */

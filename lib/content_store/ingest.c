@@ -22,7 +22,7 @@ enum ingest_purpose { INGEST_ADD, INGEST_IN_PLACE, INGEST_HASH, INGEST_COPY_IN, 
 struct ingest_window {
     struct msy_buf bytes;
     uint64_t offset;
-    const struct msy_cs_file *file; /* Where to write the chunks, or NULL. */
+    struct msy_cs_region region; /* Where to write the chunks, if it has a file. */
     size_t count;
     meshsync_bytes chunks[INGEST_CHUNKS_MAX];
     uint8_t hashes[INGEST_CHUNKS_MAX][MSY_CONTENT_ID_BYTES];
@@ -37,6 +37,8 @@ struct msy_cstore_writer {
     const char *path;                        /* For INGEST_IN_PLACE. */
     const struct msy_content_root *expected; /* May be NULL. */
     meshsync_status status;                  /* The first failure. */
+    struct msy_cs_region input;              /* Has a key if the file to read is encrypted. */
+    uint64_t input_bytes;
     int input_errno;
     msy_cstore_wait_fn wait; /* May be NULL. */
     void *wait_user;
@@ -123,7 +125,7 @@ static void *ingest_process(void *user)
 {
     struct ingest_window *window = user;
     msy_chunks_hash(window->chunks, window->count, window->hashes);
-    if (window->file == NULL) {
+    if (window->region.file == NULL) {
         return NULL;
     }
     for (size_t i = 0; i < window->count && window->result == 0; i++) {
@@ -131,10 +133,10 @@ static void *ingest_process(void *user)
         for (; i < window->count && !msy_cs_is_zero(window->chunks[i]); i++) {
             run.len += window->chunks[i].len;
         }
-        window->result = msy_cs_file_write(
-            window->file, window->offset + (size_t)(run.data - window->bytes.data), run);
+        window->result = msy_cs_region_write(
+            &window->region, window->offset + (size_t)(run.data - window->bytes.data), run);
     }
-    msy_cs_file_write_back(window->file);
+    msy_cs_file_write_back(window->region.file);
     return NULL;
 }
 
@@ -210,7 +212,11 @@ static void ingest_submit(struct msy_cstore_writer *writer, bool is_last)
         if (!ingest_reserve(writer, writer->disk_bytes)) {
             return;
         }
-        window->file = writer->is_clone ? NULL : &writer->file;
+        window->region = (struct msy_cs_region){.file = writer->is_clone ? NULL : &writer->file,
+                                                .size = is_last ? writer->offset : MSY_CS_UNBOUNDED,
+                                                .key = writer->store->key,
+                                                .alloc = writer->store->options.alloc,
+                                                .is_new = true};
     }
     window->has_thread = !is_last && writer->store->disk.memory == NULL &&
                          msy_thread_start(&window->thread, "msy-ingest", false, ingest_process,
@@ -253,7 +259,8 @@ static void ingest_store_bytes(struct msy_cstore_writer *writer, struct msy_cs_r
         struct msy_cs_file pack;
         const meshsync_bytes bytes = msy_buf_bytes(&writer->windows[0].bytes);
         if (msy_cs_open_for_writing(store, record, &pack)) {
-            (void)msy_cs_check_errno(store, msy_cs_file_write(&pack, record->is.offset, bytes));
+            const struct msy_cs_region region = msy_cs_region_of(store, record, &pack);
+            (void)msy_cs_check_errno(store, msy_cs_region_write(&region, 0, bytes));
         }
         msy_cs_file_close(&pack);
         store->unsynced_bytes += bytes.len;
@@ -276,7 +283,7 @@ static void ingest_publish(struct msy_cstore_writer *writer, const struct msy_cs
     msy_cs_begin_update(store);
     msy_cs_load(store, &added->root, &record);
     if (!is_in_place && writer->file.number == 0 && !msy_cs_is_stored(&record) &&
-        msy_cs_make_room(store, MSY_CS_ENTRY_HEAD_BYTES + added->root.size + writer->list_bytes)) {
+        msy_cs_make_room(store, msy_cs_entry_bytes(store, added->root.size) + writer->list_bytes)) {
         msy_cs_load(store, &added->root, &record);
     }
     const bool takes_lists = writer->lists != 0 && !msy_cs_is_complete(&record);
@@ -327,8 +334,8 @@ static void ingest_complete(struct msy_cstore_writer *writer, struct msy_cstore_
         writer->status = MESHSYNC_E_CONFLICT;
     }
     if (ingest_copies(writer) && writer->file.number != 0) {
-        (void)ingest_check(writer,
-                           msy_cs_status(msy_cs_file_resize(&writer->file, added->root.size)));
+        const uint64_t bytes = msy_cs_region_bytes(writer->store->key, added->root.size);
+        (void)ingest_check(writer, msy_cs_status(msy_cs_file_resize(&writer->file, bytes)));
         msy_cs_file_seal(&writer->file);
     }
     /* The new bytes are discarded only in favour of a copy that is still intact. */
@@ -431,10 +438,10 @@ static void ingest_skip_hole(struct msy_cstore_writer *writer, int fd, uint64_t 
     if (!msy_cs_is_zero(msy_buf_bytes(window))) {
         return;
     }
-    const off_t position = lseek(fd, 0, SEEK_CUR);
-    const off_t found = lseek(fd, (off_t)(writer->offset + window->len), SEEK_DATA);
-    const uint64_t end = found >= 0 || errno == ENXIO ? msy_cs_min((uint64_t)found, size) : 0;
-    (void)lseek(fd, position, SEEK_SET);
+    const struct msy_cs_file file = {.fd = fd};
+    const struct msy_cs_region input = {.file = &file, .key = writer->input.key};
+    const uint64_t end =
+        msy_cs_min(msy_cs_region_hole_end(&input, writer->offset + window->len), size);
     if (end < writer->offset + INGEST_WINDOW_BYTES) {
         return;
     }
@@ -449,6 +456,17 @@ static void ingest_skip_hole(struct msy_cstore_writer *writer, int fd, uint64_t 
         writer->status = msy_tree_builder_add(&writer->builder, &run);
         writer->offset += run.length * run.repeats;
     }
+}
+
+static ssize_t ingest_pread(const struct msy_cstore_writer *writer, int fd, uint8_t *to, size_t len,
+                            uint64_t at)
+{
+    if (writer->input.key == NULL) {
+        return pread(fd, to, len, (off_t)at);
+    }
+    const int result = msy_cs_region_read(&writer->input, at, to, len);
+    errno = result;
+    return result == 0 ? (ssize_t)len : -1;
 }
 
 /* Reads `size` bytes of a regular file, or a stream to its end if `size` is 0. */
@@ -467,7 +485,7 @@ static void ingest_read(struct msy_cstore_writer *writer, int fd, uint64_t size,
             return;
         }
         uint8_t *to = window->data + window->len;
-        const ssize_t got = size > 0 ? pread(fd, to, len, (off_t)at) : read(fd, to, len);
+        const ssize_t got = size > 0 ? ingest_pread(writer, fd, to, len, at) : read(fd, to, len);
         if (got == 0) {
             writer->status = size > 0 ? MESHSYNC_E_BUSY : MESHSYNC_OK;
             return;
@@ -501,12 +519,13 @@ static meshsync_status ingest_file(struct msy_cstore_writer *writer, int fd,
     if (!is_regular && errno != 0) { /* Reading it as a stream would skip its beginning. */
         return msy_cs_status(errno);
     }
-    const uint64_t size = added->stamp.size;
+    const uint64_t size = writer->input.key != NULL ? writer->input_bytes : added->stamp.size;
     if (!is_regular && writer->purpose == INGEST_IN_PLACE) {
         return MESHSYNC_E_INVALID;
     }
     if (ingest_copies(writer) && size > MSY_CSTORE_PACKED_BYTES_MAX && ingest_reserve(writer, 0)) {
-        writer->is_clone = msy_cs_reflink(fd, writer->file.fd);
+        writer->is_clone = writer->store->key == NULL && writer->input.key == NULL &&
+                           msy_cs_reflink(fd, writer->file.fd);
     }
     ingest_read(writer, writer->is_clone ? writer->file.fd : fd, size, progress);
     if (is_regular && !msy_cs_stamp(fd, &after)) {
@@ -526,6 +545,14 @@ meshsync_status msy_cstore_add_file(struct msy_cstore *store,
     meshsync_status status = ingest_new(store, source->hash_only ? INGEST_HASH : purpose, &writer);
     if (status != MESHSYNC_OK) {
         return msy_cs_explain(store, status, error);
+    }
+    const struct msy_cs_file file = {.fd = source->fd};
+    if (source->spool != NULL) {
+        writer->input = (struct msy_cs_region){.file = &file,
+                                               .size = MSY_CS_UNBOUNDED,
+                                               .key = source->spool->key,
+                                               .alloc = store->options.alloc};
+        writer->input_bytes = source->spool->size;
     }
     writer->path = source->in_place;
     status = ingest_file(writer, source->fd, &source->progress, added);
@@ -607,13 +634,20 @@ meshsync_status msy_cs_adopt_file(struct msy_cstore *store, const struct msy_cs_
 {
     struct msy_cstore_writer *writer;
     struct msy_cstore_added added;
-    if (!msy_cs_stamp(file->fd, &added.stamp) || added.stamp.size <= MSY_CSTORE_PACKED_BYTES_MAX) {
+    if (!msy_cs_stamp(file->fd, &added.stamp) ||
+        msy_cs_region_size(store->key, added.stamp.size) <= MSY_CSTORE_PACKED_BYTES_MAX) {
         return MESHSYNC_E_CONFLICT;
     }
     meshsync_status status = ingest_new(store, INGEST_ADOPT, &writer);
     if (status == MESHSYNC_OK) {
         writer->file.number = file->number;
+        writer->input_bytes = msy_cs_region_size(store->key, added.stamp.size);
+        writer->input = (struct msy_cs_region){.file = file,
+                                               .size = writer->input_bytes,
+                                               .key = store->key,
+                                               .alloc = store->options.alloc};
         status = ingest_file(writer, file->fd, NULL, &added);
+        status = writer->input_errno == MSY_CS_EFORGED ? MESHSYNC_E_CONFLICT : status;
     }
     msy_cstore_writer_free(writer);
     return status;

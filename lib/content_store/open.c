@@ -9,11 +9,13 @@
 #include "base/file_owner.h"
 #include "content_store/clusters.h"
 #include "content_store/recover.h"
+#include "secure/aead.h"
 #include "store/memtable.h"
 #include "system/thread.h"
 
 /* The file "format" versions the index and the data files together. */
 #define OPEN_FORMAT "meshsync contents 1\n"
+#define OPEN_FORMAT_ENCRYPTED "meshsync contents 2\n"
 
 /* Opens a directory, and first creates it durably if needed. Returns -1 with errno on failure. */
 static int open_child(int parent_fd, const char *name, bool creates)
@@ -55,16 +57,19 @@ static int open_path(char *path, bool creates)
 }
 
 /* Checks the format file, or writes it if a crash or a new store left it incomplete. Returns EPROTO
- * for another format. */
+ * for an unknown format, and ENOKEY for the other known one. */
 static int open_format(const struct msy_cstore *store)
 {
-    const meshsync_bytes format = msy_key_name(OPEN_FORMAT);
+    const meshsync_bytes format =
+        msy_key_name(store->key != NULL ? OPEN_FORMAT_ENCRYPTED : OPEN_FORMAT);
     const int flags = store->options.read_only ? O_RDONLY : O_RDWR | O_CREAT;
     char text[sizeof OPEN_FORMAT] = "";
     struct msy_cs_file file = {.fd = openat(store->dir_fd, "format", flags | O_CLOEXEC, 0600)};
     int result = file.fd >= 0 && read(file.fd, text, format.len) >= 0 ? 0 : errno;
-    if (result == 0 && strncmp(text, OPEN_FORMAT, strlen(text)) != 0) {
-        result = EPROTO;
+    if (result == 0 && memcmp(text, format.data, strlen(text)) != 0) {
+        result = strcmp(text, OPEN_FORMAT) == 0 || strcmp(text, OPEN_FORMAT_ENCRYPTED) == 0
+                     ? ENOKEY
+                     : EPROTO;
     } else if (result == 0 && strlen(text) < format.len && !store->options.read_only) {
         msy_owner_match_folder(store->dir_fd, "format");
         result = msy_cs_file_write(&file, 0, format);
@@ -113,6 +118,11 @@ static meshsync_status open_directories(struct msy_cstore *store, meshsync_error
         result = index.fd >= 0 ? 0 : errno;
         msy_cs_file_close(&index);
     }
+    if (result == ENOKEY) {
+        return msy_fail(error, MESHSYNC_E_SECRET,
+                        "content store %.120s is not encrypted like its node; move it away",
+                        store->options.path);
+    }
     if (result == EPROTO) {
         return msy_fail(error, MESHSYNC_E_STORE_VERSION,
                         "content store %.120s has the format of a later release; update meshsync",
@@ -146,6 +156,23 @@ static meshsync_status open_load(struct msy_cstore *store)
     return status;
 }
 
+static meshsync_status open_keys(struct msy_cstore *store)
+{
+    struct msy_cstore_options *options = &store->options;
+    if (options->key == NULL) {
+        return MESHSYNC_OK;
+    }
+    store->key = msy_guarded_new((size_t)2 * MSY_AEAD_KEY_BYTES);
+    if (store->key == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    store->index_key = store->key + MSY_AEAD_KEY_BYTES;
+    msy_derive_key(store->key, options->key, "meshsync content data", options->space);
+    msy_derive_key(store->index_key, options->key, "meshsync content index", options->space);
+    options->key = NULL; /* It was only borrowed. */
+    return MESHSYNC_OK;
+}
+
 static meshsync_status open_store(const struct msy_cstore_options *options, bool discards_index,
                                   struct msy_cstore **out, meshsync_error *error)
 {
@@ -162,8 +189,10 @@ static meshsync_status open_store(const struct msy_cstore_options *options, bool
     msy_buf_init(&store->path, options->alloc, PATH_MAX);
     msy_buf_init(&store->dirty, options->alloc, SIZE_MAX / 2);
     msy_buf_init(&store->obsolete, options->alloc, SIZE_MAX / 2);
-    meshsync_status status = MESHSYNC_OK;
-    if (options->disk != NULL) {
+    meshsync_status status = open_keys(store);
+    if (status != MESHSYNC_OK) {
+        status = msy_fail(error, status, "no memory to open the content store");
+    } else if (options->disk != NULL) {
         store->options.path = "in memory";
         store->index = msy_cs_disk_index(options->disk);
     } else {
@@ -218,6 +247,7 @@ void msy_cstore_abandon(struct msy_cstore *store)
     }
     msy_memtable_release(store->batch);
     msy_cs_slots_free(store);
+    msy_guarded_free(store->key);
     msy_buf_fini(&store->path);
     msy_buf_fini(&store->dirty);
     msy_buf_fini(&store->obsolete);

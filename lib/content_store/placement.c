@@ -4,6 +4,8 @@
 
 #include <errno.h>
 
+#include "secure/aead.h"
+
 enum {
     PACK_BYTES_MAX = 64 << 20,
     PACKS_MIN = 32, /* A small budget gets small packs, because compaction copies a whole one. */
@@ -43,8 +45,51 @@ void msy_cs_pack_truncate(struct msy_cstore *store)
     msy_cs_file_close(&file);
 }
 
-bool msy_cs_entry_decode(const uint8_t head[MSY_CS_ENTRY_HEAD_BYTES], struct msy_content_root *root)
+size_t msy_cs_head_bytes(const struct msy_cstore *store)
 {
+    return MSY_CS_ENTRY_HEAD_BYTES + (store->key != NULL ? (size_t)MSY_AEAD_EXTRA_BYTES : 0);
+}
+
+uint64_t msy_cs_entry_bytes(const struct msy_cstore *store, uint64_t size)
+{
+    return msy_cs_head_bytes(store) + msy_cs_region_bytes(store->key, size);
+}
+
+struct msy_cs_region msy_cs_region_of(const struct msy_cstore *store,
+                                      const struct msy_cs_record *record,
+                                      const struct msy_cs_file *file)
+{
+    struct msy_cs_region region = {.file = file,
+                                   .base = record->is.offset,
+                                   .size = record->root.size,
+                                   .key = store->key,
+                                   .alloc = store->options.alloc};
+    if (msy_cs_is_pack(file->number)) {
+        memcpy(region.id, record->root.id, sizeof region.id);
+    }
+    return region;
+}
+
+static meshsync_bytes placement_context(uint64_t pack, uint64_t offset, struct msy_cs_key *context)
+{
+    msy_cs_key_numbered(context, MSY_CS_ENTRIES, pack);
+    msy_cs_key_add_number(context, offset);
+    return msy_cs_bytes(context);
+}
+
+bool msy_cs_entry_decode(const struct msy_cstore *store, uint64_t pack, uint64_t offset,
+                         const uint8_t *head, struct msy_content_root *root)
+{
+    uint8_t plain[MSY_CS_ENTRY_HEAD_BYTES];
+    struct msy_cs_key context;
+    if (store->key != NULL) {
+        const meshsync_bytes sealed = {head, msy_cs_head_bytes(store)};
+        if (msy_cs_is_zero(sealed) ||
+            !msy_aead_open(plain, sealed, placement_context(pack, offset, &context), store->key)) {
+            return false;
+        }
+        head = plain;
+    }
     msy_cs_root_decode(head, root);
     return root->size > MSY_CONTENT_INLINE_BYTES_MAX && root->size <= MSY_CSTORE_PACKED_BYTES_MAX &&
            msy_get_be32(head + MSY_CS_ROOT_BYTES) == msy_crc32c(0, head, MSY_CS_ROOT_BYTES);
@@ -72,9 +117,7 @@ bool msy_cs_entry_find(struct msy_cstore *store, uint64_t file, uint64_t offset,
 static meshsync_bytes placement_entry_key(const struct msy_cs_record *record,
                                           struct msy_cs_key *key)
 {
-    msy_cs_key_numbered(key, MSY_CS_ENTRIES, record->is.file);
-    msy_cs_key_add_number(key, record->is.offset);
-    return msy_cs_bytes(key);
+    return placement_context(record->is.file, record->is.offset, key);
 }
 
 void msy_cs_attach(struct msy_cstore *store, struct msy_cs_record *record, uint64_t file,
@@ -84,7 +127,7 @@ void msy_cs_attach(struct msy_cstore *store, struct msy_cs_record *record, uint6
     uint8_t root[MSY_CS_ROOT_BYTES];
     record->is.file = file;
     record->is.offset = offset;
-    record->is.disk_bytes = msy_cs_is_pack(file) ? MSY_CS_ENTRY_HEAD_BYTES + record->root.size : 0;
+    record->is.disk_bytes = msy_cs_is_pack(file) ? msy_cs_entry_bytes(store, record->root.size) : 0;
     msy_cs_root_encode(&record->root, root);
     msy_cs_put(store, placement_entry_key(record, &key), msy_bytes(root, sizeof root));
     if (record->was.file == 0) {
@@ -110,7 +153,10 @@ static void placement_append(struct msy_cstore *store, struct msy_cs_record *rec
                              struct msy_cs_file *file)
 {
     struct msy_cs_pack pack;
+    struct msy_cs_key context;
     uint8_t head[MSY_CS_ENTRY_HEAD_BYTES];
+    uint8_t sealed[sizeof head + MSY_AEAD_EXTRA_BYTES];
+    const meshsync_bytes stored = {store->key != NULL ? sealed : head, msy_cs_head_bytes(store)};
     if (!msy_cs_pack_get(store, store->meta.pack, &pack) ||
         pack.bytes >= msy_cs_pack_bytes(store) ||
         msy_cs_file_open(&store->disk, store->meta.pack, MSY_CS_WRITE, file) != 0) {
@@ -123,9 +169,12 @@ static void placement_append(struct msy_cstore *store, struct msy_cs_record *rec
     }
     msy_cs_root_encode(&record->root, head);
     msy_put_be32(head + MSY_CS_ROOT_BYTES, msy_crc32c(0, head, MSY_CS_ROOT_BYTES));
-    (void)msy_cs_check_errno(store,
-                             msy_cs_file_write(file, pack.bytes, msy_bytes(head, sizeof head)));
-    msy_cs_attach(store, record, file->number, pack.bytes + sizeof head);
+    if (store->key != NULL) {
+        msy_aead_seal(sealed, msy_bytes(head, sizeof head),
+                      placement_context(file->number, pack.bytes, &context), store->key);
+    }
+    (void)msy_cs_check_errno(store, msy_cs_file_write(file, pack.bytes, stored));
+    msy_cs_attach(store, record, file->number, pack.bytes + stored.len);
     pack.bytes += record->is.disk_bytes;
     msy_cs_pack_put(store, file->number, &pack);
 }
@@ -145,7 +194,8 @@ bool msy_cs_open_for_writing(struct msy_cstore *store, struct msy_cs_record *rec
     if (record->is.file == 0 && record->root.size <= MSY_CSTORE_PACKED_BYTES_MAX) {
         placement_append(store, record, file);
     } else if (record->is.file == 0 && placement_create(store, false, file)) {
-        (void)msy_cs_check_errno(store, msy_cs_file_resize(file, record->root.size));
+        (void)msy_cs_check_errno(
+            store, msy_cs_file_resize(file, msy_cs_region_bytes(store->key, record->root.size)));
         msy_cs_attach(store, record, file->number, 0);
     }
     msy_cs_mark_dirty(store, record->is.file);

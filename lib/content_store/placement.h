@@ -5,9 +5,17 @@
 #define MSY_CONTENT_STORE_PLACEMENT_H
 
 #include "content_store/record.h"
+#include "content_store/region.h"
 
 /* Each entry of a pack starts with its root and the root's CRC32C. */
 enum { MSY_CS_ENTRY_HEAD_BYTES = MSY_CS_ROOT_BYTES + 4 };
+/* The sizes of an entry's head and of a whole entry, which are larger if they are encrypted. */
+size_t msy_cs_head_bytes(const struct msy_cstore *store);
+uint64_t msy_cs_entry_bytes(const struct msy_cstore *store, uint64_t size);
+/* Describes where `file` holds a content. This needs no operation. */
+struct msy_cs_region msy_cs_region_of(const struct msy_cstore *store,
+                                      const struct msy_cs_record *record,
+                                      const struct msy_cs_file *file);
 
 struct msy_cs_pack {
     uint64_t bytes, garbage_bytes;
@@ -18,9 +26,9 @@ void msy_cs_pack_put(struct msy_cstore *store, uint64_t number, const struct msy
 uint64_t msy_cs_pack_bytes(const struct msy_cstore *store);
 /* Cuts off what a crash or a failed write left after the last entry of the current pack. */
 void msy_cs_pack_truncate(struct msy_cstore *store);
-/* Returns false if `head` is not the start of an entry. */
-bool msy_cs_entry_decode(const uint8_t head[MSY_CS_ENTRY_HEAD_BYTES],
-                         struct msy_content_root *root);
+/* Returns false if `head`, which is at `offset` of a pack, is not the start of an entry. */
+bool msy_cs_entry_decode(const struct msy_cstore *store, uint64_t pack, uint64_t offset,
+                         const uint8_t *head, struct msy_content_root *root);
 /* Loads the first content of a file whose bytes start at or after `offset`. */
 bool msy_cs_entry_find(struct msy_cstore *store, uint64_t file, uint64_t offset,
                        struct msy_cs_record *record);

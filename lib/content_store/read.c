@@ -37,11 +37,14 @@ struct msy_cstore_reader {
 };
 
 /* Returns EBADMSG if a hash differs. */
-static int read_from(const struct msy_cs_file *file, uint64_t base, struct read_span *span)
+static int read_from(struct msy_cs_region region, struct read_span *span)
 {
     meshsync_bytes chunks[READ_CHUNKS_MAX];
     uint8_t hashes[READ_CHUNKS_MAX][MSY_CONTENT_ID_BYTES];
-    int result = msy_cs_file_read(file, base + span->offset, span->data, span->len);
+    int result = msy_cs_region_read(&region, span->offset, span->data, span->len);
+    if (result == MSY_CS_EFORGED) { /* The hashes tell which chunks are affected. */
+        result = span->count > 0 ? 0 : EIO;
+    }
     if (result != 0 || span->count == 0) {
         return result == EBADMSG ? EIO : result;
     }
@@ -130,7 +133,7 @@ static meshsync_status read_copies(struct msy_cstore *store, const struct msy_co
     meshsync_status status = msy_cs_copy_open_next(&copy);
     while (status == MESHSYNC_OK) {
         const struct msy_cs_file file = {.fd = copy.fd};
-        const int result = read_from(&file, 0, span);
+        const int result = read_from((struct msy_cs_region){.file = &file}, span);
         const bool matches = msy_cs_copy_matches(&copy);
         if (result == 0 && matches) {
             break;
@@ -153,7 +156,7 @@ static meshsync_status read_salvage(struct msy_cstore *store, const struct msy_c
     struct msy_cs_record record;
     struct msy_cs_file file;
     const bool is_intact = msy_cs_file_open(&store->disk, seen->is.file, MSY_CS_READ, &file) == 0 &&
-                           read_from(&file, seen->is.offset, span) == 0;
+                           read_from(msy_cs_region_of(store, seen, &file), span) == 0;
     msy_cs_file_close(&file);
     if (!is_intact) {
         return MESHSYNC_E_NOT_FOUND;
@@ -182,7 +185,7 @@ static meshsync_status read_span(struct msy_cstore *store, const struct msy_cont
     int result;
     meshsync_status status = read_open(store, &record, range, &file, &result);
     if (status == MESHSYNC_OK) {
-        result = result == 0 ? read_from(&file, record.is.offset, span) : result;
+        result = result == 0 ? read_from(msy_cs_region_of(store, &record, &file), span) : result;
         const bool is_damage = result == EBADMSG || result == ENODATA || result == EIO;
         status = result == ENOENT || (is_damage && span->count > 0)
                      ? read_drop(store, &record, span, result)
@@ -317,8 +320,10 @@ meshsync_status msy_cstore_read(struct msy_cstore_reader *reader, uint64_t offse
     return MESHSYNC_OK;
 }
 
-/* Opens a file that holds `range` at its own offset, and returns its descriptor or -1. */
-static int read_open_whole(struct msy_cstore_reader *reader, struct msy_cstore_range range)
+/* Opens a file that holds `range` and no other content, and returns its descriptor or -1. Sets *key
+ * if the file is encrypted. */
+static int read_open_whole(struct msy_cstore_reader *reader, struct msy_cstore_range range,
+                           const uint8_t **key)
 {
     struct msy_cs_record record = {.root = reader->root};
     struct msy_cs_file file;
@@ -334,6 +339,8 @@ static int read_open_whole(struct msy_cstore_reader *reader, struct msy_cstore_r
             copy.fd = -1;
         }
         msy_cs_copy_fini(&copy);
+    } else {
+        *key = reader->store->key;
     }
     return file.fd;
 }
@@ -343,18 +350,14 @@ static int read_open_whole(struct msy_cstore_reader *reader, struct msy_cstore_r
 static uint64_t read_checked_repeats(struct msy_cstore_reader *reader)
 {
     const struct read_span *span = &reader->span;
-    struct msy_cstore_stamp stamp;
     if (reader->repeats == 1 || !msy_cs_is_zero(msy_buf_bytes(&reader->verified))) {
         return 1;
     }
     const uint64_t end = span->offset + span->len;
-    struct msy_cs_file file = {
-        .fd = read_open_whole(reader, (struct msy_cstore_range){span->offset, end})};
-    uint64_t data = end;
-    if (file.fd >= 0 && msy_cs_stamp(file.fd, &stamp)) {
-        const off_t found = lseek(file.fd, (off_t)end, SEEK_DATA);
-        data = found >= 0 ? (uint64_t)found : msy_cs_max(end, errno == ENXIO ? stamp.size : 0);
-    }
+    struct msy_cs_file file = {.fd = -1};
+    struct msy_cs_region region = {.file = &file};
+    file.fd = read_open_whole(reader, (struct msy_cstore_range){span->offset, end}, &region.key);
+    const uint64_t data = msy_cs_region_hole_end(&region, end);
     msy_cs_file_close(&file);
     return msy_cs_min(reader->repeats, (data - span->offset) / span->len);
 }
@@ -485,8 +488,9 @@ static meshsync_status save_run(struct read_saving *saving,
     struct msy_cstore_stamp after = {0};
     saving->has_holes =
         all.end > MSY_CHUNK_BYTES_MAX && msy_cs_stamp(fd, &before) && before.size == 0;
-    struct msy_cs_file source = {.fd = saving->has_holes ? read_open_whole(reader, all) : -1};
-    saving->is_clone = source.fd >= 0 && msy_cs_stamp(source.fd, &before) &&
+    const uint8_t *key = NULL;
+    struct msy_cs_file source = {.fd = saving->has_holes ? read_open_whole(reader, all, &key) : -1};
+    saving->is_clone = source.fd >= 0 && key == NULL && msy_cs_stamp(source.fd, &before) &&
                        before.size == all.end && msy_cs_reflink(source.fd, fd);
     meshsync_status status = save_all(saving, progress);
     if (status == MESHSYNC_OK && saving->is_clone) {
@@ -529,7 +533,8 @@ meshsync_status msy_cstore_path(struct msy_cstore *store, const struct msy_conte
     char name[MSY_CS_NAME_BYTES];
     msy_cs_begin(store);
     msy_cs_load(store, root, &record);
-    if (msy_cs_is_stored(&record) && !msy_cs_is_pack(record.is.file) && store->dir_fd >= 0) {
+    if (msy_cs_is_stored(&record) && !msy_cs_is_pack(record.is.file) && store->dir_fd >= 0 &&
+        store->key == NULL) {
         msy_cs_file_name(record.is.file, name);
         const size_t start = msy_buf_begin(path);
         (void)msy_buf_append(path, store->options.path, strlen(store->options.path));

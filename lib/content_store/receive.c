@@ -111,6 +111,24 @@ static void receive_start_flush(struct msy_cstore *store)
     store->is_flushing = store->has_flusher;
 }
 
+/* Encrypting stored chunks again would change their bytes, which a crash or a reader could tear. */
+static void receive_put(struct msy_cstore *store, const struct msy_cs_record *record,
+                        const struct msy_cs_region *region, uint64_t offset, meshsync_bytes chunks)
+{
+    const uint64_t end = offset + chunks.len;
+    struct msy_cstore_range stored;
+    for (uint64_t at = offset; at < end && msy_cs_ok(store); at = stored.end) {
+        if (store->key == NULL || !msy_cs_range_find(store, record, at, &stored)) {
+            stored = (struct msy_cstore_range){end, end};
+        }
+        if (stored.first > at && msy_cs_ok(store)) {
+            const meshsync_bytes absent = {chunks.data + (at - offset),
+                                           msy_cs_min(stored.first, end) - at};
+            (void)msy_cs_check_errno(store, msy_cs_region_write(region, at, absent));
+        }
+    }
+}
+
 /* Fills a range with repetitions of `chunks`, or with a hole if that is empty. */
 static void receive_fill(struct msy_cstore *store, struct msy_cs_record *record,
                          struct msy_cstore_range range, meshsync_bytes chunks)
@@ -119,14 +137,16 @@ static void receive_fill(struct msy_cstore *store, struct msy_cs_record *record,
     const uint64_t unsynced = store->unsynced_bytes;
     const bool is_plain =
         msy_cs_open_for_writing(store, record, &file) && !msy_cs_is_pack(file.number);
+    const struct msy_cs_region region = msy_cs_region_of(store, record, &file);
     if (is_plain && (record->is.flags & MSY_CS_DAMAGED) != 0 &&
-        msy_cs_check_errno(store, msy_cs_file_resize(&file, record->root.size)) &&
+        msy_cs_check_errno(
+            store, msy_cs_file_resize(&file, msy_cs_region_bytes(store->key, region.size))) &&
         chunks.len == 0) {
-        (void)msy_cs_check_errno(store, msy_cs_file_zero(&file, range));
+        (void)msy_cs_check_errno(store, msy_cs_region_zero(&region, range));
     }
     for (uint64_t at = range.first; chunks.len > 0 && at < range.end && msy_cs_ok(store);
          at += chunks.len) {
-        (void)msy_cs_check_errno(store, msy_cs_file_write(&file, record->is.offset + at, chunks));
+        receive_put(store, record, &region, at, chunks);
         store->unsynced_bytes += chunks.len;
     }
     const uint64_t gained = msy_cs_range_set(store, record, range, true);
@@ -157,7 +177,7 @@ static meshsync_status receive_range(struct msy_cstore *store, const struct msy_
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
     if (root->size <= MSY_CSTORE_PACKED_BYTES_MAX) {
-        bytes = record.is.file == 0 ? MSY_CS_ENTRY_HEAD_BYTES + root->size : 0;
+        bytes = record.is.file == 0 ? msy_cs_entry_bytes(store, root->size) : 0;
     }
     if (record.is.copies == 0 && (!msy_cs_range_find(store, &record, range.first, &stored) ||
                                   stored.first > range.first || stored.end < range.end)) {

@@ -10,31 +10,46 @@
 #include "content_store/ingest.h"
 #include "system/thread.h"
 
-/* Any entry that starts in the first half of the window ends within it. */
-enum { RECOVER_WINDOW_BYTES = 2 * (MSY_CSTORE_PACKED_BYTES_MAX + MSY_CS_ENTRY_HEAD_BYTES) };
+/* Any entry that starts in the first half of the window ends within it, even an encrypted one. */
+enum { RECOVER_WINDOW_BYTES = 2 * (MSY_CSTORE_PACKED_BYTES_MAX + 8192) };
+
+/* `data` has the entry's stored bytes. They are replaced by their plaintext. */
+static meshsync_status rebuild_entry(struct msy_cstore *store, const struct msy_cs_file *file,
+                                     const struct msy_cs_record *entry, uint8_t *data)
+{
+    const struct msy_cs_region region = msy_cs_region_of(store, entry, file);
+    const int result = store->key != NULL ? msy_cs_region_read(&region, 0, data, region.size) : 0;
+    if (result != 0) {
+        return result == MSY_CS_EFORGED ? MESHSYNC_E_CONFLICT : msy_cs_status(result);
+    }
+    return msy_cs_adopt_entry(store, &entry->root, file->number, region.base,
+                              msy_bytes(data, region.size));
+}
 
 /* Indexes the intact entries that start in the first half of a window at *offset, and advances.
  * After a damaged header, it searches for the next one. */
-static meshsync_status rebuild_window(struct msy_cstore *store, uint64_t number,
-                                      meshsync_bytes window, uint64_t *offset,
+static meshsync_status rebuild_window(struct msy_cstore *store, const struct msy_cs_file *file,
+                                      uint8_t *window, size_t len, uint64_t *offset,
                                       struct msy_cs_pack *pack)
 {
+    struct msy_cs_record entry = {0};
     size_t at = 0;
-    while (at < window.len && at < RECOVER_WINDOW_BYTES / 2) {
-        const size_t first = at + MSY_CS_ENTRY_HEAD_BYTES;
-        struct msy_content_root root;
-        if (first > window.len || !msy_cs_entry_decode(window.data + at, &root) ||
-            root.size > window.len - first) {
+    while (at < len && at < RECOVER_WINDOW_BYTES / 2) {
+        const size_t first = at + msy_cs_head_bytes(store);
+        if (first > len ||
+            !msy_cs_entry_decode(store, file->number, *offset + at, window + at, &entry.root) ||
+            msy_cs_entry_bytes(store, entry.root.size) > len - at) {
             at++;
             continue;
         }
-        const meshsync_status status = msy_cs_adopt_entry(
-            store, &root, number, *offset + first, msy_bytes(window.data + first, root.size));
+        entry.is.offset = *offset + first;
+        const uint64_t bytes = msy_cs_entry_bytes(store, entry.root.size);
+        const meshsync_status status = rebuild_entry(store, file, &entry, window + first);
         if (status != MESHSYNC_OK && status != MESHSYNC_E_CONFLICT) {
             return status;
         }
-        pack->garbage_bytes -= status == MESHSYNC_OK ? MSY_CS_ENTRY_HEAD_BYTES + root.size : 0;
-        at = first + root.size;
+        pack->garbage_bytes -= status == MESHSYNC_OK ? bytes : 0;
+        at += bytes;
     }
     *offset += at;
     return MESHSYNC_OK;
@@ -53,7 +68,7 @@ static meshsync_status rebuild_pack(struct msy_cstore *store, const struct msy_c
         const size_t len = msy_cs_min(RECOVER_WINDOW_BYTES, pack.bytes - offset);
         status = msy_cs_status(msy_cs_file_read(file, offset, window, len));
         if (status == MESHSYNC_OK) {
-            status = rebuild_window(store, file->number, msy_bytes(window, len), &offset, &pack);
+            status = rebuild_window(store, file, window, len, &offset, &pack);
         }
     }
     msy_free(store->options.alloc, window, RECOVER_WINDOW_BYTES);

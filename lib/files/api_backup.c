@@ -24,11 +24,13 @@ static meshsync_status backup_report(struct msy_files_archive *archive, meshsync
 }
 
 /* The settings are in the sealed part, which for a stream is in a temporary file. */
-static void backup_seek_settings(struct msy_files_archive *archive, const struct msy_file *file,
-                                 uint64_t at)
+static void backup_seek(struct msy_files_archive *archive, const struct msy_file *file, uint64_t at,
+                        const uint8_t *key, bool is_tail)
 {
     msy_files_archive_seek(archive, file, at);
-    archive->frames.file.is_stream = false;
+    msy_frames_encrypt(&archive->frames, key,
+                       msy_key_name(is_tail ? "backup contents" : "backup settings"));
+    archive->frames.file.is_stream = is_tail && file->is_stream;
 }
 
 /* ---- Writing ---- */
@@ -126,7 +128,7 @@ static meshsync_status backup_put_spaces(struct msy_files_archive *archive, bool
 static meshsync_status backup_settings(void *user, const struct msy_file *file, uint64_t *at)
 {
     struct msy_files_archive *archive = user;
-    backup_seek_settings(archive, file, *at);
+    backup_seek(archive, file, *at, msy_node_store_key(archive->node), false);
     const meshsync_status status = backup_put_spaces(archive, false);
     *at = archive->frames.at;
     return status;
@@ -135,7 +137,7 @@ static meshsync_status backup_settings(void *user, const struct msy_file *file, 
 static meshsync_status backup_tail(void *user, const struct msy_file *file, uint64_t *at)
 {
     struct msy_files_archive *archive = user;
-    msy_files_archive_seek(archive, file, *at);
+    backup_seek(archive, file, *at, msy_node_store_key(archive->node), true);
     const meshsync_status status = backup_put_spaces(archive, true);
     *at = archive->frames.at;
     return status;
@@ -189,6 +191,7 @@ struct restore_call {
     struct msy_files_archive archive;
     struct msy_files_space own; /* Only a store, an allocator and a row. */
     const char *folder, *content_path;
+    const uint8_t *key; /* The store key, or NULL. */
     bool made_content_path;
     char directory[PATH_MAX], folders[PATH_MAX], path[PATH_MAX + 2 * MESHSYNC_SPACE_ID_BYTES + 1];
 };
@@ -260,11 +263,14 @@ static meshsync_status restore_frame(struct restore_call *call, uint8_t type, bo
     struct msy_files_archive *archive = &call->archive;
     meshsync_bytes payload = msy_buf_bytes(&archive->frames.buf);
     if (type == MSY_FRAME_SPACE && payload.len == MESHSYNC_SPACE_ID_BYTES) {
-        const struct msy_cstore_options options = {
-            .alloc = call->own.alloc, .path = call->path, .bytes_max = UINT64_MAX};
-        char id[2 * MESHSYNC_SPACE_ID_BYTES + 1];
-        msy_hex_encode(id, payload.data, payload.len);
-        (void)snprintf(call->path, sizeof call->path, "%s/%s", call->directory, id);
+        const struct msy_cstore_options options = {.alloc = call->own.alloc,
+                                                   .path = call->path,
+                                                   .bytes_max = UINT64_MAX,
+                                                   .key = call->key,
+                                                   .space = payload};
+        char name[MSY_FILES_NAME_BYTES];
+        msy_files_space_name(call->key, payload.data, name);
+        (void)snprintf(call->path, sizeof call->path, "%s/%s", call->directory, name);
         const meshsync_status status = restore_close_space(call, MESHSYNC_OK);
         return status == MESHSYNC_OK
                    ? msy_cstore_open(&options, &call->own.store, &archive->call.error)
@@ -313,14 +319,14 @@ static meshsync_status restore_frames(struct restore_call *call, bool is_tail, u
 static meshsync_status restore_settings(void *user, const struct msy_file *file, uint64_t *at)
 {
     struct restore_call *call = user;
-    backup_seek_settings(&call->archive, file, *at);
+    backup_seek(&call->archive, file, *at, call->key, false);
     return restore_frames(call, false, at);
 }
 
 static meshsync_status restore_tail(void *user, const struct msy_file *file, uint64_t *at)
 {
     struct restore_call *call = user;
-    msy_files_archive_seek(&call->archive, file, *at);
+    backup_seek(&call->archive, file, *at, call->key, true);
     return restore_frames(call, true, at);
 }
 
@@ -339,6 +345,7 @@ meshsync_status meshsync_restore_with(const char *file, const char *folder,
                                        .tail = restore_tail,
                                        .prepare = restore_prepare,
                                        .undo = restore_undo,
+                                       .key = &call->key,
                                        .user = call};
     struct msy_files_archive *archive = &call->archive;
     call->folder = folder;

@@ -5,6 +5,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meshsync/spool.h>
+
 #include "files/api_call.h"
 #include "files/holders.h"
 #include "files/spaces.h"
@@ -20,6 +22,7 @@ struct meshsync_content_writer {
     struct msy_files_request limits; /* These two are valid during one call. */
     struct msy_handover_wait wait;
     int spool_fd;
+    struct msy_cstore_spool spool; /* Has a size once an encrypted node has written to it. */
     uint64_t size;
     meshsync_status failure;
 };
@@ -159,6 +162,7 @@ static void writer_release(struct msy_owned *owned)
     if (writer->spool_fd >= 0) {
         (void)close(writer->spool_fd);
     }
+    msy_wipe(&writer->spool, sizeof writer->spool);
     msy_content_handle_free(&writer->common, sizeof *writer);
 }
 
@@ -215,6 +219,22 @@ static meshsync_status writer_start(struct msy_content_call *call, meshsync_cont
                : msy_files_fail_errno(&call->error, "create", path);
 }
 
+static meshsync_status writer_spool(struct msy_content_call *call, meshsync_content_writer *writer,
+                                    meshsync_bytes bytes)
+{
+    struct msy_cstore_spool *spool = &writer->spool;
+    if (msy_node_store_key(call->space->node) == NULL) {
+        return msy_content_write_all(writer->spool_fd, bytes, &call->error);
+    }
+    if (spool->size == 0) {
+        const struct msy_entropy entropy = msy_crypto_entropy();
+        entropy.fill(entropy.user, spool->key, sizeof spool->key);
+    }
+    spool->size += bytes.len;
+    return meshsync_spool_write(writer->spool_fd, msy_bytes(spool->key, sizeof spool->key),
+                                writer->size, bytes, &call->error);
+}
+
 static meshsync_status writer_pass_on(struct msy_content_call *call,
                                       meshsync_content_writer *writer, meshsync_bytes bytes)
 {
@@ -233,7 +253,7 @@ static meshsync_status writer_pass_on(struct msy_content_call *call,
             bytes.data + at, (size_t)msy_files_min(bytes.len - at, MSY_CONTENT_SLICE_BYTES)};
         status = writer->direct != NULL
                      ? msy_cstore_writer_append(writer->direct, slice, &call->error)
-                     : msy_content_write_all(writer->spool_fd, slice, &call->error);
+                     : writer_spool(call, writer, slice);
         writer->size += slice.len;
         call->progress.done_bytes = writer->size;
         status = status == MESHSYNC_OK ? msy_content_call_tick(call) : status;
@@ -299,9 +319,11 @@ static meshsync_status writer_store(struct msy_content_call *call, meshsync_cont
         return status;
     }
     if (writer->direct == NULL) {
-        return write_request(
-            call, (struct msy_files_request){.op = MSY_FILES_ADD_FILE, .fd = writer->spool_fd},
-            added);
+        const struct msy_files_request request = {
+            .op = MSY_FILES_ADD_FILE,
+            .fd = writer->spool_fd,
+            .data = msy_bytes(&writer->spool, writer->spool.size > 0 ? sizeof writer->spool : 0)};
+        return write_request(call, request, added);
     }
     msy_thread_guard_files(&guard);
     status = msy_cstore_writer_finish(writer->direct, added, &call->error);

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "secure/aead.h"
 /* ---- Threads ---- */
 
 void msy_files_take_turn(struct msy_files *files)
@@ -101,15 +102,31 @@ struct msy_files_space *msy_files_find(const struct msy_files *files, uint32_t n
     return own;
 }
 
+void msy_files_space_name(const uint8_t *key, const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
+                          char name[MSY_FILES_NAME_BYTES])
+{
+    uint8_t hash[MSY_AEAD_KEY_BYTES];
+    if (key != NULL) {
+        msy_derive_key(hash, key, "meshsync content name", msy_bytes(id, MESHSYNC_SPACE_ID_BYTES));
+    }
+    msy_hex_encode(name, key != NULL ? hash : id, MESHSYNC_SPACE_ID_BYTES);
+}
+
+bool msy_files_is_mark(const char *name)
+{
+    const size_t len = strspn(name, "0123456789abcdef");
+    return len == MSY_FILES_NAME_BYTES - 1 && strcmp(name + len, MSY_FILES_LEAVING) == 0;
+}
+
 void msy_files_path(const meshsync_space *space, const char *suffix,
                     char path[MSY_FILES_PATH_BYTES_MAX])
 {
     const struct msy_buf *parent = &space->node->files->path;
-    char id[2 * MESHSYNC_SPACE_ID_BYTES + 1];
-    msy_hex_encode(id, space->id, sizeof space->id);
+    char name[MSY_FILES_NAME_BYTES];
+    msy_files_space_name(msy_node_store_key(space->node), space->id, name);
     /* A truncated path could name another directory, while an empty one names none. */
     if (parent->len == 0 ||
-        snprintf(path, MSY_FILES_PATH_BYTES_MAX, "%s/%s%s", (const char *)parent->data, id,
+        snprintf(path, MSY_FILES_PATH_BYTES_MAX, "%s/%s%s", (const char *)parent->data, name,
                  suffix) >= MSY_FILES_PATH_BYTES_MAX) {
         path[0] = '\0';
     }

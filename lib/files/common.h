@@ -159,6 +159,7 @@ void msy_files_space_name(const uint8_t *key, const uint8_t id[MESHSYNC_SPACE_ID
                           char name[MSY_FILES_NAME_BYTES]);
 /* Marks the directory of a space that is being erased, so that a crash cannot leave it behind. */
 #define MSY_FILES_LEAVING ".leaving"
+bool msy_files_is_mark(const char *name);
 /* Reports a failed system call with the status that corresponds to errno. Needs no turn. */
 meshsync_status msy_files_fail_errno(meshsync_error *error, const char *verb, const char *path);
 void msy_files_notice(meshsync_node *node, uint32_t space, meshsync_status status,

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -19,9 +20,6 @@
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "node/files_hooks.h"
-
-/* Marks the directory of a space that is being erased, so that a crash cannot leave it behind. */
-#define FILES_LEAVING ".leaving"
 
 /* ---- Opening and closing ---- */
 
@@ -107,19 +105,23 @@ static meshsync_status files_init(meshsync_node *node, meshsync_error *error)
     return status;
 }
 
-/* Removes the mark of a space, and before it the directory if the space was erased. */
-static meshsync_status files_settle(const meshsync_space *space, bool is_erased,
+/* Removes the mark of a space's directory, and before it the directory if the space was erased. */
+static meshsync_status files_settle(const meshsync_node *node, const char *name, bool is_erased,
                                     meshsync_error *error)
 {
     char path[MSY_FILES_PATH_BYTES_MAX];
-    msy_files_path(space, "", path);
-    if (path[0] == '\0' || space->node->read_only) {
+    if (node->files->path.len == 0 || node->read_only ||
+        snprintf(path, sizeof path, "%s/%.*s" MSY_FILES_LEAVING, msy_files_directory(node),
+                 MSY_FILES_NAME_BYTES - 1, name) >= (int)sizeof path) {
         return MESHSYNC_OK;
     }
+    char *suffix = strrchr(path, '.');
+    *suffix = '\0';
+    const bool exists = access(path, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
     const meshsync_status status =
-        is_erased && msy_files_space_exists(space) ? msy_cstore_destroy(path, error) : MESHSYNC_OK;
+        is_erased && exists ? msy_cstore_destroy(path, error) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
-        msy_files_path(space, FILES_LEAVING, path);
+        *suffix = '.';
         (void)unlink(path); /* A leftover mark is settled again. */
     }
     return status;
@@ -128,22 +130,20 @@ static meshsync_status files_settle(const meshsync_space *space, bool is_erased,
 /* Finishes the erasure of a space if `name` is its mark. */
 static void files_recover(meshsync_node *node, const char *name)
 {
-    char id[2 * MESHSYNC_SPACE_ID_BYTES + 1] = "";
-    meshsync_space marked = {.node = node};
+    char known[MSY_FILES_NAME_BYTES] = "";
     meshsync_space *space = NULL;
     meshsync_error error;
-    if (strlen(name) < sizeof id || strcmp(name + sizeof id - 1, FILES_LEAVING) != 0) {
+    meshsync_status status = MESHSYNC_OK;
+    if (!msy_files_is_mark(name)) {
         return;
     }
-    memcpy(id, name, sizeof id - 1);
-    meshsync_status status = meshsync_hex_parse(id, marked.id, sizeof marked.id, NULL);
-    for (uint32_t i = 0; status == MESHSYNC_OK &&
-                         (space == NULL || memcmp(space->id, marked.id, sizeof marked.id) != 0);
+    for (uint32_t i = 0; strncmp(known, name, sizeof known - 1) != 0 &&
+                         (status = msy_spaces_at(node, i, &space, NULL)) == MESHSYNC_OK;
          i++) {
-        status = msy_spaces_at(node, i, &space, NULL);
+        msy_files_space_name(msy_node_store_key(node), space->id, known);
     }
     if (msy_files_ended(status) == MESHSYNC_OK &&
-        files_settle(&marked, status == MESHSYNC_E_END, &error) != MESHSYNC_OK) {
+        files_settle(node, name, status == MESHSYNC_E_END, &error) != MESHSYNC_OK) {
         msy_files_notice(node, 0, error.status, error.message);
     }
 }
@@ -264,7 +264,7 @@ static bool files_remain(meshsync_node *node, uint64_t in_bytes, uint64_t out_by
 static void files_leaving(meshsync_space *space)
 {
     char path[MSY_FILES_PATH_BYTES_MAX];
-    msy_files_path(space, FILES_LEAVING, path);
+    msy_files_path(space, MSY_FILES_LEAVING, path);
     if (path[0] == '\0' || space->node->read_only || !msy_files_space_exists(space)) {
         return;
     }
@@ -289,7 +289,9 @@ static meshsync_status files_left(meshsync_space *space, meshsync_error *error)
     }
     msy_files_end_turn(files);
     msy_files_release(own);
-    return files_settle(space, true, error);
+    char name[MSY_FILES_NAME_BYTES];
+    msy_files_space_name(msy_node_store_key(space->node), space->id, name);
+    return files_settle(space->node, name, true, error);
 }
 
 static meshsync_status files_erase(meshsync_space *space, meshsync_error *error)

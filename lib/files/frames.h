@@ -28,10 +28,16 @@ struct msy_frames {
     bool has_begun;
     struct msy_buf buf; /* The payload to write next, or the one that was read last. */
     meshsync_error *error;
+    const uint8_t *key; /* NULL unless the frames are encrypted. */
+    meshsync_bytes purpose;
+    uint8_t last_tag[16]; /* Authenticated with the next message, which fixes their order. */
+    struct msy_buf sealed;
 };
 
 void msy_frames_init(struct msy_frames *frames, const struct msy_file *file, uint64_t at,
                      meshsync_error *error);
+/* Encrypts all frames with a store key, unless it is NULL. Both arguments are borrowed. */
+void msy_frames_encrypt(struct msy_frames *frames, const uint8_t *key, meshsync_bytes purpose);
 void msy_frames_fini(struct msy_frames *frames);
 /* Writes frames->buf and empties it. Reports a failure of any append to it. */
 meshsync_status msy_frames_put(struct msy_frames *frames, enum msy_frame_type type);

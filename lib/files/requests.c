@@ -67,12 +67,21 @@ static meshsync_status call_yield(struct call *call)
 static meshsync_status call_add_once(struct call *call)
 {
     const struct msy_files_request *request = call->request;
-    const struct msy_cstore_source source = {.fd = request->fd, .progress = request->progress};
+    struct msy_cstore_source source = {.fd = request->fd, .progress = request->progress};
+    struct msy_cstore_spool spool;
+    if (request->op == MSY_FILES_ADD_FILE && request->data.len > 0) {
+        if (request->data.len != sizeof spool) {
+            return requests_malformed(call->error);
+        }
+        memcpy(&spool, request->data.data, sizeof spool);
+        source.spool = &spool;
+    }
     const meshsync_status status =
         request->op == MSY_FILES_ADD_FILE
             ? msy_cstore_add_file(call->own->store, &source, &call->as.added.content, call->error)
             : msy_cstore_add_bytes(call->own->store, request->data, &call->as.added.content,
                                    call->error);
+    msy_wipe(&spool, sizeof spool);
     if (status == MESHSYNC_OK) {
         call->as.added.opening = call->own->opening;
         msy_files_gained(call->space, &call->as.added.content.root);

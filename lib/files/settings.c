@@ -95,6 +95,8 @@ static meshsync_status settings_load(struct msy_files_space *own, meshsync_error
     }
     meshsync_status status = MESHSYNC_OK;
     msy_frames_init(&frames, &file, 0, error);
+    msy_frames_encrypt(&frames, msy_node_store_key(own->files->node),
+                       msy_bytes(own->space->id, sizeof own->space->id));
     while (status == MESHSYNC_OK && (status = msy_frames_next(&frames, &type)) == MESHSYNC_OK) {
         status = msy_settings_read(own, &frames, type);
     }
@@ -142,6 +144,8 @@ static meshsync_status settings_replace(struct msy_files_space *own, int dir_fd)
     }
     msy_owner_match_folder(dir_fd, SETTINGS_NEW_NAME);
     msy_frames_init(&frames, &file, 0, NULL);
+    msy_frames_encrypt(&frames, msy_node_store_key(own->files->node),
+                       msy_bytes(own->space->id, sizeof own->space->id));
     meshsync_status status = msy_settings_write(own, &frames);
     status = status == MESHSYNC_OK ? msy_frames_put(&frames, MSY_FRAME_END) : status;
     status = status == MESHSYNC_OK ? msy_file_sync(&file, NULL) : status;
@@ -178,17 +182,63 @@ meshsync_status msy_settings_save(struct msy_files_space *own)
     return status;
 }
 
+/* Sets frames->file.fd to -1 and errno on failure. */
+static void settings_open_frames(struct msy_frames *frames, const struct msy_cstore_options *store,
+                                 int flags, meshsync_error *error)
+{
+    const struct msy_file file = {.fd = -1, .label = SETTINGS_LABEL, .alloc = store->alloc};
+    msy_frames_init(frames, &file, 0, error);
+    msy_frames_encrypt(frames, store->key, store->space);
+    const int dir_fd = open(store->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd >= 0) {
+        frames->file.fd = openat(dir_fd, SETTINGS_NAME, flags | O_CLOEXEC | O_NOFOLLOW, 0600);
+        const int saved = errno;
+        msy_owner_match_folder(dir_fd, SETTINGS_NAME);
+        (void)close(dir_fd);
+        errno = saved;
+    }
+}
+
+meshsync_status msy_settings_convert(const struct msy_cstore_options *from,
+                                     const struct msy_cstore_options *to, meshsync_error *error)
+{
+    struct msy_frames in;
+    struct msy_frames out;
+    uint8_t type = 0;
+    settings_open_frames(&in, from, O_RDONLY, error);
+    if (in.file.fd < 0) {
+        return errno == ENOENT ? MESHSYNC_OK : msy_files_fail_errno(error, "read", SETTINGS_LABEL);
+    }
+    settings_open_frames(&out, to, O_WRONLY | O_CREAT | O_EXCL, error);
+    meshsync_status status =
+        out.file.fd >= 0 ? MESHSYNC_OK : msy_files_fail_errno(error, "create", SETTINGS_LABEL);
+    while (status == MESHSYNC_OK && type != MSY_FRAME_END &&
+           (status = msy_files_ended(msy_frames_next(&in, &type))) == MESHSYNC_OK) {
+        (void)msy_buf_append(&out.buf, in.buf.data, in.buf.len);
+        status = msy_frames_put(&out, (enum msy_frame_type)type);
+    }
+    /* The copy of a damaged file has no end, and is thus damaged too. */
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_STORE_CORRUPT) {
+        status = msy_file_sync(&out.file, error);
+    }
+    status = status == MESHSYNC_OK ? msy_file_sync_folder(&out.file, to->path, error) : status;
+    msy_file_close(&in.file);
+    msy_file_close(&out.file);
+    msy_frames_fini(&in);
+    msy_frames_fini(&out);
+    return status;
+}
+
 /* ---- The budget ---- */
 
 enum { BUDGET_TEXT_BYTES = 24 };
 
-meshsync_status msy_settings_load_budget(const meshsync_node *node, uint64_t *bytes,
+meshsync_status msy_settings_load_budget(const char *contents, uint64_t *bytes,
                                          meshsync_error *error)
 {
     char text[BUDGET_TEXT_BYTES] = "";
     char path[MSY_FILES_PATH_BYTES_MAX];
-    if (snprintf(path, sizeof path, "%s.limit", (const char *)node->files->path.data) >=
-        MSY_FILES_PATH_BYTES_MAX) {
+    if (snprintf(path, sizeof path, "%s.limit", contents) >= MSY_FILES_PATH_BYTES_MAX) {
         return MESHSYNC_OK; /* Such a node cannot store files. */
     }
     struct msy_file file = {.fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
@@ -199,8 +249,7 @@ meshsync_status msy_settings_load_budget(const meshsync_node *node, uint64_t *by
         *bytes = strtoull(text, NULL, 10);
     } else {
         status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                          "%.150s/" BUDGET_NAME " is damaged: delete it, or set content_bytes_max",
-                          node->options.path);
+                          "%.165s is damaged: delete it, or set content_bytes_max", path);
     }
     msy_file_close(&file);
     return status;
@@ -212,7 +261,9 @@ meshsync_status msy_settings_save_budget(const meshsync_node *node, meshsync_err
     char text[BUDGET_TEXT_BYTES];
     uint64_t stored = 0;
     if (bytes == 0 || node->read_only || node->simulation != NULL ||
-        (msy_settings_load_budget(node, &stored, NULL) == MESHSYNC_OK && stored == bytes)) {
+        (msy_settings_load_budget((const char *)node->files->path.data, &stored, NULL) ==
+             MESHSYNC_OK &&
+         stored == bytes)) {
         return MESHSYNC_OK;
     }
     struct msy_file folder = {.fd = open(node->options.path, O_PATH | O_DIRECTORY | O_CLOEXEC)};

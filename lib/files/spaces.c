@@ -53,6 +53,8 @@ static meshsync_status spaces_open_store(struct msy_files_space *own, meshsync_e
                                          .path = path,
                                          .bytes_max = node->options.content_bytes_max,
                                          .read_only = node->read_only,
+                                         .key = msy_node_store_key(node),
+                                         .space = {own->space->id, sizeof own->space->id},
                                          .on_damage = spaces_on_damage,
                                          .user = own};
     msy_files_path(own->space, "", path);
@@ -67,9 +69,11 @@ static meshsync_status spaces_open_store(struct msy_files_space *own, meshsync_e
         return msy_fail(error, MESHSYNC_E_LIMIT,
                         "the node's path is too long for files: move its folder");
     }
-    const meshsync_status status = options.bytes_max == 0 && node->simulation == NULL
-                                       ? msy_settings_load_budget(node, &options.bytes_max, error)
-                                       : MESHSYNC_OK;
+    const meshsync_status status =
+        options.bytes_max == 0 && node->simulation == NULL
+            ? msy_settings_load_budget((const char *)node->files->path.data, &options.bytes_max,
+                                       error)
+            : MESHSYNC_OK;
     return status == MESHSYNC_OK ? msy_cstore_open(&options, &own->store, error) : status;
 }
 

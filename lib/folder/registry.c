@@ -16,7 +16,8 @@
 /* Larger batches have neighbouring keys, so they are faster in the B-tree. */
 enum { REGISTRY_MEMTABLE_BYTES = 256 << 10 };
 #define REGISTRY_GITIGNORE MSY_FOLDER_META "/.gitignore"
-#define REGISTRY_MAP_BYTES (UINT64_C(64) << 30) /* Enough for a hundred million files. */
+#define REGISTRY_MAP_BYTES (UINT64_C(64) << 30)        /* Enough for a hundred million files. */
+#define REGISTRY_PINNED_BYTES_MAX (UINT64_C(64) << 20) /* Encrypted, it caches a quarter of this. */
 
 enum { REGISTRY_OWNER_BYTES = 8 }; /* A folder's id starts like the id of its node. */
 enum { REGISTRY_READERS = 126, REGISTRY_DIRECT_COMMITS = 16 };
@@ -245,7 +246,9 @@ meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsy
     struct msy_store_options options = {.alloc = &node->alloc,
                                         .map_bytes = REGISTRY_MAP_BYTES,
                                         .readers_max = REGISTRY_READERS,
-                                        .direct_count = REGISTRY_DIRECT_COMMITS};
+                                        .direct_count = REGISTRY_DIRECT_COMMITS,
+                                        .key = msy_node_store_key(node),
+                                        .pinned_bytes_max = REGISTRY_PINNED_BYTES_MAX};
     struct msy_rows rows;
     (void)user;
     msy_folder_due(&options.map_bytes, node->options.store_map_bytes);

@@ -74,6 +74,9 @@ static bool rows_check_store(struct msy_rows *rows, meshsync_status status)
 
 static bool rows_begin(struct msy_rows *rows)
 {
+    if (rows->txn != NULL) {
+        msy_store_release(rows->txn, 0); /* Earlier results are copies. */
+    }
     if (rows->writes == ROWS_DIRECT_WRITES) {
         msy_store_expect_many(rows->txn);
     }

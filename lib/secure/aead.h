@@ -20,6 +20,10 @@ void msy_aead_seal(uint8_t *out, meshsync_bytes plain, meshsync_bytes context, c
 /* Writes sealed.len - MSY_AEAD_EXTRA_BYTES bytes. Returns false if they are not authentic. */
 bool msy_aead_open(uint8_t *out, meshsync_bytes sealed, meshsync_bytes context, const uint8_t *key);
 
+/* Derives a key for one purpose: the keyed BLAKE2b of the label, a zero byte and the context. */
+void msy_derive_key(uint8_t out[MSY_AEAD_KEY_BYTES], const uint8_t *key, const char *label,
+                    meshsync_bytes context);
+
 /* Returns uninitialized, locked memory between guard pages, or NULL. */
 void *msy_guarded_new(size_t size);
 /* Wipes and frees it. Accepts NULL. */

@@ -3,6 +3,10 @@
 #include "fault/api_fixture.h"
 
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include <meshsync/spool.h>
 
 #define THEN(call) (status = status == MESHSYNC_OK ? (call) : status)
 
@@ -105,4 +109,17 @@ meshsync_status api_case_content_fetch(struct api_world *world)
     THEN(meshsync_content_fetch(space, &reference.value, 1, &options, error));
     THEN(meshsync_content_ready(space, "r", &(meshsync_path){&key, 1}, &reference, error));
     return THEN(content_check(world, 1, &reference.value));
+}
+
+meshsync_status api_case_spool(struct api_world *world)
+{
+    const meshsync_bytes key = meshsync_bytes_of("0123456789abcdef0123456789abcdef");
+    char found[5];
+    const int fd = memfd_create("spool", MFD_CLOEXEC);
+    meshsync_status status =
+        meshsync_spool_write(fd, key, 1, meshsync_bytes_of("data"), &world->error);
+    THEN(meshsync_spool_read(fd, key, 0, found, sizeof found, &world->error));
+    assert_true(status != MESHSYNC_OK || memcmp(found, "\0data", sizeof found) == 0);
+    (void)close(fd);
+    return status;
 }

@@ -52,6 +52,7 @@ struct api_case {
 
 /* api_cases_content.c */
 meshsync_status api_case_content_local(struct api_world *world);
+meshsync_status api_case_spool(struct api_world *world);
 meshsync_status api_case_content_manage(struct api_world *world);
 meshsync_status api_case_content_fetch(struct api_world *world);
 

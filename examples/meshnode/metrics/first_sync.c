@@ -7,20 +7,29 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-/* Uses a hash (FNV-1a) of the name. Getting the id would read the store for every probe. */
-static const char *mark_path(const struct daemon *daemon, const meshsync_space *space,
-                             char path[PATH_MAX])
+/* Until a space has had a mark, probes need not read the store. */
+static atomic_bool has_marks;
+
+/* The name is a short hash (FNV-1a) of the id, since a hash of the space's name could be guessed on
+ * the disk of an encrypted node. */
+static bool mark_find(const struct daemon *daemon, meshsync_space *space, meshsync_space_info *info,
+                      char path[PATH_MAX])
 {
-    uint64_t hash = UINT64_C(0xcbf29ce484222325);
-    for (const char *at = meshsync_space_name(space); at != NULL && *at != '\0'; at++) {
-        hash = (hash ^ (uint8_t)*at) * UINT64_C(0x100000001b3);
+    uint32_t hash = UINT32_C(0x811c9dc5);
+    *info = (meshsync_space_info){.size = sizeof *info};
+    if (meshsync_space_get_info(space, info, NULL) != MESHSYNC_OK) {
+        return false;
     }
-    (void)snprintf(path, PATH_MAX, "%s/first-sync-%016" PRIx64, daemon->dir, hash);
-    return path;
+    for (size_t i = 0; i < sizeof info->id; i++) {
+        hash = (hash ^ info->id[i]) * UINT32_C(0x01000193);
+    }
+    (void)snprintf(path, PATH_MAX, "%s/first-sync-%08" PRIx32, daemon->dir, hash);
+    return true;
 }
 
 static bool library_says_synced(meshsync_space *space)
@@ -33,11 +42,13 @@ void first_sync_begin(const struct daemon *daemon)
     char path[PATH_MAX];
     meshsync_space *space = NULL;
     for (uint32_t i = 0; meshsync_space_at(daemon->node, i, &space) == MESHSYNC_OK; i++) {
-        if (library_says_synced(space)) {
+        meshsync_space_info info;
+        if (!mark_find(daemon, space, &info, path) ||
+            (library_says_synced(space) && access(path, F_OK) != 0)) {
             continue;
         }
-        const int fd =
-            open(mark_path(daemon, space, path), O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+        atomic_store(&has_marks, true);
+        const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
         if (fd < 0 || close(fd) != 0) {
             daemon_log(MESHSYNC_LOG_WARN, "metrics",
                        "cannot create %s: %s; after a restart, the node may be ready too early",
@@ -50,8 +61,7 @@ void first_sync_end(const struct daemon *daemon, meshsync_space *space)
 {
     char path[PATH_MAX];
     meshsync_space_info info = {.size = sizeof info};
-    if (access(mark_path(daemon, space, path), F_OK) == 0 &&
-        meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.joined != 0) {
+    if (atomic_load(&has_marks) && mark_find(daemon, space, &info, path) && info.joined != 0) {
         (void)unlink(path); /* After a failure, the next sync tries again. */
     }
 }
@@ -60,8 +70,8 @@ bool first_sync_is_done(const struct daemon *daemon, meshsync_space *space)
 {
     char path[PATH_MAX];
     meshsync_space_info info = {.size = sizeof info};
-    /* The only device of a space has nothing to wait for. Its mark is that of an erased space. */
+    /* The only device of a space has nothing to wait for. */
     return library_says_synced(space) &&
-           (access(mark_path(daemon, space, path), F_OK) != 0 ||
-            (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.members == 1));
+           (!atomic_load(&has_marks) || (mark_find(daemon, space, &info, path) &&
+                                         (access(path, F_OK) != 0 || info.members == 1)));
 }
