@@ -4,15 +4,18 @@
 
 #include <fcntl.h>
 #include <ftw.h>
+#include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/entropy.h"
+#include "secure/crypto.h"
 #include "system/clock.h"
 
 struct msy_alloc store_alloc;
 struct msy_cstore *store_peer;
+const uint8_t *store_key;
 uint64_t store_now_ms;
 _Atomic int store_damage_count;
 static struct msy_cstore_disk *peer_disk;
@@ -28,9 +31,18 @@ int store_setup(void **state)
     msy_alloc_init(&store_alloc, NULL, NULL, 0);
     store_now_ms = 1700000000000;
     store_damage_count = 0;
+    store_key = NULL;
+    OK(msy_crypto_init());
     OK(msy_cstore_disk_new(&store_alloc, &peer_disk));
     const struct msy_cstore_options options = {.alloc = &store_alloc, .disk = peer_disk};
     return msy_cstore_open(&options, &store_peer, NULL);
+}
+
+int store_setup_encrypted(void **state)
+{
+    const int result = store_setup(state);
+    store_key = (const uint8_t *)"the key of the kept test stores.";
+    return result;
 }
 
 int store_teardown(void **state)
@@ -72,6 +84,8 @@ struct msy_cstore_options store_options(const char *name, uint64_t bytes_max)
                                        .path = store_path(name),
                                        .clock = &clock,
                                        .bytes_max = bytes_max,
+                                       .key = store_key,
+                                       .space = msy_key_name("0123456789abcdef"),
                                        .on_damage = on_damage};
 }
 
@@ -206,6 +220,26 @@ void store_write_file(const char *path, uint64_t offset, meshsync_bytes bytes)
     const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     assert_int_equal(pwrite(fd, bytes.data, bytes.len, (off_t)offset), bytes.len);
     OK(close(fd));
+}
+
+const char *store_first_match(const char *pattern)
+{
+    static char path[400];
+    glob_t found;
+    OK(glob(store_path(pattern), 0, NULL, &found));
+    (void)snprintf(path, sizeof path, "%s", found.gl_pathv[0]);
+    globfree(&found);
+    return path;
+}
+
+void store_convert(const char *from, const char *to, const uint8_t *key)
+{
+    struct msy_cstore *source = store_open(from, 0);
+    store_key = key;
+    struct msy_cstore *target = store_open(to, 0);
+    OK(msy_cstore_convert(source, target, NULL));
+    msy_cstore_abandon(target);
+    msy_cstore_close(source);
 }
 
 static uint64_t tree_bytes;

@@ -17,6 +17,7 @@ enum { MIB = 1 << 20, STORE_SAMPLE_BYTES = 12 << 20 };
 
 extern struct msy_alloc store_alloc;
 extern struct msy_cstore *store_peer; /* In memory. The source of store_fetch(). */
+extern const uint8_t *store_key;      /* That of store_options(), or NULL. */
 extern uint64_t store_now_ms;
 extern _Atomic int store_damage_count;
 
@@ -24,6 +25,12 @@ extern _Atomic int store_damage_count;
 int store_setup(void **state);
 int store_teardown(void **state);
 #define STORE_TEST(name) cmocka_unit_test_setup_teardown(name, store_setup, store_teardown)
+int store_setup_encrypted(void **state);
+#define ENCRYPTED_TEST(name)                                                                       \
+    {                                                                                              \
+#name " (encrypted)", name, store_setup_encrypted, store_teardown, NULL                    \
+    }
+#define STORE_TESTS(name) STORE_TEST(name), ENCRYPTED_TEST(name)
 
 /* A path in that directory. The last 16 results are valid. */
 const char *store_path(const char *name);
@@ -46,6 +53,10 @@ struct msy_content_root store_use(struct msy_cstore *store, const char *key,
 /* Verifies all contents, and compares the totals with their records. */
 void store_check(struct msy_cstore *store);
 void store_write_file(const char *path, uint64_t offset, meshsync_bytes bytes);
+/* The first path in that directory that matches a glob. Only the last result is valid. */
+const char *store_first_match(const char *pattern);
+/* Copies the store `from`, which has store_key, to `to`, and makes `key` the store_key. */
+void store_convert(const char *from, const char *to, const uint8_t *key);
 /* The sum of the sizes of the files below a directory. */
 uint64_t store_tree_bytes(const char *path);
 /* True if one of those files holds the first 64 bytes. */
