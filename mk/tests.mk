@@ -7,6 +7,7 @@ TESTS := \
     tests/conform/test_store.c \
     tests/conform/test_store_checksum_cache.c \
     tests/conform/test_store_damaged.c \
+    tests/conform/test_store_encrypted.c \
     tests/conform/test_store_journaled.c \
     tests/conform/test_store_lmdb.c \
     tests/conform/test_store_lmdb_readers.c \

@@ -18,9 +18,10 @@
 
 #include <cmocka.h>
 
+#include "encrypted.h"
 #include "store/store.h"
 
-enum fixture_kind { FIXTURE_LMDB = 0, FIXTURE_MEMORY = 1 };
+enum fixture_kind { FIXTURE_LMDB = 0, FIXTURE_MEMORY = 1, FIXTURE_ENCRYPTED = 2 };
 
 struct fixture {
     struct msy_alloc alloc;
@@ -79,12 +80,14 @@ static inline void fixture_init(struct fixture *fixture, enum fixture_kind kind)
 {
     memset(fixture, 0, sizeof *fixture);
     msy_alloc_init(&fixture->alloc, NULL, NULL, 0);
-    if (kind == FIXTURE_LMDB) {
+    if (kind != FIXTURE_MEMORY) {
         fixture_make_folder(fixture->path, sizeof fixture->path);
         fixture->options.alloc = &fixture->alloc;
         fixture->options.path = fixture->path;
         fixture->options.map_bytes = 256u << 20;
         fixture->options.readers_max = 64;
+        fixture->options.key = kind == FIXTURE_ENCRYPTED || test_encrypted() ? TEST_KEY : NULL;
+        fixture->options.pinned_bytes_max = TEST_PINNED_BYTES;
     }
 }
 

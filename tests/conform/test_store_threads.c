@@ -137,10 +137,17 @@ static void memory_readers_see_whole_commits(void **state)
     run(FIXTURE_MEMORY);
 }
 
+static void encrypted_readers_see_whole_commits(void **state)
+{
+    (void)state;
+    run(FIXTURE_ENCRYPTED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(lmdb_readers_see_whole_commits),
+        cmocka_unit_test(encrypted_readers_see_whole_commits),
         cmocka_unit_test(memory_readers_see_whole_commits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

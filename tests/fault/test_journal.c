@@ -21,6 +21,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "encrypted.h"
 #include "fault/workload.h"
 #include "store/store.h"
 
@@ -89,6 +90,7 @@ static meshsync_status open_store(const char *path, bool read_only, struct msy_s
                                               .path = path,
                                               .map_bytes = 64 << 20,
                                               .readers_max = 8,
+                                              .key = test_encrypted() ? TEST_KEY : NULL,
                                               .read_only = read_only};
     meshsync_status status = msy_store_open_lmdb(&options, store, &error);
     if (status != MESHSYNC_OK) {
