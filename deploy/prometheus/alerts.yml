@@ -158,6 +158,17 @@ groups:
           summary: "Connector {{ $labels.name }} on {{ $labels.instance }} has failed or is behind"
           runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/connector-stalled.md
 
+      - alert: MailboxFull
+        expr: |
+          meshsync_mailbox_full > 0
+            or meshsync_mailbox_stored_bytes > 0.9 * meshsync_mailbox_quota_bytes
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Mailbox {{ $labels.mailbox }} on {{ $labels.instance }} is running out of space"
+          runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/mailbox-full.md
+
       - alert: DeadLetters
         expr: |
           meshsync_connector_dead_letters > 0

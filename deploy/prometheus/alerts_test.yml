@@ -411,6 +411,22 @@ tests:
         exp_samples: [{labels: '{alertname="ConnectorStalled"}', value: 1}]
       - {eval_time: 20m, expr: *firing}
 
+  - name: a mailbox fills, refuses a large upload, and gets a higher quota
+    interval: 1m
+    input_series:
+      - series: 'meshsync_mailbox_stored_bytes{mailbox="a"}'
+        values: 95x9 50x20
+      - series: 'meshsync_mailbox_quota_bytes{mailbox="a"}'
+        values: 100x19 200x9
+      - series: 'meshsync_mailbox_full{mailbox="a"}'
+        values: 0x9 1x9 0x9
+    promql_expr_test:
+      - {eval_time: 14m, expr: *firing}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="MailboxFull"}', value: 1}]
+      - {eval_time: 20m, expr: *firing}
+
   - name: a receiver restarts
     interval: 1m
     input_series:

@@ -428,6 +428,18 @@ static const struct cli_command commands[] = {
      CLI_RUNNING, 1, 1, cmd_connector_retry},
     {"connector discard", "NAME", "Delete the dead letters of a connector", NULL, 0, CLI_WRITES, 1,
      1, cmd_connector_discard},
+    {"relay create", "[NAME]", "Host a mailbox on this node, and print its ticket",
+     "An administrator of a space passes the ticket to 'meshnode relay add'.",
+     CLI_OPTIONS(CLI_OPT_QUOTA, CLI_OPT_ADDRESS), CLI_WRITES | CLI_CREATES, 0, 1, cmd_relay_create},
+    {"relay ticket", "NAME", "Print a new ticket for a mailbox on this node",
+     "Its first user becomes the mailbox's only administrator. The stored data stays.",
+     CLI_OPTIONS(CLI_OPT_ADDRESS), CLI_WRITES, 1, 1, cmd_relay_ticket},
+    {"relay list", "", "List the mailboxes on this node", NULL, 0, CLI_PRINTS, 0, 0,
+     cmd_relay_list},
+    {"relay quota", "NAME BYTES", "Change how much a mailbox on this node may store", NULL, 0,
+     CLI_WRITES, 2, 2, cmd_relay_quota},
+    {"relay delete", "NAME", "Delete a mailbox on this node, with everything in it", NULL, 0,
+     CLI_WRITES, 1, 1, cmd_relay_delete},
     {"token create", "NAME", "Create a token for the HTTP API, and print its secret once", NULL,
      CLI_OPTIONS(CLI_OPT_ROLE, CLI_OPT_SPACE, CLI_OPT_EXPIRES), CLI_WRITES, 1, 1, cmd_token_create},
     {"token list", "", "List the API tokens, without their secrets", NULL, 0, CLI_PRINTS, 0, 0,
@@ -549,7 +561,8 @@ bool cli_prints_secret(const struct cli_context *ctx)
                                                         key to print. */
         return version == NULL || !cli_same_value(CLI_OPT_SPACE_VERSION, version, "1");
     }
-    if (ctx->command->handler == cmd_token_create) {
+    if (ctx->command->handler == cmd_token_create || ctx->command->handler == cmd_relay_create ||
+        ctx->command->handler == cmd_relay_ticket) {
         return true;
     }
     return ctx->command->handler == cmd_space_invite && !cli_given(args, CLI_OPT_INVITES) &&

@@ -299,6 +299,16 @@ COMMANDS = {
     "connector dead-letters": Command("connector dead-letters c"),
     "connector retry": Command("connector retry c"),
     "connector discard": Command("connector discard c"),
+    "relay create": Command("relay create n --address unix:a", probe="relay list", options={
+        "quota": Option("1MB", "2MB", "much"),
+        "address": Option("unix:a", "unix:b", "nowhere", base="relay create n",
+                          shown_by="tests/e2e/test_mailboxes.py")}),
+    "relay ticket": Command("relay ticket m --address unix:a", {
+        "address": Option("unix:a", "unix:b", "nowhere", base="relay ticket m",
+                          shown_by="tests/e2e/test_mailboxes.py")}),
+    "relay list": Command("relay list"),
+    "relay quota": Command("relay quota m 1MB"),
+    "relay delete": Command("relay delete m"),
     "token create": Command("token create t --role read", {
         "role": Option("read", "write", "king", base="token create t", shown_by=AUDIT),
         "space": Option("s", "v1", "missing", shown_by=AUDIT),

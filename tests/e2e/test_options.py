@@ -63,6 +63,7 @@ def fixture(place):
 
     facts = {"key": do(node, "space create s")["recovery_key"], "self": do(node, "id")["id"]}
     do(node, "space create v1 --version 1")
+    do(node, "relay create m --address unix:a")
     for words in ("s r --type register", "s c --type counter", "s e --type set", "s m --type map",
                   "s gs --type set --guard 1", "s gm --type map --guard 1", "v1 m --type map"):
         do(node, f"collection {words}")

@@ -432,5 +432,6 @@ int core_add_compact(PyObject *module);
 int core_add_erase(PyObject *module);
 int core_add_content(PyObject *module);
 int core_add_folder(PyObject *module);
+int core_add_mailbox(PyObject *module);
 
 #endif

@@ -30,6 +30,7 @@ from ._folders import Folder, FolderItem, FolderStatus
 from ._frozen import Frozen
 from ._frozen_folders import clean
 from ._history import Change, Op
+from ._mailboxes import Mailbox, MailboxTicket
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket
 from ._open import open, restore, shrink
 from ._policy import Policy
@@ -53,8 +54,8 @@ __all__ = [
     "Difference", "DiskFull", "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired",
     "Extension", "Fields", "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus",
     "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "LoadResult", "Locked",
-    "Maps", "MergeMissing", "Node", "NotFound", "Op", "Pin", "Policy", "Progress", "ReadOnly",
-    "RecoveryKey", "Refused", "Revoked", "Rule", "Sets", "Snapshot", "Space", "Table", "Tag",
-    "Ticket", "Timeout", "Txn", "Undone", "Unsupported", "Watch", "Written", "WrongState",
-    "WrongType", "clean", "open", "restore", "shrink",
+    "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound", "Op", "Pin", "Policy",
+    "Progress", "ReadOnly", "RecoveryKey", "Refused", "Revoked", "Rule", "Sets", "Snapshot",
+    "Space", "Table", "Tag", "Ticket", "Timeout", "Txn", "Undone", "Unsupported", "Watch",
+    "Written", "WrongState", "WrongType", "clean", "open", "restore", "shrink",
 ]

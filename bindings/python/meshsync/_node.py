@@ -35,6 +35,7 @@ from ._folders import FoldersMixin
 from ._freeze import freeze
 from ._frozen import Frozen
 from ._history import converter, version_of
+from ._mailboxes import MailboxesMixin
 from ._messages import counted
 from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
@@ -70,7 +71,7 @@ def _is_ticket_for(ticket: str, space_id: str) -> bool:
         return False
 
 
-class Node(NodeBase):
+class Node(MailboxesMixin, NodeBase):
     """One replica, with its own identity, store and network connections.
 
     Create it with meshsync.open(). Call close() when done, or use it as a context manager.

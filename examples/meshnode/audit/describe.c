@@ -81,7 +81,7 @@ static void describe_arguments(const struct cli_context *ctx, struct audit_acces
         } else if (describe_listed("KEY,", word, len) && access->key.data == NULL) {
             access->key = meshsync_bytes_of(argument);
         } else if (describe_listed("NAME,COLLECTION,KEY,FIELD,WHO,ROLE,OLD,NEW,ADDR,FILE,DIRECTORY,"
-                                   "PATTERN,VERSION,off,all,",
+                                   "PATTERN,VERSION,BYTES,off,all,",
                                    word, len)) {
             describe_add(detail, "", streams_name(argument));
         }
@@ -93,7 +93,7 @@ static void describe_options(const struct cli_context *ctx, char *detail)
     cli_options shown =
         CLI_OPTIONS(CLI_OPT_ROLE, CLI_OPT_SPACE, CLI_OPT_EXPIRES, CLI_OPT_USES, CLI_OPT_LEVEL,
                     CLI_OPT_SPACE_VERSION, CLI_OPT_TYPE, CLI_OPT_AS, CLI_OPT_TTL, CLI_OPT_RETENTION,
-                    CLI_OPT_KEEP_SPAN, CLI_OPT_FIELD);
+                    CLI_OPT_KEEP_SPAN, CLI_OPT_QUOTA, CLI_OPT_ADDRESS, CLI_OPT_FIELD);
     for (int i = 0; i < ctx->args.given_count; i++) {
         const struct cli_use *use = &ctx->args.given[i];
         if (use->option != CLI_OPT_DIR && use->option != CLI_OPT_JSON) {

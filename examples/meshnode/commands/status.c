@@ -7,6 +7,7 @@
 
 #include "commands.h"
 #include "commands/compact_blocker.h"
+#include "commands/mailbox.h"
 #include "connect/service.h"
 #include "files/summary.h"
 #include "lookup.h"
@@ -377,7 +378,8 @@ static int status_json(struct cli_context *ctx, const uint8_t *id, const meshsyn
                 json_put(line, "up_ms", json_of_u64(up_ms)) &&
                 json_put(line, "stats", status_stats(stats));
     good = json_put(line, "spaces", spaces) && good;
-    good = json_put(line, "peers", peers) && good && connectors_report(ctx, line);
+    good = json_put(line, "peers", peers) && good && connectors_report(ctx, line) &&
+           mailboxes_report(ctx, line);
     if (!good) {
         json_decref(line);
         return no_memory(ctx);
@@ -406,6 +408,7 @@ static int status_print(struct cli_context *ctx, const uint8_t *id, const meshsy
     int code = status_spaces(ctx, unused);
     json_decref(unused);
     (void)connectors_report(ctx, NULL); /* Printing text needs no memory. */
+    (void)mailboxes_report(ctx, NULL);
     for (size_t i = 0; i < sizeof stat_rows / sizeof stat_rows[0]; i++) {
         io_printf(&ctx->io, "%-20s %" PRIu64 "\n", stat_rows[i].name,
                   stat_value(stats, &stat_rows[i]));

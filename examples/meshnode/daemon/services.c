@@ -6,6 +6,7 @@
 
 #include "audit/audit.h"
 #include "audit/tokens.h"
+#include "config/mailboxes.h"
 #include "connect/service.h"
 #include "daemon/event_log.h"
 #include "doctor/responder.h"
@@ -15,8 +16,8 @@
 
 /* Services start in this order and stop in reverse, so each may use those before it. */
 static const struct daemon_service *const services[] = {
-    &event_log_service, &survey_service, &tokens_service,     &audit_service,
-    &metrics_service,   &http_service,   &connectors_service,
+    &event_log_service, &survey_service,  &tokens_service, &audit_service,
+    &mailboxes_service, &metrics_service, &http_service,   &connectors_service,
 };
 enum { SERVICES_COUNT = sizeof services / sizeof services[0] };
 

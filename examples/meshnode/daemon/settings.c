@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "config/mailboxes.h"
 #include "config/node_section.h"
 #include "connect/section.h"
 #include "connect/service.h"
@@ -173,6 +174,7 @@ static const struct settings_section {
      "the keys are listen, cert_file, key_file, token_file, token_role, plaintext, hosts, origins "
      "and audit_reads"},
     {"space", settings_open_space, settings_set_space, {NULL}, "the only key is ticket_file"},
+    {"mailbox", mailbox_section_open, mailbox_section_set, {NULL}, "the only key is quota"},
     {"source",
      connector_section_open,
      connector_section_set,
@@ -224,7 +226,7 @@ static const struct settings_section *settings_open(struct settings *settings,
     }
     config_problem(file, header->line,
                    "unknown section [%.32s%s%.64s]; use [node], [http], [space NAME], [source "
-                   "NAME] or [sink NAME]",
+                   "NAME], [sink NAME] or [mailbox NAME]",
                    header->key, named ? " " : "", header->value);
     return NULL;
 }

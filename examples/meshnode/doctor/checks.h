@@ -12,6 +12,9 @@ void check_space(struct probe *probe);
  * omits their errors, which may describe systems that the other members must not know. */
 void check_connectors(struct report *report, struct finding_origin origin, bool replicated);
 
+/* Returns false if the node hosts no mailboxes. */
+bool check_mailboxes(struct report *report, meshsync_node *node, struct finding_origin origin);
+
 /* Parts of check_space(). */
 void check_connections(struct probe *probe);
 void check_conflicts(struct probe *probe);

@@ -54,6 +54,8 @@ static void doctor_add_space(struct doctor *doctor, meshsync_space *space)
 
 static void doctor_add_all_spaces(struct doctor *doctor)
 {
+    const struct finding_origin origin = {.node = doctor->subject.id, .dir = doctor->subject.dir};
+    const bool is_relay = check_mailboxes(&doctor->report, doctor->ctx->node, origin);
     meshsync_space *space = NULL;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; (status = meshsync_space_at(doctor->ctx->node, i, &space)) == MESHSYNC_OK;
@@ -67,7 +69,7 @@ static void doctor_add_all_spaces(struct doctor *doctor)
     }
     if (status != MESHSYNC_E_END) {
         report_fail(&doctor->report, status, NULL);
-    } else if (doctor->count == 0) {
+    } else if (doctor->count == 0 && !is_relay) {
         report_note(
             &doctor->report,
             "this node has no space to sync; use 'meshnode space create' or 'meshnode space join'");

@@ -365,6 +365,26 @@ static void collect_space(struct scrape *scrape, meshsync_space *space)
     collect_folders(scrape, space, info.name);
 }
 
+static void collect_mailboxes(struct scrape *scrape)
+{
+    struct exposition *page = scrape->page;
+    meshsync_mailbox_info at = {.size = sizeof at};
+    while (scrape_ok(scrape, meshsync_mailbox_next(scrape->daemon->node, at.name, &at, NULL))) {
+        label_one(page, "mailbox", at.name);
+        exposition_count(page, "mailbox_stored_bytes", at.stored_bytes,
+                         "bytes that count against the quota");
+        exposition_count(page, "mailbox_quota_bytes", at.quota_bytes, "the quota");
+        exposition_count(page, "mailbox_full", at.full != 0,
+                         "1 if the quota refused an upload, and no space was freed since");
+        exposition_count(page, "mailbox_envelopes", at.envelopes, "stored envelopes");
+        exposition_count(page, "mailbox_blobs", at.blobs, "stored pieces of files");
+        exposition_count(page, "mailbox_devices", at.devices, "devices on the allow list");
+        exposition_count(page, "mailbox_join_requests", at.join_requests, "stored join requests");
+        exposition_count(page, "mailbox_sessions", at.sessions, "open sessions");
+    }
+    label_one(page, NULL, NULL);
+}
+
 static void collect_connectors(struct exposition *page)
 {
     for (struct connector_status at = {.pid = 0}; connectors_next(&at);) {
@@ -391,6 +411,7 @@ void metrics_collect(const struct daemon *daemon, struct latency *latency, struc
     collect_statistics(&scrape);
     collect_members(&scrape);
     collect_connectors(page);
+    collect_mailboxes(&scrape);
     for (uint32_t i = 0; scrape_ok(&scrape, meshsync_space_at(daemon->node, i, &space)); i++) {
         collect_space(&scrape, space);
     }
