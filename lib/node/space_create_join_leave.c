@@ -154,10 +154,11 @@ static bool admin_knows_peer(struct msy_addrfile *remember, const char *address)
 }
 
 /* Joins the ticket's space. Saves the ticket's addresses first, so that the node still knows its
- * peers if it crashes right after joining. If the join fails, the addresses are removed again. */
-static meshsync_status admin_join_ticket(meshsync_node *node, const struct msy_ticket *ticket,
-                                         const char *name, struct msy_answer *answer,
-                                         meshsync_error *error)
+ * peers if it crashes right after joining. If the join fails, the addresses are removed again.
+ * Not inlined, because the ticket nearly fills the caller's stack frame. */
+__attribute__((noinline)) static meshsync_status
+admin_join_ticket(meshsync_node *node, const struct msy_ticket *ticket, const char *name,
+                  struct msy_answer *answer, meshsync_error *error)
 {
     const struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = ticket};
     const uint32_t count = node->remember != NULL ? ticket->addresses_count : 0;
