@@ -3,15 +3,6 @@
 #include "api/check_arguments.h"
 #include "system/thread.h"
 
-meshsync_status meshsync_known_peers(const char *folder, uint32_t *count, meshsync_error *error)
-{
-    meshsync_status status = msy_check_given(folder, "folder", error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(count, "count", error);
-    }
-    return status == MESHSYNC_OK ? msy_addrfile_count(folder, NULL, count, error) : status;
-}
-
 meshsync_status meshsync_set_aside(const char *folder, meshsync_error *error)
 {
     meshsync_error inner;

@@ -67,22 +67,3 @@ meshsync_status meshsync_space_compact(meshsync_space *space,
                ? msy_check_write_sized(report, &done, sizeof done, "report", error)
                : status;
 }
-
-meshsync_status meshsync_shrink(const char *folder, uint64_t *freed_bytes, meshsync_error *error)
-{
-    struct msy_thread_guard guard;
-    struct msy_alloc alloc;
-    meshsync_error inner;
-    uint64_t ignored = 0;
-    meshsync_status status = msy_check_given(folder, "folder", error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    msy_alloc_init(&alloc, NULL, NULL, 0);
-    msy_reserve_std_fds();
-    msy_thread_guard_files(&guard);
-    status = msy_store_shrink(&alloc, folder, NULL, freed_bytes != NULL ? freed_bytes : &ignored,
-                              msy_check_inner(&inner));
-    msy_thread_unguard(&guard);
-    return msy_check_forward(status, &inner, "shrink", error);
-}

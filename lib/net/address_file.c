@@ -15,12 +15,32 @@
 #include "base/error.h"
 #include "base/file_owner.h"
 #include "net/address.h"
+#include "secure/aead.h"
+#include "secure/crypto.h"
 
 #define TEMP_NAME MSY_ADDRFILE_NAME ".new"
 
 static const char peer_keyword[] = "peer ";
 static const char listen_keyword[] = "listen ";
 static const char advertised_keyword[] = "told ";
+
+static const char sealed_keyword[] = "sealed ";
+static const char sealed_label[] = "meshsync addresses";
+
+enum {
+    /* Room for all three lists. */
+    SEALED_TEXT_BYTES =
+        (MSY_ADDRFILE_PEERS_MAX + MSY_ADDRFILE_LISTENS_MAX + MSY_ADDRFILE_ADVERTISED_MAX) *
+        (MESHSYNC_ADDRESS_BYTES_MAX + 64),
+    SEALED_STEP_BYTES = 1024 /* Padding to a multiple of this hides the number of addresses. */
+};
+
+/* The file of an encrypted node is one line: the keyword and the encrypted text in base64url. */
+struct sealed {
+    uint8_t key[MSY_AEAD_KEY_BYTES];
+    uint8_t bytes[SEALED_TEXT_BYTES + SEALED_STEP_BYTES + MSY_AEAD_EXTRA_BYTES];
+    char line[SEALED_TEXT_BYTES / 2 * 3];
+};
 
 typedef char address_text[MESHSYNC_ADDRESS_BYTES_MAX];
 
@@ -104,6 +124,8 @@ static meshsync_status file_fail(const struct msy_addrfile *saved, int errno_val
     meshsync_status status = errno_value == ENOSPC || errno_value == EDQUOT || errno_value == EFBIG
                                  ? MESHSYNC_E_DISK_FULL
                              : errno_value == EACCES || errno_value == EPERM ? MESHSYNC_E_PERMISSION
+                             : errno_value == ENOMEM                         ? MESHSYNC_E_NO_MEMORY
+                             : errno_value == EBADMSG                        ? MESHSYNC_E_SECRET
                                                                              : MESHSYNC_E_IO;
     return msy_fail_errno(error, status, errno_value, "%.160s/" MSY_ADDRFILE_NAME " cannot be %s",
                           saved->folder, doing);
@@ -114,10 +136,74 @@ static int file_open_folder(const struct msy_addrfile *saved)
     return open(saved->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
-static void file_read(struct msy_addrfile *saved)
+static void file_parse_text(struct msy_addrfile *saved, char *text)
+{
+    char *rest = NULL;
+    for (const char *line = strtok_r(text, "\n", &rest); line != NULL;
+         line = strtok_r(NULL, "\n", &rest)) {
+        file_parse_line(saved, line);
+    }
+}
+
+static struct sealed *sealed_new(const struct msy_addrfile *saved)
+{
+    const meshsync_bytes label = {(const uint8_t *)sealed_label, sizeof sealed_label - 1};
+    struct sealed *sealed = msy_new(saved->alloc, sizeof *sealed);
+    if (sealed != NULL) {
+        msy_hash_keyed(sealed->key, sizeof sealed->key, msy_bytes(saved->key, MSY_AEAD_KEY_BYTES),
+                       &label, 1);
+    }
+    return sealed;
+}
+
+static void sealed_free(const struct msy_addrfile *saved, struct sealed *sealed)
+{
+    msy_wipe(sealed->key, sizeof sealed->key);
+    msy_free(saved->alloc, sealed, sizeof *sealed);
+}
+
+/* This and the next function return 0 or an errno: EBADMSG if the file has another key. */
+static int file_read_sealed(struct msy_addrfile *saved, FILE *file)
+{
+    struct sealed *sealed = sealed_new(saved);
+    size_t len = 0;
+    if (sealed == NULL) {
+        return ENOMEM;
+    }
+    const char *code = sealed->line + sizeof sealed_keyword - 1;
+    uint8_t *text = sealed->bytes + MSY_AEAD_NONCE_BYTES;
+    const bool good = fgets(sealed->line, sizeof sealed->line, file) != NULL &&
+                      strncmp(sealed->line, sealed_keyword, sizeof sealed_keyword - 1) == 0 &&
+                      msy_base64url_decode(code, strcspn(code, "\r\n"), sealed->bytes,
+                                           sizeof sealed->bytes, &len) &&
+                      len >= MSY_AEAD_EXTRA_BYTES &&
+                      msy_aead_open(text, msy_bytes(sealed->bytes, len),
+                                    msy_bytes(sealed_label, sizeof sealed_label - 1), sealed->key);
+    if (good) {
+        text[len - MSY_AEAD_EXTRA_BYTES] = 0;
+        file_parse_text(saved, (char *)text);
+    }
+    sealed_free(saved, sealed);
+    return good ? 0 : ferror(file) != 0 ? EIO : EBADMSG;
+}
+
+static int file_read_plain(struct msy_addrfile *saved, FILE *file)
 {
     char line[MESHSYNC_ADDRESS_BYTES_MAX + 96];
     uint32_t lines_left = 4 * MSY_ADDRFILE_PEERS_MAX;
+    while (lines_left > 0 && fgets(line, sizeof line, file) != NULL) {
+        if (strncmp(line, sealed_keyword, sizeof sealed_keyword - 1) == 0) {
+            return EBADMSG;
+        }
+        line[strcspn(line, "\r\n")] = '\0';
+        file_parse_line(saved, line);
+        lines_left -= 1;
+    }
+    return ferror(file) != 0 ? errno : 0;
+}
+
+static void file_read(struct msy_addrfile *saved)
+{
     int folder = file_open_folder(saved);
     int fd = folder < 0 ? -1 : openat(folder, MSY_ADDRFILE_NAME, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     FILE *file = fd < 0 ? NULL : fdopen(fd, "re");
@@ -125,19 +211,19 @@ static void file_read(struct msy_addrfile *saved)
     if (folder >= 0) {
         (void)close(folder); /* Nothing was written through this descriptor. */
     }
-    while (file != NULL && lines_left > 0 && fgets(line, sizeof line, file) != NULL) {
-        line[strcspn(line, "\r\n")] = '\0';
-        file_parse_line(saved, line);
-        lines_left -= 1;
-    }
     if (file != NULL) {
+        failure = saved->key != NULL ? file_read_sealed(saved, file) : file_read_plain(saved, file);
         (void)fclose(file); /* Nothing was written. */
     } else if (fd >= 0) {
         (void)close(fd);
     }
-    if (failure != 0) {
+    saved->unreadable = failure;
+    if (failure == EBADMSG) {
+        msy_log_write(saved->log, MSY_LOG_WARN, "node",
+                      MSY_ADDRFILE_NAME
+                      " is damaged or has another key, and will be replaced: add the peers again");
+    } else if (failure != 0) {
         meshsync_error error = {0};
-        saved->unreadable = failure;
         (void)file_fail(saved, failure, "read", &error);
         msy_log_write(saved->log, MSY_LOG_WARN, "node",
                       "%s: peer addresses will not be loaded or saved", error.message);
@@ -169,6 +255,10 @@ struct msy_addrfile *msy_addrfile_new(struct msy_alloc *alloc, const char *folde
                                     error. */
     }
     file_read(saved);
+    if (saved->unreadable == ENOMEM) {
+        msy_addrfile_free(saved, alloc);
+        return NULL;
+    }
     for (uint32_t i = 0; i < saved->listens_count; i++) {
         struct msy_address address;
         if (msy_address_parse(saved->listens[i], &address, NULL) == MESHSYNC_OK &&
@@ -238,6 +328,29 @@ static bool file_write_all(struct file_sink *sink, struct msy_addrfile *saved)
     return good;
 }
 
+static bool file_write_sealed(int fd, struct msy_addrfile *saved)
+{
+    struct sealed *sealed = sealed_new(saved);
+    if (sealed == NULL) {
+        errno = ENOMEM;
+        return false;
+    }
+    char *text = (char *)sealed->bytes + MSY_AEAD_NONCE_BYTES;
+    (void)file_write_all(&(struct file_sink){.text = text, .size = SEALED_TEXT_BYTES}, saved);
+    const size_t padded = (strlen(text) / SEALED_STEP_BYTES + 1) * SEALED_STEP_BYTES;
+    msy_aead_seal(sealed->bytes, msy_bytes(text, padded),
+                  msy_bytes(sealed_label, sizeof sealed_label - 1), sealed->key);
+    size_t len = sizeof sealed_keyword - 1;
+    memcpy(sealed->line, sealed_keyword, len);
+    len += msy_base64url_encode(sealed->line + len, sealed->bytes, padded + MSY_AEAD_EXTRA_BYTES);
+    sealed->line[len++] = '\n';
+    const ssize_t wrote = write(fd, sealed->line, len);
+    const int failure = wrote < 0 ? errno : ENOSPC;
+    sealed_free(saved, sealed);
+    errno = failure;
+    return wrote == (ssize_t)len;
+}
+
 /* Writes a temporary file and renames it into place. Returns 0 or an errno. An existing temporary
  * file is removed rather than opened, because it may belong to another user. */
 static int file_write(struct msy_addrfile *saved, int folder)
@@ -250,7 +363,8 @@ static int file_write(struct msy_addrfile *saved, int folder)
     }
     msy_owner_match_folder(folder, TEMP_NAME);
     (void)pthread_mutex_lock(&saved->lock);
-    bool good = file_write_all(&(struct file_sink){.fd = fd}, saved);
+    bool good = saved->key != NULL ? file_write_sealed(fd, saved)
+                                   : file_write_all(&(struct file_sink){.fd = fd}, saved);
     saved->changed = false; /* Any later modification sets this flag again. */
     (void)pthread_mutex_unlock(&saved->lock);
     good = good && fsync(fd) == 0;
@@ -275,7 +389,7 @@ static void file_mark_changed(struct msy_addrfile *saved)
 
 static meshsync_status file_save(struct msy_addrfile *saved, meshsync_error *error)
 {
-    if (saved->unreadable != 0) {
+    if (saved->unreadable != 0 && saved->unreadable != EBADMSG) {
         return file_fail(saved, saved->unreadable, "read", error);
     }
     int folder = file_open_folder(saved);
@@ -321,19 +435,33 @@ void msy_addrfile_export(struct msy_addrfile *saved, char *text, size_t size)
 meshsync_status msy_addrfile_import(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
                                     char *text, meshsync_error *error)
 {
-    char *rest = NULL;
     struct msy_addrfile *saved = msy_addrfile_new(alloc, folder, key, NULL);
     if (saved == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory for peer addresses");
     }
-    for (const char *line = strtok_r(text, "\n", &rest); line != NULL;
-         line = strtok_r(NULL, "\n", &rest)) {
-        file_parse_line(saved, line);
-        saved->changed = true;
-    }
+    saved->changed = text[0] != '\0';
+    file_parse_text(saved, text);
     meshsync_status status = msy_addrfile_save(saved, error);
     saved->changed = false; /* Stop msy_addrfile_free() from retrying a failed save. After a
                                failure, the caller removes the folder's files. */
+    msy_addrfile_free(saved, alloc);
+    return status;
+}
+
+meshsync_status msy_addrfile_convert(struct msy_alloc *alloc, const char *folder,
+                                     const uint8_t *from, const uint8_t *to, meshsync_error *error)
+{
+    struct msy_addrfile *saved = msy_addrfile_new(alloc, folder, to, NULL);
+    if (saved == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory for peer addresses");
+    }
+    if (saved->unreadable == EBADMSG) {
+        saved->key = from;
+        file_read(saved);
+        saved->key = to;
+    }
+    const meshsync_status status = file_save(saved, error); /* Also removes a temporary file. */
+    saved->changed = false;
     msy_addrfile_free(saved, alloc);
     return status;
 }

@@ -10,14 +10,17 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
+#include "node/keyed_store.h"
 #include "node/sealed_file.h"
 #include "node/share_client.h"
-#include "secure/keyring.h"
+#include "secure/aead.h"
 
 enum {
     BACKUP_VERSION = 1,
-    BACKUP_VERSION_TAIL = 3, /* Contents follow the checksum. Version 2 is reserved. */
+    BACKUP_VERSION_KEYS = 2, /* A key file takes the place of the seed. */
+    BACKUP_VERSION_TAIL = 3, /* Contents follow the checksum. */
     BACKUP_HEADER_BYTES = MSY_BACKUP_HEADER_BYTES,
+    RESTORE_HEADERS_BYTES = 2 * BACKUP_HEADER_BYTES,
     BACKUP_BLOCK_BYTES = 1 << 20,
     BACKUP_MAGIC_BYTES = 16,
     BACKUP_STORE_ID_BYTES = 16,
@@ -28,6 +31,12 @@ enum {
     BACKUP_AT_STORE_ID = 32,
     BACKUP_AT_NODE_ID = 48,
     BACKUP_AT_SEED = 80,
+    /* Layout 2 has these in place of the ids, the seed and the addresses. */
+    BACKUP_AT_HAS_TAIL = 32,
+    BACKUP_AT_KEYS = 40,
+    BACKUP_AT_NONCE = 768,
+    BACKUP_AT_TEXT = BACKUP_AT_NONCE + MSY_AEAD_NONCE_BYTES,
+    BACKUP_TEXT_BYTES = 3280,
     BACKUP_AT_SETTINGS = 4088, /* How many bytes of the length are the settings of files. */
     BACKUP_AT_ADDRESSES = 112  /* Saved addresses, as zero-terminated text. Releases 0.1 and 0.2
                                  ignore this field. */
@@ -60,17 +69,73 @@ static meshsync_status backup_store(meshsync_node *node, uint8_t *header, meshsy
     return status;
 }
 
+/* Gets the key file as it is now, because the secret may have changed while the node was open. */
+static meshsync_status backup_keys(const meshsync_node *node, struct msy_key_file *file,
+                                   meshsync_error *error)
+{
+    const struct msy_keyring *ring = node->keyring;
+    struct msy_key_head head = {0};
+    meshsync_status status = msy_key_file_read(node->folder_fd, node->options.path, file, error);
+    status =
+        status == MESHSYNC_OK ? msy_key_file_parse(file, node->options.path, &head, error) : status;
+    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ||
+        (status == MESHSYNC_OK && memcmp(head.salt, ring->head.salt, sizeof head.salt) == 0)) {
+        msy_key_file_encode(ring, file); /* This also rescues the keys if their file is lost. */
+        return MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_OK && ((head.flags ^ ring->head.flags) & ~MSY_KEY_PROTECTED) != 0) {
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "identity.key no longer matches the open node: restart the node first");
+    }
+    return status;
+}
+
+/* Encrypts or decrypts the addresses in a header of layout 2, and authenticates its other fields. */
+static bool backup_crypt(uint8_t *header, const uint8_t *store_key, bool seals)
+{
+    const meshsync_bytes label = msy_key_name("meshsync backup header");
+    uint8_t key[MSY_AEAD_KEY_BYTES];
+    uint8_t fields[BACKUP_AT_NONCE + sizeof(uint64_t)];
+    const meshsync_bytes context = {fields, sizeof fields};
+    bool good = true;
+    memcpy(fields, header, BACKUP_AT_NONCE);
+    memcpy(fields + BACKUP_AT_NONCE, header + BACKUP_AT_SETTINGS, sizeof(uint64_t));
+    msy_hash_keyed(key, sizeof key, msy_bytes(store_key, MSY_STORE_SECRET_BYTES), &label, 1);
+    if (seals) {
+        msy_aead_seal(header + BACKUP_AT_NONCE,
+                      msy_bytes(header + BACKUP_AT_TEXT, BACKUP_TEXT_BYTES), context, key);
+    } else {
+        good = msy_aead_open(
+            header + BACKUP_AT_TEXT,
+            msy_bytes(header + BACKUP_AT_NONCE, BACKUP_TEXT_BYTES + MSY_AEAD_EXTRA_BYTES), context,
+            key);
+    }
+    msy_wipe(key, sizeof key);
+    return good;
+}
+
 static meshsync_status backup_header(meshsync_node *node, uint64_t length, uint8_t *header,
                                      meshsync_error *error)
 {
+    struct msy_key_file keys;
     memset(header, 0, BACKUP_HEADER_BYTES);
     memcpy(header, backup_magic, sizeof backup_magic);
     msy_put_be64(header + BACKUP_AT_LENGTH, length);
-    memcpy(header + BACKUP_AT_NODE_ID, node->id, sizeof node->id);
-    msy_identity_seed(node->identity, header + BACKUP_AT_SEED);
-    msy_addrfile_export(node->remember, (char *)header + BACKUP_AT_ADDRESSES,
-                        BACKUP_AT_SETTINGS - BACKUP_AT_ADDRESSES);
-    return backup_store(node, header, error);
+    meshsync_status status = backup_keys(node, &keys, error);
+    status = status == MESHSYNC_OK ? backup_store(node, header, error) : status;
+    if (status == MESHSYNC_OK && keys.len == MSY_KEY_FILE_BYTES_MAX) {
+        msy_put_be32(header + BACKUP_AT_VERSION, BACKUP_VERSION_KEYS);
+        memset(header + BACKUP_AT_STORE_ID, 0, BACKUP_STORE_ID_BYTES);
+        memcpy(header + BACKUP_AT_KEYS, keys.bytes, keys.len);
+        msy_addrfile_export(node->remember, (char *)header + BACKUP_AT_TEXT, BACKUP_TEXT_BYTES);
+    } else if (status == MESHSYNC_OK) {
+        memcpy(header + BACKUP_AT_NODE_ID, node->id, sizeof node->id);
+        msy_identity_seed(node->identity, header + BACKUP_AT_SEED);
+        msy_addrfile_export(node->remember, (char *)header + BACKUP_AT_ADDRESSES,
+                            BACKUP_AT_SETTINGS - BACKUP_AT_ADDRESSES);
+    }
+    msy_wipe(&keys, sizeof keys);
+    return status;
 }
 
 meshsync_status msy_backup_copy(meshsync_node *node, int fd, uint8_t *header, meshsync_error *error)
@@ -102,8 +167,8 @@ meshsync_status msy_backup_copy(meshsync_node *node, int fd, uint8_t *header, me
     return backup_header(node, end - BACKUP_HEADER_BYTES, header, error);
 }
 
-static meshsync_status backup_finish(const struct msy_file *file, const struct msy_backup_job *job,
-                                     meshsync_error *error)
+static meshsync_status backup_finish(const struct msy_file *file, const uint8_t *key,
+                                     const struct msy_backup_job *job, meshsync_error *error)
 {
     const uint64_t first = BACKUP_HEADER_BYTES + msy_get_be64(file->header + BACKUP_AT_LENGTH);
     uint64_t end = first;
@@ -112,10 +177,17 @@ static meshsync_status backup_finish(const struct msy_file *file, const struct m
         end += BACKUP_HEADER_BYTES - end % BACKUP_HEADER_BYTES;
         status = msy_file_write(file, "", 1, end - 1, error);
     }
-    msy_put_be32(file->header + BACKUP_AT_VERSION,
-                 job->has_tail ? BACKUP_VERSION_TAIL : BACKUP_VERSION);
+    if (msy_get_be32(file->header + BACKUP_AT_VERSION) == BACKUP_VERSION_KEYS) {
+        file->header[BACKUP_AT_HAS_TAIL] = job->has_tail ? 1 : 0;
+    } else {
+        msy_put_be32(file->header + BACKUP_AT_VERSION,
+                     job->has_tail ? BACKUP_VERSION_TAIL : BACKUP_VERSION);
+    }
     msy_put_be64(file->header + BACKUP_AT_LENGTH, end - BACKUP_HEADER_BYTES);
     msy_put_be64(file->header + BACKUP_AT_SETTINGS, end - first);
+    if (key != NULL) {
+        (void)backup_crypt(file->header, key, true);
+    }
     status = status == MESHSYNC_OK ? msy_file_seal(file, end, error) : status;
     end += MSY_HASH_BYTES;
     return status == MESHSYNC_OK && job->has_tail ? job->tail(job->user, file, &end) : status;
@@ -132,7 +204,7 @@ static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *f
     const meshsync_status status = node->client != NULL
                                        ? msy_client_call(node, &call, error)
                                        : msy_backup_copy(node, file->fd, header, error);
-    return status == MESHSYNC_OK ? backup_finish(file, job, error) : status;
+    return status == MESHSYNC_OK ? backup_finish(file, node->store_key, job, error) : status;
 }
 
 meshsync_status msy_backup_write(meshsync_node *node, const char *path,
@@ -167,7 +239,9 @@ struct restore {
     bool made_folder;
     const struct msy_backup_job *job;
     uint64_t length; /* Length of the store's copy in bytes. */
-    uint8_t *header;
+    uint8_t *header; /* As it was read, for the checksum, and then a decrypted copy. */
+    char *addresses; /* Within that copy. */
+    struct msy_keyring *ring;
     meshsync_error *error;
 };
 
@@ -195,6 +269,48 @@ static meshsync_status restore_check_empty(const struct restore *restore)
                      restore->folder);
 }
 
+/* Gets the keys and the addresses from the header. */
+static meshsync_status restore_unlock(struct restore *restore, bool has_keys)
+{
+    const meshsync_options *options = restore->job->options;
+    struct msy_keyring *ring = restore->ring;
+    uint8_t *header = restore->header + BACKUP_HEADER_BYTES;
+    meshsync_error *error = restore->error;
+    meshsync_status status = MESHSYNC_OK;
+    memcpy(header, restore->header, BACKUP_HEADER_BYTES);
+    if (has_keys) {
+        ring->file.len = MSY_KEY_FILE_BYTES_MAX;
+        memcpy(ring->file.bytes, header + BACKUP_AT_KEYS, ring->file.len);
+        status = msy_key_file_parse(&ring->file, "", &ring->head, NULL);
+    } else {
+        memcpy(ring->keys.seed, header + BACKUP_AT_SEED, sizeof ring->keys.seed);
+    }
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "the backup's key %s",
+                        status == MESHSYNC_E_STORE_VERSION ? "needs a later release"
+                                                           : "is damaged");
+    }
+    if (options != NULL &&
+        msy_keyed_check_demands(options, ring->head.flags & (uint8_t)~MSY_KEY_CONVERTING, NULL) !=
+            MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "the backup is not %s: restore it as it is, and then convert the node",
+                        options->encrypt != 0 ? "encrypted" : "protected");
+    }
+    status = has_keys ? msy_keyring_unlock(ring, options, MSY_KEY_WRITE, error) : MESHSYNC_OK;
+    const uint8_t *key = msy_keyring_store_key(ring);
+    if (status == MESHSYNC_OK && key != NULL && !backup_crypt(header, key, false)) {
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the backup is damaged");
+    }
+    if (restore->job->key != NULL) {
+        *restore->job->key = key;
+    }
+    ring->file.len = 0; /* The folder has no key file yet. */
+    header[has_keys ? BACKUP_AT_TEXT + BACKUP_TEXT_BYTES : BACKUP_AT_SETTINGS - 1] = 0;
+    restore->addresses = (char *)header + (has_keys ? BACKUP_AT_TEXT : BACKUP_AT_ADDRESSES);
+    return status;
+}
+
 static meshsync_status restore_check(struct restore *restore, const char *path)
 {
     meshsync_error *error = restore->error;
@@ -207,12 +323,14 @@ static meshsync_status restore_check(struct restore *restore, const char *path)
     }
     uint32_t version = msy_get_be32(restore->header + BACKUP_AT_VERSION);
     uint32_t store_version = msy_get_be32(restore->header + BACKUP_AT_STORE_VERSION);
-    restore->file.has_tail = version == BACKUP_VERSION_TAIL;
-    if ((version != BACKUP_VERSION && !restore->file.has_tail) ||
+    const bool has_keys = version == BACKUP_VERSION_KEYS;
+    restore->file.has_tail =
+        has_keys ? restore->header[BACKUP_AT_HAS_TAIL] != 0 : version == BACKUP_VERSION_TAIL;
+    if (version < BACKUP_VERSION || version > BACKUP_VERSION_TAIL ||
         store_version > MSY_SCHEMA_VERSION_MAX) {
         return msy_fail(
             error, MESHSYNC_E_STORE_VERSION,
-            "backup format %u, store format %u: this release supports 1 or 3, and up to %d",
+            "backup format %u, store format %u: this release supports 1 to 3, and up to %d",
             (unsigned)version, (unsigned)store_version, (int)MSY_SCHEMA_VERSION_MAX);
     }
     const uint64_t length = msy_get_be64(restore->header + BACKUP_AT_LENGTH);
@@ -223,6 +341,7 @@ static meshsync_status restore_check(struct restore *restore, const char *path)
     /* If the backup comes from a stream, check that the folder is empty before reading the rest. A
      * stream can be read only once, and reading it may take a long time. */
     status = restore->file.is_stream ? restore_check_empty(restore) : MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? restore_unlock(restore, has_keys) : status;
     return status == MESHSYNC_OK ? msy_file_verify(&restore->file, length, restore->folder, error)
                                  : status;
 }
@@ -292,6 +411,7 @@ static meshsync_status restore_new_id(struct restore *restore)
         .path = restore->folder,
         .map_bytes = restore->length + ((uint64_t)64 << 20),
         .readers_max = 8,
+        .key = msy_keyring_store_key(restore->ring),
     };
     meshsync_status status = msy_store_open_lmdb(&options, &store, restore->error);
     if (status != MESHSYNC_OK) {
@@ -350,15 +470,14 @@ static meshsync_status restore_fill(struct restore *restore)
     }
     status = status == MESHSYNC_OK ? restore_files(restore) : status;
     if (status == MESHSYNC_OK) {
-        restore->header[BACKUP_AT_SETTINGS - 1] = 0;
-        status = msy_addrfile_import(restore->alloc, restore->folder, NULL,
-                                     (char *)restore->header + BACKUP_AT_ADDRESSES, restore->error);
+        status = msy_addrfile_import(restore->alloc, restore->folder,
+                                     msy_keyring_store_key(restore->ring), restore->addresses,
+                                     restore->error);
     }
     if (status == MESHSYNC_OK) {
         /* Write the identity key last, so that a partly restored folder does not look like a
          * node. */
-        status =
-            msy_identity_store(restore->folder, restore->header + BACKUP_AT_SEED, restore->error);
+        status = msy_keyring_save(restore->ring, restore->folder, restore->error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_file_sync_folder(&restore->file, restore->folder, restore->error);
@@ -383,13 +502,14 @@ meshsync_status msy_backup_restore(const char *file, const char *folder,
     if (msy_crypto_init() != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_RESOURCE, "no source of random numbers");
     }
-    restore.header = (uint8_t *)msy_new(&alloc, BACKUP_HEADER_BYTES);
+    restore.header = (uint8_t *)msy_new(&alloc, RESTORE_HEADERS_BYTES);
     if (restore.header == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     restore.file.header = restore.header;
     restore.file.header_len = BACKUP_HEADER_BYTES;
-    meshsync_status status = restore_check(&restore, file);
+    meshsync_status status = msy_keyring_new(&restore.ring, error);
+    status = status == MESHSYNC_OK ? restore_check(&restore, file) : status;
     if (status == MESHSYNC_OK) {
         status = restore_folder(&restore);
         if (status == MESHSYNC_OK) {
@@ -398,12 +518,13 @@ meshsync_status msy_backup_restore(const char *file, const char *folder,
             (void)rmdir(folder);
         }
     }
+    msy_keyring_free(restore.ring);
     msy_file_close(&restore.file);
     if (restore.folder_fd >= 0) {
         (void)close(restore.folder_fd);
     }
-    msy_wipe(restore.header, BACKUP_HEADER_BYTES);
-    msy_free(&alloc, restore.header, BACKUP_HEADER_BYTES);
+    msy_wipe(restore.header, RESTORE_HEADERS_BYTES);
+    msy_free(&alloc, restore.header, RESTORE_HEADERS_BYTES);
     return status;
 }
 

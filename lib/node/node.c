@@ -6,18 +6,16 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/callback_wrappers.h"
 #include "base/close_on_fork.h"
-#include "base/interrupt.h"
 #include "node/files_hooks.h"
 #include "node/folder_check.h"
+#include "node/keyed_store.h"
 #include "node/net_callbacks.h"
 #include "node/relay_hooks.h"
 #include "node/share_client.h"
-#include "secure/keyring.h"
 #include "system/clock.h"
 
 /* ---- Opening: the folder, the store, the identity ---- */
@@ -61,39 +59,28 @@ static meshsync_status node_check_folder(meshsync_node *node, meshsync_error *er
                : msy_fail_errno(error, MESHSYNC_E_IO, errno_value, "node: %.160s", path);
 }
 
-/* Number of small commits that the store makes before it creates its journal file. A short-lived
- * command makes fewer commits, so it never creates the journal. */
-enum { NODE_DIRECT_COUNT = 4 };
-
-/* Opens the store. If another writer has it open, retries for up to busy_wait_ms. */
 static meshsync_status node_open_store(meshsync_node *node, meshsync_error *error)
 {
-    const struct timespec pause = {.tv_nsec = 10 * 1000000};
-    uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), node->options.busy_wait_ms);
-    const struct msy_store_options options = {
-        .alloc = &node->alloc,
-        .path = node->options.path,
-        .map_bytes = node->options.store_map_bytes,
-        .bytes_max = node->options.store_bytes_max,
-        .readers_max = node->options.readers_max,
-        .direct_count = NODE_DIRECT_COUNT,
-        .read_only = node->read_only,
-    };
-    meshsync_status status = msy_store_open_lmdb(&options, &node->store, error);
-    while (status == MESHSYNC_E_STORE_LOCKED && msy_clock_mono_ms() < deadline_ms) {
-        (void)nanosleep(&pause, NULL); /* A signal only shortens the pause. */
-        status = msy_interrupt_poll(error);
-        status =
-            status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &node->store, error) : status;
+    struct msy_keyed_store keyed = {.alloc = &node->alloc,
+                                    .options = &node->options,
+                                    .use = node->read_only ? MSY_KEY_READ : MSY_KEY_WRITE,
+                                    .may_create = true};
+    const meshsync_status status = msy_keyed_store_open(&keyed, error);
+    node->store = keyed.store;
+    node->store_key = keyed.key;
+    if (node->read_only && keyed.found_flags <= MSY_KEY_PROTECTED) {
+        msy_keyring_free(keyed.ring);
+    } else {
+        node->keyring = keyed.ring;
     }
     struct msy_store_stats stats;
     if (status == MESHSYNC_OK && msy_store_get_stats(node->store, &stats) == MESHSYNC_OK &&
-        stats.map_bytes < options.map_bytes) {
+        stats.map_bytes < node->options.store_map_bytes) {
         msy_log_write(&node->log, MSY_LOG_WARN, "node",
                       "the address space is limited (ulimit -v, LimitAS=): the store can grow to "
                       "%llu MiB, not %llu",
                       (unsigned long long)(stats.map_bytes >> 20),
-                      (unsigned long long)(options.map_bytes >> 20));
+                      (unsigned long long)(node->options.store_map_bytes >> 20));
     }
     return status;
 }
@@ -130,17 +117,36 @@ static meshsync_status node_read_id(meshsync_node *node, bool *known, meshsync_e
     return status;
 }
 
+/* Completes a rotation that has switched the store to the pending key. */
+static meshsync_status node_finish_rotation(meshsync_node *node, meshsync_error *error)
+{
+    uint8_t pending[MSY_SIGN_PUBLIC_BYTES];
+    if (node->keyring->keys.has_pending == 0) {
+        return MESHSYNC_OK;
+    }
+    msy_sign_public(pending, node->keyring->keys.pending);
+    if (memcmp(pending, node->id, sizeof pending) != 0) {
+        return MESHSYNC_OK;
+    }
+    msy_keyring_promote(node->keyring);
+    return msy_keyed_try_save(node->keyring, node->options.path, error);
+}
+
 static meshsync_status node_open_identity(meshsync_node *node, bool known, meshsync_error *error)
 {
     if (node->read_only) {
         return MESHSYNC_OK; /* A read-only node does not need the secret key. */
     }
-    meshsync_status status =
-        msy_identity_load(node->options.path, !known, node->entropy, &node->identity, error);
-    if (status == MESHSYNC_E_NOT_FOUND) {
-        return msy_fail(
-            error, MESHSYNC_E_STORE_CORRUPT,
-            "the store has data but identity.key is missing: restore that file from a backup");
+    node->folder_fd = open(node->options.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (node->folder_fd < 0) {
+        return msy_fail_errno(
+            error, errno == EMFILE || errno == ENFILE ? MESHSYNC_E_RESOURCE : MESHSYNC_E_IO, errno,
+            "cannot open %.160s", node->options.path);
+    }
+    msy_inherit_register(node->folder_fd);
+    meshsync_status status = known ? node_finish_rotation(node, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = msy_identity_new(node->keyring->keys.seed, &node->identity, error);
     }
     if (status == MESHSYNC_OK) {
         memcpy(node->id, msy_identity_public(node->identity), sizeof node->id);
@@ -465,6 +471,7 @@ void msy_node_finish(meshsync_node *node)
     msy_store_close(node->simulation == NULL ? node->store : NULL);
     msy_identity_free(node->identity);
     msy_addrfile_free(node->remember, &node->alloc);
+    msy_keyring_free(node->keyring);
     node_fini_locks(node, 6);
     if (node->options.path != NULL) {
         msy_free(&node->alloc, (char *)(uintptr_t)node->options.path, node->path_size);

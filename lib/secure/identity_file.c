@@ -1,52 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Reads and writes the identity file, folder/identity.key. The functions are declared in
- * secure/identity.h. The columns below are offset, length and content.
- *
- *   0  6  "MSYKEY"
- *   6  1  format version, 1
- *   7  1  zero
- *   8 32  the secret Ed25519 seed
- *  40  8  checksum: the first 8 bytes of H(16; all preceding bytes)
- *
- * The checksum detects damage but does not authenticate the file.
- */
+/* Reads, creates and replaces the file identity.key. The functions are declared in secure/keyring.h. */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "base/close_on_fork.h"
 #include "base/error.h"
 #include "base/file_owner.h"
 #include "secure/keyring.h"
 
-enum {
-    KEY_VERSION_AT = 6,
-    KEY_VERSION = 1,
-    KEY_SEED_AT = 8,
-    KEY_CHECK_AT = KEY_SEED_AT + MSY_SIGN_SEED_BYTES,
-    KEY_CHECK_BYTES = 8,
-    KEY_FILE_BYTES = KEY_CHECK_AT + KEY_CHECK_BYTES,
-    KEY_TAG_BYTES = 8,
-    KEY_PATH_MAX = 1500
-};
-_Static_assert(KEY_FILE_BYTES == 48, "the size of an identity file is fixed");
+enum { KEY_TAG_BYTES = 8, KEY_PATH_MAX = 1500 };
 
-static const uint8_t key_head[KEY_SEED_AT] = {'M', 'S', 'Y', 'K', 'E', 'Y', KEY_VERSION, 0};
+static const char key_temporary[] = MSY_KEY_FILE_NAME ".";
 
-static void key_check(const uint8_t *bytes, uint8_t check[16])
+static meshsync_status key_check_path(const char *folder, meshsync_error *error)
 {
-    const meshsync_bytes part = {bytes, KEY_CHECK_AT};
-    msy_hash(check, 16, &part, 1);
-}
-
-static bool key_path(char *out, const char *folder, const char *name)
-{
-    int len = snprintf(out, KEY_PATH_MAX, "%s/%s", folder, name);
-    return len > 0 && len < KEY_PATH_MAX;
+    return strlen(folder) + sizeof "/" MSY_KEY_FILE_NAME <= KEY_PATH_MAX
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID, "the folder path is too long");
 }
 
 static meshsync_status key_status(int failure)
@@ -81,195 +58,259 @@ static bool key_write_all(int fd, const uint8_t *bytes, size_t len)
     return fsync(fd) == 0;
 }
 
-/* Syncs the folder, so that a new file's name survives a crash. Returns 0 or an errno. */
-static int key_sync_folder(const char *folder)
+/* `failure` is 0 or an errno. */
+static meshsync_status key_result(int failure, const char *verb, const char *folder,
+                                  meshsync_error *error)
 {
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) {
-        return errno;
-    }
-    msy_owner_match_folder(fd, "identity.key");
-    int failure = fsync(fd) == 0 ? 0 : errno;
-    (void)close(fd);
-    return failure;
+    return failure == 0 ? MESHSYNC_OK
+                        : msy_fail_errno(error, key_status(failure), failure,
+                                         "cannot %s %.160s/" MSY_KEY_FILE_NAME, verb, folder);
 }
 
-/* Renames temp_path to `path`, unless `path` already exists. Uses link(), or renameat2() on file
- * systems without hard links. Returns 0 or an errno. */
-static int key_name(const char *temp_path, const char *path)
+/* ---- Reading ---- */
+
+static meshsync_status key_read(int fd, const char *folder, struct msy_key_file *file,
+                                meshsync_error *error)
 {
-    if (link(temp_path, path) == 0) {
-        (void)unlink(temp_path); /* A failure only leaves a second link to a private file. */
+    struct stat info;
+    if (fstat(fd, &info) != 0) {
+        return key_result(errno, "stat", folder, error);
+    }
+    if (!S_ISREG(info.st_mode)) {
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
+                        "%.160s/" MSY_KEY_FILE_NAME " is not a file", folder);
+    }
+    file->mode = info.st_mode & 07777;
+    while (file->len < sizeof file->bytes) {
+        ssize_t got = read(fd, file->bytes + file->len, sizeof file->bytes - file->len);
+        if (got == 0) {
+            break;
+        }
+        if (got < 0 && errno != EINTR) {
+            return key_result(errno, "read", folder, error);
+        }
+        file->len += got > 0 ? (size_t)got : 0;
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_key_file_read(int folder_fd, const char *folder, struct msy_key_file *file,
+                                  meshsync_error *error)
+{
+    /* O_NONBLOCK keeps open() from blocking if the path is a FIFO. */
+    const int flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+    char path[KEY_PATH_MAX];
+    memset(file, 0, sizeof *file);
+    meshsync_status status = key_check_path(folder, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    (void)snprintf(path, sizeof path, "%s/" MSY_KEY_FILE_NAME, folder);
+    const int fd = folder_fd >= 0 ? openat(folder_fd, MSY_KEY_FILE_NAME, flags) : open(path, flags);
+    if (fd < 0) {
+        return errno == ENOENT || errno == ENOTDIR
+                   ? msy_fail_errno(error, MESHSYNC_E_NOT_FOUND, errno, "%s does not exist", path)
+                   : key_result(errno, "open", folder, error);
+    }
+    status = key_read(fd, folder, file, error);
+    (void)close(fd);
+    return status;
+}
+
+meshsync_status msy_keyring_read(struct msy_keyring *ring, const char *folder, enum msy_key_use use,
+                                 meshsync_error *error)
+{
+    memset(&ring->head, 0, sizeof ring->head);
+    const meshsync_status status = msy_key_file_read(-1, folder, &ring->file, error);
+    if (status == MESHSYNC_OK && use != MSY_KEY_READ && (ring->file.mode & 077) != 0) {
+        return msy_fail(error, MESHSYNC_E_PERMISSION,
+                        "%.160s/" MSY_KEY_FILE_NAME " has insecure mode %04o; change it to 0600",
+                        folder, (unsigned)ring->file.mode);
+    }
+    return status == MESHSYNC_OK ? msy_key_file_parse(&ring->file, folder, &ring->head, error)
+                                 : status;
+}
+
+meshsync_status msy_keyring_check_current(const struct msy_keyring *ring, const char *folder,
+                                          meshsync_error *error)
+{
+    struct msy_key_file now;
+    const meshsync_status status = msy_key_file_read(ring->lock_fd, folder, &now, error);
+    const bool is_same =
+        now.len == ring->file.len && msy_secret_equal(now.bytes, ring->file.bytes, now.len);
+    msy_wipe(&now, sizeof now);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    return is_same ? MESHSYNC_OK
+                   : msy_fail(error, MESHSYNC_E_BUSY,
+                              "the node's keys were changed meanwhile: try again");
+}
+
+/* ---- Writing ---- */
+
+meshsync_status msy_keyring_acquire(struct msy_keyring *ring, const char *folder,
+                                    meshsync_error *error)
+{
+    const int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) {
+        return key_result(errno, "create", folder, error);
+    }
+    msy_inherit_register(fd);
+    /* The lock is on the folder, because the file is replaced. Creating it is exclusive anyway. */
+    if (ring->file.len == 0 || flock(fd, LOCK_EX | LOCK_NB) == 0) {
+        ring->lock_fd = fd;
+        return MESHSYNC_OK;
+    }
+    const int failure = errno;
+    msy_inherit_close(fd);
+    return failure == EWOULDBLOCK
+               ? msy_fail(error, MESHSYNC_E_BUSY,
+                          "the node's keys are being changed: try again when that has ended")
+               : key_result(failure, "lock", folder, error);
+}
+
+void msy_keyring_release(struct msy_keyring *ring)
+{
+    if (ring->lock_fd >= 0) {
+        (void)flock(ring->lock_fd, LOCK_UN); /* A forked child may still have the descriptor. */
+        msy_inherit_close(ring->lock_fd);
+        ring->lock_fd = -1;
+    }
+}
+
+static bool key_is_temporary(const char *name)
+{
+    const size_t at = sizeof key_temporary - 1;
+    const size_t digits = (size_t)2 * KEY_TAG_BYTES;
+    return strncmp(name, key_temporary, at) == 0 &&
+           strspn(name + at, "0123456789abcdef") == digits && name[at + digits] == '\0';
+}
+
+/* Such files may hold the keys in the clear, or under another secret. Acquires the lock if it finds one. */
+static meshsync_status key_remove_temporary(struct msy_keyring *ring, const char *folder,
+                                            meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    DIR *entries = opendir(folder);
+    if (entries == NULL) {
+        return key_result(errno, "look for copies of", folder, error);
+    }
+    for (const struct dirent *entry; status == MESHSYNC_OK && (entry = readdir(entries)) != NULL;) {
+        if (key_is_temporary(entry->d_name)) {
+            status = ring->lock_fd < 0 ? msy_keyring_acquire(ring, folder, error) : MESHSYNC_OK;
+            if (status == MESHSYNC_OK && unlinkat(ring->lock_fd, entry->d_name, 0) != 0) {
+                status = key_result(errno, "remove a copy of", folder, error);
+            }
+        }
+    }
+    (void)closedir(entries);
+    return status;
+}
+
+void msy_keyring_tidy(struct msy_keyring *ring, const char *folder)
+{
+    (void)key_remove_temporary(ring, folder, NULL);
+    msy_keyring_release(ring);
+}
+
+meshsync_status msy_keyring_sync_folder(const char *folder, meshsync_error *error)
+{
+    const int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const int failure = fd >= 0 && fsync(fd) == 0 ? 0 : errno;
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return key_result(failure, "sync the folder of", folder, error);
+}
+
+/* Gives a temporary file its final name. A new file must not replace one, so it uses a hard link, or renameat2() on file systems without them. Returns 0 or an errno. */
+static int key_name(int folder_fd, const char *name, bool is_new)
+{
+    if (!is_new) {
+        return renameat(folder_fd, name, folder_fd, MSY_KEY_FILE_NAME) == 0 ? 0 : errno;
+    }
+    if (linkat(folder_fd, name, folder_fd, MSY_KEY_FILE_NAME, 0) == 0) {
+        (void)unlinkat(folder_fd, name, 0); /* A failure only leaves a second link. */
         return 0;
     }
     if (errno != EPERM && errno != EOPNOTSUPP && errno != ENOSYS) {
         return errno;
     }
-    return renameat2(AT_FDCWD, temp_path, AT_FDCWD, path, RENAME_NOREPLACE) == 0 ? 0 : errno;
+    return renameat2(folder_fd, name, folder_fd, MSY_KEY_FILE_NAME, RENAME_NOREPLACE) == 0 ? 0
+                                                                                           : errno;
 }
 
-/* Writes the file under a temporary name and then renames it, so that a file with the final name is
- * always complete. The temporary name is unique, so that several processes can do this at the same
- * time. */
-static meshsync_status key_publish(const char *folder, const uint8_t bytes[KEY_FILE_BYTES],
-                                   meshsync_error *error)
+/* Writes the file under a unique temporary name first, so that a file with the final name is always complete. Returns 0 or an errno. */
+static int key_publish(int folder_fd, const struct msy_key_file *file, bool is_new)
 {
-    static const char prefix[] = "identity.key.";
-    char path[KEY_PATH_MAX];
-    char temp_path[KEY_PATH_MAX];
-    char name[sizeof prefix + 2 * KEY_TAG_BYTES];
+    char name[sizeof key_temporary + 2 * KEY_TAG_BYTES];
     uint8_t tag[KEY_TAG_BYTES];
-    struct msy_entropy entropy = msy_crypto_entropy(); /* Used only for the temporary name. */
+    struct msy_entropy entropy = msy_crypto_entropy();
     entropy.fill(entropy.user, tag, sizeof tag);
-    memcpy(name, prefix, sizeof prefix);
-    msy_hex_encode(name + sizeof prefix - 1, tag, sizeof tag);
-    if (!key_path(path, folder, "identity.key") || !key_path(temp_path, folder, name)) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the folder path is too long");
+    memcpy(name, key_temporary, sizeof key_temporary);
+    msy_hex_encode(name + sizeof key_temporary - 1, tag, sizeof tag);
+    int fd = openat(folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return errno;
     }
-    int fd = open(temp_path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-    int failure = fd < 0 ? errno : 0;
-    if (fd >= 0) {
-        failure = key_write_all(fd, bytes, KEY_FILE_BYTES) ? 0 : errno;
-        (void)close(fd); /* The data is already synced. */
-        failure = failure == 0 ? key_name(temp_path, path) : failure;
-        if (failure != 0) {
-            (void)unlink(temp_path);
-        }
+    msy_owner_match_folder(folder_fd, name);
+    int failure = key_write_all(fd, file->bytes, file->len) ? 0 : errno;
+    (void)close(fd); /* The data is already synced. */
+    failure = failure == 0 ? key_name(folder_fd, name, is_new) : failure;
+    if (failure != 0) {
+        (void)unlinkat(folder_fd, name, 0);
     }
-    if (failure == EEXIST) {
-        return msy_fail(error, MESHSYNC_E_EXISTS, "%s already exists", path);
-    }
+    return failure;
+}
+
+static meshsync_status key_save(struct msy_keyring *ring, const char *folder, meshsync_error *error)
+{
+    const bool is_new = ring->file.len == 0;
+    struct msy_key_file file;
+    msy_key_file_encode(ring, &file);
+    const int failure = key_publish(ring->lock_fd, &file, is_new);
     if (failure == 0) {
-        failure = key_sync_folder(folder);
+        ring->file = file;
     }
-    return failure == 0
-               ? MESHSYNC_OK
-               : msy_fail_errno(error, key_status(failure), failure, "cannot create %s", path);
+    msy_wipe(&file, sizeof file);
+    if (failure == EEXIST) {
+        return msy_fail(error, MESHSYNC_E_EXISTS, "%.160s/" MSY_KEY_FILE_NAME " already exists",
+                        folder);
+    }
+    if (failure != 0) {
+        return key_result(failure, is_new ? "create" : "replace", folder, error);
+    }
+    return key_result(fsync(ring->lock_fd) == 0 ? 0 : errno,
+                      "sync the folder, which already has the new", folder, error);
+}
+
+meshsync_status msy_keyring_save(struct msy_keyring *ring, const char *folder,
+                                 meshsync_error *error)
+{
+    const bool holds = ring->lock_fd >= 0;
+    meshsync_status status = key_check_path(folder, error);
+    status = status == MESHSYNC_OK && !holds ? msy_keyring_acquire(ring, folder, error) : status;
+    if (status == MESHSYNC_OK && ring->file.len > 0) {
+        status = msy_keyring_check_current(ring, folder, error);
+        status = status == MESHSYNC_OK ? key_remove_temporary(ring, folder, error) : status;
+    }
+    status = status == MESHSYNC_OK ? key_save(ring, folder, error) : status;
+    if (!holds) {
+        msy_keyring_release(ring);
+    }
+    return status;
 }
 
 meshsync_status msy_identity_store(const char *folder, const uint8_t seed[MSY_SIGN_SEED_BYTES],
                                    meshsync_error *error)
 {
-    uint8_t bytes[KEY_FILE_BYTES];
-    uint8_t check[16];
-    if (msy_crypto_init() != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_RESOURCE, "no system source of randomness");
+    struct msy_keyring *ring = NULL;
+    meshsync_status status = msy_keyring_new(&ring, error);
+    if (ring != NULL) {
+        memcpy(ring->keys.seed, seed, sizeof ring->keys.seed);
+        status = msy_keyring_save(ring, folder, error);
     }
-    memcpy(bytes, key_head, sizeof key_head);
-    memcpy(bytes + KEY_SEED_AT, seed, MSY_SIGN_SEED_BYTES);
-    key_check(bytes, check);
-    memcpy(bytes + KEY_CHECK_AT, check, KEY_CHECK_BYTES);
-    meshsync_status status = key_publish(folder, bytes, error);
-    msy_wipe(bytes, sizeof bytes);
-    msy_wipe(check, sizeof check);
-    return status;
-}
-
-/* Reads the identity file. Up to one extra byte is read, so that an overlong file is detected. */
-static meshsync_status key_read(int fd, const char *path, uint8_t bytes[KEY_FILE_BYTES + 1],
-                                size_t *len, meshsync_error *error)
-{
-    struct stat info;
-    if (fstat(fd, &info) != 0) {
-        return msy_fail_errno(error, key_status(errno), errno, "cannot stat %s", path);
-    }
-    if (!S_ISREG(info.st_mode)) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is not a file", path);
-    }
-    if ((info.st_mode & 077) != 0) {
-        return msy_fail(error, MESHSYNC_E_PERMISSION,
-                        "%s has insecure mode %04o; change it to 0600", path,
-                        (unsigned)(info.st_mode & 07777));
-    }
-    while (*len < KEY_FILE_BYTES + 1) {
-        ssize_t got = read(fd, bytes + *len, KEY_FILE_BYTES + 1 - *len);
-        if (got == 0) {
-            break;
-        }
-        if (got < 0 && errno != EINTR) {
-            return msy_fail_errno(error, key_status(errno), errno, "cannot read %s", path);
-        }
-        *len += got > 0 ? (size_t)got : 0;
-    }
-    return MESHSYNC_OK;
-}
-
-static const char key_remedy[] = "restore it from a backup";
-
-static meshsync_status key_validate(const char *path, const uint8_t *bytes, size_t len,
-                                    meshsync_error *error)
-{
-    uint8_t check[16];
-    if (len < KEY_SEED_AT || memcmp(bytes, key_head, KEY_VERSION_AT) != 0) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is not an identity file; %s", path,
-                        key_remedy);
-    }
-    if (bytes[KEY_VERSION_AT] != KEY_VERSION) {
-        return msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                        "%s has version %u, expected %d; use a later release", path,
-                        (unsigned)bytes[KEY_VERSION_AT], (int)KEY_VERSION);
-    }
-    if (len != KEY_FILE_BYTES) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is %s: expected %d bytes; %s", path,
-                        len < KEY_FILE_BYTES ? "truncated" : "too long", (int)KEY_FILE_BYTES,
-                        key_remedy);
-    }
-    key_check(bytes, check);
-    bool good = bytes[KEY_SEED_AT - 1] == 0 &&
-                msy_secret_equal(check, bytes + KEY_CHECK_AT, KEY_CHECK_BYTES);
-    msy_wipe(check, sizeof check);
-    return good ? MESHSYNC_OK
-                : msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is damaged: wrong checksum; %s",
-                           path, key_remedy);
-}
-
-static meshsync_status key_open(const char *path, struct msy_identity **identity,
-                                meshsync_error *error)
-{
-    uint8_t bytes[KEY_FILE_BYTES + 1];
-    size_t len = 0;
-    /* O_NONBLOCK keeps open() from blocking if the path is a FIFO. */
-    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    if (fd < 0 && errno == ENOENT) {
-        return msy_fail_errno(error, MESHSYNC_E_NOT_FOUND, errno, "%s does not exist", path);
-    }
-    if (fd < 0) {
-        return msy_fail_errno(error, key_status(errno), errno, "cannot open %s", path);
-    }
-    meshsync_status status = key_read(fd, path, bytes, &len, error);
-    (void)close(fd);
-    if (status == MESHSYNC_OK) {
-        status = key_validate(path, bytes, len, error);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_identity_new(bytes + KEY_SEED_AT, identity, error);
-    }
-    msy_wipe(bytes, sizeof bytes);
-    return status;
-}
-
-meshsync_status msy_identity_load(const char *folder, bool create, struct msy_entropy entropy,
-                                  struct msy_identity **identity, meshsync_error *error)
-{
-    char path[KEY_PATH_MAX];
-    uint8_t seed[MSY_SIGN_SEED_BYTES];
-    *identity = NULL;
-    if (msy_crypto_init() != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_RESOURCE, "no system source of randomness");
-    }
-    if (!key_path(path, folder, "identity.key")) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the folder path is too long");
-    }
-    meshsync_status status = key_open(path, identity, error);
-    if (status != MESHSYNC_E_NOT_FOUND || !create) {
-        return status;
-    }
-    entropy.fill(entropy.user, seed, sizeof seed);
-    status = msy_identity_store(folder, seed, error);
-    msy_wipe(seed, sizeof seed);
-    if (status == MESHSYNC_OK || status == MESHSYNC_E_EXISTS) {
-        /* Another process may have created the file first. */
-        status = key_open(path, identity, error);
-    }
+    msy_keyring_free(ring);
     return status;
 }

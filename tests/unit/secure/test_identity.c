@@ -51,10 +51,30 @@ static int place_remove(void **state)
     return 0;
 }
 
+static meshsync_status load_from(const char *folder, bool create, struct msy_identity **identity,
+                                 meshsync_error *error)
+{
+    struct msy_keyring *ring = NULL;
+    *identity = NULL;
+    assert_int_equal(msy_keyring_new(&ring, error), MESHSYNC_OK);
+    meshsync_status status = msy_keyring_read(ring, folder, MSY_KEY_WRITE, error);
+    if (status == MESHSYNC_E_NOT_FOUND && create) {
+        msy_crypto_entropy().fill(NULL, ring->keys.seed, sizeof ring->keys.seed);
+        status = msy_keyring_save(ring, folder, error);
+        if (status == MESHSYNC_E_EXISTS) {
+            status = msy_keyring_read(ring, folder, MSY_KEY_WRITE, error);
+        }
+    }
+    status = status == MESHSYNC_OK ? msy_keyring_unlock(ring, NULL, MSY_KEY_WRITE, error) : status;
+    status = status == MESHSYNC_OK ? msy_identity_new(ring->keys.seed, identity, error) : status;
+    msy_keyring_free(ring);
+    return status;
+}
+
 static meshsync_status load(const struct place *place, bool create, struct msy_identity **identity,
                             meshsync_error *error)
 {
-    return msy_identity_load(place->folder, create, msy_crypto_entropy(), identity, error);
+    return load_from(place->folder, create, identity, error);
 }
 
 static size_t file_get(const struct place *place, uint8_t bytes[FILE_BYTES + 1])
@@ -427,12 +447,9 @@ static void a_folder_that_is_none_is_told(void **state)
     char far[2000];
     memset(far, 'x', sizeof far);
     far[sizeof far - 1] = 0;
-    assert_int_equal(msy_identity_load(far, true, msy_crypto_entropy(), &identity, &error),
-                     MESHSYNC_E_INVALID);
+    assert_int_equal(load_from(far, true, &identity, &error), MESHSYNC_E_INVALID);
     assert_int_equal(msy_identity_store(far, seed_one, &error), MESHSYNC_E_INVALID);
-    assert_int_equal(
-        msy_identity_load("no/such/folder", true, msy_crypto_entropy(), &identity, &error),
-        MESHSYNC_E_IO);
+    assert_int_equal(load_from("no/such/folder", true, &identity, &error), MESHSYNC_E_IO);
     assert_int_equal(error.system_errno, ENOENT);
     assert_null(identity);
 }

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Opens a node's keys and its store together, so that they match even if another process changes
+ * either meanwhile. */
+#ifndef MSY_NODE_KEYED_STORE_H
+#define MSY_NODE_KEYED_STORE_H
+
+#include "secure/keyring.h"
+#include "store/store.h"
+
+struct msy_keyed_store {
+    struct msy_alloc *alloc;
+    const meshsync_options *options;
+    enum msy_key_use use;
+    bool may_create;
+    /* The results. The caller frees them, also after a failure. */
+    struct msy_keyring *ring; /* Empty if a reader needs no key. */
+    struct msy_store *store;
+    const uint8_t *key;  /* The store's key within the keyring, or NULL. */
+    uint8_t found_flags; /* Those of the key file as it was read. */
+};
+
+/* Asks for any secret before it touches a file. A writer also completes or undoes an interrupted
+ * conversion. If there is a store already, this reopens it. */
+meshsync_status msy_keyed_store_open(struct msy_keyed_store *at, meshsync_error *error);
+void msy_keyed_store_close(struct msy_keyed_store *at);
+/* The first step of opening: fills an existing keyring. */
+meshsync_status msy_keyed_load(struct msy_keyed_store *at, meshsync_error *error);
+/* Returns E_STATE if the options demand more protection than these flags give. */
+meshsync_status msy_keyed_check_demands(const meshsync_options *options, uint8_t flags,
+                                        meshsync_error *error);
+/* Saves a keyring whose changes the next open would make again, so a full disk is no error. */
+meshsync_status msy_keyed_try_save(struct msy_keyring *ring, const char *folder,
+                                   meshsync_error *error);
+
+#endif
