@@ -8,6 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meshsync/encryption.h>
+
+#include "api/options.h"
 #include "files/archive.h"
 #include "files/settings.h"
 #include "files/spaces.h"
@@ -330,10 +333,9 @@ static meshsync_status restore_tail(void *user, const struct msy_file *file, uin
     return restore_frames(call, true, at);
 }
 
-meshsync_status meshsync_restore_with(const char *file, const char *folder,
-                                      const char *content_path,
-                                      const meshsync_content_options *options,
-                                      meshsync_backup_info *info, meshsync_error *error)
+static meshsync_status restore_run(const char *file, const meshsync_options *target,
+                                   const meshsync_content_options *options,
+                                   meshsync_backup_info *info, meshsync_error *error)
 {
     struct msy_alloc alloc;
     msy_alloc_init(&alloc, NULL, NULL, 0);
@@ -346,10 +348,12 @@ meshsync_status meshsync_restore_with(const char *file, const char *folder,
                                        .prepare = restore_prepare,
                                        .undo = restore_undo,
                                        .key = &call->key,
+                                       .options = target,
                                        .user = call};
     struct msy_files_archive *archive = &call->archive;
+    const char *folder = target->path;
     call->folder = folder;
-    call->content_path = content_path;
+    call->content_path = target->content_path;
     call->own.alloc = &alloc;
     msy_buf_init(&call->own.row, &alloc, MESHSYNC_VALUE_BYTES_MAX);
     msy_reserve_std_fds();
@@ -363,6 +367,24 @@ meshsync_status meshsync_restore_with(const char *file, const char *folder,
     msy_buf_fini(&call->own.row);
     msy_free(&alloc, call, sizeof *call);
     return status;
+}
+
+meshsync_status meshsync_restore_into(const char *file, const meshsync_options *target,
+                                      const meshsync_content_options *options,
+                                      meshsync_backup_info *info, meshsync_error *error)
+{
+    meshsync_options full;
+    const meshsync_status status = msy_options_complete(target, &full, error);
+    return status == MESHSYNC_OK ? restore_run(file, &full, options, info, error) : status;
+}
+
+meshsync_status meshsync_restore_with(const char *file, const char *folder,
+                                      const char *content_path,
+                                      const meshsync_content_options *options,
+                                      meshsync_backup_info *info, meshsync_error *error)
+{
+    const meshsync_options target = {.path = folder, .content_path = content_path};
+    return restore_run(file, &target, options, info, error);
 }
 
 meshsync_status meshsync_restore(const char *file, const char *folder, meshsync_error *error)

@@ -147,11 +147,9 @@ static void file_parse_text(struct msy_addrfile *saved, char *text)
 
 static struct sealed *sealed_new(const struct msy_addrfile *saved)
 {
-    const meshsync_bytes label = {(const uint8_t *)sealed_label, sizeof sealed_label - 1};
     struct sealed *sealed = msy_new(saved->alloc, sizeof *sealed);
     if (sealed != NULL) {
-        msy_hash_keyed(sealed->key, sizeof sealed->key, msy_bytes(saved->key, MSY_AEAD_KEY_BYTES),
-                       &label, 1);
+        msy_derive_key(sealed->key, saved->key, sealed_label, msy_bytes("", 0));
     }
     return sealed;
 }

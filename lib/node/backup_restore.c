@@ -93,14 +93,13 @@ static meshsync_status backup_keys(const meshsync_node *node, struct msy_key_fil
 /* Encrypts or decrypts the addresses in a header of layout 2, and authenticates its other fields. */
 static bool backup_crypt(uint8_t *header, const uint8_t *store_key, bool seals)
 {
-    const meshsync_bytes label = msy_key_name("meshsync backup header");
     uint8_t key[MSY_AEAD_KEY_BYTES];
     uint8_t fields[BACKUP_AT_NONCE + sizeof(uint64_t)];
     const meshsync_bytes context = {fields, sizeof fields};
     bool good = true;
     memcpy(fields, header, BACKUP_AT_NONCE);
     memcpy(fields + BACKUP_AT_NONCE, header + BACKUP_AT_SETTINGS, sizeof(uint64_t));
-    msy_hash_keyed(key, sizeof key, msy_bytes(store_key, MSY_STORE_SECRET_BYTES), &label, 1);
+    msy_derive_key(key, store_key, "meshsync backup header", msy_bytes("", 0));
     if (seals) {
         msy_aead_seal(header + BACKUP_AT_NONCE,
                       msy_bytes(header + BACKUP_AT_TEXT, BACKUP_TEXT_BYTES), context, key);
