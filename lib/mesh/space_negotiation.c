@@ -342,7 +342,7 @@ static void spaces_update_inbound(struct msy_mesh *mesh, struct msy_mesh_link *l
         msy_mesh_link_close(mesh, link, MESHSYNC_OK, "reconnecting after admission");
         return;
     }
-    if (unheard && !channel->ignored && !revoked) {
+    if (unheard && !channel->ignored && !revoked && reason != MESHSYNC_REFUSAL_STILL_JOINING) {
         msy_mesh_log(mesh, MSY_LOG_WARN, link, channel->space,
                      "link %u: a newcomer is not let into space %u: its ticket was refused, and "
                      "the list of peers says why",

@@ -99,7 +99,8 @@ meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *
                                    struct msy_mesh_space *space)
 {
     struct msy_record record;
-    if (channel->serve->introduced || !channel->has_ours) {
+    /* Where a label is required, an introduction only serves to ask for it. */
+    if (channel->serve->introduced || !channel->has_ours || (space->labelled && !space->joining)) {
         return MESHSYNC_OK;
     }
     channel->serve->introduced = true;

@@ -173,7 +173,11 @@ static const struct settings_section {
      {"hosts", "origins"},
      "the keys are listen, cert_file, key_file, token_file, token_role, plaintext, hosts, origins "
      "and audit_reads"},
-    {"space", settings_open_space, settings_set_space, {NULL}, "the only key is ticket_file"},
+    {"space",
+     settings_open_space,
+     settings_set_space,
+     {NULL},
+     "the keys are ticket_file and require_label"},
     {"mailbox", mailbox_section_open, mailbox_section_set, {NULL}, "the only key is quota"},
     {"source",
      connector_section_open,
