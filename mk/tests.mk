@@ -25,6 +25,7 @@ TESTS := \
     tests/fault/test_join_power_loss.c \
     tests/fault/test_journal.c \
     tests/fault/test_kill_syscalls.c \
+    tests/fault/test_mailbox_crash.c \
     tests/fault/test_mesh_fails.c \
     tests/fault/test_network_restart.c \
     tests/fault/test_pages_per_commit.c \
@@ -185,6 +186,7 @@ TESTS := \
     tests/unit/presence/test_neighbours.c \
     tests/unit/presence/test_peer_time.c \
     tests/unit/presence/test_swim.c \
+    tests/unit/relay/test_mailbox.c \
     tests/unit/replica/test_access_admit.c \
     tests/unit/replica/test_access_update.c \
     tests/unit/replica/test_clock_held.c \
@@ -250,6 +252,7 @@ TEST_SUPPORT := \
     tests/fault/api_cases_content.c \
     tests/fault/api_cases_folder.c \
     tests/fault/api_cases_history.c \
+    tests/fault/api_cases_mailbox.c \
     tests/fault/api_cases_space.c \
     tests/fault/api_cases_values.c \
     tests/fault/api_fixture.c \
@@ -304,6 +307,7 @@ TEST_SUPPORT := \
     tests/unit/folder/folder_kit.c \
     tests/unit/folder/folder_shim.c \
     tests/unit/mesh/rig.c \
+    tests/unit/relay/mailbox_kit.c \
     tests/unit/replica/replica_kit.c \
     tests/unit/secure/secure_kit.c
 # Linked into the tests under TSan, except those in TESTS_INTERPOSED.
@@ -311,6 +315,7 @@ TEST_TSAN := tests/tsan_descriptors.c
 # Overrides C library calls, including those of liblmdb.so, in the TESTS_INTERPOSED programs only.
 TEST_INTERPOSE := tests/fault/disk.c tests/fault/interpose.c
 TESTS_INTERPOSED := \
+    tests/fault/test_mailbox_crash.c \
     tests/conform/test_store_upgrade.c \
     tests/fault/test_catch_up_crash.c \
     tests/fault/test_content_crash.c \

@@ -8,6 +8,9 @@
 /* api_cases_folder.c */
 meshsync_status case_folder(struct api_world *world);
 
+/* api_cases_mailbox.c */
+meshsync_status case_mailbox(struct api_world *world);
+
 /* api_cases_space.c */
 meshsync_status case_space(struct api_world *world);
 void case_unlink(struct api_world *world, const char *path);
