@@ -12,6 +12,8 @@
 #define VALUE_OPTIONS                                                                              \
     CLI_OPT_FILE, CLI_OPT_JSON_VALUE, CLI_OPT_MSGPACK, CLI_OPT_VALUE_TYPE, CLI_OPT_CONTENT,        \
         CLI_OPT_VERBOSE, CLI_OPT_TTL
+/* Options of the commands that create a missing node. */
+#define CREATE_OPTIONS CLI_OPT_ENCRYPT, CLI_OPT_COST
 #define CONDITION_OPTIONS CLI_OPT_CONTEXT, CLI_OPT_IF_ABSENT, CLI_OPT_IF_CONTEXT
 /* Options of the commands that may wait for files. */
 #define FETCH_OPTIONS CLI_OPT_TIMEOUT, CLI_OPT_VERBOSE
@@ -194,7 +196,8 @@ static const struct cli_command commands[] = {
     {"demo", "", "Run a three-node demo with a partition, a crash and large files", NULL,
      CLI_OPTIONS(CLI_OPT_KEEP, CLI_OPT_UI), CLI_LOCAL, 0, 0, cmd_demo},
     {"init", "", "Create a node in the data directory", NULL,
-     CLI_OPTIONS(CLI_OPT_ANYWAY, CLI_OPT_CONTENT_PATH), CLI_WRITES | CLI_CREATES, 0, 0, cmd_init},
+     CLI_OPTIONS(CLI_OPT_ANYWAY, CLI_OPT_CONTENT_PATH, CREATE_OPTIONS), CLI_WRITES | CLI_CREATES, 0,
+     0, cmd_init},
     {"id", "", "Print the node's ID", NULL, 0, CLI_PRINTS, 0, 0, cmd_id},
     {"status", "", "Show the node's spaces, statistics and peers", NULL, 0, CLI_PRINTS, 0, 0,
      cmd_status},
@@ -208,7 +211,8 @@ static const struct cli_command commands[] = {
                  CLI_OPT_EXCHANGE, CLI_OPT_NO_REMEMBER, CLI_OPT_NO_CREATE, CLI_OPT_RATE,
                  CLI_OPT_PEER_RATE, CLI_OPT_BURST, CLI_OPT_DAY_BYTES, CLI_OPT_HOURS,
                  CLI_OPT_HISTORY, CLI_OPT_METERED, CLI_OPT_CONTENT_PATH, CLI_OPT_CONTENT_MAX,
-                 CLI_OPT_AUDIT_MAX, CLI_OPT_VERBOSE),
+                 CLI_OPT_AUDIT_MAX, CREATE_OPTIONS, CLI_OPT_CONVERT, CLI_OPT_OLD_SECRET_FILE,
+                 CLI_OPT_DECRYPTED_MAX, CLI_OPT_VERBOSE),
      CLI_LOCAL, 0, 0, cmd_run},
     {"config check", "[FILE]", "Check a configuration file for 'run --config'",
      "The default FILE is /etc/meshnode/meshnode.conf. Each problem is reported with\n"
@@ -231,12 +235,13 @@ static const struct cli_command commands[] = {
     {"survey", "SPACE", "Ask all nodes for their peers, lag, digests and findings", NULL,
      CLI_OPTIONS(CLI_OPT_CACHED, CLI_OPT_TIMEOUT), CLI_PRINTS | CLI_LONG_RUNNING, 1, 1, cmd_survey},
     {"space create", "NAME", "Create a space", create_details,
-     CLI_OPTIONS(CLI_OPT_SPACE_VERSION, CLI_OPT_COMPACTABLE, CLI_OPT_REQUIRE_LABEL),
+     CLI_OPTIONS(CLI_OPT_SPACE_VERSION, CLI_OPT_COMPACTABLE, CREATE_OPTIONS, CLI_OPT_REQUIRE_LABEL),
      CLI_WRITES | CLI_CREATES, 1, 1, cmd_space_create},
     {"space list", "", "List the spaces on this node", NULL, 0, CLI_PRINTS, 0, 0, cmd_space_list},
     {"space info", "NAME", "Show details of a space", NULL, 0, CLI_PRINTS, 1, 1, cmd_space_info},
     {"space join", "TICKET", "Join a space with a ticket ('-' reads it from standard input)", NULL,
-     CLI_OPTIONS(CLI_OPT_AS), CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 1, cmd_space_join},
+     CLI_OPTIONS(CLI_OPT_AS, CREATE_OPTIONS), CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 1,
+     cmd_space_join},
     {"space leave", "NAME", "Stop syncing a space, but keep its local data", NULL,
      CLI_OPTIONS(CLI_OPT_ERASE), CLI_WRITES, 1, 1, cmd_space_leave},
     {"space compact", "NAME", "Discard obsolete history to free disk space", compact_details,
@@ -459,6 +464,19 @@ static const struct cli_command commands[] = {
      CLI_LOCAL | CLI_ANY_ARGS | CLI_PRINTS, 1, 1, cmd_audit_verify},
     {"restore", "FILE", "Restore a backup into an empty or new data directory", file_in_details,
      CLI_OPTIONS(CLI_OPT_CONTENT_PATH, CLI_OPT_VERBOSE), CLI_LOCAL, 1, 1, cmd_restore},
+    {"key status", "", "Show whether the key is protected and the data is encrypted", NULL, 0,
+     CLI_LOCAL | CLI_PRINTS, 0, 0, cmd_key_status},
+    {"key protect", "", "Set or change the node's secret",
+     "This protects the device key, but does not encrypt the data. The node may be\n"
+     "running. A lost secret cannot be recovered. See docs/guides/encryption.md.\n",
+     CLI_OPTIONS(CLI_OPT_NEW_SECRET_FILE, CLI_OPT_NEW_SECRET_COMMAND, CLI_OPT_COST),
+     CLI_LOCAL | CLI_WRITES, 0, 0, cmd_key_protect},
+    {"key unprotect", "", "Remove the secret of a node that is not encrypted", NULL, 0,
+     CLI_LOCAL | CLI_WRITES, 0, 0, cmd_key_unprotect},
+    {"encrypt", "", "Encrypt a stopped node, or replace its store key",
+     "A node that has a secret keeps it. The disk needs room for a copy of the data.\n"
+     "A lost secret cannot be recovered. See docs/guides/encryption.md.\n",
+     CLI_OPTIONS(CLI_OPT_COST), CLI_LOCAL | CLI_WRITES, 0, 0, cmd_encrypt},
     {"shrink", "", "Return the store's free space to the disk (the node must be stopped)", NULL, 0,
      CLI_LOCAL, 0, 0, cmd_shrink},
     {"repair", "", "Move a damaged store aside, so that it can be rebuilt from peers",
@@ -514,7 +532,8 @@ const struct cli_command *cli_find(int argc, char **argv, int *used)
 static bool table_has_arguments(int argc, char **argv)
 {
     for (int i = 0; i < argc; i++) {
-        if (strcmp(argv[i], "-d") == 0 || strcmp(argv[i], "--dir") == 0) {
+        if (strcmp(argv[i], "-d") == 0 || strcmp(argv[i], "--dir") == 0 ||
+            strcmp(argv[i], "--secret-file") == 0 || strcmp(argv[i], "--secret-command") == 0) {
             i++;
         } else if (argv[i][0] != '-' || strcmp(argv[i], "--help") == 0 ||
                    strcmp(argv[i], "-h") == 0) {

@@ -13,6 +13,7 @@
 #include "daemon/control.h"
 #include "home_paths.h"
 #include "init_rollback.h"
+#include "secret/unlock.h"
 #include "streams.h"
 
 enum {
@@ -25,11 +26,16 @@ void cli_find_owner(struct cli_context *ctx)
 {
     meshsync_node *node = ctx->node;
     meshsync_options options;
-    meshsync_options_init(&options, sizeof options);
-    options.path = ctx->dir;
+    cli_node_options(ctx, &options);
     options.mode = MESHSYNC_MODE_READ;
     ctx->owner = (meshsync_owner_info){.size = sizeof ctx->owner};
-    ctx->beside = (node != NULL || meshsync_node_open(&options, &node, NULL) == MESHSYNC_OK) &&
+    meshsync_key_info key = {.size = sizeof key};
+    if (node == NULL && meshsync_key_inspect(ctx->dir, &key, NULL) == MESHSYNC_OK &&
+        key.is_encrypted != 0 && key.owner_pid == 0) {
+        ctx->beside = false; /* No secret is needed to learn that. */
+        return;
+    }
+    ctx->beside = (node != NULL || cli_node_open(&options, &node, NULL) == MESHSYNC_OK) &&
                   meshsync_node_owner(node, &ctx->owner, NULL) == MESHSYNC_OK;
     if (node != ctx->node) {
         (void)meshsync_node_close(node); /* Nothing was written. */
@@ -104,12 +110,11 @@ static bool dispatch_asks_owner(const struct cli_context *ctx)
 static meshsync_status dispatch_attach(struct cli_context *ctx, meshsync_error *error)
 {
     meshsync_options options;
-    meshsync_options_init(&options, sizeof options);
-    options.path = ctx->dir;
+    cli_node_options(ctx, &options);
     options.mode = MESHSYNC_MODE_CLIENT;
     options.snapshot_ms_max = DISPATCH_SNAPSHOT_MS_MAX;
     meshsync_status status = dispatch_has_file(ctx, "commit.address")
-                                 ? meshsync_node_open(&options, &ctx->node, error)
+                                 ? cli_node_open(&options, &ctx->node, error)
                                  : MESHSYNC_E_NOT_FOUND;
     if (status == MESHSYNC_OK) {
         status = meshsync_node_start(ctx->node, error);
@@ -145,15 +150,14 @@ static meshsync_status dispatch_try_open(struct cli_context *ctx, int create, me
     const char *content_path = cli_text(&ctx->args, CLI_OPT_CONTENT_PATH);
     struct home_buffer expanded;
     meshsync_options options;
-    meshsync_options_init(&options, sizeof options);
-    options.path = ctx->dir;
+    cli_node_options(ctx, &options);
     options.create = create;
     options.content_path = content_path != NULL ? home_path(content_path, &expanded) : NULL;
     options.mode = dispatch_reads(ctx) ? MESHSYNC_MODE_READ : MESHSYNC_MODE_WRITE;
     options.busy_wait_ms = DISPATCH_SLICE_MS;
     options.snapshot_ms_max = DISPATCH_SNAPSHOT_MS_MAX;
     return create != 0 ? creation_open(ctx, &options, error)
-                       : meshsync_node_open(&options, &ctx->node, error);
+                       : cli_node_open(&options, &ctx->node, error);
 }
 
 /* Opens the store, and creates it if the command has CLI_CREATES. */
@@ -234,6 +238,9 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
         if (attached == MESHSYNC_OK) {
             return dispatch_on_store(ctx);
         }
+        if (attached == MESHSYNC_E_SECRET) {
+            return cli_error(ctx, attached, &refusal);
+        }
         if (dispatch_asks_owner(ctx)) {
             cli_find_owner(ctx);
         }
@@ -261,13 +268,33 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
     }
 }
 
+/* Runs a command that opens no node here. A change of keys is then added to the audit log. */
+static int dispatch_local(struct cli_context *ctx)
+{
+    const cli_handler handler = ctx->command->handler;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const int code = cli_run(ctx);
+    if (code != CLI_EXIT_DONE ||
+        (handler != cmd_key_protect && handler != cmd_key_unprotect && handler != cmd_encrypt)) {
+        return code;
+    }
+    if (dispatch_attach(ctx, &error) == MESHSYNC_OK || dispatch_open(ctx, &error) == MESHSYNC_OK) {
+        audit_direct(ctx, code);
+        (void)meshsync_node_close(ctx->node); /* The record is already durable. */
+        ctx->node = NULL;
+    } else {
+        cli_warn(ctx, "the change was made, but is not in the audit log: %s", error.message);
+    }
+    return code;
+}
+
 int cli_dispatch(struct cli_context *ctx)
 {
     const struct io_process *process = ctx->io.self;
     struct files files;
     int code = files_open(ctx, &files);
     if (code == CLI_EXIT_DONE) {
-        code = (ctx->command->flags & CLI_LOCAL) != 0 ? cli_run(ctx)
+        code = (ctx->command->flags & CLI_LOCAL) != 0 ? dispatch_local(ctx)
                                                       : dispatch_to_node(ctx, process->in_fd);
     }
     return files_close(ctx, &files, code);

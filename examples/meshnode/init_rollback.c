@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "secret/unlock.h"
+
 /* A node's files (docs/internals/storage.md), in the order in which they are removed. The writer
  * lock is removed after the other files, so that no other writer can open the node meanwhile. Bit i
  * of ctx->absent corresponds to entry i. */
@@ -44,10 +46,9 @@ meshsync_status creation_open(struct cli_context *ctx, const meshsync_options *o
     meshsync_options at_once = *options;
     at_once.busy_wait_ms = 0;
     ctx->absent = creation_absent(ctx->dir);
-    meshsync_status status = meshsync_node_open(&at_once, &ctx->node, error);
+    meshsync_status status = cli_node_open(&at_once, &ctx->node, error);
     ctx->created = status == MESHSYNC_OK && (ctx->absent & 1u << CREATION_STORE) != 0;
-    return status == MESHSYNC_E_STORE_LOCKED ? meshsync_node_open(options, &ctx->node, error)
-                                             : status;
+    return status == MESHSYNC_E_STORE_LOCKED ? cli_node_open(options, &ctx->node, error) : status;
 }
 
 bool creation_kept_key(const struct cli_context *ctx)
@@ -57,17 +58,16 @@ bool creation_kept_key(const struct cli_context *ctx)
 
 /* Errors are ignored: the command has already reported its failure, and an empty node is
  * harmless. */
-void creation_undo(const struct cli_context *ctx)
+void creation_undo(struct cli_context *ctx)
 {
     meshsync_options options;
     meshsync_node *node = NULL;
     meshsync_space *space = NULL;
-    meshsync_options_init(&options, sizeof options);
-    options.path = ctx->dir;
+    cli_node_options(ctx, &options);
     options.create = 0;
     /* Opening the node takes the writer lock, so no other process can add a space between the check
      * and the removal. */
-    if (!ctx->created || meshsync_node_open(&options, &node, NULL) != MESHSYNC_OK) {
+    if (!ctx->created || cli_node_open(&options, &node, NULL) != MESHSYNC_OK) {
         return;
     }
     const int fd = meshsync_space_at(node, 0, &space) == MESHSYNC_E_END

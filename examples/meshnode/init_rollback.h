@@ -12,6 +12,6 @@ meshsync_status creation_open(struct cli_context *ctx, const meshsync_options *o
 bool creation_kept_key(const struct cli_context *ctx);
 /* Removes the files that creation_open() created, unless a space has since been added to the node.
  * Call this after closing ctx->node. */
-void creation_undo(const struct cli_context *ctx);
+void creation_undo(struct cli_context *ctx);
 
 #endif

@@ -11,6 +11,7 @@
 #include "commands.h"
 #include "home_paths.h"
 #include "init_rollback.h"
+#include "secret/unlock.h"
 
 /* The command line, with leading global options moved after the command name. */
 struct main_words {
@@ -26,10 +27,11 @@ static int main_leading(int argc, char **argv)
         bool dir = strcmp(argv[at], "-d") == 0 || strcmp(argv[at], "--dir") == 0;
         bool one = strcmp(argv[at], "--json") == 0 || strncmp(argv[at], "--dir=", 6) == 0 ||
                    (argv[at][0] == '-' && argv[at][1] == 'd' && argv[at][2] != '\0');
-        if (!dir && !one) {
+        const bool secret = strncmp(argv[at], "--secret-", 9) == 0;
+        if (!dir && !one && !secret) {
             break;
         }
-        at += dir ? 2 : 1;
+        at += dir || (secret && strchr(argv[at], '=') == NULL) ? 2 : 1;
     }
     return at;
 }
@@ -137,6 +139,9 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
         return CLI_EXIT_DONE;
     }
     int code = cli_check(ctx);
+    if (code == CLI_EXIT_DONE && ctx->command->handler != cmd_run) { /* 'run' has a file too. */
+        code = unlock_check(ctx);
+    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
@@ -149,6 +154,7 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
     if (code != CLI_EXIT_DONE) {
         creation_undo(ctx);
     }
+    unlock_forget();
     cli_warn_end(ctx, code);
     return code;
 }
@@ -172,7 +178,8 @@ static int main_start(struct cli_context *ctx, int argc, char **argv)
         return cmd_version(ctx, 0, NULL);
     }
     if (first[0] == '-') {
-        return cli_usage(ctx, "only -d DIR and --json may precede the command; "
+        return cli_usage(ctx, "only -d DIR and --json may precede the command, besides "
+                              "--secret-file and --secret-command; "
                               "'meshnode --help' lists the commands");
     }
     struct main_words words = {.argc = 0};

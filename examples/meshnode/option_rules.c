@@ -6,6 +6,7 @@
 
 #include "admission_warnings.h"
 #include "commands.h"
+#include "secret/unlock.h"
 #include "streams.h"
 
 #define TICKET_OPTIONS CLI_OPT_EXPIRES, CLI_OPT_ROLE, CLI_OPT_USES, CLI_OPT_MINE
@@ -116,6 +117,18 @@ static bool rule_queued(const struct cli_context *ctx, const char *text)
     return rule_has(ctx, CLI_OPT_ACK, "queued");
 }
 
+static bool rule_unknown_cost(const struct cli_context *ctx, const char *text)
+{
+    (void)ctx;
+    return unlock_cost_by_name(text) < 0;
+}
+
+static bool rule_takes_encrypt(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return cli_accepts(ctx->command, CLI_OPT_ENCRYPT);
+}
+
 static const struct rule rules[] = {
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_DIR), 0, 0, rule_empty,
      "is empty: specify the data directory"},
@@ -141,6 +154,18 @@ static const struct rule rules[] = {
      CLI_OPTIONS(CLI_OPT_RATE, CLI_OPT_PEER_RATE, CLI_OPT_BURST, CLI_OPT_DAY_BYTES,
                  CLI_OPT_CONTENT_MAX),
      0, 0, rule_zero, "0 has no effect: it is the same as omitting the option"},
+
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_SECRET_FILE), CLI_OPTIONS(CLI_OPT_SECRET_COMMAND), 0, NULL,
+     "cannot be combined with --secret-command: give one source"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_NEW_SECRET_FILE), CLI_OPTIONS(CLI_OPT_NEW_SECRET_COMMAND), 0,
+     NULL, "cannot be combined with --new-secret-command: give one source"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_COST), 0, 0, rule_unknown_cost,
+     "takes default, low or minimal"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_COST), 0,
+     CLI_OPTIONS(CLI_OPT_ENCRYPT, CLI_OPT_OLD_SECRET_FILE), rule_takes_encrypt, "needs --encrypt"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONVERT), 0, CLI_OPTIONS(CLI_OPT_ENCRYPT), NULL,
+     "needs --encrypt"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_OLD_SECRET_FILE), 0, 0, rule_empty, "is empty: give a file"},
 
     {RULE_WARN, CLI_OPTIONS(CLI_OPT_COMPACTABLE), 0, 0, rule_not_strict,
      "has no effect without --version 2: every other space is compactable"},
@@ -250,6 +275,12 @@ static bool rules_both_ignored(const struct cli_context *ctx, const struct cli_u
     return false;
 }
 
+/* A secret command may contain the secret. */
+static const char *rules_shown(enum cli_option option, const char *text)
+{
+    return option == CLI_OPT_SECRET_COMMAND || option == CLI_OPT_NEW_SECRET_COMMAND ? "..." : text;
+}
+
 int cli_check(struct cli_context *ctx)
 {
     for (int i = 0; i < ctx->args.given_count; i++) {
@@ -257,7 +288,8 @@ int cli_check(struct cli_context *ctx)
         if (use->other != NULL && !rules_both_ignored(ctx, use)) {
             return cli_usage(ctx,
                              "--%s was given twice, as '%.64s' and as '%.64s': give only one value",
-                             cli_option_name(use->option), use->other, use->text);
+                             cli_option_name(use->option), rules_shown(use->option, use->other),
+                             rules_shown(use->option, use->text));
         }
     }
     return rules_apply(ctx, RULE_REFUSE);
@@ -272,7 +304,7 @@ static void rules_warn_of_repeat(struct cli_context *ctx, enum cli_option option
 {
     if (cli_option_is_single(option)) {
         cli_warn(ctx, "--%s is repeated: only '%.64s' is used", cli_option_name(option),
-                 streams_name(cli_text(&ctx->args, option)));
+                 rules_shown(option, streams_name(cli_text(&ctx->args, option))));
     } else {
         cli_warn(ctx, "--%s is repeated, which has no further effect", cli_option_name(option));
     }

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "commands.h"
+#include "secret/unlock.h"
 
 /* getopt_long() code of the first long option. It exceeds the code of every short option. */
 enum { PARSE_CODE_FIRST = 256 };
@@ -334,6 +335,12 @@ static const struct {
     {"con", CLI_OPT_CONTEXT, ",put,mset,"},
     {"cont", CLI_OPT_CONTEXT, ",put,mset,"},
     {"conte", CLI_OPT_CONTEXT, ",put,mset,"},
+    {"e", CLI_OPT_EXCHANGE, ",run,"},
+    {"c", CLI_OPT_COMPACTABLE, ",space create,"},
+    {"co", CLI_OPT_COMPACTABLE, ",space create,"},
+    {"s", CLI_OPT_SINCE, ",bundle create,"},
+    {"s", CLI_OPT_SINCE_TIME, ",history,undo,"},
+    {"se", CLI_OPT_SEPARATOR, ",import,export,"},
     {"v", CLI_OPT_VERSION, ",wait,"},
     {"ve", CLI_OPT_VERSION, ",wait,"},
     {"ver", CLI_OPT_VERSION, ",wait,"},
@@ -356,6 +363,11 @@ bool cli_options_have(cli_options options, enum cli_option option)
 
 bool cli_accepts(const struct cli_command *command, enum cli_option option)
 {
+    const cli_handler handler = command->handler;
+    if (unlock_is_source(option) && !cli_options_have(command->options, option)) {
+        return handler != cmd_demo && handler != cmd_version && handler != cmd_completion &&
+               handler != cmd_config_check && handler != cmd_audit_verify;
+    }
     return option == CLI_OPT_DIR || option == CLI_OPT_JSON || option == CLI_OPT_HELP ||
            cli_options_have(command->options, option);
 }
@@ -518,6 +530,12 @@ static bool parse_words(const struct cli_command *command, struct cli_args *args
                            word);
             return false;
         }
+        if (option == CLI_OPT_COUNT && strncmp(word, "--secret", 8) == 0 && word[8] != '-') {
+            (void)snprintf(
+                message, CLI_MESSAGE_BYTES_MAX,
+                "no option takes the secret itself; use --secret-file or --secret-command");
+            return false;
+        }
         if (option == CLI_OPT_COUNT) {
             (void)snprintf(message, CLI_MESSAGE_BYTES_MAX, "unknown option '%.64s'", word);
             return false;
@@ -625,7 +643,7 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
     (void)fputc('\0', out);
     for (int i = 0; i < args->given_count; i++) {
         const struct cli_option_info *option = &parse_options[args->given[i].option];
-        if (args->given[i].option == CLI_OPT_DIR) {
+        if (args->given[i].option == CLI_OPT_DIR || unlock_is_source(args->given[i].option)) {
             continue;
         }
         /* If the user repeated an option, send it twice, so that the running node warns about the

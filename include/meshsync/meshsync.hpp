@@ -396,6 +396,10 @@ class merged
 };
 using merge_function = std::function<void(const siblings &, merged &)>;
 
+/** Like meshsync_secret_fn; the first argument is true for a new secret. See encryption.hpp. */
+using secret_source =
+    std::function<meshsync_status(bool, std::uint8_t *, std::size_t *, meshsync_error *)>;
+
 /**
  * The options of a node: all members of meshsync_options, plus a C++ folder name and log callback.
  */
@@ -412,6 +416,26 @@ struct options : meshsync_options {
      * `log` is also set, both are called.
      */
     std::function<void(std::int32_t, std::string_view, std::string_view)> on_log;
+    /** Supplies the node's secret, in place of `secret`. */
+    secret_source on_secret;
+
+    /** Returns the options for a C function, without `on_log`. They refer to this object. */
+    meshsync_options raw() const noexcept
+    {
+        meshsync_options made = *this;
+        made.path = path == nullptr ? folder.c_str() : path;
+        if (on_secret) {
+            made.secret_user = const_cast<secret_source *>(&on_secret);
+            made.secret = [](void *user, std::int32_t purpose, std::uint8_t *bytes,
+                             std::size_t *len, meshsync_error *failure) noexcept {
+                meshsync_error unused{};
+                return (*static_cast<const secret_source *>(user))(
+                    purpose == MESHSYNC_SECRET_NEW, bytes, len,
+                    failure != nullptr ? failure : &unused);
+            };
+        }
+        return made;
+    }
 };
 
 /**
@@ -427,8 +451,7 @@ class node
             return detail::null_in_text();
         }
         std::unique_ptr<inside, closing> made(new inside);
-        meshsync_options raw = options;
-        raw.path = raw.path == nullptr ? options.folder.c_str() : raw.path;
+        meshsync_options raw = options.raw();
         if (options.on_log) {
             made->log = options.on_log;
             made->c_log = options.log;

@@ -907,7 +907,7 @@ const struct api_case api_cases[] = {
     {"meshsync_add", case_add},
     {"meshsync_value_bool meshsync_value_nil meshsync_value_json meshsync_value_msgpack "
      "meshsync_value_pack meshsync_hex_format meshsync_hex_parse meshsync_cursor_format "
-     "meshsync_cursor_parse meshsync_time_parse meshsync_duration_parse",
+     "meshsync_cursor_parse meshsync_time_parse meshsync_duration_parse meshsync_secret_normalize",
      api_case_forms},
     {"meshsync_dtype_bytes meshsync_dtype_name meshsync_array_pack meshsync_array_read "
      "meshsync_row_pack meshsync_row_read",

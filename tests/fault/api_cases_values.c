@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Cases for api_fixture.h about values, text forms, rows and Arrow arrays. */
+#include <meshsync/secret.h>
+
 #include "fault/api_fixture.h"
 
 #include <string.h>
@@ -29,6 +31,10 @@ meshsync_status api_case_forms(struct api_world *world)
     }
     if (status == MESHSYNC_OK) {
         status = meshsync_duration_parse("1h30min", 0, &ms, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        static uint8_t secret[MESHSYNC_SECRET_BYTES_MAX] = "a\n";
+        status = meshsync_secret_normalize(secret, &(size_t){2}, &world->error);
     }
     meshsync_hex_format(id, sizeof id, text);
     return status == MESHSYNC_OK ? meshsync_hex_parse(text, back, sizeof back, &world->error)

@@ -24,6 +24,8 @@ PACKAGE_LAYERS = (
     ("_values",),
     ("_cells", "_times"),
     ("_arguments",),
+    ("_secrets",),
+    ("_encryption",),
     ("_archives",),
     ("_buffers", "_file_paths", "_frozen_folders", "_options", "_policy", "_progress"),
     ("_node_base",),
@@ -52,6 +54,7 @@ PACKAGE_LAYERS = (
 CORE_LAYERS = (
     ("signals",),
     ("log_queue", "msgpack", "runtime"),
+    ("secret",),
     ("value",),
     ("arrow", "cell", "snapshot", "txn"),
     ("table_handle",),

@@ -2,6 +2,7 @@
 /* Wraps the functions of content.h and bundle.h. A reference is passed as its encoded bytes, and
  * `options` is the tuple (progress or None, timeout_ms, flags, base or None). */
 #include "core.h"
+#include "secret.h"
 
 #include <string.h>
 #include <unistd.h>
@@ -99,7 +100,7 @@ static bool call_end(struct call *call, meshsync_status status)
     if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
         return true;
     }
-    if (call->node == NULL || core_check(call->node) == 0) {
+    if (!PyErr_Occurred() && (call->node == NULL || core_check(call->node) == 0)) {
         (void)core_raise(status, &call->error);
     }
     return false;
@@ -617,11 +618,17 @@ static PyObject *archive_restore(PyObject *module, PyObject *args)
 {
     struct call call = {.space = NULL};
     meshsync_backup_info info = {.size = sizeof info};
-    const char *file = NULL, *folder = NULL, *content_path = NULL;
+    const char *file = NULL;
+    PyObject *supplier = NULL;
+    meshsync_options target;
     (void)module;
-    return PyArg_ParseTuple(args, "sszO&", &file, &folder, &content_path, options_from, &call) &&
-                   CALL(call, meshsync_restore_with(file, folder, content_path, &call.options,
-                                                    &info, &call.error))
+    meshsync_options_init(&target, sizeof target);
+    if (!PyArg_ParseTuple(args, "sszO&O", &file, &target.path, &target.content_path, options_from,
+                          &call, &supplier)) {
+        return NULL;
+    }
+    core_secret_attach(&target, supplier);
+    return CALL(call, meshsync_restore_into(file, &target, &call.options, &info, &call.error))
                ? backup_to(&info)
                : NULL;
 }

@@ -2,6 +2,7 @@
 /* Initializes the meshsync._core extension module, and defines the module functions that need no
  * open node. */
 #include "core.h"
+#include "secret.h"
 
 static PyObject *module_setup(PyObject *self, PyObject *args)
 {
@@ -51,34 +52,6 @@ static PyObject *module_unpack(PyObject *self, PyObject *object)
     return PyBytes_AsStringAndSize(object, &data, &len) != 0
                ? NULL
                : core_unpack((meshsync_bytes){(const uint8_t *)data, (size_t)len});
-}
-
-static PyObject *module_shrink(PyObject *self, PyObject *args)
-{
-    const char *folder = NULL;
-    meshsync_error error = {.status = 0};
-    uint64_t freed = 0;
-    (void)self;
-    if (!PyArg_ParseTuple(args, "s", &folder)) {
-        return NULL;
-    }
-    PyThreadState *state = PyEval_SaveThread();
-    const meshsync_status status = meshsync_shrink(folder, &freed, &error);
-    PyEval_RestoreThread(state);
-    return status == MESHSYNC_OK ? PyLong_FromUnsignedLongLong(freed) : core_raise(status, &error);
-}
-
-static PyObject *module_known_peers(PyObject *self, PyObject *args)
-{
-    const char *folder = NULL;
-    meshsync_error error = {.status = 0};
-    uint32_t count = 0;
-    (void)self;
-    if (!PyArg_ParseTuple(args, "s", &folder)) {
-        return NULL;
-    }
-    const meshsync_status status = meshsync_known_peers(folder, &count, &error);
-    return status == MESHSYNC_OK ? PyLong_FromUnsignedLong(count) : core_raise(status, &error);
 }
 
 static PyObject *module_time_ms(PyObject *self, PyObject *args)
@@ -149,8 +122,6 @@ static PyMethodDef module_methods[] = {
     {"forked", module_forked, METH_NOARGS, NULL},
     {"pack", module_pack, METH_O, NULL},
     {"unpack", module_unpack, METH_O, NULL},
-    {"shrink", module_shrink, METH_VARARGS, NULL},
-    {"known_peers", module_known_peers, METH_VARARGS, NULL},
     {"time_ms", module_time_ms, METH_VARARGS, NULL},
     {"duration_ms", module_duration_ms, METH_VARARGS, NULL},
     {"column_type", module_column_type, METH_VARARGS, NULL},
@@ -179,7 +150,8 @@ PyMODINIT_FUNC PyInit__core(void)
         core_add_tags(module) != 0 || core_add_diff(module) != 0 || core_add_undo(module) != 0 ||
         core_add_load(module) != 0 || core_add_compact(module) != 0 ||
         core_add_erase(module) != 0 || core_add_content(module) != 0 ||
-        core_add_folder(module) != 0 || core_add_mailbox(module) != 0) {
+        core_add_secret(module) != 0 || core_add_folder(module) != 0 ||
+        core_add_mailbox(module) != 0) {
         Py_XDECREF(module);
         return NULL;
     }

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "secret.h"
 #include "signals.h"
 
 static int node_options(PyObject *given, meshsync_options *options)
@@ -60,20 +61,22 @@ static PyObject *node_busy_wait_ms(PyObject *module, PyObject *args)
                : PyLong_FromUnsignedLongLong(options.busy_wait_ms);
 }
 
-/* Node(path, {name: text}): the option names are those of meshsync_options_set(). */
+/* Node(path, {name: text}, supplier=None): the option names are those of meshsync_options_set(). */
 static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
     const char *path = NULL;
-    PyObject *given = NULL;
+    PyObject *given = NULL, *supplier = Py_None;
+    meshsync_key_info key = {.size = sizeof key};
     meshsync_options options;
     meshsync_error error = {.status = 0};
     (void)keywords;
-    if (!PyArg_ParseTuple(args, "sO!", &path, &PyDict_Type, &given)) {
+    if (!PyArg_ParseTuple(args, "sO!|O", &path, &PyDict_Type, &given, &supplier)) {
         return NULL;
     }
     meshsync_options_init(&options, sizeof options);
     options.path = path;
     options.log = core_log_push;
+    core_secret_attach(&options, supplier);
     if (node_options(given, &options) != 0) {
         return NULL;
     }
@@ -89,8 +92,10 @@ static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords
     if (status != MESHSYNC_OK) {
         self->closed = true;
         Py_DECREF((PyObject *)self);
-        return core_raise(status, &error);
+        return PyErr_Occurred() ? NULL : core_raise(status, &error);
     }
+    self->encrypted =
+        meshsync_node_key_info(self->handle, &key, NULL) == MESHSYNC_OK && key.is_encrypted != 0;
     return (PyObject *)self;
 }
 

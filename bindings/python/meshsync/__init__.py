@@ -20,10 +20,12 @@ from ._contents import (Availability, ContentPeer, ContentReport, Contents, Cont
                         Rule)
 from ._counters_sets_maps import Elements, Fields
 from ._diff import Difference
+from ._encryption import Protection, encrypt, protect, protection, unprotect
 from ._erasure import Erased
 from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Error, Exists, Expired,
                       FileNotFound, Forgotten, Forked, Invalid, Limit, Locked, MergeMissing,
-                      NotFound, ReadOnly, Refused, Timeout, Unsupported, WrongState, WrongType)
+                      NotFound, ReadOnly, Refused, SecretError, Timeout, Unsupported, WrongState,
+                      WrongType)
 from ._file_paths import File
 from ._files import Files
 from ._folders import Folder, FolderItem, FolderStatus
@@ -35,6 +37,7 @@ from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table,
 from ._open import open, restore, shrink
 from ._policy import Policy
 from ._progress import Progress
+from ._secrets import PROMPT
 from ._table import Entry
 from ._table_load import LoadResult
 from ._tags import Tag
@@ -54,8 +57,9 @@ __all__ = [
     "Difference", "DiskFull", "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired",
     "Extension", "Fields", "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus",
     "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "LoadResult", "Locked",
-    "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound", "Op", "Pin", "Policy",
-    "Progress", "ReadOnly", "RecoveryKey", "Refused", "Revoked", "Rule", "Sets", "Snapshot",
-    "Space", "Table", "Tag", "Ticket", "Timeout", "Txn", "Undone", "Unsupported", "Watch",
-    "Written", "WrongState", "WrongType", "clean", "open", "restore", "shrink",
+    "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound", "Op", "PROMPT", "Pin",
+    "Policy", "Progress", "Protection", "ReadOnly", "RecoveryKey", "Refused", "Revoked", "Rule",
+    "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn",
+    "Undone", "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "encrypt",
+    "open", "protect", "protection", "restore", "shrink", "unprotect",
 ]

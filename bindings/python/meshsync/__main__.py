@@ -36,7 +36,10 @@ def main() -> None:
     if len(sys.argv) > 2:
         print("warning: only the first folder is shown: pass one at a time", file=sys.stderr)
     try:
-        node = ms.open(sys.argv[1], read_only=True)
+        try:
+            node = ms.open(sys.argv[1], read_only=True)
+        except ms.SecretError:
+            node = ms.open(sys.argv[1], read_only=True, secret=ms.PROMPT)
     except ms.Error as error:
         sys.exit(f"{sys.argv[1]}: {error}")
     with node:

@@ -112,6 +112,10 @@ class Locked(Error):
     """Another process has the folder open for writing."""
 
 
+class SecretError(Error):
+    """The node's secret is missing or wrong, or its source failed."""
+
+
 class ClockWrong(Error):
     """The clock of this machine is far ahead of its peers' clocks."""
 
@@ -131,7 +135,7 @@ _CLASSES: dict[str, type[Error]] = {
     "EXPIRED": Expired, "TYPE": WrongType, "READ_ONLY": ReadOnly, "FORGOTTEN": Forgotten,
     "DISK_FULL": DiskFull, "STORE_FULL": DiskFull, "STORE_CORRUPT": Corrupt,
     "STORE_LOCKED": Locked, "CLOCK": ClockWrong, "STORE_VERSION": Unsupported,
-    "UNREACHABLE": Refused, "AUTH": Refused, "REFUSED": Refused,
+    "UNREACHABLE": Refused, "AUTH": Refused, "REFUSED": Refused, "SECRET": SecretError,
 }
 # Remedies in Python terms, appended to the library's message.
 _REMEDIES = {

@@ -13,6 +13,7 @@ from ._errors import Invalid, NotFound
 from ._freeze import content_digest
 from ._frozen import Frozen
 from ._node import Table
+from ._secrets import Secret, SecretCommand, SecretFile
 
 _REQUIRED = ("path", "table", "digest", "version")
 
@@ -51,11 +52,12 @@ class MeshDatasetSource(DatasetSource):
         return cls(space.node.path, raw_source.name, content_digest(raw_source),
                    snapshot.tag or snapshot.version, space.name)
 
-    def _frozen(self) -> Frozen:
+    def _frozen(self, folder: str | None, secret: dict[str, Any]) -> Frozen:
         path = os.path.expanduser(self.path)
         if self.space is not None:
-            with _open.open(path, read_only=True).space(self.space).at(self.version) as then:
-                return then.freeze(self.table)
+            node = _open.open(path, read_only=True, **secret)
+            with node.space(self.space).at(self.version) as then:
+                return then.freeze(self.table, folder=folder)
         try:
             return Frozen(path)
         except NotFound:
@@ -63,9 +65,14 @@ class MeshDatasetSource(DatasetSource):
                            f"run, or freeze table {self.table} again from data with digest "
                            f"{self.digest}") from None
 
-    def load(self) -> Frozen:
-        """Return the rows as a frozen table, and verify that it has the recorded digest."""
-        found = self._frozen()
+    def load(self, folder: str | None = None, *, secret: Secret = None,
+             secret_file: SecretFile = None, secret_command: SecretCommand = None) -> Frozen:
+        """Return the rows as a frozen table, and verify that it has the recorded digest.
+
+        An encrypted node needs its secret, as in open(), and a `folder` for the frozen table.
+        """
+        found = self._frozen(folder, {"secret": secret, "secret_file": secret_file,
+                                      "secret_command": secret_command})
         if self.digest not in (found.digest, content_digest(found)):
             raise Invalid(f"{found.path} has digest {found.digest}, but the run used {self.digest}")
         return found

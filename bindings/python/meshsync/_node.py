@@ -80,8 +80,8 @@ class Node(MailboxesMixin, NodeBase):
     _reopen_table: Callable[..., Table]
     """Unpickles a table. open() sets it, because this module cannot import open()."""
 
-    def __init__(self, path: str, options: dict[str, str]) -> None:
-        super().__init__(path, options)
+    def __init__(self, path: str, options: dict[str, str], supplier: object = None) -> None:
+        super().__init__(path, options, supplier)
         self._spaces_open: weakref.WeakValueDictionary[str, Space] = weakref.WeakValueDictionary()
 
     def _space_of(self, name: str | None, how: int, ticket: str | None) -> Space:
@@ -547,7 +547,7 @@ class Table(TableBase):
         if self._snapshot is not None:
             raise TypeError("cannot pickle a table of a snapshot: use snapshot.freeze()")
         node = self.space.node
-        return node._reopen_table, (node.path, self.space.name, self.name,
+        return node._reopen_table, (node._location, self.space.name, self.name,
                                     dict(self._given) or None)
 
 

@@ -13,6 +13,7 @@ from . import _archives, _arguments, _core, _options
 from ._arguments import U32_MAX, integer, warn
 from ._errors import Invalid, WrongState
 from ._progress import Meter, Reporter
+from ._secrets import Location
 
 Merge = Callable[[list[Any]], Any]
 _F = TypeVar("_F", bound=Merge)
@@ -35,8 +36,10 @@ class NodeBase(_core.Node):
     _reopen_files: Callable[..., Any]
     """Unpickles files. open() sets it, because this module cannot import open()."""
 
-    def __init__(self, path: str, options: dict[str, str]) -> None:
-        del path  # Already consumed by _core.Node.__new__().
+    def __init__(self, path: str, options: dict[str, str], supplier: object = None) -> None:
+        del supplier  # Already consumed by _core.Node.__new__().
+        self._location: str | Location = path  # What a worker process passes to open().
+        self._sources: set[object] = set()  # Files and commands that have unlocked this node.
         self._options = options
         self._network = False
         self._lan_enabled = False
@@ -64,6 +67,7 @@ class NodeBase(_core.Node):
         """Close the node. If it owns the folder, its clients wait for the next owner."""
         with self._closing:
             super().close()
+            self._location = os.fspath(self._location)  # Wipes the key.
             if self._inner is not None and self.closed:
                 self._inner.close()
 

@@ -13,13 +13,14 @@ import weakref
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
-from . import _archives, _arguments, _core, _log, _options, _takeover
+from . import _archives, _arguments, _core, _encryption, _log, _options, _secrets, _takeover
 from ._arguments import DEFAULT, flag, warn
 from ._errors import Error, Locked, NotFound, ReadOnly, Refused, WrongState, mark_exiting
 from ._files import Files
 from ._node import Node, Table
 from ._node_base import NodeBase
 from ._progress import Meter, Reporter
+from ._secrets import Location, Secret, SecretCommand, SecretFile, Source
 
 _open_lock = threading.Lock()
 # The key is the folder and the mode: "owner", "reader", "client" or "auto".
@@ -36,6 +37,7 @@ class _Settings(NamedTuple):
     lan: bool | None
     network: bool | None
     share: bool | Literal["containers"] | None
+    source: Source
 
     @property
     def connects(self) -> bool:
@@ -50,6 +52,21 @@ def _find(folder: str, *modes: str) -> Node | None:
 def is_open(path: str) -> bool:
     """Return whether this process has the node in a folder open."""
     return _find(os.path.realpath(path), "owner", "reader", "client", "auto") is not None
+
+
+def location_of(folder: str) -> Location | None:
+    """Return the key of a folder, if this process has it."""
+    nodes = (_find(folder, mode) for mode in ("owner", "auto", "client", "reader"))
+    return next((node._location for node in nodes
+                 if node is not None and isinstance(node._location, Location)),
+                _secrets.received.get(folder))
+
+
+def _with_known_key(source: Source, path: str | os.PathLike[str]) -> Source:
+    for known in () if source.given else (path, location_of(source.folder)):
+        if isinstance(known, Location):
+            source.key, source.file = known.key or source.key, known.file or source.file
+    return source
 
 
 def _mode(read_only: bool, client: object, texts: dict[str, str]) -> str:
@@ -71,7 +88,8 @@ def _mode(read_only: bool, client: object, texts: dict[str, str]) -> str:
 def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
          peers: str | Sequence[str] = (), lan: bool = DEFAULT, read_only: bool = False,
          network: bool = DEFAULT, client: bool | Literal["auto"] = False,
-         share: bool | Literal["containers"] = DEFAULT,
+         share: bool | Literal["containers"] = DEFAULT, secret: Secret = None,
+         secret_file: SecretFile = None, secret_command: SecretCommand = None,
          **options: object) -> Node:
     """Open the node in a folder, creating it if necessary.
 
@@ -90,12 +108,18 @@ def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
             `listen`, `lan` and the owner's options then apply while this process is the owner.
         share: Pass False to accept no clients while this process owns the folder, or
             "containers" to accept them from other network namespaces too.
+        secret: The node's secret, a function that returns it, or PROMPT. The default is the key
+            that this process already has, or the systemd credential meshsync.secret.
+        secret_file: A file that holds the secret.
+        secret_command: A shell command, or a list of arguments, that prints the secret.
         **options: Node options by name, such as store_bytes_max="10GiB", exchange="none" or
-            history_ms=timedelta(days=30).
+            history_ms=timedelta(days=30). With encrypt=True, a new node is encrypted, and an
+            unencrypted one is refused. Its cost= is "default", "low" or "minimal".
 
     Raises:
         Locked: Another process has the folder open for writing.
         Refused: With client=True, no process shared the folder within `busy_wait_ms` (10 s).
+        SecretError: The secret is missing or wrong.
         WrongState: A setting conflicts with the folder's owner, or with the node that this process
             already has open.
     """
@@ -107,7 +131,8 @@ def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
                        None if lan is DEFAULT else flag("lan", lan),
                        None if network is DEFAULT else flag("network", network),
                        None if share is DEFAULT else
-                       share if share == "containers" else flag("share", share))
+                       share if share == "containers" else flag("share", share),
+                       _with_known_key(Source(folder, secret, secret_file, secret_command), path))
     mode = _mode(flag("read_only", read_only), client, wanted.options)
     if mode == "reader" or wanted.network is False:
         _options.check_offline(mode == "reader", wanted.listen, wanted.peers, wanted.lan,
@@ -119,6 +144,8 @@ def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
         raise ValueError('client="auto" needs sharing: remove share=False')
     if mode in ("reader", "client") and wanted.share:
         warn("share=True has no effect on a node that does not own the folder: remove it")
+    _encryption.check(wanted.source, wanted.options,
+                      mode in ("owner", "auto") and wanted.options.get("create") != "0")
     with _open_lock:
         node = _find(folder, "owner", "auto") if mode in ("owner", "auto") else _find(folder, mode)
         if node is not None and not (mode == "owner" and node.client):
@@ -131,6 +158,11 @@ def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
 
 def _reopen(node: Node, wanted: _Settings) -> Node:
     owner = node._inner or node
+    source = wanted.source
+    if source.value is not None or (source.given and source.asks is None
+                                    and (source.file, source.command) not in node._sources):
+        source.open(_core.Node, {"mode": "1", "log_level": "1"}).close()  # Refuses a wrong secret.
+        node._sources.add((source.file, source.command))
     if wanted.share is False and owner._shared:
         raise WrongState(f"share=False cannot be applied: this process already has {node.path} "
                          "open with share=True. Close that node first")
@@ -142,10 +174,13 @@ def _reopen(node: Node, wanted: _Settings) -> Node:
     return node
 
 
-def _new_node(folder: str, options: dict[str, str], read_only: bool) -> Node:
+def _new_node(source: Source, options: dict[str, str], read_only: bool) -> Node:
     _log.start()
-    node = Node(folder, options)
-    node.path, node.read_only = folder, read_only
+    node = source.open(Node, options)
+    node.path, node.read_only = source.folder, read_only
+    node._sources.add((source.file, source.command))
+    if source.key is not None:
+        node._location = Location(source.folder, source.file, source.key)
     node._reopen_table, node._reopen_files = _reopen_table, _reopen_files
     return node
 
@@ -155,7 +190,7 @@ def _open_directly(wanted: _Settings, read_only: bool) -> Node:
     folder = wanted.folder
     options = _options.for_new_node(wanted.options, read_only, wanted.network is not False)
     new = [] if read_only else _options.files_to_create(folder)
-    node = _new_node(folder, options, read_only)
+    node = _new_node(wanted.source, options, read_only)
     try:
         if wanted.network is not False and not read_only:
             node.start()
@@ -183,7 +218,7 @@ def _share(node: Node, wanted: _Settings) -> None:
 
 
 def _open_client(wanted: _Settings, takes_over: bool) -> Node:
-    node = _new_node(wanted.folder, _options.for_client(wanted.options, takes_over), False)
+    node = _new_node(wanted.source, _options.for_client(wanted.options, takes_over), False)
     try:
         _core.Node.start(node)
         node._network = wanted.network is not False
@@ -209,7 +244,9 @@ def _open_auto(wanted: _Settings) -> Node:
         except Locked as locked:
             try:
                 # The probe does not wait, because the owner may end without ever sharing.
-                _core.Node(wanted.folder, {"mode": "2", "log_level": "1"}).close()
+                wanted.source.open(_core.Node, {"mode": "2", "log_level": "1"}).close()
+                if wanted.source.asks and _encryption.protection(wanted.folder).protected:
+                    wanted.source(False)  # Ask now, and not in the middle of a takeover.
                 node = _open_client(wanted, True)
                 break
             except (Refused, NotFound) as error:
@@ -224,24 +261,25 @@ def _open_auto(wanted: _Settings) -> Node:
         network = wanted.network is not False or client._network
         # A folder that has been deleted must not come back as a new node.
         owner = _open_directly(_Settings(wanted.folder, {**at_once.options, "create": "0"}, listen,
-                                         peers, lan, network, True), False)
+                                         peers, lan, network, True, wanted.source), False)
         client._network = network
         return owner
     _takeover.watch(node, take_over)
     return node
 
 
-def _reopen_table(path: str, space: str, name: str, *args: Any) -> Table:
+def _reopen_table(path: str | Location, space: str, name: str, *args: Any) -> Table:
     """Unpickle a table. The node is opened read-only, because another process may be writing."""
     return open(path, read_only=True).space(space).table(name, *args)
 
 
-def _reopen_files(path: str, name: str, table: str, version: str | None) -> Files:
+def _reopen_files(path: str | Location, name: str, table: str, version: str | None) -> Files:
     """Unpickle files. Fetching needs the owner, and without one the stored files can be read."""
-    node = _find(path, "owner", "auto", "client")
+    node = _find(os.fspath(path), "owner", "auto", "client")
     if node is None:
         try:
-            _core.Node(path, {"mode": "2", "log_level": "1"}).close()  # This does not wait.
+            source = _with_known_key(Source(os.fspath(path)), path)
+            source.open(_core.Node, {"mode": "2", "log_level": "1"}).close()  # This does not wait.
             node = open(path, client=True)
         except Refused:
             node = open(path, read_only=True)
@@ -251,30 +289,35 @@ def _reopen_files(path: str, name: str, table: str, version: str | None) -> File
 
 def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,
             content_path: str | os.PathLike[str] | None = None,
-            progress: Reporter = False) -> _archives.BackupReport:
+            progress: Reporter = False, secret: Secret = None, secret_file: SecretFile = None,
+            secret_command: SecretCommand = None) -> _archives.BackupReport:
     """Restore a node from a backup file into an empty or missing folder.
 
     Logs a warning if the restored node knows no peer. Backups made by releases 0.1 and 0.2 never
-    contain peer addresses.
+    contain peer addresses. A protected node needs the secret that it had then, as in open().
 
     Args:
         content_path: A new directory for the node's files, if they belong on another disk.
         progress: True to print the progress, or a function that receives it.
     """
+    source = Source(os.path.expanduser(folder), secret, secret_file, secret_command)
     with Meter(progress=progress) as meter:
         report = _archives.BackupReport(*_core.restore(
             os.path.expanduser(file), os.path.expanduser(folder),
-            None if content_path is None else os.path.expanduser(content_path), meter.options()))
+            None if content_path is None else os.path.expanduser(content_path), meter.options(),
+            source))
+    _encryption.check(source, {}, False)
     _archives.warn(report.files_omitted + report.files_missing,
                    "not in the backup; the node fetches those that it wants from its peers")
-    if _core.known_peers(os.path.expanduser(folder)) == 0:
+    if _core.maintain("known_peers", source.folder, source) == 0:
         logging.getLogger("meshsync").warning(
             "the restored node knows no peer; unless peers dial it, open it with peers= or "
             "lan=True")
     return report
 
 
-def shrink(folder: str | os.PathLike[str]) -> int:
+def shrink(folder: str | os.PathLike[str], *, secret: Secret = None, secret_file: SecretFile = None,
+           secret_command: SecretCommand = None) -> int:
     """Return the free space in a node's store file to the file system.
 
     Returns:
@@ -285,7 +328,7 @@ def shrink(folder: str | os.PathLike[str]) -> int:
     """
     path = os.path.expanduser(folder)
     try:
-        return _core.shrink(path)
+        return _core.maintain("shrink", path, Source(path, secret, secret_file, secret_command))
     except Locked as error:  # The usual remedy for this error, read_only=True, does not apply.
         remedy = "call node.close()" if is_open(path) else "close it in the other process"
         error.args = (f"cannot shrink {path} while its node is open: {remedy} first",)
@@ -306,6 +349,9 @@ def _after_fork() -> None:
     _core.forked()
     _log.after_fork()
     _open_lock = threading.Lock()
+    for node in _open_nodes.values():
+        if isinstance(node._location, Location):
+            _secrets.received[node.path] = node._location
     _open_nodes.clear()
 
 

@@ -12,7 +12,7 @@ from . import _arguments, _core
 from ._errors import Invalid, NotFound, ReadOnly, WrongState
 
 _NODE_FILES = ("addresses.txt", "data.mdb", "identity.key", "journal", "lock.mdb", "writer.lock")
-_SWITCHES = ("create", "metered", "mode", "remember")
+_SWITCHES = ("create", "encrypt", "metered", "mode", "protect", "remember")
 _NEED_NETWORK = ("compression", "exchange", "history_ms", "keepalive_ms", "metered", "retry_ms_max",
                  "send_burst_bytes", "send_bytes_per_s", "send_day_bytes", "send_hours",
                  "send_peer_bytes_per_s")
@@ -22,9 +22,10 @@ _NEED_WRITER = (*_NEED_STORE, "busy_wait_ms")
 _NEED_OWNER = (*_NEED_STORE, "create")
 # A client's default for busy_wait_ms, which is long enough for a restart or a takeover.
 _OWNER_WAIT_MS = 10_000
-_ONLY_FOR_OPENING = ("busy_wait_ms", "create", "mode")
+_ONLY_FOR_OPENING = ("busy_wait_ms", "cost", "create", "encrypt", "mode", "protect")
 # The names that an enumerated option accepts in addition to its numbers.
-_NAMED_VALUES = {"exchange": {"all": 0, "own": 1, "none": 2},
+_NAMED_VALUES = {"cost": {"default": 0, "low": 1, "minimal": 2},
+                 "exchange": {"all": 0, "own": 1, "none": 2},
                  "log_level": {"error": 1, "warning": 2, "info": 3, "debug": 4},
                  "metered": {"off": 0, "critical": 1, "notes": 2}}
 

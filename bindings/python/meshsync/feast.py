@@ -58,6 +58,12 @@ class MeshOnlineStoreConfig(FeastConfigBaseModel):
     """Only serve features, and leave syncing and writing to another process."""
     network: bool | None = None
     """Whether to use the network. On by default, unless the node is already open offline."""
+    secret_file: str | None = None
+    """A file with the node's secret. A relative path starts at the feature repository."""
+    secret_command: str | None = None
+    """A shell command that prints the node's secret."""
+    encrypt: bool = False
+    """Encrypt a new node, and refuse an unencrypted one."""
 
 
 def _time(at: datetime | None) -> bytes:
@@ -166,7 +172,10 @@ class MeshOnlineStore(OnlineStore):
     def _opened(self, config: RepoConfig) -> Node:
         store = config.online_store
         folder = os.path.join(config.repo_path or "", os.path.expanduser(store.node))
-        self._node = _open.open(folder, read_only=store.read_only,
+        file = store.secret_file and os.path.join(config.repo_path or "",
+                                                  os.path.expanduser(store.secret_file))
+        self._node = _open.open(folder, read_only=store.read_only, encrypt=store.encrypt,
+                                secret_file=file, secret_command=store.secret_command,
                                 client=False if store.read_only else "auto",
                                 network=DEFAULT if store.network is None else store.network)
         return self._node

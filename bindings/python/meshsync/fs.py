@@ -40,6 +40,7 @@ _FSSPEC_OPTIONS = {
     "asynchronous", "block_size", "cache_options", "cache_type", "callback", "detail",
     "listings_expiry_time", "loop", "max_paths", "maxdepth", "on_error", "refresh", "size",
     "skip_instance_cache", "use_listings_cache", "withdirs"}
+_OPEN_ARGUMENTS = ("client", "listen", "peers", "lan", "secret_file", "secret_command")
 _WRITE_OPTIONS = {"if_absent", "if_seen", "ttl"}
 _Changes = Iterable[tuple[Path, str, Source | None]]
 # The process, thread and node folder of each open transaction, by the id of its file system.
@@ -247,6 +248,7 @@ class MeshFileSystem(AbstractFileSystem):
     protocol = "meshsync"
     root_marker = ""
     transaction_type = _FileTransaction
+    _location: os.PathLike[str] | None = None
 
     def __init__(self, node: str | os.PathLike[str] | None = None, read_only: bool = False,
                  network: bool = DEFAULT, timeout: float | None = None, **options: Any) -> None:
@@ -254,11 +256,15 @@ class MeshFileSystem(AbstractFileSystem):
         if node is None:
             raise Invalid('no node given: pass its folder, as in fsspec.open(url, node="~/mesh") '
                           'or storage_options={"node": "~/mesh"}, or set FSSPEC_MESHSYNC_NODE')
+        if "secret" in options:
+            raise Invalid("libraries pickle and log storage options, so they cannot hold the "
+                          "secret: pass secret_file or secret_command, or first call "
+                          "meshsync.open(secret=...)")
         self._folder = os.fspath(node)
         self._timeout = None if timeout is None else _arguments.timeout("timeout", timeout)
         self._read_only = flag("read_only", read_only)
         self._settings = {name: value for name, value in options.items()
-                          if name in ("client", "listen", "peers", "lan") or _options.exists(name)}
+                          if name in _OPEN_ARGUMENTS or _options.exists(name)}
         _unused({name: value for name, value in options.items() if name not in self._settings})
         if network is not DEFAULT:
             self._settings["network"] = flag("network", network)
@@ -268,6 +274,10 @@ class MeshFileSystem(AbstractFileSystem):
         self._node: Node | None = None
         self._thread = threading.local()
         self._made: Path | None = None
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # Unpickling the location gives a worker process the key.
+        return *super().__reduce__(), {"_location": _open.location_of(self._real_folder())}
 
     def start_transaction(self) -> Any:
         """Start a transaction that end_transaction() commits."""
@@ -311,7 +321,8 @@ class MeshFileSystem(AbstractFileSystem):
 
     def _opened(self) -> Node:
         if self._node is None or self._node.closed:  # After a fork, the node reports closed.
-            self._node = _open.open(self._folder, read_only=self._read_only, **self._settings)
+            self._node = _open.open(self._location or self._folder, read_only=self._read_only,
+                                    **self._settings)
         return self._node
 
     def _split(self, name: str) -> tuple[str, str | None]:

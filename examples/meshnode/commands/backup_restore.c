@@ -7,6 +7,7 @@
 #include "commands.h"
 #include "files/archive_report.h"
 #include "print.h"
+#include "secret/unlock.h"
 #include "streams.h"
 #include "values/values.h"
 
@@ -54,8 +55,13 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
         ctx, info.files_missing,
         "left out, of which this node keeps no intact copy; back up a node that keeps all files");
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s: %s; it contains the node's secret key\n", name,
-                  show_bytes(size, bytes));
+        meshsync_key_info key = {.size = sizeof key};
+        const bool known = meshsync_node_key_info(ctx->node, &key, NULL) == MESHSYNC_OK;
+        io_printf(&ctx->io, "%s: %s; %s\n", name, show_bytes(size, bytes),
+                  !known || key.is_protected == 0 ? "it contains the node's secret key"
+                  : key.is_encrypted != 0
+                      ? "encrypted; restoring it needs the current secret"
+                      : "its data is not encrypted; restoring it needs the current secret");
         return archive_print(ctx, &info, "included");
     }
     json_t *line = json_object();
@@ -74,10 +80,9 @@ static void restore_warn_of_tokens(struct cli_context *ctx)
     meshsync_node *node = NULL;
     struct token *tokens = NULL;
     size_t count = 0;
-    meshsync_options_init(&options, sizeof options);
-    options.path = ctx->dir;
+    cli_node_options(ctx, &options);
     options.mode = MESHSYNC_MODE_READ;
-    if (meshsync_node_open(&options, &node, NULL) == MESHSYNC_OK &&
+    if (cli_node_open(&options, &node, NULL) == MESHSYNC_OK &&
         token_list(node, &tokens, &count, NULL) == MESHSYNC_OK && count > 0) {
         cli_warn(ctx, "the API tokens in the backup are valid again, even if they were revoked "
                       "since; check them with 'meshnode token list'");
@@ -93,23 +98,25 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
     struct streams streams;
     meshsync_backup_info info = {.size = sizeof info};
     uint32_t peers = 0;
+    meshsync_options target;
+    cli_node_options(ctx, &target);
+    target.content_path = cli_text(&ctx->args, CLI_OPT_CONTENT_PATH);
     int code = streams_begin(ctx, &streams, argv[0], NULL);
     if (code == CLI_EXIT_DONE) {
-        code = streams_end(ctx, &streams,
-                           meshsync_restore_with(streams.in, ctx->dir,
-                                                 cli_text(&ctx->args, CLI_OPT_CONTENT_PATH),
-                                                 &streams.options, &info, &error),
-                           &error);
+        code = streams_end(
+            ctx, &streams,
+            meshsync_restore_into(streams.in, &target, &streams.options, &info, &error), &error);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    if (meshsync_known_peers(ctx->dir, &peers, NULL) == MESHSYNC_OK && peers == 0) {
+    restore_warn_of_tokens(ctx);
+    (void)unlock_check(ctx); /* Warns if a secret was given for a plain backup. */
+    if (meshsync_known_peers_with(&target, &peers, NULL) == MESHSYNC_OK && peers == 0) {
         cli_warn(ctx,
                  "the restored node knows no peer; unless peers connect to it, start it with 'run "
                  "--peer ADDR:PORT' or 'run --lan all'");
     }
-    restore_warn_of_tokens(ctx);
     char folders[MESHSYNC_FILE_PATH_BYTES_MAX];
     if (snprintf(folders, sizeof folders, "%s/folders", ctx->dir) < (int)sizeof folders &&
         access(folders, F_OK) == 0) {

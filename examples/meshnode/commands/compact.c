@@ -7,6 +7,7 @@
 #include "durations.h"
 #include "lookup.h"
 #include "print.h"
+#include "secret/unlock.h"
 #include "values/values.h"
 
 static json_t *compact_json(const struct blocker *blocker)
@@ -145,7 +146,9 @@ int cmd_shrink(struct cli_context *ctx, int argc, char **argv)
     char number[32];
     (void)argc;
     (void)argv;
-    meshsync_status status = meshsync_shrink(ctx->dir, &freed, &error);
+    meshsync_options options;
+    cli_node_options(ctx, &options);
+    meshsync_status status = meshsync_shrink_with(&options, &freed, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }

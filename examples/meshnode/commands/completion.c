@@ -90,6 +90,7 @@ static const char *const completion_choices[CLI_OPT_COUNT] = {
     [CLI_OPT_DATE_ORDER] = "dmy|mdy",
     [CLI_OPT_ROLE] = "reader|writer|member",
     [CLI_OPT_LINKS] = "inside|all",
+    [CLI_OPT_COST] = "default|low|minimal",
     [CLI_OPT_ACK] = "queued|durable",
 };
 

@@ -4,6 +4,7 @@
 #include "commands.h"
 #include "print.h"
 #include "remedies.h"
+#include "secret/unlock.h"
 
 /* Returns false if verification finds damage in any space. */
 static bool repair_is_intact(meshsync_node *node)
@@ -28,10 +29,9 @@ int cmd_repair(struct cli_context *ctx, int argc, char **argv)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_options options;
     meshsync_node *node = NULL;
-    meshsync_options_init(&options, sizeof options);
-    options.path = ctx->dir;
+    cli_node_options(ctx, &options);
     options.create = 0;
-    meshsync_status status = meshsync_node_open(&options, &node, &error);
+    meshsync_status status = cli_node_open(&options, &node, &error);
     bool sound = status == MESHSYNC_OK && repair_is_intact(node);
     uint32_t discarded = 0;
     if (sound) {

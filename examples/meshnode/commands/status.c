@@ -12,6 +12,7 @@
 #include "files/summary.h"
 #include "lookup.h"
 #include "print.h"
+#include "secret/unlock.h"
 #include "values/values.h"
 
 static const char *const peer_states[] = {
@@ -353,7 +354,8 @@ static json_t *status_owner(const meshsync_owner_info *owner)
     return object;
 }
 
-static int status_json(struct cli_context *ctx, const uint8_t *id, const meshsync_stats *stats)
+static int status_json(struct cli_context *ctx, const uint8_t *id, const meshsync_key_info *key,
+                       const meshsync_stats *stats)
 {
     json_t *line = json_object();
     json_t *spaces = json_array();
@@ -375,6 +377,9 @@ static int status_json(struct cli_context *ctx, const uint8_t *id, const meshsyn
                          ctx->running ? json_integer(ctx->beside ? ctx->owner.pid : getpid())
                                       : json_null()) &&
                 (!ctx->beside || json_put(line, "owner", status_owner(&ctx->owner))) &&
+                (key->is_protected == 0 ||
+                 (json_put(line, "protected", json_true()) &&
+                  json_put(line, "encrypted", json_boolean(key->is_encrypted)))) &&
                 json_put(line, "up_ms", json_of_u64(up_ms)) &&
                 json_put(line, "stats", status_stats(stats));
     good = json_put(line, "spaces", spaces) && good;
@@ -387,7 +392,8 @@ static int status_json(struct cli_context *ctx, const uint8_t *id, const meshsyn
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-static int status_print(struct cli_context *ctx, const uint8_t *id, const meshsync_stats *stats)
+static int status_print(struct cli_context *ctx, const uint8_t *id, const meshsync_key_info *key,
+                        const meshsync_stats *stats)
 {
     io_text(&ctx->io, "id     ");
     print_hex(ctx, id, MESHSYNC_NODE_ID_BYTES);
@@ -403,6 +409,10 @@ static int status_print(struct cli_context *ctx, const uint8_t *id, const meshsy
                   (monotonic_ms() - ctx->started_ms) / 1000);
     } else {
         io_text(&ctx->io, "\nstate  not running\n");
+    }
+    if (key->is_protected != 0) {
+        io_printf(&ctx->io, "key    protected by a secret\ndata   %sencrypted\n",
+                  key->is_encrypted != 0 ? "" : "not ");
     }
     json_t *unused = json_array();
     int code = status_spaces(ctx, unused);
@@ -433,5 +443,7 @@ int cmd_status(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    return ctx->json ? status_json(ctx, id, &stats) : status_print(ctx, id, &stats);
+    meshsync_key_info key = {.size = sizeof key};
+    (void)!meshsync_node_key_info(ctx->node, &key, NULL); /* A reader may not see the key file. */
+    return ctx->json ? status_json(ctx, id, &key, &stats) : status_print(ctx, id, &key, &stats);
 }

@@ -12,6 +12,7 @@
 #include "daemon/log.h"
 #include "daemon/node_options.h"
 #include "home_paths.h"
+#include "secret/unlock.h"
 
 enum { SECTION_PEERS_MAX = 1024 }; /* Addresses that the library dials. */
 
@@ -132,7 +133,8 @@ bool node_section_set(struct settings *settings, const struct config_entry *entr
     }
     if (use.option == CLI_OPT_LISTEN || use.option == CLI_OPT_PEER) {
         use.text = section_address(file, entry);
-    } else if (use.option == CLI_OPT_DIR || use.option == CLI_OPT_CONTENT_PATH) {
+    } else if (use.option == CLI_OPT_DIR || use.option == CLI_OPT_CONTENT_PATH ||
+               use.option == CLI_OPT_SECRET_FILE || use.option == CLI_OPT_OLD_SECRET_FILE) {
         use.text = config_path(file, entry->value);
     } else if (!cli_option_is_single(use.option)) {
         use.text = settings_boolean(settings, entry) ? "" : NULL;
@@ -151,6 +153,9 @@ bool node_section_set(struct settings *settings, const struct config_entry *entr
 
 static bool section_is_overridden(const struct cli_args *flags, enum cli_option option)
 {
+    if (unlock_is_source(option)) {
+        return cli_given(flags, CLI_OPT_SECRET_FILE) || cli_given(flags, CLI_OPT_SECRET_COMMAND);
+    }
     return option == CLI_OPT_VERBOSE || option == CLI_OPT_LOG_LEVEL
                ? cli_given(flags, CLI_OPT_VERBOSE) || cli_given(flags, CLI_OPT_LOG_LEVEL)
                : cli_given(flags, option);

@@ -24,6 +24,7 @@
 #include "daemon/systemd_notify.h"
 #include "home_paths.h"
 #include "init_rollback.h"
+#include "secret/unlock.h"
 
 enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* Long enough for a slow export. */
 enum { RUN_CONNECT_MS = 10000 }; /* Lets nodes that start together connect without a warning. */
@@ -52,7 +53,12 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
     struct opening opening;
     options->create = 0;
     opening_begin(&opening, signals);
-    meshsync_status status = meshsync_node_open(options, &ctx->node, &error);
+    meshsync_status status = unlock_migrate(ctx, &error);
+    if (status != MESHSYNC_OK) {
+        opening_end(&opening);
+        return cli_error(ctx, status, &error);
+    }
+    status = cli_node_open(options, &ctx->node, &error);
     if (status == MESHSYNC_E_NOT_FOUND && !cli_given(&ctx->args, CLI_OPT_NO_CREATE)) {
         options->create = 1;
         status = creation_open(ctx, options, &error);
@@ -72,8 +78,7 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
 static int run_open(struct cli_context *ctx, const sigset_t *signals)
 {
     meshsync_options options;
-    meshsync_options_init(&options, sizeof options);
-    options.path = ctx->dir;
+    cli_node_options(ctx, &options);
     const char *content_path = cli_text(&ctx->args, CLI_OPT_CONTENT_PATH);
     struct home_buffer expanded;
     options.content_path = content_path != NULL ? home_path(content_path, &expanded) : NULL;
@@ -170,12 +175,14 @@ static bool run_shares_a_space(meshsync_node *node)
     return false;
 }
 
-static void run_warn_if_isolated(const struct cli_context *ctx, const struct settings *first)
+static void run_warn_if_isolated(struct cli_context *ctx, const struct settings *first)
 {
     const struct cli_args *args = &ctx->args;
     uint32_t known = 0;
+    meshsync_options options;
+    cli_node_options(ctx, &options);
     if (!cli_given(args, CLI_OPT_NO_REMEMBER) &&
-        meshsync_known_peers(ctx->dir, &known, NULL) != MESHSYNC_OK) {
+        meshsync_known_peers_with(&options, &known, NULL) != MESHSYNC_OK) {
         return; /* The library has already logged the failure. */
     }
     if (known == 0 && !cli_given(args, CLI_OPT_LISTEN) && first->peers.count == 0 &&
@@ -345,6 +352,7 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
     run_warn_history(ctx);
     cli_warn_end(ctx, CLI_EXIT_DONE);
     run_warn_if_isolated(ctx, first);
+    unlock_forget();
     run_print_ready(ctx);
     (void)pthread_mutex_unlock(&ctx->daemon->services_lock);
     code = run_until_signal(ctx, queue, signals);
@@ -360,20 +368,25 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
  * address on which nothing listens. */
 struct run_addresses {
     char *path; /* Owned; NULL if the file could not be read. */
-    char *text; /* Owned; NULL if the file did not exist. */
+    char *text; /* Owned; NULL if the file did not exist. It may be encrypted. */
+    size_t len;
 };
 
 static struct run_addresses run_addresses_read(const char *dir)
 {
     struct run_addresses saved = {.path = NULL};
-    size_t size = 0;
+    struct stat about;
     if (asprintf(&saved.path, "%s/addresses.txt", dir) < 0) {
         return (struct run_addresses){.path = NULL};
     }
     FILE *file = fopen(saved.path, "re");
-    const bool known =
-        file != NULL ? getdelim(&saved.text, &size, '\0', file) >= 0 : errno == ENOENT;
+    bool known = file == NULL && errno == ENOENT;
     if (file != NULL) {
+        if (fstat(fileno(file), &about) == 0 &&
+            (saved.text = malloc((size_t)about.st_size + 1)) != NULL) {
+            saved.len = fread(saved.text, 1, (size_t)about.st_size, file);
+            known = saved.len == (size_t)about.st_size;
+        }
         (void)fclose(file);
     }
     if (!known) {
@@ -402,7 +415,7 @@ static void run_addresses_restore(const struct run_addresses *saved)
     if (fd >= 0) {
         /* Preserve the file's owner, because root may run another user's node. */
         if (fchown(fd, about.st_uid, about.st_gid) != 0 ||
-            !io_write_all(fd, saved->text, strlen(saved->text)) || fsync(fd) != 0 ||
+            !io_write_all(fd, saved->text, saved->len) || fsync(fd) != 0 ||
             rename(temporary, saved->path) != 0) {
             (void)unlink(temporary);
         }
@@ -414,8 +427,8 @@ static void run_addresses_restore(const struct run_addresses *saved)
 static int run_node(struct cli_context *ctx, struct settings *first, const struct cli_args *flags,
                     const sigset_t *signals)
 {
-    struct run_addresses saved = run_addresses_read(ctx->dir);
     int code = run_open(ctx, signals);
+    struct run_addresses saved = run_addresses_read(ctx->dir); /* Opening may have encrypted it. */
     if (code == CLI_EXIT_DONE) {
         struct timespec now = {.tv_sec = 0};
         (void)clock_gettime(CLOCK_REALTIME, &now);
@@ -456,7 +469,6 @@ int cmd_run(struct cli_context *ctx, int argc, char **argv)
     const char *path = cli_text(&flags, CLI_OPT_CONFIG);
     struct settings *settings = settings_load(path, &flags, NULL); /* It may wait for a pipe. */
     sigset_t signals;
-    run_block_signals(&signals, path != NULL);
     if (settings == NULL) {
         return no_memory(ctx);
     }
@@ -473,7 +485,9 @@ int cmd_run(struct cli_context *ctx, int argc, char **argv)
         }
         log_set_json(ctx->json);
         log_set_level(settings->log_level);
-        code = run_node(ctx, settings, &flags, &signals);
+        code = unlock_prepare_run(ctx);
+        run_block_signals(&signals, path != NULL);
+        code = code == CLI_EXIT_DONE ? run_node(ctx, settings, &flags, &signals) : code;
         ctx->args = flags;
     }
     daemon_settings_release(settings);

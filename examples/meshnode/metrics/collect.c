@@ -13,6 +13,7 @@
 #include "audit/audit.h"
 #include "connect/service.h"
 #include "metrics/first_sync.h"
+#include "secret/unlock.h"
 
 /* Maximum number of values of the metric label `peer`. The last, "other", stands for all further
  * peers. */
@@ -120,6 +121,13 @@ static void collect_statistics(struct scrape *scrape)
 #define COLLECT(name, kind, help) collect_statistic(page, #name SUFFIX_##kind, stats.name, help);
     MESHSYNC_STATS_MAP(COLLECT)
     collect_free_space(scrape, &stats);
+    meshsync_key_info key = {.size = sizeof key};
+    if (scrape_ok(scrape, meshsync_node_key_info(scrape->daemon->node, &key, NULL))) {
+        exposition_count(page, "key_protected", key.is_protected != 0,
+                         "1 if a secret protects the device key");
+        exposition_count(page, "store_encrypted", key.is_encrypted != 0,
+                         "1 if the data is encrypted at rest");
+    }
     const struct {
         const char *kind;
         uint64_t count;
