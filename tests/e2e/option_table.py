@@ -77,6 +77,26 @@ def rate(shown_by):
     return Option("1MB", "2MB", "fast", shown_by=shown_by)
 
 
+ENCRYPTION = "tests/e2e/test_encryption.py"
+
+
+def cost(line):
+    return Option("minimal", "low", "high", base=f"{line} --secret-file secret", alone=True,
+                  shown_by=ENCRYPTION)
+
+
+def creating(line):
+    """The options of a command that creates a missing node."""
+    return {"cost": cost(f"{line} -d costly --encrypt"),
+            "encrypt": Option(base=f"{line} -d fresh --secret-file secret --cost minimal",
+                              alone=True, shown_by=ENCRYPTION)}
+
+
+def new_secret(kind, *values):
+    return Option(*values, base="key protect --cost minimal --secret-file secret", alone=True,
+                  shown_by=f"{ENCRYPTION} --new-secret-{kind}")
+
+
 LAN = "tests/e2e/test_lan.py"
 PORTS = "tests/e2e/test_port_mapping.py"
 CLI = "tests/e2e/test_cli.py"
@@ -89,7 +109,14 @@ COMMANDS = {
     "demo": Command("demo", {"keep": Option(shown_by=CLI),
                              "ui": Option(shown_by="tests/e2e/test_ui.py")}),
     "ui": Command("ui"),
-    "init": Command("init", {"anyway": Option(base="init -d lost"), "content-path": CONTENT_PATH}),
+    "init": Command("init", {"anyway": Option(base="init -d lost"), "content-path": CONTENT_PATH,
+                             **creating("init")}),
+    "key status": Command("key status"),
+    "key protect": Command("key protect", {
+        "cost": cost("key protect"), "new-secret-file": new_secret("file", "secret", "five", "no"),
+        "new-secret-command": new_secret("command", "cat secret", "true", "false")}),
+    "key unprotect": Command("key unprotect"),
+    "encrypt": Command("encrypt", {"cost": cost("encrypt")}),
     "id": Command("id"),
     "status": Command("status"),
     "version": Command("version"),
@@ -113,6 +140,10 @@ COMMANDS = {
         "no-remember": Option(shown_by=LAN),
         "no-create": Option(shown_by="tests/e2e/test_start.py"),
         "content-path": CONTENT_PATH,
+        "encrypt": Option(shown_by=ENCRYPTION), "convert": Option(shown_by=ENCRYPTION + " convert"),
+        "cost": Option("minimal", "low", "high", shown_by=ENCRYPTION),
+        "old-secret-file": Option("secret", "five", "", shown_by=ENCRYPTION + " old_secret_file"),
+        "decrypted-max": Option("2MB", "3MB", "1", shown_by=ENCRYPTION),
         "audit-max": Option("2MB", "3MB", "1", shown_by=AUDIT + " audit_max"),
         "content-bytes-max": Option("2MB", "3MB", "1", shown_by=FILES),
         "rate": rate(CLI), "day-bytes": rate(CLI),
@@ -125,11 +156,13 @@ COMMANDS = {
     "peers": Command("peers"),
     "nodes": Command("nodes"),
     "space create": Command("space create new", probe="space compact new --dry-run", options={
+        **creating("space create new"),
         "version": Option("2", "1", "9"), "compactable": Option(needs="--version 2"),
         "require-label": Option("eu", "us", "e u")}),
     "space list": Command("space list"),
     "space info": Command("space info s"),
-    "space join": Command("space join {ticket}", {"as": Option("a", "b", "")}),
+    "space join": Command("space join {ticket}", {"as": Option("a", "b", ""),
+                                                  **creating("space join {ticket}")}),
     "space leave": Command("space leave s", {"erase": FLAG}, "space list"),
     "space compact": Command("space compact v1", {
         "keep": SPAN, "dry-run": FLAG,

@@ -2,6 +2,9 @@
 """Shared code for the end-to-end tests: counted checks, node processes, running commands, and
 comparing the structure of JSON output."""
 
+import atexit
+import contextlib
+import fcntl
 import json
 import os
 import re
@@ -11,12 +14,30 @@ import signal
 import subprocess
 import sys
 import tempfile
+import termios
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 MESHNODE = os.path.abspath(os.environ.get("MESHNODE", os.path.join(ROOT, "build", "meshnode")))
 CLI_DOCUMENT = os.path.join(ROOT, "docs", "reference", "cli.md")
 COMMAND_SECONDS = 60
+# With MESHSYNC_ENCRYPTED=1, the nodes that command() and Node.start() create are encrypted.
+ENCRYPTED = bool(os.environ.get("MESHSYNC_ENCRYPTED"))
+if ENCRYPTED:
+    os.environ["CREDENTIALS_DIRECTORY"] = tempfile.mkdtemp(prefix="meshsync-secret-")
+    atexit.register(shutil.rmtree, os.environ["CREDENTIALS_DIRECTORY"])
+    with open(os.environ["CREDENTIALS_DIRECTORY"] + "/meshsync.secret", "wb") as secret_file:
+        secret_file.write(os.urandom(32))
+
+
+def encrypting(program, folder, words):
+    """The options that a command needs for MESHSYNC_ENCRYPTED."""
+    names = [word for word in words if word != "--json"]
+    creates = names[:1] in (["init"], ["run"]) or names[:2] in (["space", "create"],
+                                                               ["space", "join"])
+    return (["--encrypt", "--cost", "minimal"]
+            if ENCRYPTED and creates and program == MESHNODE and folder and "--" not in words
+            and not os.path.exists(os.path.join(os.fsdecode(folder), "identity.key")) else [])
 
 
 class Checks:
@@ -74,6 +95,7 @@ def command(folder, *words, data=None, cwd=None, env=None, seconds=COMMAND_SECON
     argv = [program, *[str(word) if not isinstance(word, bytes) else word for word in words]]
     if folder is not None:
         argv[1:1] = ["-d", folder]
+    argv += encrypting(program, folder, words)
     if isinstance(data, str):
         data = data.encode()
     try:
@@ -106,7 +128,8 @@ class Node:
         return self.run("--json", *words, **more)
 
     def start(self, listen=("127.0.0.1:0",), peers=(), extra=()):
-        argv = [*self.within, self.program, "-d", self.folder, "run", "--json", *extra]
+        argv = [*self.within, self.program, "-d", self.folder, "run", "--json", *extra,
+                *encrypting(self.program, self.folder, ["run"])]
         for address in listen:
             argv += ["--listen", address]
         for address in peers:
@@ -283,6 +306,9 @@ def main(test):
     """Runs test(checks) and ends the process as a test program does."""
     checks = Checks()
     begin = time.monotonic()
+    if os.getsid(0) != os.getpid():  # A locked node must not ask the developer for its secret.
+        with contextlib.suppress(OSError), open("/dev/tty", "rb") as terminal:
+            fcntl.ioctl(terminal, termios.TIOCNOTTY)
     if not os.access(MESHNODE, os.X_OK):
         print(f"FAILED: there is no {MESHNODE}")
         checks.failed += 1

@@ -36,7 +36,8 @@ def listed():
         lines = re.findall(r"^  (?:-\w,|   ) --([a-z-]+)( [A-Z])?(.*)$",
                            command(None, "help", *name.split()).out.split("\noptions:")[1], re.M)
         found[name] = {option: (value != "", rest.endswith("may be repeated"))
-                       for option, value, rest in lines if option not in ("dir", "json", "help")}
+                       for option, value, rest in lines
+                       if option not in ("dir", "json", "help", "secret-file", "secret-command")}
     return found
 
 
@@ -102,6 +103,7 @@ def fixture(place):
     do(guest, "bundle request s " + place.path("fixture/request"))
     place.write("fixture/conf", "[node]")
     place.write("fixture/five", "5")
+    place.write("fixture/secret", os.urandom(16).hex())
     os.mkdir(place.path("fixture/lost"))
     place.write("fixture/lost/journal", "")  # All that is left of a node.
     return facts
@@ -283,7 +285,8 @@ def refused(trials, name, table, running):
             answer = trials.run(folder, f"{line} --json", data, node)
             checks.that(answer.code > 0 and says in answer.error().get("message", "") and
                         answer.error() and answer.out == "", f"{line} is refused", answer)
-        if name not in (*WITHOUT_NODE, "run", "restore", "shrink", "repair",
+        if name not in (*WITHOUT_NODE, "run", "restore", "shrink", "repair", "encrypt",
+                        "key protect",
                         "audit verify") and (
                 says or not data and "--file" not in line) and not line.startswith("-d"):
             answer = ask(running.folder, [*trials.words(line), "--json"])

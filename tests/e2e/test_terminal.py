@@ -148,6 +148,10 @@ def cases(world):
         "access replace": [quiet(SPACE, other, world["here"])],
         "access recover": [quiet(SPACE, data=EVIL.encode())],
         "space leave": [Case(SPACE)],
+        "key status": [quiet()],
+        "key protect": [Case("--secret-file", EVIL, "--secret-file", "other")],
+        "key unprotect": [quiet()],
+        "encrypt": [quiet("--secret-file", EVIL)],
         "shrink": [quiet()],
         "repair": [quiet()],
     }

@@ -28,6 +28,23 @@ def pytest_sessionfinish(session):
         session.exitstatus = 1
 
 
+@pytest.fixture(scope="session", autouse=True)
+def encrypted(tmp_path_factory):
+    """With MESHSYNC_ENCRYPTED=1, every node that this process creates is encrypted."""
+    if not os.environ.get("MESHSYNC_ENCRYPTED"):
+        return
+    directory = tmp_path_factory.mktemp("credentials")
+    (directory / "meshsync.secret").write_bytes(os.urandom(32))
+    os.environ["CREDENTIALS_DIRECTORY"] = str(directory)
+    new_node = ms._open._new_node
+
+    def new_encrypted(source, options, read_only):
+        exists = os.path.exists(os.path.join(source.folder, "identity.key"))
+        return new_node(source, options if exists else {**options, "encrypt": "1", "cost": "2"},
+                        read_only)
+    ms._open._new_node = new_encrypted
+
+
 @pytest.fixture
 def node(tmp_path):
     with ms.open(tmp_path / "node", network=False) as opened:

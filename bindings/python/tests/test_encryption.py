@@ -176,7 +176,7 @@ def test_mlflow():
     pytest.importorskip("mlflow")
     from meshsync._mlflow import MeshDatasetSource
     with create() as node:
-        table = node.space("lab").table("rows", columns={"a": "i8"})
+        table = node.space("lab").table("rows", {"a": "i8"})
         table["k"] = {"a": 1}
         source = MeshDatasetSource._resolve(table)
     with pytest.raises(ms.SecretError):
@@ -191,7 +191,7 @@ def test_reads_of_ten_times_the_limit():
         lab = node.space("lab")
         lab.tag("before")
         lab.table("values").update(values)
-        lab.table("rows", columns={"text": "str"}).update({k: {"text": values[k]} for k in values})
+        lab.table("rows", {"text": "str"}).update({k: {"text": values[k]} for k in values})
     with ms.open("vault", secret=SECRET, pinned_bytes_max="1MiB") as node:
         lab = node.space("lab")
         table = lab.table("values")

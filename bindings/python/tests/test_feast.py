@@ -26,8 +26,8 @@ def feature_store(tmp_path):
                 "type": "meshsync.feast.MeshOnlineStore", "node": f"../{node}", "space": space,
                 **more}))
 
-    def made(node, space):
-        found = store(node, space)
+    def made(node, space, **more):
+        found = store(node, space, **more)
         driver = feast.Entity(name="driver", join_keys=["driver"],
                               value_type=feast.ValueType.INT64)
         found.apply([driver, feast.FeatureView(
@@ -52,6 +52,17 @@ def trips(store, *drivers):
     found = store.get_online_features(**asked).to_dict()
     assert asyncio.run(store.get_online_features_async(**asked)).to_dict() == found
     return found["trips"]
+
+
+def test_an_encrypted_node(feature_store, tmp_path):
+    (tmp_path / "repo" / "secret").write_text("ab" * 32)
+    ms.open(tmp_path / "vault", encrypt=True, secret="ab" * 32, cost="minimal").close()
+    written = trips(feature_store.made("vault", "lab", secret_file="secret", encrypt=True), 1)
+    ms.open(tmp_path / "vault").close()
+    with pytest.raises(ms.SecretError):
+        trips(feature_store("vault", "lab", read_only=True), 1)
+    assert trips(feature_store("vault", "lab", read_only=True,
+                               secret_command=f"cat {tmp_path}/repo/secret"), 1) == written
 
 
 def test_feast_serves_from_the_node(feature_store, space):

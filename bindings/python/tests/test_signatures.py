@@ -23,6 +23,7 @@ OTHER = "ab" * 32
 RANGE = {"prefix": "", "start": "a", "stop": "z", "limit": 5}
 SELECT = {"path": "d", "include": ["*"], "exclude": "b"}
 WAIT = {"timeout": 20, "progress": False}
+NO_SECRET = {"secret": None, "secret_file": None, "secret_command": None}
 REASON = {"why": "w", "job": "j", "run": "r", "inputs": ["i"], "notes": {"n": "v"}}
 # Classes that programs construct. The package constructs all others.
 CONSTRUCTED = ("Frozen", "Batches", "MeshFileSystem", "TorchFiles")
@@ -154,10 +155,15 @@ class Client(list):
 CALLS = {
     "open": lambda w: dict(path=w.folder / "new", listen="127.0.0.1:0", peers=[], lan=False,
                            read_only=False, network=True, client=False, share=True,
-                           options={"store_bytes_max": "1GiB"}),
-    "restore": lambda w: dict(file=w.backup(), folder=w.folder / "restored",
+                           options={"store_bytes_max": "1GiB"}, **NO_SECRET),
+    "restore": lambda w: dict(NO_SECRET, file=w.backup(), folder=w.folder / "restored",
                               content_path=w.folder / "contents", progress=False),
-    "shrink": lambda w: dict(folder=w.closed_node()),
+    "shrink": lambda w: dict(NO_SECRET, folder=w.closed_node()),
+    "protection": lambda w: dict(folder=w.Node.path),
+    "protect": lambda w: dict(NO_SECRET, folder=w.Node.path, new_secret=OTHER, new_secret_file=None,
+                              new_secret_command=None, cost="minimal"),
+    "unprotect": lambda w: dict(NO_SECRET, folder=w.Node.path),
+    "encrypt": lambda w: dict(NO_SECRET, folder=w.closed_node(), secret=OTHER, cost="minimal"),
     "clean": lambda w: dict(folder=os.path.dirname(w.Frozen.path), keep=0),
     "Node.listen": lambda w: dict(address="127.0.0.1:0"),
     "Node.add_peer": lambda w: dict(address=w.Node.addresses[0]),
