@@ -11,7 +11,7 @@
 #include "content_store/region.h"
 #include "tries.h"
 
-enum { BLOCK = 32768, STRIDE = BLOCK + 164, HEAD = 85, PADDING = 82 };
+enum { BLOCK = 32768, STRIDE = BLOCK + 168, HEAD = 85, PADDING = 84 };
 
 static meshsync_bytes stored(const char *path, uint64_t offset, uint8_t *buffer, size_t len)
 {
