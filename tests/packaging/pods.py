@@ -45,7 +45,7 @@ class Cluster:
             source = volume["configMap"]
             return source["defaultMode"], self.get("configmap", source["name"])["data"]
         files = {}
-        for source in volume["projected"]["sources"]:
+        for source in volume["projected"].get("sources") or ():
             data = self.get("secret", source["secret"]["name"])["data"]
             for item in source["secret"].get("items", [{"key": key, "path": key} for key in data]):
                 files[item["path"]] = base64.b64decode(data[item["key"]]).decode()

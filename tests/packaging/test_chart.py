@@ -122,6 +122,7 @@ def manifests(checks, api):
     for wrong, message in (({"spaces": []}, "only join"), ({"image": {}}, "image.repository"),
                            ({"replica": 5}, "replica"), ({"node": {"dir": "/x"}}, "node.dir"),
                            ({"sinks": {"a": {"driver": "exec", "space": "lab"}}}, "sinks.a.nodes"),
+                           ({"mailboxes": {"m": {"quota": "1GiB"}}}, "set replicas to 1"),
                            ({"peers": ["no-port"]}, "peers"),
                            ({"http": {**plaintext, "plaintext": False}}, "http.tlsSecret"),
                            ({"http": {**plaintext, "tokenSecret": ""}}, "http.tokenSecret")):
@@ -258,6 +259,32 @@ def connectors(checks, api, pod):
     checks.equal(pod.process.wait(SECONDS), 0, "and stop")
 
 
+def relay(checks, api, founder, host, member):
+    """One pod hosts a mailbox, through which another joins and hands over its last write."""
+    def install(pod, **values):
+        shutil.rmtree(pod.folder / "data")
+        pod.start(api.change("upgrade", "lab", CHART, "-f", "-",
+                             values={**MINIMAL, "replicas": 1, **values}))
+        checks.that(pod.becomes_ready(), f"a pod with {values} becomes ready")
+
+    install(host, spaces=[], mailboxes={"m": {"quota": "1GiB"}})
+    ticket = host.execute("meshnode", "relay", "ticket", "m").stdout.strip()
+    founder.run("space", "create", "far")
+    founder.run("relay", "add", "far", ticket)
+    for name, text in (("mailbox", ticket), ("far", founder.run("space", "invite", "far").out)):
+        run(*api.kubectl, "create", "secret", "generic", name, "--from-file=ticket=/dev/stdin",
+            data=text)
+    founder.start(listen=(), extra=("--no-remember",))
+    install(member, stopWaitsFor="relay",
+            spaces=[{"name": "far", "ticketSecret": "far", "relayTicketSecret": "mailbox"}])
+    member.execute("meshnode", "collection", "far", "last", "--type", "register")
+    checks.equal(member.stop(), (0, 0), "preStop waits for the relay")
+    checks.that(support.until(lambda: "last" in founder.run("collection", "list", "far").out,
+                              SECONDS), "the write arrives")
+    os.kill(host.pid, signal.SIGTERM)
+    checks.equal(host.process.wait(SECONDS), 0, "the relay stops")
+
+
 def test(checks):
     with contextlib.ExitStack() as cleanup:
         place = cleanup.enter_context(support.Place("chart"))
@@ -286,6 +313,7 @@ def test(checks):
         pods = [Pod(cluster, number) for number in range(stateful_set["spec"]["replicas"])]
         lifecycle(checks, api, founder, pods)
         connectors(checks, api, pods[0])
+        relay(checks, api, founder, *pods[1:])
         if checks.failed:
             print((pods[0].folder / "log").read_text()[-8000:])
 

@@ -1,4 +1,4 @@
-# See docs/guides/deploying.md. image.repository and spaces are required.
+# See docs/guides/deploying.md. image.repository is required, and spaces or mailboxes.
 image:
   repository: "" # Where you pushed the result of 'make image'.
   tag: "" # The default is the chart's appVersion.
@@ -11,7 +11,15 @@ replicas: 3
 #   - name: lab
 #     ticketSecret: lab-ticket
 #     requireLabel: eu # Optional. See docs/guides/residency.md.
+#     relayTicketSecret: lab-mailbox # Optional: a mailbox to add, if the pod is an administrator.
+#     relayLabel: eu # With relayTicketSecret, if the space requires a label.
 spaces: []
+# Where its changes must be stored before a pod stops: peer, or relay if every space has one.
+stopWaitsFor: peer
+
+# Mailboxes that the pod hosts as a relay, by name. They need "replicas: 1".
+#   lab: {quota: 4GiB}
+mailboxes: {}
 
 # Nodes outside this release, as HOST:PORT.
 peers: []

@@ -24,7 +24,9 @@ labels:
 [node]
 listen = {{ .Values.listenAddress }}:7001
 metrics = {{ .Values.listenAddress }}:9701
+{{- if .Values.spaces }}
 peer = {{ $name }}-peers.{{ $domain }}:7001
+{{- end }}
 {{- range .Values.peers }}
 peer = {{ . }}
 {{- end }}
@@ -46,8 +48,23 @@ ticket_file = /run/meshnode/{{ .name }}.ticket
 {{- with .requireLabel }}
 require_label = {{ . }}
 {{- end }}
-{{- else }}
-{{- fail "pods only join spaces: set spaces[0].name and spaces[0].ticketSecret" }}
+{{- if .relayTicketSecret }}
+relay_ticket_file = /run/meshnode/{{ .name }}.mailbox
+{{- end }}
+{{- with .relayLabel }}
+relay_label = {{ . }}
+{{- end }}
+{{- end }}
+{{- if not (or .Values.spaces .Values.mailboxes) }}
+{{- fail "pods only join spaces or host mailboxes: set spaces[0].name and spaces[0].ticketSecret, or mailboxes" }}
+{{- end }}
+{{- range $mailbox, $keys := .Values.mailboxes }}
+{{- if gt (int $.Values.replicas) 1 }}
+{{- fail "a mailbox is on one pod, whose key its devices pin: set replicas to 1" }}
+{{- end }}
+
+[mailbox {{ $mailbox }}]
+quota = {{ $keys.quota }}
 {{- end }}
 {{- range $role, $connectors := dict "source" .Values.sources "sink" .Values.sinks }}
 {{- range $connector, $keys := $connectors }}

@@ -61,10 +61,12 @@ spec:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 5
             timeoutSeconds: 5
+          {{- if .Values.spaces }}
           lifecycle:
             preStop:
               exec:
-                command: [meshnode, wait, {{ range .Values.spaces }}{{ quote .name }}, {{ end }}--peers, "1", --timeout, "20"]
+                command: [meshnode, wait, {{ range .Values.spaces }}{{ quote .name }}, {{ end }}{{ if eq (.Values.stopWaitsFor | default "peer") "relay" }}--relay{{ else }}--peers, "1"{{ end }}, --timeout, "20"]
+          {{- end }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -99,6 +101,11 @@ spec:
               - secret:
                   name: {{ quote .ticketSecret }}
                   items: [{key: ticket, path: {{ .name }}.ticket}]
+              {{- if .relayTicketSecret }}
+              - secret:
+                  name: {{ quote .relayTicketSecret }}
+                  items: [{key: ticket, path: {{ .name }}.mailbox}]
+              {{- end }}
               {{- end }}
               {{- if .Values.http.enabled }}
               - secret:
