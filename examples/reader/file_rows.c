@@ -7,10 +7,25 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <meshsync/spool.h>
+
 /* Reading this much takes milliseconds, so a cancellation is noticed promptly. */
 enum { ROWS_ALIVE_BYTES = 256 * 1024 };
 
 static const char rows_no_memory[] = "out of memory";
+
+static ssize_t input_read(const struct file_input *input, void *data, size_t len, uint64_t offset)
+{
+    if (input->spool_key.len == 0) {
+        return pread(input->fd, data, len, (off_t)offset);
+    }
+    len = len < input->spool_size - offset ? len : (size_t)(input->spool_size - offset);
+    if (meshsync_spool_read(input->fd, input->spool_key, offset, data, len, NULL) != MESHSYNC_OK) {
+        errno = EIO;
+        return -1;
+    }
+    return (ssize_t)len;
+}
 
 static ssize_t cursor_read(void *self, void *data, size_t len)
 {
@@ -22,7 +37,7 @@ static ssize_t cursor_read(void *self, void *data, size_t len)
         cursor->cancelled = !input->alive(input->user);
     }
     do {
-        n = pread(input->fd, data, len, (off_t)cursor->offset);
+        n = input_read(input, data, len, cursor->offset);
     } while (n < 0 && errno == EINTR);
     cursor->offset += n > 0 ? (uint64_t)n : 0;
     return cursor->cancelled ? -1 : n;

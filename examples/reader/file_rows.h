@@ -16,6 +16,8 @@ enum { FILE_COLUMNS_MAX = 4096 + 8 };
 /* A file that can be read from any offset, and its format. All pointers are borrowed. */
 struct file_input {
     int fd;
+    meshsync_bytes spool_key; /* Empty unless the file is a spool (meshsync/spool.h). */
+    uint64_t spool_size;
     enum file_format format;
     enum spelling spelling;
     const char *encoding; /* See source_init(). */

@@ -171,10 +171,10 @@ static void a_failure_of_every_allocation(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        STORE_TEST(a_kill_or_power_loss_at_every_write),
-        STORE_TEST(a_kill_or_power_loss_during_a_rebuild),
-        STORE_TEST(a_full_disk_at_every_write),
-        STORE_TEST(a_failure_of_every_allocation),
+        STORE_TESTS(a_kill_or_power_loss_at_every_write),
+        STORE_TESTS(a_kill_or_power_loss_during_a_rebuild),
+        STORE_TESTS(a_full_disk_at_every_write),
+        STORE_TESTS(a_failure_of_every_allocation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <meshsync/spool.h>
+
 /* A library call that runs without the GIL. */
 struct call {
     struct core_space *space;
@@ -583,6 +585,52 @@ static PyObject *content_syncfs(PyObject *module, PyObject *args)
     return failed != 0 ? PyErr_SetFromErrno(PyExc_OSError) : Py_NewRef(Py_None);
 }
 
+/* is_plain(folder): true if it holds a node that is not encrypted. */
+static PyObject *content_is_plain(PyObject *module, PyObject *folder)
+{
+    meshsync_key_info info = {.size = sizeof info};
+    const char *path = PyBytes_AsString(folder);
+    (void)module;
+    return path != NULL ? PyBool_FromLong(meshsync_key_inspect(path, &info, NULL) == MESHSYNC_OK &&
+                                          !info.is_encrypted)
+                        : NULL;
+}
+
+/* The arguments are (fd, key, offset, buffer). */
+static PyObject *spool_call(PyObject *args, bool writes)
+{
+    int fd = -1;
+    const char *data = NULL;
+    Py_ssize_t len = 0;
+    unsigned long long at = 0;
+    Py_buffer view;
+    meshsync_error error;
+    if (!PyArg_ParseTuple(args, writes ? "iy#Ky*" : "iy#Kw*", &fd, &data, &len, &at, &view)) {
+        return NULL;
+    }
+    const meshsync_bytes key = {(const uint8_t *)data, (size_t)len};
+    const meshsync_bytes bytes = {view.buf, (size_t)view.len};
+    PyThreadState *state = PyEval_SaveThread();
+    const meshsync_status status =
+        writes ? meshsync_spool_write(fd, key, at, bytes, &error)
+               : meshsync_spool_read(fd, key, at, view.buf, bytes.len, &error);
+    PyEval_RestoreThread(state);
+    PyBuffer_Release(&view);
+    return status == MESHSYNC_OK ? Py_NewRef(Py_None) : core_raise(status, &error);
+}
+
+static PyObject *spool_read(PyObject *module, PyObject *args)
+{
+    (void)module;
+    return spool_call(args, false);
+}
+
+static PyObject *spool_write(PyObject *module, PyObject *args)
+{
+    (void)module;
+    return spool_call(args, true);
+}
+
 /* ---- Bundles and backups ---- */
 
 static PyObject *backup_to(const meshsync_backup_info *info)
@@ -712,6 +760,9 @@ static PyMethodDef content_methods[] = {
     {"content_check", content_check, METH_VARARGS, NULL},
     {"content_status", content_status, METH_VARARGS, NULL},
     {"content_peer_at", content_peer_at, METH_VARARGS, NULL},
+    {"is_plain", content_is_plain, METH_O, NULL},
+    {"spool_read", spool_read, METH_VARARGS, NULL},
+    {"spool_write", spool_write, METH_VARARGS, NULL},
     {"syncfs", content_syncfs, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -112,14 +112,18 @@ static bool load_parse_file(struct load_call *call, PyObject *source)
     PyObject *comments = NULL, *missing = NULL;
     const char *separator = NULL, *decimal = NULL, *quote = NULL;
     int format = 0, order = 0, tabs = 0, sheet = 0, short_rows = 0, spreadsheet = 0, exported = 0;
-    long long skip_lines = 0;
+    long long skip_lines = 0, spool_size = 0;
+    const char *spool_key = NULL;
+    Py_ssize_t key_len = 0;
     size_t count = 0;
-    if (!PyArg_ParseTuple(source, "iippzzssLOsppOiOp", &input->fd, &format, &tabs, &sheet,
-                          &input->encoding, &input->list, &separator, &decimal, &skip_lines,
-                          &comments, &quote, &short_rows, &spreadsheet, &missing, &order,
-                          &call->key_function, &exported)) {
+    if (!PyArg_ParseTuple(source, "iz#LippzzssLOsppOiOp", &input->fd, &spool_key, &key_len,
+                          &spool_size, &format, &tabs, &sheet, &input->encoding, &input->list,
+                          &separator, &decimal, &skip_lines, &comments, &quote, &short_rows,
+                          &spreadsheet, &missing, &order, &call->key_function, &exported)) {
         return false;
     }
+    input->spool_key = (meshsync_bytes){(const uint8_t *)spool_key, (size_t)key_len};
+    input->spool_size = (uint64_t)spool_size;
     if (input->encoding != NULL && !source_supports(input->encoding)) {
         PyErr_Format(PyExc_ValueError, "unknown encoding '%s': 'iconv -l' lists the supported ones",
                      input->encoding);

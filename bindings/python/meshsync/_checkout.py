@@ -25,6 +25,7 @@ from ._file_io import LINK, NO_SYNC
 from ._file_paths import File, encoded, key_of, key_prefix
 from ._progress import Meter
 from ._space_base import SpaceBase
+from ._temporary import check_destination
 
 Read = Callable[[File], bytes]
 _FSYNCS_MAX = 64  # For more files, one sync of the whole file system is faster.
@@ -175,15 +176,36 @@ def _directory_mark(table: str, files: dict[str, File]) -> str:
     return f".dir-{hashlib.blake2b(origin, digest_size=32).hexdigest()[:8]}"
 
 
+def _copy_out(space: SpaceBase, files: dict[str, File], read: Read, path: str,
+              meter: Meter) -> str:
+    """Make a checkout that the node does not own."""
+    parent, name = os.path.split(path)
+    os.makedirs(parent, 0o700, exist_ok=True)
+    with _locked(parent):
+        if not _is_intact(parent, name, files):
+            shutil.rmtree(f"{path}.new", ignore_errors=True)  # A process may have died.
+            try:
+                write_tree(space, files, read, f"{path}.new", meter)
+                for one in (f"{path}.new/{at}" for at in files if files[at].kind == "file"):
+                    os.chmod(one, os.stat(one).st_mode & 0o555)
+                _publish(parent, name, f"{name}.new", files)
+            finally:
+                shutil.rmtree(f"{path}.new", ignore_errors=True)
+    return path
+
+
 def checkout(space: SpaceBase, table: str, files: dict[str, File], read: Read,
-             meter: Meter) -> str:
-    """Return a pinned directory with the given files, creating it if necessary."""
+             meter: Meter, folder: str | None) -> str:
+    """Return a directory with the given files, creating it if necessary."""
+    check_destination(space.node.path, folder, "checkout()")
     _directories(files)
     store, identity = Contents(space), hashlib.sha256()
     for path, file in files.items():
         executable = file.content is not None and (file.content.mode or 0) & 0o100
         identity.update(digest(path, file, read) + (b"x" if executable else b"-"))
     name = f"{re.sub('[^A-Za-z0-9]', '_', table)[:14]}-{identity.hexdigest()[:32]}"
+    if folder is not None:
+        return _copy_out(space, files, read, f"{folder}/meshsync-checkouts/{name}", meter)
     name += _directory_mark(table, files)
     parent, staged = os.path.join(store.status().directory, "checkouts"), f"{name}.new"
     if _is_intact(parent, name, files):

@@ -8,7 +8,6 @@ import io
 import operator
 import os
 import sys
-import tempfile
 import threading
 import traceback
 import warnings
@@ -18,6 +17,7 @@ from typing import Any, Self, cast
 from . import _core
 from ._progress import Meter
 from ._space_base import SpaceBase
+from ._temporary import describe, temporary_file
 from ._values import Content
 
 # The bits of the library's enum meshsync_content_flag.
@@ -155,12 +155,16 @@ class Spool:
         self._node = node
         self._memory = bytearray()
         self._file: Any = None
+        self._lock = threading.Lock()  # Guards the position of an encrypted file.
+        self._fd: int | None = None  # Of a file that is not encrypted.
 
     def resize(self, size: int) -> None:
         if self._file is None and size > _MEMORY_BYTES_MAX:
             places = (os.path.join(self._node, "content"), self._node)
-            self._file = tempfile.TemporaryFile(
-                buffering=0, dir=next((one for one in places if os.access(one, os.W_OK)), None))
+            self._file = temporary_file(
+                self._node, next((one for one in places if os.access(one, os.W_OK)), None))
+            fd, key, _ = describe(self._file)
+            self._fd = None if key else fd
             self.write(0, memoryview(self._memory))
             self._memory = bytearray()
         if self._file is None:
@@ -175,6 +179,11 @@ class Spool:
             self.resize(end)
         if self._file is None:
             self._memory[at:end] = data
+        elif self._fd is None:
+            with self._lock:
+                if self._file.tell() != at:  # Seeking would flush the buffer.
+                    self._file.seek(at)
+                self._file.write(data)
         else:
             while at < end:
                 at += os.pwrite(self._file.fileno(), data[at - end:], at)
@@ -187,16 +196,22 @@ class Spool:
             return bytes(self._memory[start:end])
         return b"".join(self._chunks(start, end))
 
+    def _pread(self, size: int, at: int) -> bytes:
+        if self._fd is not None:
+            return os.pread(self._file.fileno(), size, at)
+        with self._lock:
+            self._file.seek(at)
+            return cast(bytes, self._file.read(size))
+
     def _chunks(self, start: int, end: int) -> Iterator[bytes]:
-        while data := os.pread(self._file.fileno(), min(end - start, COPY_BYTES), start):
+        while data := self._pread(min(end - start, COPY_BYTES), start):
             start += len(data)
             yield data
 
     def store(self, space: SpaceBase, meter: Meter, base: Content | None) -> Content:
         """Add the bytes as a content. A file can be reflinked, and is hashed in parallel."""
         meter.expect(self.size, 1)
-        if self._file is not None and os.path.exists(
-                path := b"/proc/self/fd/%d" % self._file.fileno()):
+        if self._fd is not None and os.path.exists(path := b"/proc/self/fd/%d" % self._fd):
             data = _core.content_add(space, path, meter.options(NO_METADATA, base))
         else:
             pieces = [self._memory] if self._file is None else self._chunks(0, self.size)
@@ -207,7 +222,7 @@ class Spool:
     def close(self) -> None:
         self.closed, self._memory = True, bytearray()
         if self._file is not None:
-            self._file.close()
+            self._file.raw.close()  # What is still buffered is not needed.
 
 
 def _is_leaving_block() -> bool:

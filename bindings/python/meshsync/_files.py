@@ -315,17 +315,22 @@ class Files:
             _checkout.write_tree(self._space, files, fixed._read, root, meter)
 
     def checkout(self, path: LocalPath = "", *, include: Patterns = None, exclude: Patterns = None,
-                 timeout: float | None = None, progress: Reporter = False) -> str:
+                 folder: LocalPath | None = None, timeout: float | None = None,
+                 progress: Reporter = False) -> str:
         """Return a local directory that has read-only copies of the files of a directory.
 
         The checkout appears atomically and never changes. Large files take no further disk space.
         The same files give the same checkout again, even offline, until it is passed to
         `space.contents.unpin()` or one of its files is erased.
+
+        With `folder`, which an encrypted node requires, the checkout is a full copy below that
+        directory. It has no pin and erasure does not reach it, so delete it yourself.
         """
         fixed = self._fixed()
         with Meter(timeout, progress) as meter:
             return _checkout.checkout(self._space, self.name, fixed._select(path, include, exclude),
-                                      fixed._read, meter)
+                                      fixed._read, meter,
+                                      None if folder is None else local_path(folder))
 
     def fetch(self, path: LocalPath = "", *, include: Patterns = None, exclude: Patterns = None,
               timeout: float | None = None, progress: Reporter = False) -> None:

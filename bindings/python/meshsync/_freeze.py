@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from ._buffers import DTYPES, Buffers
+from ._temporary import check_destination
 from ._errors import Invalid, NotFound, Unsupported, WrongType
 from ._frozen import TEXTS, Frozen
 from ._frozen_folders import FORMAT, prefix_of, staging, sweep
@@ -282,6 +283,7 @@ def freeze(snapshot: SnapshotBase, table: TableBase, folder: str | None) -> Froz
     """Export a table that was opened from `snapshot`, or reuse an existing export."""
     if not isinstance(table, TableBase):
         raise _no_columns(table)
+    check_destination(snapshot.space.node.path, folder, "freeze()")
     base = os.path.abspath(os.path.expanduser(folder)) if folder else _default_folder(snapshot)
     source, old = _source(snapshot, table), _old_digests(snapshot, table)
     try:

@@ -12,10 +12,11 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain, islice
-from typing import Any, NamedTuple
+from typing import IO, Any, NamedTuple
 
 from ._errors import Invalid, WrongType
 from ._load_column import Array, ArrowStrings, Column, Strings, is_array, python_values
+from ._temporary import is_plain, temporary_file
 
 KeyFunction = Callable[[dict[str, Any]], Any]
 # The number of rows, and the values of each column that these rows have.
@@ -40,6 +41,12 @@ class Target:
     """Whether the key is the one that the rows of an exported file have."""
     warnings: list[str]
     """Issued if the load succeeds."""
+    node: str
+    """The node's folder."""
+
+    def spool(self) -> IO[bytes]:
+        """Return a temporary file that lasts as long as the load."""
+        return self.cleanup.enter_context(temporary_file(self.node))
 
     def check_names(self, names: Iterable[str]) -> None:
         """Refuse an input that would give the table no columns at all."""
@@ -261,7 +268,8 @@ def from_rows(rows: Any, target: Target) -> Source:
                         "file, a dict of columns or an iterable of dicts")
     if isinstance(rows, Sequence):
         return _from_slices(partial(_row_slices, rows), target)
-    spool = target.cleanup.enter_context(tempfile.SpooledTemporaryFile(_SPOOL_BYTES))
+    spool = (target.cleanup.enter_context(tempfile.SpooledTemporaryFile(_SPOOL_BYTES))
+             if is_plain(target.node) else target.spool())
     count = 0
 
     def slices() -> Iterator[Slice]:

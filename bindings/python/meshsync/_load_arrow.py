@@ -11,7 +11,6 @@ from __future__ import annotations
 import importlib
 import os
 import re
-import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
@@ -259,7 +258,7 @@ def from_arrow(data: Any, target: Target) -> Source:
               pyarrow.RecordBatchReader.from_stream(data))
     if target.function is None and not _open_choices(reader.schema, target):
         return _from_batches(reader.schema, lambda: iter(reader), None, target)
-    spool = target.cleanup.enter_context(tempfile.TemporaryFile())
+    spool = target.spool()
     with pyarrow.ipc.new_stream(spool, reader.schema) as writer:
         for batch in reader:
             writer.write_batch(batch)

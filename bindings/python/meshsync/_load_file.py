@@ -8,7 +8,6 @@ import importlib
 import os
 import re
 import stat
-import tempfile
 import zipfile
 import zlib
 from collections.abc import Sequence
@@ -21,6 +20,7 @@ from ._load import Source, Target
 from ._load_arrow import from_feather, from_parquet, from_parquet_folder
 from ._load_column import key_text
 from ._load_sheet import write_csv
+from ._temporary import describe
 
 
 class FileOptions(TypedDict, total=False):
@@ -45,6 +45,8 @@ class TextFile(NamedTuple):
     """A file for the C reader."""
 
     fd: int
+    spool_key: bytes | None
+    spool_size: int
     format: int
     tabs: bool
     sheet: bool
@@ -92,8 +94,15 @@ def name_of(source: Any) -> str:
     return os.fsdecode(name) if isinstance(name, (str, bytes, os.PathLike)) else ""
 
 
+def _head(file: IO[bytes], size: int) -> bytes:
+    file.seek(0)
+    head = file.read(size)
+    file.seek(0)
+    return head
+
+
 def _copy(file: Any, target: Target) -> IO[bytes]:
-    copy = target.cleanup.enter_context(tempfile.TemporaryFile())
+    copy = target.spool()
     while chunk := file.read(_COPY_BYTES):
         copy.write(chunk.encode() if isinstance(chunk, str) else chunk)
     copy.seek(0)
@@ -108,7 +117,7 @@ def _open(source: Any, target: Target) -> IO[bytes]:
     else:
         file = _copy(source, target)
     for signature, module in _COMPRESSIONS.items():
-        if re.match(signature, os.pread(file.fileno(), 8, 0)):
+        if re.match(signature, _head(file, 8)):
             library = importlib.import_module(module)
             try:
                 with library.open(file) as unpacked:
@@ -120,7 +129,7 @@ def _open(source: Any, target: Target) -> IO[bytes]:
 
 def _unzip(file: IO[bytes], name: str, target: Target) -> tuple[IO[bytes], str]:
     """Return the only file in a ZIP archive, with its name. Workbooks and other files stay."""
-    if os.pread(file.fileno(), 4, 0) != _ZIP:
+    if _head(file, 4) != _ZIP:
         return file, name
     try:
         archive = zipfile.ZipFile(file)
@@ -156,8 +165,8 @@ def _format(head: bytes, extension: str) -> str:
 
 
 def _workbook(file: IO[bytes], sheet: str | int | None, target: Target) -> IO[bytes]:
-    names = zipfile.ZipFile(file).namelist() if os.pread(file.fileno(), 4, 0) == _ZIP else []
-    text = target.cleanup.enter_context(tempfile.TemporaryFile())
+    names = zipfile.ZipFile(file).namelist() if _head(file, 4) == _ZIP else []
+    text = target.spool()
     file.seek(0)
     write_csv(file, "xl/workbook.xml" in names, sheet, target.key[0], text)
     text.flush()
@@ -198,7 +207,7 @@ def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions,
     choice("decimal", options.get("decimal"), (None, ".", ","))
     choice("quote", options.get("quote"), (None, "double", "none"))
     return TextFile(
-        file.fileno(), 0 if sheet else list(_OPTIONS).index(found), tabs, sheet,
+        *describe(file), 0 if sheet else list(_OPTIONS).index(found), tabs, sheet,
         _encoding(options.get("encoding")), options.get("list"), separator or "",
         options.get("decimal") or "",
         -1 if skip is None else _arguments.integer("skip_lines", skip, 0, 2**63 - 1), comments,
@@ -227,7 +236,7 @@ def from_file(source: Any, options: FileOptions, target: Target) -> Source:
         return from_parquet_folder(Path(path), target)
     file, name = _unzip(_open(source, target), name_of(source), target)
     extension = re.sub(r"\.(gz|bz2|xz)$", "", name.lower()).rpartition(".")[2]
-    found = options.get("format") or _format(os.pread(file.fileno(), _COPY_BYTES, 0), extension)
+    found = options.get("format") or _format(_head(file, _COPY_BYTES), extension)
     _check_options(options, found)
     if found in ("parquet", "arrow"):
         return (from_parquet if found == "parquet" else from_feather)(file, target)

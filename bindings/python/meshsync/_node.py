@@ -635,6 +635,7 @@ class Snapshot(SnapshotBase):
         Args:
             table: The name of a table whose values are rows.
             folder: Where to store the export. The default is "frozen" in the node's folder.
+                An encrypted node requires a directory outside its folder.
         """
         if folder == "":
             warn('folder="" is treated as None, the folder of the node')

@@ -133,7 +133,8 @@ class LoadMixin(_core.Table):
         columns = {name: kind for name, kind in described.kinds if name not in described.untyped}
         return Target(columns, tuple(kind for _, kind in typed), names,
                       key if callable(key) else None, cleanup,
-                      key is None or names == tuple(name for name, _ in typed), [])
+                      key is None or names == tuple(name for name, _ in typed), [],
+                      table.space.node.path)
 
     def load(self, frame: Any, key: str | Sequence[str] | KeyFunction | None = None, *,
              mode: Literal["update", "replace"] = "update",

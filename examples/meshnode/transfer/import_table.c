@@ -5,7 +5,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <unistd.h>
+
+#include <meshsync/spool.h>
 
 #include "reader/file_load.h"
 #include "transfer/import.h"
@@ -22,6 +25,7 @@ struct typed_import {
     meshsync_table *table;       /* Writes the rows. */
     meshsync_table *description; /* Owns load.table, which a write would invalidate. */
     meshsync_snapshot *snapshot;
+    uint8_t spool_key[MESHSYNC_SPOOL_KEY_BYTES];
 };
 
 /* Returns the name of a given option that only applies to typed rows, or NULL. */
@@ -101,6 +105,31 @@ static int typed_read_options(struct typed_import *typed)
     return typed_read_key(typed);
 }
 
+/* Both functions set errno if they fail. */
+static bool typed_make_spool_key(struct typed_import *typed)
+{
+    meshsync_key_info info = {.size = sizeof info};
+    if (meshsync_node_key_info(typed->import->ctx->node, &info, NULL) == MESHSYNC_OK &&
+        !info.is_encrypted) {
+        return true;
+    }
+    typed->load.input.spool_key = (meshsync_bytes){typed->spool_key, sizeof typed->spool_key};
+    return getentropy(typed->spool_key, sizeof typed->spool_key) == 0;
+}
+
+static bool typed_append(struct file_input *input, const char *data, size_t len)
+{
+    if (input->spool_key.len == 0) {
+        return io_write_all(input->fd, data, len);
+    }
+    const meshsync_status status =
+        meshsync_spool_write(input->fd, input->spool_key, input->spool_size,
+                             (meshsync_bytes){(const uint8_t *)data, len}, NULL);
+    input->spool_size += len;
+    errno = status == MESHSYNC_E_DISK_FULL ? ENOSPC : EIO;
+    return status == MESHSYNC_OK;
+}
+
 /* Copies the input to an unnamed file in the node's folder. The input may be a pipe or a client's
  * connection, and the reader needs several passes. */
 static int typed_spool(struct typed_import *typed)
@@ -113,9 +142,9 @@ static int typed_spool(struct typed_import *typed)
         return no_memory(ctx);
     }
     const int fd = typed->load.input.fd = mkstemp(path);
-    bool good = fd >= 0 && unlink(path) == 0;
+    bool good = fd >= 0 && unlink(path) == 0 && typed_make_spool_key(typed);
     while (good && (n = io_read(&ctx->io, chunk, sizeof chunk)) > 0) {
-        good = io_write_all(fd, chunk, (size_t)n);
+        good = typed_append(&typed->load.input, chunk, (size_t)n);
     }
     const int reason = errno;
     free(path);
@@ -169,6 +198,8 @@ static int typed_load(struct typed_import *typed, const char *format)
     typed->options.progress = typed_progress;
     typed->load.exported = import->key == NULL;
     typed->load.input = (struct file_input){.fd = typed->load.input.fd,
+                                            .spool_key = typed->load.input.spool_key,
+                                            .spool_size = typed->load.input.spool_size,
                                             .format = strcmp(format, "csv") == 0    ? FILE_CSV
                                                       : strcmp(format, "json") == 0 ? FILE_JSON
                                                                                     : FILE_JSONL,
@@ -258,6 +289,7 @@ int import_table(struct import *import, const char *format)
     meshsync_table_close(typed.description);
     meshsync_snapshot_close(typed.snapshot);
     free(typed.key_text);
+    explicit_bzero(typed.spool_key, sizeof typed.spool_key);
     if (typed.load.input.fd >= 0) {
         (void)close(typed.load.input.fd);
     }

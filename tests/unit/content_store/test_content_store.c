@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <glob.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdatomic.h>
@@ -17,7 +16,7 @@
 #include <unistd.h>
 
 #include "base/entropy.h"
-#include "content_store/disk.h"
+#include "content_store/region.h"
 #include "tries.h"
 
 #define ABSENT(call) assert_int_equal(call, MESHSYNC_E_NOT_FOUND)
@@ -58,16 +57,6 @@ static void save(struct msy_cstore *store, struct msy_content_root root, const c
     const int fd = open(store_path(name), O_WRONLY | O_CREAT | O_TRUNC, 0600);
     OK(msy_cstore_save(store, &root, fd, NULL, NULL));
     OK(close(fd));
-}
-
-static const char *first_match(const char *pattern)
-{
-    static char path[400];
-    glob_t found;
-    OK(glob(store_path(pattern), 0, NULL, &found));
-    (void)snprintf(path, sizeof path, "%s", found.gl_pathv[0]);
-    globfree(&found);
-    return path;
 }
 
 static void parallel_equals_sequential(void **state)
@@ -126,6 +115,9 @@ static void holes_equal_zeros_and_a_terabyte_costs_nothing(void **state)
     store_peer = store;
     OK(store_fetch(other, root, ALL));
     store_peer = peer;
+    msy_cstore_close(other);
+    store_convert("t", "u", store_key);
+    other = store_open("u", 8 << 20);
     store_check(other);
     save(other, root, "g");
     const struct msy_content_root saved = add_file(other, "g", true).root;
@@ -276,7 +268,7 @@ static void damage_is_dropped_queued_and_repaired(void **state)
         const meshsync_bytes bytes = {data, round < 4 ? MIB : sizeof data};
         struct msy_cstore *store = store_open("s", 0);
         const struct msy_content_root root = store_add(store, bytes);
-        const char *path = first_match("s/data/*");
+        const char *path = store_first_match("s/data/*");
         uint64_t damaged;
         uint8_t byte;
         (void)store_add(store_peer, bytes);
@@ -296,7 +288,7 @@ static void damage_is_dropped_queued_and_repaired(void **state)
         OK(store_read(store, root, bytes));
         store_check(store);
         /* Adding the same bytes also repairs them. */
-        store_write_file(first_match("s/data/*"), 1000, msy_key_name("damage"));
+        store_write_file(store_first_match("s/data/*"), 1000, msy_key_name("damage"));
         OK(store_read(store, store_add(store, bytes), bytes));
         msy_cstore_close(store);
         OK(msy_cstore_destroy(store_path("s"), NULL));
@@ -352,7 +344,7 @@ static void a_file_moves_out_unless_retention_needs_it(void **state)
     OK(msy_cstore_pin(store, &root, msy_key_name("pin")));
     assert_int_equal(msy_cstore_move_out(store, &root, path), MESHSYNC_E_UNSUPPORTED);
     OK(msy_cstore_unpin(store, NULL, msy_key_name("pin")));
-    OK(link(first_match("s/data/*"), store_path("link")));
+    OK(link(store_first_match("s/data/*"), store_path("link")));
     assert_int_equal(msy_cstore_move_out(store, &root, path), MESHSYNC_E_UNSUPPORTED);
     OK(unlink(store_path("link")));
     (void)store_use(store, "k", &root);
@@ -592,7 +584,7 @@ static void a_lost_or_corrupt_index_is_rebuilt(void **state)
     for (size_t i = 0; i < 6; i++) {
         roots[i] = store_add(store, store_sample(i, sizes[i]));
     }
-    store_write_file(first_match("s/data/*.pack"), 3, msy_key_name("the first header"));
+    store_write_file(store_first_match("s/data/*.pack"), 3, msy_key_name("the first header"));
     for (int round = 0; round < 3; round++) {
         msy_cstore_close(store);
         if (round == 0) {
@@ -630,10 +622,15 @@ static void erasure_leaves_no_bytes(void **state)
     OK(msy_cstore_erase(store, &root, UINT64_MAX));
     ABSENT(store_read(store, root, secret));
     OK(unlink(store_path("own"))); /* Only its folder may delete a visible file. */
-    assert_true(store_tree_has(store_path(""), secret));
+    uint8_t stored[64];            /* Part of the secret, or of its ciphertext. */
+    const int fd = open(store_first_match("s/data/*"), O_RDONLY);
+    assert_int_equal(pread(fd, stored, sizeof stored, 100000), sizeof stored);
+    OK(close(fd));
+    assert_int_equal(store_tree_has(store_path(""), secret), store_key == NULL);
     OK(msy_cstore_compact(store, true));
     ABSENT(store_fetch(store, store_add(store_peer, secret), ALL));
     assert_false(store_tree_has(store_path(""), secret));
+    assert_false(store_tree_has(store_path(""), msy_bytes(stored, sizeof stored)));
     OK(store_read(store, kept, store_sample(0, 5000)));
     OK(store_read(store, store_add(store, secret), secret));
     msy_cstore_close(store);
@@ -668,7 +665,7 @@ static void compaction_keeps_an_unreadable_entry_and_still_erases(void **state)
             roots[i] = store_add(store, store_sample(i * MIB, 5000 + i));
             OK(i % 2 == 0 ? msy_cstore_erase(store, &roots[i], UINT64_MAX) : MESHSYNC_OK);
         }
-        unreadable_len = 5001;
+        unreadable_len = msy_cs_region_bytes(store_key, 5001);
         OK(round > 0 ? msy_cstore_verify(store, &roots[1], NULL, NULL) : MESHSYNC_OK);
         unreadable_len = round == 2 ? SIZE_MAX : unreadable_len;
         OK(msy_cstore_compact(store, true));
@@ -676,7 +673,7 @@ static void compaction_keeps_an_unreadable_entry_and_still_erases(void **state)
         unreadable_len = SIZE_MAX;
         for (size_t i = 0; i < 4; i++) {
             const meshsync_bytes bytes = store_sample(i * MIB, 5000 + i);
-            assert_int_equal(store_tree_has(store_path("s"), bytes), i % 2);
+            assert_int_equal(store_tree_has(store_path("s"), bytes), i % 2 && store_key == NULL);
             assert_int_equal(store_read(store, roots[i], bytes) == MESHSYNC_OK, i % 2);
         }
         store_check(store);
@@ -706,7 +703,7 @@ static void updates_resume_after_a_failed_sync_unless_an_add_was_lost(void **sta
         syncs_fail = false;
         assert_int_equal(msy_cstore_sync(store, NULL), MESHSYNC_E_IO);
         if (kind != INTACT) {
-            store_write_file(first_match("s/data/*"), 1000, msy_key_name("dropped page"));
+            store_write_file(store_first_match("s/data/*"), 1000, msy_key_name("dropped page"));
         }
         for (int i = 0; i < 2; i++) {
             assert_int_equal(msy_cstore_resume(store),
@@ -773,22 +770,25 @@ static void readers_follow_compaction_by_other_threads(void **state)
     msy_cstore_close(store);
 }
 
-/* tests/vectors/contents-1.tar.gz has every kind of row. Never write it again. */
-static void the_kept_store_opens(void **state)
+static void unpack_kept_store(void)
+{
+    char command[1000];
+    (void)snprintf(command, sizeof command, "tar -xzf tests/vectors/contents-1.tar.gz -C '%s'",
+                   store_path(""));
+    OK(system(command)); /* NOLINT(cert-env33-c): the test's own paths. */
+}
+
+/* The kept store has every kind of row. Never write it again. */
+static void check_kept_store(void)
 {
     static uint8_t large[MIB + 1] = {1, [MIB] = 2};
     const meshsync_bytes bytes[] = {
         store_sample(0, 200), {large, 500000}, {large, sizeof large}, {large, MIB}};
     struct msy_content_root roots[4];
     struct msy_cstore_queued queued = {0};
-    char command[1000];
-    (void)state;
     for (size_t i = 0; i < 4; i++) {
         roots[i] = store_add(store_peer, bytes[i]);
     }
-    (void)snprintf(command, sizeof command, "tar -xzf tests/vectors/contents-1.tar.gz -C '%s'",
-                   store_path(""));
-    OK(system(command)); /* NOLINT(cert-env33-c): the test's own paths. */
     struct msy_cstore *store = store_open("kept", 0);
     store_check(store);
     assert_true(store_info(store, roots[0]).is_pinned && store_info(store, roots[0]).has_copies);
@@ -811,31 +811,49 @@ static void the_kept_store_opens(void **state)
     msy_cstore_close(store);
 }
 
+static void the_kept_store_opens(void **state)
+{
+    (void)state;
+    unpack_kept_store();
+    check_kept_store();
+}
+
+static void conversion_keeps_every_kind_of_row(void **state)
+{
+    (void)state;
+    unpack_kept_store();
+    OK(rename(store_path("kept"), store_path("old")));
+    store_convert("old", "encrypted", store_sample(0, 32).data);
+    store_convert("encrypted", "kept", store_sample(1, 32).data);
+    check_kept_store();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        STORE_TEST(parallel_equals_sequential),
-        STORE_TEST(holes_equal_zeros_and_a_terabyte_costs_nothing),
-        STORE_TEST(a_failed_add_leaves_nothing),
-        STORE_TEST(chunks_arrive_in_any_order_across_crashes),
+        STORE_TESTS(parallel_equals_sequential),
+        STORE_TESTS(holes_equal_zeros_and_a_terabyte_costs_nothing),
+        STORE_TESTS(a_failed_add_leaves_nothing),
+        STORE_TESTS(chunks_arrive_in_any_order_across_crashes),
         STORE_TEST(a_crash_loses_at_most_64_mib),
-        STORE_TEST(a_failed_background_sync_is_not_forgotten),
-        STORE_TEST(a_false_reference_does_not_harm_the_true_one),
-        STORE_TEST(damage_is_dropped_queued_and_repaired),
-        STORE_TEST(users_files_count_only_while_unchanged),
+        STORE_TESTS(a_failed_background_sync_is_not_forgotten),
+        STORE_TESTS(a_false_reference_does_not_harm_the_true_one),
+        STORE_TESTS(damage_is_dropped_queued_and_repaired),
+        STORE_TESTS(users_files_count_only_while_unchanged),
         STORE_TEST(a_file_moves_out_unless_retention_needs_it),
         STORE_TEST(uses_bases_and_the_queue),
         STORE_TEST(clustered_contents_match_a_model),
-        STORE_TEST(a_limited_index_does_not_stay_resident),
+        STORE_TESTS(a_limited_index_does_not_stay_resident),
         STORE_TEST(rows_match_a_model_across_syncs),
-        STORE_TEST(a_cache_of_half_the_data_hits_in_a_scan),
-        STORE_TEST(eviction_takes_cache_then_replaced_and_nothing_else),
-        STORE_TEST(a_lost_or_corrupt_index_is_rebuilt),
-        STORE_TEST(erasure_leaves_no_bytes),
-        STORE_TEST(compaction_keeps_an_unreadable_entry_and_still_erases),
-        STORE_TEST(updates_resume_after_a_failed_sync_unless_an_add_was_lost),
-        STORE_TEST(readers_follow_compaction_by_other_threads),
+        STORE_TESTS(a_cache_of_half_the_data_hits_in_a_scan),
+        STORE_TESTS(eviction_takes_cache_then_replaced_and_nothing_else),
+        STORE_TESTS(a_lost_or_corrupt_index_is_rebuilt),
+        STORE_TESTS(erasure_leaves_no_bytes),
+        STORE_TESTS(compaction_keeps_an_unreadable_entry_and_still_erases),
+        STORE_TESTS(updates_resume_after_a_failed_sync_unless_an_add_was_lost),
+        STORE_TESTS(readers_follow_compaction_by_other_threads),
         STORE_TEST(the_kept_store_opens),
+        STORE_TEST(conversion_keeps_every_kind_of_row),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
