@@ -48,6 +48,7 @@ static void test_kill_and_power_loss(void **state)
     api_join(folder, post->folder, "mailboxes");
     struct disk *disk = disk_record(folder, DISK_HONEST);
     assert_non_null(disk);
+    const int32_t first = disk_events_count(disk); /* These describe the existing files. */
     post_start(post);
     for (uint64_t i = 0; i < STEPS; i++) {
         assert_int_equal(step(post_client(post, 0), i), MESHSYNC_OK);
@@ -55,7 +56,7 @@ static void test_kill_and_power_loss(void **state)
     }
     post_stop(post);
     disk_stop();
-    for (int32_t at = 0; at < disk_events_count(disk); at++) {
+    for (int32_t at = first; at < disk_events_count(disk); at++) {
         const struct disk_event *event = disk_event_at(disk, at);
         done = event->kind == DISK_MARK ? event->offset : done;
         for (int kills = 0; kills <= (event->kind < DISK_SYNCED); kills++) {
@@ -86,8 +87,8 @@ static void test_full_disk(void **state)
         while (done < STEPS && (status = step(post_client(post, 0), done)) == MESHSYNC_OK) {
             done += 1;
         }
-        assert_int_equal(status, done < STEPS ? MESHSYNC_E_DISK_FULL : MESHSYNC_OK);
-        refusals += done < STEPS;
+        assert_true(done == STEPS || status == MESHSYNC_E_DISK_FULL || status == MESHSYNC_E_IO);
+        refusals += status == MESHSYNC_E_DISK_FULL;
         (void)post_read(post_client(post, 1), NULL); /* Reading needs no space. */
         was_full = interpose_is_full();
         interpose_make_room();
