@@ -4,6 +4,7 @@
 
 #include "base/path_encoding.h"
 #include "node/control_write.h"
+#include "node/key_rotation.h"
 #include "node/node_status.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
@@ -104,8 +105,10 @@ static meshsync_status invites_array(uint32_t version, const struct msy_invite_s
     return status;
 }
 
+/* `signer` is the seed of an old key of the node, or NULL for the current key. */
 static meshsync_status invites_record(meshsync_space *space, const uint8_t id[32], uint32_t version,
-                                      const struct msy_invite_spec *spec, meshsync_error *error)
+                                      const struct msy_invite_spec *spec, const uint8_t *signer,
+                                      meshsync_error *error)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
@@ -120,7 +123,8 @@ static meshsync_status invites_record(meshsync_space *space, const uint8_t id[32
                                       .path = {path, len},
                                       .payload = msy_buf_bytes(&array)};
     if (status == MESHSYNC_OK) {
-        status = msy_admin_write(space, &intent, NULL, error);
+        status = signer != NULL ? msy_admin_write_as(space, signer, version, &intent, error)
+                                : msy_admin_write(space, &intent, NULL, error);
     } else {
         (void)msy_fail(error, status, "invitation: %s", meshsync_strerror(status));
     }
@@ -181,7 +185,7 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
         msy_sign_public(id, ticket.invite_seed);
         status = invites_addresses(node, &ticket, error);
         if (status == MESHSYNC_OK) {
-            status = invites_record(space, id, facts.row.version, &spec, error);
+            status = invites_record(space, id, facts.row.version, &spec, NULL, error);
         }
         if (status == MESHSYNC_OK) {
             status = msy_ticket_encode(&ticket, text, error);
@@ -356,7 +360,9 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "invitation %s: %s", text, meshsync_strerror(status));
     }
-    if (memcmp(found.author, node->id, sizeof found.author) != 0) {
+    uint8_t seed[MSY_SIGN_SEED_BYTES];
+    const bool rotated = msy_key_old_seed(node, found.author, seed);
+    if (!rotated && memcmp(found.author, node->id, sizeof found.author) != 0) {
         meshsync_hex_format(found.author, 8, text);
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "%s made this ticket, and only that device can withdraw it", text);
@@ -380,5 +386,7 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
                                          .uses = found.uses,
                                          .actions = found.actions,
                                          .own = found.own};
-    return invites_record(space, id, 2, &spec, error);
+    status = invites_record(space, id, 2, &spec, rotated ? seed : NULL, error);
+    msy_wipe(seed, sizeof seed);
+    return status;
 }

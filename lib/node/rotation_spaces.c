@@ -259,3 +259,20 @@ meshsync_status msy_rotation_step(meshsync_space *space, uint32_t index,
     }
     return status;
 }
+
+meshsync_status msy_rotation_previous(meshsync_space *space, uint32_t index, uint8_t device[32],
+                                      meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = index < MSY_SUCCESSION_LINKS_MAX
+                                 ? msy_node_begin_read(space->node, &txn, error)
+                                 : MESHSYNC_E_END;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (uint32_t i = 0; i <= index && status == MESHSYNC_OK; i++) {
+        status = msy_access_previous(txn, msy_space_in(txn, space->number), device);
+    }
+    msy_node_end_read(txn);
+    return rotation_result(space, status, error);
+}

@@ -19,5 +19,8 @@ meshsync_status msy_rotation_appoint(meshsync_space *space, const uint8_t founde
 /* Implements meshsync_rotation_step_at(). */
 meshsync_status msy_rotation_step(meshsync_space *space, uint32_t index,
                                   meshsync_rotation_step *step, meshsync_error *error);
+/* Implements meshsync_access_previous_at(), in place. */
+meshsync_status msy_rotation_previous(meshsync_space *space, uint32_t index, uint8_t device[32],
+                                      meshsync_error *error);
 
 #endif

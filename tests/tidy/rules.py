@@ -33,6 +33,7 @@ MAY_INCLUDE = {
     "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system"),
     "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h"),
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
+            "node/key_rotation.h",
             "node/protection.h", "net/net.h", "node/node.h", "node/files_hooks.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "system", "node", "api"),
