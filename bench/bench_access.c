@@ -55,7 +55,15 @@ static double access_list(const uint8_t *inviter, uint64_t at_least)
     return (kit_now_s() - start_s) * 1000;
 }
 
-enum { ACCESS_DECISION, ACCESS_INVITED, ACCESS_REMOVAL, ACCESS_FOLD, ACCESS_GUESTS, ACCESS_ROWS };
+enum {
+    ACCESS_DECISION,
+    ACCESS_INVITED,
+    ACCESS_REMOVAL,
+    ACCESS_FOLD,
+    ACCESS_GUESTS,
+    ACCESS_LABEL,
+    ACCESS_ROWS
+};
 static struct kit_figures bare[ACCESS_ROWS];
 static struct kit_figures measured[ACCESS_ROWS];
 
@@ -117,6 +125,24 @@ static void access_revoke_with_guests(void)
     kit_add(&bare[ACCESS_GUESTS], (put_s - start_s) * 1000);
 }
 
+/* Milliseconds for `count` commits to a new space. `label` may be NULL. */
+static double access_commits(const char *label, uint64_t count)
+{
+    const meshsync_space_plan plan = {.size = sizeof plan, .label = label};
+    struct own_store store;
+    own_open(&store);
+    OK(meshsync_space_create_with(store.node, "region", &plan, NULL, &store.space, &error));
+    OK(meshsync_collection_create(store.space, "data", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL,
+                                  0, &error));
+    const double start_s = kit_now_s();
+    for (uint64_t i = 0; i < count; i++) {
+        own_commit(store.space, OWN_SORTED, i, 1, NULL);
+    }
+    const double ms = (kit_now_s() - start_s) * 1000;
+    own_close(&store);
+    return ms;
+}
+
 int main(int argc, char **argv)
 {
     static const char *const rows[ACCESS_ROWS][2] = {
@@ -124,7 +150,8 @@ int main(int argc, char **argv)
         {"listing whom a device invited", "listing all devices"},
         {"taking out unseen changes", "applying them"},
         {"a decision arrives", "a put arrives"},
-        {"a revocation with guests", "a put"}};
+        {"a revocation with guests", "a put"},
+        {"commits under a required label", "without one"}};
     const meshsync_space_plan plan = {.size = sizeof plan, .version = 2};
     struct kit_options options = {.puts = 1, .batch = 1, .single = 1000, .rounds = 5};
     struct own_store member;
@@ -146,6 +173,8 @@ int main(int argc, char **argv)
     for (uint64_t i = 0; i < options.rounds; i++) {
         access_round(&member, i, options.single);
         access_revoke_with_guests();
+        kit_add(&bare[ACCESS_LABEL], access_commits(NULL, options.single));
+        kit_add(&measured[ACCESS_LABEL], access_commits("eu", options.single));
     }
     own_close(&member);
     own_close(&founder);

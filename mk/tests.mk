@@ -33,6 +33,7 @@ TESTS := \
     tests/fault/test_read_fails.c \
     tests/fault/test_repair_log.c \
     tests/fault/test_resource_limits.c \
+    tests/fault/test_rotation.c \
     tests/fault/test_shrink.c \
     tests/fault/test_store_fails.c \
     tests/fault/test_syscalls.c \
@@ -323,4 +324,5 @@ TESTS_INTERPOSED := \
     tests/fault/test_kill_syscalls.c \
     tests/fault/test_pages_per_commit.c \
     tests/fault/test_power_loss.c \
+    tests/fault/test_rotation.c \
     tests/fault/test_shrink.c

@@ -114,6 +114,7 @@ TSAN_EXCLUDED = ("unit/folder/test_folder_model",
                  "fault/test_power_loss", "fault/test_kill_syscalls", "fault/test_syscalls",
                  "fault/test_pages_per_commit", "conform/test_store_upgrade",
                  "fault/test_resource_limits", "fault/test_catch_up_crash", "fault/test_shrink",
+                 "fault/test_rotation",
                  "unit/api/test_folder_check", "fault/test_content_crash")
 # Valgrind refuses the default 64 GiB map of the manual's programs, and serializes the threads of
 # race tests (TSan covers those). Also excluded: tests whose children exit without freeing memory,
@@ -364,7 +365,8 @@ def undo_with_releases(context):
     del context
     return [compat("files_with_release", "0.2")] + [
         compat(script, release)
-        for script in ("undo_with_release", "snapshots_with_release", "local_with_release")
+        for script in ("undo_with_release", "snapshots_with_release", "local_with_release",
+                       "keys_with_release")
         for release in RELEASES]
 
 

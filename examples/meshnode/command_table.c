@@ -477,6 +477,10 @@ static const struct cli_command commands[] = {
      "A node that has a secret keeps it. The disk needs room for a copy of the data.\n"
      "A lost secret cannot be recovered. See docs/guides/encryption.md.\n",
      CLI_OPTIONS(CLI_OPT_COST), CLI_LOCAL | CLI_WRITES, 0, 0, cmd_encrypt},
+    {"key rotate", "", "Give this device a new key and id (the node must be stopped)", NULL,
+     CLI_OPTIONS(CLI_OPT_ANYWAY), CLI_LOCAL | CLI_WRITES, 0, 0, cmd_key_rotate},
+    {"key discard", "", "Delete the keys from before a rotation (the node must be stopped)", NULL,
+     CLI_OPTIONS(CLI_OPT_ANYWAY), CLI_LOCAL | CLI_WRITES, 0, 0, cmd_key_discard},
     {"shrink", "", "Return the store's free space to the disk (the node must be stopped)", NULL, 0,
      CLI_LOCAL, 0, 0, cmd_shrink},
     {"repair", "", "Move a damaged store aside, so that it can be rebuilt from peers",

@@ -181,7 +181,7 @@ meshsync_status msy_rotation_admit(meshsync_space *space, const uint8_t seed[32]
     if (status == MESHSYNC_OK) {
         status = rotation_put_member(&draft, seed);
     }
-    if (status == MESHSYNC_OK && draft.facts.version == 1 && !space->local) {
+    if (status == MESHSYNC_OK && draft.facts.version == 1 && draft.facts.syncs) {
         draft.signer = seed; /* After an upgrade, only a device's own member record is valid. */
         status = rotation_put_member(&draft, seed);
     }

@@ -206,6 +206,29 @@ def reload(node, *sections):
     node.configure(*sections).must("reload")
 
 
+def rotated_keys(checks, place):
+    a, b = nodes = mesh(place, "rotate", 2)
+    shared, single = Outside(place, "rotate"), Outside(place, "rotate-single")
+    a.configure(*shared.both(nodes, start="now"), single.section("source", "own")).start()
+    b.configure(*shared.both(nodes, start="now")).start()
+    expect_roles(checks, a, b)
+    for turn in ("1", "2"):
+        shared.put(turn)
+        single.put("own" + turn)
+        keys = {*shared.state, *single.state}
+        expect(checks, "the events arrive", lambda keys=keys: shared.acked() and single.acked()
+               and keys == set(shared.events()), a, b)
+        if turn == "1":
+            for node in (b, a):
+                node.stop()
+                node.id = node.must("key", "rotate").one()["id"]
+            for node in nodes:
+                node.start()
+            expect_roles(checks, a, b)
+    checks.equal((shared.read("starts"), single.read("starts")), ([None, 1], [None, 1]),
+                 "sources keep their positions under new keys")
+
+
 def takeover_and_return(checks, place):
     a, b, c = nodes = mesh(place, "take", 3)
     outside = Outside(place, "take")
@@ -640,6 +663,7 @@ def test(checks):
     with Place("failover") as place:
         os.chmod(place.write("driver", f"#!{sys.executable} -S{DRIVER}"), 0o755)
         concurrently(checks, [
+            rotated_keys,
             takeover_and_return, partition, partition_with_postgres, idle_through_hub,
             takeover_through_hub, hub_and_owner_fail, bystander_leaves, standby_without_cursor,
             owner_removed_elsewhere, first_node_lacks_connector, owner_loses_rights, edge_devices,

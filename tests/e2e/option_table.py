@@ -359,6 +359,8 @@ COMMANDS = {
         name: replace(option, shown_by=EXPORT) for name, option in {
             "space": Option("0" * 32, "1" * 32, "s"), "digest": Option("0" * 64, "1" * 64, "0"),
             "into": Option("new", "other"), "changes": FLAG, "allow-gaps": FLAG}.items()}),
+    **{name: Command(f"{name} --anyway", {"anyway": Option(shown_by="tests/e2e/test_rotation.py")})
+       for name in ("key rotate", "key discard")},
     "shrink": Command("shrink"),
     "repair": Command("repair"),
 }

@@ -152,6 +152,8 @@ def cases(world):
         "key protect": [Case("--secret-file", EVIL, "--secret-file", "other")],
         "key unprotect": [quiet()],
         "encrypt": [quiet("--secret-file", EVIL)],
+        "key rotate": [quiet("--anyway")],
+        "key discard": [quiet("--anyway")],
         "shrink": [quiet()],
         "repair": [quiet()],
     }

@@ -88,6 +88,19 @@ static meshsync_status case_shrink(struct api_world *world)
     return meshsync_shrink(world->files[0], NULL, &world->error);
 }
 
+static meshsync_status case_rotate(struct api_world *world)
+{
+    meshsync_options options;
+    uint32_t count = 0;
+    meshsync_options_init(&options, sizeof options);
+    options.path = world->files[0];
+    const meshsync_status status =
+        meshsync_key_rotate(&options, MESHSYNC_ROTATE_ANYWAY, &world->error);
+    return status == MESHSYNC_OK
+               ? meshsync_key_discard(&options, MESHSYNC_ROTATE_ANYWAY, &count, &world->error)
+               : status;
+}
+
 static meshsync_status case_start_stop(struct api_world *world)
 {
     meshsync_options options = case_options(world, world->files[0]);
@@ -869,6 +882,7 @@ const struct api_case api_cases[] = {
     {"meshsync_known_peers", case_known_peers},
     {"meshsync_node_share meshsync_node_owner meshsync_node_set_log_level", case_share},
     {"meshsync_shrink", case_shrink},
+    {"meshsync_key_rotate meshsync_key_discard", case_rotate},
     {"meshsync_set_aside", case_set_aside},
     {"meshsync_node_stats", case_stats},
     {"meshsync_version meshsync_version_number meshsync_build_info "
@@ -885,6 +899,7 @@ const struct api_case api_cases[] = {
     {"meshsync_space_create_with meshsync_access_grant meshsync_access_revoke "
      "meshsync_access_invited meshsync_access_replace meshsync_access_recover "
      "meshsync_access_replace_with meshsync_access_recover_with "
+     "meshsync_rotation_step_at meshsync_access_previous_at "
      "meshsync_decision_next meshsync_invite_create meshsync_invite_next "
      "meshsync_invite_withdraw",
      case_decide},

@@ -120,6 +120,14 @@ static meshsync_status decide_about(struct api_world *world, meshsync_space *spa
         status = meshsync_access_replace(space, first, second, &world->error);
     }
     if (status == MESHSYNC_OK) {
+        meshsync_rotation_step step = {.size = sizeof step};
+        status = meshsync_rotation_step_at(space, 0, &step, &world->error);
+        if (status == MESHSYNC_E_END) {
+            status = meshsync_access_previous_at(space, second, 0, step.old_device, &world->error);
+        }
+        status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    if (status == MESHSYNC_OK) {
         status = meshsync_access_invited(space, second, &access, &world->error);
         status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }

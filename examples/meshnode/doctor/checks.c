@@ -3,7 +3,10 @@
 #include "doctor/checks.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <sys/statvfs.h>
+
+#include "commands/rotation.h"
 
 enum {
     CHECK_FREE_BYTES_MIN = 8 << 20, /* With less, a commit of the largest value may fail. */
@@ -259,12 +262,29 @@ static void check_files(struct probe *probe)
     }
 }
 
+static void check_old_keys(struct probe *probe)
+{
+    meshsync_rotation_step step = {.size = sizeof step};
+    for (uint32_t i = 0;
+         probe_ok(probe, meshsync_rotation_step_at(probe->space, i, &step, &probe->error)); i++) {
+        if (step.action != MESHSYNC_ROTATION_IMPOSSIBLE) {
+            char *command = rotation_command(&probe->info, &step, probe->subject->id);
+            report_add(probe->report, &probe->origin, FINDING_OLD_KEY_VALID, step.old_device,
+                       "an old key of this device is still valid");
+            report_evidence(probe->report, "%s: %s", rotation_advice(&step),
+                            command != NULL ? command : "(out of memory)");
+            free(command);
+        }
+    }
+}
+
 void check_space(struct probe *probe)
 {
     check_store(probe);
     if (!check_admission(probe)) {
         return;
     }
+    check_old_keys(probe);
     if (probe->subject->running) {
         check_connections(probe);
         check_waiting_changes(probe);

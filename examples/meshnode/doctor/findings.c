@@ -105,7 +105,7 @@ const char *json_text_at(const json_t *object, const char *name)
 
 /* Writes one shell word. Quotes and backslashes go outside the quotes, where fish reads them as
  * other shells do. Bytes that a terminal must not receive become $'\ooo'. */
-static void finding_quote(FILE *out, const char *word)
+void finding_quote(FILE *out, const char *word)
 {
     static const char plain[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:";

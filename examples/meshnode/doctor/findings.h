@@ -3,6 +3,8 @@
 #ifndef MESHNODE_DOCTOR_FINDINGS_H
 #define MESHNODE_DOCTOR_FINDINGS_H
 
+#include <stdio.h>
+
 #include "values/values.h"
 
 enum { FINDING_TEXT_BYTES_MAX = 400 }; /* Holds a library message and its introduction. */
@@ -97,5 +99,7 @@ enum finding_kind finding_kind_of(const json_t *finding);
 json_t *json_of_text(const char *text);
 /* Returns a string member, or "" if there is none. */
 const char *json_text_at(const json_t *object, const char *name);
+/* Writes one shell word, which is safe to print on a terminal. */
+void finding_quote(FILE *out, const char *word);
 
 #endif
