@@ -280,6 +280,8 @@ static const struct {
     const char *argument;
     const char *help;
 } parse_variants[] = {
+    {CLI_OPT_ANYWAY, ",key rotate,key discard,", NULL,
+     "proceed although a space would lose something"},
     {CLI_OPT_TIMEOUT, ",watch,", "S", "seconds, or a duration such as 1h30min (default: no limit)"},
     {CLI_OPT_TIMEOUT, ",get,mget,content pin,folder sync,folder get,folder restore,", "S",
      "seconds, or a duration such as 1h30min (default: 30 s without progress)"},

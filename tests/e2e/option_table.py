@@ -142,6 +142,7 @@ COMMANDS = {
         "content-path": CONTENT_PATH,
         "encrypt": Option(shown_by=ENCRYPTION), "convert": Option(shown_by=ENCRYPTION + " convert"),
         "cost": Option("minimal", "low", "high", shown_by=ENCRYPTION),
+        "rotate-key": Option("00" * 8, "11" * 8, "me", shown_by="tests/e2e/test_rotation.py"),
         "old-secret-file": Option("secret", "five", "", shown_by=ENCRYPTION + " old_secret_file"),
         "decrypted-max": Option("2MB", "3MB", "1", shown_by=ENCRYPTION),
         "audit-max": Option("2MB", "3MB", "1", shown_by=AUDIT + " audit_max"),

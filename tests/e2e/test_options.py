@@ -286,7 +286,7 @@ def refused(trials, name, table, running):
             checks.that(answer.code > 0 and says in answer.error().get("message", "") and
                         answer.error() and answer.out == "", f"{line} is refused", answer)
         if name not in (*WITHOUT_NODE, "run", "restore", "shrink", "repair", "encrypt",
-                        "key protect",
+                        "key protect", "key rotate", "key discard",
                         "audit verify") and (
                 says or not data and "--file" not in line) and not line.startswith("-d"):
             answer = ask(running.folder, [*trials.words(line), "--json"])

@@ -76,7 +76,7 @@ def a_writer(place, checks):
     checks.equal((line["name"], line["rights"]), ("laptop", ["read", "write", "delete"]), "kept")
     checks.that("old-key-valid" not in member.json("doctor").out, "no step remains")
     (directory / "note").write_text("text")
-    checks.that(until(lambda: "note" in founder.run("keys", "s", "files").out, WAIT_SECONDS),
+    checks.that(until(lambda: "note" in founder.run("scan", "s", "directory").out, WAIT_SECONDS),
                 "the folder syncs")
     member.stop()
     do(thief, "put", "s", "r", "forged", "x")

@@ -90,14 +90,12 @@ static meshsync_status case_shrink(struct api_world *world)
 
 static meshsync_status case_rotate(struct api_world *world)
 {
-    meshsync_options options;
+    const meshsync_options options = case_options(world, world->files[0]);
     uint32_t count = 0;
-    meshsync_options_init(&options, sizeof options);
-    options.path = world->files[0];
     const meshsync_status status =
-        meshsync_key_rotate(&options, MESHSYNC_ROTATE_ANYWAY, &world->error);
+        meshsync_key_discard(&options, MESHSYNC_ROTATE_ANYWAY, &count, &world->error);
     return status == MESHSYNC_OK
-               ? meshsync_key_discard(&options, MESHSYNC_ROTATE_ANYWAY, &count, &world->error)
+               ? meshsync_key_rotate(&options, MESHSYNC_ROTATE_ANYWAY, &world->error)
                : status;
 }
 

@@ -331,15 +331,20 @@ SEEN int unlink(const char *path)
     return unlinkat(AT_FDCWD, path, 0);
 }
 
-SEEN int link(const char *from, const char *to)
+SEEN int linkat(int from_fd, const char *from, int to_fd, const char *to, int flags)
 {
     step(true);
-    int result = (int)syscall(SYS_linkat, AT_FDCWD, from, AT_FDCWD, to, 0);
+    int result = (int)syscall(SYS_linkat, from_fd, from, to_fd, to, flags);
     if (result == 0) {
-        disk_linked(AT_FDCWD, from, AT_FDCWD, to);
+        disk_linked(from_fd, from, to_fd, to);
     }
     step(true);
     return result;
+}
+
+SEEN int link(const char *from, const char *to)
+{
+    return linkat(AT_FDCWD, from, AT_FDCWD, to, 0);
 }
 
 SEEN int renameat2(int from_fd, const char *from, int to_fd, const char *to, unsigned flags)

@@ -221,8 +221,8 @@ static PyObject *access_create(PyObject *module, PyObject *args)
     meshsync_space *space = NULL;
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!sbpzp", core.node, &node, &name, &version, &compactable,
-                          &label, &keyed) ||
+    if (!PyArg_ParseTuple(args, "O!sbpzp", core.node, &node, &name, &version, &compactable, &label,
+                          &keyed) ||
         core_check(node) != 0) {
         return NULL;
     }
@@ -357,6 +357,25 @@ static PyObject *access_recover(PyObject *module, PyObject *args)
     return access_done(status, &error);
 }
 
+/* rotation_step(space, index): returns (old id, action), or None past the last step. */
+static PyObject *access_rotation_step(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    unsigned index = 0;
+    meshsync_rotation_step step = {.size = sizeof step};
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!I", core.space, &space, &index) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_rotation_step_at(space->handle, index, &step, &error);
+    return status == MESHSYNC_OK
+               ? Py_BuildValue("Ni", core_hex(step.old_device, sizeof step.old_device),
+                               (int)step.action)
+               : access_done(status == MESHSYNC_E_END ? MESHSYNC_OK : status, &error);
+}
+
 /* access_invite(space, expires_ms, uses, rights, own): returns a new ticket as a str. */
 static PyObject *access_invite(PyObject *module, PyObject *args)
 {
@@ -411,6 +430,7 @@ static PyMethodDef access_functions[] = {
     {"access_grant", access_grant, METH_VARARGS, NULL},
     {"access_revoke", access_revoke, METH_VARARGS, NULL},
     {"access_replace", access_replace, METH_VARARGS, NULL},
+    {"rotation_step", access_rotation_step, METH_VARARGS, NULL},
     {"access_recover", access_recover, METH_VARARGS, NULL},
     {"access_invite", access_invite, METH_VARARGS, NULL},
     {"access_withdraw", access_withdraw, METH_VARARGS, NULL},

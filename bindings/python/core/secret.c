@@ -170,6 +170,30 @@ static PyObject *secret_maintain(PyObject *module, PyObject *args)
                                    : PyLong_FromUnsignedLongLong(freed + peers);
 }
 
+/* rotate(folder, supplier, anyway, discard): rotates the key, or discards and counts the old ones. */
+static PyObject *secret_rotate(PyObject *module, PyObject *args)
+{
+    meshsync_options options;
+    meshsync_error error = {.status = 0};
+    PyObject *supplier = NULL;
+    int anyway = 0, discard = 0;
+    uint32_t count = 0;
+    (void)module;
+    meshsync_options_init(&options, sizeof options);
+    if (!PyArg_ParseTuple(args, "sOpp", &options.path, &supplier, &anyway, &discard)) {
+        return NULL;
+    }
+    core_secret_attach(&options, supplier);
+    const meshsync_rotate when = anyway ? MESHSYNC_ROTATE_ANYWAY : MESHSYNC_ROTATE_IF_SAFE;
+    PyThreadState *state = PyEval_SaveThread();
+    const meshsync_status status = discard ? meshsync_key_discard(&options, when, &count, &error)
+                                           : meshsync_key_rotate(&options, when, &error);
+    PyEval_RestoreThread(state);
+    return PyErr_Occurred()        ? NULL
+           : status != MESHSYNC_OK ? core_raise(status, &error)
+                                   : PyLong_FromUnsignedLong(count);
+}
+
 /* key_info(folder): returns (protected, encrypted, cost, converting). */
 static PyObject *secret_key_info(PyObject *module, PyObject *args)
 {
@@ -192,6 +216,7 @@ static PyMethodDef secret_functions[] = {
     {"secret_write", secret_write, METH_VARARGS, NULL},
     {"unlock_key", secret_unlock_key, METH_VARARGS, NULL},
     {"maintain", secret_maintain, METH_VARARGS, NULL},
+    {"rotate", secret_rotate, METH_VARARGS, NULL},
     {"key_info", secret_key_info, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

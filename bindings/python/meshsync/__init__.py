@@ -37,6 +37,7 @@ from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table,
 from ._open import open, restore, shrink
 from ._policy import Policy
 from ._progress import Progress
+from ._rotation import discard_keys, rotate_key
 from ._secrets import PROMPT
 from ._table import Entry
 from ._table_load import LoadResult
@@ -60,6 +61,7 @@ __all__ = [
     "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound", "Op", "PROMPT", "Pin",
     "Policy", "Progress", "Protection", "ReadOnly", "RecoveryKey", "Refused", "Revoked", "Rule",
     "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn",
-    "Undone", "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "encrypt",
-    "open", "protect", "protection", "restore", "shrink", "unprotect",
+    "Undone", "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean",
+    "discard_keys", "encrypt",
+    "open", "protect", "protection", "restore", "rotate_key", "shrink", "unprotect",
 ]

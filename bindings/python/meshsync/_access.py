@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
@@ -20,6 +21,7 @@ from ._values import from_us
 _ACTIONS = {"read": 1, "write": 2, "delete": 4, "tag": 8, "invite": 16, "sign": 32}
 _REASONS = ("stranger", "uninvited", "late", "unproven", "invited", "founder", "recovery",
             "decided", "removed", "let in", "closed", "unlabelled")
+_ROTATION_ACTIONS = ("replace", "revoke", "recover", "upgrade", "impossible")
 _ROLES = {"reader": 1, "writer": 7, "member": 31}
 _GRANTS = {**_ROLES, "admin": _ROLES["member"], "signer": _ACTIONS["sign"]}
 _REVOKE_INVITED, _REVOKE_STOLEN = 1, 2
@@ -359,6 +361,21 @@ class AccessMixin(SpaceBase):
         _core.access_recover(self, str(key), old, label)
         targets = [] if old is None else [explain(self, old, "read", None, None)]
         return self._check_tickets(targets, withdraw_tickets)
+
+    def rotation_steps(self) -> dict[str, str]:
+        """Return this device's old IDs that are still valid here, and how to invalidate each.
+
+        "replace" and "revoke" name a method for a higher administrator, "recover" one for this
+        device, and "upgrade" one for the founder. "impossible" means that the key founded a space
+        without a recovery key. Pass replace() only the first 16 digits of the new ID: the call
+        then fails until the old key's last writes have arrived, instead of excluding them.
+        """
+        steps: dict[str, str] = {}
+        for index in itertools.count():
+            if (step := _core.rotation_step(self, index)) is None:
+                break
+            steps[step[0]] = _ROTATION_ACTIONS[step[1] - 1]
+        return steps
 
     def _check_revoke(self, targets: list[Access], may_be_revoked: bool) -> None:
         """For a dry run, raise the error that the real revocation would raise."""

@@ -242,3 +242,42 @@ def test_a_space_without_administrators(mesh):
         with pytest.raises(ms.Refused, match="version 1"):
             call()
     assert str(space.invite()).startswith("mst1") and len(space.invitations()) == 1
+
+
+def test_a_required_label_and_a_new_key(mesh):
+    founder, guest = mesh("founder"), mesh("guest")
+    space = founder.space("customers", require_label="eu")
+    space.table("notes")["first"] = 1
+    with pytest.raises(ms.Invalid, match="does not require the label 'us'"):
+        founder.space("customers", require_label="us")
+    joined, old = guest.join(space.invite()), guest.id
+    assert joined.info()["label"] == "eu"
+    assert until(lambda: space.explain(old, "read").reason == "unlabelled")
+    with pytest.raises(ms.Refused, match="requires the label eu"):
+        space.grant(old, "reader")
+    with pytest.raises(ms.Locked, match="while it is open"):
+        ms.rotate_key(guest.path)
+    guest.close()
+    with pytest.raises(ms.WrongState, match="not admitted.*anyway=True"):
+        ms.rotate_key(guest.path)
+    space.grant(old, "reader", label="eu")
+    with mesh("guest") as guest:
+        assert until(lambda: guest.space("customers").info()["joined"])
+    ms.rotate_key(guest.path)
+    with mesh("guest") as guest:
+        joined = guest.space("customers")
+        assert joined.rotation_steps() == {old: "replace"}
+        assert until(lambda: space.explain(guest.id, "read").reason == "unlabelled")
+        space.replace(old, guest.id[:16], label="eu")
+        assert until(lambda: not joined.rotation_steps())
+        assert joined.table("notes")["first"] == 1
+    assert ms.discard_keys(guest.path) == 1
+
+
+@pytest.mark.parametrize("length", [1, 31, 32, 64])
+def test_labels_of_any_length_through_a_client(mesh, run, length):
+    node = mesh("owner")
+    run(f"import meshsync as ms\nwith ms.open({node.path!r}, client=True) as client:\n"
+        f"    label = 'e' * {length}\n"
+        "    client.space('s', require_label=label).grant('ab' * 32, 'reader', label=label)")
+    assert node.space("s", require_label="e" * length).explain("ab" * 32, "read")

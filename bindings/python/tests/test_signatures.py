@@ -162,6 +162,8 @@ CALLS = {
     "protection": lambda w: dict(folder=w.Node.path),
     "protect": lambda w: dict(NO_SECRET, folder=w.Node.path, new_secret=OTHER, new_secret_file=None,
                               new_secret_command=None, cost="minimal"),
+    "rotate_key": lambda w: dict(NO_SECRET, folder=w.closed_node(), anyway=True),
+    "discard_keys": lambda w: dict(NO_SECRET, folder=w.closed_node(), anyway=True),
     "unprotect": lambda w: dict(NO_SECRET, folder=w.Node.path),
     "encrypt": lambda w: dict(NO_SECRET, folder=w.closed_node(), secret=OTHER, cost="minimal"),
     "clean": lambda w: dict(folder=os.path.dirname(w.Frozen.path), keep=0),

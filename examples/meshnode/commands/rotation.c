@@ -12,8 +12,8 @@
 #include "daemon/daemon.h"
 #include "doctor/findings.h"
 #include "print.h"
+#include "secret/unlock.h"
 #include "values/values.h"
-#define cli_node_options(ctx, o) (meshsync_options_init(o, sizeof *(o)), (o)->path = ctx->dir)
 
 enum { ROTATION_DIGITS_MIN = 8, ROTATION_DIGITS_MAX = 2 * MESHSYNC_NODE_ID_BYTES };
 
@@ -79,7 +79,7 @@ static meshsync_status rotation_open(struct cli_context *ctx, int32_t mode, mesh
     cli_node_options(ctx, &options);
     options.create = 0;
     options.mode = mode;
-    return meshsync_node_open(&options, &ctx->node, error);
+    return cli_node_open(&options, &ctx->node, error);
 }
 
 static void rotation_close(struct cli_context *ctx)

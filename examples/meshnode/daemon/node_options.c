@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "commands.h"
+#include "commands/rotation.h"
 #include "daemon/log.h"
 #include "durations.h"
 
@@ -114,6 +115,11 @@ static int node_options_discovery(struct cli_context *ctx, meshsync_options *opt
 
 int node_options_read(struct cli_context *ctx, meshsync_options *options)
 {
+    const char *retired = cli_text(&ctx->args, CLI_OPT_ROTATE_KEY);
+    if (retired != NULL && !rotation_ids_valid(retired)) {
+        return cli_usage(ctx, "--rotate-key takes node ids of at least 8 hex digits, not '%.80s'",
+                         retired);
+    }
     int code = node_options_rates(ctx, options);
     if (code == CLI_EXIT_DONE) {
         code = node_options_hours(ctx, options);

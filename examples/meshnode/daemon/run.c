@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "commands/rotation.h"
 #include "config/reload.h"
 #include "config/spaces.h"
 #include "daemon/control.h"
@@ -54,9 +55,13 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
     options->create = 0;
     opening_begin(&opening, signals);
     meshsync_status status = unlock_migrate(ctx, &error);
-    if (status != MESHSYNC_OK) {
+    const char *retired = cli_text(&ctx->args, CLI_OPT_ROTATE_KEY);
+    const int code = status != MESHSYNC_OK ? cli_error(ctx, status, &error)
+                     : retired != NULL     ? rotation_at_start(ctx, retired)
+                                           : CLI_EXIT_DONE;
+    if (code != CLI_EXIT_DONE) {
         opening_end(&opening);
-        return cli_error(ctx, status, &error);
+        return code;
     }
     status = cli_node_open(options, &ctx->node, &error);
     if (status == MESHSYNC_E_NOT_FOUND && !cli_given(&ctx->args, CLI_OPT_NO_CREATE)) {
