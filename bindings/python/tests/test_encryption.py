@@ -181,7 +181,7 @@ def test_mlflow():
         source = MeshDatasetSource._resolve(table)
     with pytest.raises(ms.SecretError):
         source.load("frozen")
-    assert len(source.load("frozen", secret=SECRET)) == 1
+    assert list(source.load("frozen", secret=SECRET)["a"]) == [1]
     ms.open("vault", read_only=True).close()
 
 
