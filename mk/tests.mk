@@ -24,6 +24,7 @@ TESTS := \
     tests/fault/test_damage.c \
     tests/fault/test_join_power_loss.c \
     tests/fault/test_journal.c \
+    tests/fault/test_key_changes.c \
     tests/fault/test_kill_syscalls.c \
     tests/fault/test_mailbox_crash.c \
     tests/fault/test_mesh_fails.c \
@@ -130,6 +131,7 @@ TESTS := \
     tests/unit/api/test_pair.c \
     tests/unit/api/test_port_mapping.c \
     tests/unit/api/test_process_fork.c \
+    tests/unit/api/test_protection.c \
     tests/unit/api/test_queue.c \
     tests/unit/api/test_read.c \
     tests/unit/api/test_relay.c \
@@ -255,6 +257,7 @@ TEST_SUPPORT := \
     tests/fault/api_cases_folder.c \
     tests/fault/api_cases_history.c \
     tests/fault/api_cases_mailbox.c \
+    tests/fault/api_cases_keys.c \
     tests/fault/api_cases_space.c \
     tests/fault/api_cases_values.c \
     tests/fault/api_fixture.c \
@@ -304,6 +307,7 @@ TEST_SUPPORT := \
     tests/sim/world_check.c \
     tests/tries.c \
     tests/unit/api/api_kit.c \
+    tests/unit/api/vault_kit.c \
     tests/unit/content_store/store_kit.c \
     tests/unit/files/sites.c \
     tests/unit/folder/folder_kit.c \
@@ -322,6 +326,7 @@ TESTS_INTERPOSED := \
     tests/fault/test_catch_up_crash.c \
     tests/fault/test_content_crash.c \
     tests/fault/test_join_power_loss.c \
+    tests/fault/test_key_changes.c \
     tests/fault/test_kill_syscalls.c \
     tests/fault/test_pages_per_commit.c \
     tests/fault/test_power_loss.c \

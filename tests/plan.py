@@ -38,7 +38,7 @@ TRIES = {
     "sim/test_snapshot_schedules": 100, "unit/transfer/test_swarm": 60,
 }
 # Programs that choose their faults by the seed, and have no entry in TRIES.
-STRIDED = ("sim/test_contents", "unit/folder/test_folder_model",
+STRIDED = ("sim/test_contents", "unit/folder/test_folder_model", "fault/test_key_changes",
            "fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",
            "fault/test_power_loss", "fault/test_syscalls", "fault/test_content_crash")
 # Revocation and compaction can lose data, so a campaign gives these programs many more tries.

@@ -32,6 +32,7 @@ node_lan:interface node_map_ports:gateway node_sync:report wait:token feed_open:
 feed_close:feed watch_start:options watch_stop:watch txn_put:condition txn_delete:condition
 txn_commit:options txn_commit:token txn_commit_async:options txn_abort:txn txn_explain:lineage
 bundle_adopt:options bundle_adopt:info
+shrink_with:freed_bytes restore_into:options restore_into:info
 shrink:freed_bytes bundle_apply_trusted:info erase:erasure erase:report
 history_close:history diff_open:before diff_open:after diff_open:options diff_close:diff
 undo:report tag_create:version tag_create:note tag_create:token tag_alias:token tag_delete:token

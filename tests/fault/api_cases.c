@@ -32,7 +32,7 @@ static void case_pause(struct api_world *world, bool paused)
 }
 
 /* Removes the folder of a node, if there is one. */
-static void case_forget(struct api_world *world, const char *path)
+void case_forget(struct api_world *world, const char *path)
 {
     case_pause(world, true);
     if (access(path, F_OK) == 0) {
@@ -57,7 +57,7 @@ static meshsync_status case_options_set(struct api_world *world)
     return meshsync_options_set(&options, "store_map_bytes", "64MiB", &world->error);
 }
 
-static meshsync_status case_open_at(struct api_world *world, const char *path)
+meshsync_status case_open_at(struct api_world *world, const char *path)
 {
     meshsync_options options = case_options(world, path);
     meshsync_node *node = NULL;
@@ -880,6 +880,10 @@ const struct api_case api_cases[] = {
     {"meshsync_known_peers", case_known_peers},
     {"meshsync_node_share meshsync_node_owner meshsync_node_set_log_level", case_share},
     {"meshsync_shrink", case_shrink},
+    {"meshsync_key_protect meshsync_key_unprotect meshsync_encrypt meshsync_shrink_with "
+     "meshsync_known_peers_with meshsync_node_key_info meshsync_node_unlock_key "
+     "meshsync_restore_into meshsync_key_inspect",
+     case_encryption},
     {"meshsync_key_rotate meshsync_key_discard", case_rotate},
     {"meshsync_set_aside", case_set_aside},
     {"meshsync_node_stats", case_stats},

@@ -5,6 +5,11 @@
 
 #include "fault/api_fixture.h"
 
+/* api_cases_keys.c, and what it uses of api_cases.c */
+meshsync_status case_encryption(struct api_world *world);
+void case_forget(struct api_world *world, const char *path);
+meshsync_status case_open_at(struct api_world *world, const char *path);
+
 /* api_cases_folder.c */
 meshsync_status case_folder(struct api_world *world);
 

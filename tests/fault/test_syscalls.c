@@ -266,6 +266,11 @@ SEEN int renameat(int from_folder, const char *from, int to_folder, const char *
     return REFUSES(CALL_RENAME) ? -1 : (int)syscall(SYS_renameat, from_folder, from, to_folder, to);
 }
 
+SEEN int linkat(int from_fd, const char *from, int to_fd, const char *to, int flags)
+{
+    return REFUSES(CALL_LINK) ? -1 : (int)syscall(SYS_linkat, from_fd, from, to_fd, to, flags);
+}
+
 SEEN int link(const char *from, const char *to)
 {
     return REFUSES(CALL_LINK) ? -1 : (int)syscall(SYS_link, from, to);
