@@ -60,7 +60,7 @@ def sources(checks, place, node):
     do(node, *FIRST, "id")
     do(node, "put", "s", "r", "piped", "--file", "-", "--secret-command",
        "cat; cat first; echo >>calls", data="data")
-    checks.equal(node.run("get", "s", "r", "piped", *FIRST).out, "data\n", "the input is kept")
+    checks.equal(node.run("get", "s", "r", "piped", *FIRST).out, "data", "the input is kept")
     do(node, "status", "--secret-command", "cat first; echo >>calls")
     checks.equal(Path("calls").read_text(), "\n\n", "each command asks once")
     place.write("meshsync.secret", SECRET)
@@ -112,7 +112,7 @@ def terminal(checks, place, node):
     code, screen, echoes = on_terminal(f"{at} get s r k --file - | {at} put s r copy --file -",
                                        typed, typed)
     checks.that(code == 0 and SECRET not in screen and echoes, "a pipeline takes turns", screen)
-    checks.equal(node.run("get", "s", "r", "copy", *FIRST).out, "marker-value\n", "with its data")
+    checks.equal(node.run("get", "s", "r", "copy", *FIRST).out, "marker-value", "with its data")
     on_terminal('"$0" -d typed key protect --cost minimal', typed, OTHER + "\n", OTHER + "\n")
     do(place.node("typed"), "status", *SECOND)
 
@@ -128,7 +128,8 @@ def locked(checks, place, node):
     checks.equal(Shapes().wrong("key-status", state), "", "the documented JSON")
     checks.equal((state["protected"], state["encrypted"], state["cost"]), (True, True, "minimal"),
                  "the state needs no secret")
-    for line in ("doctor", "repair", "shrink", "encrypt", "backup out"):
+    checks.that("not-running" in node.json("doctor", *FIRST).out, "doctor examines it")
+    for line in ("repair", "shrink", "encrypt", "backup out"):
         do(node, *line.split(), *FIRST)
     copy = place.node("restored")
     refused(checks, copy, ("restore", "out"), "--secret-file")
