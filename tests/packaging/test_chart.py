@@ -123,6 +123,8 @@ def manifests(checks, api):
                            ({"replica": 5}, "replica"), ({"node": {"dir": "/x"}}, "node.dir"),
                            ({"sinks": {"a": {"driver": "exec", "space": "lab"}}}, "sinks.a.nodes"),
                            ({"mailboxes": {"m": {"quota": "1GiB"}}}, "set replicas to 1"),
+                           ({"encryption": {"convert": True}}, "encryption.existingSecret"),
+                           ({"node": {"encrypt": True}}, "node.encrypt"),
                            ({"peers": ["no-port"]}, "peers"),
                            ({"http": {**plaintext, "plaintext": False}}, "http.tlsSecret"),
                            ({"http": {**plaintext, "tokenSecret": ""}}, "http.tokenSecret")):
@@ -285,6 +287,27 @@ def relay(checks, api, founder, host, member):
     checks.equal(host.process.wait(SECONDS), 0, "the relay stops")
 
 
+def encryption(checks, api, pod):
+    """Converts an existing volume, changes the secret, and then starts on a new volume."""
+    def upgrade(**values):
+        pod.start(api.change("upgrade", "lab", CHART, "-f", "-",
+                             values={**FULL, "encryption": {"cost": "minimal", **values}}))
+        checks.that(ask(pod, "status")["encrypted"], f"the node is encrypted with {values}")
+        found = request(api, pod, "GET", SPACES[-1], "alone")
+        os.kill(pod.pid, signal.SIGTERM)
+        pod.process.wait(SECONDS)
+        return found
+
+    for name in ("first", "second"):
+        run(*api.kubectl, "create", "secret", "generic", name, "--from-file=secret=/dev/stdin",
+            data=secrets.token_hex(32) + "\n")
+    checks.equal(upgrade(existingSecret="first", convert=True), 200, "conversion keeps the data")
+    upgrade(existingSecret="second", previousSecret="first")
+    checks.equal(upgrade(existingSecret="second"), 200, "the new secret alone unlocks it")
+    shutil.rmtree(pod.folder / "data")
+    upgrade(existingSecret="second")
+
+
 def test(checks):
     with contextlib.ExitStack() as cleanup:
         place = cleanup.enter_context(support.Place("chart"))
@@ -313,6 +336,7 @@ def test(checks):
         pods = [Pod(cluster, number) for number in range(stateful_set["spec"]["replicas"])]
         lifecycle(checks, api, founder, pods)
         connectors(checks, api, pods[0])
+        encryption(checks, api, pods[0])
         relay(checks, api, founder, *pods[1:])
         if checks.failed:
             print((pods[0].folder / "log").read_text()[-8000:])

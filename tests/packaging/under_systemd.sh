@@ -140,5 +140,14 @@ check "as a person's user, it syncs private files" 'systemctl daemon-reload &&
     eventually "meshnode get lab notes private | grep secret"'
 check 'root creates a new node, as for a machine image' 'systemctl stop meshnode &&
     find $MESHNODE_DIR -mindepth 1 -delete && meshnode init && systemctl start meshnode'
+install -d -m 700 /run/keys && head -c 32 /dev/urandom | base64 >/run/keys/meshnode
+printf '[node]\nencrypt = yes\n' >$conf
+check 'encrypt = yes refuses a plain node' '! systemctl restart meshnode && systemctl stop meshnode'
+check 'root encrypts the stopped node' 'meshnode space create kept &&
+    meshnode encrypt --secret-file /run/keys/meshnode --cost minimal &&
+    ! find $MESHNODE_DIR -user root | grep .'
+printf '[Service]\nLoadCredential=meshsync.secret:/run/keys/meshnode\n' >>$override
+check 'a credential unlocks it' 'systemctl daemon-reload && systemctl reset-failed &&
+    systemctl start meshnode && systemctl reload meshnode && meshnode space list | grep kept'
 journalctl -u meshnode -o cat | grep -v ' info '
 echo finished

@@ -29,6 +29,13 @@ node:
   log_level: info
   json: true
 
+# Encryption at rest. See docs/guides/encryption.md.
+encryption:
+  existingSecret: "" # A Secret that holds the nodes' secret under the key "secret".
+  previousSecret: "" # The earlier Secret, while the pods change over to existingSecret.
+  convert: false # Encrypt existing volumes. Otherwise a pod refuses an unencrypted volume.
+  cost: low # default (256 MiB at each start), low (64 MiB), or minimal for a random secret.
+
 http:
   enabled: false
   tokenSecret: "" # A Secret that holds a bearer token under the key "token".

@@ -30,9 +30,26 @@ peer = {{ $name }}-peers.{{ $domain }}:7001
 {{- range .Values.peers }}
 peer = {{ . }}
 {{- end }}
+{{- with .Values.encryption }}
+{{- if .existingSecret }}
+encrypt = yes
+secret_file = /run/meshnode/secret
+cost = {{ .cost | default "low" }}
+{{- if .convert }}
+convert = yes
+{{- end }}
+{{- if .previousSecret }}
+old_secret_file = /run/meshnode/previous-secret
+{{- end }}
+{{- else if or .convert .previousSecret }}
+{{- fail "set encryption.existingSecret to the Secret that the nodes should use" }}
+{{- end }}
+{{- end }}
 {{- range $key, $value := .Values.node }}
 {{- if has $key (list "dir" "listen" "metrics" "http") }}
 {{- fail (printf "the chart sets node.%s itself; remove it from your values" $key) }}
+{{- else if has $key (list "encrypt" "convert" "cost" "secret_file" "secret_command" "old_secret_file") }}
+{{- fail (printf "use the values under encryption instead of node.%s" $key) }}
 {{- else if kindIs "bool" $value }}
 {{ $key }} = {{ ternary "yes" "no" $value }}
 {{- else if kindIs "string" $value }}

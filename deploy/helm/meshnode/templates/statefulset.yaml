@@ -107,6 +107,15 @@ spec:
                   items: [{key: ticket, path: {{ .name }}.mailbox}]
               {{- end }}
               {{- end }}
+              {{- with .Values.encryption }}
+              {{- range $path, $name := dict "secret" .existingSecret "previous-secret" .previousSecret }}
+              {{- if $name }}
+              - secret:
+                  name: {{ quote $name }}
+                  items: [{key: secret, path: {{ $path }}}]
+              {{- end }}
+              {{- end }}
+              {{- end }}
               {{- if .Values.http.enabled }}
               - secret:
                   name: {{ required "set http.tokenSecret, so that all pods accept the same token" .Values.http.tokenSecret | quote }}
