@@ -78,7 +78,7 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
 # A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
 ANALYSED_SHARE = 40  # One file in this many goes through the static analysers.
 TSAN_SAMPLE = ("conform/test_store_threads", "unit/files/", "unit/folder/test_folders",
-               "unit/api/", "unit/node/", "unit/content_store/")
+               "unit/api/", "unit/node/", "unit/relay/", "unit/content_store/")
 # These spend their time on bulk data, in the same threads as the others.
 TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
              "unit/api/test_guard", "unit/api/test_undo")
@@ -110,7 +110,7 @@ SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", 
                    "conform/test_store_random")
 # TSan cannot follow programs that fork and kill, or that interpose system calls. Other programs
 # exercise the same threads.
-TSAN_EXCLUDED = ("unit/folder/test_folder_model",
+TSAN_EXCLUDED = ("unit/folder/test_folder_model", "fault/test_mailbox_crash",
                  "fault/test_power_loss", "fault/test_kill_syscalls", "fault/test_syscalls",
                  "fault/test_pages_per_commit", "conform/test_store_upgrade",
                  "fault/test_resource_limits", "fault/test_catch_up_crash", "fault/test_shrink",

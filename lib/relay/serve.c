@@ -6,7 +6,7 @@
 /* Maximum number of envelopes in a mailbox, since one commit may have to drop them all. */
 #define MSY_MAILBOX_ENVELOPES_MAX 1000000u
 /* What an envelope or blob counts against the quota besides its bytes, for its row in the index. */
-#define MSY_MAILBOX_ROW_BYTES 128u
+#define MSY_MAILBOX_ROW_BYTES 256u
 /* Blobs up to this size are stored in a relay's index. Anything larger takes whole 4 KiB blocks. */
 #define MSY_MAILBOX_SMALL_BYTES_MAX 1800u
 

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <sys/stat.h>
@@ -53,6 +54,7 @@ static void server_close_storage(struct msy_relay *relay)
 {
     msy_store_close(relay->storage.index);
     relay->storage.index = NULL;
+    relay->storage.unwritable = MESHSYNC_OK;
     msy_inherit_close(relay->storage.disk.fd);
     relay->storage.disk.fd = -1;
 }
@@ -65,7 +67,7 @@ static meshsync_status server_open_storage(struct msy_relay *relay, enum msy_txn
                                               .map_bytes = node->options.store_map_bytes,
                                               .readers_max = SERVER_READERS,
                                               .direct_count = SERVER_DIRECT_COMMITS,
-                                              .read_only = node->read_only};
+                                              .read_only = mode == MSY_TXN_READ};
     meshsync_error error;
     const meshsync_status status = msy_store_open_lmdb(&options, &relay->storage.index, &error);
     if (status != MESHSYNC_OK) {
@@ -81,13 +83,19 @@ static meshsync_status server_open_storage(struct msy_relay *relay, enum msy_txn
 
 static void server_begin(struct msy_relay *relay)
 {
-    const enum msy_txn_mode mode = relay->node->read_only ? MSY_TXN_READ : MSY_TXN_WRITE;
+    enum msy_txn_mode mode = relay->node->read_only ? MSY_TXN_READ : MSY_TXN_WRITE;
     if (relay->in_round) {
         return;
     }
     relay->in_round = true;
     relay->storage.failed =
         relay->storage.index == NULL ? server_open_storage(relay, mode) : MESHSYNC_OK;
+    if (relay->storage.failed == MESHSYNC_E_DISK_FULL || relay->storage.failed == MESHSYNC_E_IO) {
+        server_close_storage(relay); /* Devices can still fetch what is there. */
+        mode = MSY_TXN_READ;
+        relay->storage.unwritable = relay->storage.failed;
+        relay->storage.failed = server_open_storage(relay, mode);
+    }
     if (relay->storage.failed == MESHSYNC_OK) {
         msy_relay_begin(&relay->storage, mode);
     }
@@ -97,10 +105,12 @@ static meshsync_status server_commit(struct msy_relay *relay, meshsync_error *er
 {
     const meshsync_status status = msy_relay_commit(&relay->storage);
     relay->in_round = false;
+    if (status != MESHSYNC_OK || relay->storage.unwritable != MESHSYNC_OK) {
+        server_close_storage(relay); /* The next round recovers as after a crash. */
+    }
     if (status == MESHSYNC_OK) {
         return status;
     }
-    server_close_storage(relay); /* The next round recovers as after a crash. */
     relay->purges = false;
     return msy_fail(error, status, "cannot use the mailboxes in %.100s: %s%s", relay->path,
                     meshsync_strerror(status),
@@ -540,6 +550,11 @@ static int server_find_folder(const meshsync_node *node, const char *folder, boo
 
 static int server_init(struct msy_relay *relay, meshsync_node *node, const char *folder)
 {
+    char link[32];
+    if (node->read_only && folder[0] != '/') { /* The working directory may have changed. */
+        (void)snprintf(link, sizeof link, "/proc/self/fd/%d", node->folder_fd);
+        folder = link;
+    }
     relay->node = node;
     relay->purges = true; /* A deletion may have been interrupted. */
     relay->turn = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;

@@ -41,6 +41,11 @@ bool msy_relay_check(struct msy_relay_storage *storage, meshsync_status status)
     return storage->failed == MESHSYNC_OK;
 }
 
+static bool storage_may_write(struct msy_relay_storage *storage)
+{
+    return msy_relay_check(storage, storage->unwritable);
+}
+
 uint64_t msy_relay_random(struct msy_relay_storage *storage)
 {
     uint8_t bytes[8];
@@ -162,7 +167,7 @@ static void storage_put(struct msy_relay_storage *storage, const struct msy_rela
     const size_t start = msy_buf_begin(value);
     msy_mailbox_numbers_put(value, numbers, size);
     (void)msy_buf_append(value, data.data, data.len);
-    if (msy_relay_check(storage, msy_buf_end(value, start))) {
+    if (storage_may_write(storage) && msy_relay_check(storage, msy_buf_end(value, start))) {
         storage->has_writes = true;
         (void)msy_relay_check(storage, msy_store_put(storage->txn, MSY_RELAY_TABLE,
                                                      msy_bytes(key->bytes, key->len),
@@ -178,7 +183,7 @@ void msy_relay_put(struct msy_relay_storage *storage, const struct msy_relay_key
 
 static void storage_delete(struct msy_relay_storage *storage, const struct msy_relay_key *key)
 {
-    if (storage->failed == MESHSYNC_OK) {
+    if (storage_may_write(storage)) {
         storage->has_writes = true;
         msy_store_use_reserve(storage->txn);
         const meshsync_status status =
@@ -284,7 +289,7 @@ static int storage_open_file(struct msy_relay_storage *storage, uint64_t number,
 static uint64_t storage_create_file(struct msy_relay_storage *storage, bool is_pack)
 {
     const uint64_t number = msy_relay_random(storage) << 2 | (is_pack ? 3 : 2);
-    if (storage->failed == MESHSYNC_OK) {
+    if (storage_may_write(storage)) {
         storage->has_new_files = true;
         (void)msy_relay_check(storage,
                               msy_cs_status(storage_open_file(storage, number, MSY_CS_CREATE)));
@@ -295,7 +300,8 @@ static uint64_t storage_create_file(struct msy_relay_storage *storage, bool is_p
 static void storage_write(struct msy_relay_storage *storage, uint64_t number, uint64_t offset,
                           meshsync_bytes bytes)
 {
-    if (msy_relay_check(storage, msy_cs_status(storage_open_file(storage, number, MSY_CS_WRITE)))) {
+    if (storage_may_write(storage) &&
+        msy_relay_check(storage, msy_cs_status(storage_open_file(storage, number, MSY_CS_WRITE)))) {
         storage->file_is_written = true;
         (void)msy_relay_check(storage,
                               msy_cs_status(msy_cs_file_write(&storage->file, offset, bytes)));

@@ -58,6 +58,7 @@ struct msy_relay_storage {
     uint64_t run;
     struct msy_store_txn *txn;
     meshsync_status failed;
+    meshsync_status unwritable; /* Why the index is open for reading only, or OK. */
     bool has_writes, has_new_files;
     uint64_t changed; /* The msy_relay_box_bit() of the mailboxes written since it was cleared. */
     struct msy_cs_file file; /* The file last used in this round. */

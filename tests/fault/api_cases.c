@@ -1010,5 +1010,8 @@ const struct api_case api_cases[] = {
      "meshsync_folder_get meshsync_folder_release meshsync_folder_restore meshsync_folder_approve "
      "meshsync_folder_at meshsync_folder_get_info meshsync_file_key meshsync_file_path",
      case_folder},
+    {"meshsync_mailbox_create meshsync_mailbox_ticket meshsync_mailbox_set_quota "
+     "meshsync_mailbox_delete meshsync_mailbox_get_info meshsync_mailbox_next",
+     case_mailbox},
 };
 const uint32_t api_cases_count = sizeof api_cases / sizeof api_cases[0];

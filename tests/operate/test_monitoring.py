@@ -149,9 +149,16 @@ def lasting_faults(place):
     os.chmod(driver, 0o755)
     mesh(place, "bridge", options=["--config", place.write(
         "bridge.conf", f"[source in]\ndriver = {driver}\nspace = s\n")])
+
+    hub = place.node("hub")
+    must(hub, "init")
+    subprocess.run(["tar", "-xzf", Path(ROOT, "tests/vectors/mailboxes-1.tar.gz")], cwd=hub.folder,
+                   check=True)
+    must(hub, "relay", "quota", "m", "64KiB")
+    start(hub)
     return {("NodeDown", "dead"), ("Isolated", "alone"), ("ClockSkew", "ahead"),
             ("ClockSkew", "holding"), ("PeerStuck", "ahead"), ("Errors", "damaged"),
-            ("FilesStalled", "cramped"), ("FolderBlocked", "source"),
+            ("FilesStalled", "cramped"), ("FolderBlocked", "source"), ("MailboxFull", "hub"),
             ("ConnectorStalled", "bridge"), ("DeadLetters", "bridge")}
 
 

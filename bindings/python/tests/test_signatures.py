@@ -110,6 +110,10 @@ class World:
         self.Node.backup(self.folder / "backup")
         return self.folder / "backup"
 
+    def mailbox(self):
+        self.Node.create_mailbox("m")
+        return "m"
+
     def closed_node(self):
         ms.open(self.folder / "closed", network=False).close()
         return self.folder / "closed"
@@ -171,6 +175,10 @@ CALLS = {
     "Node.add_peer": lambda w: dict(address=w.Node.addresses[0]),
     "Node.remove_peer": lambda w: dict(address=w.dialled()),
     "Node.backup": lambda w: dict(file=w.folder / "backup", content=True, progress=False),
+    "Node.create_mailbox": lambda w: dict(name="m", quota=1 << 20, address="unix:a"),
+    "Node.mailbox_ticket": lambda w: dict(name=w.mailbox(), address="unix:a"),
+    "Node.set_mailbox_quota": lambda w: dict(name=w.mailbox(), quota="1GiB"),
+    "Node.delete_mailbox": lambda w: dict(name=w.mailbox()),
     "Node.adopt_bundle": lambda w: dict(file=w.bundle(), name="new", trust=False, progress=False),
     "Node.apply_bundle": lambda w: dict(file=w.request(), trust=False, progress=False),
     "Space.request_bundle": lambda w: dict(file=w.folder / "request"),

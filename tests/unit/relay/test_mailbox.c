@@ -341,6 +341,22 @@ static void test_a_restored_or_wiped_relay_is_noticed(void **state)
     API_FAILS(MESHSYNC_E_AUTH, msy_mailbox_refresh(member, &error));
 }
 
+static void test_the_kept_sample(void **state)
+{
+    char text[MESHSYNC_MAILBOX_TICKET_BYTES_MAX];
+    (void)state;
+    restart_after("rm -r node/mailboxes && "
+                  "tar -xzf \"$OLDPWD/tests/vectors/mailboxes-1.tar.gz\" -C node");
+    API_OK(meshsync_mailbox_ticket(post->node, "m", NULL, text, &error));
+    API_OK(msy_mailbox_ticket_parse(text, &post->ticket, &error));
+    admin->dial.at = post->ticket.at;
+    SAME(post_read(admin, NULL), 65637);
+    assert_true(post_get_blob(admin, 9) && post_get_blob(admin, 2000));
+    SAME(post_info(post).join_requests, 1);
+    API_OK(msy_mailbox_drop(admin, 5, &error));
+    SAME(admin->state.envelope_bytes, 0);
+}
+
 static void test_waiting(void **state)
 {
     const struct msy_mailbox_device entry = post_entry(post, 2, MSY_MAILBOX_LISTED);
@@ -440,6 +456,7 @@ int main(void)
         CASE(test_blobs),
         CASE(test_damaged_files),
         CASE(test_a_restored_or_wiped_relay_is_noticed),
+        CASE(test_the_kept_sample),
         CASE(test_waiting),
         CASE(test_256_members_among_strangers),
         CASE(test_strangers_block_nothing),
