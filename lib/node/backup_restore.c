@@ -90,7 +90,8 @@ static meshsync_status backup_keys(const meshsync_node *node, struct msy_key_fil
     return status;
 }
 
-/* Encrypts or decrypts the addresses in a header of layout 2, and authenticates its other fields. */
+/* Encrypts or decrypts the addresses in a header of layout 2, and authenticates its other
+ * fields. */
 static bool backup_crypt(uint8_t *header, const uint8_t *store_key, bool seals)
 {
     uint8_t key[MSY_AEAD_KEY_BYTES];

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads, creates and replaces the file identity.key. The functions are declared in secure/keyring.h. */
+/* Reads, creates and replaces the file identity.key. The functions are declared in
+ * secure/keyring.h. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -187,7 +188,8 @@ static bool key_is_temporary(const char *name)
            strspn(name + at, "0123456789abcdef") == digits && name[at + digits] == '\0';
 }
 
-/* Such files may hold the keys in the clear, or under another secret. Acquires the lock if it finds one. */
+/* Such files may hold the keys in the clear, or under another secret. Acquires the lock if it finds
+ * one. */
 static meshsync_status key_remove_temporary(struct msy_keyring *ring, const char *folder,
                                             meshsync_error *error)
 {
@@ -224,7 +226,8 @@ meshsync_status msy_keyring_sync_folder(const char *folder, meshsync_error *erro
     return key_result(failure, "sync the folder of", folder, error);
 }
 
-/* Gives a temporary file its final name. A new file must not replace one, so it uses a hard link, or renameat2() on file systems without them. Returns 0 or an errno. */
+/* Gives a temporary file its final name. A new file must not replace one, so it uses a hard link,
+ * or renameat2() on file systems without them. Returns 0 or an errno. */
 static int key_name(int folder_fd, const char *name, bool is_new)
 {
     if (!is_new) {
@@ -241,7 +244,8 @@ static int key_name(int folder_fd, const char *name, bool is_new)
                                                                                            : errno;
 }
 
-/* Writes the file under a unique temporary name first, so that a file with the final name is always complete. Returns 0 or an errno. */
+/* Writes the file under a unique temporary name first, so that a file with the final name is always
+ * complete. Returns 0 or an errno. */
 static int key_publish(int folder_fd, const struct msy_key_file *file, bool is_new)
 {
     char name[sizeof key_temporary + 2 * KEY_TAG_BYTES];

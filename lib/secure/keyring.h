@@ -98,14 +98,16 @@ meshsync_status msy_key_file_decode(struct msy_keyring *ring, meshsync_error *er
 /* Reads the bytes, which the caller wipes. `folder_fd` is the open folder, or -1. */
 meshsync_status msy_key_file_read(int folder_fd, const char *folder, struct msy_key_file *file,
                                   meshsync_error *error);
-/* Reads `file` and `head`. Returns E_NOT_FOUND if there is no file, and, except to a reader, E_PERMISSION if other users have access to it. */
+/* Reads `file` and `head`. Returns E_NOT_FOUND if there is no file, and, except to a reader,
+ * E_PERMISSION if other users have access to it. */
 meshsync_status msy_keyring_read(struct msy_keyring *ring, const char *folder, enum msy_key_use use,
                                  meshsync_error *error);
 /* Returns E_BUSY if the file is not as the keyring last read or saved it. */
 meshsync_status msy_keyring_check_current(const struct msy_keyring *ring, const char *folder,
                                           meshsync_error *error);
 /* Writes the keyring durably and atomically, under the secret that it has. Returns E_BUSY if
- * somebody else is changing the file, or has changed it since it was read. A new keyring gets E_EXISTS if there is a file. */
+ * somebody else is changing the file, or has changed it since it was read. A new keyring gets
+ * E_EXISTS if there is a file. */
 meshsync_status msy_keyring_save(struct msy_keyring *ring, const char *folder,
                                  meshsync_error *error);
 /* Keeps others from changing the file until the release. Returns E_BUSY if one is doing so. */
@@ -115,7 +117,8 @@ void msy_keyring_release(struct msy_keyring *ring);
 /* Tries to remove the temporary files of interrupted saves. */
 void msy_keyring_tidy(struct msy_keyring *ring, const char *folder);
 meshsync_status msy_keyring_sync_folder(const char *folder, meshsync_error *error);
-/* Creates an unprotected key file. Returns E_EXISTS, and leaves the file unchanged, if there is one. */
+/* Creates an unprotected key file. Returns E_EXISTS, and leaves the file unchanged, if there is
+ * one. */
 meshsync_status msy_identity_store(const char *folder, const uint8_t seed[MSY_SIGN_SEED_BYTES],
                                    meshsync_error *error);
 

@@ -1,65 +1,54 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that an earlier release gets nothing of a space that requires a label, and that it keeps
-syncing with a device that rotates its key.
+"""Tests that an earlier release refuses key files of version 2, encrypted nodes and their backups
+without harming them, and opens a node again once its secret is removed.
 
 usage: keys_with_release.py RELEASE"""
 
 import os
-import pathlib
 import sys
+from pathlib import Path
 
 import releases
 
 sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
-from devices import do, found, gets, has, id_of, says, ticket, without_label  # noqa: E402
-from support import Place, main  # noqa: E402
+from support import Place, command, main  # noqa: E402
+from test_key_file import SECRET, unpack, whole  # noqa: E402
 
 
-def earlier(place, name):
-    node = place.node(name)
-    node.program = releases.meshnode(sys.argv[1])
-    return node
-
-
-def label(place, checks):
-    new, old = place.node("new"), earlier(place, "old")
-    found(new, "--version", 2, "--require-label", "eu")
-    do(new, "put", "s", "r", "secret", "x")
-    store = pathlib.Path(new.folder, "data.mdb")
-    before = store.read_bytes()
-    answer = earlier(place, "new").run("put", "s", "r", "k", "v")
-    checks.that(answer.code != 0 and store.read_bytes() == before, "the store is refused", answer)
-    text = ticket(new)
-    for digit in "123":
-        checks.that(old.run("space", "join", f"mst{digit}{text[4:]}").code != 0, "and the ticket")
-    if sys.argv[1] != "0.1":
-        do(old, "space", "join", without_label(text))
-        do(new, "access", "grant", "s", id_of(old), "reader", "--label", "eu")
-        new.start()
-        old.start(peers=[new.address()])
-        checks.that(says(new, "too old", "peers") and not has(old, "secret"), "even with a grant")
-
-
-def rotation(place, checks):
-    new, old = place.node("new"), earlier(place, "old")
-    found(old)
-    old.start()
-    do(new, "space", "join", ticket(old))
-    for turn in ("before", "after"):
-        do(old, "put", "s", "r", "old " + turn, "x")
-        new.start()
-        checks.that(gets(new, "old " + turn), f"it receives {turn} the rotation")
-        do(new, "put", "s", "r", "new " + turn, "x")
-        checks.that(gets(old, "new " + turn), f"it sends {turn} the rotation")
-        new.stop()
-        do(new, "key", "rotate")
+def files_of(node):
+    return {path: path.read_bytes() for path in Path(node.folder).rglob("*")
+            if path.is_file() and "lock" not in path.name}
 
 
 def test(checks):
-    for part in (label, rotation):
-        with Place("keys-release") as place:
-            part(place, checks)
+    program = releases.meshnode(sys.argv[1])
+
+    def refused(folder, *words):
+        answer = command(folder, "--json", *words, program=program)
+        checks.that(answer.code > 0 and "STORE_VERSION" in answer.err, f"{folder} {words}", answer)
+
+    with Place("keys-release") as place:
+        os.environ["CREDENTIALS_DIRECTORY"] = place.folder
+        secret = place.write("meshsync.secret", SECRET)
+        for node in unpack(place):
+            before = files_of(node)
+            refused(node.folder, "put", "s", "r", "k", "v")
+            refused(node.folder, "run", "--listen", "127.0.0.1:0")
+            checks.that(files_of(node) == before, f"{node.folder} is unchanged")
+            refused(place.path("restored"), "restore", node.folder + ".backup")
+            checks.that(not os.path.exists(place.path("restored")), "nothing is restored")
+            whole(checks, node, "afterwards")
+        node = place.node("own")
+        command(node.folder, "space", "create", "s", program=program)
+        node.run("key", "protect", "--new-secret-file", secret, "--cost", "minimal")
+        refused(node.folder, "space", "create", "t")
+        node.run("key", "unprotect")
+        checks.equal(command(node.folder, "space", "create", "t", program=program).code, 0,
+                     "without a secret, the key file has version 1 again")
+        checks.equal(node.run("encrypt", "--cost", "minimal").code, 0, "its store converts")
+        refused(node.folder, "space", "list")
+        checks.equal(node.run("verify", "t").code, 0, "and is whole")
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@
 
 #include <uv.h>
 
-static meshsync_options case_options(struct api_world *world, const char *path)
+meshsync_options case_options(struct api_world *world, const char *path)
 {
     meshsync_options options = api_options(path);
     if (world->memory != NULL) {
@@ -24,7 +24,7 @@ static meshsync_options case_options(struct api_world *world, const char *path)
     return options;
 }
 
-static void case_pause(struct api_world *world, bool paused)
+void case_pause(struct api_world *world, bool paused)
 {
     if (world->source != NULL && world->source->pause != NULL) {
         world->source->pause(paused);
@@ -81,22 +81,6 @@ static meshsync_status case_open_new(struct api_world *world)
 static meshsync_status case_open_again(struct api_world *world)
 {
     return case_open_at(world, world->files[0]);
-}
-
-static meshsync_status case_shrink(struct api_world *world)
-{
-    return meshsync_shrink(world->files[0], NULL, &world->error);
-}
-
-static meshsync_status case_rotate(struct api_world *world)
-{
-    const meshsync_options options = case_options(world, world->files[0]);
-    uint32_t count = 0;
-    const meshsync_status status =
-        meshsync_key_discard(&options, MESHSYNC_ROTATE_ANYWAY, &count, &world->error);
-    return status == MESHSYNC_OK
-               ? meshsync_key_rotate(&options, MESHSYNC_ROTATE_ANYWAY, &world->error)
-               : status;
 }
 
 static meshsync_status case_start_stop(struct api_world *world)
@@ -202,18 +186,6 @@ static meshsync_status case_backup(struct api_world *world)
     return status;
 }
 
-static meshsync_status case_restore(struct api_world *world)
-{
-    case_forget(world, world->files[2]);
-    return meshsync_restore(world->files[1], world->files[2], &world->error);
-}
-
-static meshsync_status case_known_peers(struct api_world *world)
-{
-    uint32_t count = 0;
-    return meshsync_known_peers(world->folder, &count, &world->error);
-}
-
 static meshsync_status case_share(struct api_world *world)
 {
     meshsync_options options = case_options(world, world->files[0]);
@@ -229,43 +201,6 @@ static meshsync_status case_share(struct api_world *world)
         status = meshsync_node_owner(node, &info, &world->error);
     }
     assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
-    return status;
-}
-
-static void case_write(const char *path, const char *text)
-{
-    FILE *file = fopen(path, "w");
-    assert_non_null(file);
-    (void)fputs(text, file);
-    (void)fclose(file);
-}
-
-/* A store that a failed restore left away is there again for the next. What was set aside before
- * stays as it is, whatever fails. */
-static meshsync_status case_set_aside(struct api_world *world)
-{
-    char data[API_PATH_BYTES_MAX];
-    char before[API_PATH_BYTES_MAX];
-    char now[API_PATH_BYTES_MAX];
-    struct stat found;
-    api_join(data, world->files[2], "data.mdb");
-    api_join(before, world->files[2], "data.mdb.damaged-1");
-    api_join(now, world->files[2], "data.mdb.damaged-2");
-    case_pause(world, true);
-    if (access(world->files[2], F_OK) != 0) {
-        (void)mkdir(world->files[2], 0700);
-    }
-    if (access(data, F_OK) != 0) {
-        case_write(data, "damaged");
-    }
-    case_write(before, "old");
-    (void)unlink(now);
-    case_pause(world, false);
-    meshsync_status status = meshsync_set_aside(world->files[2], &world->error);
-    case_pause(world, true);
-    assert_int_equal(stat(before, &found), 0);
-    assert_int_equal(found.st_size, 3);
-    case_pause(world, false);
     return status;
 }
 

@@ -7,6 +7,13 @@
 
 /* api_cases_keys.c, and what it uses of api_cases.c */
 meshsync_status case_encryption(struct api_world *world);
+meshsync_status case_rotate(struct api_world *world);
+meshsync_status case_restore(struct api_world *world);
+meshsync_status case_known_peers(struct api_world *world);
+meshsync_status case_set_aside(struct api_world *world);
+meshsync_status case_shrink(struct api_world *world);
+meshsync_options case_options(struct api_world *world, const char *path);
+void case_pause(struct api_world *world, bool paused);
 void case_forget(struct api_world *world, const char *path);
 meshsync_status case_open_at(struct api_world *world, const char *path);
 

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The case of the public functions for secrets and encryption. */
+/* The cases of the public functions for the keys and the folder of a closed node. */
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include "fault/api_cases.h"
 #include "unit/api/vault_kit.h"
 
@@ -37,4 +42,69 @@ meshsync_status case_encryption(struct api_world *world)
     status = status == MESHSYNC_OK ? meshsync_key_inspect(folder, &info, error) : status;
     assert_true(status != MESHSYNC_OK || info.is_encrypted == 1);
     return status;
+}
+
+meshsync_status case_rotate(struct api_world *world)
+{
+    const meshsync_options options = case_options(world, world->files[0]);
+    uint32_t count = 0;
+    const meshsync_status status =
+        meshsync_key_discard(&options, MESHSYNC_ROTATE_ANYWAY, &count, &world->error);
+    return status == MESHSYNC_OK
+               ? meshsync_key_rotate(&options, MESHSYNC_ROTATE_ANYWAY, &world->error)
+               : status;
+}
+
+meshsync_status case_restore(struct api_world *world)
+{
+    case_forget(world, world->files[2]);
+    return meshsync_restore(world->files[1], world->files[2], &world->error);
+}
+
+meshsync_status case_known_peers(struct api_world *world)
+{
+    uint32_t count = 0;
+    return meshsync_known_peers(world->folder, &count, &world->error);
+}
+
+static void case_write(const char *path, const char *text)
+{
+    FILE *file = fopen(path, "w");
+    assert_non_null(file);
+    (void)fputs(text, file);
+    (void)fclose(file);
+}
+
+/* A store that a failed restore left away is there again for the next. What was set aside before
+ * stays as it is, whatever fails. */
+meshsync_status case_set_aside(struct api_world *world)
+{
+    char data[API_PATH_BYTES_MAX];
+    char before[API_PATH_BYTES_MAX];
+    char now[API_PATH_BYTES_MAX];
+    struct stat found;
+    api_join(data, world->files[2], "data.mdb");
+    api_join(before, world->files[2], "data.mdb.damaged-1");
+    api_join(now, world->files[2], "data.mdb.damaged-2");
+    case_pause(world, true);
+    if (access(world->files[2], F_OK) != 0) {
+        (void)mkdir(world->files[2], 0700);
+    }
+    if (access(data, F_OK) != 0) {
+        case_write(data, "damaged");
+    }
+    case_write(before, "old");
+    (void)unlink(now);
+    case_pause(world, false);
+    meshsync_status status = meshsync_set_aside(world->files[2], &world->error);
+    case_pause(world, true);
+    assert_int_equal(stat(before, &found), 0);
+    assert_int_equal(found.st_size, 3);
+    case_pause(world, false);
+    return status;
+}
+
+meshsync_status case_shrink(struct api_world *world)
+{
+    return meshsync_shrink(world->files[0], NULL, &world->error);
 }

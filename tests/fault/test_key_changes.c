@@ -114,7 +114,7 @@ static void try_full_disks(struct change *change, uint64_t stride)
         const meshsync_status status = run(change, &error);
         was_full = interpose_is_full();
         interpose_full_at("", 0);
-        /* If LMDB cannot overwrite its meta page, the outcome is unknown, which is E_IO. */
+        /* A store reports E_IO if it cannot overwrite space that it has reserved. */
         API_OK(was_full && (status == MESHSYNC_E_DISK_FULL || status == MESHSYNC_E_IO) ? MESHSYNC_OK
                                                                                        : status);
         assert_true(judge(change) || status != MESHSYNC_OK);
