@@ -9,7 +9,7 @@ import json
 import os
 import random
 
-from support import Place, Shapes, converged, digests, main, until
+from support import ENCRYPTED, Place, Shapes, converged, digests, main, until
 
 KEYS = 600
 ERASED = [f"k{i}" for i in range(0, KEYS, 15)]
@@ -61,7 +61,8 @@ def is_clean(checks, node, name):
     checks.equal(node.run("verify", "home").code, 0, f"{name} is sound")
     checks.equal(node.run("shrink").code, 0, f"{name} shrinks")
     checks.equal(on_disk(node.folder, b"SECRET"), [], f"no file of {name} has an erased value")
-    checks.that(on_disk(node.folder, b"public-k1-0-"), f"{name} has the others of the first import")
+    checks.equal(bool(on_disk(node.folder, b"public-k1-0-")), not ENCRYPTED,
+                 f"{name} has the others of the first import")
     checks.equal(at_tag(node), KEYS - len(ERASED), f"{name} shows the rest at the tag")
 
 

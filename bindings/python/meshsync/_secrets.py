@@ -143,7 +143,9 @@ class Location:
     """
 
     def __init__(self, folder: str, file: str | None, key: object = None) -> None:
-        self.folder, self.file, self.key = folder, file, key
+        # The name of a descriptor means something else in another process.
+        private = file is not None and file.startswith(("/dev/fd/", "/dev/stdin", "/proc/"))
+        self.folder, self.file, self.key = folder, None if private else file, key
         if key is not None:
             from multiprocessing.reduction import ForkingPickler
             ForkingPickler.register(Location, _send)

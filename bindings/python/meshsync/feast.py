@@ -174,7 +174,8 @@ class MeshOnlineStore(OnlineStore):
         folder = os.path.join(config.repo_path or "", os.path.expanduser(store.node))
         file = store.secret_file and os.path.join(config.repo_path or "",
                                                   os.path.expanduser(store.secret_file))
-        self._node = _open.open(folder, read_only=store.read_only, encrypt=store.encrypt,
+        options: dict[str, Any] = {"encrypt": True} if store.encrypt else {}
+        self._node = _open.open(folder, read_only=store.read_only, **options,
                                 secret_file=file, secret_command=store.secret_command,
                                 client=False if store.read_only else "auto",
                                 network=DEFAULT if store.network is None else store.network)

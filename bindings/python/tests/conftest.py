@@ -28,21 +28,31 @@ def pytest_sessionfinish(session):
         session.exitstatus = 1
 
 
-@pytest.fixture(scope="session", autouse=True)
-def encrypted(tmp_path_factory):
-    """With MESHSYNC_ENCRYPTED=1, every node that this process creates is encrypted."""
-    if not os.environ.get("MESHSYNC_ENCRYPTED"):
-        return
-    directory = tmp_path_factory.mktemp("credentials")
-    (directory / "meshsync.secret").write_bytes(os.urandom(32))
-    os.environ["CREDENTIALS_DIRECTORY"] = str(directory)
+# These choose the protection themselves, edit the store's bytes, or rely on a plain node's defaults
+# in another process.
+PLAIN_ONLY = ("encrypt", "protect", "rotat", "at_rest", "reports_a_damaged_value",
+              "beside_meshnode_run", "a_client_process_fetches")
+
+
+@pytest.fixture(autouse=bool(os.environ.get("MESHSYNC_ENCRYPTED")))
+def encrypt_new_nodes(request, tmp_path_factory):
+    """With MESHSYNC_ENCRYPTED=1, the nodes that this process creates are encrypted."""
     new_node = ms._open._new_node
 
     def new_encrypted(source, options, read_only):
         exists = os.path.exists(os.path.join(source.folder, "identity.key"))
         return new_node(source, options if exists else {**options, "encrypt": "1", "cost": "2"},
                         read_only)
-    ms._open._new_node = new_encrypted
+
+    with pytest.MonkeyPatch.context() as patch:
+        if not any(part in request.node.nodeid for part in PLAIN_ONLY):
+            directory = tmp_path_factory.getbasetemp()
+            (directory / "meshsync.secret").write_text("ab" * 32)
+            patch.setenv("CREDENTIALS_DIRECTORY", str(directory))
+            patch.setattr(ms._open, "_new_node", new_encrypted)
+            for module in (ms._checkout, ms._freeze):  # The tests use the default folders.
+                patch.setattr(module, "check_destination", lambda *_: None)
+        yield
 
 
 @pytest.fixture

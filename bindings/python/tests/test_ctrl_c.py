@@ -142,7 +142,7 @@ def test_backup_restore_and_shrink(table, press, tmp_path):
     assert not (tmp_path / "copy").exists()
     ms.restore(tmp_path / "backup", tmp_path / "copy")
     files = {entry.name: entry.inode() for entry in os.scandir(node.path)}
-    press(_core, "shrink")
+    press(_core, "maintain")
     with pytest.raises(KeyboardInterrupt):
         ms.shrink(node.path)
     assert os.stat(f"{node.path}/data.mdb").st_ino == files["data.mdb"]

@@ -490,7 +490,10 @@ int cmd_run(struct cli_context *ctx, int argc, char **argv)
         }
         log_set_json(ctx->json);
         log_set_level(settings->log_level);
-        code = unlock_prepare_run(ctx);
+        meshsync_options checked; /* Report a mistyped option before asking for the secret. */
+        meshsync_options_init(&checked, sizeof checked);
+        code = node_options_read(ctx, &checked);
+        code = code == CLI_EXIT_DONE ? unlock_prepare_run(ctx) : code;
         run_block_signals(&signals, path != NULL);
         code = code == CLI_EXIT_DONE ? run_node(ctx, settings, &flags, &signals) : code;
         ctx->args = flags;
