@@ -3,7 +3,7 @@
 
 LIB_DIRS := base clock wire secure store log leaf access state undo verify replica peer \
     presence sync mesh couple system net node api table content content_store transfer files \
-    folder relay
+    folder relay courier
 LIB_SOURCES := $(sort $(wildcard $(addprefix lib/,$(addsuffix /*.c,$(LIB_DIRS)))))
 SIM_SOURCES := $(sort $(wildcard lib/sim/*.c))
 # The file reader is part of both meshnode and the Python extension.
@@ -192,6 +192,8 @@ $(BENCHES): $(O)/bench/%: $(O)/obj/bench/%.o $(O)/bench/libsupport.a $(SIM_STATI
 # The folder tests replace the calls that their shim lists in WRAP() lines.
 $(O)/tests/unit/folder/test_folder%: TEST_WRAPS = \
     $(shell sed -n 's/^WRAP.[a-z]*, \([a-z_]*\),.*/-Wl,--wrap=\1/p' tests/unit/folder/folder_shim.c)
+$(O)/tests/sim/test_relays: TEST_WRAPS = \
+    $(shell sed -n 's/^WRAP.\([a-z_]*\),.*/-Wl,--wrap=msy_mailbox_\1/p' tests/sim/fake_mailbox.c)
 $(O)/tests/unit/content_store/test_content_store: TEST_WRAPS = \
     -Wl,--wrap=msy_cs_file_read,--wrap=msy_cs_disk_sync
 $(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(SIM_STATIC) $(STATIC)

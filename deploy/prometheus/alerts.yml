@@ -19,6 +19,7 @@ groups:
         expr: |
           meshsync_space_peers == 0
           and (meshsync_space_devices > 1 or meshsync_space_admitted == 0)
+          unless meshsync_space_relay_up == 1
         for: 5m
         labels:
           severity: critical
@@ -26,12 +27,23 @@ groups:
           summary: "{{ $labels.instance }} syncs {{ $labels.space }} with no other node"
           runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/isolated.md
 
+      - alert: RelayFailed
+        expr: |
+          meshsync_space_relay_up == 0 or increase(meshsync_space_relay_faults_total[15m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The relay of {{ $labels.space }} is failing for {{ $labels.instance }}"
+          runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/relay-failed.md
+
       # Only scraped nodes are compared, so a sleeping laptop is no partition. Isolated covers the
       # nodes without peers.
       - alert: Partitioned
         expr: |
           count by (space_id) (count_values by (space_id) ("side",
-            meshsync_space_partition and ignoring (space_id) meshsync_space_peers > 0)) > 1
+            meshsync_space_partition and ignoring (space_id) meshsync_space_peers > 0
+            unless ignoring (space_id) meshsync_space_relay_up == 1)) > 1
         for: 5m
         labels:
           severity: critical

@@ -29,6 +29,23 @@ tests:
         exp_samples: [{labels: '{alertname="Isolated"}', value: 1}]
       - {eval_time: 10m, expr: *firing}
 
+  - name: a node without peers is healthy until its relay fails
+    interval: 1m
+    input_series:
+      - series: 'meshsync_space_peers{space="s"}'
+        values: 0x19
+      - series: 'meshsync_space_devices{space="s"}'
+        values: 3x19
+      - series: 'meshsync_space_relay_up{space="s"}'
+        values: 1x9 0x9
+    promql_expr_test:
+      - {eval_time: 9m, expr: *firing}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="Isolated"}', value: 1}
+          - {labels: '{alertname="RelayFailed"}', value: 1}
+
   - name: a new node reaches no member
     interval: 1m
     input_series:

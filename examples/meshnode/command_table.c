@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "commands.h"
+#include "commands/space_relay.h"
 
 #define WRITE_OPTIONS                                                                              \
     CLI_OPT_ACK, CLI_OPT_TIMEOUT, CLI_OPT_WHY, CLI_OPT_JOB, CLI_OPT_RUN, CLI_OPT_INPUT
@@ -289,6 +290,13 @@ static const struct cli_command commands[] = {
     {"sync", "", "Sync a metered or stopped node once", sync_details,
      CLI_OPTIONS(CLI_OPT_BUDGET, CLI_OPT_TIMEOUT, CLI_OPT_PEER), CLI_WRITES | CLI_LONG_RUNNING, 0,
      0, cmd_sync},
+    {"relay add", "SPACE TICKET", "Sync a space through a mailbox on an untrusted relay",
+     "TICKET is the output of 'relay create'; '-' reads it from standard input.\n",
+     CLI_OPTIONS(CLI_OPT_LABEL), CLI_WRITES | CLI_STDIN, 2, 2, cmd_relay_add},
+    {"relay remove", "SPACE", "Stop using a space's relay, on all nodes", NULL, 0, CLI_WRITES, 1, 1,
+     cmd_relay_remove},
+    {"relay status", "SPACE", "Show what a space's relay has stored and still lacks", NULL, 0,
+     CLI_PRINTS, 1, 1, cmd_relay_status},
     {"peer add", "ADDR:PORT", "Add a peer for the running node to connect to", NULL, 0, CLI_RUNNING,
      1, 1, cmd_peer_add},
     {"peer remove", "ADDR:PORT", "Disconnect from a peer and stop dialing it", NULL, 0, CLI_RUNNING,
@@ -401,8 +409,8 @@ static const struct cli_command commands[] = {
      CLI_OPTIONS(CLI_OPT_FIELD, CLI_OPT_WHY), CLI_WRITES | CLI_LONG_RUNNING | CLI_ANY_ARGS, 1, 1,
      cmd_erase},
     {"wait", "SPACE...", "Wait until a version has reached this node or K peers", NULL,
-     CLI_OPTIONS(CLI_OPT_VERSION, CLI_OPT_PEERS, CLI_OPT_AGREED, CLI_OPT_CONTENT, CLI_OPT_VERBOSE,
-                 CLI_OPT_TIMEOUT),
+     CLI_OPTIONS(CLI_OPT_VERSION, CLI_OPT_PEERS, CLI_OPT_AGREED, CLI_OPT_RELAY, CLI_OPT_CONTENT,
+                 CLI_OPT_VERBOSE, CLI_OPT_TIMEOUT),
      CLI_LONG_RUNNING | CLI_ANY_ARGS, 1, 1, cmd_wait},
     {"digest", "SPACE", "Print a digest for comparing the data of two nodes", NULL, 0, CLI_PRINTS,
      1, 1, cmd_digest},

@@ -157,4 +157,9 @@ int cmd_run(struct cli_context *ctx, int argc, char **argv);
 int cmd_ui(struct cli_context *ctx, int argc, char **argv);
 int cmd_demo(struct cli_context *ctx, int argc, char **argv);
 
+/* Extracts a ticket from pasted text in one of two ways. If `index` is 0, takes the first word,
+ * without any quotes. If `index` is 1, joins all words, because a mail program may have wrapped the
+ * ticket. Returns a string that the caller frees, or NULL if out of memory. */
+char *space_ticket_form(const char *text, int index);
+
 #endif

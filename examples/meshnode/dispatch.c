@@ -10,6 +10,7 @@
 
 #include "audit/audit.h"
 #include "commands.h"
+#include "commands/space_relay.h"
 #include "daemon/control.h"
 #include "home_paths.h"
 #include "init_rollback.h"
@@ -89,7 +90,7 @@ static bool dispatch_reads(const struct cli_context *ctx)
         return !cli_given(&ctx->args, CLI_OPT_CONTENT) || !dispatch_has_file(ctx, "folders");
     }
     if (ctx->command->handler == cmd_wait) { /* Only the owner finds out which files are missing. */
-        return !cli_given(&ctx->args, CLI_OPT_CONTENT);
+        return !cli_given(&ctx->args, CLI_OPT_CONTENT) && !cli_given(&ctx->args, CLI_OPT_RELAY);
     }
     return (ctx->command->flags & CLI_WRITES) == 0 ||
            (ctx->command->handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||
@@ -102,8 +103,8 @@ static bool dispatch_asks_owner(const struct cli_context *ctx)
 {
     const cli_handler handler = ctx->command->handler;
     return (ctx->command->flags & CLI_RUNNING) != 0 || handler == cmd_status || handler == cmd_id ||
-           handler == cmd_wait || handler == cmd_content_info || handler == cmd_doctor ||
-           handler == cmd_survey;
+           handler == cmd_wait || handler == cmd_relay_status || handler == cmd_content_info ||
+           handler == cmd_doctor || handler == cmd_survey;
 }
 
 /* Opens the node as a client. Returns E_NOT_FOUND if no program shares the folder. */

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "commands/space_relay.h"
 #include "home_paths.h"
 #include "streams.h"
 
@@ -172,8 +173,8 @@ static const char *files_text_input(const struct cli_context *ctx)
     if (handler == cmd_import) {
         return ctx->args.argv[2];
     }
-    if (handler == cmd_space_join) {
-        return strcmp(ctx->args.argv[0], "-") == 0 ? "-" : NULL;
+    if (handler == cmd_space_join || handler == cmd_relay_add) {
+        return strcmp(ctx->args.argv[ctx->args.argc - 1], "-") == 0 ? "-" : NULL;
     }
     return cli_text(&ctx->args, CLI_OPT_FILE);
 }

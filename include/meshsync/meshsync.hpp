@@ -292,6 +292,20 @@ class space
             return meshsync_space_wait_synced(raw_, detail::count(timeout), error);
         });
     }
+    /** Syncs the space through a mailbox; see meshsync_space_relay_add(). */
+    result<void> add_relay(const std::string &ticket, const char *label = nullptr)
+    {
+        return detail::done([&](auto *error) {
+            return meshsync_space_relay_add(raw_, ticket.c_str(), label, error);
+        });
+    }
+    /** Waits until the space's relay has stored everything that this node has. */
+    result<void> wait_relay(milliseconds timeout) const
+    {
+        return detail::done([&](auto *error) {
+            return meshsync_space_relay_wait(raw_, detail::count(timeout), error);
+        });
+    }
     /** Creates a ticket with which other devices can join. Keep it secret. */
     result<std::string> invite(std::uint64_t expires_ms = 0)
     {

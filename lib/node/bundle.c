@@ -292,6 +292,31 @@ static meshsync_status bundle_expand(struct msy_bundle *bundle, struct msy_store
     return status;
 }
 
+/* Writes the planned changes, or those that follow `after` if it is not NULL. */
+static meshsync_status bundle_put_changes(struct msy_bundle *bundle, struct msy_stream *stream,
+                                          struct msy_store_txn *txn, const struct msy_vector *after)
+{
+    meshsync_status status = MESHSYNC_OK;
+    if (after != NULL) { /* Only the changes after the images remain. */
+        msy_stream_fini(stream);
+        stream->gaps = MSY_GAPS_SKIP;
+        struct msy_vector now; /* Unlike bundle->vector, it has only the tips. */
+        msy_vector_init(&now, bundle->alloc);
+        status = msy_history_vector(txn, stream->space, &now);
+        if (status == MESHSYNC_OK) {
+            status = msy_stream_plan(stream, txn, stream->space, after, now.tips, now.count);
+        }
+        msy_vector_fini(&now);
+        status = status == MESHSYNC_OK ? status : bundle_unreadable(bundle, status);
+    }
+    const uint32_t mark = msy_store_mark(txn);
+    while (status == MESHSYNC_OK && stream->count > 0) {
+        msy_store_release(txn, mark);
+        status = bundle_emit(bundle, bundle_put_message(bundle, stream, txn));
+    }
+    return status;
+}
+
 /* Writes the vector, and everything that a receiver with the vector `theirs` lacks. If `theirs` is
  * NULL, writes only the vector. */
 static meshsync_status bundle_put_all(struct msy_bundle *bundle, struct msy_stream *stream,
@@ -323,23 +348,40 @@ static meshsync_status bundle_put_all(struct msy_bundle *bundle, struct msy_stre
     if (status == MESHSYNC_OK && theirs != NULL) {
         status = bundle_put_snapshots(bundle, pins, theirs, complete ? NULL : after);
     }
-    if (status == MESHSYNC_OK && !complete) { /* Only the changes after the images remain. */
-        msy_stream_fini(stream);
-        stream->gaps = MSY_GAPS_SKIP;
-        struct msy_vector now; /* Unlike bundle->vector, it has only the tips. */
-        msy_vector_init(&now, bundle->alloc);
-        status = msy_history_vector(txn, pins.space, &now);
-        if (status == MESHSYNC_OK) {
-            status = msy_stream_plan(stream, txn, pins.space, after, now.tips, now.count);
-        }
-        msy_vector_fini(&now);
-        status = status == MESHSYNC_OK ? status : bundle_unreadable(bundle, status);
+    return status == MESHSYNC_OK ? bundle_put_changes(bundle, stream, txn, complete ? NULL : after)
+                                 : status;
+}
+
+meshsync_status msy_bundle_put_excerpt(struct msy_bundle *bundle,
+                                       const struct msy_bundle_excerpt *excerpt)
+{
+    const struct msy_pins pins = {.txn = excerpt->txn, .space = excerpt->space};
+    struct msy_bundle base;
+    struct msy_stream stream;
+    struct msy_vector after;
+    bool complete = true;
+    msy_bundle_init(&base, bundle->alloc, bundle->error);
+    msy_stream_init(&stream, bundle->alloc);
+    msy_vector_init(&after, bundle->alloc);
+    stream.space = pins.space;
+    meshsync_status status = msy_buf_append(&base.wanted, excerpt->tags.data, excerpt->tags.len);
+    status = status == MESHSYNC_OK ? msy_vector_copy(&base.vector, excerpt->base) : status;
+    status = status == MESHSYNC_OK ? msy_vector_copy(&after, excerpt->base) : status;
+    status = status == MESHSYNC_OK ? msy_vector_copy(&bundle->vector, excerpt->tips) : status;
+    if (status == MESHSYNC_OK) {
+        status = bundle_plan(bundle, &stream, pins.txn, excerpt->base, &complete);
     }
-    const uint32_t mark = msy_store_mark(txn);
-    while (status == MESHSYNC_OK && stream->count > 0) {
-        msy_store_release(txn, mark);
-        status = bundle_emit(bundle, bundle_put_message(bundle, stream, txn));
+    if (status == MESHSYNC_OK && (excerpt->certificates || !complete)) {
+        status = bundle_put_snapshots(bundle, pins, excerpt->base, complete ? NULL : &after);
     }
+    if (status == MESHSYNC_OK) {
+        status = bundle_put_changes(bundle, &stream, pins.txn, complete ? NULL : &after);
+    }
+    status =
+        status == MESHSYNC_OK ? msy_bundle_put_tags(bundle, pins.txn, pins.space, &base) : status;
+    msy_vector_fini(&after);
+    msy_stream_fini(&stream);
+    msy_bundle_fini(&base);
     return status;
 }
 

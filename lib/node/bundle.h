@@ -19,6 +19,7 @@ struct msy_bundle_job {
     enum msy_bundle_content content;
     const char *adopt_as; /* Unless NULL, create the bundle's space under this name. */
     bool trusted;
+    bool skips_redacted;    /* Unless trusted, leave out redacted changes instead of failing. */
     bool has_files;         /* This node has a content store for the space. */
     bool has_tail;          /* Contents follow the checksum. */
     meshsync_bytes missing; /* Encoded MISSING messages. */
@@ -36,5 +37,23 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
 meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
                                  const struct msy_bundle_job *job, meshsync_bundle_info *info,
                                  meshsync_error *error);
+
+/* An excerpt is the messages of a bundle without its header and vector. */
+struct msy_bundle_excerpt {
+    struct msy_store_txn *txn;
+    uint32_t space;
+    const struct msy_vector *base, *tips; /* It has the changes after one, up to the other. */
+    meshsync_bytes tags; /* Tags to add, each as its id and an enum msy_page_base. */
+    bool certificates;   /* Add those of the signed snapshots even if no image is needed. */
+};
+meshsync_status msy_bundle_put_excerpt(struct msy_bundle *bundle,
+                                       const struct msy_bundle_excerpt *excerpt);
+/* Checks and applies an excerpt. Its last changes may stay in *batch, which starts as NULL, so that
+ * many excerpts share a commit. The caller must end with msy_bundle_submit(). */
+meshsync_status msy_bundle_apply_excerpt(struct msy_bundle *bundle, const meshsync_space *space,
+                                         bool trusted, struct msy_work **batch);
+/* Submits the changes in *work, if any, to the writer thread, and counts them in bundle->info. */
+meshsync_status msy_bundle_submit(struct msy_bundle *bundle, const meshsync_space *space,
+                                  struct msy_work **work);
 
 #endif

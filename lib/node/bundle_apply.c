@@ -98,10 +98,8 @@ static meshsync_status bundle_seek_origin(struct msy_bundle *bundle)
     return MESHSYNC_OK;
 }
 
-/* Submits the changes collected in *work to the writer thread, and updates the counts in
- * bundle->info. */
-static meshsync_status bundle_submit(struct msy_bundle *bundle, const meshsync_space *space,
-                                     struct msy_work **work)
+meshsync_status msy_bundle_submit(struct msy_bundle *bundle, const meshsync_space *space,
+                                  struct msy_work **work)
 {
     struct msy_answer answer;
     if (*work == NULL) {
@@ -125,6 +123,17 @@ static meshsync_status bundle_submit(struct msy_bundle *bundle, const meshsync_s
                                  : msy_fail(bundle->error, status, "%s", answer.error.message);
 }
 
+/* A malformed change counts as whole. The replica rejects it later. */
+static enum msy_change_form bundle_form(meshsync_bytes change)
+{
+    struct msy_change_header header;
+    meshsync_bytes header_bytes, body;
+    const uint8_t *signature = NULL;
+    return msy_change_parse_header(change, &header, &header_bytes, &signature, &body) == MESHSYNC_OK
+               ? msy_change_form_of(body)
+               : MSY_FORM_FULL;
+}
+
 /*
  * Checks and counts the changes of one message.
  *
@@ -136,19 +145,11 @@ static meshsync_status bundle_submit(struct msy_bundle *bundle, const meshsync_s
  */
 static meshsync_status bundle_precheck(struct msy_bundle *bundle, meshsync_bytes list)
 {
-    struct msy_change_header header;
     struct msy_cursor cursor;
     meshsync_bytes change;
-    meshsync_bytes header_bytes;
-    meshsync_bytes body;
-    const uint8_t *signature = NULL;
     msy_cursor_init(&cursor, list);
     while (msy_changes_next(&cursor, &change)) {
-        const enum msy_change_form form = msy_change_parse_header(change, &header, &header_bytes,
-                                                                  &signature, &body) == MESHSYNC_OK
-                                              ? msy_change_form_of(body)
-                                              : MSY_FORM_FULL; /* If the change is malformed, the
-                                                                  replica rejects it later. */
+        const enum msy_change_form form = bundle_form(change);
         bundle->info.changes += 1;
         bundle->info.redacted += form == MSY_FORM_REDACTED ? 1 : 0;
         if (bundle_find_origin(bundle, change) != MESHSYNC_OK) {
@@ -157,13 +158,32 @@ static meshsync_status bundle_precheck(struct msy_bundle *bundle, meshsync_bytes
         if (form == MSY_FORM_PARTIAL) {
             return msy_bundle_malformed(bundle);
         }
-        if (form == MSY_FORM_REDACTED && !bundle->job->trusted) {
+        if (form == MSY_FORM_REDACTED && !bundle->job->trusted && !bundle->job->skips_redacted) {
             return msy_fail(bundle->error, MESHSYNC_E_REFUSED,
                             "values in the bundle are marked as erased, which cannot be verified: "
                             "if nobody can have altered the file, apply it as trusted (--trust)");
         }
     }
     return MESHSYNC_OK;
+}
+
+static meshsync_status bundle_append(const struct msy_bundle *bundle, meshsync_bytes list,
+                                     struct msy_buf *out)
+{
+    struct msy_cursor cursor;
+    meshsync_bytes change;
+    if (bundle->job->trusted || bundle->info.redacted == 0) {
+        return msy_buf_append(out, list.data, list.len);
+    }
+    const size_t start = msy_buf_begin(out);
+    msy_cursor_init(&cursor, list);
+    while (msy_changes_next(&cursor, &change)) {
+        if (bundle_form(change) != MSY_FORM_REDACTED) {
+            (void)msy_buf_append_be32(out, (uint32_t)change.len);
+            (void)msy_buf_append(out, change.data, change.len);
+        }
+    }
+    return msy_buf_end(out, start);
 }
 
 static meshsync_status bundle_gather(struct msy_bundle *bundle, const meshsync_space *space,
@@ -181,26 +201,27 @@ static meshsync_status bundle_gather(struct msy_bundle *bundle, const meshsync_s
     if (*work == NULL) {
         *work = msy_work_new(space->node);
     }
-    if (*work == NULL || msy_buf_append(&(*work)->bytes, list.data, list.len) != MESHSYNC_OK) {
+    if (*work == NULL || bundle_append(bundle, list, &(*work)->bytes) != MESHSYNC_OK) {
         return msy_fail(bundle->error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    return (*work)->bytes.len < MSY_BUNDLE_BATCH_BYTES_GOOD ? MESHSYNC_OK
-                                                            : bundle_submit(bundle, space, work);
+    return (*work)->bytes.len < MSY_BUNDLE_BATCH_BYTES_GOOD
+               ? MESHSYNC_OK
+               : msy_bundle_submit(bundle, space, work);
 }
 
-/* Applies all changes and tags to the space. If space is NULL, only checks and counts them. */
-static meshsync_status bundle_read_all(struct msy_bundle *bundle, const meshsync_space *space)
+/* Like bundle_read_all(), but leaves the last changes in *work. */
+static meshsync_status bundle_read_into(struct msy_bundle *bundle, const meshsync_space *space,
+                                        struct msy_work **work)
 {
-    struct msy_work *work = NULL;
     uint8_t type = 0;
     meshsync_bytes content = {NULL, 0};
     bundle->at = BUNDLE_HEADER_BYTES;
     meshsync_status status = msy_bundle_next(bundle, &type, &content);
     while (status == MESHSYNC_OK) {
         if (type == MSY_MESSAGE_CHANGES) {
-            status = bundle_gather(bundle, space, &work, content);
+            status = bundle_gather(bundle, space, work, content);
         } else if (type == MSY_MESSAGE_TAG) { /* A tag's pages need the changes before them. */
-            status = space != NULL ? bundle_submit(bundle, space, &work) : MESHSYNC_OK;
+            status = space != NULL ? msy_bundle_submit(bundle, space, work) : MESHSYNC_OK;
             status = status == MESHSYNC_OK ? msy_bundle_apply_tag(bundle, space, content) : status;
         } else if (type != MSY_MESSAGE_VECTOR && type != MSY_MESSAGE_IMAGE &&
                    type < MSY_MESSAGE_TYPE_OPTIONAL) {
@@ -210,9 +231,16 @@ static meshsync_status bundle_read_all(struct msy_bundle *bundle, const meshsync
             status = msy_bundle_next(bundle, &type, &content);
         }
     }
-    if (status == MESHSYNC_E_END) {
-        status = space != NULL ? bundle_submit(bundle, space, &work) : MESHSYNC_OK;
-    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Applies all changes and tags to the space. If space is NULL, only checks and counts them. */
+static meshsync_status bundle_read_all(struct msy_bundle *bundle, const meshsync_space *space)
+{
+    struct msy_work *work = NULL;
+    meshsync_status status = bundle_read_into(bundle, space, &work);
+    status =
+        status == MESHSYNC_OK && space != NULL ? msy_bundle_submit(bundle, space, &work) : status;
     if (work != NULL) {
         work->release(work);
     }
@@ -323,6 +351,7 @@ static meshsync_status bundle_on_snapshot(struct msy_bundle *bundle, const meshs
         return msy_bundle_malformed(bundle);
     }
     at->position.len = 0;
+    bundle->has_snapshots = true;
     msy_buf_reset(&at->certificate);
     if (msy_buf_append(&at->certificate, message.certificate.data, message.certificate.len) !=
         MESHSYNC_OK) {
@@ -376,6 +405,22 @@ static meshsync_status bundle_apply_all(struct msy_bundle *bundle, const meshsyn
     status = status == MESHSYNC_OK ? bundle_read_all(bundle, space) : status;
     return status == MESHSYNC_OK ? bundle_read_snapshots(bundle, space, BUNDLE_ADOPT, &waits)
                                  : status;
+}
+
+meshsync_status msy_bundle_apply_excerpt(struct msy_bundle *bundle, const meshsync_space *space,
+                                         bool trusted, struct msy_work **batch)
+{
+    static const struct msy_bundle_job jobs[] = {{.skips_redacted = true}, {.trusted = true}};
+    bool waits = false;
+    bundle->job = &jobs[trusted ? 1 : 0];
+    bundle->has_snapshots = false;
+    meshsync_status status = bundle_read_snapshots(bundle, space, BUNDLE_CHECK, &waits);
+    status = status == MESHSYNC_OK ? bundle_read_all(bundle, NULL) : status;
+    if (status != MESHSYNC_OK || !bundle->has_snapshots) {
+        return status == MESHSYNC_OK ? bundle_read_into(bundle, space, batch) : status;
+    }
+    status = msy_bundle_submit(bundle, space, batch);
+    return status == MESHSYNC_OK ? bundle_apply_all(bundle, space) : status;
 }
 
 meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,

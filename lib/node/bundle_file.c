@@ -75,6 +75,12 @@ meshsync_status msy_bundle_malformed(const struct msy_bundle *bundle)
                     (unsigned long long)bundle->at);
 }
 
+static meshsync_status bundle_read(struct msy_bundle *bundle, uint8_t *out, size_t len)
+{
+    return bundle->read != NULL ? bundle->read(bundle, out, len)
+                                : msy_file_read(&bundle->file, out, len, bundle->at, bundle->error);
+}
+
 meshsync_status msy_bundle_next(struct msy_bundle *bundle, uint8_t *type, meshsync_bytes *content)
 {
     uint8_t head[MSY_MESSAGE_HEAD_BYTES];
@@ -85,8 +91,7 @@ meshsync_status msy_bundle_next(struct msy_bundle *bundle, uint8_t *type, meshsy
     if (bundle->end - bundle->at < sizeof head) {
         return msy_bundle_malformed(bundle);
     }
-    meshsync_status status =
-        msy_file_read(&bundle->file, head, sizeof head, bundle->at, bundle->error);
+    meshsync_status status = bundle_read(bundle, head, sizeof head);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -100,7 +105,7 @@ meshsync_status msy_bundle_next(struct msy_bundle *bundle, uint8_t *type, meshsy
     if (status != MESHSYNC_OK) {
         return msy_fail(bundle->error, status, "out of memory");
     }
-    status = msy_file_read(&bundle->file, bundle->buf.data, len, bundle->at, bundle->error);
+    status = bundle_read(bundle, bundle->buf.data, len);
     bundle->buf.len = len;
     bundle->at += len;
     *content = msy_buf_bytes(&bundle->buf);
@@ -109,8 +114,10 @@ meshsync_status msy_bundle_next(struct msy_bundle *bundle, uint8_t *type, meshsy
 
 meshsync_status msy_bundle_flush(struct msy_bundle *bundle)
 {
-    meshsync_status status =
-        msy_file_write(&bundle->file, bundle->buf.data, bundle->buf.len, bundle->at, bundle->error);
+    meshsync_status status = bundle->write != NULL
+                                 ? bundle->write(bundle, msy_buf_bytes(&bundle->buf))
+                                 : msy_file_write(&bundle->file, bundle->buf.data, bundle->buf.len,
+                                                  bundle->at, bundle->error);
     bundle->at += bundle->buf.len;
     msy_buf_reset(&bundle->buf);
     return status;

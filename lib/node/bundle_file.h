@@ -11,7 +11,7 @@
 enum {
     BUNDLE_VERSION = 1,
     BUNDLE_VERSION_IMAGES = 2, /* Written only if the bundle has an image. */
-    BUNDLE_VERSION_TAIL = 4,   /* Contents follow the checksum. Version 3 is reserved. */
+    BUNDLE_VERSION_TAIL = 4,   /* Contents follow the checksum. Version 3 is an envelope. */
     BUNDLE_MESSAGE_MISSING = 144,
     BUNDLE_HEADER_BYTES = 128,
     BUNDLE_MAGIC_BYTES = 16,
@@ -47,6 +47,11 @@ struct msy_bundle {
     const struct msy_bundle_job *job; /* NULL for a base. */
     struct msy_ticket *origin; /* When adopting, receives what the genesis record says. Owned. */
     meshsync_error *error;
+    /* If set, these replace the file. `read` reads at the offset `at`. */
+    meshsync_status (*write)(struct msy_bundle *bundle, meshsync_bytes bytes);
+    meshsync_status (*read)(struct msy_bundle *bundle, uint8_t *out, size_t len);
+    void *user;
+    bool has_snapshots; /* Set when a SNAPSHOT message is read. */
 };
 
 void msy_bundle_init(struct msy_bundle *bundle, struct msy_alloc *alloc, meshsync_error *error);

@@ -3,6 +3,7 @@
  * transactions, merge functions and notifications. */
 #include "node/common.h"
 
+#include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 
 #include <fcntl.h>
@@ -223,6 +224,7 @@ bool msy_node_publish(meshsync_node *node, const struct msy_replica_effects *eff
     if (committed || spaces) {
         msy_files_hooks.committed(node);
     }
+    msy_courier_hooks.changed(node, effects);
     return committed || spaces;
 }
 

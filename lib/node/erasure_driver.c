@@ -83,10 +83,8 @@ static meshsync_status erasure_commit(meshsync_space *space, const meshsync_eras
     return msy_token_make(&answer.tip, 1, version);
 }
 
-/* Submits erasure steps to the writer thread, one at a time, until the writer has no more work that
- * it can do now. */
-static meshsync_status erasure_steps(meshsync_space *space, struct msy_answer *answer,
-                                     meshsync_error *error)
+meshsync_status msy_erasure_steps(meshsync_space *space, struct msy_answer *answer,
+                                  meshsync_error *error)
 {
     struct msy_throttle steps;
     const struct msy_replica_event event = {
@@ -139,7 +137,7 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
     msy_cursor_init(&cursor, keys);
     /* Finish earlier erasures first. Ignore a failure, because a failed earlier erasure must not
      * prevent the new keys from being deleted. */
-    meshsync_status status = erasure_steps(space, &answer, error);
+    meshsync_status status = msy_erasure_steps(space, &answer, error);
     /* This also indexes the references to files while they can still be read. */
     status = status == MESHSYNC_E_CANCELLED ? status : msy_files_hooks.erase(space, error);
     status = status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_OK;
@@ -151,7 +149,7 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
         }
     }
     for (bool again = true; again && status == MESHSYNC_OK;) {
-        status = erasure_steps(space, &answer, error);
+        status = msy_erasure_steps(space, &answer, error);
         again = status == MESHSYNC_OK && answer.received.pending != 0 &&
                 msy_compact_wait(space->node, &waited_ms);
     }

@@ -12,6 +12,10 @@
  * the space keeps all history. */
 meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, int32_t *type,
                                  meshsync_error *error);
+/* Submits erasure steps to the writer thread, one at a time, until the writer has no more work that
+ * it can do now. */
+meshsync_status msy_erasure_steps(meshsync_space *space, struct msy_answer *answer,
+                                  meshsync_error *error);
 /* Erases the given keys and waits for the result. `keys` holds the encoded form of erasure->paths.
  * Each path is preceded by its length as a 16-bit big-endian number. */
 meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *erasure,

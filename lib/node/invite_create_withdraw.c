@@ -4,6 +4,7 @@
 
 #include "base/path_encoding.h"
 #include "node/control_write.h"
+#include "node/courier_hooks.h"
 #include "node/key_rotation.h"
 #include "node/node_status.h"
 #include "state/state.h"
@@ -184,6 +185,7 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
         invites_ticket(node, &facts.row, spec.expires_ms, &ticket);
         msy_sign_public(id, ticket.invite_seed);
         status = invites_addresses(node, &ticket, error);
+        status = status == MESHSYNC_OK ? msy_courier_hooks.invite(space, &ticket, error) : status;
         if (status == MESHSYNC_OK) {
             status = invites_record(space, id, facts.row.version, &spec, NULL, error);
         }

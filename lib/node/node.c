@@ -10,6 +10,7 @@
 
 #include "base/callback_wrappers.h"
 #include "base/close_on_fork.h"
+#include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/folder_check.h"
 #include "node/keyed_store.h"
@@ -223,6 +224,7 @@ meshsync_status msy_node_open_network(meshsync_node *node, meshsync_error *error
     struct msy_net_port port = msy_node_net_port(node);
     port.ended = node_ended;
     meshsync_status status = msy_files_hooks.init(node, error);
+    status = status == MESHSYNC_OK ? msy_courier_hooks.init(node, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -422,6 +424,9 @@ meshsync_status msy_node_start(meshsync_node *node, enum msy_net_mode mode, stru
         status = msy_compact_start(node, error);
     }
     (void)pthread_mutex_unlock(&node->lock);
+    if (status == MESHSYNC_OK) {
+        msy_courier_hooks.start(node);
+    }
     return status;
 }
 
@@ -450,6 +455,7 @@ void msy_node_finish(meshsync_node *node)
         (void)pthread_join(node->poller, NULL);
     }
     msy_compact_join(node);
+    msy_courier_hooks.stop(node);
     msy_progress_drain(&node->progress);
     msy_files_hooks.stop(node);
     msy_relay_hooks.close(node);
@@ -458,6 +464,7 @@ void msy_node_finish(meshsync_node *node)
     node->finishing = true;
     node_free_owned(node);
     msy_files_hooks.fini(node);
+    msy_courier_hooks.fini(node);
     struct msy_merge_entry *merge = atomic_load(&node->merges);
     while (merge != NULL) {
         struct msy_merge_entry *next = merge->next;

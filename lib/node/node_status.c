@@ -5,6 +5,7 @@
 
 #include <unistd.h>
 
+#include "node/courier_hooks.h"
 #include "node/share_client.h"
 
 #define STATUS_TERMINATE(text) ((text)[sizeof(text) - 1] = '\0')
@@ -126,6 +127,7 @@ meshsync_status msy_node_meter(meshsync_node *node, meshsync_metered metered, me
 {
     if (node->client == NULL) {
         msy_network_meter(node->network, metered);
+        msy_courier_hooks.changed(node, NULL);
         return MESHSYNC_OK;
     }
     struct msy_client_call call = {.request = {.code = MSY_SHARE_METER, .a = (uint64_t)metered}};

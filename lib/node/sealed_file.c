@@ -149,9 +149,7 @@ static meshsync_status file_begin_stream(struct msy_file *file, meshsync_error *
                : MESHSYNC_OK;
 }
 
-/* Creates the temporary file that buffers a stream. Tries three places in order: inside `folder`,
- * next to `folder` (which may not exist yet), and /tmp. */
-static meshsync_status file_spool(struct msy_file *file, const char *folder, meshsync_error *error)
+meshsync_status msy_file_spool(struct msy_file *file, const char *folder, meshsync_error *error)
 {
     char name[FILE_FOLDER_BYTES_MAX];
     for (int place = 0; place < 3 && file->fd < 0; place++) {
@@ -275,7 +273,7 @@ static meshsync_status file_receive(struct msy_file *file, uint64_t len, const c
     if (block == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "%s: out of memory", file->label);
     }
-    meshsync_status status = file_spool(file, folder, error);
+    meshsync_status status = msy_file_spool(file, folder, error);
     for (uint64_t at = 0; at <= len && n == FILE_BLOCK_BYTES && status == MESHSYNC_OK; at += n) {
         n = file->has_tail && len - at < n ? (size_t)(len - at) : n;
         status = file_transfer(file, POLLIN, block, &n, error);
@@ -387,7 +385,7 @@ meshsync_status msy_file_create(struct msy_file *file, const char *path, const c
         status = file_begin_stream(file, error);
     }
     if (status == MESHSYNC_OK) {
-        status = file_spool(file, folder, error);
+        status = msy_file_spool(file, folder, error);
     }
     if (status != MESHSYNC_OK) {
         msy_file_close(file);

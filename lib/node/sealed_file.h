@@ -47,6 +47,9 @@ meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_
 meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const char *folder,
                                 meshsync_error *error);
 void msy_file_close(struct msy_file *file);
+/* Creates the temporary file that buffers a stream. Tries three places in order: inside `folder`,
+ * next to `folder` (which may not exist yet), and /tmp. */
+meshsync_status msy_file_spool(struct msy_file *file, const char *folder, meshsync_error *error);
 
 /* Creates a file with mode 0600. If `path` names a stream, opens the stream and creates a temporary
  * file in `folder` to buffer the output. Returns E_EXISTS if the file exists. */

@@ -201,8 +201,9 @@ static uint64_t client_answer_ms(int32_t op)
         op == MSY_SHARE_COMPACT) {
         return UINT64_MAX; /* These take as long as the data requires. */
     }
-    return client_changes(op) || op == MSY_SHARE_FILES ? MSY_CLIENT_COMMIT_MS_MAX
-                                                       : MSY_CLIENT_QUERY_MS_MAX;
+    return client_changes(op) || op == MSY_SHARE_SPACE_RELAY || op == MSY_SHARE_FILES
+               ? MSY_CLIENT_COMMIT_MS_MAX
+               : MSY_CLIENT_QUERY_MS_MAX;
 }
 
 /* Sends a request and receives its reply. The request is sent to a new owner only if the old one

@@ -11,6 +11,7 @@
 #include "base/dynamic_array.h"
 #include "node/backup_restore.h"
 #include "node/compact_driver.h"
+#include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/node_stats.h"
 #include "node/node_status.h"
@@ -258,8 +259,10 @@ static meshsync_status call_files(struct call *call)
         return status;
     }
     meshsync_set_interrupt(call_abandoned, call);
-    status = msy_files_hooks.request(space, call->request, call->session->link.passed_fd,
-                                     &call->data, &call->error);
+    status = call->request->code == MSY_SHARE_SPACE_RELAY
+                 ? msy_courier_hooks.request(space, call->request, &call->data, &call->error)
+                 : msy_files_hooks.request(space, call->request, call->session->link.passed_fd,
+                                           &call->data, &call->error);
     meshsync_set_interrupt(NULL, NULL);
     msy_progress_leave(&call->node->progress);
     return status;
@@ -440,6 +443,7 @@ static meshsync_status call_dispatch(struct call *call)
     case MSY_SHARE_JOIN: return call_join(call);
     case MSY_SHARE_LEAVE: return call_leave(call);
     case MSY_SHARE_COMPACT: return call_compact(call);
+    case MSY_SHARE_SPACE_RELAY:
     case MSY_SHARE_FILES: return call_files(call);
     case MSY_SHARE_WAIT: return call_wait(call);
     case MSY_SHARE_WAIT_SYNCED: return call_wait_synced(call);
@@ -466,10 +470,11 @@ meshsync_status msy_share_execute(struct msy_share_session *session,
     msy_buf_init(&call.data, &call.node->alloc, MSY_SHARE_MESSAGE_BYTES_MAX);
     const meshsync_status result = call_dispatch(&call);
     /* Closing the owner ended the request. The client can continue it with the next owner. */
-    const bool ended = result == MESHSYNC_E_CANCELLED &&
-                       (request->code == MSY_SHARE_WAIT || request->code == MSY_SHARE_WAIT_SYNCED ||
-                        request->code == MSY_SHARE_COMPACT ||
-                        (request->code == MSY_SHARE_FILES && request->b == 0));
+    const bool ended =
+        result == MESHSYNC_E_CANCELLED &&
+        (request->code == MSY_SHARE_WAIT || request->code == MSY_SHARE_WAIT_SYNCED ||
+         request->code == MSY_SHARE_COMPACT || request->code == MSY_SHARE_SPACE_RELAY ||
+         (request->code == MSY_SHARE_FILES && request->b == 0));
     call.reply.code = ended ? (int32_t)MSY_SHARE_GOODBYE : (int32_t)result;
     if (result == MESHSYNC_OK) {
         call.reply.data = msy_buf_bytes(&call.data);

@@ -2,6 +2,7 @@
 /* Requests a sync round from the mesh state machine and waits for it to finish. */
 #include "node/sync_round.h"
 
+#include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/share_client.h"
 #include "node/wait_replication.h"
@@ -10,6 +11,9 @@
 /* Interval in ms at which the request for a sync round is resent until the round begins. A request
  * can be lost if the previous round is still ending or the mesh state machine restarts. */
 enum { ROUND_RETRY_MS = 200 };
+/* With a relay, peers are usually offline, so a round waits only this long for a dial to succeed.
+ * Dials start within the first look, and their failures cause no wake-up. */
+enum { ROUND_DIAL_MS = 2000, ROUND_LOOK_MS = 50 };
 
 static const char round_no_peer[] =
     "no peer to sync with: check that a peer is running and that this node has its address";
@@ -59,6 +63,88 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
             return msy_fail(error, status, "the node is closing");
         }
     }
+}
+
+/* Returns the most advanced state of any peer that may sync. */
+static int32_t round_best_peer(meshsync_node *node)
+{
+    meshsync_peer_info peer = {.size = sizeof peer};
+    int32_t best = MESHSYNC_PEER_IDLE;
+    for (uint32_t i = 0; msy_network_peer_at(node->network, i, &peer) == MESHSYNC_OK; i++) {
+        const bool idle = peer.state == MESHSYNC_PEER_IDLE || peer.state == MESHSYNC_PEER_REFUSED;
+        const int32_t state = !idle && peer.spaces > 0         ? MESHSYNC_PEER_SYNCING
+                              : peer.last_error == MESHSYNC_OK ? MESHSYNC_PEER_DIALING
+                                                               : MESHSYNC_PEER_IDLE;
+        best = state > best ? state : best;
+    }
+    return best;
+}
+
+/* Waits for the relays. If `peers` is set, returns true as soon as a peer is connected. */
+static bool round_await_relays(meshsync_node *node, uint64_t deadline_ms, bool peers)
+{
+    const uint64_t begin_ms = msy_clock_mono_ms();
+    for (uint64_t now_ms = begin_ms; now_ms < deadline_ms; now_ms = msy_clock_mono_ms()) {
+        const uint64_t version = msy_progress_version(&node->progress);
+        const int32_t best = peers ? round_best_peer(node) : MESHSYNC_PEER_IDLE;
+        const uint64_t dial_ms = best == MESHSYNC_PEER_DIALING ? ROUND_DIAL_MS : ROUND_LOOK_MS;
+        struct msy_relay_round relays;
+        msy_courier_hooks.round_get(node, false, &relays);
+        if (best == MESHSYNC_PEER_SYNCING || relays.relays == 0) {
+            return peers;
+        }
+        if ((relays.busy == 0 && (!peers || now_ms >= begin_ms + dial_ms)) ||
+            msy_wait_progress(node, MSY_PROGRESS_PEERS, version, now_ms + ROUND_LOOK_MS) ==
+                MESHSYNC_E_CANCELLED) {
+            break;
+        }
+    }
+    return false;
+}
+
+static void round_end_relays(meshsync_node *node, uint64_t deadline_ms,
+                             struct msy_pace_round *round, struct msy_relay_round *relays)
+{
+    (void)round_await_relays(node, deadline_ms, false);
+    msy_courier_hooks.round_get(node, true, relays);
+    round->in_bytes += relays->report.in_bytes;
+    round->out_bytes += relays->report.out_bytes;
+}
+
+/* Syncs with the relays and the peers at the same time, so that neither can hold up the other. */
+static meshsync_status round_all(meshsync_node *node, struct msy_mesh_event event,
+                                 struct msy_pace_round *round, meshsync_error *error)
+{
+    const uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), event.lsn_last);
+    const uint64_t bytes_max = event.out_bytes != MSY_PACE_ROUND_ALL ? event.out_bytes : 0;
+    struct msy_relay_round relays;
+    meshsync_status status = MESHSYNC_OK;
+    msy_courier_hooks.round_begin(node, bytes_max);
+    msy_courier_hooks.round_get(node, false, &relays);
+    if (relays.relays == 0) {
+        return round_wait(node, &event, round, error);
+    }
+    if (round_await_relays(node, deadline_ms, true)) {
+        const uint64_t now_ms = msy_clock_mono_ms();
+        event.lsn_last = deadline_ms > now_ms ? deadline_ms - now_ms : 1;
+        status = round_wait(node, &event, round, error);
+    }
+    const bool forwards = round->in_bytes > 0; /* The relays may lack what the peers have sent. */
+    round_end_relays(node, deadline_ms, round, &relays);
+    if (forwards && bytes_max == 0 && relays.report.peers > 0) {
+        msy_courier_hooks.round_begin(node, 0);
+        round_end_relays(node, deadline_ms, round, &relays);
+    }
+    round->peers += (uint32_t)relays.report.peers;
+    round->more = round->more || relays.report.more != 0 || (forwards && bytes_max != 0);
+    if (status == MESHSYNC_OK && round->peers == 0 && relays.relays > 0) {
+        return msy_fail(error, MESHSYNC_E_UNREACHABLE, "%s",
+                        relays.error.status != MESHSYNC_OK
+                            ? relays.error.message
+                            : "the exchange with the relay did not end in time: sync again with a "
+                              "longer timeout");
+    }
+    return status == MESHSYNC_E_TIMEOUT && round->peers > 0 ? MESHSYNC_OK : status;
 }
 
 /* Names a refusal as the cause of a timeout. A space that was left is the cause only if the node
@@ -118,7 +204,7 @@ meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint
     }
     meshsync_status status = msy_progress_enter(&node->progress);
     if (status == MESHSYNC_OK) {
-        status = round_wait(node, &event, &round, error);
+        status = round_all(node, event, &round, error);
         round.more =
             round.more || msy_files_hooks.remain(node, round_unspent(&round, round.in_bytes),
                                                  round_unspent(&round, round.out_bytes));

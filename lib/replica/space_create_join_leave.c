@@ -3,6 +3,7 @@
  * record. */
 #include "replica/space_create_join_leave.h"
 
+#include "access/relay_record.h"
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "base/path_encoding.h"
@@ -260,6 +261,9 @@ static meshsync_status spaces_apply(struct msy_replica *replica, struct msy_spac
     msy_buf_init(&array, replica->alloc, RECORD_BYTES_MAX);
     meshsync_status status = spaces_member_array(replica, ticket, &array);
     if (status == MESHSYNC_OK) {
+        status = msy_relay_remember(replica->alloc, replica->txn, space->first, ticket);
+    }
+    if (status == MESHSYNC_OK) {
         status = spaces_record(replica, space, parts, 2, msy_buf_bytes(&array), tip);
     }
     msy_buf_fini(&array);
@@ -282,7 +286,10 @@ static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_sp
         status = msy_refusal_now(replica, space, &refusal);
     }
     msy_query_fini(&query);
-    *reason = refusal.reason;
+    /* A refusal does not come back through a relay, so a new ticket always replaces the old. */
+    *reason = refusal.reason == MESHSYNC_REFUSAL_NOT_SYNCED && ticket->has_mailbox
+                  ? MESHSYNC_REFUSAL_UNSPECIFIED
+                  : refusal.reason;
     return status;
 }
 
@@ -472,6 +479,11 @@ static meshsync_status spaces_erase(struct msy_replica *replica, struct msy_spac
     msy_pending_drop_space(&replica->pending, space->number);
     space->erased = true;
     space->dirty = false;
+    for (int row = MSY_RELAY_ROW_TICKET; row <= MSY_RELAY_ROW_LEDGER && status == MESHSYNC_OK;
+         row++) {
+        status = msy_relay_row_put(replica->txn, space->first, (enum msy_relay_row)row,
+                                   msy_bytes(NULL, 0));
+    }
     if (status == MESHSYNC_OK) {
         status = msy_sweep_add(replica, space->number);
     }

@@ -25,6 +25,7 @@
 #include "replica/install_stage.h"
 #include "replica/receive_authenticate.h"
 #include "replica/refusal_note.h"
+#include "replica/relay_event.h"
 #include "replica/repair_state.h"
 #include "replica/save_peer_state.h"
 #include "replica/snapshot_seal.h"
@@ -321,7 +322,9 @@ static meshsync_status replica_event(struct msy_replica *replica,
         return open && !space->row.left ? msy_install_stage(replica, space, &events[0])
                                         : replica_no_space(replica, events, 1);
     case MSY_REPLICA_TAG: return msy_tags_event(replica, space, &events[0]);
-    case MSY_REPLICA_RELAY: return replica_no_space(replica, events, 1);
+    case MSY_REPLICA_RELAY:
+        return open ? msy_relay_event(replica, space, &events[0])
+                    : replica_no_space(replica, events, 1);
     case MSY_REPLICA_ERASURE:
         return open ? msy_erasure_event(replica, space, &events[0])
                     : replica_no_space(replica, events, 1);

@@ -21,7 +21,7 @@ MAY_INCLUDE = {
     "state": (*DATA, "leaf", "access"),
     "undo": (*DATA, "leaf", "state"),
     "verify": STATE,
-    "replica": (*STATE, "verify"),
+    "replica": (*STATE, "access/relay_record.h", "verify"),
     "peer": DATA,
     "presence": (*DATA, "peer/peer.h"),
     "sync": (*DATA, "peer/peer.h"),
@@ -46,6 +46,8 @@ MAY_INCLUDE = {
     "relay": (*DATA, "system", "net", "node", "api", "content_store/disk.h"),
     "folder": (*STATE, "system", "node", "api", "content/content.h", "store/resident.h",
                "content_store/content_store.h", "files/files.h"),
+    "courier": (*STATE, "system", "node", "api", "access/relay_record.h", "relay/mailbox.h",
+                "sync/pace_daily_quota.h", "sync/pace_rate_limit.h"),
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h",
             "node/files_hooks.h", "content_store/content_store.h", "files/files.h"),
 }

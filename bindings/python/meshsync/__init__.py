@@ -39,6 +39,7 @@ from ._policy import Policy
 from ._progress import Progress
 from ._rotation import discard_keys, rotate_key
 from ._secrets import PROMPT
+from ._space_relay import Relay
 from ._table import Entry
 from ._table_load import LoadResult
 from ._tags import Tag
@@ -59,9 +60,8 @@ __all__ = [
     "Extension", "Fields", "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus",
     "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "LoadResult", "Locked",
     "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound", "Op", "PROMPT", "Pin",
-    "Policy", "Progress", "Protection", "ReadOnly", "RecoveryKey", "Refused", "Revoked", "Rule",
-    "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn",
-    "Undone", "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean",
-    "discard_keys", "encrypt",
-    "open", "protect", "protection", "restore", "rotate_key", "shrink", "unprotect",
+    "Policy", "Progress", "Protection", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked",
+    "Rule", "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn",
+    "Undone", "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "discard_keys",
+    "encrypt", "open", "protect", "protection", "restore", "rotate_key", "shrink", "unprotect",
 ]

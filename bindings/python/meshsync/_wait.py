@@ -10,12 +10,13 @@ from threading import Event
 from . import _arguments
 from ._arguments import U32_MAX, flag, integer
 from ._errors import Timeout
-from ._space_base import SpaceBase
+from ._space_relay import RelayMixin
 
 _SLICE_S = 0.1
+_RELAY_READY = ("live", "paused")
 
 
-class WaitMixin(SpaceBase):
+class WaitMixin(RelayMixin):
     """Adds wait() and catch_up() to Space."""
 
     def _wait_for(self, ready: Callable[[int], bool], timeout: float, failure: str) -> None:
@@ -30,6 +31,8 @@ class WaitMixin(SpaceBase):
                 why = "check the connections with node.peers()"
                 if refusal is not None and refusal["reason"] != "not-synced":
                     why = refusal["message"]
+                elif (relay := self.relay()) is not None and relay.problem is not None:
+                    why = relay.problem
                 raise Timeout(f"{failure} after {timeout:g} s: {why}")
 
     def wait(self, version: str | None = None, *, timeout: float = 30, peers: int = 0,
@@ -71,13 +74,18 @@ class WaitMixin(SpaceBase):
     def catch_up(self, timeout: float = 30) -> None:
         """Wait until this node is connected to peers and has received all their changes.
 
-        Raises Timeout after `timeout` seconds.
+        If the space has a relay and no peer is connected, this is wait_relay(). Raises Timeout
+        after `timeout` seconds.
         """
         timeout = _arguments.timeout("timeout", timeout)
+        relayed, until = self.relay() is not None, time.monotonic() + timeout
 
         def ready(wait_ms: int) -> bool:
             peers = [peer for peer in self.node.peers() if peer["spaces"]]
             if peers and all(peer["state"] == "live" and not peer["behind"] for peer in peers):
+                return True
+            if relayed and not peers and (relay := self.relay()) and relay.state in _RELAY_READY:
+                self.wait_relay(max(0.0, until - time.monotonic()))
                 return True
             time.sleep(min(wait_ms, 20) / 1000)
             return False

@@ -234,10 +234,7 @@ int cmd_space_info(struct cli_context *ctx, int argc, char **argv)
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* Extracts a ticket from pasted text in one of two ways. If `index` is 0, takes the first word,
- * without any quotes. If `index` is 1, joins all words, because a mail program may have wrapped the
- * ticket. Returns a string that the caller frees, or NULL if out of memory. */
-static char *space_ticket_form(const char *text, int index)
+char *space_ticket_form(const char *text, int index)
 {
     static const char around[] = " \t\r\n\"'<>";
     const char *from = text + strspn(text, around);

@@ -8,6 +8,7 @@
 #include "commands.h"
 #include "commands/compact_blocker.h"
 #include "commands/mailbox.h"
+#include "commands/space_relay.h"
 #include "connect/service.h"
 #include "files/summary.h"
 #include "lookup.h"
@@ -334,6 +335,7 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
         }
         const bool good = status_install(ctx, &info, item) && status_previous(ctx, &info, item) &&
                           status_outdated(ctx, &info, item) &&
+                          space_relay_report(ctx, space, item) &&
                           status_compaction(ctx, space, item) && summary_of_space(ctx, space, item);
         json_decref(item);
         if (!good) {

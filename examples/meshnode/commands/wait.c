@@ -2,6 +2,7 @@
 /* The 'wait' command, which blocks until a version has reached this node and enough peers. */
 #include "admission_warnings.h"
 #include "commands.h"
+#include "commands/space_relay.h"
 #include "commit.h"
 #include "files/progress.h"
 #include "lookup.h"
@@ -34,6 +35,9 @@ static int wait_in_space(struct cli_context *ctx, const char *name)
         code = find_space(ctx, name, &space);
     }
     code = code == CLI_EXIT_DONE ? read_peers(ctx, &peers) : code;
+    if (code == CLI_EXIT_DONE && cli_given(&ctx->args, CLI_OPT_RELAY)) {
+        code = space_relay_wait(ctx, space, timeout_ms);
+    }
     code = code == CLI_EXIT_DONE ? progress_begin(&progress, ctx, "syncing") : code;
     if (code != CLI_EXIT_DONE) {
         return code;

@@ -67,9 +67,12 @@ static bool reload_spaces_differ(const struct settings *a, const struct settings
     size_t common = 0;
     for (size_t i = 0; i < a->spaces_count; i++) {
         for (size_t k = 0; k < b->spaces_count; k++) {
-            common += !reload_differs(a->spaces[i].name, b->spaces[k].name) &&
-                      !reload_differs(a->spaces[i].label, b->spaces[k].label) &&
-                      !reload_differs(a->spaces[i].ticket_path, b->spaces[k].ticket_path);
+            common +=
+                !reload_differs(a->spaces[i].name, b->spaces[k].name) &&
+                !reload_differs(a->spaces[i].relay_label, b->spaces[k].relay_label) &&
+                !reload_differs(a->spaces[i].relay_ticket_path, b->spaces[k].relay_ticket_path) &&
+                !reload_differs(a->spaces[i].label, b->spaces[k].label) &&
+                !reload_differs(a->spaces[i].ticket_path, b->spaces[k].ticket_path);
         }
     }
     return common != a->spaces_count || common != b->spaces_count;

@@ -3,8 +3,10 @@
 #include "config/spaces.h"
 
 #include <string.h>
+#include <unistd.h>
 
 #include "commands.h"
+#include "commands/space_relay.h"
 #include "daemon/daemon.h"
 
 static meshsync_status spaces_use_ticket(meshsync_node *node, const struct settings_space *wanted,
@@ -80,11 +82,41 @@ static int spaces_check_label(struct cli_context *ctx, const struct settings_spa
                      wanted->name, wanted->label);
 }
 
+/* Only a space without a relay gets one, or two nodes could replace each other's at every start. */
+static int spaces_add_relay(struct cli_context *ctx, const struct settings_space *wanted)
+{
+    meshsync_space_relay relay = {.size = sizeof relay};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    struct config_file scratch = {.path = NULL};
+    meshsync_space *space = NULL;
+    const char *reason = NULL;
+    if (wanted->relay_ticket_path == NULL ||
+        meshsync_space_find(ctx->node, wanted->name, &space, NULL) != MESHSYNC_OK ||
+        meshsync_space_relay_get(space, &relay, NULL) == MESHSYNC_OK) {
+        return CLI_EXIT_DONE;
+    }
+    const char *text = config_read(&scratch, wanted->relay_ticket_path, NULL, &reason);
+    const meshsync_status status =
+        text != NULL ? space_relay_add_pasted(space, text, wanted->relay_label, &error)
+                     : daemon_fail(&error, MESHSYNC_E_INVALID, "%s", reason);
+    config_fini(&scratch);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_REFUSED) {
+        return cli_fail(ctx, status, "[space %s]: cannot use relay_ticket_file %s: %s",
+                        wanted->name, settings_shown_path(wanted->relay_ticket_path),
+                        error.message);
+    }
+    daemon_log(status == MESHSYNC_OK ? MESHSYNC_LOG_INFO : MESHSYNC_LOG_WARN, "config",
+               "[space %s]: %s", wanted->name,
+               status == MESHSYNC_OK ? "added the relay" : error.message);
+    return CLI_EXIT_DONE;
+}
+
 int config_spaces_join(struct cli_context *ctx, const struct settings *settings)
 {
     int code = CLI_EXIT_DONE;
     for (size_t i = 0; code == CLI_EXIT_DONE && i < settings->spaces_count; i++) {
         code = spaces_join(ctx, &settings->spaces[i]);
+        code = code == CLI_EXIT_DONE ? spaces_add_relay(ctx, &settings->spaces[i]) : code;
         if (code == CLI_EXIT_DONE && settings->spaces[i].label != NULL) {
             code = spaces_check_label(ctx, &settings->spaces[i]);
         }
@@ -98,6 +130,17 @@ void config_spaces_check(struct cli_context *ctx, const struct settings *setting
         const struct settings_space *wanted = &settings->spaces[i];
         struct config_file scratch = {.path = NULL};
         const char *reason = NULL;
+        if (wanted->relay_ticket_path == NULL && wanted->relay_label != NULL) {
+            cli_warn(ctx, "[space %s]: relay_label has no effect without relay_ticket_file",
+                     wanted->name);
+        } else if (wanted->relay_ticket_path != NULL &&
+                   access(wanted->relay_ticket_path, R_OK) != 0) {
+            cli_warn(
+                ctx,
+                "[space %s]: cannot read relay_ticket_file %s; the node starts only if the space "
+                "already has a relay",
+                wanted->name, settings_shown_path(wanted->relay_ticket_path));
+        }
         if (wanted->ticket_path == NULL) {
             continue;
         }

@@ -140,6 +140,15 @@ static void settings_open_space(struct settings *settings, const struct config_e
 
 static bool settings_set_space(struct settings *settings, const struct config_entry *entry)
 {
+    if (strcmp(entry->key, "relay_ticket_file") == 0) {
+        settings->spaces[settings->spaces_count - 1].relay_ticket_path =
+            config_path(&settings->file, entry->value);
+        return true;
+    }
+    if (strcmp(entry->key, "relay_label") == 0) {
+        settings->spaces[settings->spaces_count - 1].relay_label = entry->value;
+        return true;
+    }
     if (strcmp(entry->key, "require_label") == 0) {
         settings->spaces[settings->spaces_count - 1].label = entry->value;
         return true;

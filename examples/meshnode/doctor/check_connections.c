@@ -4,7 +4,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "commands/space_relay.h"
 #include "doctor/checks.h"
+
+enum { RELAY_FAULT_MS = 24 * 3600 * 1000 /* How long a repaired fault is reported. */ };
 
 struct connections {
     struct probe *probe;
@@ -158,11 +161,34 @@ static void connection_isolated(const struct connections *all)
     }
 }
 
+/* Returns true if the space has a relay. Its members are then not expected to be online. */
+static bool connection_relay(struct probe *probe)
+{
+    struct report *report = probe->report;
+    meshsync_space_relay relay = {.size = sizeof relay};
+    const meshsync_status status = meshsync_space_relay_get(probe->space, &relay, &probe->error);
+    if (status == MESHSYNC_E_NOT_FOUND || !probe_ok(probe, status)) {
+        return false;
+    }
+    if (!space_relay_works(&relay)) {
+        report_add(report, &probe->origin, FINDING_RELAY_FAILED, NULL,
+                   "this node cannot sync through the space's relay");
+        report_evidence(report, "%s", relay.problem);
+    }
+    if (relay.faults > 0 && probe_age_ms(relay.fault_ms) < RELAY_FAULT_MS) {
+        report_add(report, &probe->origin, FINDING_RELAY_FAULTY, NULL, "%s", relay.fault);
+        report_evidence(report, "that was %" PRIu64 " s ago; faults so far: %" PRIu64,
+                        probe_age_ms(relay.fault_ms) / 1000, relay.faults);
+    }
+    return true;
+}
+
 void check_connections(struct probe *probe)
 {
     struct connections all = {.probe = probe};
     char label[PROBE_LABEL_BYTES];
-    for (size_t i = 0; i < probe->devices_count; i++) {
+    const bool direct = !connection_relay(probe);
+    for (size_t i = 0; i < probe->devices_count && direct; i++) {
         const int32_t state = probe->devices[i].state;
         all.missing += state != MESHSYNC_MEMBER_ALIVE && state != MESHSYNC_MEMBER_LEFT ? 1 : 0;
         connection_member(probe, &probe->devices[i]);
@@ -171,7 +197,7 @@ void check_connections(struct probe *probe)
         const meshsync_peer_info *peer = &probe->peers[i];
         if (peer->state >= MESHSYNC_PEER_SYNCING) {
             connection_session(&all, peer);
-        } else if (peer->outbound != 0) {
+        } else if (peer->outbound != 0 && direct) {
             connection_address_check(&all, peer);
         }
     }
@@ -183,7 +209,7 @@ void check_connections(struct probe *probe)
                         "%" PRIu64 " peer%s cannot sync compacted history, which needs release 0.3",
                         probe->info.outdated_peers, plural_s(probe->info.outdated_peers));
     }
-    if (probe->connected_count == 0 && !all.refused) {
+    if (probe->connected_count == 0 && !all.refused && direct) {
         connection_isolated(&all);
     }
 }

@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "audit/audit.h"
+#include "commands/space_relay.h"
 #include "connect/service.h"
 #include "metrics/first_sync.h"
 #include "secret/unlock.h"
@@ -344,6 +345,26 @@ static void collect_partition(struct scrape *scrape, meshsync_space *space,
     }
 }
 
+static void collect_space_relay(struct scrape *scrape, meshsync_space *space, const char *name)
+{
+    struct exposition *page = scrape->page;
+    meshsync_space_relay relay = {.size = sizeof relay};
+    const meshsync_status status = meshsync_space_relay_get(space, &relay, NULL);
+    if (status == MESHSYNC_E_NOT_FOUND || !scrape_ok(scrape, status)) {
+        return;
+    }
+    label_one(page, "space", name);
+    exposition_count(page, "space_relay_up", space_relay_works(&relay),
+                     "1 unless the last exchange with the space's relay failed");
+    exposition_count(page, "space_relay_unsent_changes", relay.unsent_changes,
+                     "changes that the space's mailbox lacks");
+    exposition_count(page, "space_relay_free_bytes",
+                     remaining(relay.quota_bytes, relay.stored_bytes),
+                     "unused quota of the space's mailbox");
+    exposition_count(page, "space_relay_faults_total", relay.faults,
+                     "times that the relay lost, altered or repeated envelopes");
+}
+
 static void collect_space(struct scrape *scrape, meshsync_space *space)
 {
     struct exposition *page = scrape->page;
@@ -369,6 +390,7 @@ static void collect_space(struct scrape *scrape, meshsync_space *space)
                          "time from a write on another node to its arrival, sampled");
     collect_partition(scrape, space, &info);
     collect_peers(scrape, space, info.name);
+    collect_space_relay(scrape, space, info.name);
     collect_files(scrape, space, info.name);
     collect_folders(scrape, space, info.name);
 }

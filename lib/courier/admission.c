@@ -1,0 +1,354 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Claims a mailbox, keeps its allow list current, and posts and answers join requests. */
+#include "courier/admission.h"
+
+#include "secure/aead.h"
+#include "secure/join_proof.h"
+#include "secure/keyring.h"
+#include "wire/msgpack_check.h"
+
+enum { JOIN_VERSION = 1 };
+
+/* The memory for one request. */
+struct join {
+    struct msy_courier *courier;
+    struct msy_space_row_descriptor row; /* Holds secrets. */
+    struct msy_change_header header;
+    struct msy_buf plain;
+    uint8_t key[MSY_AEAD_KEY_BYTES]; /* Every ticket of the space yields it. The relay has none. */
+    uint8_t bytes[MSY_MAILBOX_JOIN_BYTES_MAX];
+    const struct msy_mailbox_item *item;
+};
+
+/* Calls `use` with an open view and the space's secrets. */
+static meshsync_status join_with(struct msy_courier *courier, const struct msy_mailbox_item *item,
+                                 meshsync_status (*use)(struct join *join, meshsync_error *error),
+                                 meshsync_error *error)
+{
+    struct msy_alloc *alloc = &courier->node->alloc;
+    struct join *join = msy_new(alloc, sizeof *join);
+    if (join == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    join->courier = courier;
+    join->item = item;
+    msy_buf_init(&join->plain, alloc, MSY_MAILBOX_JOIN_BYTES_MAX - MSY_AEAD_EXTRA_BYTES);
+    meshsync_status status = msy_courier_look(courier, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_access_row(courier->view.log.txn, courier->view.log.space, &join->row);
+    }
+    const meshsync_bytes parts[] = {msy_key_name("meshsync join request 1"),
+                                    msy_bytes(courier->ledger.place.id, MSY_MAILBOX_ID_BYTES)};
+    msy_hash_keyed(join->key, sizeof join->key,
+                   msy_bytes(join->row.discovery, sizeof join->row.discovery), parts, 2);
+    status = status == MESHSYNC_OK ? use(join, error) : status;
+    msy_relay_view_close(&courier->view);
+    msy_wipe(&join->row, sizeof join->row);
+    msy_buf_fini(&join->plain);
+    msy_wipe(join->key, sizeof join->key);
+    msy_free(alloc, join, sizeof *join);
+    return status;
+}
+
+/* True for a whole change that has only control records. */
+static bool join_is_control(meshsync_bytes change, struct msy_change_header *header)
+{
+    struct msy_cursor names;
+    meshsync_bytes header_bytes, body, name = {NULL, 0};
+    const uint8_t *signature = NULL;
+    uint32_t count = 0;
+    return msy_change_parse_header(change, header, &header_bytes, &signature, &body) ==
+               MESHSYNC_OK &&
+           msy_change_form_of(body) == MSY_FORM_FULL &&
+           msy_change_collections(body, &names, &count) && count == 1 &&
+           msy_mp_str(&names, &name) && name.len == 0;
+}
+
+/* ---- The joining device ---- */
+
+/* Appends this device's changes up to its member record for `invite`. That is the first one, unless
+ * an earlier ticket was refused. Returns E_LIMIT if data comes before it, because every holder of a
+ * ticket can read a request. */
+static meshsync_status join_put_changes(struct join *join, const uint8_t invite[32])
+{
+    const struct msy_relay_view *view = &join->courier->view;
+    const struct msy_ledger_log log = view->log;
+    const struct msy_vector none = {.count = 0};
+    struct msy_stream stream;
+    meshsync_status status = MESHSYNC_OK;
+    msy_stream_init(&stream, join->plain.alloc);
+    for (uint32_t i = 0; i < view->tips.count && status == MESHSYNC_OK; i++) {
+        struct msy_epoch epoch;
+        status = msy_history_epoch(log.txn, log.space, &view->tips.tips[i].actor, &epoch);
+        if (status == MESHSYNC_OK && memcmp(epoch.device, join->courier->node->id, 32) == 0) {
+            status = msy_stream_plan(&stream, log.txn, log.space, &none, &view->tips.tips[i], 1);
+        }
+    }
+    for (bool found = false; status == MESHSYNC_OK && !found;) {
+        struct msy_record record;
+        uint64_t lsn = 0;
+        status = msy_stream_peek(&stream, log.txn, &lsn, &record);
+        if (status != MESHSYNC_OK || !join_is_control(record.change, &join->header)) {
+            status = status == MESHSYNC_OK || status == MESHSYNC_E_END ? MESHSYNC_E_LIMIT : status;
+            break;
+        }
+        for (size_t at = 0; !found && at + 32 <= record.change.len; at++) {
+            found = memcmp(record.change.data + at, invite, 32) == 0;
+        }
+        (void)msy_buf_append_be32(&join->plain, (uint32_t)record.change.len);
+        (void)msy_buf_append(&join->plain, record.change.data, record.change.len);
+        status = msy_stream_advance(&stream, log.txn);
+    }
+    msy_stream_fini(&stream);
+    return status;
+}
+
+static meshsync_status join_post(struct join *join, meshsync_error *error)
+{
+    struct msy_courier *courier = join->courier;
+    const struct msy_mailbox_state *state = msy_mailbox_state(courier->client);
+    uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
+    uint8_t proof[MSY_SIGN_BYTES];
+    msy_join_proof_make(join->row.id, join->row.invite_seed, courier->node->id, invite, proof);
+    /* A listed device that has found nothing for itself asks again, ever more rarely. */
+    if (!join->row.joining || (courier->requested == msy_get_be64(invite) &&
+                               ((state->role == MSY_MAILBOX_GUEST && state->has_request != 0) ||
+                                !msy_courier_may(courier, &courier->repair)))) {
+        return MESHSYNC_OK;
+    }
+    const size_t start = msy_buf_begin(&join->plain);
+    (void)msy_buf_append_u8(&join->plain, JOIN_VERSION);
+    (void)msy_buf_append_be64(&join->plain, courier->ledger.at.cursor);
+    (void)msy_buf_append(&join->plain, invite, sizeof invite);
+    (void)msy_buf_append(&join->plain, proof, sizeof proof);
+    meshsync_status status = join_put_changes(join, invite);
+    status = status == MESHSYNC_OK ? msy_buf_end(&join->plain, start) : status;
+    if (status == MESHSYNC_E_LIMIT) {
+        return msy_fail(error, status,
+                        "this device wrote data under an earlier ticket, so it cannot join through "
+                        "the relay: connect to a member, or erase the space and join again");
+    }
+    if (status == MESHSYNC_OK) {
+        const size_t len = join->plain.len + MSY_AEAD_EXTRA_BYTES;
+        msy_aead_seal(join->bytes, msy_buf_bytes(&join->plain), msy_bytes(courier->node->id, 32),
+                      join->key);
+        status = msy_mailbox_join(courier->client, msy_bytes(join->bytes, len), error);
+        courier->out_bytes += len;
+    }
+    courier->requested = status == MESHSYNC_OK ? msy_get_be64(invite) : 0;
+    msy_courier_back_off(courier, &courier->repair, MSY_COURIER_REPAIR_MS_MAX);
+    return status;
+}
+
+meshsync_status msy_courier_request(struct msy_courier *courier, meshsync_error *error)
+{
+    const struct msy_relay_view *view = &courier->view;
+    const meshsync_status status = join_with(courier, NULL, join_post, error);
+    courier->has_read = status == MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (view->joining && view->label[0] != '\0') {
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "waiting for an administrator to grant the label %s", view->label);
+    }
+    return msy_fail(error, MESHSYNC_E_REFUSED,
+                    view->joining
+                        ? "waiting for a member to sync and answer the join request; if one has, "
+                          "its log says why it refused the ticket"
+                    : view->member ? "the relay does not list this device: either it was revoked, "
+                                     "or another member must sync with the relay first"
+                                   : "this device is no longer a member: ask an administrator");
+}
+
+/* ---- The members ---- */
+
+bool msy_join_request_parse(meshsync_bytes bytes, const uint8_t device[32],
+                            struct msy_change_header *scratch, struct msy_join_request *request)
+{
+    struct msy_cursor in;
+    struct msy_actor actor = {{0}};
+    uint8_t version = 0;
+    msy_cursor_init(&in, bytes);
+    bool good = msy_cursor_u8(&in, &version) && version == JOIN_VERSION &&
+                msy_cursor_be64(&in, &request->read);
+    request->invite = msy_cursor_take(&in, MSY_SIGN_PUBLIC_BYTES);
+    request->proof = msy_cursor_take(&in, MSY_SIGN_BYTES);
+    request->changes = msy_bytes(in.at, msy_cursor_left(&in));
+    while (good && msy_cursor_left(&in) > 0) {
+        meshsync_bytes change;
+        uint32_t len = 0;
+        good = msy_cursor_be32(&in, &len) && msy_cursor_bytes(&in, len, &change) &&
+               join_is_control(change, scratch) &&
+               (scratch->seq == 1 ? memcmp(scratch->device, device, 32) == 0
+                                  : msy_actor_equal(&scratch->actor, &actor));
+        actor = scratch->actor;
+    }
+    return good && request->changes.len > 0;
+}
+
+/* Judges a ticket by this node's clock, as a session does. */
+static meshsync_status join_judge(const struct join *join, const struct msy_join_request *request,
+                                  int32_t *reason)
+{
+    meshsync_node *node = join->courier->node;
+    const struct msy_ledger_log log = join->courier->view.log;
+    const struct msy_join_claim claim = {join->item->sender, request->invite, request->proof,
+                                         msy_node_unix_ms(node)};
+    struct msy_query_invite invite = {.uses = 0};
+    struct msy_perms *perms = NULL;
+    meshsync_status status = msy_spaces_borrow_perms(node, log.txn, log.space, &perms);
+    if (status == MESHSYNC_OK) {
+        status =
+            msy_refusal_of(&node->spaces.perms_cache, log.txn, log.space, &claim, &invite, reason);
+    }
+    msy_spaces_return_perms(node);
+    return status;
+}
+
+static meshsync_status join_answer(struct join *join, meshsync_error *error)
+{
+    struct msy_courier *courier = join->courier;
+    meshsync_space *space = courier->view.space;
+    const uint8_t *device = join->item->sender;
+    struct msy_join_request request;
+    int32_t reason = MESHSYNC_REFUSAL_NONE;
+    const meshsync_bytes sealed = join->item->bytes;
+    if (!courier->view.member || sealed.len <= MSY_AEAD_EXTRA_BYTES ||
+        sealed.len > sizeof join->bytes ||
+        !msy_aead_open(join->bytes, sealed, msy_bytes(device, 32), join->key) ||
+        !msy_join_request_parse(msy_bytes(join->bytes, sealed.len - MSY_AEAD_EXTRA_BYTES), device,
+                                &join->header, &request)) {
+        return MESHSYNC_OK; /* Anybody can post a request. */
+    }
+    if (msy_relay_view_may(&courier->view, device, 0)) {
+        courier->allowed = 0;
+        if (request.read >= courier->ledger.at.root && request.read < join->item->at.seq) {
+            msy_ledger_clear(&courier->ledger); /* It has read past the root, in vain. */
+        }
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = join_judge(join, &request, &reason);
+    msy_relay_view_close(&courier->view);
+    if (status != MESHSYNC_OK || reason == MESHSYNC_REFUSAL_NONE ||
+        reason == MESHSYNC_REFUSAL_PENDING) {
+        status = status == MESHSYNC_OK
+                     ? msy_relay_submit(space, MSY_REPLICA_CHANGES, request.changes, error)
+                     : status;
+        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
+    }
+    const struct msy_log_ids ids = {.space = space->id, .peer = device};
+    meshsync_error alarm;
+    (void)msy_fail(&alarm, MESHSYNC_E_REFUSED, "%016llx cannot join through the relay: %s",
+                   (unsigned long long)msy_get_be64(device), msy_refusal_text(reason));
+    msy_node_notice(courier->node, MESHSYNC_EVENT_ALARM, space->number, device, alarm.message);
+    msy_log_about(&courier->node->log, MSY_LOG_WARN, "relay", &ids, "%s", alarm.message);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_courier_admit(struct msy_courier *courier, const struct msy_mailbox_item *item,
+                                  meshsync_error *error)
+{
+    return join_with(courier, item, join_answer, error);
+}
+
+meshsync_status msy_courier_allow(struct msy_courier *courier, meshsync_error *error)
+{
+    const struct msy_relay_view *view = &courier->view;
+    const struct msy_ledger_numbers *at = &courier->ledger.at;
+    /* A node that lacks changes may not know all members, so it removes nobody. */
+    const uint8_t replaces = view->admin && at->broken == MSY_FAULT_NONE &&
+                             msy_mailbox_state(courier->client)->role == MSY_MAILBOX_ADMIN;
+    const meshsync_bytes parts[] = {msy_buf_bytes(&view->members), msy_buf_bytes(&view->rights),
+                                    msy_bytes(&replaces, 1)};
+    const size_t count = view->rights.len;
+    uint8_t hash[16];
+    msy_hash(hash, sizeof hash, parts, 3);
+    if (courier->allowed == msy_get_be64(hash)) {
+        return MESHSYNC_OK;
+    }
+    struct msy_mailbox_device *list = msy_new_array(&courier->node->alloc, count, sizeof *list);
+    if (list == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (size_t i = 0; i < count; i++) {
+        memcpy(list[i].key, view->members.data + 32 * i, sizeof list[i].key);
+        list[i].role = (view->rights.data[i] & MSY_RELAY_ADMINISTERS) != 0 ? MSY_MAILBOX_ADMIN
+                                                                           : MSY_MAILBOX_LISTED;
+    }
+    const meshsync_status status =
+        msy_mailbox_allow(courier->client, list, (uint32_t)count, replaces != 0, error);
+    msy_free(&courier->node->alloc, list, count * sizeof *list);
+    courier->allowed = status == MESHSYNC_OK ? msy_get_be64(hash) : 0;
+    courier->has_read = status == MESHSYNC_OK;
+    return status;
+}
+
+/* ---- Getting on the list ---- */
+
+/* Presents the mailbox ticket, if this device was given it. */
+static meshsync_status join_claim(struct join *join, meshsync_error *error)
+{
+    struct msy_courier *courier = join->courier;
+    struct msy_relay_place place;
+    struct msy_cursor in;
+    meshsync_bytes row;
+    meshsync_status status = msy_relay_row_get(courier->view.log.txn, courier->view.space->number,
+                                               MSY_RELAY_ROW_TICKET, &row);
+    msy_cursor_init(&in, row);
+    if (status == MESHSYNC_OK && msy_relay_place_read(&in, &place) &&
+        msy_relay_place_same(&place, &courier->ledger.place) &&
+        msy_cursor_left(&in) == MSY_MAILBOX_SECRET_BYTES) {
+        status =
+            msy_mailbox_claim(courier->client, in.at,
+                              msy_bytes(join->row.discovery, sizeof join->row.discovery), error);
+    }
+    /* A device that has had access learns nothing from the refusal of its used ticket. */
+    const bool had_access = courier->ledger.at.cursor > 0 ||
+                            msy_mailbox_state(courier->client)->role != MSY_MAILBOX_GUEST;
+    return status == MESHSYNC_E_REFUSED && had_access ? MESHSYNC_OK : status;
+}
+
+/* Lists a rotated key with the help of an earlier one. */
+static meshsync_status join_succeed(struct msy_courier *courier, const uint8_t *seed,
+                                    meshsync_error *error)
+{
+    struct msy_mailbox_device self = {.role = MSY_MAILBOX_ADMIN};
+    struct msy_mailbox *client = NULL;
+    memcpy(self.key, courier->node->id, sizeof self.key);
+    struct msy_identity *earlier = NULL;
+    meshsync_status status = msy_identity_new(seed, &earlier, error);
+    status =
+        status == MESHSYNC_OK ? msy_courier_new_client(courier, earlier, &client, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_mailbox_allow(client, &self, 1, false, error);
+        msy_mailbox_free(client);
+    }
+    msy_identity_free(earlier);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_REFUSED
+               ? msy_mailbox_refresh(courier->client, error)
+               : status;
+}
+
+meshsync_status msy_courier_enter(struct msy_courier *courier, meshsync_error *error)
+{
+    const struct msy_mailbox_state *state = msy_mailbox_state(courier->client);
+    const struct msy_keyring *ring = courier->node->keyring;
+    if (msy_mailbox_connected(courier->client) && state->role != MSY_MAILBOX_GUEST &&
+        (state->role == MSY_MAILBOX_ADMIN || !courier->view.admin || !courier->order.retry)) {
+        return MESHSYNC_OK;
+    }
+    courier->allowed = 0;
+    meshsync_status status = msy_mailbox_refresh(courier->client, error);
+    if (status == MESHSYNC_OK && state->role != MSY_MAILBOX_ADMIN && courier->view.admin) {
+        status = join_with(courier, NULL, join_claim, error);
+    }
+    for (uint32_t i = 0; status == MESHSYNC_OK && state->role == MSY_MAILBOX_GUEST &&
+                         ring != NULL && i < ring->keys.previous_count;
+         i++) {
+        status = join_succeed(courier, ring->keys.previous[i], error);
+    }
+    return status == MESHSYNC_OK && state->role == MSY_MAILBOX_GUEST
+               ? msy_courier_request(courier, error)
+               : status;
+}

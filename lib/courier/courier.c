@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sets up a courier, stores its ledger, times its retries and reports the faults of its relay. */
+#include "courier/courier.h"
+
+#include "secure/envelope.h"
+
+enum {
+    COURIER_PAUSE_MS_MIN = 250,
+    COURIER_ALARM_MS = 60000 /* A fault that recurs sooner is only counted. */
+};
+
+void msy_courier_init(struct msy_courier *courier, meshsync_space *space)
+{
+    meshsync_node *node = space->node;
+    const meshsync_options *options = &node->options;
+    const uint64_t all = options->send_bytes_per_s;
+    const uint64_t each = options->send_peer_bytes_per_s;
+    memset(courier, 0, sizeof *courier);
+    courier->node = node;
+    msy_relay_view_init(&courier->view, space);
+    msy_ledger_init(&courier->ledger, &node->alloc);
+    msy_vector_init(&courier->scanned, &node->alloc);
+    msy_buf_init(&courier->sent, &node->alloc, UINT32_MAX);
+    msy_buf_init(&courier->wanted, &node->alloc, (size_t)MSY_NOTE_TAGS_MAX * MSY_NOTE_TAG_BYTES);
+    msy_quota_init(&courier->quota, options->send_day_bytes, options->send_hours);
+    msy_rate_init(&courier->rate, each != 0 && (all == 0 || each < all) ? each : all,
+                  options->send_burst_bytes, msy_node_mono_ms(node));
+}
+
+void msy_courier_fini(struct msy_courier *courier)
+{
+    msy_relay_view_fini(&courier->view);
+    msy_ledger_fini(&courier->ledger);
+    msy_envelope_free(courier->envelope);
+    msy_buf_fini(&courier->sent);
+    msy_buf_fini(&courier->wanted);
+    msy_vector_fini(&courier->scanned);
+}
+
+meshsync_status msy_courier_new_client(const struct msy_courier *courier,
+                                       const struct msy_identity *identity,
+                                       struct msy_mailbox **client, meshsync_error *error)
+{
+    const struct msy_relay_place *place = &courier->ledger.place;
+    struct msy_mailbox_address at;
+    memcpy(at.address, place->address, sizeof at.address);
+    memcpy(at.relay_key, place->relay_key, sizeof at.relay_key);
+    memcpy(at.id, place->id, sizeof at.id);
+    return msy_mailbox_new(&courier->node->alloc, identity, &at, client, error);
+}
+
+meshsync_status msy_courier_look(struct msy_courier *courier, meshsync_error *error)
+{
+    struct msy_relay_view *view = &courier->view;
+    const meshsync_status status = msy_relay_view_open(view, error);
+    if (status == MESHSYNC_OK) {
+        /* With too many members, keep reading, because a revocation may be on its way. */
+        const size_t count = view->rights.len <= MSY_LEDGER_MEMBERS_MAX ? view->rights.len : 0;
+        msy_ledger_set_members(&courier->ledger, view->members.data, (uint32_t)count);
+    }
+    return status;
+}
+
+meshsync_status msy_courier_save(struct msy_courier *courier, meshsync_error *error)
+{
+    struct msy_buf row;
+    msy_relay_view_close(&courier->view);
+    msy_buf_init(&row, &courier->node->alloc, UINT32_MAX);
+    meshsync_status status = msy_buf_append_u8(&row, MSY_RELAY_ROW_LEDGER);
+    if (status == MESHSYNC_OK && courier->ledger.place.address[0] != '\0') {
+        status = msy_ledger_write(&courier->ledger, &row);
+    }
+    if (status == MESHSYNC_OK) {
+        status =
+            msy_relay_submit(courier->view.space, MSY_REPLICA_RELAY, msy_buf_bytes(&row), error);
+    }
+    msy_buf_fini(&row);
+    courier->saved = courier->ledger.at;
+    courier->save_ms = 0;
+    /* An older position only causes some items to be read again. */
+    return status == MESHSYNC_E_STORE_FULL || status == MESHSYNC_E_DISK_FULL ? MESHSYNC_OK : status;
+}
+
+void msy_courier_due(struct msy_courier *courier, uint64_t at_ms)
+{
+    courier->due_ms = at_ms < courier->due_ms ? at_ms : courier->due_ms;
+}
+
+uint64_t msy_courier_random(const struct msy_courier *courier, uint64_t bound)
+{
+    uint8_t bytes[8];
+    courier->node->entropy.fill(courier->node->entropy.user, bytes, sizeof bytes);
+    return msy_get_be64(bytes) % bound;
+}
+
+void msy_courier_back_off(const struct msy_courier *courier, struct msy_backoff *backoff,
+                          uint64_t max_ms)
+{
+    const uint64_t now_ms = msy_node_mono_ms(courier->node);
+    const bool recent = backoff->pause_ms > 0 && now_ms < backoff->at_ms + max_ms;
+    const uint64_t pause_ms = recent ? 2 * backoff->pause_ms : COURIER_PAUSE_MS_MIN;
+    backoff->pause_ms = pause_ms < max_ms ? pause_ms : max_ms;
+    backoff->at_ms = now_ms + backoff->pause_ms - msy_courier_random(courier, pause_ms / 4);
+}
+
+bool msy_courier_may(struct msy_courier *courier, const struct msy_backoff *backoff)
+{
+    const bool may = courier->order.retry || msy_node_mono_ms(courier->node) >= backoff->at_ms;
+    msy_courier_due(courier, may ? UINT64_MAX : backoff->at_ms);
+    return may;
+}
+
+meshsync_status msy_courier_spend(struct msy_courier *courier, uint64_t bytes)
+{
+    meshsync_node *node = courier->node;
+    for (uint64_t now_ms = msy_node_mono_ms(node);
+         !msy_rate_may(&courier->rate, MSY_RATE_BULK, now_ms); now_ms = msy_node_mono_ms(node)) {
+        if (!msy_progress_sleep(&node->progress,
+                                msy_rate_at_ms(&courier->rate, now_ms) - now_ms + 1)) {
+            return MESHSYNC_E_CANCELLED;
+        }
+    }
+    msy_rate_spend(&courier->rate, bytes);
+    msy_quota_spend(&courier->quota, bytes, msy_node_unix_ms(node));
+    courier->out_bytes += bytes;
+    return MESHSYNC_OK;
+}
+
+const char *msy_fault_text(uint64_t fault)
+{
+    switch (fault) {
+    case MSY_FAULT_OMITTED: return "the relay omitted an envelope";
+    case MSY_FAULT_DAMAGED: return "the relay delivered a damaged or forged envelope";
+    case MSY_FAULT_REPLAYED: return "the relay repeated or reordered envelopes";
+    case MSY_FAULT_WIPED: return "the relay lost envelopes, or was restored from an older copy";
+    default: return "";
+    }
+}
+
+void msy_courier_fault(struct msy_courier *courier, enum msy_fault fault)
+{
+    const meshsync_space *space = courier->view.space;
+    const struct msy_log_ids ids = {.space = space->id, .peer = courier->ledger.place.relay_key};
+    struct msy_ledger_numbers *at = &courier->ledger.at;
+    const uint64_t now_ms = msy_node_unix_ms(courier->node);
+    meshsync_error alarm;
+    at->faults += 1;
+    if (at->fault == (uint64_t)fault && now_ms - at->fault_ms < COURIER_ALARM_MS) {
+        return;
+    }
+    at->fault = fault;
+    at->fault_ms = now_ms;
+    (void)msy_fail(&alarm, MESHSYNC_E_PROTOCOL,
+                   "%s: the members send what is missing again; replace the relay if this recurs",
+                   msy_fault_text(fault));
+    msy_node_notice(courier->node, MESHSYNC_EVENT_ALARM, space->number, ids.peer, alarm.message);
+    msy_log_about(&courier->node->log, MSY_LOG_WARN, "relay", &ids, "%s", alarm.message);
+}

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A courier carries the changes of one space between this node and a mailbox. It has no thread, and
+ * takes time and randomness from the node, so it is deterministic in a simulation. This file holds
+ * its state and the helpers that its parts share (docs/internals/relay.md). */
+#ifndef MSY_COURIER_COURIER_H
+#define MSY_COURIER_COURIER_H
+
+#include "courier/view.h"
+#include "relay/mailbox.h"
+#include "sync/pace_daily_quota.h"
+#include "sync/pace_rate_limit.h"
+
+/* Longest pause, in milliseconds, between attempts to reach a relay or to send to it. */
+#define MSY_COURIER_RETRY_MS_MAX 30000u
+/* Longest pause, in milliseconds, between repairs of a mailbox. Each can transfer the whole
+ * space. */
+#define MSY_COURIER_REPAIR_MS_MAX 3600000u
+
+/* When to try again. Zeros allow an attempt at once. */
+struct msy_backoff {
+    uint64_t at_ms, pause_ms;
+};
+
+struct msy_courier_order {
+    bool hurry;         /* A caller is waiting, so skip the random delays. */
+    bool retry;         /* The caller is new, so skip the pauses after failures too. */
+    bool local;         /* The step is taken because of a commit. */
+    uint64_t bytes_max; /* Budget for each direction, or 0 for no limit. */
+};
+
+struct msy_courier {
+    meshsync_node *node;
+    struct msy_mailbox *client; /* Borrowed. A client for ledger.place, or NULL without one. */
+    struct msy_relay_view view;
+    struct msy_ledger ledger;
+    bool loaded;
+    struct msy_envelope *envelope; /* Owned. NULL before the first read. */
+    struct msy_buf sent;           /* The receipt for the last upload, unless it is booked. */
+    struct msy_mailbox_position sent_at;
+    struct msy_buf wanted;           /* The tags that this node owes to others, as in a note. */
+    struct msy_ledger_numbers saved; /* As they are in the store. */
+    uint64_t save_ms;                /* When to store the ledger, or 0. */
+    uint64_t send_ms;                /* The end of the current random delay, or 0. */
+    uint64_t run, version;           /* Of the mailbox, at the last read. */
+    uint64_t allowed;                /* Fingerprint of the list that the relay has got, or 0. */
+    uint64_t requested;              /* Fingerprint of the last join request, or 0. */
+    bool announced;                  /* True once MESHSYNC_EVENT_SYNCED was raised. */
+    struct msy_backoff send, repair, reread;
+    meshsync_error send_error; /* Why the last upload failed. */
+    struct msy_vector scanned; /* The changes that are known not to be critical. */
+    struct msy_quota quota;
+    struct msy_rate rate;
+
+    /* The current step and its results. */
+    struct msy_courier_order order;
+    uint64_t in_bytes, out_bytes;
+    uint64_t due_ms; /* When to take the next step even without news, or UINT64_MAX. */
+    bool moved;      /* ledger.place has changed. Replace the client, and take another step. */
+    bool has_read;   /* Reading worked, so news can be awaited even if the step has failed. */
+    bool complete;   /* The mailbox was read, and holds all that this node had afterwards. */
+};
+
+void msy_courier_init(struct msy_courier *courier, meshsync_space *space);
+void msy_courier_fini(struct msy_courier *courier);
+meshsync_status msy_courier_new_client(const struct msy_courier *courier,
+                                       const struct msy_identity *identity,
+                                       struct msy_mailbox **client, meshsync_error *error);
+/* Opens the view, and gives the ledger its members. */
+meshsync_status msy_courier_look(struct msy_courier *courier, meshsync_error *error);
+meshsync_status msy_courier_save(struct msy_courier *courier, meshsync_error *error);
+/* Asks for a step no later than at a monotonic time. */
+void msy_courier_due(struct msy_courier *courier, uint64_t at_ms);
+uint64_t msy_courier_random(const struct msy_courier *courier, uint64_t bound);
+/* Doubles a pause, up to a limit. */
+void msy_courier_back_off(const struct msy_courier *courier, struct msy_backoff *backoff,
+                          uint64_t max_ms);
+/* Returns true if the pause is over. Otherwise asks for a step at its end. */
+bool msy_courier_may(struct msy_courier *courier, const struct msy_backoff *backoff);
+/* Counts bytes that are about to be sent, and waits for the rate limit. */
+meshsync_status msy_courier_spend(struct msy_courier *courier, uint64_t bytes);
+/* Counts a fault of the relay, and raises an alarm. */
+void msy_courier_fault(struct msy_courier *courier, enum msy_fault fault);
+/* Returns "" for none. */
+const char *msy_fault_text(uint64_t fault);
+
+#endif

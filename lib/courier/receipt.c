@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Collects receipts, and judges each by the members at the time of booking. */
+#include "courier/receipt.h"
+
+meshsync_status msy_receipt_add(struct msy_buf *list, const struct msy_receipt *receipt)
+{
+    const size_t start = msy_buf_begin(list);
+    (void)msy_buf_append(list, receipt, sizeof *receipt);
+    (void)msy_buf_append(list, receipt->note.data, receipt->note.len);
+    for (size_t i = 0; i < receipt->recipients_count; i++) {
+        (void)msy_buf_append(list, receipt->recipients + i * receipt->stride,
+                             MSY_RECEIPT_RECIPIENT_BYTES);
+    }
+    return msy_buf_end(list, start);
+}
+
+static bool receipt_is_for_all(const struct msy_relay_view *view, const struct msy_receipt *receipt)
+{
+    const size_t count = receipt->recipients_count;
+    bool found = true;
+    for (size_t i = 0; i < view->rights.len && found; i++) {
+        found = false;
+        for (size_t k = 0; k < count && !found; k++) { /* Both lists usually have the same order. */
+            found = memcmp(receipt->recipients + (i + k) % count * MSY_RECEIPT_RECIPIENT_BYTES,
+                           view->members.data + 32 * i, MSY_RECEIPT_RECIPIENT_BYTES) == 0;
+        }
+    }
+    return found;
+}
+
+/* Tracks the other members' requests for tags that this node can answer. */
+static meshsync_status receipt_tags(struct msy_courier *courier, meshsync_bytes tags)
+{
+    struct msy_buf *wanted = &courier->wanted;
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; i < tags.len && status == MESHSYNC_OK; i += MSY_NOTE_TAG_BYTES) {
+        const uint8_t *entry = tags.data + i;
+        const uint8_t kind = entry[MSY_TAG_ID_BYTES];
+        struct msy_pinned_tag own;
+        for (size_t at = 0; at < wanted->len; at += MSY_NOTE_TAG_BYTES) {
+            if (memcmp(wanted->data + at, entry, MSY_TAG_ID_BYTES) == 0) {
+                wanted->len -= MSY_NOTE_TAG_BYTES;
+                memmove(wanted->data + at, wanted->data + wanted->len, MSY_NOTE_TAG_BYTES);
+            }
+        }
+        status = msy_tag_table_lookup(courier->view.log.txn, courier->view.log.space, entry, &own);
+        if (status == MESHSYNC_OK && !msy_pin_is_fetched(own.state) && wanted->len < wanted->max &&
+            (kind == MSY_BASE_NOW || kind == MSY_BASE_NONE)) {
+            status = msy_buf_append(wanted, entry, MSY_NOTE_TAG_BYTES);
+        }
+    }
+    return status;
+}
+
+static meshsync_status receipt_book(struct msy_courier *courier, const struct msy_receipt *receipt,
+                                    struct msy_note *note)
+{
+    const struct msy_relay_view *view = &courier->view;
+    struct msy_ledger_numbers *at = &courier->ledger.at;
+    /* A device that may vouch for redactions sends them again if their sender may not. */
+    const bool doubtful = receipt->redacted &&
+                          !msy_relay_view_may(view, receipt->sender, MSY_RELAY_REDACTS) &&
+                          msy_relay_view_may(view, courier->node->id, MSY_RELAY_REDACTS);
+    const struct msy_ledger_item item = {receipt->at.seq, receipt->bytes, receipt->sender, note,
+                                         !doubtful && receipt_is_for_all(view, receipt)};
+    bool replayed = false;
+    at->tail_bytes += receipt->kind != MSY_RECEIPT_JOIN ? receipt->bytes : 0;
+    at->unread = receipt->kind == MSY_RECEIPT_FOREIGN ? item.seq : at->unread;
+    if (receipt->kind == MSY_RECEIPT_DAMAGED) {
+        msy_courier_fault(courier, MSY_FAULT_DAMAGED);
+        at->broken = MSY_FAULT_DAMAGED;
+    }
+    meshsync_status status = msy_note_read(receipt->note, note);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
+    }
+    status = msy_ledger_add(&courier->ledger, view->log, &item, &replayed);
+    if (replayed) {
+        msy_courier_fault(courier, MSY_FAULT_REPLAYED);
+    }
+    if (status != MESHSYNC_OK || replayed || !item.for_all ||
+        !msy_relay_view_may(view, item.sender, 0)) {
+        return status;
+    }
+    const bool own = memcmp(item.sender, courier->node->id, sizeof receipt->sender) == 0;
+    const uint64_t requests = msy_note_requests(note->tags);
+    at->seals = note->seals == view->seals ? note->seals : at->seals;
+    at->tags = own && requests != 0 ? requests : at->tags;
+    return receipt_tags(courier, note->tags);
+}
+
+meshsync_status msy_receipts_book(struct msy_courier *courier, struct msy_buf *list,
+                                  meshsync_error *error)
+{
+    struct msy_note note;
+    meshsync_status status = msy_courier_look(courier, error);
+    msy_note_init(&note, list->alloc);
+    for (size_t at = 0; at < list->len && status == MESHSYNC_OK;) {
+        struct msy_receipt receipt;
+        memcpy(&receipt, list->data + at, sizeof receipt);
+        receipt.note.data = list->data + at + sizeof receipt;
+        receipt.recipients = receipt.note.data + receipt.note.len;
+        at += sizeof receipt + receipt.note.len +
+              receipt.recipients_count * MSY_RECEIPT_RECIPIENT_BYTES;
+        msy_store_release(courier->view.log.txn, 0);
+        status = receipt_book(courier, &receipt, &note);
+        if (status == MESHSYNC_OK) {
+            courier->ledger.at.cursor = receipt.at.seq;
+            courier->ledger.at.mark = receipt.at.mark;
+        }
+    }
+    msy_note_fini(&note);
+    msy_buf_reset(list);
+    return status;
+}

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A receipt keeps what the ledger must know about an item until its changes are committed. Many
+ * envelopes can thus share one commit. */
+#ifndef MSY_COURIER_RECEIPT_H
+#define MSY_COURIER_RECEIPT_H
+
+#include "courier/courier.h"
+
+enum { MSY_RECEIPT_RECIPIENT_BYTES = 8 };
+enum msy_receipt_kind {
+    MSY_RECEIPT_OPENED,
+    MSY_RECEIPT_FOREIGN, /* Not addressed to this device. */
+    MSY_RECEIPT_DAMAGED,
+    MSY_RECEIPT_JOIN
+};
+
+struct msy_receipt {
+    enum msy_receipt_kind kind;
+    bool redacted; /* True if the envelope has changes with erased values. */
+    struct msy_mailbox_position at;
+    uint64_t bytes;
+    uint8_t sender[32];
+    meshsync_bytes note;
+    const uint8_t *recipients; /* The first bytes of each key, `stride` bytes apart. */
+    size_t recipients_count, stride;
+};
+
+/* Appends a deep copy to a list. */
+meshsync_status msy_receipt_add(struct msy_buf *list, const struct msy_receipt *receipt);
+/* Enters a list into the ledger, advances its cursor, and empties the list. Leaves the view open. */
+meshsync_status msy_receipts_book(struct msy_courier *courier, struct msy_buf *list,
+                                  meshsync_error *error);
+
+#endif

@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the mailbox a page at a time. The changes of a page share one commit. */
+#include "courier/receive.h"
+
+#include "courier/admission.h"
+#include "courier/receipt.h"
+#include "node/bundle_envelope.h"
+
+/* A long catch-up stores its position after this many bytes. */
+enum { RECEIVE_SAVE_BYTES = 16 << 20 };
+
+struct reader {
+    struct msy_courier *courier;
+    bool again; /* The items are already in the ledger. */
+    struct msy_mailbox_page page;
+    struct msy_mailbox_item item;
+    meshsync_status fetched; /* The result of the last read of a large item. */
+    struct msy_parcel parcel;
+    struct msy_work *batch;
+    struct msy_buf receipts;
+    meshsync_error *error;
+};
+
+static meshsync_status reader_fetch(void *user, uint64_t offset, void *out, size_t len)
+{
+    struct reader *reader = user;
+    const struct msy_mailbox_item *item = &reader->item;
+    if (item->bytes.len == item->size) {
+        memcpy(out, item->bytes.data + offset, len);
+        return MESHSYNC_OK;
+    }
+    reader->courier->in_bytes += len;
+    reader->fetched =
+        msy_mailbox_read_range(reader->courier->client, item, offset, out, len, reader->error);
+    return reader->fetched;
+}
+
+static meshsync_status reader_commit(struct reader *reader)
+{
+    struct msy_courier *courier = reader->courier;
+    meshsync_status status =
+        msy_bundle_submit(&reader->parcel.bundle, courier->view.space, &reader->batch);
+    if (status == MESHSYNC_OK && (reader->receipts.len > 0 || reader->again)) {
+        status = msy_receipts_book(courier, &reader->receipts, reader->error);
+    }
+    msy_relay_view_close(&courier->view);
+    return status;
+}
+
+/* Sets *skips if a full envelope has nothing new for this node. Otherwise every member would
+ * download the whole space after each admission. */
+static meshsync_status reader_may_skip(struct reader *reader, bool *skips)
+{
+    struct msy_courier *courier = reader->courier;
+    const struct msy_relay_view *view = &courier->view;
+    struct msy_note note;
+    msy_note_init(&note, &courier->node->alloc);
+    meshsync_status status = reader_commit(reader);
+    status = status == MESHSYNC_OK ? msy_courier_look(courier, reader->error) : status;
+    if (status == MESHSYNC_OK && msy_note_read(reader->parcel.note, &note) == MESHSYNC_OK &&
+        note.seals == view->seals && note.tags.len == 0 &&
+        msy_relay_view_may(view, reader->parcel.reading.sender,
+                           note.erasures > 0 ? MSY_RELAY_REDACTS : 0)) {
+        status = msy_ledger_log_has(view->log, &note.news, skips);
+    }
+    msy_relay_view_close(&courier->view);
+    msy_note_fini(&note);
+    return status;
+}
+
+static meshsync_status reader_open(struct reader *reader, struct msy_receipt *receipt)
+{
+    const struct msy_relay_view *view = &reader->courier->view;
+    struct msy_parcel *parcel = &reader->parcel;
+    const struct msy_envelope_reading *reading = &parcel->reading;
+    const struct msy_envelope_io io = {
+        .read = reader_fetch, .user = reader, .size = reader->item.size};
+    bool skips = false;
+    reader->fetched = MESHSYNC_OK;
+    meshsync_status status = msy_parcel_open(parcel, io);
+    if (status == MESHSYNC_OK && parcel->signed_preface && reader->item.bytes.len == 0) {
+        status = reader_may_skip(reader, &skips);
+    }
+    status = status == MESHSYNC_OK && !skips ? msy_parcel_verify(parcel) : status;
+    const bool dropped = reader->fetched == MESHSYNC_E_FORGOTTEN;
+    if (status != MESHSYNC_OK || (!skips && reading->state != MSY_ENVELOPE_VERIFIED)) {
+        receipt->kind = dropped || reading->state == MSY_ENVELOPE_FOREIGN ? MSY_RECEIPT_FOREIGN
+                                                                          : MSY_RECEIPT_DAMAGED;
+        return dropped || reader->fetched == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+    }
+    if (!skips) {
+        /* A joining device cannot know the sender's rights yet. */
+        const bool trusted =
+            view->joining || msy_relay_view_may(view, reading->sender, MSY_RELAY_REDACTS);
+        status = msy_bundle_apply_excerpt(&parcel->bundle, view->space, trusted, &reader->batch);
+    }
+    receipt->kind = MSY_RECEIPT_OPENED;
+    receipt->redacted = parcel->bundle.info.redacted > 0;
+    receipt->note = parcel->note;
+    receipt->recipients = reading->entries;
+    receipt->recipients_count = reading->entries_count;
+    receipt->stride = MSY_ENVELOPE_ENTRY_BYTES;
+    memcpy(receipt->sender, reading->sender, sizeof receipt->sender);
+    /* One member's bad envelope must not block the others. The ledger notes what is missing. */
+    return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
+}
+
+static meshsync_status reader_take(struct reader *reader)
+{
+    struct msy_courier *courier = reader->courier;
+    const struct msy_mailbox_item *item = &reader->item;
+    struct msy_receipt receipt = {.kind = MSY_RECEIPT_JOIN, .at = item->at, .bytes = item->size};
+    meshsync_status status = MESHSYNC_OK;
+    courier->in_bytes += item->bytes.len;
+    if (!reader->again && courier->sent.len > 0 &&
+        memcmp(&item->at, &courier->sent_at, sizeof item->at) == 0) {
+        return msy_buf_append(&reader->receipts, courier->sent.data, courier->sent.len);
+    }
+    if (!item->is_join) {
+        status = reader_open(reader, &receipt);
+    } else if (!reader->again) {
+        status = reader_commit(reader);
+        status = status == MESHSYNC_OK ? msy_courier_admit(courier, item, reader->error) : status;
+    }
+    return status == MESHSYNC_OK && !reader->again ? msy_receipt_add(&reader->receipts, &receipt)
+                                                   : status;
+}
+
+/* Sets *slow if the page had an item that took further requests. */
+static meshsync_status reader_take_page(struct reader *reader, bool *slow)
+{
+    struct msy_courier *courier = reader->courier;
+    const uint64_t bytes_max = courier->order.bytes_max;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && msy_mailbox_page_next(&reader->page, &reader->item)) {
+        const bool large = reader->item.bytes.len == 0;
+        if (large && bytes_max > 0 && courier->in_bytes >= bytes_max) {
+            status = MESHSYNC_E_END;
+        } else if (!reader->again || reader->item.at.seq >= courier->ledger.at.stuck) {
+            status = reader_take(reader);
+        }
+        *slow = *slow || large;
+    }
+    const meshsync_status committed = reader_commit(reader); /* Keep what came before a failure. */
+    return committed != MESHSYNC_OK ? committed : status;
+}
+
+/* Takes note of what the relay says about the mailbox. */
+static void reader_observe(struct reader *reader)
+{
+    struct msy_courier *courier = reader->courier;
+    const struct msy_mailbox_state *state = msy_mailbox_state(courier->client);
+    struct msy_ledger_numbers *at = &courier->ledger.at;
+    if (reader->page.reset) {
+        msy_courier_fault(courier, MSY_FAULT_WIPED);
+        msy_ledger_rewind(&courier->ledger);
+    }
+    if (reader->page.reset || state->run != courier->run) {
+        courier->allowed = 0;
+    }
+    if (state->run != courier->run || state->version != courier->version) {
+        courier->send.at_ms = 0; /* There may be room again. */
+    }
+    courier->run = state->run;
+    courier->version = state->version;
+    at->quota_bytes = state->quota_bytes;
+    at->stored_bytes = state->envelope_bytes + state->blob_bytes;
+}
+
+static meshsync_status reader_run(struct reader *reader, struct msy_mailbox_position after)
+{
+    struct msy_courier *courier = reader->courier;
+    const struct msy_mailbox_page *page = &reader->page;
+    const uint64_t bytes_max = courier->order.bytes_max;
+    uint64_t saved_bytes = courier->in_bytes;
+    meshsync_status status = MESHSYNC_OK;
+    /* The first page may have waited in a buffer while the device slept. A sender must have read
+     * recently, so it asks again. */
+    for (bool first = true, more = true; more && status == MESHSYNC_OK; first = false) {
+        status = msy_mailbox_read(courier->client, after, &reader->page, reader->error);
+        if (status != MESHSYNC_OK || (page->reset && (!first || reader->again))) {
+            return status != MESHSYNC_OK ? status
+                                         : msy_fail(reader->error, MESHSYNC_E_PROTOCOL, "%s",
+                                                    msy_fault_text(MSY_FAULT_WIPED));
+        }
+        reader_observe(reader);
+        more = page->more || (first && page->end.seq != after.seq);
+        after = page->end;
+        status = reader_take_page(reader, &more);
+        if (status == MESHSYNC_OK && !reader->again) {
+            courier->ledger.at.cursor = after.seq;
+            courier->ledger.at.mark = after.mark;
+        }
+        if (status == MESHSYNC_OK && courier->in_bytes - saved_bytes > RECEIVE_SAVE_BYTES) {
+            saved_bytes = courier->in_bytes;
+            status = msy_courier_save(courier, reader->error);
+        }
+        if (status == MESHSYNC_OK && page->more && bytes_max > 0 &&
+            courier->in_bytes >= bytes_max) {
+            status = MESHSYNC_E_END;
+        }
+    }
+    status = status == MESHSYNC_OK ? msy_courier_look(courier, reader->error) : status;
+    return status == MESHSYNC_OK ? msy_ledger_settle(&courier->ledger, courier->view.log,
+                                                     msy_mailbox_state(courier->client)->first)
+                                 : status;
+}
+
+static meshsync_status receive_from(struct msy_courier *courier, struct msy_mailbox_position after,
+                                    bool again, meshsync_error *error)
+{
+    meshsync_node *node = courier->node;
+    struct reader reader = {.courier = courier, .again = again, .error = error};
+    meshsync_status status =
+        courier->envelope != NULL
+            ? MESHSYNC_OK
+            : msy_envelope_new(&node->alloc, node->identity, node->keyring, &courier->envelope);
+    msy_relay_view_close(&courier->view);
+    msy_parcel_init(&reader.parcel, courier->view.space, courier->envelope, error);
+    msy_buf_init(&reader.receipts, &node->alloc, UINT32_MAX);
+    status = status == MESHSYNC_OK ? reader_run(&reader, after) : status;
+    msy_relay_view_close(&courier->view);
+    msy_buf_fini(&reader.receipts);
+    msy_parcel_fini(&reader.parcel);
+    return status;
+}
+
+meshsync_status msy_courier_receive(struct msy_courier *courier, meshsync_error *error)
+{
+    const struct msy_ledger_numbers *at = &courier->ledger.at;
+    return receive_from(courier, (struct msy_mailbox_position){at->cursor, at->mark}, false, error);
+}
+
+meshsync_status msy_courier_reread(struct msy_courier *courier, meshsync_error *error)
+{
+    return receive_from(courier, (struct msy_mailbox_position){0, 0}, true, error);
+}

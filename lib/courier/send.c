@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Builds an envelope from one view, and streams it to the mailbox. */
+#include "courier/send.h"
+
+#include "courier/receipt.h"
+#include "node/bundle_envelope.h"
+
+struct sender {
+    struct msy_courier *courier;
+    struct msy_relay_view now; /* Later states of the space. */
+    struct msy_note note;
+    struct msy_buf encoded, tags;
+    uint64_t bytes;
+    meshsync_error *error;
+};
+
+bool msy_courier_has_extras(const struct msy_courier *courier)
+{
+    const struct msy_relay_view *view = &courier->view;
+    const struct msy_ledger_numbers *at = &courier->ledger.at;
+    return (view->seals != 0 && view->seals != at->seals) || courier->wanted.len > 0 ||
+           (view->tags.len > 0 && msy_note_requests(msy_buf_bytes(&view->tags)) != at->tags);
+}
+
+static meshsync_status sender_check_recipients(struct sender *sender)
+{
+    const struct msy_buf *members = &sender->courier->view.members;
+    meshsync_status status = msy_relay_view_open(&sender->now, sender->error);
+    msy_relay_view_close(&sender->now);
+    for (size_t at = 0; at < members->len && status == MESHSYNC_OK; at += 32) {
+        status =
+            msy_relay_view_may(&sender->now, members->data + at, 0) ? status : MESHSYNC_E_CONFLICT;
+    }
+    return status;
+}
+
+static meshsync_status sender_write(void *user, meshsync_bytes bytes)
+{
+    struct sender *sender = user;
+    struct msy_courier *courier = sender->courier;
+    meshsync_status status = msy_courier_spend(courier, bytes.len);
+    /* The client sends a piece when it is full, and a recipient can read a partial envelope. */
+    if (status == MESHSYNC_OK && sender->bytes > 0 &&
+        (sender->bytes - 1) % MSY_MAILBOX_PIECE_BYTES_MAX + bytes.len >=
+            MSY_MAILBOX_PIECE_BYTES_MAX) {
+        status = sender_check_recipients(sender);
+    }
+    sender->bytes += bytes.len;
+    return status == MESHSYNC_OK ? msy_mailbox_put_write(courier->client, bytes, sender->error)
+                                 : status;
+}
+
+/* Adds the stream's next change to `tips`. `unsigned_tips` has those that only a later change of
+ * their actor authenticates. */
+static meshsync_status sender_take(struct msy_stream *stream, struct msy_store_txn *txn,
+                                   struct msy_change_header *header, struct msy_vector *tips,
+                                   struct msy_vector *unsigned_tips, uint64_t *bytes)
+{
+    struct msy_tip tip = {.actor = stream->segments[0].actor, .seq = stream->segments[0].next_seq};
+    struct msy_record record;
+    meshsync_bytes header_bytes, body;
+    const uint8_t *signature = NULL;
+    uint64_t lsn = 0;
+    meshsync_status status = msy_stream_peek(stream, txn, &lsn, &record);
+    if (status != MESHSYNC_OK || msy_record_lacks_ops(&record)) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_FORGOTTEN : status;
+    }
+    memcpy(tip.hash, record.hash, sizeof tip.hash);
+    *bytes += record.change.len;
+    status = msy_change_parse_header(record.change, header, &header_bytes, &signature, &body);
+    msy_vector_drop(unsigned_tips, &tip.actor);
+    status =
+        status == MESHSYNC_OK && signature == NULL ? msy_vector_raise(unsigned_tips, &tip) : status;
+    status = status == MESHSYNC_OK ? msy_vector_raise(tips, &tip) : status;
+    return status == MESHSYNC_OK ? msy_stream_advance(stream, txn) : status;
+}
+
+/* Lowers the note's tips to the first changes that use up a budget. An image cannot be split. */
+static meshsync_status sender_limit(struct sender *sender, uint64_t bytes_max)
+{
+    const struct msy_ledger_log log = sender->courier->view.log;
+    struct msy_alloc *alloc = sender->encoded.alloc;
+    struct msy_note *note = &sender->note;
+    struct msy_change_header *header = msy_new(alloc, sizeof *header);
+    struct msy_vector tips, unsigned_tips;
+    struct msy_stream stream;
+    uint64_t bytes = 0;
+    msy_vector_init(&tips, alloc);
+    msy_vector_init(&unsigned_tips, alloc);
+    msy_stream_init(&stream, alloc);
+    meshsync_status status = header == NULL
+                                 ? MESHSYNC_E_NO_MEMORY
+                                 : msy_stream_plan(&stream, log.txn, log.space, &note->base,
+                                                   note->news.tips, note->news.count);
+    while (status == MESHSYNC_OK && stream.count > 0 &&
+           (bytes < bytes_max || unsigned_tips.count > 0)) {
+        msy_store_release(log.txn, 0);
+        status = sender_take(&stream, log.txn, header, &tips, &unsigned_tips, &bytes);
+    }
+    status =
+        status == MESHSYNC_OK && stream.count > 0 ? msy_vector_copy(&note->news, &tips) : status;
+    msy_stream_fini(&stream);
+    msy_vector_fini(&unsigned_tips);
+    msy_vector_fini(&tips);
+    msy_free(alloc, header, sizeof *header);
+    return status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+}
+
+/* Lists this node's new requests for tags, and the requests that the envelope answers. */
+static meshsync_status sender_list_tags(struct sender *sender, bool full)
+{
+    const struct msy_courier *courier = sender->courier;
+    const meshsync_bytes own = msy_buf_bytes(&courier->view.tags);
+    const size_t start = msy_buf_begin(&sender->tags);
+    if (full || msy_note_requests(own) != courier->ledger.at.tags) {
+        (void)msy_buf_append(&sender->tags, own.data, own.len);
+    }
+    for (size_t at = 0; at < courier->wanted.len; at += MSY_NOTE_TAG_BYTES) {
+        (void)msy_buf_append(&sender->tags, courier->wanted.data + at, MSY_TAG_ID_BYTES);
+        (void)msy_buf_append_u8(&sender->tags, MSY_NOTE_TAG_ANSWERED);
+    }
+    sender->note.tags = msy_buf_bytes(&sender->tags);
+    return msy_buf_end(&sender->tags, start);
+}
+
+static meshsync_status sender_describe(struct sender *sender, const struct msy_vector *base)
+{
+    const struct msy_courier *courier = sender->courier;
+    const struct msy_relay_view *view = &courier->view;
+    const uint64_t day_bytes = courier->quota.bytes_per_day;
+    struct msy_note *note = &sender->note;
+    note->mailbox = msy_get_be64(courier->ledger.place.id);
+    note->read = courier->ledger.at.cursor;
+    note->erasures = view->erasures;
+    note->seals = view->seals;
+    meshsync_status status = msy_vector_copy(&note->base, base);
+    if (status == MESHSYNC_OK) {
+        status = msy_ledger_lacks(base, view->log, &view->tips, &note->news);
+    }
+    if (status == MESHSYNC_OK && base->count > 0 &&
+        (courier->order.bytes_max > 0 || day_bytes > 0)) {
+        status = sender_limit(sender,
+                              courier->order.bytes_max > 0 ? courier->order.bytes_max : day_bytes);
+    }
+    status = status == MESHSYNC_OK ? sender_list_tags(sender, base->count == 0) : status;
+    return status == MESHSYNC_OK ? msy_note_write(note, &sender->encoded) : status;
+}
+
+static meshsync_status sender_upload(struct sender *sender, bool full, struct msy_receipt *receipt)
+{
+    struct msy_courier *courier = sender->courier;
+    const struct msy_relay_view *view = &courier->view;
+    const struct msy_ledger_numbers *at = &courier->ledger.at;
+    const struct msy_parcel_plan plan = {
+        .excerpt = {view->log.txn, view->log.space, &sender->note.base, &sender->note.news,
+                    msy_buf_bytes(&courier->wanted), full || view->seals != at->seals},
+        .recipients = msy_buf_bytes(&view->members),
+        .note = msy_buf_bytes(&sender->encoded),
+        .signs_preface = full,
+        .io = {.write = sender_write, .user = sender}};
+    const bool replaces =
+        full && view->admin && msy_mailbox_state(courier->client)->role == MSY_MAILBOX_ADMIN;
+    meshsync_bundle_info info;
+    msy_mailbox_put_begin(courier->client, replaces ? at->cursor + 1 : 0);
+    meshsync_status status =
+        msy_parcel_write(view->space, courier->envelope, &plan, &info, sender->error);
+    msy_relay_view_close(&courier->view);
+    status = status == MESHSYNC_OK ? sender_check_recipients(sender) : status;
+    if (status != MESHSYNC_OK) {
+        msy_mailbox_put_abort(courier->client);
+        return status;
+    }
+    *receipt = (struct msy_receipt){.kind = MSY_RECEIPT_OPENED,
+                                    .bytes = sender->bytes,
+                                    .note = plan.note,
+                                    .recipients = plan.recipients.data,
+                                    .recipients_count = view->rights.len,
+                                    .stride = 32};
+    memcpy(receipt->sender, courier->node->id, sizeof receipt->sender);
+    return msy_mailbox_put_commit(courier->client, &receipt->at, sender->error);
+}
+
+meshsync_status msy_courier_send(struct msy_courier *courier, const struct msy_vector *base,
+                                 meshsync_error *error)
+{
+    struct msy_alloc *alloc = &courier->node->alloc;
+    struct sender sender = {.courier = courier, .error = error};
+    struct msy_receipt receipt = {.bytes = 0};
+    msy_relay_view_init(&sender.now, courier->view.space);
+    sender.now.erasures_lsn = courier->view.erasures_lsn; /* It need not count them again. */
+    msy_note_init(&sender.note, alloc);
+    msy_buf_init(&sender.encoded, alloc, MSY_PARCEL_NOTE_BYTES_MAX);
+    msy_buf_init(&sender.tags, alloc, MSY_PARCEL_NOTE_BYTES_MAX);
+    msy_buf_reset(&courier->sent);
+    meshsync_status status = sender_describe(&sender, base);
+    status = status == MESHSYNC_OK ? sender_upload(&sender, base->count == 0, &receipt) : status;
+    status = status == MESHSYNC_OK ? msy_receipt_add(&courier->sent, &receipt) : status;
+    courier->sent_at = receipt.at;
+    /* If other items came first, the reader books the receipt after them. */
+    if (status == MESHSYNC_OK && receipt.at.seq == courier->ledger.at.cursor + 1) {
+        status = msy_receipts_book(courier, &courier->sent, error);
+    }
+    msy_buf_fini(&sender.tags);
+    msy_buf_fini(&sender.encoded);
+    msy_note_fini(&sender.note);
+    msy_relay_view_fini(&sender.now);
+    return status;
+}

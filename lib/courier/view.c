@@ -1,0 +1,207 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the members, the mailbox, the snapshots and the erasures of a space in one transaction. */
+#include "courier/view.h"
+
+void msy_relay_view_init(struct msy_relay_view *view, meshsync_space *space)
+{
+    *view = (struct msy_relay_view){.space = space};
+    msy_buf_init(&view->members, &space->node->alloc, UINT32_MAX);
+    msy_buf_init(&view->rights, &space->node->alloc, UINT32_MAX);
+    msy_buf_init(&view->tags, &space->node->alloc, (size_t)MSY_NOTE_TAGS_MAX * MSY_NOTE_TAG_BYTES);
+    msy_vector_init(&view->tips, &space->node->alloc);
+}
+
+void msy_relay_view_close(struct msy_relay_view *view)
+{
+    if (view->log.txn != NULL) {
+        msy_node_end_read(view->log.txn);
+        view->log.txn = NULL;
+    }
+}
+
+void msy_relay_view_fini(struct msy_relay_view *view)
+{
+    msy_relay_view_close(view);
+    msy_buf_fini(&view->members);
+    msy_buf_fini(&view->rights);
+    msy_buf_fini(&view->tags);
+    msy_vector_fini(&view->tips);
+}
+
+bool msy_relay_view_may(const struct msy_relay_view *view, const uint8_t device[32], uint8_t rights)
+{
+    for (size_t at = 0; at < 32 * view->rights.len; at += 32) {
+        if (memcmp(view->members.data + at, device, 32) == 0) {
+            return (view->rights.data[at / 32] & rights) == rights;
+        }
+    }
+    return false;
+}
+
+meshsync_status msy_relay_view_check_size(const struct msy_relay_view *view, meshsync_error *error)
+{
+    return view->rights.len <= MSY_LEDGER_MEMBERS_MAX
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_LIMIT,
+                          "the space has %zu members, and a relay serves at most %d: revoke unused "
+                          "devices, or use a member as the hub",
+                          view->rights.len, MSY_LEDGER_MEMBERS_MAX);
+}
+
+static meshsync_status view_members(struct msy_relay_view *view, struct msy_perms *perms)
+{
+    meshsync_node *node = view->space->node;
+    meshsync_status status = msy_relay_place_of(&node->alloc, view->log.txn, view->space->number,
+                                                perms, &view->place, &view->recorded);
+    msy_buf_reset(&view->members);
+    msy_buf_reset(&view->rights);
+    if (status == MESHSYNC_OK && perms != NULL) {
+        status = msy_access_recipients(view->log.txn, view->log.space, perms, &view->members);
+    }
+    for (size_t at = 0; at < view->members.len && status == MESHSYNC_OK; at += 32) {
+        const struct msy_rules_answer now = msy_perms_now(perms, view->members.data + at);
+        status = msy_buf_append_u8(
+            &view->rights, (now.level < MSY_RULES_LEVELS ? MSY_RELAY_ADMINISTERS : 0) |
+                               ((now.actions & MSY_ACTION_DELETE) != 0 ? MSY_RELAY_REDACTS : 0));
+    }
+    view->member = !view->joining && msy_relay_view_may(view, node->id, 0);
+    view->admin = view->member && msy_relay_view_may(view, node->id, MSY_RELAY_ADMINISTERS);
+    return status;
+}
+
+static meshsync_status view_seals(struct msy_relay_view *view)
+{
+    struct msy_pins pins = {.txn = view->log.txn, .space = view->log.space};
+    struct msy_slot slot;
+    meshsync_status status = MESHSYNC_OK;
+    view->seals = 0;
+    while (status == MESHSYNC_OK && (status = msy_pins_next_slot(&pins, &slot)) == MESHSYNC_OK) {
+        bool replaced = true;
+        if (msy_slot_seals(&slot)) {
+            status = msy_seal_contained(pins.txn, pins.space, &slot.cert, pins.slot, &replaced);
+        }
+        view->seals += replaced ? 0 : msy_get_be64(slot.cert.digest);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status view_tags(struct msy_relay_view *view)
+{
+    meshsync_bytes table;
+    meshsync_status status = msy_tag_table_get(view->log.txn, view->log.space, &table);
+    msy_buf_reset(&view->tags);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < msy_tag_table_count(table); i++) {
+        const struct msy_pinned_tag tag = msy_tag_table_at(table, i);
+        uint8_t entry[MSY_NOTE_TAG_BYTES];
+        memcpy(entry, tag.id, sizeof tag.id);
+        entry[MSY_TAG_ID_BYTES] = tag.failures == 0 ? MSY_BASE_NOW : MSY_BASE_NONE;
+        status = msy_pin_is_fetched(tag.state) ? msy_buf_append(&view->tags, entry, sizeof entry)
+                                               : status;
+    }
+    return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
+}
+
+/* Erasures finish in log order, so only those after the last counted one need to be read. */
+static meshsync_status view_erasures(struct msy_relay_view *view)
+{
+    struct msy_erased erased;
+    uint64_t count = 0;
+    uint64_t last = 0;
+    meshsync_status status =
+        msy_erased_init(&erased, &view->space->node->alloc, view->log.txn, view->log.space);
+    view->erasing = false;
+    while (status == MESHSYNC_OK && erased.next != 0 && erased.next != view->erasures_lsn) {
+        const uint64_t lsn = erased.next;
+        status = msy_erased_next(&erased);
+        if (status == MESHSYNC_OK && erased.change->authorized) {
+            view->erasing = view->erasing || !erased.done;
+            last = last == 0 && erased.done ? lsn : last;
+            count += erased.done ? 1 : 0;
+        }
+    }
+    status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    if (status == MESHSYNC_OK) {
+        view->erasures = count + (erased.next != 0 ? view->erasures : 0);
+        view->erasures_lsn = last != 0 ? last : erased.next;
+    }
+    msy_erased_fini(&erased);
+    return status;
+}
+
+meshsync_status msy_relay_view_open(struct msy_relay_view *view, meshsync_error *error)
+{
+    meshsync_node *node = view->space->node;
+    struct msy_ledger_log *log = &view->log;
+    struct msy_space_row_descriptor row = {.version = 0};
+    struct msy_perms *perms = NULL;
+    msy_relay_view_close(view);
+    meshsync_status status = msy_node_begin_read(node, &log->txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    log->space = msy_space_in(log->txn, view->space->number);
+    status = msy_access_row(log->txn, log->space, &row);
+    view->joining = row.joining;
+    view->version = row.version;
+    memcpy(view->label, row.label, sizeof view->label);
+    msy_wipe(&row, sizeof row);
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_borrow_perms(node, log->txn, log->space, &perms);
+        status = status == MESHSYNC_OK ? view_members(view, perms) : status;
+        msy_spaces_return_perms(node);
+    }
+    status = status == MESHSYNC_OK ? msy_history_vector(log->txn, log->space, &view->tips) : status;
+    status = status == MESHSYNC_OK ? view_seals(view) : status;
+    status = status == MESHSYNC_OK ? view_tags(view) : status;
+    status = status == MESHSYNC_OK ? view_erasures(view) : status;
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "cannot read the space: %s", meshsync_strerror(status));
+}
+
+meshsync_status msy_relay_view_ledger(const struct msy_relay_view *view, struct msy_ledger *ledger)
+{
+    meshsync_bytes row;
+    bool has = false;
+    meshsync_status status =
+        msy_relay_row_get(view->log.txn, view->space->number, MSY_RELAY_ROW_LEDGER, &row);
+    status = status == MESHSYNC_OK ? msy_ledger_read(row, ledger) : status;
+    /* A repair of the store may have dropped changes. */
+    status = status == MESHSYNC_OK ? msy_ledger_log_has(view->log, &ledger->held, &has) : status;
+    if (!has) {
+        msy_ledger_rewind(ledger);
+    }
+    return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_relay_view_unsent(const struct msy_relay_view *view,
+                                      const struct msy_vector *held, uint64_t *count)
+{
+    struct msy_stream stream;
+    msy_stream_init(&stream, &view->space->node->alloc);
+    stream.gaps = MSY_GAPS_CUT;
+    const meshsync_status status = msy_stream_plan(&stream, view->log.txn, view->log.space, held,
+                                                   view->tips.tips, view->tips.count);
+    *count = stream.changes_left + stream.changes_lost;
+    msy_stream_fini(&stream);
+    return status;
+}
+
+meshsync_status msy_relay_submit(meshsync_space *space, enum msy_replica_event_type type,
+                                 meshsync_bytes bytes, meshsync_error *error)
+{
+    struct msy_answer answer;
+    struct msy_work *work = msy_work_new(space->node);
+    if (work != NULL && msy_buf_append(&work->bytes, bytes.data, bytes.len) != MESHSYNC_OK) {
+        work->release(work);
+        work = NULL;
+    }
+    if (work == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    work->event.type = type;
+    work->event.space = space->number;
+    work->event.bytes = msy_buf_bytes(&work->bytes);
+    const meshsync_status status = msy_writer_call(&space->node->writer, work, &answer);
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", answer.error.message);
+}

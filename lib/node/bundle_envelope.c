@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Streams a bundle into an envelope, and buffers a received one until it is verified. */
+#include "node/bundle_envelope.h"
+
+/* How much of a received envelope is kept in memory. The rest goes to an encrypted file. */
+#define MSY_PARCEL_MEMORY_BYTES_MAX (4u << 20)
+
+enum { PARCEL_AT_FLAGS = 16, PARCEL_AT_LENGTH = 17, PARCEL_AT_NOTE = 21, PARCEL_SIGNED = 1 };
+
+static meshsync_status parcel_put(struct msy_bundle *bundle, meshsync_bytes bytes)
+{
+    return msy_envelope_write(bundle->user, bytes);
+}
+
+meshsync_status msy_parcel_write(meshsync_space *space, struct msy_envelope *envelope,
+                                 const struct msy_parcel_plan *plan, meshsync_bundle_info *info,
+                                 meshsync_error *error)
+{
+    struct msy_bundle bundle;
+    uint8_t signature[MSY_SIGN_BYTES];
+    msy_bundle_init(&bundle, &space->node->alloc, error);
+    bundle.write = parcel_put;
+    bundle.user = envelope;
+    meshsync_status status =
+        plan->note.len <= MSY_PARCEL_NOTE_BYTES_MAX
+            ? msy_envelope_begin(envelope, plan->recipients, space->node->entropy, plan->io)
+            : MESHSYNC_E_LIMIT;
+    const size_t start = msy_buf_begin(&bundle.buf);
+    (void)msy_buf_append(&bundle.buf, space->id, sizeof space->id);
+    (void)msy_buf_append_u8(&bundle.buf, plan->signs_preface ? PARCEL_SIGNED : 0);
+    (void)msy_buf_append_be32(&bundle.buf, (uint32_t)plan->note.len);
+    (void)msy_buf_append(&bundle.buf, plan->note.data, plan->note.len);
+    if (status == MESHSYNC_OK && plan->signs_preface) {
+        msy_envelope_sign_preface(envelope, msy_buf_bytes(&bundle.buf), signature);
+        (void)msy_buf_append(&bundle.buf, signature, sizeof signature);
+    }
+    status = status == MESHSYNC_OK ? msy_buf_end(&bundle.buf, start) : status;
+    status = status == MESHSYNC_OK ? msy_bundle_flush(&bundle) : status;
+    status = status == MESHSYNC_OK ? msy_bundle_put_excerpt(&bundle, &plan->excerpt) : status;
+    status = status == MESHSYNC_OK ? msy_envelope_end(envelope) : status;
+    *info = bundle.info;
+    msy_bundle_fini(&bundle);
+    return status;
+}
+
+static meshsync_status parcel_get(struct msy_bundle *bundle, uint8_t *out, size_t len)
+{
+    const struct msy_parcel *parcel = bundle->user;
+    const uint64_t at = bundle->at - BUNDLE_HEADER_BYTES + parcel->preface_len;
+    const size_t left = at < parcel->plain.len ? parcel->plain.len - (size_t)at : 0;
+    const size_t n = len < left ? len : left;
+    if (n > 0) {
+        memcpy(out, parcel->plain.data + at, n);
+    }
+    return n == len
+               ? MESHSYNC_OK
+               : meshsync_spool_read(bundle->file.fd,
+                                     msy_bytes(parcel->spool_key, sizeof parcel->spool_key),
+                                     at + n - parcel->plain.len, out + n, len - n, bundle->error);
+}
+
+void msy_parcel_init(struct msy_parcel *parcel, const meshsync_space *space,
+                     struct msy_envelope *envelope, meshsync_error *error)
+{
+    *parcel = (struct msy_parcel){.space = space, .envelope = envelope};
+    msy_bundle_init(&parcel->bundle, &space->node->alloc, error);
+    parcel->bundle.version = BUNDLE_VERSION_IMAGES;
+    parcel->bundle.read = parcel_get;
+    parcel->bundle.user = parcel;
+    msy_buf_init(&parcel->plain, &space->node->alloc, SIZE_MAX / 2);
+}
+
+void msy_parcel_fini(struct msy_parcel *parcel)
+{
+    msy_bundle_fini(&parcel->bundle);
+    msy_buf_fini(&parcel->plain);
+    msy_wipe(parcel->spool_key, sizeof parcel->spool_key);
+}
+
+static meshsync_status parcel_keep(struct msy_parcel *parcel, meshsync_bytes segment)
+{
+    const meshsync_node *node = parcel->space->node;
+    struct msy_bundle *bundle = &parcel->bundle;
+    const uint64_t at = parcel->spooled;
+    meshsync_status status = MESHSYNC_OK;
+    if (parcel->plain.len < MSY_PARCEL_MEMORY_BYTES_MAX || segment.len == 0) {
+        return msy_buf_append(&parcel->plain, segment.data, segment.len);
+    }
+    if (at == 0) {
+        node->entropy.fill(node->entropy.user, parcel->spool_key, sizeof parcel->spool_key);
+        status = msy_file_spool(&bundle->file, node->options.path, bundle->error);
+    }
+    parcel->spooled += segment.len;
+    return status == MESHSYNC_OK
+               ? meshsync_spool_write(bundle->file.fd,
+                                      msy_bytes(parcel->spool_key, sizeof parcel->spool_key), at,
+                                      segment, bundle->error)
+               : status;
+}
+
+/* Reads segments until `len` bytes are in memory, or the envelope has ended. */
+static meshsync_status parcel_fill(struct msy_parcel *parcel, size_t len)
+{
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && parcel->reading.state == MSY_ENVELOPE_OPEN &&
+           parcel->plain.len < len) {
+        status = msy_envelope_next(parcel->envelope, &parcel->reading);
+        status = status == MESHSYNC_OK ? parcel_keep(parcel, parcel->reading.segment) : status;
+    }
+    parcel->note.data = parcel->note.len > 0 ? parcel->plain.data + PARCEL_AT_NOTE : NULL;
+    return status;
+}
+
+meshsync_status msy_parcel_open(struct msy_parcel *parcel, struct msy_envelope_io io)
+{
+    const struct msy_buf *plain = &parcel->plain;
+    msy_file_close(&parcel->bundle.file);
+    msy_buf_reset(&parcel->plain);
+    parcel->bundle.info = (meshsync_bundle_info){.size = sizeof parcel->bundle.info};
+    parcel->spooled = 0;
+    parcel->note.len = 0;
+    parcel->signed_preface = false;
+    meshsync_status status = msy_envelope_open(parcel->envelope, io, &parcel->reading);
+    status = status == MESHSYNC_OK ? parcel_fill(parcel, PARCEL_AT_NOTE) : status;
+    if (status != MESHSYNC_OK || parcel->reading.state == MSY_ENVELOPE_FOREIGN) {
+        return status;
+    }
+    bool good = plain->len >= PARCEL_AT_NOTE &&
+                memcmp(plain->data, parcel->space->id, sizeof parcel->space->id) == 0 &&
+                plain->data[PARCEL_AT_FLAGS] <= PARCEL_SIGNED &&
+                msy_get_be32(plain->data + PARCEL_AT_LENGTH) <= MSY_PARCEL_NOTE_BYTES_MAX;
+    if (good) {
+        const bool is_signed = plain->data[PARCEL_AT_FLAGS] == PARCEL_SIGNED;
+        parcel->note.len = msy_get_be32(plain->data + PARCEL_AT_LENGTH);
+        const size_t len = PARCEL_AT_NOTE + parcel->note.len;
+        parcel->preface_len = len + (is_signed ? MSY_SIGN_BYTES : 0);
+        status = parcel_fill(parcel, parcel->preface_len);
+        good =
+            plain->len >= parcel->preface_len &&
+            (!is_signed || msy_envelope_check_preface(parcel->envelope, msy_bytes(plain->data, len),
+                                                      plain->data + len));
+        parcel->signed_preface = good && is_signed;
+    }
+    parcel->reading.state = good ? parcel->reading.state : MSY_ENVELOPE_DAMAGED;
+    return status;
+}
+
+meshsync_status msy_parcel_verify(struct msy_parcel *parcel)
+{
+    const meshsync_status status = parcel_fill(parcel, SIZE_MAX);
+    const bool good = status == MESHSYNC_OK && parcel->reading.state == MSY_ENVELOPE_VERIFIED;
+    parcel->bundle.end = BUNDLE_HEADER_BYTES +
+                         (good ? parcel->plain.len + parcel->spooled - parcel->preface_len : 0);
+    return status;
+}

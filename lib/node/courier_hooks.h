@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The only way in which a node calls lib/courier, which lies above it. */
+#ifndef MSY_NODE_COURIER_HOOKS_H
+#define MSY_NODE_COURIER_HOOKS_H
+
+#include <meshsync/sync.h>
+
+#include "node/share_protocol.h"
+
+/* The part that relays play in a sync round. */
+struct msy_relay_round {
+    uint32_t relays;             /* Number of spaces that have one. */
+    uint32_t busy;               /* Number of those whose exchange has not ended. */
+    meshsync_sync_report report; /* `peers` counts the relays that answered. */
+    meshsync_error error;        /* One of the failures, if there are any. */
+};
+
+struct msy_courier_hooks {
+    /* Sets node->couriers, before any thread of the node runs. */
+    meshsync_status (*init)(meshsync_node *node, meshsync_error *error);
+    /* Starts a thread for each space that has a relay. */
+    void (*start)(meshsync_node *node);
+    /* `stop` ends the threads. Both are also called if `init` was not reached. */
+    void (*stop)(meshsync_node *node);
+    void (*fini)(meshsync_node *node);
+    /* Reports the effects of a batch or, with NULL, any other news. Never blocks. */
+    void (*changed)(meshsync_node *node, const struct msy_replica_effects *effects);
+    /* Begins an exchange with each relay, of up to about `bytes_max` in each direction in all. */
+    void (*round_begin)(meshsync_node *node, uint64_t bytes_max);
+    /* Describes those exchanges. If `ends` is set, also cancels the unfinished ones. */
+    void (*round_get)(meshsync_node *node, bool ends, struct msy_relay_round *round);
+    /* Executes a client's MSY_SHARE_SPACE_RELAY request. */
+    meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
+                               struct msy_buf *reply, meshsync_error *error);
+    /* Names the space's mailbox in a ticket, if it has one. */
+    meshsync_status (*invite)(meshsync_space *space, struct msy_ticket *ticket,
+                              meshsync_error *error);
+};
+extern const struct msy_courier_hooks msy_courier_hooks;
+
+#endif

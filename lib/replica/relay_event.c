@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Stores the local rows about a relay, and ends the delay before guests are admitted. */
+#include "replica/relay_event.h"
+
+#include "access/relay_record.h"
+#include "replica/common.h"
+
+meshsync_status msy_relay_event(struct msy_replica *replica, struct msy_space_state *space,
+                                const struct msy_replica_event *event)
+{
+    static const meshsync_error busy = {.status = MESHSYNC_E_BUSY};
+    const meshsync_bytes bytes = event->bytes;
+    const bool waits = bytes.len == 0 && (space->seal.has_work || space->seal.considers);
+    meshsync_status status = MESHSYNC_OK;
+    if (bytes.len > 0) {
+        replica->note_written = true;
+        status = msy_relay_row_put(replica->txn, space->first, (enum msy_relay_row)bytes.data[0],
+                                   msy_bytes(bytes.data + 1, bytes.len - 1));
+    }
+    for (uint32_t i = 0; i < replica->guests_count && bytes.len == 0; i++) {
+        struct msy_guest *guest = &replica->guests[i];
+        guest->due_ms = guest->space == space->number ? 0 : guest->due_ms;
+    }
+    return status == MESHSYNC_OK ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, 0, NULL,
+                                                      waits ? &busy : NULL)
+                                 : status;
+}

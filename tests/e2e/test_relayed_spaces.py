@@ -1,0 +1,195 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Real processes join, sync, compact, erase and revoke through a relay that learns nothing."""
+
+import os
+import shutil
+from pathlib import Path
+
+from diagnosis import SECONDS, SHAPES, do, id_of, run_scenes
+from marker_search import search
+from support import converged, main, until
+
+
+def relay_for(scene, name="hub", quota="50MB"):
+    hub = scene.place.node(name)
+    assert hub.start()
+    return hub, do(hub, "relay", "create", "box", "--quota", quota,
+                   "--address", hub.address())["ticket"]
+
+
+def begin(scene, quota="50MB"):
+    hub, ticket = relay_for(scene, quota=quota)
+    a = scene.founder()
+    do(a, "relay", "add", "s", "-", data=ticket + "\n")
+    sync(a)
+    return hub, a
+
+
+def sync(*nodes):
+    return [do(node, "sync", "--timeout", SECONDS, seconds=SECONDS) for node in nodes][-1]
+
+
+def admit(scene, a, name, *options):
+    node = scene.join(a, name, *options)
+    sync(node, a, node)
+    return node
+
+
+def status(node):
+    found = do(node, "relay", "status", "s")
+    assert not SHAPES.wrong("relay-status", found), SHAPES.wrong("relay-status", found)
+    return found
+
+
+def value(node, key):
+    return node.run("get", "s", "c", key).out.strip()
+
+
+def never_together(scene, checks):
+    hub, a = begin(scene)
+    do(a, "put", "s", "c", "marker-key", "marker-value")
+    checks.equal(status(a)["unsent"], 1, "a stopped node knows what it has to send")
+    b = admit(scene, a, "b")
+    once = do(a, "space", "invite", "s", "--uses", "1", "--role", "reader")["ticket"]
+    reader, late, mine = scene.place.node("r"), scene.place.node("l"), scene.join(a, "m", "--mine")
+    do(a, "wait", "s", "--relay")
+    checks.equal(status(a)["unsent"], 0, "waiting stores everything")
+    for node in reader, late:
+        do(node, "space", "join", once)
+    do(late, "access", "name", "s", "marker-name")
+    checks.that(sync(reader)["more"], "a newcomer is not in sync yet")
+    sync(b, reader, late)
+    checks.that("used up" in b.run("sync").err, "a member says why it refuses a ticket")
+    do(late, "space", "join", do(a, "space", "invite", "s", "--uses", "1")["ticket"])
+    sync(late, mine)
+    markers = ["marker-key", "marker-value", "marker-name",
+               bytes.fromhex(do(a, "space", "info", "s")["id"])]
+    checks.equal(search(markers, paths=[hub.folder, hub.log]), {}, "the relay's disk")
+    sync(a, late, mine)
+    checks.equal({value(node, "marker-key") for node in (b, reader, late, mine)}, {"marker-value"},
+                 "each kind of ticket admits")
+    do(a, "access", "revoke", "s", id_of(b))
+    sync(a)
+    checks.that("revoked" in b.run("sync").err, "a revoked device loses the mailbox")
+
+
+def retention(scene, checks):
+    _, a = begin(scene)
+    b = admit(scene, a, "b")
+    for key in "key", "key", "key", "secret":
+        do(b, "put", "s", "c", key, os.urandom(30000).hex())
+    do(b, "space", "compact", "s")
+    sync(b, a, b)
+    checks.that(do(b, "space", "compact", "s")["changes"] >= 2, "a signature comes back")
+    before = status(a)["stored_bytes"]
+    do(a, "erase", "s", "c", "secret")
+    sync(a, b)
+    checks.that(status(a)["stored_bytes"] < before - 25000, "an erasure reaches the mailbox")
+    do(b, "shrink")
+    c = admit(scene, b, "c")
+    sync(a)
+    checks.that(converged([a, b, c], "s", 0), "a compacted member serves a newcomer")
+    checks.equal([status(node)["faults"] for node in (a, b, c)], [0] * 3, "no false alarm")
+
+
+def labelled(scene, checks):
+    _, ticket = relay_for(scene)
+    a = scene.founder("--require-label", "eu")
+    checks.that("--label" in a.run("relay", "add", "s", ticket).err, "the relay needs the label")
+    do(a, "relay", "add", "s", ticket, "--label", "eu")
+    do(a, "put", "s", "c", "k", "v")
+    sync(a)
+    b = admit(scene, a, "b")
+    checks.equal(do(b, "space", "info", "s")["changes"], 1, "no data without the label")
+    do(a, "access", "grant", "s", id_of(b), "writer", "--label", "eu")
+    sync(a, b)
+    checks.equal(value(b, "k"), "v", "the label admits")
+
+
+def running(scene, checks):
+    hub, ticket = relay_for(scene, quota="1MiB")
+    a = scene.founder()
+    scene.place.write("box.ticket", ticket)
+    config = scene.place.write("a.conf", "[space s]\nrelay_ticket_file = box.ticket\n")
+    assert a.start(listen=(), extra=["--config", config])
+    b = scene.join(a, "b")
+    assert b.start(listen=()) and converged([a, b], "s", SECONDS)
+    scene.healthy(a, b)
+    checks.equal(do(b, "status")["spaces"][0]["relay"]["state"], "live", "status has the relay")
+    hub.stop()
+    shutil.copytree(hub.folder, hub.folder + ".old")
+    scene.finds(b, "relay-failed")
+    assert hub.start(listen=hub.addresses)
+    do(b, "put", "s", "c", "k", "v")
+    do(b, "wait", "s", "--relay")
+    hub.kill()
+    hub.folder += ".old"
+    assert hub.start(listen=hub.addresses)
+    scene.finds(b, "relay-faulty")
+    large = scene.place.write("large", os.urandom(1_500_000))
+    do(b, "put", "s", "c", "large", "--file", large)
+    checks.that(until(lambda: status(b)["state"] == "full", SECONDS), "a full mailbox shows")
+    checks.equal(b.run("wait", "s", "--relay", "--timeout", "0.2").code, 1, "and fails the wait")
+    do(hub, "relay", "quota", "box", "50MB")
+    checks.that(converged([a, b], "s", SECONDS), "the members heal by themselves")
+
+
+def metered(scene, checks):
+    _, a = begin(scene)
+    do(a, "collection", "s", "alarms", "--type", "register", "--priority", "critical")
+    sync(a)
+    assert a.start(listen=(), extra=["--metered", "critical"])
+    for key in "abcd":
+        do(a, "put", "s", "c", key, os.urandom(20000).hex())
+    checks.equal([status(a)[key] for key in ("state", "unsent", "out_bytes")], ["paused", 4, 0],
+                 "a metered node waits")
+    checks.that(do(a, "sync", "--budget", "10kB")["more"] and status(a)["unsent"] == 3, "budget")
+    do(a, "put", "s", "alarms", "fire", "yes")
+    checks.that(until(lambda: status(a)["unsent"] == 0, SECONDS), "a critical change is sent")
+
+
+def moving(scene, checks):
+    hub, a = begin(scene)
+    b = admit(scene, a, "b")
+    do(b, "backup", scene.place.path("backup"))
+    do(b, "put", "s", "c", "k", "v")
+    sync(b)
+    b = scene.place.node("restored")
+    do(b, "restore", scene.place.path("backup"))
+    second, ticket = relay_for(scene, "second")
+    checks.that("administrator" in b.run("relay", "add", "s", ticket).err, "members cannot add")
+    do(a, "relay", "add", "s", ticket)
+    sync(a, b)
+    hub.stop()
+    checks.equal((status(b)["address"], value(b, "k")), (second.address(), "v"),
+                 "a restored member gets its own writes back, and follows to the new relay")
+    checks.equal(SHAPES.wrong("relay-remove", do(a, "relay", "remove", "s")), "", "shape")
+    sync(a, b)
+    checks.that("no relay" in b.run("relay", "status", "s").err, "a removal reaches the members")
+    assert b.start()
+    tasks = Path(f"/proc/{b.process.pid}/task")
+    checks.that(until(lambda: "meshsync-relay" not in os.popen(f"cat {tasks}/*/comm").read(),
+                      SECONDS), "no thread remains")
+
+
+def rotation(scene, checks):
+    _, a = begin(scene)
+    b = admit(scene, a, "b")
+    old = id_of(b)
+    do(a, "put", "s", "c", "before", "v")
+    sync(a)
+    do(b, "key", "rotate")
+    sync(b, a)
+    checks.equal(value(b, "before"), "v", "the earlier key opens earlier envelopes")
+    do(a, "access", "replace", "s", old, id_of(b))
+    do(b, "put", "s", "c", "after", "v")
+    sync(a, b, a)
+    checks.equal(value(a, "after"), "v", "the new key takes over")
+
+
+def test(checks):
+    run_scenes(checks, never_together, retention, labelled, running, metered, moving, rotation)
+
+
+if __name__ == "__main__":
+    main(test)
