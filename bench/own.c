@@ -5,11 +5,14 @@
 
 #include <uv.h>
 
+const meshsync_options *own_options;
+
 static void own_open_node(struct own_store *store)
 {
     meshsync_error error = {0};
     meshsync_options options;
     meshsync_options_init(&options, sizeof options);
+    options = own_options != NULL ? *own_options : options;
     options.path = store->folder;
     options.store_map_bytes = (uint64_t)32 << 30;
     options.store_bytes_max = (uint64_t)32 << 30;

@@ -11,6 +11,8 @@ struct own_store {
     meshsync_space *space;
 };
 
+/* If not NULL, nodes are opened with these options instead of the defaults. */
+extern const meshsync_options *own_options;
 void own_open(struct own_store *store);
 /* What is in the folder of a node that was closed. */
 void own_open_again(struct own_store *store);

@@ -10,13 +10,13 @@ build="gcc libc6-dev make pkg-config libuv1-dev liblmdb-dev libmsgpack-dev libso
     libzstd-dev libjansson-dev libinih-dev libminiupnpc-dev libnatpmp-dev libmicrohttpd-dev"
 drivers="libcurl4-openssl-dev libpq-dev librdkafka-dev libnats-dev libmosquitto-dev"
 servers="postgresql-15 kcat nats-server mosquitto mosquitto-clients maven python3-venv openssl"
-bench="$build $drivers python3 wrk"
+bench="$build $drivers python3 wrk libsqlite3-0 libsqlcipher0"
 demo="$build iso-codes"
 check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev jq
     python3-dev python3-pytest python3-numpy python3-hypothesis"
 campaign="$check $servers clang-format clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     e2fsprogs xfsprogs btrfs-progs libfaketime tzdata prometheus debhelper systemd
-    zsh fish curl nodejs npm chromium procps"
+    zsh fish curl nodejs npm chromium procps libsqlite3-0 libsqlcipher0"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"
 packaging="$campaign lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2"

@@ -115,6 +115,7 @@ TESTS := \
     tests/unit/api/test_diff.c \
     tests/unit/api/test_dns.c \
     tests/unit/api/test_embedding.c \
+    tests/unit/api/test_encrypted_memory.c \
     tests/unit/api/test_erase.c \
     tests/unit/api/test_feed.c \
     tests/unit/api/test_fields.c \

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* With MESHSYNC_TEST_ENCRYPTED=1, the test support encrypts the stores and nodes that it opens. */
+/* With MESHSYNC_ENCRYPTED=1, the test support encrypts the stores and nodes that it opens. */
 #ifndef TESTS_ENCRYPTED_H
 #define TESTS_ENCRYPTED_H
 
 #include <string.h>
 
-#include <meshsync/options.h>
+#include <meshsync/meshsync.h>
 
 #include "tries.h"
 
@@ -15,7 +15,7 @@ enum { TEST_KEY_BYTES = 32, TEST_PINNED_BYTES = 1 << 20 };
 
 static inline bool test_encrypted(void)
 {
-    return number_of("MESHSYNC_TEST_ENCRYPTED", 0) != 0;
+    return number_of("MESHSYNC_ENCRYPTED", 0) != 0;
 }
 
 static inline meshsync_status test_secret(void *user, int32_t purpose, uint8_t *secret, size_t *len,
@@ -34,6 +34,33 @@ static inline void test_encrypt(meshsync_options *options)
     options->secret = test_secret;
     options->encrypt = 1;
     options->cost = MESHSYNC_COST_MINIMAL;
+}
+
+static inline meshsync_options test_options(const char *folder)
+{
+    meshsync_options options;
+    meshsync_options_init(&options, sizeof options);
+    options.path = folder;
+    if (test_encrypted()) {
+        test_encrypt(&options);
+    }
+    return options;
+}
+
+static inline meshsync_status test_restore(const char *file, const char *folder,
+                                           meshsync_error *error)
+{
+    const meshsync_options options = test_options(folder);
+    return test_encrypted() ? meshsync_restore_into(file, &options, NULL, NULL, error)
+                            : meshsync_restore(file, folder, error);
+}
+
+static inline meshsync_status test_shrink(const char *folder, uint64_t *freed_bytes,
+                                          meshsync_error *error)
+{
+    const meshsync_options options = test_options(folder);
+    return test_encrypted() ? meshsync_shrink_with(&options, freed_bytes, error)
+                            : meshsync_shrink(folder, freed_bytes, error);
 }
 
 #endif

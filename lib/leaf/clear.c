@@ -95,7 +95,9 @@ static meshsync_status clear_reaches(struct msy_clear *clear, uint64_t lsn, bool
         clear->begun = true;
         status = clear_mark_causes(clear, clear->header);
     }
+    const uint32_t mark = msy_store_mark(clear->txn);
     while (status == MESHSYNC_OK && clear->looked > lsn + 1 && clear->before <= lsn) {
+        msy_store_release(clear->txn, mark);
         struct msy_record record;
         clear->looked -= 1;
         if (!clear_has(clear, clear->looked)) {

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/dynamic_array.h"
+#include "leaf/path_excerpt.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "wire/msgpack_check.h"
@@ -14,6 +15,14 @@ enum { PATHLOG_BYTES_MAX = 64 << 20, PATHLOG_SLOTS = 4096 };
 /* One step must be able to free a cache that many steps have filled. A change in such a cache
  * counts as at least this size, which limits their number. */
 enum { PATHLOG_SWAPPED_BYTES_MIN = 8192 };
+
+/* Smaller changes are decrypted whole. The last slot owns the excerpts and is never searched. */
+enum { PATHLOG_EXCERPT_BYTES_MIN = 16 << 10, PATHLOG_EXCERPT_SLOT = PATHLOG_SLOTS - 1 };
+
+/* Finds an op without the bytes of its change. These end a cache entry, in the order of `hash`. */
+struct pathlog_locator {
+    uint32_t hash, position, len;
+};
 
 struct msy_pathlog_sorted {
     struct msy_pathlog_op op;
@@ -153,6 +162,47 @@ static meshsync_status pathlog_sort(struct msy_pathlog *back, uint64_t lsn, mesh
     return MESHSYNC_OK;
 }
 
+static bool pathlog_has_locators(const struct msy_pathlog *back, meshsync_bytes bytes)
+{
+    return bytes.len >= PATHLOG_EXCERPT_BYTES_MIN && back->copy == NULL &&
+           msy_store_decrypts(back->txn);
+}
+
+static struct pathlog_locator *pathlog_locators(const struct msy_pathlog_change *change)
+{
+    return (struct pathlog_locator *)(void *)(change->collections + change->collections_count);
+}
+
+static uint32_t pathlog_hash(meshsync_bytes collection, meshsync_bytes path)
+{
+    return msy_crc32c(msy_crc32c(0, collection.data, collection.len), path.data, path.len);
+}
+
+static int pathlog_locator_order(const void *a, const void *b)
+{
+    const uint32_t left = ((const struct pathlog_locator *)a)->hash;
+    const uint32_t right = ((const struct pathlog_locator *)b)->hash;
+    return (left > right) - (left < right);
+}
+
+static void pathlog_fill_locators(const struct msy_pathlog_change *change)
+{
+    struct pathlog_locator *locators = pathlog_locators(change);
+    for (uint32_t i = 0; i < change->ops_count; i++) {
+        const struct msy_pathlog_op *op = &change->ops[i];
+        struct msy_pathlog_decoded decoded;
+        uint64_t ignored = 0;
+        msy_pathlog_read(change, op, &decoded);
+        for (uint32_t k = 0; k < 2 * decoded.kills_count; k++) {
+            (void)msy_mp_uint(&decoded.kills, &ignored);
+        }
+        locators[i] = (struct pathlog_locator){
+            pathlog_hash(change->collections[op->collection], decoded.path), i,
+            (uint32_t)(decoded.kills.at - change->bytes.data) - op->at};
+    }
+    qsort(locators, change->ops_count, sizeof *locators, pathlog_locator_order);
+}
+
 /* Allocates the cache entry and its arrays as one block, because many changes have a single op. */
 static struct msy_pathlog_change *pathlog_cache_entry(struct msy_pathlog *back)
 {
@@ -160,7 +210,9 @@ static struct msy_pathlog_change *pathlog_cache_entry(struct msy_pathlog *back)
     const size_t ops_bytes = parsed->ops_count * sizeof(struct msy_pathlog_op);
     const size_t refs_bytes = parsed->refs_count * sizeof(struct msy_ref);
     const size_t names_bytes = parsed->collections_count * sizeof(meshsync_bytes);
-    const size_t size = sizeof(struct msy_pathlog_change) + ops_bytes + refs_bytes + names_bytes;
+    const bool locates = pathlog_has_locators(back, parsed->bytes);
+    const size_t size = sizeof(struct msy_pathlog_change) + ops_bytes + refs_bytes + names_bytes +
+                        (locates ? parsed->ops_count * sizeof(struct pathlog_locator) : 0);
     struct msy_pathlog_change *change = (struct msy_pathlog_change *)msy_new(back->alloc, size);
     if (change == NULL) {
         return NULL;
@@ -185,6 +237,9 @@ static struct msy_pathlog_change *pathlog_cache_entry(struct msy_pathlog *back)
     change->actor = parsed->header.actor;
     change->seq = parsed->header.seq;
     change->bytes = parsed->bytes;
+    if (locates) {
+        pathlog_fill_locators(change);
+    }
     return change;
 }
 
@@ -303,6 +358,15 @@ static meshsync_status pathlog_load(struct msy_pathlog *back, uint64_t lsn,
     return MESHSYNC_OK;
 }
 
+static struct msy_pathlog_change *pathlog_find(const struct msy_pathlog *back, uint64_t lsn)
+{
+    struct msy_pathlog_change *change = back->slots[lsn % PATHLOG_EXCERPT_SLOT];
+    while (change != NULL && change->lsn != lsn) {
+        change = change->next;
+    }
+    return change;
+}
+
 meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
                                    struct msy_pathlog_change **out)
 {
@@ -313,11 +377,8 @@ meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
             return MESHSYNC_E_NO_MEMORY;
         }
     }
-    struct msy_pathlog_change **slot = &back->slots[lsn % PATHLOG_SLOTS];
-    struct msy_pathlog_change *change = *slot;
-    while (change != NULL && change->lsn != lsn) {
-        change = change->next;
-    }
+    struct msy_pathlog_change **slot = &back->slots[lsn % PATHLOG_EXCERPT_SLOT];
+    struct msy_pathlog_change *change = pathlog_find(back, lsn);
     /* A stale entry stays behind its replacement until the cache is emptied. */
     *out = change != NULL && (pathlog_is_current(back, change) || pathlog_renew(back, change))
                ? change
@@ -349,6 +410,78 @@ meshsync_status msy_pathlog_live(struct msy_pathlog *back, uint64_t lsn,
 {
     const meshsync_status status = msy_pathlog_change(back, lsn, change);
     return status == MESHSYNC_OK && (*change)->discarded ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+/* ---- Excerpts ---- */
+
+struct pathlog_excerpt {
+    struct msy_pathlog_change change;
+    struct msy_pathlog_op op;
+    meshsync_bytes collection;
+};
+
+static meshsync_status pathlog_read_part(const struct msy_pathlog *back, uint64_t lsn, size_t at,
+                                         size_t len, meshsync_bytes *bytes)
+{
+    uint8_t key[8];
+    struct msy_store_range range = {.at = MSY_RECORD_HEAD_BYTES + at, .len = len};
+    return msy_store_suspect(
+        back->txn, lsn,
+        msy_store_get_range(back->txn, MSY_TABLE_LOG, msy_key_log(key, lsn), &range, bytes));
+}
+
+/* Returns NULL unless exactly one op has the hash. */
+static const struct pathlog_locator *pathlog_locate(const struct msy_pathlog_change *change,
+                                                    uint32_t hash)
+{
+    const struct pathlog_locator *all = pathlog_locators(change);
+    const struct pathlog_locator wanted = {.hash = hash};
+    uint32_t at = 0;
+    return msy_array_find(all, change->ops_count, sizeof *all, &wanted, pathlog_locator_order,
+                          &at) &&
+                   (at + 1 == change->ops_count || all[at + 1].hash != hash)
+               ? &all[at]
+               : NULL;
+}
+
+meshsync_status msy_pathlog_excerpt(struct msy_pathlog *back, uint64_t lsn,
+                                    meshsync_bytes collection, meshsync_bytes path,
+                                    struct msy_pathlog_change **out)
+{
+    const bool may = back->slots != NULL && msy_store_decrypts(back->txn);
+    if (may && back->bytes_kept >= PATHLOG_BYTES_MAX) {
+        msy_pathlog_reset(back);
+    }
+    const struct msy_pathlog_change *whole = may ? pathlog_find(back, lsn) : NULL;
+    const struct pathlog_locator *locator =
+        whole != NULL && whole->round == back->round && !pathlog_is_current(back, whole) &&
+                pathlog_has_locators(back, whole->bytes)
+            ? pathlog_locate(whole, pathlog_hash(collection, path))
+            : NULL;
+    if (locator == NULL) {
+        return msy_pathlog_change(back, lsn, out);
+    }
+    const struct msy_pathlog_op *op = &whole->ops[locator->position];
+    const meshsync_bytes name = whole->collections[op->collection];
+    struct pathlog_excerpt *made = msy_new(back->alloc, sizeof *made);
+    if (made == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    *made = (struct pathlog_excerpt){.change = *whole, .op = *op};
+    made->op.at = made->op.collection = 0;
+    made->change.size = sizeof *made;
+    made->change.ops = &made->op;
+    made->change.collections = &made->collection;
+    made->change.ops_count = made->change.collections_count = 1;
+    made->change.next = back->slots[PATHLOG_EXCERPT_SLOT];
+    *out = back->slots[PATHLOG_EXCERPT_SLOT] = &made->change;
+    back->bytes_kept += sizeof *made;
+    const size_t name_at = name.len > 0 ? (uintptr_t)name.data - (uintptr_t)whole->bytes.data : 0;
+    const meshsync_status status =
+        pathlog_read_part(back, lsn, name_at, name.len, &made->collection);
+    return status == MESHSYNC_OK
+               ? pathlog_read_part(back, lsn, op->at, locator->len, &made->change.bytes)
+               : status;
 }
 
 /* ---- Lookup ---- */

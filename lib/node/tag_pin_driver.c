@@ -63,8 +63,10 @@ static meshsync_status pin_pages(struct pin_run *run, struct msy_store_txn *txn,
     struct msy_tag_export of = {.paths_max = PIN_PAGE_PATHS, .bytes = PIN_PAGE_BYTES};
     meshsync_status read = pin_open(run, txn, space, &of);
     meshsync_status sent = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(txn);
     for (uint32_t i = 0; i < PIN_PAGES_PER_READ && read == MESHSYNC_OK && sent == MESHSYNC_OK;
          i++) {
+        msy_store_release(txn, mark);
         msy_buf_reset(&run->rows);
         read = msy_tag_export(&of, &run->position, &run->rows);
         if (read == MESHSYNC_OK || read == MESHSYNC_E_END) {

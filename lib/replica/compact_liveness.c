@@ -324,7 +324,8 @@ static meshsync_status liveness_match(struct msy_liveness *cache,
                                       const struct msy_liveness_entry *entry,
                                       const struct msy_liveness_op *op, bool *match)
 {
-    struct msy_record record;
+    uint8_t key[8];
+    meshsync_bytes ops;
     struct msy_cursor cursor;
     uint32_t parts = 0;
     uint64_t collection = 0;
@@ -335,13 +336,19 @@ static meshsync_status liveness_match(struct msy_liveness *cache,
     if (op->index >= entry->ops) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_history_record_raw(cache->replica->txn, op->lsn, &record);
-    const uint32_t at = entry->places[(size_t)(op->index / LIVENESS_STRIDE) * 2];
-    if (status != MESHSYNC_OK || at >= record.change.len) {
+    const size_t stride = op->index / LIVENESS_STRIDE;
+    const size_t at = entry->places[stride * 2];
+    struct msy_store_range range = {.at = MSY_RECORD_HEAD_BYTES + at,
+                                    .len = (stride + 1) * LIVENESS_STRIDE < entry->ops
+                                               ? entry->places[stride * 2 + 2] - at
+                                               : SIZE_MAX};
+    const meshsync_status status = msy_store_get_range(cache->replica->txn, MSY_TABLE_LOG,
+                                                       msy_key_log(key, op->lsn), &range, &ops);
+    if (status != MESHSYNC_OK || ops.len == 0) {
         return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT
                                                                        : status;
     }
-    msy_cursor_init(&cursor, msy_bytes(record.change.data + at, record.change.len - at));
+    msy_cursor_init(&cursor, ops);
     for (uint32_t i = 0; i < op->index % LIVENESS_STRIDE; i++) {
         (void)msy_mp_raw(&cursor, &passed);
     }

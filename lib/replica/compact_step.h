@@ -8,6 +8,7 @@
 #include "replica/compact_liveness.h"
 #include "replica/compact_trim.h"
 #include "replica/machine.h"
+#include "replica/step_limit.h"
 #include "wire/change_slice.h"
 
 /* A step consults its limiter after this many ops of a change. */
@@ -68,8 +69,8 @@ struct msy_compact_step {
 static inline bool msy_compact_enough(struct msy_compact_step *at, uint32_t ops)
 {
     at->ops += ops;
-    at->enough = at->enough || at->ops >= at->ops_max ||
-                 (at->limiter != NULL && at->limiter->enough(at->limiter));
+    at->enough =
+        at->enough || at->ops >= at->ops_max || msy_step_enough(at->limiter, at->replica->txn);
     return at->enough;
 }
 

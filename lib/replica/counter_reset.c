@@ -127,7 +127,9 @@ static meshsync_status reset_history(struct msy_commit *at, meshsync_bytes path,
         return MESHSYNC_E_NO_MEMORY;
     }
     msy_change_init(change, at->replica->alloc);
+    const uint32_t mark = msy_store_mark(at->replica->txn);
     while (lsn != 0 && status == MESHSYNC_OK) {
+        msy_store_release(at->replica->txn, mark);
         struct msy_record record;
         uint64_t before = 0;
         status = msy_history_follow(at->replica->txn, at->space->number, lsn, &record);

@@ -263,7 +263,9 @@ static meshsync_status copies_run(struct copies *at)
             .member = own.member, .actions = own.actions, .level = own.level};
         at->powers = msy_powers_granted(msy_track_latest_perms(space), answer);
     }
+    const uint32_t mark = msy_store_mark(replica->txn);
     for (; lsn <= last && status == MESHSYNC_OK && (at->powers & MSY_ACTION_DELETE) != 0; lsn++) {
+        msy_store_release(replica->txn, mark);
         meshsync_bytes note = {NULL, 0};
         status = msy_history_skip_hole(replica->txn, &lsn);
         if (status == MESHSYNC_OK && lsn <= last) {

@@ -4,6 +4,7 @@
 #include "replica/image_build.h"
 
 #include "replica/image_job.h"
+#include "replica/step_limit.h"
 #include "secure/crypto.h"
 #include "state/state.h"
 
@@ -374,7 +375,7 @@ meshsync_status msy_image_job_step(struct msy_image_job *job, struct msy_store_t
     bool enough = false;
     while (status == MESHSYNC_OK && job->now.result.outcome == MSY_IMAGE_MORE && !enough) {
         status = build_advance(job);
-        enough = limiter != NULL && limiter->enough(limiter);
+        enough = msy_step_enough(limiter, txn);
     }
     *result = job->now.result;
     return status;

@@ -9,6 +9,7 @@
 #include "replica/drop_space.h"
 #include "replica/install_job.h"
 #include "replica/install_stage.h"
+#include "replica/step_limit.h"
 #include "replica/tag_pin.h"
 
 enum {
@@ -216,7 +217,8 @@ static meshsync_status install_advance(struct msy_install_job *job,
         const bool extra = msy_install_is_loading(job) ||
                            msy_range_is_paused(&change->pause.leaves) ||
                            (change->stage == MSY_APPLY_LOADED && change->hashing.hashed > 0);
-        enough = limiter != NULL && (limiter->enough(limiter) || pause) && quota == 0;
+        enough =
+            limiter != NULL && (msy_step_enough(limiter, job->replica->txn) || pause) && quota == 0;
         quota -= quota > 0 && !extra ? 1 : 0;
     }
     job->seen_lsn = job->replica->lsn_last;

@@ -7,6 +7,7 @@
 #include "replica/background.h"
 #include "replica/common.h"
 #include "replica/image_build.h"
+#include "replica/step_limit.h"
 
 /* Number of failed adoptions that are remembered. An older one is tried again if it is offered. */
 enum { BUILD_FAILURES_MAX = 64 };
@@ -264,7 +265,7 @@ static meshsync_status build_list_some(struct msy_replica *replica,
     for (bool more = status == MESHSYNC_OK; more;) {
         status = msy_image_describe_excluded(pins.txn, pins.space, &cut, list->unit, &list->at,
                                              &own->excluded);
-        more = status == MESHSYNC_E_BUSY && (limiter == NULL || !limiter->enough(limiter));
+        more = status == MESHSYNC_E_BUSY && !msy_step_enough(limiter, replica->txn);
     }
     msy_vector_fini(&cut);
     if (status != MESHSYNC_OK && status != MESHSYNC_E_LIMIT) {
@@ -416,7 +417,7 @@ static meshsync_status build_release(struct msy_replica *replica, const struct m
     replica->worked = true;
     do {
         status = msy_pins_drop(pins, BUILD_RELEASE_ROWS, &more);
-    } while (status == MESHSYNC_OK && more && (limiter == NULL || !limiter->enough(limiter)));
+    } while (status == MESHSYNC_OK && more && !msy_step_enough(limiter, replica->txn));
     return status;
 }
 

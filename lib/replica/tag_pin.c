@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "replica/background.h"
 #include "replica/common.h"
+#include "replica/step_limit.h"
 #include "replica/tag_job.h"
 
 enum { PIN_ERASURE_UNITS = 16 }; /* Units of work in one slice of an erasure. */
@@ -492,11 +493,6 @@ static meshsync_status pin_some(struct msy_tag_job *job, struct msy_tag_task *ta
     return status == MESHSYNC_OK ? msy_tag_job_put_entry(job, space, &entry) : status;
 }
 
-static bool pin_enough(const struct msy_replica_event *event)
-{
-    return event->limiter != NULL && event->limiter->enough(event->limiter);
-}
-
 meshsync_status msy_tags_work(struct msy_replica *replica, const struct msy_replica_event *event,
                               bool *more)
 {
@@ -526,7 +522,7 @@ meshsync_status msy_tags_work(struct msy_replica *replica, const struct msy_repl
             space->tags.fingerprint = status == MESHSYNC_E_END ? space->tags.fingerprint : 0;
             return status == MESHSYNC_E_END ? MESHSYNC_OK : pin_tolerate(replica, space, status);
         }
-        space = pin_enough(event) ? NULL : space;
+        space = msy_step_enough(event->limiter, replica->txn) ? NULL : space;
     }
     return status;
 }
@@ -588,7 +584,7 @@ meshsync_status msy_tags_before_compaction(struct msy_replica *replica,
     while (status == MESHSYNC_OK &&
            !*later) { /* The sweep also discards history before the watermark. */
         status = pin_review(job, space, *end > watermark.lsn ? *end : watermark.lsn, later);
-        *later = *later || (status == MESHSYNC_OK && pin_enough(event));
+        *later = *later || (status == MESHSYNC_OK && msy_step_enough(event->limiter, replica->txn));
     }
     status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     *end = space->tags.needed_lsn < *end ? space->tags.needed_lsn : *end;
@@ -599,7 +595,7 @@ meshsync_status msy_tags_before_compaction(struct msy_replica *replica,
         if (status == MESHSYNC_E_END) {
             status = pin_some(job, &job->own, space->number, space, true);
         }
-        *later = status == MESHSYNC_OK && pin_enough(event);
+        *later = status == MESHSYNC_OK && msy_step_enough(event->limiter, replica->txn);
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }

@@ -297,7 +297,9 @@ struct cut_run {
 static meshsync_status cut_visit(struct cut_lacking *at, struct cut_run *run, uint64_t *left)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(at->txn);
     for (; status == MESHSYNC_OK; run->seq++) {
+        msy_store_release(at->txn, mark);
         uint64_t lsn = 0;
         if (*left == 0) {
             return MESHSYNC_E_BUSY;

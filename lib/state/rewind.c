@@ -9,6 +9,7 @@
 #include "access/membership.h"
 #include "base/dynamic_array.h"
 #include "leaf/control.h"
+#include "leaf/path_excerpt.h"
 #include "log/log.h"
 #include "state/rewind_clear.h"
 #include "state/rewind_counter.h"
@@ -356,7 +357,8 @@ static meshsync_status rewind_change(struct msy_rewind *rewind, struct msy_leaf 
     for (uint32_t i = 0;; i++) {
         if (found == NULL || rewind->pathlog.generation != generation) {
             /* Reload the change if reading CLEAR ops evicted it from the cache. */
-            meshsync_status status = msy_pathlog_change(&rewind->pathlog, lsn, &found);
+            meshsync_status status = msy_pathlog_excerpt(
+                &rewind->pathlog, lsn, msy_key_name(rewind->collection), rewind->path, &found);
             if (status != MESHSYNC_OK) {
                 return status;
             }

@@ -5,6 +5,7 @@
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
+#include "leaf/path_excerpt.h"
 
 meshsync_status msy_rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path, uint64_t lsn,
                                        uint64_t *before)
@@ -82,7 +83,9 @@ static meshsync_status rewind_removals_at(struct msy_rewind *rewind, meshsync_by
                      ? msy_rewind_cross_break(rewind, path, rewind->horizon, &lsn)
                      : MESHSYNC_OK;
     }
+    const uint32_t mark = msy_store_mark(rewind->pathlog.txn);
     while (status == MESHSYNC_OK && lsn != 0 && lsn >= down_to) {
+        msy_store_release(rewind->pathlog.txn, mark);
         if (scan->left == 0) {
             scan->above_lsn = lsn;
             return MESHSYNC_E_BUSY;
@@ -92,7 +95,8 @@ static meshsync_status rewind_removals_at(struct msy_rewind *rewind, meshsync_by
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
         uint64_t before = 0;
-        status = msy_pathlog_change(&rewind->pathlog, lsn, &found);
+        status = msy_pathlog_excerpt(&rewind->pathlog, lsn, msy_key_name(rewind->collection), path,
+                                     &found);
         if (status == MESHSYNC_OK) {
             msy_pathlog_ops(found, msy_key_name(rewind->collection), path, &ops, &count);
         }

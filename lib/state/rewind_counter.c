@@ -338,7 +338,9 @@ meshsync_status msy_rewind_counter(struct msy_rewind *rewind, meshsync_bytes key
     meshsync_status status = msy_rewind_enter(rewind, key);
     rewind->from = 0;
     rewind->counted = rewind_select_none;
+    const uint32_t mark = msy_store_mark(rewind->pathlog.txn);
     while (status == MESHSYNC_OK && lsn != 0) {
+        msy_store_release(rewind->pathlog.txn, mark);
         struct msy_pathlog_change *found = NULL;
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;

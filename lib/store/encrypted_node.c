@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+enum { BNODE_PREFETCH_CELLS_MAX = 32 };
+
 static void bnode_set_end(uint8_t *node, uint32_t index, size_t end)
 {
     msy_put_be16(node + 4 + 2 * (size_t)index, (uint16_t)end);
@@ -20,7 +22,7 @@ static bool bnode_cell_valid(const uint8_t *node, uint32_t index, size_t lowest)
 {
     const size_t at = msy_bnode_end(node, index + 1);
     const size_t end = msy_bnode_end(node, index);
-    if (at < lowest || at + 2 > end || at + 2 + msy_get_be16(node + at) % MSY_BNODE_LARGE > end) {
+    if (at < lowest || at + 2 > end || at + 2 + msy_bnode_be16(node + at) % MSY_BNODE_LARGE > end) {
         return false;
     }
     const struct msy_bnode_cell cell = msy_bnode_cell(node, index);
@@ -50,15 +52,14 @@ bool msy_bnode_valid(const uint8_t *node)
     return valid;
 }
 
-/* Returns the size of the first `count` cells. */
-static size_t bnode_bytes_before(const uint8_t *node, uint32_t count)
+size_t msy_bnode_bytes_before(const uint8_t *node, uint32_t count)
 {
     return MSY_BNODE_BYTES - msy_bnode_end(node, count) + 2 * (size_t)count;
 }
 
 size_t msy_bnode_used(const uint8_t *node)
 {
-    return bnode_bytes_before(node, msy_bnode_count(node));
+    return msy_bnode_bytes_before(node, msy_bnode_count(node));
 }
 
 uint32_t msy_bnode_search(const uint8_t *node, meshsync_bytes key, bool *exact)
@@ -66,6 +67,10 @@ uint32_t msy_bnode_search(const uint8_t *node, meshsync_bytes key, bool *exact)
     const uint32_t first = msy_bnode_level(node) > 0 ? 1 : 0;
     uint32_t low = first;
     uint32_t high = msy_bnode_count(node);
+    /* A leaf is rarely in the processor's cache. Fetch its keys together and not one by one. */
+    for (uint32_t i = 1; first == 0 && high <= BNODE_PREFETCH_CELLS_MAX && i <= high; i++) {
+        __builtin_prefetch(node + msy_bnode_end(node, i));
+    }
     while (low < high) {
         const uint32_t middle = (low + high) / 2;
         const int order = msy_bytes_compare(msy_bnode_cell(node, middle).key, key);
@@ -137,8 +142,8 @@ uint8_t *msy_bnode_split(uint8_t *node, uint8_t *right, uint32_t index,
     uint32_t left = 0; /* Cells that stay, counting the new one. */
     size_t bytes = 0;
     while (bytes < total / 2 || (ascending && left <= index)) {
-        bytes = left < index ? bnode_bytes_before(node, left + 1)
-                             : bnode_bytes_before(node, left) + size;
+        bytes = left < index ? msy_bnode_bytes_before(node, left + 1)
+                             : msy_bnode_bytes_before(node, left) + size;
         if (bytes > MSY_BNODE_CAPACITY) {
             break;
         }

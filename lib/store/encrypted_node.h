@@ -23,26 +23,32 @@ struct msy_bnode_cell {
     bool large; /* True if `value` only links to the pages of the value. */
 };
 
+/* Unlike msy_get_be16(), it is inlined. */
+static inline uint32_t msy_bnode_be16(const uint8_t *at)
+{
+    return (uint32_t)at[0] << 8 | at[1];
+}
+
 static inline uint32_t msy_bnode_level(const uint8_t *node)
 {
-    return msy_get_be16(node);
+    return msy_bnode_be16(node);
 }
 
 static inline uint32_t msy_bnode_count(const uint8_t *node)
 {
-    return msy_get_be16(node + 2);
+    return msy_bnode_be16(node + 2);
 }
 
 /* Cells lie in descending order of address, so each starts where the next one ends. */
 static inline size_t msy_bnode_end(const uint8_t *node, uint32_t index)
 {
-    return msy_get_be16(node + 4 + 2 * (size_t)index);
+    return msy_bnode_be16(node + 4 + 2 * (size_t)index);
 }
 
 static inline struct msy_bnode_cell msy_bnode_cell(const uint8_t *node, uint32_t index)
 {
     const size_t at = msy_bnode_end(node, index + 1) + 2;
-    const size_t head = msy_get_be16(node + at - 2);
+    const size_t head = msy_bnode_be16(node + at - 2);
     const size_t len = head % MSY_BNODE_LARGE;
     return (struct msy_bnode_cell){{node + at, len},
                                    {node + at + len, msy_bnode_end(node, index) - at - len},
@@ -63,6 +69,8 @@ static inline uint8_t *msy_bnode_link(uint8_t *node, uint32_t index)
 void msy_bnode_init(uint8_t *node, uint32_t level);
 /* True if all other functions are safe on these bytes. */
 bool msy_bnode_valid(const uint8_t *node);
+/* These two return the size of the first `count` cells, and of all cells. */
+size_t msy_bnode_bytes_before(const uint8_t *node, uint32_t count);
 size_t msy_bnode_used(const uint8_t *node);
 /* In a leaf, returns the first cell at or after the key. In a branch, returns the key's child. */
 uint32_t msy_bnode_search(const uint8_t *node, meshsync_bytes key, bool *exact);

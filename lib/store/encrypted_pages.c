@@ -46,6 +46,11 @@ static meshsync_status pages_decrypt(struct msy_encrypted_txn *txn, const struct
         msy_store_fail(&txn->head, txn->below->failed);
         return status;
     }
+    /* Both buffers are likely to be outside the processor's cache. */
+    for (size_t at = 0; row.len == PAGES_ROW_BYTES && at < MSY_BNODE_BYTES; at += 64) {
+        __builtin_prefetch(row.data + at);
+        __builtin_prefetch(out + at, 1);
+    }
     return row.len == PAGES_ROW_BYTES &&
                    msy_aead_open(out, row, msy_bytes(link, sizeof link), txn->store->keys->pages)
                ? MESHSYNC_OK

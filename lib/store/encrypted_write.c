@@ -163,6 +163,53 @@ static meshsync_status write_insert_row(struct write *at, const struct msy_bnode
     return status;
 }
 
+/* Avoids a split by moving the first cells of a full leaf to the previous one. Random puts then
+ * leave fuller pages, so a scan has less to decrypt. */
+static meshsync_status write_shift(struct write *at, size_t need)
+{
+    uint8_t *leaf = at->path.pages[0]->bytes;
+    if (msy_bnode_used(leaf) + need <= MSY_BNODE_CAPACITY || at->path.depth == 1 ||
+        at->path.indexes[1] == 0) {
+        return MESHSYNC_OK;
+    }
+    uint8_t *parent = at->path.pages[1]->bytes;
+    const uint32_t index = at->path.indexes[1];
+    struct msy_cached_page *left = NULL;
+    if (msy_encrypted_load_node(at->txn, parent, msy_bnode_link(parent, index - 1), &left) !=
+        MESHSYNC_OK) {
+        return at->txn->head.failed; /* A split needs no neighbour. */
+    }
+    const size_t room = MSY_BNODE_CAPACITY - msy_bnode_used(left->bytes);
+    msy_page_cache_drop(&at->txn->store->cache, left);
+    uint32_t count = 0; /* One cell stays before the new one, to supply the separator. */
+    while (count + 1 < at->path.indexes[0] && msy_bnode_bytes_before(leaf, count + 1) <= room) {
+        count++;
+    }
+    if (msy_bnode_bytes_before(leaf, count) < need ||
+        msy_bnode_used(parent) + msy_bnode_cell(leaf, count).key.len > MSY_BNODE_CAPACITY) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_encrypted_touch(at->txn, parent, msy_bnode_link(parent, index - 1), &left);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        const struct msy_bnode_cell cell = msy_bnode_cell(leaf, 0);
+        (void)msy_bnode_insert(left->bytes, msy_bnode_count(left->bytes), &cell);
+        msy_bnode_remove(leaf, 0);
+    }
+    uint8_t link[MSY_BNODE_LINK_BYTES];
+    const struct msy_bnode_cell cell = {.key = write_separator(left->bytes, leaf),
+                                        .value = {link, sizeof link}};
+    memcpy(link, msy_bnode_link(parent, index), sizeof link);
+    msy_bnode_remove(parent, index);
+    (void)msy_bnode_insert(parent, index, &cell);
+    at->path.indexes[0] -= count;
+    at->txn->runs[at->table].index -= count;
+    return MESHSYNC_OK;
+}
+
 static meshsync_status write_put(struct write *at, size_t value_len, uint8_t **value)
 {
     struct msy_bnode_cell cell = {.key = at->key, .value = {NULL, value_len}};
@@ -177,6 +224,7 @@ static meshsync_status write_put(struct write *at, size_t value_len, uint8_t **v
         cell.value = msy_bytes(link, sizeof link);
         cell.large = true;
     }
+    status = status == MESHSYNC_OK ? write_shift(at, msy_bnode_cell_bytes(&cell)) : status;
     status = status == MESHSYNC_OK ? write_insert_row(at, &cell, value) : status;
     if (status == MESHSYNC_OK && pages != NULL) {
         *value = pages->bytes;

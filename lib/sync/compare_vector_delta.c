@@ -159,7 +159,9 @@ static meshsync_status since_rebuild(struct msy_mesh *mesh, struct msy_store_txn
     }
     msy_vector_init(&seen, mesh->alloc);
     status = msy_vector_copy(vector, &space->vector);
+    const uint32_t mark = msy_store_mark(txn);
     for (uint64_t lsn = base->lsn + 1; lsn <= last && status == MESHSYNC_OK; lsn++) {
+        msy_store_release(txn, mark);
         status = since_roll_back(mesh, txn, space->number, lsn, &seen, vector);
     }
     msy_vector_fini(&seen);

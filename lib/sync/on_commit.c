@@ -166,6 +166,7 @@ void msy_sync_committed(struct msy_mesh *mesh, const struct msy_mesh_event *even
     mesh->committed_lsn = event->lsn_last;
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     while (status == MESHSYNC_OK && lsn <= event->lsn_last) {
+        msy_store_release(txn, 0);
         status = msy_history_record_from(txn, &lsn, &record);
         const bool found = status == MESHSYNC_OK && lsn <= event->lsn_last;
         struct msy_mesh_space *space = found ? msy_space_find(mesh, record.space) : NULL;

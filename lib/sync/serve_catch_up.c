@@ -664,6 +664,7 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
         meshsync_status status =
             txn == NULL ? msy_store_begin(mesh->store, MSY_TXN_READ, &txn) : MESHSYNC_OK;
         if (status == MESHSYNC_OK) {
+            msy_store_release(txn, 0);
             status = serve_channel(mesh, txn, link, channel, &left);
         }
         if (status != MESHSYNC_OK) {

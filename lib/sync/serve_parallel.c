@@ -54,8 +54,10 @@ static meshsync_status parts_cut(struct msy_mesh *mesh, struct msy_store_txn *tx
     meshsync_status status = MESHSYNC_OK;
     *bytes = 0;
     msy_vector_reset(&mesh->tips);
+    const uint32_t mark = msy_store_mark(txn);
     while (status == MESHSYNC_OK && stream->count > 0 && *bytes < bytes_good &&
            mesh->tips.count < MSY_PART_ACTORS_MAX) {
+        msy_store_release(txn, mark);
         status = parts_step(mesh, txn, stream, bytes);
     }
     return status;

@@ -149,7 +149,9 @@ static bool push_is_small(struct msy_store_txn *txn, const struct msy_mesh_space
     uint64_t bytes = 0;
     uint64_t last = lsn + MSY_PUSH_MISSING_RECORDS_MAX;
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(txn);
     while (status == MESHSYNC_OK && bytes <= MSY_PUSH_MISSING_BYTES_MAX && lsn < last) {
+        msy_store_release(txn, mark);
         lsn += 1;
         status = msy_history_record_from(txn, &lsn, &record);
         if (status == MESHSYNC_OK && record.space == space->number) {
@@ -180,7 +182,9 @@ void msy_push_missing(struct msy_mesh *mesh, struct msy_store_txn *txn, struct m
     if (space->serve->ranks.mixed || !push_is_small(txn, space, lsn)) {
         return;
     }
+    const uint32_t mark = msy_store_mark(txn);
     for (lsn += 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn += 1) {
+        msy_store_release(txn, mark);
         if (record.space == space->number && msy_record_full(&record) &&
             msy_push_read(mesh, record.change, record.hash, &item, &body) == MESHSYNC_OK) {
             item.rank = space->serve->ranks.whole;

@@ -150,8 +150,10 @@ static meshsync_status past_read(struct msy_causal_past *past, struct msy_view *
 meshsync_status msy_causal_past_seen(struct msy_causal_past *past, struct msy_view *view,
                                      const struct msy_tip *tip, uint64_t lsn, enum msy_seen *seen)
 {
+    const uint32_t mark = msy_store_mark(view->txn);
     for (uint64_t next = past->read_lsn < past->lsn ? past->lsn : past->read_lsn + 1; next <= lsn;
          next++) {
+        msy_store_release(view->txn, mark);
         const meshsync_status status = past_read(past, view, &next, lsn);
         if (status != MESHSYNC_OK) {
             return status;

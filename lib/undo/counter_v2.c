@@ -184,7 +184,9 @@ static meshsync_status refs_find_all(struct refs *refs)
     struct msy_undo_path *at = refs->at;
     uint64_t lsn = at->now.last_lsn;
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(at->txn);
     while (lsn >= at->undo->from && lsn != 0 && status == MESHSYNC_OK) {
+        msy_store_release(at->txn, mark);
         struct msy_pathlog_change *found = NULL;
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;

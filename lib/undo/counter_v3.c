@@ -70,7 +70,9 @@ static meshsync_status ranges_add_increments(struct ranges *plan)
     for (uint32_t i = 0; i < at->now.folded->sums_count; i++) {
         plan->actors[i] = (struct ranges_actor){.totals = at->now.folded->sums[i].totals};
     }
+    const uint32_t mark = msy_store_mark(at->txn);
     while (lsn >= at->undo->from && lsn != 0 && status == MESHSYNC_OK) {
+        msy_store_release(at->txn, mark);
         struct msy_pathlog_change *found = NULL;
         const struct msy_pathlog_op *ops = NULL;
         struct msy_totals added = {0};

@@ -6,6 +6,7 @@
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
+#include "leaf/path_excerpt.h"
 #include "wire/discarded_dot.h"
 
 /* Estimated encoded sizes of a change reference and a dot reference. */
@@ -175,7 +176,7 @@ meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync
 meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn)
 {
     struct msy_record record;
-    if (at->header_lsn == lsn) {
+    if (at->header_lsn == lsn && at->header_releases == msy_store_releases(at->txn)) {
         return MESHSYNC_OK;
     }
     at->header_lsn = 0;
@@ -185,6 +186,7 @@ meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn)
     }
     if (status == MESHSYNC_OK) {
         at->header_lsn = lsn;
+        at->header_releases = msy_store_releases(at->txn);
         at->header_hash = msy_get_be64(record.hash);
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
@@ -218,13 +220,15 @@ meshsync_status msy_undo_ops(struct msy_undo_path *at, meshsync_bytes path, uint
     const meshsync_bytes collection = msy_key_name(at->schema.name);
     meshsync_status status = MESHSYNC_OK;
     bool stop = false;
+    const uint32_t mark = msy_store_mark(at->txn);
     while (lsn != 0 && lsn >= down_to && !stop && status == MESHSYNC_OK) {
+        msy_store_release(at->txn, mark);
         struct msy_pathlog_change *found = NULL;
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
         uint64_t before = 0;
         bool step = false;
-        status = msy_pathlog_change(&at->rewind.pathlog, lsn, &found);
+        status = msy_pathlog_excerpt(&at->rewind.pathlog, lsn, collection, path, &found);
         if (status == MESHSYNC_OK && lsn > at->undo->last && path.len < at->path.len) {
             /* A value that an earlier step restored at an ancestor is not a newer write. */
             status = msy_undo_wrote(at, lsn, &step);

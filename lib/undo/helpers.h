@@ -51,8 +51,9 @@ struct msy_undo_path {
     uint32_t collections_count, collection_written; /* Number of collections in the request, and the
                                                        last one written. */
     struct msy_change_header *header;               /* Owned; too large for a stack frame. */
-    uint64_t header_lsn;                            /* LSN of the change in `header`, or 0. */
-    uint64_t header_hash;                           /* Hash prefix of the change whose header is
+    uint64_t header_releases; /* msy_store_releases() when the header was read. */
+    uint64_t header_lsn;      /* LSN of the change in `header`, or 0. */
+    uint64_t header_hash;     /* Hash prefix of the change whose header is
                                                        cached. */
 };
 

@@ -249,7 +249,6 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
 {
     const size_t bytes = at->request->bytes.len;
     at->request_begun = at->request->intents_count;
-    at->header_lsn = msy_store_decrypts(at->txn) ? 0 : at->header_lsn; /* It may be released. */
     at->undo->visited += 1;
     meshsync_status status = msy_undo_poll(at->undo, 1);
     status = status == MESHSYNC_OK ? undo_enter(at, key) : status;

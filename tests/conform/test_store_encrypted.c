@@ -256,6 +256,19 @@ static void ordered_puts_fill_pages_and_deletes_merge_them(void **state)
     OK(scan_now());
 }
 
+static void random_puts_fill_three_quarters(void **state)
+{
+    struct msy_store_txn *txn = begin_direct();
+    struct msy_prng prng;
+    (void)state;
+    msy_prng_init(&prng, 1);
+    for (uint32_t i = 0; i < 8 * ROWS; i++) {
+        put(txn, (uint32_t)msy_prng_below(&prng, ROWS), 100);
+    }
+    OK(msy_store_commit(txn));
+    assert_in_range(pages_count(), 90, 123);
+}
+
 static void memory_is_bounded_and_earlier_values_stay_valid(void **state)
 {
     struct msy_store_range range = {.at = 20000, .len = 10};
@@ -548,6 +561,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(random_changes_match_a_model_and_leak_no_page),
         CASE(ordered_puts_fill_pages_and_deletes_merge_them),
+        CASE(random_puts_fill_three_quarters),
         CASE(memory_is_bounded_and_earlier_values_stay_valid),
         CASE(a_failed_allocation_changes_nothing),
         CASE(altered_swapped_and_missing_pages_are_detected),

@@ -581,7 +581,9 @@ static void what_was_aborted_takes_no_memory(void **state)
         assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
     }
     assert_int_equal(msy_store_flush(fixture->store), MESHSYNC_OK);
-    assert_true(fixture->alloc.bytes_used < before + LARGE_BYTES);
+    struct msy_store_stats stats;
+    assert_int_equal(msy_store_get_usage(fixture->store, &stats), MESHSYNC_OK);
+    assert_true(fixture->alloc.bytes_used - stats.cached_bytes < before + LARGE_BYTES);
 }
 
 /* Who takes the first row, and then the first of the rest, goes past all that were taken. */

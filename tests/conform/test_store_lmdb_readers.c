@@ -220,6 +220,7 @@ static void a_host_may_copy_the_folder(void **state)
     struct fixture *fixture = *state;
     struct child first;
     struct child second;
+    fixture->options.key = NULL; /* Earlier releases read only plain stores. */
     child_start(&first, run_earlier, fixture);
     child_start(&second, run_earlier, fixture);
     fixture_open(fixture);
@@ -274,6 +275,7 @@ static void places_of_the_same_process_id_are_freed(void **state)
     struct fixture *fixture = *state;
     struct child reader;
     struct child killed;
+    fixture->options.key = NULL; /* Earlier releases read only plain stores. */
     child_start(&reader, run_earlier, fixture);
     child_start(&killed, run_earlier, fixture);
     fixture_open(fixture);

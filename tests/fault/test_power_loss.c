@@ -28,6 +28,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "encrypted.h"
 #include "fault/disk.h"
 #include "fault/workload.h"
 #include "tries.h"
@@ -651,7 +652,7 @@ static void try_restores(const char *what, enum disk_lie lie, uint64_t states)
     join(node, root, "n");
     story.disk = disk_record(root, lie);
     assert_non_null(story.disk);
-    assert_int_equal(meshsync_restore(file, node, &error), MESHSYNC_OK);
+    assert_int_equal(test_restore(file, node, &error), MESHSYNC_OK);
     disk_mark((uint64_t)WORK_NODE << 1 | 1);
     disk_stop();
     (void)fflush(stdout);

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "encrypted.h"
 #include "fault/disk.h"
 #include "tries.h"
 
@@ -68,20 +69,20 @@ static void test_disk_comes_back_once_nobody_has_it_open(void **state)
     uint64_t freed = 0;
     (void)state;
     api_folder(folder);
-    API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_shrink(folder, NULL, &error));
+    API_FAILS(MESHSYNC_E_NOT_FOUND, test_shrink(folder, NULL, &error));
     assert_int_equal(stat_of(folder, "data.mdb").st_ino, 0);
     meshsync_node *node = hollow_node(folder, &digest);
-    API_FAILS(MESHSYNC_E_STORE_LOCKED, meshsync_shrink(folder, NULL, &error));
+    API_FAILS(MESHSYNC_E_STORE_LOCKED, test_shrink(folder, NULL, &error));
     API_OK(meshsync_node_close(node));
     meshsync_options options = api_options(folder);
     options.mode = MESHSYNC_MODE_READ;
     API_OK(meshsync_node_open(&options, &node, &error));
-    API_FAILS(MESHSYNC_E_STORE_LOCKED, meshsync_shrink(folder, NULL, &error));
+    API_FAILS(MESHSYNC_E_STORE_LOCKED, test_shrink(folder, NULL, &error));
     API_OK(meshsync_node_close(node));
     api_join(data, folder, "data.mdb");
     assert_int_equal(chmod(data, 0640), 0);
     const struct stat before = stat_of(folder, "data.mdb");
-    API_OK(meshsync_shrink(folder, &freed, &error));
+    API_OK(test_shrink(folder, &freed, &error));
     const struct stat after = stat_of(folder, "data.mdb");
     assert_true(freed > (uint64_t)LARGE_BYTES * LARGE_COUNT);
     assert_int_equal(freed, before.st_size - after.st_size);
@@ -106,7 +107,7 @@ static void test_a_link_stays_a_link(void **state)
     api_join(elsewhere, folder, "elsewhere");
     assert_int_equal(rename(data, elsewhere), 0);
     assert_int_equal(symlink(elsewhere, data), 0);
-    API_FAILS(MESHSYNC_E_UNSUPPORTED, meshsync_shrink(folder, NULL, &error));
+    API_FAILS(MESHSYNC_E_UNSUPPORTED, test_shrink(folder, NULL, &error));
     assert_whole(folder, &digest);
     api_remove(folder);
 }
@@ -143,7 +144,7 @@ static void test_a_cut_at_any_action(void **state)
     const int32_t begun = disk_events_count(disk);
     api_join(folder, place, "n");
     assert_true(stat_of(folder, "journal").st_size > 0);
-    API_OK(meshsync_shrink(folder, NULL, &error));
+    API_OK(test_shrink(folder, NULL, &error));
     disk_stop();
     const off_t small = stat_of(folder, "data.mdb").st_size;
     for (int32_t cut = begun; cut <= disk_events_count(disk); cut++) {

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "encrypted.h"
 #include "fault/workload_keys.h"
 
 enum { WORK_MAP_BYTES = 64 << 20, WORK_FLIGHT_MAX = 64 };
@@ -23,9 +24,7 @@ struct run {
 
 meshsync_status work_open(const char *folder, meshsync_node **node, meshsync_error *error)
 {
-    meshsync_options options;
-    meshsync_options_init(&options, sizeof options);
-    options.path = folder;
+    meshsync_options options = test_options(folder);
     options.store_map_bytes = WORK_MAP_BYTES;
     return meshsync_node_open(&options, node, error);
 }

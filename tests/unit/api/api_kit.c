@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "encrypted.h"
 #include "node/handle_table.h"
 
 void api_check_ok(meshsync_status status, const meshsync_error *error, const char *call,
@@ -70,9 +71,7 @@ void api_remove(const char *path)
 
 meshsync_options api_options(const char *path)
 {
-    meshsync_options options;
-    meshsync_options_init(&options, sizeof options);
-    options.path = path;
+    meshsync_options options = test_options(path);
     options.store_map_bytes = (uint64_t)256 << 20;
     options.retry_ms_max = 200;
     return options;

@@ -3,6 +3,7 @@
  * Tests that a backup made during writes can be restored, that a corrupt backup cannot, and that a
  * node without a backup can start over from its peers.
  */
+#include "encrypted.h"
 #include "unit/api/api_kit.h"
 
 #include <fcntl.h>
@@ -40,13 +41,13 @@ static void test_there_and_back(void **state)
     assert_int_equal(info.st_mode & 0777, 0600);
     API_FAILS(MESHSYNC_E_EXISTS, meshsync_node_backup(node, file, &error));
     api_put(space, "k", "later");
-    API_FAILS(MESHSYNC_E_EXISTS, meshsync_restore(file, home, &error));
+    API_FAILS(MESHSYNC_E_EXISTS, test_restore(file, home, &error));
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     uint8_t other[MESHSYNC_NODE_ID_BYTES];
     API_OK(meshsync_node_id(node, id));
     API_OK(meshsync_node_close(node));
 
-    API_OK(meshsync_restore(file, copy, &error));
+    API_OK(test_restore(file, copy, &error));
     node = api_open(copy);
     API_OK(meshsync_node_id(node, other));
     assert_memory_equal(id, other, sizeof id);
@@ -98,7 +99,7 @@ static void test_forgotten(void **state)
     API_OK(meshsync_node_backup(node, file, &error));
     API_OK(meshsync_node_close(node));
 
-    API_OK(meshsync_restore(file, copy, &error));
+    API_OK(test_restore(file, copy, &error));
     node = api_open(copy);
     API_OK(meshsync_space_find(node, "s", &space, &error));
     API_OK(meshsync_space_verify(space, &report, &error));
@@ -156,19 +157,19 @@ static void test_damaged(void **state)
     for (size_t i = 0; i < sizeof places / sizeof places[0] + 1; i++) {
         off_t at = i < sizeof places / sizeof places[0] ? places[i] : info.st_size - 1;
         backup_break(file, at, false);
-        API_FAILS(MESHSYNC_E_STORE_CORRUPT, meshsync_restore(file, copy, &error));
+        API_FAILS(MESHSYNC_E_STORE_CORRUPT, test_restore(file, copy, &error));
         assert_int_equal(access(copy, F_OK), -1);
         backup_break(file, at, false);
     }
     backup_break(file, 19, false); /* Its version. */
-    API_FAILS(MESHSYNC_E_STORE_VERSION, meshsync_restore(file, copy, &error));
+    API_FAILS(MESHSYNC_E_STORE_VERSION, test_restore(file, copy, &error));
     backup_break(file, 19, false);
     backup_break(file, info.st_size - 5000, true);
-    API_FAILS(MESHSYNC_E_STORE_CORRUPT, meshsync_restore(file, copy, &error));
+    API_FAILS(MESHSYNC_E_STORE_CORRUPT, test_restore(file, copy, &error));
     backup_break(file, 100, true);
-    API_FAILS(MESHSYNC_E_STORE_CORRUPT, meshsync_restore(file, copy, &error));
-    API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_restore(copy, copy, &error));
-    API_FAILS(MESHSYNC_E_INVALID, meshsync_restore(NULL, copy, &error));
+    API_FAILS(MESHSYNC_E_STORE_CORRUPT, test_restore(file, copy, &error));
+    API_FAILS(MESHSYNC_E_NOT_FOUND, test_restore(copy, copy, &error));
+    API_FAILS(MESHSYNC_E_INVALID, test_restore(NULL, copy, &error));
     api_remove(folder);
 }
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests that the interrupt handler can cancel a long call at each of its polls without harm. */
+#include "encrypted.h"
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>
@@ -65,12 +66,12 @@ static meshsync_status backup(void)
 
 static meshsync_status restore(void)
 {
-    return meshsync_restore(file, copy, NULL);
+    return test_restore(file, copy, NULL);
 }
 
 static meshsync_status shrink(void)
 {
-    return meshsync_shrink(copy, NULL, NULL);
+    return test_shrink(copy, NULL, NULL);
 }
 
 static void test_cancelled_calls_leave_the_data_whole(void **state)

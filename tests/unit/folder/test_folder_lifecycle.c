@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests when files enter and leave a folder: while they are open, as old copies, and over time. */
+#include "encrypted.h"
 #include "unit/folder/folder_kit.h"
 
 #include <poll.h>
@@ -416,7 +417,7 @@ static void test_a_restored_node_knows_its_folders(void **state)
     API_OK(meshsync_node_backup(hosts[B].node, backup, &error));
     host_close(B);
     user_remove(B, "../nb");
-    API_OK(meshsync_restore(backup, hosts[B].home, &error));
+    API_OK(test_restore(backup, hosts[B].home, &error));
     host_connect(B);
     API_FAILS(MESHSYNC_E_STATE, meshsync_folder_sync(hosts[B].space, "f", API_WAIT_MS, &error));
     host_add(B, (meshsync_folder_options){0});

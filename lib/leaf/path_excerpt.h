@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads one op of a large change in an encrypted store. A scan of an earlier version visits changes
+ * in the order of their keys, and would otherwise decrypt a whole change for each key. */
+#ifndef MSY_LEAF_PATH_EXCERPT_H
+#define MSY_LEAF_PATH_EXCERPT_H
+
+#include "leaf/path_history.h"
+
+/* Like msy_pathlog_change(), but the result may lack the ops at other paths, and its `bytes` may
+ * then have only the op. */
+meshsync_status msy_pathlog_excerpt(struct msy_pathlog *back, uint64_t lsn,
+                                    meshsync_bytes collection, meshsync_bytes path,
+                                    struct msy_pathlog_change **out);
+
+#endif
