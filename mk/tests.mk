@@ -85,6 +85,7 @@ TESTS := \
     tests/sim/test_priority.c \
     tests/sim/test_refusals.c \
     tests/sim/test_residency.c \
+    tests/sim/test_relays.c \
     tests/sim/test_repair.c \
     tests/sim/test_revocation.c \
     tests/sim/test_revocation_races.c \
@@ -291,6 +292,7 @@ TEST_SUPPORT := \
     tests/laws/rules.c \
     tests/laws/schedule.c \
     tests/sim/access_fixture.c \
+    tests/sim/fake_mailbox.c \
     tests/sim/cpu_stalls.c \
     tests/sim/faulty_member.c \
     tests/sim/overlay_sim.c \

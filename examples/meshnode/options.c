@@ -280,6 +280,7 @@ static const struct {
     const char *argument;
     const char *help;
 } parse_variants[] = {
+    {CLI_OPT_LABEL, ",relay add,", "LABEL", "state that the relay meets the space's label"},
     {CLI_OPT_ANYWAY, ",key rotate,key discard,", NULL,
      "proceed although a space would lose something"},
     {CLI_OPT_TIMEOUT, ",watch,", "S", "seconds, or a duration such as 1h30min (default: no limit)"},

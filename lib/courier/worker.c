@@ -226,6 +226,10 @@ static bool shift_turn(struct shift *shift)
     status = status == MESHSYNC_OK ? msy_courier_step(courier, &order, &shift->error) : status;
     const bool ends = status == MESHSYNC_OK && courier->ledger.place.address[0] == '\0';
     if (!ends && (status == MESHSYNC_E_CANCELLED || (status == MESHSYNC_OK && courier->moved))) {
+        if (status == MESHSYNC_OK && courier->has_read && courier->view.place.address[0] == '\0') {
+            courier->complete = true; /* The mailbox has announced its own removal. */
+            shift_publish(shift, status, order.hurry);
+        }
         shift->retry = (struct msy_backoff){.at_ms = 0};
         return true;
     }

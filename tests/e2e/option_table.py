@@ -39,6 +39,7 @@ CONTEXT = Option("{context}", "AA", "!")
 SECONDS = Option("5", "6", "soon")
 SPAN = Option("30d", "12h", "long")
 GRANTED_LABEL = Option("eu", "us", "e u", shown_by="tests/e2e/test_residency.py")
+RELAYED = "tests/e2e/test_relayed_spaces.py"
 FILES = "tests/e2e/test_files.py"
 ON_FILES = Option(shown_by=FILES)
 PROGRESS = Option(shown_by=FILES + ' "-v"')
@@ -310,6 +311,7 @@ COMMANDS = {
         "content": ON_FILES, "verbose": PROGRESS,
         "version": Option("{foreign}", "{version}", "!", base="wait s --timeout 0"),
         "peers": Option("1", "2", "many", shown_by="tests/e2e/test_mesh.py"),
+        "relay": Option(shown_by=RELAYED),
         "agreed": Option(shown_by="tests/e2e/test_compact.py"),
         "timeout": replace(SECONDS, shown_by="tests/e2e/test_mesh.py")}),
     "doctor": Command("doctor s", {
@@ -340,6 +342,10 @@ COMMANDS = {
     "relay ticket": Command("relay ticket m --address unix:a", {
         "address": Option("unix:a", "unix:b", "nowhere", base="relay ticket m",
                           shown_by="tests/e2e/test_mailboxes.py")}),
+    "relay add": Command("relay add s {mailbox}", {"label": Option(
+        "eu", "us", "e u", base="relay add eu {mailbox}", shown_by=RELAYED)}),
+    "relay remove": Command("relay remove relayed"),
+    "relay status": Command("relay status relayed"),
     "relay list": Command("relay list"),
     "relay quota": Command("relay quota m 1MB"),
     "relay delete": Command("relay delete m"),

@@ -174,6 +174,7 @@ def documented(checks):
     source, index, *tests = read("examples/meshnode/doctor/findings.c", "docs/runbooks/README.md",
                                  __file__, "tests/operate/test_diagnosis.py",
                                  "tests/connect/test_engine.py",
+                                 "tests/e2e/test_relayed_spaces.py",
                                  "tests/e2e/test_mailboxes.py",
                                  "tests/e2e/root_disk_full.py", "tests/compat/mixed_mesh.py")
     kinds = re.findall(r'\w\] =\s+\{"([a-z-]+)",[^"]*"([a-z-]+)"', source)

@@ -64,7 +64,9 @@ def fixture(place):
 
     facts = {"key": do(node, "space create s")["recovery_key"], "self": do(node, "id")["id"]}
     do(node, "space create v1 --version 1")
-    do(node, "relay create m --address unix:a")
+    facts["mailbox"] = do(node, "relay create m --address unix:a")["ticket"]
+    do(node, "space create relayed")
+    do(node, "relay add relayed " + do(node, "relay create used --address unix:a")["ticket"])
     for words in ("s r --type register", "s c --type counter", "s e --type set", "s m --type map",
                   "s gs --type set --guard 1", "s gm --type map --guard 1", "v1 m --type map"):
         do(node, f"collection {words}")

@@ -211,6 +211,9 @@ CALLS = {
     "Space.compact": lambda w: dict(keep=HOUR, dry_run=False, force=False, drop_previous=False),
     "Space.erase": lambda w: dict(table="t", keys=["k"], why="w"),
     "Space.wait": lambda w: dict(version=w.version, timeout=5, peers=0, agreed=False),
+    "Space.add_relay": lambda w: dict(ticket=w.Node.create_mailbox("r", address="unix:a"),
+                                      label=None),
+    "Space.wait_relay": lambda w: dict(timeout=0),
     "Space.catch_up": lambda w: dict(timeout=0),
     "Space.watch": lambda w: dict(since="", node_events=True),
     "Space.invite": lambda w: dict(expires=datetime.now(UTC) + HOUR, uses=1, role="reader",
@@ -353,7 +356,8 @@ CALLS = {
                            state="START", run=None, client=Client()),
 }
 # Calls that raise on the World fixture although their arguments are valid.
-RAISES = {"Space.catch_up": ms.Timeout, "Table.view": ms.NotFound}
+RAISES = {"Space.wait_relay": ms.NotFound,
+          "Space.catch_up": ms.Timeout, "Table.view": ms.NotFound}
 
 
 def public():
