@@ -35,7 +35,7 @@ TRIES = {
     "sim/test_sim": 3, "sim/test_ttl": 12, "sim/test_undo_model": 60, "sim/test_upgrade": 2,
     "unit/sync/test_compact_random": 7, "unit/sync/test_compare_since": 12,
     "unit/table/test_table_model": 2, "laws/test_image": 60, "sim/test_folded_counters": 6,
-    "sim/test_snapshot_schedules": 100, "unit/transfer/test_swarm": 60,
+    "sim/test_snapshot_schedules": 100, "unit/transfer/test_swarm": 60, "sim/test_relays": 6,
 }
 # Programs that choose their faults by the seed, and have no entry in TRIES.
 STRIDED = ("sim/test_contents", "unit/folder/test_folder_model", "fault/test_key_changes",

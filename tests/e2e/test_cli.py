@@ -964,7 +964,7 @@ def test(checks):
         # test_port_mapping.
         others = ("bundle-", "access-", "space-invites", "space-withdraw", "space-upgrade", "erase",
                   "audit-", "token", "config-check", "reload", "connector-",
-                  "doctor", "survey", "ui", "key-status",
+                  "doctor", "survey", "ui", "relay-", "key-status",
                   "folder-", "content-", "get-file", "progress")
         unused = sorted(name for name in set(shapes.shapes) - shapes.used
                         if not name.startswith(others) and not name.endswith("mapped"))

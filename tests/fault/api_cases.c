@@ -948,5 +948,8 @@ const struct api_case api_cases[] = {
     {"meshsync_mailbox_create meshsync_mailbox_ticket meshsync_mailbox_set_quota "
      "meshsync_mailbox_delete meshsync_mailbox_get_info meshsync_mailbox_next",
      case_mailbox},
+    {"meshsync_space_relay_add meshsync_space_relay_get meshsync_space_relay_remove "
+     "meshsync_space_relay_wait",
+     case_space_relay},
 };
 const uint32_t api_cases_count = sizeof api_cases / sizeof api_cases[0];

@@ -22,6 +22,7 @@ meshsync_status case_folder(struct api_world *world);
 
 /* api_cases_mailbox.c */
 meshsync_status case_mailbox(struct api_world *world);
+meshsync_status case_space_relay(struct api_world *world);
 
 /* api_cases_space.c */
 meshsync_status case_space(struct api_world *world);
