@@ -214,7 +214,10 @@ static meshsync_status receive_from(struct msy_courier *courier, struct msy_mail
     meshsync_status status =
         courier->envelope != NULL
             ? MESHSYNC_OK
-            : msy_envelope_new(&node->alloc, node->identity, node->keyring, &courier->envelope);
+            : msy_envelope_new(&node->alloc,
+                               node->simulation != NULL ? node->simulation->identity
+                                                        : node->identity,
+                               node->keyring, &courier->envelope);
     msy_relay_view_close(&courier->view);
     msy_parcel_init(&reader.parcel, courier->view.space, courier->envelope, error);
     msy_buf_init(&reader.receipts, &node->alloc, UINT32_MAX);
