@@ -2,6 +2,7 @@
 /* Sets up a courier, stores its ledger, times its retries and reports the faults of its relay. */
 #include "courier/courier.h"
 
+#include "courier/blob_state.h"
 #include "secure/envelope.h"
 
 enum {
@@ -29,6 +30,7 @@ void msy_courier_init(struct msy_courier *courier, meshsync_space *space)
 
 void msy_courier_fini(struct msy_courier *courier)
 {
+    msy_blobs_free(courier->blobs);
     msy_relay_view_fini(&courier->view);
     msy_ledger_fini(&courier->ledger);
     msy_envelope_free(courier->envelope);

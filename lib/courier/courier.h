@@ -48,6 +48,7 @@ struct msy_courier {
     struct msy_backoff send, repair, reread;
     meshsync_error send_error; /* Why the last upload failed. */
     struct msy_vector scanned; /* The changes that are known not to be critical. */
+    struct msy_blobs *blobs;   /* Owned. NULL unless the space has files. */
     struct msy_quota quota;
     struct msy_rate rate;
 
@@ -57,6 +58,7 @@ struct msy_courier {
     uint64_t due_ms; /* When to take the next step even without news, or UINT64_MAX. */
     bool moved;      /* ledger.place has changed. Replace the client, and take another step. */
     bool has_read;   /* Reading worked, so news can be awaited even if the step has failed. */
+    bool continues;  /* Files are still being transferred, so a sync round is not over. */
     bool complete;   /* The mailbox was read, and holds all that this node had afterwards. */
 };
 

@@ -3,6 +3,7 @@
 #include "courier/step.h"
 
 #include "courier/admission.h"
+#include "courier/blobs.h"
 #include "courier/receive.h"
 #include "courier/send.h"
 #include "node/bundle_install.h"
@@ -281,6 +282,7 @@ static meshsync_status step_move(struct msy_courier *courier, struct step_plan *
                            meshsync_strerror(status));
             msy_node_alarm(courier->node, view->space->number, error);
         }
+        msy_blobs_leave(courier);
         msy_ledger_rewind(ledger);
         ledger->at = (struct msy_ledger_numbers){.cursor = 0};
     }
@@ -329,6 +331,22 @@ static meshsync_status step_run(struct msy_courier *courier, struct step_plan *p
     return status;
 }
 
+/* Files can be fetched and dropped even if sending changes has failed. */
+static meshsync_status step_files(struct msy_courier *courier, meshsync_status status,
+                                  meshsync_error *error)
+{
+    meshsync_error cause = {.status = MESHSYNC_OK};
+    if (!courier->has_read || courier->moved || !courier->view.member ||
+        (status != MESHSYNC_OK && !msy_mailbox_connected(courier->client)) ||
+        msy_mailbox_state(courier->client)->role == MSY_MAILBOX_GUEST) {
+        return status;
+    }
+    const meshsync_status result = msy_blobs_step(courier, status == MESHSYNC_OK ? error : &cause);
+    const struct msy_mailbox_state *state = msy_mailbox_state(courier->client);
+    courier->ledger.at.stored_bytes = state->envelope_bytes + state->blob_bytes;
+    return status == MESHSYNC_OK ? result : status;
+}
+
 meshsync_status msy_courier_step(struct msy_courier *courier, const struct msy_courier_order *order,
                                  meshsync_error *error)
 {
@@ -340,11 +358,12 @@ meshsync_status msy_courier_step(struct msy_courier *courier, const struct msy_c
     courier->order = *order;
     courier->in_bytes = courier->out_bytes = 0;
     courier->due_ms = UINT64_MAX;
-    courier->moved = courier->has_read = courier->complete = false;
+    courier->moved = courier->has_read = courier->complete = courier->continues = false;
     error->status = MESHSYNC_OK;
     msy_vector_init(&plan.goal, &courier->node->alloc);
     msy_vector_init(&plan.lacking, &courier->node->alloc);
     meshsync_status status = step_run(courier, &plan, rests, error);
+    status = step_files(courier, status, error);
     msy_vector_fini(&plan.goal);
     msy_vector_fini(&plan.lacking);
     const bool dirty = at->cursor != courier->saved.cursor || at->faults != courier->saved.faults ||

@@ -142,7 +142,7 @@ static void shift_publish(struct shift *shift, meshsync_status status, bool hurr
     const bool changed = worker->problem.status != status;
     if (hurried && waits && msy_clock_mono_ms() < worker->round_ms + WORKER_JOIN_MS) {
         msy_courier_due(courier, worker->round_ms + WORKER_JOIN_MS);
-    } else if (hurried) {
+    } else if (hurried && !courier->continues) {
         worker->tried = shift->serial;
         worker->done = status == MESHSYNC_OK && courier->complete ? shift->serial : worker->done;
     }

@@ -2,19 +2,11 @@
 /* Begins and ends the calls for bundles and backups, and writes verified contents to them. */
 #include "files/archive.h"
 
-#include <stdlib.h>
-
+#include "files/base_chunks.h"
 #include "files/worker.h"
 #include "wire/content_codec.h"
 
-/* Maximum number of chunks of a base that a delta can reuse: about 64 GiB, for 16 MiB of memory. */
-#define MSY_ARCHIVE_BASE_CHUNKS_MAX (1u << 20)
-
-enum {
-    ARCHIVE_FRAME_BYTES = 1 << 20, /* A frame ends once its records cover this much of contents. */
-    ARCHIVE_KEY_BYTES = 8,
-    ARCHIVE_ENTRY_BYTES = ARCHIVE_KEY_BYTES + 8
-};
+enum { ARCHIVE_FRAME_BYTES = 1 << 20 }; /* A frame ends once its records cover this much. */
 
 struct msy_exporter {
     struct msy_codec *codec;
@@ -228,47 +220,14 @@ static meshsync_status archive_put_lists(struct msy_files_archive *archive, uint
     return status;
 }
 
-static int archive_compare_keys(const void *a, const void *b)
-{
-    return memcmp(a, b, ARCHIVE_KEY_BYTES);
-}
-
-/* Whatever cannot be listed is simply not reused. */
-static void archive_list_base(struct msy_exporter *exporter)
-{
-    struct msy_buf *chunks = &exporter->base_chunks;
-    struct msy_tree_item item;
-    uint8_t entry[ARCHIVE_ENTRY_BYTES];
-    meshsync_status status = MESHSYNC_OK;
-    msy_buf_reset(chunks);
-    for (uint64_t offset = 0; status == MESHSYNC_OK && msy_tree_find(&exporter->base.cursor, offset,
-                                                                     0, &item) == MESHSYNC_OK;
-         offset += item.root.size * item.repeats) {
-        memcpy(entry, item.root.id, ARCHIVE_KEY_BYTES);
-        msy_put_be64(entry + ARCHIVE_KEY_BYTES, offset);
-        status = msy_buf_append(chunks, entry, sizeof entry);
-    }
-    if (chunks->len > 0) {
-        qsort(chunks->data, chunks->len / sizeof entry, sizeof entry, archive_compare_keys);
-    }
-}
-
 static meshsync_status archive_put_chunk(struct msy_files_archive *archive,
                                          const struct msy_tree_item *chunk)
 {
     struct msy_exporter *exporter = archive->exporter;
-    const struct msy_buf *chunks = &exporter->base_chunks;
-    const uint8_t *entry =
-        chunks->len == 0 ? NULL
-                         : bsearch(chunk->root.id, chunks->data, chunks->len / ARCHIVE_ENTRY_BYTES,
-                                   ARCHIVE_ENTRY_BYTES, archive_compare_keys);
-    struct msy_tree_item same;
+    uint64_t same = 0;
     size_t len = 0;
-    if (entry != NULL &&
-        msy_tree_find(&exporter->base.cursor, msy_get_be64(entry + ARCHIVE_KEY_BYTES), 0, &same) ==
-            MESHSYNC_OK &&
-        msy_root_compare(&same.root, &chunk->root) == 0) {
-        (void)msy_buf_append_varint(&exporter->body, same.offset);
+    if (msy_base_chunks_find(&exporter->base_chunks, &exporter->base.cursor, &chunk->root, &same)) {
+        (void)msy_buf_append_varint(&exporter->body, same);
         return archive_put_record(archive, MSY_ARCHIVE_COPY, chunk->offset);
     }
     const meshsync_status status =
@@ -323,8 +282,7 @@ static meshsync_status archive_prepare(struct msy_files_archive *archive)
         return MESHSYNC_E_NO_MEMORY;
     }
     msy_buf_init(&archive->exporter->body, alloc, MSY_ARCHIVE_FRAME_BYTES_MAX);
-    msy_buf_init(&archive->exporter->base_chunks, alloc,
-                 (size_t)MSY_ARCHIVE_BASE_CHUNKS_MAX * ARCHIVE_ENTRY_BYTES);
+    msy_base_chunks_init(&archive->exporter->base_chunks, alloc);
     return msy_codec_new(alloc, &archive->exporter->codec);
 }
 
@@ -343,7 +301,7 @@ meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct 
     memset(&exporter->choice, 0, sizeof exporter->choice);
     msy_cstore_tree_init(&exporter->tree, store, &info->root);
     msy_cstore_tree_init(&exporter->base, store, base);
-    archive_list_base(exporter);
+    msy_base_chunks_list(&exporter->base_chunks, &exporter->base.cursor);
     status = archive_put_chunks(archive);
     msy_tree_cursor_fini(&exporter->base.cursor);
     msy_tree_cursor_fini(&exporter->tree.cursor);

@@ -36,6 +36,8 @@ enum msy_files_row {
     MSY_ROW_ERASURE = 'E',    /* Actor and sequence number of the last finished erasure. */
     MSY_ROW_ERASED = 'e',     /* Hash of a place whose contents are being erased. */
     MSY_ROW_SETTINGS = 'S',   /* Whether the copy of the rules and pins is out of date. */
+    MSY_ROW_RELAYED = 'R',    /* Exists if the space has a relay. See courier/blob_state.h. */
+    MSY_ROW_UNSENT = 'u',     /* Root that the relay may lack. */
     MSY_ROW_PIN = 'n',        /* Name: count and bytes. */
     MSY_ROW_PINNED = 'm'      /* Name, a zero and root. */
 };
@@ -94,6 +96,11 @@ struct msy_files_space {
     bool handover_due; /* A hand-over is new, or peers may have more than at the last attempt. */
     bool review_due, policies_due; /* Contents to review, or history policies, may be new. */
     uint64_t erasure_at_ms;        /* When to look for erasures that the replica has finished. */
+    struct {                       /* See files/relayed.h. */
+        bool is_on, has_offers;
+        struct msy_buf wants;
+        uint64_t fetched_bytes, active_until_ms;
+    } relayed;
     struct msy_follower *follower;
     struct msy_tag_scan *tags;
     struct msy_fetch_queue *queue;

@@ -5,6 +5,7 @@
 #include "files/follower.h"
 #include "files/places.h"
 #include "files/policy.h"
+#include "files/relayed.h"
 
 /* Maximum number of waiting prefetches. They take 41 bytes each. */
 #define MSY_PREFETCH_COUNT_MAX 65536u
@@ -161,6 +162,7 @@ static meshsync_status queue_feed_prefetches(struct msy_files_space *own,
         }
         msy_places_hint(own, &fetch);
         unread_bytes += fetch.root.size;
+        msy_relayed_ask(own, &fetch);
         *due_ms = 0;
         status = msy_transfer_fetch(own->files->transfer, own->space->number, &fetch);
         status = status == MESHSYNC_OK
@@ -321,6 +323,9 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
         queue->is_tight = totals.queued_bytes > totals.free_bytes;
         queue->room_bytes = totals.free_bytes;
         queue->spare_bytes = totals.spare_bytes;
+    }
+    if (queue->seen_changes != totals.queue_changes) {
+        msy_relayed_wake(own);
     }
     if (!queue->is_drained || queue->seen_changes != totals.queue_changes) {
         queue->seen_changes = totals.queue_changes;

@@ -7,6 +7,7 @@
 #include "files/follower.h"
 #include "files/places.h"
 #include "files/policy.h"
+#include "files/relayed.h"
 
 /* Maximum number of contents of a space for which callers wait. Further callers wait for room. */
 #define MSY_FILES_LEASES_MAX 8192u
@@ -172,6 +173,11 @@ void msy_leases_explain(struct msy_files_space *own, const uint8_t *id,
     case MSY_TRANSFER_METERED: state->stall = MESHSYNC_STALL_METERED; break;
     case MSY_TRANSFER_DAMAGED: state->stall = MESHSYNC_STALL_DAMAGED; break;
     }
+    if (own->files->now_ms < own->relayed.active_until_ms) {
+        state->stall = MESHSYNC_STALL_NONE;
+        state->sources += 1;
+    }
+    state->activity += id == NULL ? own->relayed.fetched_bytes : 0;
     if (node->simulation == NULL && !msy_network_started(node->network)) {
         state->stall = MESHSYNC_STALL_OFFLINE;
     }
@@ -181,6 +187,7 @@ void msy_leases_explain(struct msy_files_space *own, const uint8_t *id,
 
 void msy_leases_erased(struct msy_files_space *own, const struct msy_content_root *root)
 {
+    (void)msy_relayed_withdraw(own, root); /* Otherwise the next upload does this. */
     own->leases->erased[own->leases->erased_count++ % LEASE_ERASED_MAX] = msy_get_be64(root->id);
 }
 
@@ -237,6 +244,13 @@ static bool leases_make_room(struct msy_files_space *own, const struct msy_deman
     return totals.free_bytes >= (range->end != 0 ? range->end - range->first : info->root.size);
 }
 
+static meshsync_status leases_fetch(struct msy_files_space *own,
+                                    const struct msy_transfer_fetch *fetch)
+{
+    msy_relayed_ask(own, fetch);
+    return msy_transfer_fetch(own->files->transfer, own->space->number, fetch);
+}
+
 static meshsync_status leases_start(struct msy_files_space *own, const struct msy_demand *demand,
                                     const struct msy_content_root *root, meshsync_error *error)
 {
@@ -265,19 +279,19 @@ static meshsync_status leases_start(struct msy_files_space *own, const struct ms
     const bool is_missing = leases_measure(own, demand, root, &bytes) != MESHSYNC_OK;
     if (msy_files_is_full(lease->failure)) { /* So neither hold a base nor read ahead. */
         return is_missing && leases_make_room(own, demand, &verdict.info, lease)
-                   ? msy_transfer_fetch(own->files->transfer, own->space->number, &fetch)
+                   ? leases_fetch(own, &fetch)
                    : MESHSYNC_OK;
     }
     lease->failure = MESHSYNC_OK;
     msy_places_hint(own, &fetch);
     if (is_missing) {
-        status = msy_transfer_fetch(own->files->transfer, own->space->number, &fetch);
+        status = leases_fetch(own, &fetch);
     }
     fetch.first = demand->range.end;
     fetch.count = msy_files_min(demand->ahead_bytes, root->size - fetch.first);
     fetch.priority = MSY_TRANSFER_CRITICAL; /* So that a metered node does not read ahead. */
     if (status == MESHSYNC_OK && fetch.count > 0) {
-        status = msy_transfer_fetch(own->files->transfer, own->space->number, &fetch);
+        status = leases_fetch(own, &fetch);
     }
     return status;
 }

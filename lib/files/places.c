@@ -5,6 +5,7 @@
 
 #include "files/policy.h"
 #include "files/references.h"
+#include "files/relayed.h"
 #include "secure/crypto.h"
 
 enum { PLACES_HASH_BYTES = 16 };
@@ -87,6 +88,7 @@ static meshsync_status places_apply(struct msy_files_space *own, struct places_u
                      ? msy_cstore_enqueue(own->store, &live[i], update->priority,
                                           base_len != 0 ? &update->base : NULL, MSY_CSTORE_KEEP)
                      : msy_policy_apply_soon(own, &live[i]);
+        status = status == MESHSYNC_OK ? msy_relayed_offer(own, &live[i]) : status;
     }
     return status == MESHSYNC_OK ? msy_buf_end(row, 0) : status;
 }

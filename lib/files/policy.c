@@ -3,6 +3,7 @@
 #include "files/policy.h"
 
 #include "base/path_encoding.h"
+#include "files/relayed.h"
 
 /* Reading more uses than this for each changed one would take quadratic time. */
 enum { POLICY_PROMPT_USES = 8 };
@@ -136,6 +137,10 @@ static meshsync_status policy_update(struct msy_files_space *own,
     struct msy_policy_verdict verdict;
     const struct msy_cstore_info *info = &verdict.info;
     meshsync_status status = policy_judge(own, root, uses_max, &verdict);
+    if (status == MESHSYNC_OK && !info->is_live) {
+        status =
+            verdict.is_current ? msy_relayed_offer(own, root) : msy_relayed_withdraw(own, root);
+    }
     if (status == MESHSYNC_OK) {
         status = policy_list_handover(own, root, msy_policy_hands_over(&verdict));
     }

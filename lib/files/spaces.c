@@ -11,6 +11,7 @@
 #include "files/follower.h"
 #include "files/holders.h"
 #include "files/leases.h"
+#include "files/relayed.h"
 #include "files/rules.h"
 #include "files/settings.h"
 #include "files/tag_scan.h"
@@ -97,8 +98,9 @@ meshsync_status msy_files_load_rules(struct msy_files_space *own)
 static meshsync_status spaces_attach(struct msy_files_space *own, meshsync_error *error)
 {
     static meshsync_status (*const parts[])(struct msy_files_space *) = {
-        msy_follower_open, msy_files_load_rules, msy_tag_scan_open, msy_fetch_queue_open,
-        msy_leases_open,   msy_holders_open,     msy_collect_open,  msy_eraser_open};
+        msy_follower_open,    msy_files_load_rules, msy_tag_scan_open,
+        msy_fetch_queue_open, msy_leases_open,      msy_holders_open,
+        msy_collect_open,     msy_eraser_open,      msy_relayed_open};
     meshsync_error cause = {.status = MESHSYNC_OK};
     meshsync_status status = msy_settings_open(own, &cause);
     if (cause.status != MESHSYNC_OK) {
@@ -153,6 +155,8 @@ meshsync_status msy_files_space_open(meshsync_space *space, struct msy_files_spa
     own->alloc = &node->alloc;
     own->users = 1;
     msy_buf_init(&own->rules, own->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    msy_buf_init(&own->relayed.wants, &node->alloc,
+                 MSY_RELAYED_WANTS_MAX * sizeof(struct msy_relayed_want));
     msy_buf_init(&own->row, own->alloc, MESHSYNC_VALUE_BYTES_MAX);
     meshsync_status status = spaces_open_store(own, error);
     status = status == MESHSYNC_OK && !node->read_only ? spaces_attach(own, error) : status;
@@ -206,6 +210,7 @@ void msy_files_release(struct msy_files_space *own)
         msy_cstore_close(own->store);
     }
     msy_buf_fini(&own->rules);
+    msy_buf_fini(&own->relayed.wants);
     msy_buf_fini(&own->row);
     msy_free(own->alloc, own, sizeof *own);
 }

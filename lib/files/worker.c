@@ -10,6 +10,7 @@
 #include "files/holders.h"
 #include "files/leases.h"
 #include "files/policy.h"
+#include "files/relayed.h"
 #include "files/settings.h"
 #include "files/spaces.h"
 
@@ -64,6 +65,9 @@ static void worker_finished(void *user, uint32_t space, const struct msy_content
     msy_eraser_note(own, root);
     msy_leases_update(own, root, status);
     msy_fetch_queue_finished(own, root, status);
+    if (status == MESHSYNC_OK) {
+        (void)msy_relayed_offer(own, root); /* The node that it came from offers it too. */
+    }
     if (status == MESHSYNC_OK && msy_folder_hooks.completed != NULL) {
         msy_folder_hooks.completed(own->space, root);
     }

@@ -164,6 +164,11 @@ meshsync_status msy_mailbox_read(struct msy_mailbox *client, struct msy_mailbox_
     return msy_pipeline_explain(client, status, error);
 }
 
+bool msy_mailbox_page_next(struct msy_mailbox_page *page, struct msy_mailbox_item *item)
+{
+    return msy_mailbox_item_get(page, item);
+}
+
 static meshsync_status mailbox_sleep(struct msy_mailbox *client, uint64_t until_ms)
 {
     meshsync_status status = MESHSYNC_E_BUSY;

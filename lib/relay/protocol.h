@@ -74,6 +74,7 @@ meshsync_status msy_mailbox_reply_put(struct msy_buf *out, const struct msy_mail
 bool msy_mailbox_reply_get(meshsync_bytes message, struct msy_mailbox_reply *reply);
 
 void msy_mailbox_item_put(struct msy_buf *out, const struct msy_mailbox_item *item);
+bool msy_mailbox_item_get(struct msy_mailbox_page *page, struct msy_mailbox_item *item);
 /* Returns false unless the items are well formed, ascend, and follow `after`. */
 bool msy_mailbox_page_get(const struct msy_mailbox_reply *reply, uint64_t after,
                           struct msy_mailbox_page *page);

@@ -81,11 +81,14 @@ static meshsync_status serve_admit(struct msy_relay_call *call, uint64_t bytes, 
     return MESHSYNC_OK;
 }
 
+/* Files leave an eighth of the quota free, so that they never block changes. */
 static meshsync_status serve_admit_ordinary(struct msy_relay_call *call, uint64_t bytes)
 {
+    const uint64_t quota = call->box.quota_bytes;
     return msy_cs_disk_spare(&call->storage->disk) < (int64_t)bytes
                ? MESHSYNC_E_DISK_FULL
-               : serve_admit(call, bytes, call->box.quota_bytes);
+               : serve_admit(call, bytes,
+                             call->request.op == MSY_PUT_BLOBS ? quota / 8 * 7 : quota);
 }
 
 /* ---- Items ---- */

@@ -119,7 +119,7 @@ bool msy_relay_get(struct msy_relay_storage *storage, const struct msy_relay_key
            storage_decode(storage, msy_bytes(key->bytes, key->len), value, row);
 }
 
-/* Each step seeks anew, so that the caller may write in between. */
+/* Each step seeks again, so that the caller may write in between. */
 static bool storage_step(struct msy_relay_storage *storage, bool back, struct msy_relay_key *key,
                          struct msy_relay_row *row)
 {

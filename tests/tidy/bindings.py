@@ -32,7 +32,7 @@ PACKAGE_LAYERS = (
     ("_space_base", "_takeover"),
     ("_file_io", "_wait"),
     ("_contents", "_history", "_txn"),
-    ("_checkout", "_folders", "_schema", "_watch"),
+    ("_checkout", "_folders", "_mailboxes", "_schema", "_watch"),
     ("_columns", "_load_column"),
     ("_load",),
     ("_load_arrow",),
@@ -63,7 +63,8 @@ CORE_LAYERS = (
     ("read",),
     ("load_stream", "scan", "table_write"),
     ("load",),
-    ("access", "columns", "compact", "content", "diff", "erase", "folder", "history", "node",
+    ("access", "columns", "compact", "content", "diff", "erase", "folder", "history",
+     "mailbox", "node",
      "space", "table", "tags", "undo", "watch_queue", "zero_copy"),
     ("module",),
 )

@@ -47,7 +47,7 @@ MAY_INCLUDE = {
     "folder": (*STATE, "system", "node", "api", "content/content.h", "store/resident.h",
                "content_store/content_store.h", "files/files.h"),
     "courier": (*STATE, "system", "node", "api", "access/relay_record.h", "relay/mailbox.h",
-                "sync/pace_daily_quota.h", "sync/pace_rate_limit.h"),
+                "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "files"),
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h",
             "node/files_hooks.h", "content_store/content_store.h", "files/files.h"),
 }

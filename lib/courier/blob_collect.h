@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* An administrator's node drops the blobs that no live or tagged file uses. */
+#ifndef MSY_COURIER_BLOB_COLLECT_H
+#define MSY_COURIER_BLOB_COLLECT_H
+
+#include "courier/blob_state.h"
+
+/* The index of contents must reflect all items of the mailbox up to the ledger's cursor. */
+meshsync_status msy_blobs_collect(struct msy_blobs *blobs);
+
+#endif

@@ -1,0 +1,298 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Turns wanted contents into jobs, and fetches the next missing blobs of many jobs at once. */
+#include "courier/blob_fetch.h"
+
+#include "base/dynamic_array.h"
+#include "files/base_chunks.h"
+#include "files/collect_erasure.h"
+#include "files/leases.h"
+#include "files/places.h"
+
+enum {
+    FETCH_QUEUED_MAX = MSY_BLOBS_BATCH_MAX / 2, /* The other jobs are for callers. */
+    FETCH_PASS_MS = 50, /* Pause before asking for missing contents again, besides 1 ms for each. */
+    FETCH_ACTIVE_MS = 5000 /* A fetch does not count as stalled for this time after a blob. */
+};
+
+/* A connected peer is usually nearer and cheaper than the relay. */
+static bool fetch_has_peer(const struct msy_files_space *own, const struct msy_content_root *root)
+{
+    struct msy_transfer_progress progress;
+    return msy_transfer_progress(own->files->transfer, own->space->number, root->id, &progress) &&
+           progress.sources > 0;
+}
+
+/* Callers' jobs go first. A caller repeats its request while it waits. */
+static void fetch_take_wants(struct msy_blobs *blobs)
+{
+    struct msy_buf *list = &blobs->own->relayed.wants;
+    const struct msy_relayed_want *wants = (const void *)list->data;
+    uint32_t front = 0;
+    size_t taken = 0;
+    for (; taken < list->len / sizeof *wants && blobs->jobs_count < MSY_BLOBS_BATCH_MAX; taken++) {
+        struct msy_blob_job job = {.want = wants[taken], .is_asked = true};
+        if (fetch_has_peer(blobs->own, &job.want.root)) {
+            continue;
+        }
+        for (uint32_t i = front; i < blobs->jobs_count; i++) {
+            const struct msy_blob_job *other = &blobs->jobs[i];
+            if (other->want.range.end == job.want.range.end &&
+                (other->is_asked || job.want.range.first == 0) &&
+                msy_root_compare(&other->want.root, &job.want.root) == 0) {
+                job.is_asked = other->is_asked;
+                msy_array_close_gap(blobs->jobs, blobs->jobs_count--, i, sizeof job);
+                break;
+            }
+        }
+        msy_array_open_gap(blobs->jobs, blobs->jobs_count++, front, sizeof job);
+        blobs->jobs[front++] = job;
+    }
+    if (taken > 0) {
+        msy_buf_consume(list, taken * sizeof *wants);
+    }
+}
+
+static meshsync_status fetch_take_queued(struct msy_blobs *blobs)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < 2 * MSY_CSTORE_PRIORITIES && status == MESHSYNC_OK; i++) {
+        struct msy_cstore_queued queued = {.position = blobs->positions[i]};
+        while (blobs->jobs_count < FETCH_QUEUED_MAX &&
+               (status = msy_cstore_queue_next(blobs->own->store, (uint8_t)(i / 2), i % 2 == 1,
+                                               &queued)) == MESHSYNC_OK) {
+            blobs->positions[i] = queued.position;
+            blobs->jobs[blobs->jobs_count++] =
+                (struct msy_blob_job){.want = {queued.root, {0, queued.root.size}}};
+        }
+        status = msy_files_ended(status);
+    }
+    return status;
+}
+
+/* Starts another pass over the queues if it may find more than the last one. */
+static bool fetch_rewinds(struct msy_blobs *blobs)
+{
+    struct msy_courier *courier = blobs->courier;
+    const uint64_t version = msy_mailbox_state(courier->client)->version;
+    const uint64_t now_ms = msy_node_mono_ms(courier->node);
+    uint64_t at_ms = blobs->has_skipped ? blobs->fetch.at_ms : UINT64_MAX;
+    if (blobs->missed > 0 && version != blobs->pass_version) {
+        at_ms = courier->order.hurry ? 0 : blobs->passed_ms + FETCH_PASS_MS + blobs->missed;
+    }
+    if (now_ms < at_ms) {
+        msy_courier_due(courier, at_ms);
+        return false;
+    }
+    memset(blobs->positions, 0, sizeof blobs->positions);
+    msy_courier_back_off(courier, &blobs->fetch, MSY_COURIER_RETRY_MS_MAX);
+    blobs->pass_version = version;
+    blobs->passed_ms = now_ms;
+    blobs->missed = 0;
+    blobs->has_skipped = false;
+    return true;
+}
+
+/* Decides whether a job goes on, and finds its base. Needs the turn. */
+static meshsync_status fetch_check(struct msy_blobs *blobs, const struct msy_blob_job *job,
+                                   struct msy_content_root *base)
+{
+    struct msy_files_space *own = blobs->own;
+    struct msy_transfer_fetch hint = {.root = job->want.root};
+    struct msy_cstore_totals totals;
+    struct msy_cstore_info info;
+    meshsync_status status = msy_cstore_info(own->store, &hint.root, &info);
+    status = status == MESHSYNC_OK ? msy_cstore_totals(own->store, &totals) : status;
+    if (status != MESHSYNC_OK || info.is_complete ||
+        !(job->is_asked ? info.is_used && (info.is_held || info.present_bytes == 0)
+                        : info.is_queued)) {
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_END;
+    }
+    const uint64_t room =
+        (info.flags & MSY_CSTORE_PASSING) != 0 ? totals.spare_bytes : totals.free_bytes;
+    if (!job->is_asked && (hint.root.size - info.present_bytes > room ||
+                           (!blobs->courier->order.hurry && fetch_has_peer(own, &hint.root)))) {
+        return MESHSYNC_E_BUSY;
+    }
+    msy_places_hint(own, &hint);
+    if (hint.has_base && msy_cstore_find(own->store, hint.base, &info) == MESHSYNC_OK &&
+        info.is_complete) {
+        *base = info.root;
+    }
+    return MESHSYNC_OK;
+}
+
+/* Stores verified bytes, unless the content was erased meanwhile. */
+static meshsync_status fetch_store(struct msy_blobs *blobs, const struct msy_blob_item *blob,
+                                   meshsync_bytes bytes)
+{
+    struct msy_files_space *own = blobs->own;
+    const struct msy_tree_item *item = &blob->item;
+    struct msy_cstore_info info = {.is_used = false};
+    bool is_complete = false;
+    meshsync_status status = msy_blobs_take_turn(blobs);
+    status = status == MESHSYNC_OK ? msy_cstore_info(own->store, &blob->content, &info) : status;
+    if (status == MESHSYNC_OK && (info.is_used || info.is_queued)) {
+        status = item->root.levels > 0
+                     ? msy_cstore_list_put(own->store, &blob->content, item->root.id, bytes)
+                     : msy_cstore_write(own->store, &blob->content, item->offset, bytes,
+                                        item->repeats, &is_complete);
+        own->relayed.fetched_bytes += bytes.len;
+        own->relayed.active_until_ms = own->files->now_ms + FETCH_ACTIVE_MS;
+        msy_eraser_note(own, &blob->content);
+        msy_leases_update(own, &blob->content, status);
+    }
+    msy_files_end_turn(own->files);
+    if (is_complete) {
+        msy_files_gained(own->space, &blob->content);
+    }
+    return status;
+}
+
+/* Reads a chunk into blobs->buffer from the earlier version of its file. */
+static bool fetch_from_base(struct msy_blobs *blobs, struct msy_tree_cursor *base,
+                            const struct msy_content_root *chunk)
+{
+    struct msy_cstore_reader *reader = NULL;
+    uint64_t offset = 0;
+    size_t got = 0;
+    if (base->root.size == 0 || chunk->size > MSY_CHUNK_BYTES_MAX) {
+        return false;
+    }
+    if (msy_root_compare(&blobs->base, &base->root) != 0) {
+        blobs->base = base->root;
+        msy_base_chunks_list(&blobs->base_chunks, base);
+    }
+    const bool found =
+        msy_base_chunks_find(&blobs->base_chunks, base, chunk, &offset) &&
+        msy_cstore_reader_new(blobs->own->store, &base->root, &reader) == MESHSYNC_OK &&
+        msy_cstore_read(reader, offset, blobs->buffer, chunk->size, &got) == MESHSYNC_OK;
+    msy_cstore_reader_free(reader);
+    return found && got == chunk->size;
+}
+
+/* Adds a job's missing chunks to the batch, up to and including its first missing list node. */
+static meshsync_status fetch_walk(struct msy_blobs *blobs, uint32_t job,
+                                  struct msy_tree_cursor *tree, struct msy_tree_cursor *base)
+{
+    struct msy_cstore_range *range = &blobs->jobs[job].want.range;
+    struct msy_blob_item next = {.content = tree->root, .job = job};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && range->first < range->end && msy_blobs_have_room(blobs)) {
+        struct msy_cstore_range present;
+        if (msy_cstore_present(blobs->own->store, &tree->root, range->first, &present) ==
+                MESHSYNC_OK &&
+            present.first <= range->first) {
+            range->first = present.end;
+            continue;
+        }
+        status = msy_tree_find(tree, range->first, 0, &next.item);
+        const struct msy_content_root *part = &next.item.root;
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            msy_blobs_add(blobs, &next);
+            return MESHSYNC_OK;
+        }
+        if (status == MESHSYNC_OK && fetch_from_base(blobs, base, part)) {
+            blobs->bytes += part->size / 16; /* Copying takes time too, but no budget. */
+            status = fetch_store(blobs, &next, msy_bytes(blobs->buffer, part->size));
+        } else if (status == MESHSYNC_OK) {
+            msy_blobs_add(blobs, &next);
+        }
+        range->first = next.item.offset + part->size * next.item.repeats;
+    }
+    return status;
+}
+
+static meshsync_status fetch_gather(struct msy_blobs *blobs, uint32_t job)
+{
+    struct msy_content_root earlier = {.size = 0};
+    struct msy_cstore_tree tree, base;
+    meshsync_status status = msy_blobs_take_turn(blobs);
+    status = status == MESHSYNC_OK ? fetch_check(blobs, &blobs->jobs[job], &earlier) : status;
+    msy_files_end_turn(blobs->own->files);
+    if (status == MESHSYNC_OK) {
+        msy_cstore_tree_init(&tree, blobs->own->store, &blobs->jobs[job].want.root);
+        msy_cstore_tree_init(&base, blobs->own->store, &earlier);
+        status = fetch_walk(blobs, job, &tree.cursor, &base.cursor);
+        msy_tree_cursor_fini(&base.cursor);
+        msy_tree_cursor_fini(&tree.cursor);
+    }
+    return status;
+}
+
+static meshsync_status fetch_on_blob(void *user, size_t index, meshsync_bytes sealed)
+{
+    struct msy_blobs *blobs = user;
+    const struct msy_blob_item *blob = &blobs->batch[index];
+    struct msy_blob_job *job = &blobs->jobs[blob->job];
+    meshsync_status status = MESHSYNC_E_NOT_FOUND;
+    meshsync_bytes plain;
+    if (msy_blob_open(blobs, &blob->item.root, sealed, &plain)) {
+        status = fetch_store(blobs, blob, plain);
+    } else if (sealed.len > 0) {
+        blobs->forged = blobs->names + index * MSY_BLOB_NAME_BYTES;
+    }
+    job->failed = status != MESHSYNC_OK ? status : job->failed;
+    return MESHSYNC_OK;
+}
+
+/* Removes the jobs that have ended, and all of them if the batch was lost. */
+static void fetch_retire(struct msy_blobs *blobs, bool is_lost)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < blobs->jobs_count; i++) {
+        const struct msy_blob_job job = blobs->jobs[i];
+        if (!is_lost && job.failed == MESHSYNC_OK && job.want.range.first < job.want.range.end) {
+            blobs->jobs[kept++] = job;
+        } else if (!job.is_asked && job.failed == MESHSYNC_E_NOT_FOUND) {
+            blobs->missed += 1;
+        } else if (!job.is_asked && msy_files_ended(job.failed) != MESHSYNC_OK) {
+            blobs->has_skipped = true;
+        }
+    }
+    blobs->jobs_count = kept;
+    if (is_lost) {
+        memset(blobs->positions, 0, sizeof blobs->positions);
+    }
+}
+
+meshsync_status msy_blobs_fetch(struct msy_blobs *blobs)
+{
+    struct msy_courier *courier = blobs->courier;
+    const uint64_t budget = courier->order.bytes_max > 0 ? courier->order.bytes_max : UINT64_MAX;
+    meshsync_status status = msy_blobs_take_turn(blobs);
+    if (status == MESHSYNC_OK) {
+        status = fetch_take_queued(blobs);
+        fetch_take_wants(blobs);
+    }
+    msy_files_end_turn(blobs->own->files);
+    if (status != MESHSYNC_OK || blobs->jobs_count == 0) {
+        return status != MESHSYNC_OK || fetch_rewinds(blobs) ? status : MESHSYNC_E_END;
+    }
+    if (courier->in_bytes >= budget) {
+        courier->complete = false;
+        msy_courier_due(courier, 0);
+        return MESHSYNC_E_END;
+    }
+    blobs->count = 0;
+    blobs->bytes = MSY_BLOBS_BATCH_BYTES_MAX -
+                   msy_files_min(budget - courier->in_bytes, MSY_BLOBS_BATCH_BYTES_MAX);
+    blobs->forged = NULL;
+    for (uint32_t i = 0; i < blobs->jobs_count && msy_blobs_have_room(blobs); i++) {
+        struct msy_blob_job *job = &blobs->jobs[i];
+        job->failed = fetch_gather(blobs, i);
+        if (job->failed == MESHSYNC_OK && job->want.root.size > MSY_BLOBS_BATCH_BYTES_MAX) {
+            break; /* Large files go one at a time, so that each base is indexed once. */
+        }
+    }
+    status = msy_mailbox_blobs_get(courier->client, blobs->names, blobs->count, fetch_on_blob,
+                                   blobs, blobs->error);
+    fetch_retire(blobs, status != MESHSYNC_OK);
+    msy_files_wake(blobs->own->files); /* The worker syncs the store. */
+    if (status == MESHSYNC_OK && blobs->forged != NULL) {
+        msy_courier_fault(courier, MSY_FAULT_DAMAGED);
+        if (courier->view.admin) { /* A member that has the file then uploads it again. */
+            (void)msy_mailbox_blobs_drop(courier->client, blobs->forged, 1, UINT64_MAX, NULL);
+        }
+    }
+    return status;
+}

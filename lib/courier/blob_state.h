@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state that the parts of courier/blobs.h share, and the format of a blob. */
+#ifndef MSY_COURIER_BLOB_STATE_H
+#define MSY_COURIER_BLOB_STATE_H
+
+#include "courier/courier.h"
+#include "files/relayed.h"
+#include "secure/aead.h"
+
+/* Maximum number of blobs that a member checks or fetches in one round trip to its relay. */
+#define MSY_BLOBS_BATCH_MAX 512u
+/* The same limit in bytes of files. */
+#define MSY_BLOBS_BATCH_BYTES_MAX (8u << 20)
+/* Maximum number of blobs that garbage collection marks: about 8 TiB of files, for 1 GiB. */
+#define MSY_BLOBS_MARKS_MAX (1u << 27)
+
+enum { MSY_BLOB_MARK_BYTES = 8 }; /* The start of a name. */
+
+struct msy_blob_item {
+    struct msy_content_root content;
+    struct msy_tree_item item;
+    uint32_t job;
+};
+/* A part of a content that is being fetched. */
+struct msy_blob_job {
+    struct msy_relayed_want want;
+    bool is_asked; /* It does not come from the fetch queue. */
+    meshsync_status failed;
+};
+
+struct msy_blobs {
+    struct msy_courier *courier;
+    struct msy_files_space *own; /* During a step. */
+    meshsync_error *error;
+    uint64_t until_ms;
+    uint8_t *secret; /* Guarded. Derived from the discovery secret and the mailbox's id. */
+    /* As in MSY_ROW_RELAYED: the state of the mailbox in which it has all contents that are not
+     * listed as unsent, and what the last collection saw. */
+    struct msy_blobs_saved {
+        uint64_t mailbox, run, drops, kept_bytes, erasures;
+    } saved;
+
+    bool is_sending, has_oversized;
+    struct msy_content_root sending; /* Where the pass over the unsent contents has come to. */
+    uint64_t sending_offset;
+    struct msy_backoff send;
+    meshsync_error refusal; /* Why the last upload failed. */
+    uint64_t refused_room;  /* The mailbox's free space at that time. */
+
+    uint64_t positions[2 * MSY_CSTORE_PRIORITIES]; /* In the fetch queues. */
+    uint64_t pass_version, passed_ms, missed;      /* Of the current pass over those queues. */
+    bool has_skipped;
+    struct msy_backoff fetch;
+    struct msy_blob_job jobs[MSY_BLOBS_BATCH_MAX];
+    uint32_t jobs_count;
+    struct msy_content_root base;
+    struct msy_buf base_chunks;
+    const uint8_t *forged; /* The name of a blob of this batch that failed verification. */
+
+    struct msy_backoff collect;
+    uint64_t collected_cursor;
+    struct msy_buf suspects; /* Marks of the unused blobs that the last collection had to leave. */
+
+    struct msy_blob_item batch[MSY_BLOBS_BATCH_MAX];
+    uint8_t names[MSY_BLOBS_BATCH_MAX * MSY_BLOB_NAME_BYTES];
+    uint32_t count;
+    uint64_t bytes;
+    uint8_t buffer[MSY_CHUNK_BYTES_MAX + MSY_AEAD_EXTRA_BYTES];
+};
+
+void msy_blobs_free(struct msy_blobs *blobs);
+void msy_blob_name(const struct msy_blobs *blobs, const struct msy_content_root *part,
+                   uint8_t *name);
+/* The results are in blobs->buffer. Opening also checks the hash. */
+meshsync_bytes msy_blob_seal(struct msy_blobs *blobs, const struct msy_content_root *part,
+                             meshsync_bytes plain);
+bool msy_blob_open(struct msy_blobs *blobs, const struct msy_content_root *part,
+                   meshsync_bytes sealed, meshsync_bytes *plain);
+void msy_blobs_add(struct msy_blobs *blobs, const struct msy_blob_item *item);
+/* True if the batch can take a chunk with all nodes above it. */
+bool msy_blobs_have_room(const struct msy_blobs *blobs);
+/* Adds the nodes that start at *offset and then the chunk, and advances it. If a node is missing,
+ * it skips that node's range and returns E_NOT_FOUND. */
+meshsync_status msy_blobs_add_next(struct msy_blobs *blobs, struct msy_tree_cursor *tree,
+                                   uint64_t *offset);
+/* Takes the turn of lib/files. Returns E_CANCELLED, also with the turn, if the work must end. */
+meshsync_status msy_blobs_take_turn(struct msy_blobs *blobs);
+/* Needs the turn. Sets *is_current if the content is live or tagged. */
+meshsync_status msy_blobs_is_current(struct msy_blobs *blobs, const struct msy_cstore_info *info,
+                                     bool *is_current);
+
+#endif
