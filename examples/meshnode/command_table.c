@@ -78,7 +78,8 @@ static const char bundle_details[] = FILE_OUT_DETAILS
     "By default, the bundle contains all changes. To omit those that the receiver\n"
     "already has, pass --since with a bundle that the receiver created ('bundle\n"
     "request' or 'bundle create') or, on a one-way link, the last bundle that you\n"
-    "sent. Bundles are not encrypted.\n";
+    "sent. On an encrypted node, and in a space that requires a label, the bundle is\n"
+    "encrypted for the current members.\n";
 
 static const char audit_verify_details[] =
     "Give the full export first, and then the incremental ones in order. Exits with 1\n"
@@ -420,8 +421,10 @@ static const struct cli_command commands[] = {
      file_out_details, CLI_OPTIONS(CLI_OPT_CONTENT, CLI_OPT_VERBOSE), CLI_WRITES | CLI_FILE_0, 1, 1,
      cmd_backup},
     {"bundle create", "SPACE FILE", "Write changes to a file for offline transfer to another node",
-     bundle_details, CLI_OPTIONS(CLI_OPT_SINCE, CLI_OPT_VERBOSE, CLI_OPT_CONTENT), CLI_FILE_1, 2, 2,
-     cmd_bundle_create},
+     bundle_details,
+     CLI_OPTIONS(CLI_OPT_SINCE, CLI_OPT_ENCRYPT, CLI_OPT_PLAINTEXT, CLI_OPT_VERBOSE,
+                 CLI_OPT_CONTENT),
+     CLI_FILE_1, 2, 2, cmd_bundle_create},
     {"bundle request", "SPACE FILE",
      "Write a summary of this node's changes for 'bundle create --since'", file_out_details, 0,
      CLI_FILE_1, 2, 2, cmd_bundle_request},
@@ -464,7 +467,7 @@ static const struct cli_command commands[] = {
                  CLI_OPT_SPACE, CLI_OPT_COLLECTION, CLI_OPT_PREFIX, CLI_OPT_LIMIT),
      CLI_LONG_RUNNING | CLI_PRINTS, 0, 0, cmd_audit_log},
     {"audit export", "SPACE FILE", "Write the signed history for a third party to verify",
-     file_out_details, CLI_OPTIONS(CLI_OPT_SINCE, CLI_OPT_VERBOSE, CLI_OPT_CONTENT),
+     file_out_details, CLI_OPTIONS(CLI_OPT_SINCE, CLI_OPT_LABEL, CLI_OPT_VERBOSE, CLI_OPT_CONTENT),
      CLI_FILE_1 | CLI_PRINTS, 2, 2, cmd_audit_export},
     {"audit verify", "FILE...", "Verify exported history, without a node or a network",
      audit_verify_details,

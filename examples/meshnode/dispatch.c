@@ -87,6 +87,12 @@ static bool dispatch_has_file(const struct cli_context *ctx, const char *name)
 static bool dispatch_reads(const struct cli_context *ctx)
 {
     if (ctx->command->handler == cmd_bundle_create) { /* Folders first commit their changes. */
+        meshsync_key_info key = {.size = sizeof key};
+        if (cli_given(&ctx->args, CLI_OPT_ENCRYPT) &&
+            meshsync_key_inspect(ctx->dir, &key, NULL) == MESHSYNC_OK &&
+            key.is_protected != key.is_encrypted) {
+            return false; /* A reader would not unlock the key that signs the bundle. */
+        }
         return !cli_given(&ctx->args, CLI_OPT_CONTENT) || !dispatch_has_file(ctx, "folders");
     }
     if (ctx->command->handler == cmd_wait) { /* Only the owner finds out which files are missing. */

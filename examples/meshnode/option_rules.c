@@ -163,6 +163,8 @@ static const struct rule rules[] = {
      "takes default, low or minimal"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_COST), 0,
      CLI_OPTIONS(CLI_OPT_ENCRYPT, CLI_OPT_OLD_SECRET_FILE), rule_takes_encrypt, "needs --encrypt"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_PLAINTEXT), CLI_OPTIONS(CLI_OPT_ENCRYPT), 0, NULL,
+     "cannot be combined with --encrypt"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONVERT), 0, CLI_OPTIONS(CLI_OPT_ENCRYPT), NULL,
      "needs --encrypt"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_OLD_SECRET_FILE), 0, 0, rule_empty, "is empty: give a file"},

@@ -175,6 +175,8 @@ static const struct cli_option_info parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_AUDIT_MAX] = {"audit-max", "BYTES", "size limit of the access log (default: 512MiB)",
                            0},
     [CLI_OPT_LABEL] = {"label", "LABEL", "grant the label that the space requires", 0},
+    [CLI_OPT_PLAINTEXT] = {"plaintext", NULL,
+                           "do not encrypt the bundle, although the node is encrypted", 0},
     [CLI_OPT_ROTATE_KEY] = {"rotate-key", "IDS",
                             "first rotate the device key if its id is one of IDS", 0},
     [CLI_OPT_REQUIRE_LABEL] = {"require-label", "LABEL",
@@ -280,6 +282,9 @@ static const struct {
     const char *argument;
     const char *help;
 } parse_variants[] = {
+    {CLI_OPT_ENCRYPT, ",bundle create,", NULL, "encrypt the bundle for the current members"},
+    {CLI_OPT_LABEL, ",audit export,", "LABEL",
+     "state that the recipient qualifies for the space's label"},
     {CLI_OPT_LABEL, ",relay add,", "LABEL", "state that the relay meets the space's label"},
     {CLI_OPT_ANYWAY, ",key rotate,key discard,", NULL,
      "proceed although a space would lose something"},

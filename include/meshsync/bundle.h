@@ -6,7 +6,7 @@
  * A bundle contains the version vector of the node that created it, and the changes that the
  * recipient lacks. If some of these were compacted, it contains a signed snapshot in their place. A
  * node verifies a bundle exactly as it verifies data from the network. Bundles can be applied in
- * any order and any number of times. They are not encrypted, so anyone who has the file can read
+ * any order and any number of times. Unless one is encrypted, anyone who has the file can read
  * it.
  *
  * By default, bundles and backups hold only the references of files (see content.h). The functions
@@ -54,6 +54,8 @@ typedef struct meshsync_bundle_info {
                                  values. Since 0.3. */
     uint8_t digest[MESHSYNC_DIGEST_BYTES]; /**< Creating: the meshsync_digest.digest of the state
                                                 that the bundle was taken from. Since 0.3. */
+    uint64_t
+        recipients; /**< Number of devices that can open the bundle, or 0 if it is not encrypted. Since 0.3. */
 } meshsync_bundle_info;
 
 /** The contents (see content.h) in a backup. */
@@ -67,8 +69,14 @@ typedef struct meshsync_backup_info {
 
 /** Bits of meshsync_content_options.flags for bundles and backups. */
 typedef enum meshsync_archive_flag {
-    MESHSYNC_ARCHIVE_CONTENT = 65536, /**< create, backup: include the bytes of contents. */
-    MESHSYNC_ARCHIVE_TRUSTED = 131072 /**< apply: as meshsync_bundle_apply_trusted(). */
+    MESHSYNC_ARCHIVE_CONTENT = 65536,  /**< create, backup: include the bytes of contents. */
+    MESHSYNC_ARCHIVE_TRUSTED = 131072, /**< apply: as meshsync_bundle_apply_trusted(). */
+    /** create: encrypt for the current members, of which there may be 256. This is the default on an encrypted node, and in a space that requires a label. */
+    MESHSYNC_ARCHIVE_ENCRYPT = 262144,
+    /** create: do not encrypt. A space that requires a label refuses this. */
+    MESHSYNC_ARCHIVE_PLAINTEXT = 524288,
+    /** create: export the history for an auditor. It is never encrypted, whatever the space. */
+    MESHSYNC_ARCHIVE_AUDIT = 1048576
 } meshsync_archive_flag;
 
 /**

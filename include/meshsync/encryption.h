@@ -27,8 +27,7 @@ typedef struct meshsync_key_info {
     int32_t is_protected;  /**< 1 if a secret protects the identity key. */
     int32_t is_encrypted;  /**< 1 if the data is encrypted at rest. */
     int32_t is_converting; /**< 1 if meshsync_encrypt() is running or was interrupted. */
-    int32_t
-        owner_pid; /**< The process that has the node open for writing: 0 if there is none, and -1 if its id is unknown. */
+    int32_t owner_pid;     /**< The writer's process id, 0 if there is none, or -1 if unknown. */
 } meshsync_key_info;
 
 /**
@@ -94,7 +93,8 @@ meshsync_key_unprotect(const meshsync_options *options, meshsync_error *error);
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_SECRET        The secret is missing or wrong, or is an unlock key.
  * @retval MESHSYNC_E_STORE_LOCKED  A node has the folder open, for writing or reading.
- * @retval MESHSYNC_E_STATE         The folder has a store from meshsync_set_aside(), which would stay readable. Move or delete it first.
+ * @retval MESHSYNC_E_STATE         The folder has a store from meshsync_set_aside(), which would stay
+ *     readable. Move or delete it first.
  * @retval MESHSYNC_E_DISK_FULL     The copy does not fit on the disk.
  * @threads Any. Blocks while the data is copied.
  * @since 0.3
@@ -126,7 +126,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_unlock_key(meshsyn
  * Like meshsync_restore_with(), but also for the backup of a protected node. It needs the secret
  * that the node had at the time, and the restored node has the same protection.
  *
- * @param[in] target  Gives `path`, `content_path` and `secret`. With `encrypt` or `protect`, a backup that lacks that protection is refused with MESHSYNC_E_STATE.
+ * @param[in] target  Gives `path`, `content_path` and `secret`. With `encrypt` or `protect`, a
+ *     backup that lacks that protection is refused with MESHSYNC_E_STATE.
  *
  * @retval MESHSYNC_E_SECRET  The secret is missing or wrong.
  * @threads Any. Blocks on the disk.

@@ -52,6 +52,7 @@
 #include <meshsync/rotation.h>
 #include <meshsync/space.h>
 #include <meshsync/space_relay.h>
+#include <meshsync/spool.h>
 #include <meshsync/stats.h>
 #include <meshsync/status.h>
 #include <meshsync/sync.h>

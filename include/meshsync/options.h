@@ -177,12 +177,14 @@ typedef struct meshsync_options {
                                          1 PiB. 0 means as last set, or half the free space. */
     meshsync_secret_fn secret;      /**< Supplies the secret of a protected node. Default NULL. */
     void *secret_user;              /**< First argument of `secret`. Default NULL. */
-    uint64_t
-        encrypt; /**< With 1, a new node is encrypted at rest and its key is protected. An existing node that is not encrypted is refused. With 0, the default, an existing node opens either way. */
-    uint64_t protect; /**< Like `encrypt`, but only for the identity key. */
-    uint64_t cost;    /**< The enum meshsync_cost of a new secret. Default MESHSYNC_COST_DEFAULT. */
-    uint64_t
-        pinned_bytes_max; /**< Limit on the decrypted pages that one snapshot of an encrypted node holds, in bytes: 1 MiB to 16 TiB. The page cache takes a quarter as much. The default, 0, selects 256 MiB. */
+    uint64_t encrypt;               /**< With 1, a new node is encrypted at rest and its key is
+                                         protected, and an unencrypted node is refused. With 0, the
+                                         default, an existing node opens either way. */
+    uint64_t protect;               /**< Like `encrypt`, but only for the identity key. */
+    uint64_t cost;                  /**< The enum meshsync_cost of a new secret. Default 0. */
+    uint64_t pinned_bytes_max;      /**< Limit on the decrypted pages that one snapshot holds, in
+                                         bytes: 1 MiB to 16 TiB. The page cache takes a quarter as
+                                         much. The default, 0, selects 256 MiB. */
 } meshsync_options;
 
 /**

@@ -7,6 +7,10 @@
 #include "node/files_hooks.h"
 #include "wire/message.h"
 
+enum {
+    BUNDLE_SECRECY = MESHSYNC_ARCHIVE_ENCRYPT | MESHSYNC_ARCHIVE_PLAINTEXT | MESHSYNC_ARCHIVE_AUDIT
+};
+
 struct bundle_call {
     struct msy_files_archive archive;
     struct msy_bundle_job job;
@@ -186,8 +190,13 @@ meshsync_status meshsync_bundle_create_with(meshsync_space *space, const char *f
                                             meshsync_bundle_info *info, meshsync_error *error)
 {
     struct bundle_call call = {.job.content = MSY_BUNDLE_CHANGES};
-    meshsync_status status =
-        msy_files_archive_begin(&call.archive, file, options, MESHSYNC_ARCHIVE_CONTENT);
+    meshsync_status status = msy_files_archive_begin(&call.archive, file, options,
+                                                     MESHSYNC_ARCHIVE_CONTENT | BUNDLE_SECRECY);
+    call.job.secrecy = call.archive.call.options.flags & BUNDLE_SECRECY;
+    if (status == MESHSYNC_OK && (call.job.secrecy & (call.job.secrecy - 1)) != 0) {
+        status = msy_fail(&call.archive.call.error, MESHSYNC_E_INVALID,
+                          "flags: choose one of ENCRYPT, PLAINTEXT and AUDIT");
+    }
     status = status == MESHSYNC_OK ? bundle_check_info(&call, info) : status;
     return bundle_end(
         &call, status == MESHSYNC_OK ? bundle_write(&call, space, file, base) : status, error);

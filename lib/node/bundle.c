@@ -2,7 +2,7 @@
 /* Writes bundle files from the log. bundle.h describes the layout. */
 #include "node/bundle.h"
 
-#include "node/bundle_file.h"
+#include "node/bundle_crypt.h"
 #include "node/bundle_tags.h"
 #include "secure/crypto.h"
 #include "state/state.h"
@@ -404,7 +404,7 @@ static meshsync_status bundle_finish(struct msy_bundle *bundle)
 /* Reads everything in one transaction, as a backup does. Compaction could otherwise release an
  * image or discard a change while the file is being written. */
 static meshsync_status bundle_fill(struct msy_bundle *bundle, meshsync_space *space,
-                                   struct msy_bundle *base, enum msy_bundle_content content)
+                                   struct msy_bundle *base, struct msy_bundle_crypt *crypt)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_stream stream;
@@ -419,8 +419,15 @@ static meshsync_status bundle_fill(struct msy_bundle *bundle, meshsync_space *sp
     msy_stream_init(&stream, bundle->alloc);
     msy_vector_init(&after, bundle->alloc);
     stream.space = msy_space_in(txn, space->number);
-    status = bundle_put_all(bundle, &stream, txn,
-                            content == MSY_BUNDLE_CHANGES ? &base->vector : NULL, &after);
+    /* Only a request says who will read the bundle. Any other base may be an old one. */
+    const bool asked = base->end != 0 && msy_get_be64(base->header + BUNDLE_AT_CHANGES) == 0 &&
+                       base->info.recipients == 0;
+    status = msy_bundle_encrypt(crypt, bundle, space, txn, asked ? base->info.maker : NULL);
+    if (status == MESHSYNC_OK) {
+        status = bundle_put_all(bundle, &stream, txn,
+                                bundle->job->content == MSY_BUNDLE_CHANGES ? &base->vector : NULL,
+                                &after);
+    }
     status = status == MESHSYNC_OK ? msy_bundle_put_tags(bundle, txn, stream.space, base) : status;
     if (status == MESHSYNC_OK) {
         meshsync_digest digest = {.size = sizeof digest};
@@ -484,8 +491,10 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
         status = msy_file_create(&bundle.file, path, space->node->options.path, error);
     }
     if (status == MESHSYNC_OK) {
-        status = bundle_fill(&bundle, space, &theirs, job->content);
+        struct msy_bundle_crypt crypt = {.at = 0};
+        status = bundle_fill(&bundle, space, &theirs, &crypt);
         status = status == MESHSYNC_OK ? job->written(job->user, &bundle, &theirs) : status;
+        status = msy_bundle_encrypt_end(&crypt, &bundle, space, status);
         status = msy_file_finish(&bundle.file, path, status, error);
     }
     *info = bundle.info;

@@ -2,6 +2,7 @@
 /* Opens bundle files, and reads and writes their messages. */
 #include "node/bundle_file.h"
 
+#include "node/bundle_crypt.h"
 #include "secure/crypto.h"
 #include "wire/message.h"
 
@@ -25,6 +26,7 @@ void msy_bundle_init(struct msy_bundle *bundle, struct msy_alloc *alloc, meshsyn
 void msy_bundle_fini(struct msy_bundle *bundle)
 {
     msy_file_close(&bundle->file);
+    msy_wipe(bundle->cipher.key, sizeof bundle->cipher.key);
     if (bundle->change != NULL) {
         msy_change_fini(bundle->change);
         msy_free(bundle->alloc, bundle->change, sizeof *bundle->change);
@@ -42,6 +44,7 @@ meshsync_status msy_bundle_open(struct msy_bundle *bundle, const meshsync_node *
     const uint8_t *header = bundle->header;
     meshsync_error *error = bundle->error;
     meshsync_status status = msy_file_open(&bundle->file, path, error);
+    status = status == MESHSYNC_OK ? msy_bundle_decrypt(bundle, node) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -53,7 +56,7 @@ meshsync_status msy_bundle_open(struct msy_bundle *bundle, const meshsync_node *
     if (bundle->version != BUNDLE_VERSION && !bundle->file.has_tail &&
         bundle->version != BUNDLE_VERSION_IMAGES) {
         return msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                        "the bundle has format %u, this release supports 1, 2 and 4",
+                        "the bundle has format %u, this release supports 1 to 4",
                         (unsigned)bundle->version);
     }
     uint64_t length = msy_get_be64(header + BUNDLE_AT_LENGTH);

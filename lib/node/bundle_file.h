@@ -10,8 +10,9 @@
 
 enum {
     BUNDLE_VERSION = 1,
-    BUNDLE_VERSION_IMAGES = 2, /* Written only if the bundle has an image. */
-    BUNDLE_VERSION_TAIL = 4,   /* Contents follow the checksum. Version 3 is an envelope. */
+    BUNDLE_VERSION_IMAGES = 2,   /* Written only if the bundle has an image. */
+    BUNDLE_VERSION_ENVELOPE = 3, /* It encrypts a bundle of another version. */
+    BUNDLE_VERSION_TAIL = 4,     /* Contents follow the checksum. */
     BUNDLE_MESSAGE_MISSING = 144,
     BUNDLE_HEADER_BYTES = 128,
     BUNDLE_MAGIC_BYTES = 16,
@@ -30,6 +31,7 @@ enum {
 /* A bundle being read or written. */
 struct msy_bundle {
     struct msy_file file;
+    struct msy_file_cipher cipher;
     uint8_t header[BUNDLE_HEADER_BYTES];
     meshsync_bundle_info info;
     uint32_t version;

@@ -54,6 +54,12 @@ meshsync_status msy_file_write(const struct msy_file *file, const void *bytes, s
                                uint64_t at, meshsync_error *error)
 {
     const uint8_t *from = (const uint8_t *)bytes;
+    if (file->cipher != NULL && len > 0) {
+        file->cipher->size = at + len > file->cipher->size ? at + len : file->cipher->size;
+        return meshsync_spool_write(file->fd,
+                                    msy_bytes(file->cipher->key, sizeof file->cipher->key), at,
+                                    msy_bytes(bytes, len), error);
+    }
     while (len > 0) {
         ssize_t wrote = pwrite(file->fd, from, len, (off_t)at);
         if (wrote < 0 && errno == EINTR) {
@@ -76,6 +82,13 @@ meshsync_status msy_file_read(const struct msy_file *file, void *bytes, size_t l
     while (len > 0) {
         if (msy_interrupt_poll(error) != MESHSYNC_OK) {
             return MESHSYNC_E_CANCELLED;
+        }
+        if (file->cipher != NULL) {
+            return at + len > file->cipher->size
+                       ? file_truncated(file, error)
+                       : meshsync_spool_read(file->fd,
+                                             msy_bytes(file->cipher->key, sizeof file->cipher->key),
+                                             at, to, len, error);
         }
         ssize_t got = pread(file->fd, to, len, (off_t)at);
         if (got < 0 && errno == EINTR) {
@@ -101,7 +114,7 @@ meshsync_status msy_file_size(const struct msy_file *file, uint64_t *size, meshs
     if (fstat(file->fd, &info) != 0) {
         return msy_file_fail(file, errno, "stat failed", error);
     }
-    *size = (uint64_t)info.st_size;
+    *size = file->cipher != NULL ? file->cipher->size : (uint64_t)info.st_size;
     return MESHSYNC_OK;
 }
 
@@ -111,7 +124,7 @@ void msy_file_close(struct msy_file *file)
         (void)close(file->fd); /* The file was only read, or is temporary, so an error loses no
                                   data. */
     }
-    if (file->is_stream) {
+    if (file->is_stream && file->stream_fd >= 0) {
         (void)close(file->stream_fd); /* msy_file_seal() has synced any output. */
     }
     file->fd = -1;
@@ -170,6 +183,9 @@ static meshsync_status file_transfer(const struct msy_file *file, short events, 
     struct pollfd stream = {.fd = file->stream_fd, .events = events};
     size_t done = 0;
     ssize_t n = 1;
+    if (file->cipher != NULL && file->cipher->sink != NULL) {
+        return file->cipher->sink(file->cipher->user, msy_bytes(bytes, *len));
+    }
     while (done < *len && n != 0) {
         if (msy_interrupt_poll(error) != MESHSYNC_OK) {
             return MESHSYNC_E_CANCELLED;
@@ -285,6 +301,14 @@ static meshsync_status file_receive(struct msy_file *file, uint64_t len, const c
     return status;
 }
 
+meshsync_status msy_file_receive_all(struct msy_file *file, const char *folder,
+                                     meshsync_error *error)
+{
+    const meshsync_status status = file_receive(file, INT64_MAX, folder, error);
+    return status == MESHSYNC_OK ? msy_file_write(file, file->header, file->header_len, 0, error)
+                                 : status;
+}
+
 meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const char *folder,
                                 meshsync_error *error)
 {
@@ -322,6 +346,11 @@ meshsync_status msy_file_read_tail(const struct msy_file *file, uint8_t *bytes, 
 {
     if (file->is_stream) {
         return file_transfer(file, POLLIN, bytes, len, error);
+    }
+    if (file->cipher != NULL) {
+        const uint64_t left = at < file->cipher->size ? file->cipher->size - at : 0;
+        *len = left < *len ? (size_t)left : *len;
+        return msy_file_read(file, bytes, *len, at, error);
     }
     for (size_t done = 0; done < *len;) {
         const ssize_t got = pread(file->fd, bytes + done, *len - done, (off_t)(at + done));
@@ -412,6 +441,9 @@ meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsyn
 
 meshsync_status msy_file_sync(const struct msy_file *file, meshsync_error *error)
 {
+    if (file->cipher != NULL && file->cipher->sink != NULL) {
+        return MESHSYNC_OK; /* The owner of the sink syncs. */
+    }
     /* Sync streams too, because a stream may be redirected to a file. Ignore the errors that pipes
      * and sockets return from fsync(). */
     return fsync(file->is_stream ? file->stream_fd : file->fd) == 0 ||

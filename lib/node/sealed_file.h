@@ -13,8 +13,19 @@
 
 #include <stdbool.h>
 
+#include <meshsync/spool.h>
+
 #include "base/alloc.h"
 #include "base/error.h"
+
+/* Keeps the plaintext of a file off the disk. */
+struct msy_file_cipher {
+    uint8_t key[MESHSYNC_SPOOL_KEY_BYTES]; /* Encrypts the temporary file. */
+    uint64_t size;
+    /* If set, it replaces the output stream. */
+    meshsync_status (*sink)(void *user, meshsync_bytes bytes);
+    void *user;
+};
 
 struct msy_file {
     int fd;
@@ -25,6 +36,7 @@ struct msy_file {
     bool is_stream; /* True for a pipe or device. `stream_fd` is then the stream, and `fd` is a
                        temporary file that buffers it. */
     int stream_fd;
+    struct msy_file_cipher *cipher; /* Borrowed. NULL unless `fd` is an encrypted temporary file. */
     bool has_tail; /* More data follows the hash. It has its own checks, and is never spooled. */
 };
 
@@ -46,6 +58,9 @@ meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_
  * next to `folder`. */
 meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const char *folder,
                                 meshsync_error *error);
+/* Copies all of an input stream to a temporary file, which can then be read like a named one. */
+meshsync_status msy_file_receive_all(struct msy_file *file, const char *folder,
+                                     meshsync_error *error);
 void msy_file_close(struct msy_file *file);
 /* Creates the temporary file that buffers a stream. Tries three places in order: inside `folder`,
  * next to `folder` (which may not exist yet), and /tmp. */

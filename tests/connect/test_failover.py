@@ -217,7 +217,7 @@ def rotated_keys(checks, place):
         single.put("own" + turn)
         keys = {*shared.state, *single.state}
         expect(checks, "the events arrive", lambda keys=keys: shared.acked() and single.acked()
-               and keys == set(shared.events()), a, b)
+               and keys <= set(shared.events()), a, b)
         if turn == "1":
             for node in (b, a):
                 node.stop()

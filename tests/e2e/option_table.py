@@ -324,6 +324,7 @@ COMMANDS = {
     "verify": Command("verify s"),
     "backup": Command("backup out", {"content": ARCHIVED, "verbose": PROGRESS}),
     "bundle create": Command("bundle create s out", {
+        "encrypt": FLAG, "plaintext": Option(shown_by="tests/e2e/test_encrypted_bundles.py"),
         "since": Option("request", "five", "five"), "content": ARCHIVED, "verbose": PROGRESS}),
     "bundle request": Command("bundle request s out"),
     "bundle apply": Command("bundle apply request", {
@@ -360,6 +361,7 @@ COMMANDS = {
             "since": SPAN, "until": SPAN, "kind": Option("write", "admin", "all"), "limit": LIMIT,
             **dict.fromkeys(("who", "command", "space", "collection", "prefix"), PREFIX)}.items()}),
     "audit export": Command("audit export s out", {
+        "label": replace(GRANTED_LABEL, base="audit export eu out --label eu", alone=True),
         "since": Option("request", "five", "five"), "content": Option(shown_by=EXPORT),
         "verbose": PROGRESS}),
     "audit verify": Command("audit verify request", {

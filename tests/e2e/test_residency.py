@@ -58,6 +58,10 @@ def routes(place, checks):
     bundle = place.path("bundle")
     do(founder, "bundle", "create", "s", bundle, "--content")
     checks.that(other.run("bundle", "apply", bundle).code != 0, "a bundle does not open")
+    for words, text in ((("bundle", "create", "--plaintext"), "must be encrypted"),
+                        (("audit", "export"), "pass --label eu")):
+        refused(checks, founder.run(*words, "s", place.path("plain")), text)
+    do(founder, "audit", "export", "s", place.path("plain"), "--label", "eu")
     do(paris, "bundle", "apply", bundle)
     checks.equal(search([VALUE, CONTENT], [bundle, *(node.folder for node in others)]), {},
                  "nothing reached the devices without the label")

@@ -6,7 +6,7 @@ from __future__ import annotations
 import logging
 from typing import NamedTuple
 
-CONTENT, TRUSTED = 65536, 131072  # enum meshsync_archive_flag
+CONTENT, TRUSTED, ENCRYPT, PLAINTEXT = 65536, 131072, 262144, 524288  # enum meshsync_archive_flag
 
 
 class BackupReport(NamedTuple):

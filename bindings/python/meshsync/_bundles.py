@@ -13,16 +13,22 @@ from ._space_base import SpaceBase
 class BundlesMixin(SpaceBase):
     def create_bundle(self, file: str | os.PathLike[str], *,
                       since: str | os.PathLike[str] | None = None, content: bool = False,
+                      encrypt: bool | None = None,
                       progress: Reporter = False) -> _archives.BundleReport:
-        """Write changes to a new, unencrypted file for Node.apply_bundle().
+        """Write changes to a new file for Node.apply_bundle().
 
         Args:
             since: A request or bundle of the recipient, or the last bundle that was sent to it.
                 The new bundle omits what the creator of that file had.
             content: Include the bytes of files. A warning is logged if any file is left out.
+            encrypt: Whether only the current members can open the file. The default is True on an
+                encrypted node, and in a space that requires a label, which refuses False.
             progress: True to print the progress, or a function that receives it.
         """
         flags = _archives.CONTENT if _arguments.flag("content", content) else 0
+        if encrypt is not None:
+            encrypts = _arguments.flag("encrypt", encrypt)
+            flags |= _archives.ENCRYPT if encrypts else _archives.PLAINTEXT
         base = None if since is None else os.path.expanduser(since)
         with Meter(progress=progress) as meter:
             report = _archives.BundleReport(

@@ -4,6 +4,7 @@
 #include "commands/bundle.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 #include "alarms.h"
 #include "commands.h"
@@ -20,19 +21,49 @@ static meshsync_backup_info bundle_files(const meshsync_bundle_info *info)
                                   .files_missing = info->files_missing};
 }
 
+/* An audit export is plaintext, so the user must state that its recipient qualifies. */
+static int bundle_check_label(struct cli_context *ctx, meshsync_space *space)
+{
+    const char *label = cli_text(&ctx->args, CLI_OPT_LABEL);
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space_info info = {.size = sizeof info};
+    const meshsync_status status = meshsync_space_get_info(space, &info, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (info.label[0] == '\0') {
+        return label == NULL ? CLI_EXIT_DONE
+                             : cli_usage(ctx, "--label applies only to a space that requires one");
+    }
+    return label != NULL && strcmp(label, info.label) == 0
+               ? CLI_EXIT_DONE
+               : cli_fail(
+                     ctx, MESHSYNC_E_REFUSED,
+                     "the export is not encrypted; if its recipient qualifies, pass --label %s",
+                     info.label);
+}
+
 int bundle_write(struct cli_context *ctx, const char *space_name, const char *file,
                  meshsync_bundle_info *info)
 {
     meshsync_space *space = NULL;
     meshsync_error error = {.status = MESHSYNC_OK};
     struct streams streams;
+    const bool audit = ctx->command->handler == cmd_audit_export;
     int code = find_space(ctx, space_name, &space);
+    if (code == CLI_EXIT_DONE && audit) {
+        code = bundle_check_label(ctx, space);
+    }
     if (code == CLI_EXIT_DONE) {
         code = streams_begin(ctx, &streams, cli_text(&ctx->args, CLI_OPT_SINCE), file);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    streams.options.flags |= audit                                      ? MESHSYNC_ARCHIVE_AUDIT
+                             : cli_given(&ctx->args, CLI_OPT_ENCRYPT)   ? MESHSYNC_ARCHIVE_ENCRYPT
+                             : cli_given(&ctx->args, CLI_OPT_PLAINTEXT) ? MESHSYNC_ARCHIVE_PLAINTEXT
+                                                                        : 0U;
     const meshsync_status status =
         meshsync_bundle_create_with(space, streams.out, streams.in, &streams.options, info, &error);
     return streams_end(ctx, &streams, status, &error);
@@ -59,14 +90,16 @@ int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
             io_printf(&ctx->io, "%" PRIu64 " signed snapshot%s and ", info.snapshots,
                       plural_s(info.snapshots));
         }
-        io_printf(&ctx->io, "%" PRIu64 " change%s, %s; the bundle is not encrypted\n", info.changes,
-                  plural_s(info.changes), show_bytes(info.bytes, bytes));
+        io_printf(&ctx->io, "%" PRIu64 " change%s, %s; the bundle is %s\n", info.changes,
+                  plural_s(info.changes), show_bytes(info.bytes, bytes),
+                  info.recipients > 0 ? "encrypted for the current members" : "not encrypted");
         return archive_print(ctx, &files, "included");
     }
     json_t *line = json_object();
     if (!json_put(line, "file", json_of_bytes(meshsync_bytes_of(name))) ||
         !json_put(line, "changes", json_of_u64(info.changes)) ||
         (info.snapshots > 0 && !json_put(line, "snapshots", json_of_u64(info.snapshots))) ||
+        (info.recipients > 0 && !json_put(line, "recipients", json_of_u64(info.recipients))) ||
         !json_put(line, "bytes", json_of_u64(info.bytes))) {
         json_decref(line);
         return no_memory(ctx);
