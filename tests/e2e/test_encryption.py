@@ -193,6 +193,7 @@ def configuration(checks, place):
         checks.that(do(node, "status").one()["encrypted"] and do(node, "reload"), "it is encrypted")
         node.stop()
         checks.that(opens(node, *secret), "and has the configured secret")
+    checks.equal(do(node, "audit", "log", *SECOND).out.count("at the start"), 2, "both are audited")
     checks.that(node.start(extra=(*config("secret_command = false"), *SECOND)), "an option wins")
     node.stop()
     refused(checks, node, ("run", *config("secret_file = ../trimmed\nold_secret_file = ../first")),

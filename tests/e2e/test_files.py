@@ -11,7 +11,7 @@ import shutil
 import signal
 import subprocess
 
-from support import MESHNODE, Place, Shapes, main, until
+from support import ENCRYPTED, MESHNODE, Place, Shapes, main, until
 from test_cli import Case
 
 LIMIT = 4 << 20
@@ -135,7 +135,7 @@ def maintenance(case):
                  "the replaced file is removed")
     checks.equal(case.one("content-totals", "content", "verify", "s")["count"], 2, "the rest")
     stored, = (path for path in pathlib.Path(case.node.folder + "-disk").rglob("*")
-               if path.stat().st_size == len(LARGE))
+               if 0 <= path.stat().st_size - len(LARGE) <= (len(LARGE) // 50 if ENCRYPTED else 0))
     stored.chmod(0o600)
     stored.write_bytes(LARGE[::-1])
     answer = case.node.json("content", "verify", "s")

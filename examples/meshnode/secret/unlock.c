@@ -9,6 +9,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "audit/audit.h"
 #include "commands.h"
 #include "daemon/daemon.h"
 #include "home_paths.h"
@@ -253,6 +254,12 @@ int unlock_prepare_run(struct cli_context *ctx)
                           held.next != NULL ? "--old-secret-file: " : "", held.failure.message);
 }
 
+static void unlock_record(const char *command, const char *detail)
+{
+    daemon_log(MESHSYNC_LOG_WARN, "node", "%s", detail);
+    audit_record(&(struct audit_access){.kind = AUDIT_ADMIN, .command = command, .detail = detail});
+}
+
 meshsync_status unlock_migrate(struct cli_context *ctx, meshsync_error *error)
 {
     meshsync_key_info info = {.size = sizeof info};
@@ -264,7 +271,7 @@ meshsync_status unlock_migrate(struct cli_context *ctx, meshsync_error *error)
         status = meshsync_key_protect(&options, error);
         unlock_changed();
         if (status == MESHSYNC_OK) {
-            daemon_log(MESHSYNC_LOG_WARN, "node", "the node's secret was changed");
+            unlock_record("key protect", "the secret was changed at the start");
         }
         /* An earlier start may have changed it. If not, opening the node fails. */
         status = status == MESHSYNC_E_SECRET ? MESHSYNC_OK : status;
@@ -274,6 +281,9 @@ meshsync_status unlock_migrate(struct cli_context *ctx, meshsync_error *error)
         (info.is_encrypted == 0 || info.is_converting != 0)) {
         daemon_log(MESHSYNC_LOG_WARN, "node", "encrypting the node before it starts");
         status = meshsync_encrypt(&options, error);
+        if (status == MESHSYNC_OK) {
+            unlock_record("encrypt", "the node was encrypted at the start");
+        }
     }
     return status;
 }
