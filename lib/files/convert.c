@@ -23,7 +23,7 @@ struct convert {
     char name[MSY_FILES_NAME_BYTES]; /* Of that space's directory under the current key. */
     char own[MSY_FILES_PATH_BYTES_MAX], other[MSY_FILES_PATH_BYTES_MAX];
     char path[MSY_FILES_PATH_BYTES_MAX];
-    const char *mark; /* A file that ends with MSY_FILES_LEAVING. */
+    const char *entry; /* A name in the directory of the contents. */
 };
 typedef meshsync_status (*convert_fn)(struct convert *convert);
 
@@ -102,29 +102,50 @@ static meshsync_status convert_copy_space(struct convert *convert)
                : status;
 }
 
-static meshsync_status convert_match_mark(struct convert *convert)
+static meshsync_status convert_match_entry(struct convert *convert)
 {
-    return strncmp(convert->mark, convert->name, sizeof convert->name - 1) == 0 ? MESHSYNC_E_EXISTS
-                                                                                : MESHSYNC_OK;
+    return strncmp(convert->entry, convert->name, sizeof convert->name - 1) == 0 ? MESHSYNC_E_EXISTS
+                                                                                 : MESHSYNC_OK;
 }
 
 /* Finishes an interrupted erasure of a space, whose files would otherwise stay as they are. */
 static meshsync_status convert_settle_mark(struct convert *convert)
 {
-    meshsync_status status = convert_each_space(convert, convert_match_mark);
+    if (!msy_files_is_mark(convert->entry)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = convert_each_space(convert, convert_match_entry);
     if (status == MESHSYNC_OK) {
-        memcpy(convert->name, convert->mark, sizeof convert->name - 1);
+        memcpy(convert->name, convert->entry, sizeof convert->name - 1);
         status = msy_cstore_destroy(convert_path(convert, "content/", convert->name, convert->path),
                                     convert->error);
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_EXISTS
-               ? msy_cstore_destroy(convert_path(convert, "content/", convert->mark, convert->path),
-                                    convert->error)
+               ? msy_cstore_destroy(
+                     convert_path(convert, "content/", convert->entry, convert->path),
+                     convert->error)
                : status;
 }
 
-/* Visits the spaces, settles the marks and syncs the directory of the contents, if there is one. */
-static meshsync_status convert_contents(struct convert *convert, convert_fn visit)
+/* A repair leaves the files of its spaces, which may be the only copies. */
+static meshsync_status convert_check_known(struct convert *convert)
+{
+    const size_t len = strspn(convert->entry, "0123456789abcdef");
+    if (len != MSY_FILES_NAME_BYTES - 1 || convert->entry[len] != '\0') {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = convert_each_space(convert, convert_match_entry);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_EXISTS ? MESHSYNC_OK : status;
+    }
+    return msy_fail(convert->error, MESHSYNC_E_STATE,
+                    "%.80s/content/%s has the files of a space that this node has lost: join the "
+                    "space again, or move that directory away",
+                    convert->job.folder, convert->entry);
+}
+
+/* Visits the directory of the contents, if there is one, and then syncs it. */
+static meshsync_status convert_each_entry(struct convert *convert, convert_fn visit)
 {
     struct stat link;
     if (lstat(convert_path(convert, "content", "", convert->path), &link) != 0 && errno == ENOENT) {
@@ -134,11 +155,11 @@ static meshsync_status convert_contents(struct convert *convert, convert_fn visi
     if (directory == NULL) {
         return msy_files_fail_errno(convert->error, "open", convert->path);
     }
-    meshsync_status status = convert_each_space(convert, visit);
+    meshsync_status status = MESHSYNC_OK;
     for (const struct dirent *entry;
          status == MESHSYNC_OK && (entry = readdir(directory)) != NULL;) {
-        convert->mark = entry->d_name;
-        status = msy_files_is_mark(entry->d_name) ? convert_settle_mark(convert) : status;
+        convert->entry = entry->d_name;
+        status = visit(convert);
     }
     if (status == MESHSYNC_OK && fsync(dirfd(directory)) != 0 && errno != EINVAL) {
         status = msy_files_fail_errno(convert->error, "sync the contents of", convert->job.folder);
@@ -178,7 +199,9 @@ static meshsync_status convert_folders(struct convert *convert, const uint8_t *f
 
 static meshsync_status convert_prepare(struct convert *convert)
 {
-    const meshsync_status status = convert_contents(convert, convert_copy_space);
+    meshsync_status status = convert_each_entry(convert, convert_settle_mark);
+    status = status == MESHSYNC_OK ? convert_each_entry(convert, convert_check_known) : status;
+    status = status == MESHSYNC_OK ? convert_each_space(convert, convert_copy_space) : status;
     return status == MESHSYNC_OK ? convert_folders(convert, convert->job.key, convert->job.other)
                                  : status;
 }
@@ -186,7 +209,10 @@ static meshsync_status convert_prepare(struct convert *convert)
 static meshsync_status convert_settle(struct convert *convert)
 {
     const struct msy_file folder = {.label = "the node's folder"};
-    meshsync_status status = convert_contents(convert, convert_remove_other);
+    meshsync_status status = convert_each_space(convert, convert_remove_other);
+    status = status == MESHSYNC_OK ? convert_each_entry(convert, convert_settle_mark) : status;
+    /* A node that has stayed plain opens without its content_path, as it did before. */
+    status = status == MESHSYNC_E_NOT_FOUND && convert->job.key == NULL ? MESHSYNC_OK : status;
     /* The Python package exports tables there. */
     if (status == MESHSYNC_OK && convert->job.key != NULL) {
         status =

@@ -592,7 +592,7 @@ static PyObject *content_is_plain(PyObject *module, PyObject *folder)
     const char *path = PyBytes_AsString(folder);
     (void)module;
     return path != NULL ? PyBool_FromLong(meshsync_key_inspect(path, &info, NULL) == MESHSYNC_OK &&
-                                          !info.is_encrypted)
+                                          !info.is_encrypted && !info.is_converting)
                         : NULL;
 }
 
