@@ -31,7 +31,7 @@ DOCUMENT = os.path.join(ROOT, "docs", "reference", "performance.md")
 MARKS = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- figures end -->)", re.DOTALL)
 PLOT = "performance.svg"
 PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "session",
-            "turns", "client", "arrow", "monitored", "sinks", "webhook")
+            "encrypted", "turns", "client", "arrow", "monitored", "sinks", "webhook")
 LARGE = ("read", "memory", "catchup", "heal")
 SIZE_BYTES_MAX = 3 << 19
 SIZES = {"normal": ["--puts", "10000", "--rounds", "10"],
@@ -85,6 +85,12 @@ TARGETS = {
     "monitored: replication": ("20", 0.95),
     "sinks: stalled, commits": ("21", 0.95),
     "webhook: requests": ("21", 0.4),
+    "encrypted: single": ("22", 1 / 1.5),
+    "encrypted: batched": ("22", 1 / 3),
+    "encrypted: cached get": ("22", 1 / 1.3),
+    "encrypted: cached scan": ("22", 1 / 2.5),
+    "encrypted: uncached get": ("22", 1 / 4),
+    "encrypted: uncached scan": ("22", 1 / 2.5),
 }
 
 # The tables of the manual. Each maps the name of a result to its title and its baseline.
@@ -112,6 +118,14 @@ TABLES = {
         "read: random get, 2 threads": ("Random get, 2 threads", "meshsync, 1 thread"),
         "read: ordered scan": ("Ordered scan", "LMDB with checksums"),
         "arrow: read as Arrow arrays": ("Table read as Arrow", "meshsync, scan of plain values"),
+    },
+    "encrypted": {
+        f"{bench}: {what}": (f"{subject}, {title}", baseline)
+        for what, title in (("single", "single puts"), ("batched", "batches"),
+                            *((f"{cache} {read}",) * 2 for cache in ("cached", "uncached")
+                              for read in ("get", "scan")))
+        for bench, subject, baseline in (("encrypted", "Encrypted node", "Plain node"),
+                                         ("sqlcipher", "SQLCipher", "SQLite"))
     },
     "replication": {
         "replicate: throughput, pipelined": ("Replication, 100 batches in flight", "Copy loop"),

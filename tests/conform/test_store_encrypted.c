@@ -473,6 +473,36 @@ static void the_journal_is_encrypted_and_survives_a_wrong_key(void **state)
     OK(scan_now());
 }
 
+static void load_kept(const char *path, struct file *file)
+{
+    FILE *stream = fopen(path, "rbe");
+    assert_non_null(stream);
+    file->len = fread(file->bytes, 1, sizeof file->bytes, stream);
+    assert_int_equal(fclose(stream), 0);
+}
+
+/* The sample was made by the same writes, and has two journal records. */
+static void a_kept_store_opens_with_any_prefix_of_its_journal(void **state)
+{
+    static struct file data, journal;
+    (void)state;
+    fill(6, 1000);
+    fill(1, 5000);
+    put_journaled(11);
+    put_journaled(12);
+    load_kept("tests/vectors/encrypted-1.mdb", &data);
+    load_kept("tests/vectors/encrypted-1.journal", &journal);
+    for (uint32_t records = 3; records-- > 0;) {
+        fixture_close(&fixture);
+        journal.len = records * 4096;
+        save("data.mdb", &data);
+        save("journal", &journal);
+        fixture_open(&fixture);
+        OK(scan_now());
+        model.values[10 + records].data = NULL;
+    }
+}
+
 enum { NONCES_EACH = 9 };
 
 /* Makes the same writes each time, and gets the nonces of a journal record and of the pages. */
@@ -567,6 +597,7 @@ int main(void)
         CASE(altered_swapped_and_missing_pages_are_detected),
         CASE(changed_pages_are_visible_but_cannot_be_replayed),
         CASE(the_journal_is_encrypted_and_survives_a_wrong_key),
+        CASE(a_kept_store_opens_with_any_prefix_of_its_journal),
         CASE(no_nonce_repeats_after_a_fork_or_a_rollback),
         CASE(conversion_keeps_the_rows_under_each_key),
     };
