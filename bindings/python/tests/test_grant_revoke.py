@@ -255,6 +255,12 @@ def test_a_required_label_and_a_new_key(mesh):
     assert until(lambda: space.explain(old, "read").reason == "unlabelled")
     with pytest.raises(ms.Refused, match="requires the label eu"):
         space.grant(old, "reader")
+    bundle = founder.path + ".bundle"
+    with pytest.raises(ms.Refused, match="must be encrypted"):
+        space.create_bundle(bundle, encrypt=False)
+    space.create_bundle(bundle)
+    with pytest.raises(ms.Refused, match="encrypted for other devices"):
+        guest.apply_bundle(bundle)
     with pytest.raises(ms.Locked, match="while it is open"):
         ms.rotate_key(guest.path)
     guest.close()
