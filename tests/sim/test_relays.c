@@ -61,21 +61,22 @@ static meshsync_status visit(uint32_t at)
     return step_with(at, (struct msy_courier_order){.hurry = true, .retry = true});
 }
 
-static bool knows_revoked(uint32_t at, uint32_t other)
+static meshsync_access access_of(uint32_t at, uint32_t other)
 {
     const meshsync_access_question question = {.size = sizeof question,
                                                .device = fake.clients[other].device,
                                                .action = MESHSYNC_ACTION_READ};
     meshsync_access access = {.size = sizeof access};
     API_OK(meshsync_access_explain(sites[at].space, &question, &access, &error));
-    return access.reason == MESHSYNC_ACCESS_REMOVED;
+    return access;
 }
 
 /* An envelope names each recipient by the first 8 bytes of its key. */
 static void check_recipients(const struct fake_item *item)
 {
     for (uint32_t i = 0; i < NODES; i++) {
-        assert_false(sites[i].revoked && knows_revoked(item->sender, i) &&
+        assert_false(sites[i].revoked &&
+                     access_of(item->sender, i).reason == MESHSYNC_ACCESS_REMOVED &&
                      memmem(item->data, item->len, fake.clients[i].device, 8) != NULL);
     }
 }
@@ -119,6 +120,18 @@ static uint64_t faults(void)
     return sum;
 }
 
+/* A device is also out if it was admitted by one that had been revoked without knowing it. */
+static bool is_out(uint32_t at)
+{
+    const meshsync_access own = access_of(at, at);
+    for (uint32_t i = 0; i < NODES && access_of(A, at).allowed == 0; i++) {
+        if (i != at && memcmp(own.author, fake.clients[i].device, 32) == 0 && is_out(i)) {
+            return true;
+        }
+    }
+    return sites[at].revoked;
+}
+
 /* Runs the members until none of them sends any more, and checks that they agree. */
 static void settle(void)
 {
@@ -136,7 +149,7 @@ static void settle(void)
     API_OK(meshsync_space_digest(sites[A].space, &first, &error));
     for (uint32_t i = 0; i < NODES; i++) {
         meshsync_digest digest = {.size = sizeof digest};
-        if (sites[i].space != NULL && !sites[i].revoked) {
+        if (sites[i].space != NULL && !is_out(i)) {
             API_OK(meshsync_space_digest(sites[i].space, &digest, &error));
             assert_memory_equal(digest.digest, first.digest, sizeof first.digest);
             assert_true(sites[i].courier.complete);
@@ -384,6 +397,43 @@ static void catching_up_takes_few_commits(void **state)
     assert_int_equal(sites[B].courier.in_bytes + sites[B].courier.out_bytes, 0);
 }
 
+static void members_skip_the_envelope_for_a_newcomer(void **state)
+{
+    (void)state;
+    static char value[1500000];
+    begin(2);
+    memset(value, 'v', sizeof value - 1);
+    for (char key[] = "a"; key[0] < 'd'; key[0]++) { /* More than a reader keeps in memory. */
+        api_put(sites[A].space, key, value);
+    }
+    join(C, A, (meshsync_invite){.uses = 1});
+    API_OK(visit(A));
+    API_OK(visit(B));
+    (void)visit(C);
+    API_OK(visit(A));
+    API_OK(visit(B));
+    assert_in_range(sites[B].courier.in_bytes, 1, sizeof value / 10);
+    settle();
+}
+
+static void a_tag_that_cannot_be_computed_is_fetched(void **state)
+{
+    (void)state;
+    meshsync_snapshot *snapshot = NULL;
+    begin(2);
+    send(A, "key");
+    API_OK(visit(B));
+    api_put(sites[B].space, "other", "v");
+    API_OK(meshsync_tag_create(sites[B].space, "v1", NULL, NULL, NULL, &error));
+    for (int i = 0; i < 3; i++) {
+        api_put(sites[A].space, "key", "newer");
+    }
+    assert_true(compact(A) > 0);
+    settle();
+    API_OK(meshsync_snapshot_open_at(sites[A].space, "v1", &snapshot, &error));
+    meshsync_snapshot_close(snapshot);
+}
+
 static void only_administrators_choose_the_relay(void **state)
 {
     (void)state;
@@ -539,6 +589,8 @@ int main(void)
         cmocka_unit_test_teardown(an_erasure_empties_the_mailbox, end),
         cmocka_unit_test_teardown(members_compact_and_the_mailbox_stays_small, end),
         cmocka_unit_test_teardown(catching_up_takes_few_commits, end),
+        cmocka_unit_test_teardown(members_skip_the_envelope_for_a_newcomer, end),
+        cmocka_unit_test_teardown(a_tag_that_cannot_be_computed_is_fetched, end),
         cmocka_unit_test_teardown(only_administrators_choose_the_relay, end),
         cmocka_unit_test_teardown(future_changes_are_not_the_relays_fault, end),
         cmocka_unit_test_teardown(each_misdeed_is_reported_and_repaired, end),

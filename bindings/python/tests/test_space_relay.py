@@ -17,17 +17,17 @@ def test_join_wait_and_catch_up(tmp_path, hub):
         here = a.space("lab")
         assert here.relay() is None
         here.add_relay(hub.create_mailbox("lab", quota=10 ** 7))
-        here["t"]["k"] = 1
+        here.table("t")["k"] = 1
         with ms.open(tmp_path / "b") as b:
-            assert b.join(here.invite(), wait=60)["t"]["k"] == 1 and not b.peers()
-        here["t"]["k"] = 2
+            assert b.join(here.invite(), wait=60).table("t")["k"] == 1 and not b.peers()
+        here.table("t")["k"] = 2
         here.wait_relay(60)
         relay = here.relay()
         assert (relay.id, relay.state, relay.unsent, relay.faults) == (hub.id, "live", 0, 0)
     with ms.open(tmp_path / "b") as b:
         there = b.space("lab")
         there.catch_up(60)
-        assert there["t"]["k"] == 2
+        assert there.table("t")["k"] == 2
         with pytest.raises(ms.Refused, match="administrator"):
             there.remove_relay()
         hub.close()
@@ -40,7 +40,7 @@ def test_a_client_process_uses_the_owners_relay(tmp_path, hub, run):
         a.space("lab")
         assert run("""
             import sys, meshsync
-            with meshsync.open(sys.argv[1]) as node:
+            with meshsync.open(sys.argv[1], client=True) as node:
                 space = node.space("lab")
                 space.add_relay(sys.argv[2])
                 space.wait_relay(25)
