@@ -33,6 +33,7 @@ void msy_ledger_rewind(struct msy_ledger *ledger)
     ledger->at = (struct msy_ledger_numbers){
         .faults = old.faults, .fault = old.fault, .fault_ms = old.fault_ms};
     ledger->members_count = 0;
+    ledger->last.sender = 0;
     msy_vector_reset(&ledger->former);
     msy_vector_reset(&ledger->held);
     msy_vector_reset(&ledger->missing);
@@ -146,17 +147,29 @@ static meshsync_status ledger_miss(struct msy_ledger *ledger, struct msy_ledger_
     return status;
 }
 
+uint64_t msy_ledger_first_kept(const struct msy_ledger *ledger, const uint8_t sender[32],
+                               const struct msy_note *note)
+{
+    const uint64_t bytes = ledger->at.root_bytes + ledger->at.tail_bytes;
+    const bool stays = ledger->last.seq == note->read &&
+                       ledger->last.sender == msy_get_be64(sender) &&
+                       ledger->last.erasures == note->erasures &&
+                       bytes > MSY_LEDGER_TAIL_BYTES_MIN && ledger->last.bytes < bytes / 16;
+    return note->read + (stays ? 0 : 1);
+}
+
 /* Starts again from a full envelope. Whoever has more than it will send that again. */
 static meshsync_status ledger_set_root(struct msy_ledger *ledger,
                                        const struct msy_ledger_item *item)
 {
     struct msy_ledger_numbers *at = &ledger->at;
+    const uint64_t kept = msy_ledger_first_kept(ledger, item->sender, item->note);
     at->root = item->seq;
     at->root_bytes = item->bytes;
     at->root_erasures = item->note->erasures;
     at->tail_bytes = 0;
     /* Keep the items that neither the sender nor this device has seen. */
-    at->keep = at->unread > item->note->read ? item->note->read + 1 : item->seq;
+    at->keep = at->unread > item->note->read || kept == item->note->read ? kept : item->seq;
     at->seals = item->note->seals;
     at->tags = 0;
     at->stuck = 0;
@@ -203,6 +216,14 @@ meshsync_status msy_ledger_add(struct msy_ledger *ledger, struct msy_ledger_log 
         status = ledger_miss(ledger, log, item);
     } else if (status == MESHSYNC_OK && item->for_all) {
         status = ledger_merge(ledger, log, item);
+    } else if (note->base.count == 0 && note->read >= ledger->at.root && ledger->at.broken == 0) {
+        ledger->at.broken = MSY_FAULT_ELSEWHERE; /* Its sender has even missed an admission. */
+    }
+    if (note->base.count > 0) {
+        ledger->last.seq = item->seq;
+        ledger->last.bytes = item->bytes;
+        ledger->last.erasures = note->erasures;
+        ledger->last.sender = msy_get_be64(item->sender);
     }
     sender->next_read = status == MESHSYNC_OK ? note->read + 1 : sender->next_read;
     return status;

@@ -38,7 +38,8 @@ enum msy_fault {
     MSY_FAULT_OMITTED = 1,
     MSY_FAULT_DAMAGED = 2,
     MSY_FAULT_REPLAYED = 3,
-    MSY_FAULT_WIPED = 4
+    MSY_FAULT_WIPED = 4,
+    MSY_FAULT_ELSEWHERE = 5 /* Another member could not use the root. That member reports why. */
 };
 
 /* The numbers of a ledger, which are stored in this order. Items are named by sequence number. */
@@ -68,6 +69,9 @@ struct msy_ledger {
     struct msy_vector held;    /* What each of `members` gets by reading from the root. */
     struct msy_vector former;  /* `held` before a member was added. It is not stored. */
     struct msy_vector missing; /* What members have sent to this device, and it still lacks. */
+    struct {
+        uint64_t seq, bytes, erasures, sender;
+    } last; /* The last envelope with a base. It is not stored. */
     uint32_t members_count;
     struct msy_ledger_member members[MSY_LEDGER_MEMBERS_MAX];
 };
@@ -102,6 +106,10 @@ void msy_ledger_set_members(struct msy_ledger *ledger, const uint8_t *devices, u
 /* Accounts for an envelope. Sets *replayed if it cannot belong at its position. */
 meshsync_status msy_ledger_add(struct msy_ledger *ledger, struct msy_ledger_log log,
                                const struct msy_ledger_item *item, bool *replayed);
+/* Returns the first item that must stay beside a full envelope with this note. A small envelope that
+ * its sender uploaded just before stays, because it lets other members skip the full one. */
+uint64_t msy_ledger_first_kept(const struct msy_ledger *ledger, const uint8_t sender[32],
+                               const struct msy_note *note);
 /* Call at the end of the mailbox, whose oldest item is `first`. */
 meshsync_status msy_ledger_settle(struct msy_ledger *ledger, struct msy_ledger_log log,
                                   uint64_t first);

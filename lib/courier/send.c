@@ -161,7 +161,9 @@ static meshsync_status sender_upload(struct sender *sender, bool full, struct ms
     const bool replaces =
         full && view->admin && msy_mailbox_state(courier->client)->role == MSY_MAILBOX_ADMIN;
     meshsync_bundle_info info;
-    msy_mailbox_put_begin(courier->client, replaces ? at->cursor + 1 : 0);
+    msy_mailbox_put_begin(
+        courier->client,
+        replaces ? msy_ledger_first_kept(&courier->ledger, courier->node->id, &sender->note) : 0);
     meshsync_status status =
         msy_parcel_write(view->space, courier->envelope, &plan, &info, sender->error);
     msy_relay_view_close(&courier->view);
