@@ -266,7 +266,8 @@ def relay(checks, api, founder, host, member):
     def install(pod, **values):
         shutil.rmtree(pod.folder / "data")
         pod.start(api.change("upgrade", "lab", CHART, "-f", "-",
-                             values={**MINIMAL, "replicas": 1, **values}))
+                             values={**MINIMAL, "storage": FULL["storage"], "replicas": 1,
+                                     **values}))
         checks.that(pod.becomes_ready(), f"a pod with {values} becomes ready")
 
     install(host, spaces=[], mailboxes={"m": {"quota": "1GiB"}})
