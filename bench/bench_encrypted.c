@@ -85,17 +85,6 @@ static void sql_open(struct subject *at)
          "prepare");
 }
 
-static meshsync_status give_secret(void *user, int32_t purpose, uint8_t *secret, size_t *len,
-                                   meshsync_error *error)
-{
-    (void)user;
-    (void)purpose;
-    (void)error;
-    kit_value(1, secret);
-    *len = KIT_VALUE_BYTES;
-    return MESHSYNC_OK;
-}
-
 /* Opens the subject, or flushes and reopens it. */
 static void open_with_cache(struct subject *at, uint64_t kib)
 {
@@ -113,7 +102,7 @@ static void open_with_cache(struct subject *at, uint64_t kib)
     }
     meshsync_options_init(&options, sizeof options);
     options.encrypt = at->encrypted;
-    options.secret = give_secret;
+    options.secret = own_secret;
     options.cost = MESHSYNC_COST_MINIMAL;
     options.pinned_bytes_max = 4 * kib << 10;
     own_options = &options;

@@ -7,6 +7,17 @@
 
 const meshsync_options *own_options;
 
+meshsync_status own_secret(void *user, int32_t purpose, uint8_t *secret, size_t *len,
+                           meshsync_error *error)
+{
+    (void)user;
+    (void)purpose;
+    (void)error;
+    kit_value(1, secret);
+    *len = KIT_VALUE_BYTES;
+    return MESHSYNC_OK;
+}
+
 static void own_open_node(struct own_store *store)
 {
     meshsync_error error = {0};

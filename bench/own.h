@@ -13,6 +13,9 @@ struct own_store {
 
 /* If not NULL, nodes are opened with these options instead of the defaults. */
 extern const meshsync_options *own_options;
+/* Supplies the secret of an encrypted node. */
+meshsync_status own_secret(void *user, int32_t purpose, uint8_t *secret, size_t *len,
+                           meshsync_error *error);
 void own_open(struct own_store *store);
 /* What is in the folder of a node that was closed. */
 void own_open_again(struct own_store *store);
