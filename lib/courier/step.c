@@ -11,8 +11,7 @@
 #include "wire/msgpack_check.h"
 
 enum {
-    STEP_SAVE_MS = 1000,   /* A crash makes the node read the items of this period again. */
-    STEP_ERASURE_MS = 500, /* The end of an erasure causes no event. */
+    STEP_SAVE_MS = 1000, /* A crash makes the node read the items of this period again. */
     /* The random delay gives each member a slot in which its upload can arrive. */
     STEP_SLOT_MS = 100,
     STEP_SLOT_BYTES_PER_MS = 10000,
@@ -55,9 +54,6 @@ static meshsync_status step_plan(struct msy_courier *courier, struct step_plan *
                  (view->admin && msy_ledger_outgrown(ledger, view->erasures));
     plan->stored = plan->lacking.count == 0;
     plan->sends = !plan->stored || plan->full || msy_courier_has_extras(courier);
-    if (view->admin && view->erasing) {
-        msy_courier_due(courier, msy_node_mono_ms(courier->node) + STEP_ERASURE_MS);
-    }
     return status;
 }
 
@@ -114,7 +110,7 @@ static meshsync_status step_hurry(struct msy_courier *courier, meshsync_error *e
 {
     meshsync_space *space = courier->view.space;
     struct msy_answer answer;
-    meshsync_status status = MESHSYNC_E_BUSY;
+    meshsync_status status = courier->order.hurry ? MESHSYNC_E_BUSY : MESHSYNC_OK;
     for (uint64_t polls = 0; status == MESHSYNC_E_BUSY && polls < STEP_SIGN_POLLS_MAX; polls++) {
         status = polls > 0 ? msy_bundle_pause(space, polls, error) : MESHSYNC_OK;
         if (status == MESHSYNC_OK) {
@@ -142,7 +138,9 @@ static meshsync_status step_read(struct msy_courier *courier, bool first, meshsy
                         courier->ledger.place.relay_key, NULL);
         msy_spaces_synced(courier->node, space);
     }
-    return first && courier->order.hurry ? step_hurry(courier, error) : status;
+    /* No event would tell an administrator that an erasure has ended in the background. */
+    const bool erases = courier->view.admin && courier->view.erasing;
+    return first && (courier->order.hurry || erases) ? step_hurry(courier, error) : status;
 }
 
 /* Before a large full envelope, sends its new changes by themselves. Members that are up to date
@@ -296,8 +294,9 @@ static bool step_is_idle(const struct msy_courier *courier, const struct step_pl
 {
     const struct msy_mailbox_state *state = msy_mailbox_state(courier->client);
     return courier->order.local && !courier->order.hurry && !plan->sends &&
-           msy_mailbox_connected(courier->client) && state->run == courier->run &&
-           state->version == courier->version && state->last == courier->ledger.at.cursor;
+           !courier->view.erasing && msy_mailbox_connected(courier->client) &&
+           state->run == courier->run && state->version == courier->version &&
+           state->last == courier->ledger.at.cursor;
 }
 
 static meshsync_status step_run(struct msy_courier *courier, struct step_plan *plan, bool rests,
