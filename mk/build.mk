@@ -101,7 +101,8 @@ $(O)/flags: FORCE
 
 # These copy every transferred byte. For size, gcc would use "rep movsb", which can be much slower.
 $(call objects,lib/files/worker.c lib/mesh/framing.c lib/net/inbox.c lib/sync/serve_content.c \
-    lib/content_store/read.c lib/relay/mailbox.c): private LIB_CFLAGS += -fno-builtin-memcpy
+    lib/content_store/read.c lib/relay/mailbox.c lib/node/bundle_envelope.c): \
+    private LIB_CFLAGS += -fno-builtin-memcpy
 
 $(O)/obj/lib/%.o: lib/%.c $(O)/flags
 	@mkdir -p $(@D)

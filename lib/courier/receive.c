@@ -16,6 +16,7 @@ struct reader {
     struct msy_mailbox_item item;
     meshsync_status fetched; /* The result of the last read of a large item. */
     struct msy_parcel parcel;
+    struct msy_parcel_stack verified; /* The small envelopes of the page. */
     struct msy_work *batch;
     struct msy_buf receipts;
     meshsync_error *error;
@@ -77,7 +78,9 @@ static meshsync_status reader_open(struct reader *reader, struct msy_receipt *re
         .read = reader_fetch, .user = reader, .size = reader->item.size};
     bool skips = false;
     reader->fetched = MESHSYNC_OK;
-    meshsync_status status = msy_parcel_open(parcel, io);
+    meshsync_status status = msy_parcel_pop(&reader->verified, parcel, reader->item.bytes.data)
+                                 ? MESHSYNC_OK
+                                 : msy_parcel_open(parcel, io);
     if (status == MESHSYNC_OK && parcel->signed_preface && reader->item.bytes.len == 0) {
         status = reader_may_skip(reader, &skips);
     }
@@ -126,12 +129,34 @@ static meshsync_status reader_take(struct reader *reader)
                                                    : status;
 }
 
+/* Whatever this leaves out is verified in its turn. */
+static void reader_verify_ahead(struct reader *reader)
+{
+    const struct msy_courier *courier = reader->courier;
+    struct msy_mailbox_page page = reader->page;
+    struct msy_mailbox_item item;
+    struct msy_buf list;
+    msy_buf_init(&list, &courier->node->alloc, MSY_MAILBOX_PIECE_BYTES_MAX);
+    msy_buf_reset(&reader->verified.kept);
+    while (!reader->again && msy_mailbox_page_next(&page, &item)) {
+        if (!item.is_join && item.bytes.len > 0 && item.at.seq != courier->sent_at.seq) {
+            (void)msy_buf_append(&list, &item.bytes, sizeof item.bytes);
+        }
+    }
+    const meshsync_bytes *envelopes = (const void *)list.data;
+    for (size_t i = list.len / sizeof *envelopes; i > 0; i--) {
+        msy_parcel_push(&reader->verified, &reader->parcel, envelopes[i - 1]);
+    }
+    msy_buf_fini(&list);
+}
+
 /* Sets *slow if the page had an item that took further requests. */
 static meshsync_status reader_take_page(struct reader *reader, bool *slow)
 {
     struct msy_courier *courier = reader->courier;
     const uint64_t bytes_max = courier->order.bytes_max;
     meshsync_status status = MESHSYNC_OK;
+    reader_verify_ahead(reader);
     while (status == MESHSYNC_OK && msy_mailbox_page_next(&reader->page, &reader->item)) {
         const bool large = reader->item.bytes.len == 0;
         if (large && bytes_max > 0 && courier->in_bytes >= bytes_max) {
@@ -220,10 +245,12 @@ static meshsync_status receive_from(struct msy_courier *courier, struct msy_mail
                                node->keyring, &courier->envelope);
     msy_relay_view_close(&courier->view);
     msy_parcel_init(&reader.parcel, courier->view.space, courier->envelope, error);
+    msy_parcel_stack_init(&reader.verified, &node->alloc);
     msy_buf_init(&reader.receipts, &node->alloc, UINT32_MAX);
     status = status == MESHSYNC_OK ? reader_run(&reader, after) : status;
     msy_relay_view_close(&courier->view);
     msy_buf_fini(&reader.receipts);
+    msy_parcel_stack_fini(&reader.verified);
     msy_parcel_fini(&reader.parcel);
     return status;
 }

@@ -5,7 +5,8 @@
 /* How much of a received envelope is kept in memory. The rest goes to an encrypted file. */
 #define MSY_PARCEL_MEMORY_BYTES_MAX (4u << 20)
 
-enum { PARCEL_AT_FLAGS = 16, PARCEL_AT_LENGTH = 17, PARCEL_AT_NOTE = 21, PARCEL_SIGNED = 1 };
+enum { PARCEL_AT_FLAGS = 16, PARCEL_AT_LENGTH = 17, PARCEL_AT_NOTE = 21 };
+enum { PARCEL_SIGNED = 1, PARCEL_CHAINED = 2 }; /* The flag of the preface is one of these, or 0. */
 
 static meshsync_status parcel_put(struct msy_bundle *bundle, meshsync_bytes bytes)
 {
@@ -18,6 +19,7 @@ meshsync_status msy_parcel_write(meshsync_space *space, struct msy_envelope *env
 {
     struct msy_bundle bundle;
     uint8_t signature[MSY_SIGN_BYTES];
+    const uint8_t *previous = plan->signs_preface ? NULL : msy_envelope_written(envelope);
     msy_bundle_init(&bundle, &space->node->alloc, error);
     bundle.write = parcel_put;
     bundle.user = envelope;
@@ -27,9 +29,12 @@ meshsync_status msy_parcel_write(meshsync_space *space, struct msy_envelope *env
             : MESHSYNC_E_LIMIT;
     const size_t start = msy_buf_begin(&bundle.buf);
     (void)msy_buf_append(&bundle.buf, space->id, sizeof space->id);
-    (void)msy_buf_append_u8(&bundle.buf, plan->signs_preface ? PARCEL_SIGNED : 0);
+    (void)msy_buf_append_u8(&bundle.buf, plan->signs_preface ? PARCEL_SIGNED
+                                         : previous != NULL  ? PARCEL_CHAINED
+                                                             : 0);
     (void)msy_buf_append_be32(&bundle.buf, (uint32_t)plan->note.len);
     (void)msy_buf_append(&bundle.buf, plan->note.data, plan->note.len);
+    (void)msy_buf_append(&bundle.buf, previous, previous != NULL ? MSY_HASH_BYTES : 0);
     if (status == MESHSYNC_OK && plan->signs_preface) {
         msy_envelope_sign_preface(envelope, msy_buf_bytes(&bundle.buf), signature);
         (void)msy_buf_append(&bundle.buf, signature, sizeof signature);
@@ -111,15 +116,20 @@ static meshsync_status parcel_fill(struct msy_parcel *parcel, size_t len)
     return status;
 }
 
-meshsync_status msy_parcel_open(struct msy_parcel *parcel, struct msy_envelope_io io)
+static void parcel_reset(struct msy_parcel *parcel)
 {
-    const struct msy_buf *plain = &parcel->plain;
     msy_file_close(&parcel->bundle.file);
     msy_buf_reset(&parcel->plain);
     parcel->bundle.info = (meshsync_bundle_info){.size = sizeof parcel->bundle.info};
     parcel->spooled = 0;
     parcel->note.len = 0;
     parcel->signed_preface = false;
+}
+
+meshsync_status msy_parcel_open(struct msy_parcel *parcel, struct msy_envelope_io io)
+{
+    const struct msy_buf *plain = &parcel->plain;
+    parcel_reset(parcel);
     meshsync_status status = msy_envelope_open(parcel->envelope, io, &parcel->reading);
     status = status == MESHSYNC_OK ? parcel_fill(parcel, PARCEL_AT_NOTE) : status;
     if (status != MESHSYNC_OK || parcel->reading.state == MSY_ENVELOPE_FOREIGN) {
@@ -127,13 +137,14 @@ meshsync_status msy_parcel_open(struct msy_parcel *parcel, struct msy_envelope_i
     }
     bool good = plain->len >= PARCEL_AT_NOTE &&
                 memcmp(plain->data, parcel->space->id, sizeof parcel->space->id) == 0 &&
-                plain->data[PARCEL_AT_FLAGS] <= PARCEL_SIGNED &&
+                plain->data[PARCEL_AT_FLAGS] <= PARCEL_CHAINED &&
                 msy_get_be32(plain->data + PARCEL_AT_LENGTH) <= MSY_PARCEL_NOTE_BYTES_MAX;
     if (good) {
         const bool is_signed = plain->data[PARCEL_AT_FLAGS] == PARCEL_SIGNED;
+        const bool is_chained = plain->data[PARCEL_AT_FLAGS] == PARCEL_CHAINED;
         parcel->note.len = msy_get_be32(plain->data + PARCEL_AT_LENGTH);
         const size_t len = PARCEL_AT_NOTE + parcel->note.len;
-        parcel->preface_len = len + (is_signed ? MSY_SIGN_BYTES : 0);
+        parcel->preface_len = len + (is_signed ? MSY_SIGN_BYTES : is_chained ? MSY_HASH_BYTES : 0);
         status = parcel_fill(parcel, parcel->preface_len);
         good =
             plain->len >= parcel->preface_len &&
@@ -152,4 +163,103 @@ meshsync_status msy_parcel_verify(struct msy_parcel *parcel)
     parcel->bundle.end = BUNDLE_HEADER_BYTES +
                          (good ? parcel->plain.len + parcel->spooled - parcel->preface_len : 0);
     return status;
+}
+
+/* ---- Runs of small parcels ---- */
+
+/* Follows the plaintext, the sender and the entries of a kept parcel. */
+struct parcel_kept {
+    const uint8_t *bytes;
+    size_t start, plain_len, preface_len, note_len;
+    uint32_t entries_count;
+};
+struct parcel_voucher {
+    uint8_t sender[MSY_SIGN_PUBLIC_BYTES], hash[MSY_HASH_BYTES];
+};
+
+void msy_parcel_stack_init(struct msy_parcel_stack *stack, struct msy_alloc *alloc)
+{
+    msy_buf_init(&stack->kept, alloc, MSY_PARCEL_MEMORY_BYTES_MAX);
+    msy_buf_init(&stack->vouchers, alloc,
+                 MSY_ENVELOPE_RECIPIENTS_MAX * sizeof(struct parcel_voucher));
+}
+
+void msy_parcel_stack_fini(struct msy_parcel_stack *stack)
+{
+    msy_buf_fini(&stack->kept);
+    msy_buf_fini(&stack->vouchers);
+}
+
+static meshsync_status parcel_from_memory(void *user, uint64_t offset, void *out, size_t len)
+{
+    memcpy(out, ((const meshsync_bytes *)user)->data + offset, len);
+    return MESHSYNC_OK;
+}
+
+/* A sender vouches only for its own parcels. */
+static uint8_t *parcel_vouched(const struct msy_parcel_stack *stack, const uint8_t *sender)
+{
+    struct parcel_voucher *all = (void *)stack->vouchers.data;
+    for (size_t i = 0; i < stack->vouchers.len / sizeof *all; i++) {
+        if (memcmp(all[i].sender, sender, sizeof all[i].sender) == 0) {
+            return all[i].hash;
+        }
+    }
+    return NULL;
+}
+
+void msy_parcel_push(struct msy_parcel_stack *stack, struct msy_parcel *parcel,
+                     meshsync_bytes bytes)
+{
+    const struct msy_envelope_io io = {
+        .read = parcel_from_memory, .user = &bytes, .size = bytes.len};
+    struct msy_envelope_reading *reading = &parcel->reading;
+    if (msy_parcel_open(parcel, io) != MESHSYNC_OK || reading->state != MSY_ENVELOPE_OPEN) {
+        return;
+    }
+    uint8_t *vouched = parcel_vouched(stack, reading->sender);
+    reading->vouched = vouched;
+    if (msy_parcel_verify(parcel) != MESHSYNC_OK || reading->state != MSY_ENVELOPE_VERIFIED) {
+        return;
+    }
+    if (parcel->plain.data[PARCEL_AT_FLAGS] == PARCEL_CHAINED) {
+        struct parcel_voucher voucher;
+        memcpy(voucher.sender, reading->sender, sizeof voucher.sender);
+        memcpy(vouched != NULL ? vouched : voucher.hash,
+               parcel->plain.data + parcel->preface_len - MSY_HASH_BYTES, MSY_HASH_BYTES);
+        (void)msy_buf_append(&stack->vouchers, &voucher, vouched == NULL ? sizeof voucher : 0);
+    }
+    const struct parcel_kept kept = {bytes.data,        msy_buf_begin(&stack->kept),
+                                     parcel->plain.len, parcel->preface_len,
+                                     parcel->note.len,  reading->entries_count};
+    (void)msy_buf_append(&stack->kept, parcel->plain.data, parcel->plain.len);
+    (void)msy_buf_append(&stack->kept, reading->sender, MSY_SIGN_PUBLIC_BYTES);
+    (void)msy_buf_append(&stack->kept, reading->entries,
+                         (size_t)kept.entries_count * MSY_ENVELOPE_ENTRY_BYTES);
+    (void)msy_buf_append(&stack->kept, &kept, sizeof kept);
+    (void)msy_buf_end(&stack->kept, kept.start);
+}
+
+bool msy_parcel_pop(struct msy_parcel_stack *stack, struct msy_parcel *parcel, const uint8_t *bytes)
+{
+    struct parcel_kept kept;
+    if (stack->kept.len == 0) {
+        return false;
+    }
+    memcpy(&kept, stack->kept.data + stack->kept.len - sizeof kept, sizeof kept);
+    const uint8_t *plain = stack->kept.data + kept.start;
+    parcel_reset(parcel);
+    if (kept.bytes != bytes ||
+        msy_buf_append(&parcel->plain, plain, kept.plain_len) != MESHSYNC_OK) {
+        return false;
+    }
+    stack->kept.len = kept.start;
+    parcel->preface_len = kept.preface_len;
+    parcel->note.len = kept.note_len;
+    parcel->reading =
+        (struct msy_envelope_reading){.state = MSY_ENVELOPE_VERIFIED,
+                                      .sender = plain + kept.plain_len,
+                                      .entries = plain + kept.plain_len + MSY_SIGN_PUBLIC_BYTES,
+                                      .entries_count = kept.entries_count};
+    return msy_parcel_verify(parcel) == MESHSYNC_OK;
 }

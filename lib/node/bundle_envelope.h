@@ -47,4 +47,18 @@ meshsync_status msy_parcel_open(struct msy_parcel *parcel, struct msy_envelope_i
 /* Reads and verifies the rest, if reading.state is OPEN. */
 meshsync_status msy_parcel_verify(struct msy_parcel *parcel);
 
+/* Small parcels that were verified ahead of their use. Each names the hash of its sender's previous
+ * one, so in reverse order a run of them takes one signature check. */
+struct msy_parcel_stack {
+    struct msy_buf kept, vouchers;
+};
+void msy_parcel_stack_init(struct msy_parcel_stack *stack, struct msy_alloc *alloc);
+void msy_parcel_stack_fini(struct msy_parcel_stack *stack);
+/* Verifies a parcel of up to one segment, and keeps it if it is good and memory allows. */
+void msy_parcel_push(struct msy_parcel_stack *stack, struct msy_parcel *parcel,
+                     meshsync_bytes bytes);
+/* If the top parcel was pushed from this address, removes it and makes it the verified `parcel`. */
+bool msy_parcel_pop(struct msy_parcel_stack *stack, struct msy_parcel *parcel,
+                    const uint8_t *bytes);
+
 #endif

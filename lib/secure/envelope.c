@@ -45,6 +45,8 @@ struct msy_envelope {
         uint32_t own; /* The index of this device's key plus 1, or 0 if unused. */
     } agreements[ENVELOPE_AGREEMENTS];
 
+    bool has_written;
+    uint8_t written[MSY_HASH_BYTES];
     struct msy_envelope_io io;
     uint64_t offset;
     size_t header_len, plain_len;
@@ -236,10 +238,17 @@ meshsync_status msy_envelope_end(struct msy_envelope *envelope)
     const meshsync_status status =
         envelope->plain_len > 0 ? envelope_push(envelope, 0) : MESHSYNC_OK;
     msy_identity_sign(envelope->identity, envelope_sum(envelope, &sum), envelope->plain);
+    memcpy(envelope->written, sum.hash, sizeof sum.hash);
+    envelope->has_written = true;
     envelope->plain_len = MSY_SIGN_BYTES;
     return status == MESHSYNC_OK
                ? envelope_push(envelope, crypto_secretstream_xchacha20poly1305_TAG_FINAL)
                : status;
+}
+
+const uint8_t *msy_envelope_written(const struct msy_envelope *envelope)
+{
+    return envelope->has_written ? envelope->written : NULL;
 }
 
 /* ---- Reading ---- */
@@ -325,7 +334,11 @@ meshsync_status msy_envelope_next(struct msy_envelope *envelope,
         reading->segment.len = len - ENVELOPE_EXTRA_BYTES;
         (void)crypto_generichash_update(&envelope->secrets->hash, envelope->plain,
                                         reading->segment.len);
-    } else if (msy_verify(envelope->plain, envelope_sum(envelope, &sum), reading->sender)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_bytes message = envelope_sum(envelope, &sum);
+    if ((reading->vouched != NULL && memcmp(reading->vouched, sum.hash, sizeof sum.hash) == 0) ||
+        msy_verify(envelope->plain, message, reading->sender)) {
         reading->state = MSY_ENVELOPE_VERIFIED;
     }
     return MESHSYNC_OK;

@@ -36,6 +36,8 @@ meshsync_status msy_envelope_begin(struct msy_envelope *envelope, meshsync_bytes
                                    struct msy_entropy entropy, struct msy_envelope_io io);
 meshsync_status msy_envelope_write(struct msy_envelope *envelope, meshsync_bytes bytes);
 meshsync_status msy_envelope_end(struct msy_envelope *envelope);
+/* Returns the hash that the last msy_envelope_end() signed, or NULL. */
+const uint8_t *msy_envelope_written(const struct msy_envelope *envelope);
 
 enum msy_envelope_state {
     MSY_ENVELOPE_OPEN,     /* More follows. Any recipient could have written the bytes so far. */
@@ -50,6 +52,9 @@ struct msy_envelope_reading {
     const uint8_t *entries; /* Each has MSY_ENVELOPE_ENTRY_BYTES. */
     uint32_t entries_count;
     meshsync_bytes segment; /* The plaintext of the last call. */
+    /* May be set after opening: a hash that this sender has signed within a later envelope. An
+     * envelope with that hash needs no check of its own signature. */
+    const uint8_t *vouched;
 };
 /* These two fail only if `io` does. Call the second while the state is OPEN. */
 meshsync_status msy_envelope_open(struct msy_envelope *envelope, struct msy_envelope_io io,

@@ -1,0 +1,164 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What a relay learns, and that one which omits, reorders, truncates, alters or replays can only
+delay the members."""
+
+import os
+from pathlib import Path
+
+from diagnosis import SECONDS, do, id_of, run_scenes
+from marker_search import search
+from mock_relay import MockRelay, ticket_for
+from support import digests, main
+
+
+def sync(*nodes):
+    for node in nodes:
+        answer = node.json("sync", "--timeout", SECONDS, seconds=SECONDS)
+        assert answer.code >= 0, answer  # It may report the relay's lies, but must not crash.
+
+
+def pair(scene, ticket):
+    a = scene.founder()
+    do(a, "relay", "add", "s", ticket)
+    b = scene.join(a, "b")
+    sync(a, b, a, b, a)
+    return a, b
+
+
+def rows(node):
+    return {row["key"]: row["value"] for row in node.json("scan", "s", "c").lines()}
+
+
+def write_markers(scene, checks, a, b):
+    """Sends secrets of each kind from a to b, and returns them."""
+    markers = [f"marker-{kind}-{os.urandom(6).hex()}" for kind in range(7)]
+    collection, key, value, name, why, tag, text = markers
+    file = b"".join(text.encode() + os.urandom(999) for _ in range(300))
+    do(a, "collection", "s", collection, "--type", "register")
+    do(a, "put", "s", collection, key, value, "--why", why)
+    do(a, "put", "s", "c", "large", "--file", scene.place.write("file", file))
+    do(a, "put", "s", "c", "file", "--content", "--file", scene.place.path("file"))
+    do(a, "tag", "s", tag)
+    do(b, "access", "name", "s", name)
+    sync(a, b, a)
+    markers.append(bytes.fromhex(do(a, "space", "info", "s")["id"]))
+    checks.equal(set(search(markers, paths=[b.folder])), set(markers), "the member has them all")
+    checks.that(fetch(scene, b, "file") == file, "and the file")
+    return [*markers, bytes.fromhex(do(a, "get", "s", "c", "file")["value"]["content"])]
+
+
+def fetch(scene, node, key):
+    path = Path(scene.place.path("fetched"))
+    path.unlink(missing_ok=True)
+    node.run("get", "s", "c", key, "--file", path, "--timeout", "0")
+    return path.read_bytes() if path.exists() else None
+
+
+def disk(scene, checks):
+    hub = scene.place.node("hub")
+    assert hub.start(extra=["--log-level", "debug"])
+    a, b = pair(scene, do(hub, "relay", "create")["ticket"])
+    markers = write_markers(scene, checks, a, b)
+    checks.equal(search(markers, paths=[hub.folder], pids=[hub.process.pid]), {}, "a running relay")
+    hub.kill()
+    checks.equal(search(markers, paths=[hub.folder, hub.log]), {}, "a killed relay")
+    keys = [bytes.fromhex(id_of(node)) for node in (a, b)]
+    checks.equal(set(search(keys, paths=[hub.folder])), set(keys), "device keys leak")
+    box = do(hub, "relay", "list")
+    checks.that(box["stored_bytes"] > 600000 and box["written_ms"], "sizes and times leak", box)
+
+
+def wire(scene, checks):
+    with MockRelay() as relay:
+        a, b = pair(scene, relay.ticket)
+        assert a.start()
+        markers = [a.address(), *write_markers(scene, checks, a, b)]
+        checks.equal(search(markers, paths=[scene.place.write("heard", b"".join(relay.heard))]), {},
+                     "nothing that the relay hears has a marker")
+        checks.that(all(160 <= message[0] <= 165 for message in relay.heard), "no other messages")
+        checks.equal({key.hex() for key in relay.greetings}, {id_of(a), id_of(b)},
+                     "a greeting has the device's key and nothing else")
+        checks.that(any(item.is_join for item in relay.items + relay.dropped), "joining leaks")
+        checks.that(300000 < sum(map(len, relay.blobs.values())) < 340000, "a file's size leaks")
+        a.stop()
+
+        file, known = os.urandom(300000), set(relay.blobs)
+        do(a, "put", "s", "c", "other", "--content", "--file", scene.place.write("other", file))
+        sync(a)
+        honest = dict(relay.blobs)
+        *_, one, other = sorted(set(honest) - known, key=lambda name: len(honest[name]))
+        relay.blobs.update({one: honest[other], other: honest[other][:-1]})
+        sync(b)
+        checks.that(fetch(scene, b, "other") is None, "swapped and truncated blobs are refused")
+        relay.blobs.update(honest)
+        sync(b)
+        checks.that(fetch(scene, b, "other") == file, "the right ones are accepted later")
+
+
+def flipped(data, at):
+    return data[:at] + bytes([data[at] ^ 1]) + data[at:][1:]
+
+
+# Each gets three new envelopes and all earlier ones.
+LIES = {
+    "omits": lambda new, old: [new[0], new[2]],
+    "reorders": lambda new, old: new[::-1],
+    "truncates": lambda new, old: [new[0], new[1][:-1], new[2][:40]],
+    "alters": lambda new, old: [flipped(new[0], 50), flipped(new[1], -90), new[2] + b"x"],
+    "replays": lambda new, old: new + new[:1] + old,
+    "withholds the end": lambda new, old: new[:1],
+}
+
+
+def lies(scene, checks):
+    with MockRelay() as relay:
+        a, b = pair(scene, relay.ticket)
+        for name, lie in LIES.items():
+            start, history = relay.last, [rows(a)]
+            for verb, *words in (("put", "gone", name), ("put", name, "v"), ("del", "gone")):
+                do(a, verb, "s", "c", *words)
+                sync(a)
+                history.append(rows(a))
+            stored = [item for item in relay.dropped + relay.items if not item.is_join]
+            relay.items = [item for item in relay.items if item.seq <= start]
+            for data in lie([item.data for item in stored if item.seq > start],
+                            [item.data for item in stored if item.seq <= start]):
+                relay.append(stored[-1].sender, data)
+            sync(b)
+            wanted = {"reorders": history, "replays": history[3:], "alters": history[:1]}
+            checks.that(rows(b) in wanted.get(name, history[1:2]),
+                        f"a relay that {name} shows only a state that existed", rows(b))
+            do(a, "put", "s", "c", "after", name)
+            sync(a, b, a, b)
+            checks.equal(rows(b), {**history[3], "after": name}, f"and delays it: {name}")
+            checks.equal(*digests([a, b], "s"), "the digests")
+        checks.that(do(b, "relay", "status", "s")["faults"] > 0, "the member reports the lies")
+        do(b, "verify", "s")
+
+
+def revoked(scene, checks):
+    """This relay ignores the allow list, and gives a revoked device everything."""
+    with MockRelay() as relay:
+        a, b = pair(scene, relay.ticket)
+        do(a, "put", "s", "c", "before", "marker-before")
+        sync(a)
+        do(a, "access", "revoke", "s", id_of(b))
+        do(a, "put", "s", "c", "after", "marker-after")
+        do(b, "put", "s", "c", "intruder", "v")
+        sync(a, b, a, b)
+        checks.equal(set(search(["marker-before", "marker-after"], paths=[b.folder])),
+                     {"marker-before"}, "it opens only what was sent before the revocation")
+        checks.equal(set(rows(a)), {"before", "after"}, "and its writes have no effect")
+
+
+def impostor(scene, checks):
+    with MockRelay() as relay, MockRelay() as real:
+        a = scene.founder()
+        do(a, "relay", "add", "s", ticket_for(real.key, relay.address))
+        answer = a.run("sync")
+        checks.that("another key" in answer.err, "another key is refused", answer)
+        checks.equal(relay.heard, [], "before the mailbox is named")
+
+
+if __name__ == "__main__":
+    main(lambda checks: run_scenes(checks, disk, wire, lies, revoked, impostor))
