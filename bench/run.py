@@ -31,7 +31,8 @@ DOCUMENT = os.path.join(ROOT, "docs", "reference", "performance.md")
 MARKS = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- figures end -->)", re.DOTALL)
 PLOT = "performance.svg"
 PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "session",
-            "encrypted", "turns", "client", "arrow", "monitored", "sinks", "webhook")
+            "encrypted", "turns", "client", "arrow", "monitored", "sinks", "webhook",
+            "relay")
 LARGE = ("read", "memory", "catchup", "heal")
 SIZE_BYTES_MAX = 3 << 19
 SIZES = {"normal": ["--puts", "10000", "--rounds", "10"],
@@ -85,6 +86,9 @@ TARGETS = {
     "monitored: replication": ("20", 0.95),
     "sinks: stalled, commits": ("21", 0.95),
     "webhook: requests": ("21", 0.4),
+    "relay: catch-up, one backlog": ("22", 1 / 1.5),
+    "relay: catch-up, small envelopes": ("22", 1 / 1.5),
+    "relay: put to visible": ("22", 1 / 3),
     "encrypted: single": ("22", 1 / 1.5),
     "encrypted: batched": ("22", 1 / 3),
     "encrypted: cached get": ("22", 1 / 1.3),
@@ -136,6 +140,9 @@ TABLES = {
             ("Replication, single puts, 64 threads", "meshsync, 100 batches in flight"),
         "replicate: put to visible": ("Replication latency, median", "Copy loop"),
         "replicate: put to visible, p99": ("Replication latency, p99", "Copy loop"),
+        **{f"relay: {what}": (f"Through a relay: {what}", "A trusted hub")
+           for what in ("upload of a backlog", "catch-up, one backlog", "catch-up, small envelopes",
+                        "put to visible")},
         "monitored: replication": ("Replication with metrics and audit", "meshnode without them"),
         "sinks: stalled, commits": ("Local commits with a stalled sink", "No sink"),
         "webhook: requests": ("Signed webhook to nginx", "`wrk` with one connection"),

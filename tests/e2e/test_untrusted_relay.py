@@ -2,13 +2,17 @@
 """What a relay learns, and that one which omits, reorders, truncates, alters or replays can only
 delay the members."""
 
+import base64
+import hashlib
 import os
 from pathlib import Path
 
+import envelope_reader
 from diagnosis import SECONDS, do, id_of, run_scenes
 from marker_search import search
 from mock_relay import MockRelay, ticket_for
 from support import digests, main
+from test_envelopes import seed_of
 
 
 def sync(*nodes):
@@ -68,6 +72,17 @@ def disk(scene, checks):
     checks.that(box["stored_bytes"] > 600000 and box["written_ms"], "sizes and times leak", box)
 
 
+def confirms(relay, ticket, content, size):
+    """Tries each part of a space's ticket as the secret that names the root blob of a file."""
+    def derive(key, label, context):
+        return hashlib.blake2b(label + b"\0" + context, key=key, digest_size=32).digest()
+
+    raw, mailbox = base64.urlsafe_b64decode(ticket[4:] + "=="), relay.heard[0][6:22]
+    return any(derive(derive(raw[at:at + 32], b"meshsync blobs 1", mailbox),
+                      b"meshsync blob name 1", content + size.to_bytes(8, "big") + b"\1")
+               in relay.blobs for at in range(len(raw)))
+
+
 def wire(scene, checks):
     with MockRelay() as relay:
         a, b = pair(scene, relay.ticket)
@@ -79,6 +94,11 @@ def wire(scene, checks):
         checks.equal({key.hex() for key in relay.greetings}, {id_of(a), id_of(b)},
                      "a greeting has the device's key and nothing else")
         checks.that(any(item.is_join for item in relay.items + relay.dropped), "joining leaks")
+        envelope = relay.items[-1].data
+        checks.that(all(bytes.fromhex(id_of(node))[:8] in envelope for node in (a, b)),
+                    "the recipients leak")
+        checks.that(confirms(relay, do(a, "space", "invite", "s")["ticket"], markers[-1],
+                             os.path.getsize(scene.place.path("file"))), "a ticket confirms a file")
         checks.that(300000 < sum(map(len, relay.blobs.values())) < 340000, "a file's size leaks")
         a.stop()
 
@@ -136,6 +156,27 @@ def lies(scene, checks):
         do(b, "verify", "s")
 
 
+def chain(scene, checks):
+    """A recipient helps the relay to rewrite the middle of a run that shares one signature."""
+    with MockRelay() as relay:
+        a, b = pair(scene, relay.ticket)
+        assert a.start(listen=())
+        for key in "xyz":
+            do(a, "put", "s", "c", key, "v")
+            do(a, "wait", "s", "--relay")
+        a.stop()
+        (header, plain, signature), (_, last, _) = (envelope_reader.read(item.data, seed_of(b))
+                                                    for item in relay.items[-2:])
+        link = 21 + int.from_bytes(last[17:21], "big")
+        checks.equal((last[16], last[link:link + 32]),
+                     (2, hashlib.blake2b(header + plain, digest_size=32).digest()), "the link")
+        forged = flipped(plain, 21 + int.from_bytes(plain[17:21], "big"))  # Its changes are intact.
+        relay.items[-2] = relay.items[-2]._replace(
+            data=envelope_reader.rewrite(relay.items[-2].data, seed_of(b), forged, signature))
+        sync(b)
+        checks.equal(set(rows(b)), {"x"}, "the rewritten envelope is refused")
+
+
 def revoked(scene, checks):
     """This relay ignores the allow list, and gives a revoked device everything."""
     with MockRelay() as relay:
@@ -144,6 +185,8 @@ def revoked(scene, checks):
         sync(a)
         do(a, "access", "revoke", "s", id_of(b))
         do(a, "put", "s", "c", "after", "marker-after")
+        do(a, "put", "s", "c", "after", "--content", "--file",
+           scene.place.write("file", "marker-after" * 99))
         do(b, "put", "s", "c", "intruder", "v")
         sync(a, b, a, b)
         checks.equal(set(search(["marker-before", "marker-after"], paths=[b.folder])),
@@ -161,4 +204,4 @@ def impostor(scene, checks):
 
 
 if __name__ == "__main__":
-    main(lambda checks: run_scenes(checks, disk, wire, lies, revoked, impostor))
+    main(lambda checks: run_scenes(checks, disk, wire, lies, chain, revoked, impostor))

@@ -114,20 +114,21 @@ WRAP(allow, meshsync_status, struct msy_mailbox *client, const struct msy_mailbo
 WRAP(read, meshsync_status, struct msy_mailbox *client, struct msy_mailbox_position after,
      struct msy_mailbox_page *page, meshsync_error *error)
 {
-    *page = (struct msy_mailbox_page){.items.at = (const uint8_t *)client};
+    *page = (struct msy_mailbox_page){.more = false};
     page->reset = after.seq > fake.last || fake.items[after.seq].at.mark != after.mark;
     page->skipped = !page->reset && after.seq + 1 < fake.first;
-    client->next = page->reset || page->skipped ? fake.first : after.seq + 1;
-    page->more = client->next + fake.page_items <= fake.last;
-    page->end = fake.items[page->more ? client->next + fake.page_items - 1 : fake.last].at;
+    const uint64_t next = page->reset || page->skipped ? fake.first : after.seq + 1;
+    page->items.at = (const uint8_t *)&fake + next; /* A copy of the page iterates by itself. */
+    page->more = next + fake.page_items <= fake.last;
+    page->end = fake.items[page->more ? next + fake.page_items - 1 : fake.last].at;
     return reply(client, MSY_MAILBOX_LISTED, error);
 }
 
 WRAP(page_next, bool, struct msy_mailbox_page *page, struct msy_mailbox_item *item)
 {
-    struct msy_mailbox *client = (struct msy_mailbox *)(uintptr_t)page->items.at;
-    while (client->next <= page->end.seq) {
-        const struct fake_item *at = &fake.items[client->next++];
+    const uint8_t *const origin = (const uint8_t *)&fake;
+    while (page->items.at <= origin + page->end.seq) {
+        const struct fake_item *at = &fake.items[page->items.at++ - origin];
         *item = (struct msy_mailbox_item){
             at->at, at->is_join, fake.clients[at->sender].device, at->len,
             msy_bytes(at->data, at->len <= MSY_MAILBOX_INLINE_BYTES_MAX ? at->len : 0)};

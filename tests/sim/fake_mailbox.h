@@ -20,7 +20,7 @@ struct msy_mailbox {
     uint8_t role;
     struct msy_mailbox_state state;
     struct fake_item upload;
-    uint64_t replace_before, next;
+    uint64_t replace_before;
 };
 
 struct fake_mailbox {
