@@ -178,7 +178,7 @@ static meshsync_status sender_upload(struct sender *sender, bool full, struct ms
                                     .recipients = plan.recipients.data,
                                     .recipients_count = view->rights.len,
                                     .stride = 32};
-    memcpy(receipt->sender, courier->node->id, sizeof receipt->sender);
+    memcpy(receipt->sender, view->self, sizeof receipt->sender);
     return msy_mailbox_put_commit(courier->client, &receipt->at, sender->error);
 }
 

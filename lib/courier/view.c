@@ -64,7 +64,17 @@ static meshsync_status view_members(struct msy_relay_view *view, struct msy_perm
             &view->rights, (now.level < MSY_RULES_LEVELS ? MSY_RELAY_ADMINISTERS : 0) |
                                ((now.actions & MSY_ACTION_DELETE) != 0 ? MSY_RELAY_REDACTS : 0));
     }
-    view->member = !view->joining && msy_relay_view_may(view, node->id, 0);
+    memcpy(view->self, node->id, sizeof view->self);
+    if (status == MESHSYNC_OK && perms != NULL && !msy_relay_view_may(view, node->id, 0)) {
+        struct msy_access own;
+        msy_perms_why(perms, node->id, &own);
+        /* The administrator needs the old key's last changes before it grants the label. */
+        if (msy_perms_label(perms)[0] != 0 && own.why != MSY_ACCESS_REMOVED) {
+            status = msy_access_previous(view->log.txn, view->log.space, view->self);
+            status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+        }
+    }
+    view->member = !view->joining && msy_relay_view_may(view, view->self, 0);
     view->admin = view->member && msy_relay_view_may(view, node->id, MSY_RELAY_ADMINISTERS);
     return status;
 }

@@ -16,6 +16,7 @@ struct msy_relay_view {
     bool joining, member, admin;
     uint32_t version;
     char label[MESHSYNC_NAME_BYTES_MAX + 1];
+    uint8_t self[32]; /* This device's key, or its previous one while only that has the label. */
     struct msy_buf members; /* Their keys. */
     struct msy_buf rights;  /* One byte of enum msy_relay_right for each member. */
     struct msy_vector tips; /* The version vector. */

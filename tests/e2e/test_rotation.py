@@ -163,7 +163,7 @@ def with_a_secret(place, checks):
         do(node, *words, "--cost", "minimal")
         checks.that("locked" in node.run("key", "rotate").err, f"{name}: it needs the secret")
         rotate(node, *unlock)
-        checks.that("locked" in node.run("verify", "s").err, f"{name}: and still does")
+        checks.that("locked" in node.run("tag", "s", "t").err, f"{name}: and still does")
         ids = []
         for _ in range(2):
             assert node.start(extra=[*unlock, "--rotate-key", f"{'0' * 16}, {node.id[:16]}"])
@@ -207,9 +207,31 @@ def through_a_relay(place, checks):
     checks.that(has(founder, "unsent"), "no write is lost")
 
 
+def with_a_label_through_a_relay(place, checks):
+    founder, member = pair(place, "--require-label", "eu", role=["writer", "--label", "eu"])
+    relay = place.node("relay")
+    relay.start()
+    mailbox = do(relay, "relay", "create", "--quota", "10MiB")[0]["ticket"]
+    do(founder, "relay", "add", "s", mailbox, "--label", "eu")
+    connect(founder, member)
+    exchange(checks, "directly", founder, member)
+    for node in (founder, member):
+        do(node, "wait", "s", "--relay")
+        node.stop()
+    do(member, "put", "s", "r", "unsent", "x")
+    rotate(member)
+    for node in (founder, member):
+        node.start(listen=())
+    checks.that(shows(founder, member.id, "unlabelled"), "the old key's last changes arrive")
+    do(member, "wait", "s", "--relay")
+    do(founder, *member.steps[0])
+    checks.that(shows(member, member.id, "decided") and has(founder, "unsent"), "none is lost")
+    exchange(checks, "with the label", founder, member)
+
+
 def test(checks):
     for part in (a_writer, a_thief_rotates, a_founder_and_a_reader_at_once, version_1, with_a_label,
-                 with_a_secret, through_a_relay):
+                 with_a_secret, through_a_relay, with_a_label_through_a_relay):
         with Place("rotation") as place:
             part(place, checks)
 
