@@ -79,6 +79,7 @@ meshsync_status msy_keyed_load(struct msy_keyed_store *at, meshsync_error *error
     const uint8_t flags = status == MESHSYNC_OK ? ring->head.flags : 0;
     const bool demands = at->options->encrypt != 0 || at->options->protect != 0;
     at->found_flags = flags;
+    at->unread = why;
     if (status == MESHSYNC_E_NOT_FOUND && at->use != MSY_KEY_READ) {
         return at->may_create ? keyed_generate(at, error) : keyed_missing(error);
     }
@@ -148,16 +149,18 @@ static meshsync_status keyed_open(struct msy_keyed_store *at, meshsync_error *er
     return status == MESHSYNC_E_SECRET ? keyed_open_with(at, ring->keys.next_key, error) : status;
 }
 
-/* Says why the store has refused the key. */
-static meshsync_status keyed_explain(struct msy_keyed_store *at, meshsync_error *error)
+meshsync_status msy_keyed_explain(const struct msy_keyed_store *at, meshsync_error *error)
 {
     if (at->ring->is_unchecked) {
         return msy_fail(error, MESHSYNC_E_SECRET, MSY_KEY_STALE_TEXT);
     }
-    const meshsync_status status = msy_keyring_read(at->ring, at->options->path, at->use, error);
-    return status == MESHSYNC_E_NOT_FOUND ? keyed_missing(error)
-           : status == MESHSYNC_OK        ? MESHSYNC_E_SECRET
-                                          : status;
+    if (at->unread.status == MESHSYNC_OK) {
+        return MESHSYNC_E_SECRET;
+    }
+    if (error != NULL) {
+        *error = at->unread;
+    }
+    return at->unread.status == MESHSYNC_E_NOT_FOUND ? keyed_missing(error) : at->unread.status;
 }
 
 /* Returns E_NOT_FOUND for a new store. */
@@ -237,7 +240,7 @@ static meshsync_status keyed_attempt(struct msy_keyed_store *at, bool *again, me
         status = current == MESHSYNC_OK ? status : current;
     }
     if (status == MESHSYNC_E_SECRET) {
-        return keyed_explain(at, error);
+        return msy_keyed_explain(at, error);
     }
     if (status == MESHSYNC_OK && writes) {
         status = keyed_update(at, error);

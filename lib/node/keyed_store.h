@@ -15,8 +15,9 @@ struct msy_keyed_store {
     /* The results. The caller frees them, also after a failure. */
     struct msy_keyring *ring; /* Empty if a reader needs no key. */
     struct msy_store *store;
-    const uint8_t *key;  /* The store's key within the keyring, or NULL. */
-    uint8_t found_flags; /* Those of the key file as it was read. */
+    const uint8_t *key;    /* The store's key within the keyring, or NULL. */
+    uint8_t found_flags;   /* Those of the key file as it was read. */
+    meshsync_error unread; /* Why the key file could not be read, if so. */
 };
 
 /* Asks for any secret before it touches a file. A writer also completes or undoes an interrupted
@@ -25,6 +26,8 @@ meshsync_status msy_keyed_store_open(struct msy_keyed_store *at, meshsync_error 
 void msy_keyed_store_close(struct msy_keyed_store *at);
 /* The first step of opening: fills an existing keyring. */
 meshsync_status msy_keyed_load(struct msy_keyed_store *at, meshsync_error *error);
+/* Says why the store has refused the key. */
+meshsync_status msy_keyed_explain(const struct msy_keyed_store *at, meshsync_error *error);
 /* Returns E_STATE if the options demand more protection than these flags give. */
 meshsync_status msy_keyed_check_demands(const meshsync_options *options, uint8_t flags,
                                         meshsync_error *error);

@@ -164,12 +164,16 @@ static meshsync_status convert_run(struct msy_protection_call *call, struct msy_
         return status;
     }
     status = convert_copy(at, &call->error);
-    msy_keyring_release(at->ring);
     /* Reopening removes what belongs to the other key, as it does after a crash. */
     at->use = MSY_KEY_WRITE;
     call->options.secret = NULL;
-    call->options.busy_wait_ms = CONVERT_REOPEN_WAIT_MS;
-    const meshsync_status settled = msy_keyed_store_open(at, &why);
+    call->options.busy_wait_ms = 0;
+    meshsync_status settled = msy_keyed_store_open(at, &why);
+    msy_keyring_release(at->ring);
+    if (settled == MESHSYNC_E_STORE_LOCKED) { /* The other writer needs the key file's lock. */
+        call->options.busy_wait_ms = CONVERT_REOPEN_WAIT_MS;
+        settled = msy_keyed_store_open(at, &why);
+    }
     if (settled == MESHSYNC_OK && was_plain && at->ring->head.flags == MSY_KEY_PROTECTED) {
         at->ring->head.flags = 0; /* The node's programs do not know the new secret yet. */
         (void)msy_keyring_save(at->ring, folder, NULL);
@@ -178,7 +182,7 @@ static meshsync_status convert_run(struct msy_protection_call *call, struct msy_
         return status;
     }
     if (msy_protection_inspect(-1, folder, &info, NULL) == MESHSYNC_OK && info.is_converting == 0 &&
-        settled == MESHSYNC_E_STORE_LOCKED) {
+        (settled == MESHSYNC_E_STORE_LOCKED || settled == MESHSYNC_E_SECRET)) {
         return MESHSYNC_OK; /* A waiting writer has done it. */
     }
     return msy_fail(&call->error, settled,
@@ -215,6 +219,7 @@ static meshsync_status protection_with_key(struct msy_protection_call *call,
         if (status == MESHSYNC_E_SECRET && (at.ring->head.flags & MSY_KEY_CONVERTING) != 0) {
             status = run(call, at.ring->keys.next_key);
         }
+        status = status == MESHSYNC_E_SECRET ? msy_keyed_explain(&at, &call->error) : status;
     }
     msy_keyed_store_close(&at);
     return status;

@@ -212,8 +212,11 @@ static meshsync_status key_remove_temporary(struct msy_keyring *ring, const char
 
 void msy_keyring_tidy(struct msy_keyring *ring, const char *folder)
 {
+    const bool holds = ring->lock_fd >= 0;
     (void)key_remove_temporary(ring, folder, NULL);
-    msy_keyring_release(ring);
+    if (!holds) {
+        msy_keyring_release(ring);
+    }
 }
 
 meshsync_status msy_keyring_sync_folder(const char *folder, meshsync_error *error)

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -229,6 +230,7 @@ static void test_a_lost_key_file_is_not_replaced(void **state)
     back_up(node);
     API_OK(meshsync_node_close(node));
     API_FAILS(MESHSYNC_E_STORE_CORRUPT, vault_open(folder, NULL, READ, &node, &error));
+    API_FAILS(MESHSYNC_E_STORE_CORRUPT, meshsync_shrink_with(&options, NULL, &error));
     for (options.encrypt = 0; options.encrypt <= 1; options.encrypt++) {
         API_FAILS(MESHSYNC_E_STORE_CORRUPT, meshsync_node_open(&options, &node, &error));
     }
@@ -316,6 +318,35 @@ static void test_opening_follows_a_conversion(void **state)
         assert_non_null(msy_node_store_key(api_own(node)));
         API_OK(meshsync_node_close(node));
     }
+}
+
+/* An allocator that tries to change the secret, and counts the refusals. */
+static void *interfere(void *user, void *block, size_t old_size, size_t size)
+{
+    (void)old_size;
+    if (vault_info(folder).is_converting != 0) {
+        API_FAILS(MESHSYNC_E_BUSY, meshsync_key_protect(&options, &error));
+        *(int *)user += 1;
+    }
+    if (size == 0) {
+        free(block);
+        return NULL;
+    }
+    return realloc(block, size);
+}
+
+static void test_the_secret_stays_until_a_conversion_ends(void **state)
+{
+    meshsync_options slow = options;
+    meshsync_node *node = api_open(folder);
+    int refusals = 0;
+    (void)state;
+    API_OK(meshsync_node_close(node));
+    secrets.existing = secrets.next;
+    slow.allocate = interfere;
+    slow.allocate_user = &refusals;
+    API_OK(meshsync_encrypt(&slow, &error));
+    assert_true(refusals > 0);
 }
 
 static void test_conversion_needs_a_closed_node(void **state)
@@ -424,6 +455,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_an_unlock_key_ends_with_rekeying, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_one_of_two_changes_wins, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_opening_follows_a_conversion, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_the_secret_stays_until_a_conversion_ends, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_conversion_needs_a_closed_node, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_readers_during_conversions, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_repair_keeps_the_node_encrypted, set_up, tear_down),
