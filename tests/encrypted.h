@@ -63,4 +63,33 @@ static inline meshsync_status test_shrink(const char *folder, uint64_t *freed_by
                             : meshsync_shrink(folder, freed_bytes, error);
 }
 
+static inline meshsync_status test_restore_with(const char *file, const char *folder,
+                                                const char *content_path,
+                                                const meshsync_content_options *content,
+                                                meshsync_backup_info *info, meshsync_error *error)
+{
+    meshsync_options options = test_options(folder);
+    options.content_path = content_path;
+    return test_encrypted()
+               ? meshsync_restore_into(file, &options, content, info, error)
+               : meshsync_restore_with(file, folder, content_path, content, info, error);
+}
+
+/* The tests edit bundles and give them to newcomers, so they need plaintext. */
+static inline meshsync_status test_bundle_create(meshsync_space *space, const char *file,
+                                                 const char *base, meshsync_bundle_info *info,
+                                                 meshsync_error *error)
+{
+    const meshsync_content_options plain = {.size = sizeof plain,
+                                            .flags = MESHSYNC_ARCHIVE_PLAINTEXT};
+    return test_encrypted() ? meshsync_bundle_create_with(space, file, base, &plain, info, error)
+                            : meshsync_bundle_create(space, file, base, info, error);
+}
+
+/* Opens the store of a closed node, with the key from its key file if it has one. */
+struct msy_store;
+struct msy_store_options;
+meshsync_status test_open_store(const struct msy_store_options *options, struct msy_store **store,
+                                meshsync_error *error);
+
 #endif

@@ -49,6 +49,15 @@ def test(checks):
         checks.equal(node.run("encrypt", "--cost", "minimal").code, 0, "its store converts")
         refused(node.folder, "space", "list")
         checks.equal(node.run("verify", "t").code, 0, "and is whole")
+        node.start()
+        node.run("collection", "create", "t", "r", "register")
+        for number in range(8):
+            node.run("put", "t", "r", "k", f"value{number}")
+        node.kill()
+        checks.that(Path(node.folder, "journal").exists(), "a killed node leaves its journal")
+        answer = command(node.folder, "space", "create", "u", program=program)
+        checks.that(answer.code > 0, "the release refuses it", answer)
+        checks.that("value7" in node.run("get", "t", "r", "k").out, "and no commit is lost")
 
 
 if __name__ == "__main__":

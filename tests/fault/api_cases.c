@@ -3,6 +3,7 @@
  * The table of cases for api_fixture.h. Each case calls some public functions and then cleans up.
  */
 #include "fault/api_cases.h"
+#include "encrypted.h"
 
 #include <semaphore.h>
 #include <stdio.h>
@@ -648,7 +649,7 @@ static meshsync_status case_archives(struct api_world *world)
                  ? meshsync_node_backup_with(world->nodes[0], file, &whole, NULL, error)
                  : status;
     status = status == MESHSYNC_OK
-                 ? meshsync_restore_with(file, world->files[2], NULL, NULL, NULL, error)
+                 ? test_restore_with(file, world->files[2], NULL, NULL, NULL, error)
                  : status;
     case_unlink(world, file);
     return status;

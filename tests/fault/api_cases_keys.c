@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "encrypted.h"
 #include "fault/api_cases.h"
 #include "unit/api/vault_kit.h"
 
@@ -25,7 +26,11 @@ meshsync_status case_encryption(struct api_world *world)
     options.allocate_user = world->memory;
     case_forget(world, folder);
     case_unlink(world, backup);
-    meshsync_status status = case_open_at(world, folder);
+    meshsync_options plain = case_options(world, folder);
+    plain.encrypt = 0;
+    meshsync_status status = meshsync_node_open(&plain, &node, error);
+    assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
+    node = NULL;
     status = status == MESHSYNC_OK ? meshsync_key_protect(&options, error) : status;
     status = status == MESHSYNC_OK ? meshsync_key_unprotect(&options, error) : status;
     status = status == MESHSYNC_OK ? meshsync_encrypt(&options, error) : status;
@@ -58,7 +63,7 @@ meshsync_status case_rotate(struct api_world *world)
 meshsync_status case_restore(struct api_world *world)
 {
     case_forget(world, world->files[2]);
-    return meshsync_restore(world->files[1], world->files[2], &world->error);
+    return test_restore(world->files[1], world->files[2], &world->error);
 }
 
 meshsync_status case_known_peers(struct api_world *world)
@@ -106,5 +111,5 @@ meshsync_status case_set_aside(struct api_world *world)
 
 meshsync_status case_shrink(struct api_world *world)
 {
-    return meshsync_shrink(world->files[0], NULL, &world->error);
+    return test_shrink(world->files[0], NULL, &world->error);
 }

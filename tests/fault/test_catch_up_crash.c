@@ -10,6 +10,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "encrypted.h"
 #include "fault/disk.h"
 #include "tries.h"
 
@@ -47,7 +48,7 @@ static void fall_asleep(void)
     meshsync_space *space = NULL;
     api_join(bundle, peer.folder, "bundle");
     API_OK(meshsync_space_invite(peer.space, 0, ticket, &error));
-    API_OK(meshsync_bundle_create(peer.space, bundle, NULL, NULL, &error));
+    API_OK(test_bundle_create(peer.space, bundle, NULL, NULL, &error));
     api_folder(place);
     api_join(folder, place, "n");
     asleep = disk_record(place, DISK_HONEST);

@@ -595,8 +595,7 @@ static void make_backup(char file[WORK_PATH_BYTES_MAX], struct work_actors *acto
     assert_true(
         work_run(node_folder, folder, &size, (struct work_notes){note_promised, NULL}, words));
     assert_true(work_look(node_folder, hash, actors, words));
-    meshsync_options_init(&options, sizeof options);
-    options.path = node_folder;
+    options = test_options(node_folder);
     options.store_map_bytes = (uint64_t)64 << 20;
     assert_int_equal(meshsync_node_open(&options, &node, &error), MESHSYNC_OK);
     assert_int_equal(meshsync_node_backup(node, file, &error), MESHSYNC_OK);

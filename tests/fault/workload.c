@@ -281,7 +281,7 @@ static meshsync_status other_writes(struct run *run, const char *out_file, const
         status = work_txn(space, WORK_OTHER + i, quiet, &run->error);
     }
     if (status == MESHSYNC_OK) {
-        status = meshsync_bundle_create(space, back_file, out_file, NULL, &run->error);
+        status = test_bundle_create(space, back_file, out_file, NULL, &run->error);
     }
     (void)meshsync_node_close(node);
     return status;
@@ -296,7 +296,7 @@ static meshsync_status run_exchange(struct run *run)
     (void)snprintf(back_file, sizeof back_file, "%.500s/back", run->other);
     meshsync_status status = meshsync_space_invite(run->space, 0, ticket, &run->error);
     if (status == MESHSYNC_OK) {
-        status = meshsync_bundle_create(run->space, out_file, NULL, NULL, &run->error);
+        status = test_bundle_create(run->space, out_file, NULL, NULL, &run->error);
     }
     if (status == MESHSYNC_OK) {
         status = other_writes(run, out_file, back_file, ticket);

@@ -16,7 +16,6 @@
 #include "encrypted.h"
 #include "fault/workload_keys.h"
 #include "secure/crypto.h"
-#include "secure/keyring.h"
 #include "store/store.h"
 
 struct look {
@@ -110,21 +109,13 @@ bool work_look(const char *folder, uint8_t hash[WORK_HASH_BYTES], struct work_ac
     struct msy_store_txn *txn = NULL;
     meshsync_error error = {0};
     msy_alloc_init(&alloc, NULL, NULL, 0);
-    const meshsync_options secret = test_options(copy);
-    struct msy_keyring *ring = NULL;
-    struct msy_store_options options = {
+    const struct msy_store_options options = {
         .alloc = &alloc, .path = copy, .map_bytes = 64 << 20, .readers_max = 8};
     memset(hash, 0, WORK_HASH_BYTES);
     (void)snprintf(copy, sizeof copy, "%.500s-looked-at", folder);
-    bool good = work_copy(folder, copy) && msy_crypto_init() == MESHSYNC_OK;
-    if (good && test_encrypted()) {
-        good = msy_keyring_new(&ring, &error) == MESHSYNC_OK &&
-               msy_keyring_read(ring, copy, MSY_KEY_READ, &error) == MESHSYNC_OK &&
-               msy_keyring_unlock(ring, &secret, MSY_KEY_READ, &error) == MESHSYNC_OK;
-        options.key = good ? msy_keyring_store_key(ring) : NULL;
-    }
-    good = good && msy_store_open_lmdb(&options, &store, &error) == MESHSYNC_OK &&
-           msy_store_begin(store, MSY_TXN_READ, &txn) == MESHSYNC_OK;
+    bool good = work_copy(folder, copy) && msy_crypto_init() == MESHSYNC_OK &&
+                test_open_store(&options, &store, &error) == MESHSYNC_OK &&
+                msy_store_begin(store, MSY_TXN_READ, &txn) == MESHSYNC_OK;
     if (good) {
         good = tables_hash(txn, hash, actors);
         msy_store_abort(txn);
@@ -133,7 +124,6 @@ bool work_look(const char *folder, uint8_t hash[WORK_HASH_BYTES], struct work_ac
         (void)snprintf(words, WORK_WORDS_BYTES_MAX, "the tables cannot be read: %s", error.message);
     }
     msy_store_close(store);
-    msy_keyring_free(ring);
     work_remove(copy);
     return good;
 }

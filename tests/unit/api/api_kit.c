@@ -12,6 +12,8 @@
 
 #include "encrypted.h"
 #include "node/handle_table.h"
+#include "secure/keyring.h"
+#include "store/store.h"
 
 void api_check_ok(meshsync_status status, const meshsync_error *error, const char *call,
                   const char *file, int line)
@@ -178,4 +180,20 @@ void api_put_in(meshsync_txn *txn, const char *key, const char *value)
     meshsync_path path = api_path(&part, key, NULL);
     meshsync_value text = meshsync_value_string(value);
     API_OK(meshsync_txn_put(txn, "r", &path, &text, NULL, &error));
+}
+
+meshsync_status test_open_store(const struct msy_store_options *options, struct msy_store **store,
+                                meshsync_error *error)
+{
+    const meshsync_options secret = test_options(options->path);
+    struct msy_store_options keyed = *options;
+    struct msy_keyring *ring = NULL;
+    if (test_encrypted() && msy_keyring_new(&ring, NULL) == MESHSYNC_OK &&
+        msy_keyring_read(ring, options->path, MSY_KEY_READ, NULL) == MESHSYNC_OK &&
+        msy_keyring_unlock(ring, &secret, MSY_KEY_READ, NULL) == MESHSYNC_OK) {
+        keyed.key = msy_keyring_store_key(ring);
+    }
+    const meshsync_status status = msy_store_open_lmdb(&keyed, store, error);
+    msy_keyring_free(ring);
+    return status;
 }

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "encrypted.h"
 #include "secure/crypto.h"
 
 enum { NODES = 3 };
@@ -62,7 +63,7 @@ static void settle(void)
     }
 }
 
-static int number_of(const uint8_t *device)
+static int device_number(const uint8_t *device)
 {
     int i = 0;
     while (i < NODES && memcmp(world.ids[i], device, sizeof world.ids[i]) != 0) {
@@ -83,7 +84,7 @@ static void test_the_same_list_everywhere(void **state)
         uint8_t before[MESHSYNC_NODE_ID_BYTES] = {0};
         for (int i = 0; i < NODES; i++) {
             API_OK(meshsync_access_next(world.spaces[n], &access, &error));
-            int device = number_of(access.device);
+            int device = device_number(access.device);
             assert_int_equal(device == 0, i == 0); /* The founder is the first. */
             assert_true(i < 2 || memcmp(before, access.device, sizeof before) < 0);
             memcpy(before, access.device, sizeof before);
@@ -96,7 +97,7 @@ static void test_the_same_list_everywhere(void **state)
                 assert_non_null(strstr(access.words, "may do everything in \"s\": it created"));
             } else {
                 assert_int_equal(access.reason, MESHSYNC_ACCESS_INVITED);
-                assert_int_equal(number_of(access.inviter), device - 1);
+                assert_int_equal(device_number(access.inviter), device - 1);
                 assert_true(access.invited_ms <= access.joined_ms);
                 assert_non_null(strstr(access.words, "it joined with a ticket of"));
             }
@@ -228,14 +229,15 @@ static void test_a_thief_of_the_disk(void **state)
     assert_int_equal(meshsync_node_id(node, id), MESHSYNC_OK);
     api_put(api_space(node), "k", "a value that is no secret here");
     assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
-    assert_true(file_has(folder, "data.mdb", "a value that is no secret here"));
+    assert_int_equal(file_has(folder, "data.mdb", "a value that is no secret here"),
+                     !test_encrypted());
     api_join(path, folder, "identity.key");
     FILE *file = fopen(path, "rb");
     assert_non_null(file);
     assert_int_equal(fread(key, 1, sizeof key, file), sizeof key);
     (void)fclose(file);
     msy_sign_public(public, key + 8);
-    assert_memory_equal(public, id, sizeof id);
+    assert_int_equal(memcmp(public, id, sizeof id) == 0, !test_encrypted());
     api_remove(folder);
 }
 

@@ -11,6 +11,7 @@
 
 #include "api/check_arguments.h"
 #include "base/path_encoding.h"
+#include "encrypted.h"
 #include "secure/ticket_format.h"
 
 /* F is the founder. A and B are members, and the others join in the tests. */
@@ -35,7 +36,7 @@ static void carry(int from, int to)
     char file[API_PATH_BYTES_MAX];
     api_join(file, world.folders[from], "bundle");
     (void)remove(file);
-    API_OK(meshsync_bundle_create(world.spaces[from], file, NULL, NULL, &error));
+    API_OK(test_bundle_create(world.spaces[from], file, NULL, NULL, &error));
     API_OK(meshsync_bundle_apply(world.nodes[to], file, NULL, &error));
 }
 

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "encrypted.h"
 #include "secure/crypto.h"
 #include "wire/message.h"
 
@@ -57,7 +58,7 @@ static meshsync_bundle_info create(meshsync_space *space, const char *file, cons
     meshsync_error error = {0};
     struct stat about;
     meshsync_bundle_info info = {.size = sizeof info};
-    API_OK(meshsync_bundle_create(space, file, base, &info, &error));
+    API_OK(test_bundle_create(space, file, base, &info, &error));
     assert_int_equal(stat(file, &about), 0);
     assert_int_equal(about.st_mode & 0777, 0600);
     assert_int_equal((uint64_t)about.st_size, info.bytes);
@@ -282,7 +283,7 @@ static void test_damaged(void **state)
         good.bytes[i] ^= 1;
         meshsync_status status = meshsync_bundle_apply(pair.b, pair.third, NULL, &error);
         assert_true(status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_STORE_VERSION);
-        status = meshsync_bundle_create(pair.in_a, pair.back, pair.third, NULL, &error);
+        status = test_bundle_create(pair.in_a, pair.back, pair.third, NULL, &error);
         assert_true(status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_STORE_VERSION);
         save(pair.third, good.bytes, i);
         API_FAILS(MESHSYNC_E_STORE_CORRUPT,
@@ -348,7 +349,7 @@ static void test_malicious(void **state)
     seal(&bad);
     save(pair.third, bad.bytes, bad.len);
     API_FAILS(MESHSYNC_E_PROTOCOL,
-              meshsync_bundle_create(pair.in_b, pair.back, pair.third, NULL, &error));
+              test_bundle_create(pair.in_b, pair.back, pair.third, NULL, &error));
     free(bad.bytes);
     (void)apply(pair.b, pair.file);
     api_get(pair.in_b, "k", text);
@@ -368,14 +369,14 @@ static void test_refused(void **state)
     (void)create(other, pair.file, NULL);
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_bundle_apply(pair.b, pair.file, NULL, &error));
     API_FAILS(MESHSYNC_E_INVALID,
-              meshsync_bundle_create(pair.in_a, pair.back, pair.file, NULL, &error));
+              test_bundle_create(pair.in_a, pair.back, pair.file, NULL, &error));
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_bundle_apply(pair.b, pair.third, NULL, &error));
     API_FAILS(MESHSYNC_E_NOT_FOUND,
-              meshsync_bundle_create(pair.in_a, pair.back, pair.third, NULL, &error));
-    API_FAILS(MESHSYNC_E_EXISTS, meshsync_bundle_create(other, pair.file, NULL, NULL, &error));
-    API_FAILS(MESHSYNC_E_INVALID, meshsync_bundle_create(NULL, pair.back, NULL, NULL, &error));
-    API_FAILS(MESHSYNC_E_INVALID, meshsync_bundle_create(other, NULL, NULL, NULL, &error));
-    API_FAILS(MESHSYNC_E_INVALID, meshsync_bundle_create(other, pair.back, NULL, &none, &error));
+              test_bundle_create(pair.in_a, pair.back, pair.third, NULL, &error));
+    API_FAILS(MESHSYNC_E_EXISTS, test_bundle_create(other, pair.file, NULL, NULL, &error));
+    API_FAILS(MESHSYNC_E_INVALID, test_bundle_create(NULL, pair.back, NULL, NULL, &error));
+    API_FAILS(MESHSYNC_E_INVALID, test_bundle_create(other, NULL, NULL, NULL, &error));
+    API_FAILS(MESHSYNC_E_INVALID, test_bundle_create(other, pair.back, NULL, &none, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_bundle_apply(NULL, pair.file, NULL, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_bundle_apply(pair.a, NULL, NULL, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_bundle_apply(pair.a, pair.file, &none, &error));

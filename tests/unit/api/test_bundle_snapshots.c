@@ -10,6 +10,7 @@
 
 #include <meshsync/sim.h>
 
+#include "encrypted.h"
 #include "node/common.h"
 #include "node/sealed_file.h"
 #include "wire/message_snapshot.h"
@@ -77,7 +78,7 @@ static meshsync_bundle_info create(int from, int to)
     if (to >= 0) {
         API_OK(meshsync_bundle_request(spaces[to], request, &error));
     }
-    API_OK(meshsync_bundle_create(spaces[from], file, to >= 0 ? request : NULL, &info, &error));
+    API_OK(test_bundle_create(spaces[from], file, to >= 0 ? request : NULL, &info, &error));
     return info;
 }
 
@@ -460,7 +461,7 @@ static void test_a_simulated_node_installs(void **state)
     }
     API_OK(meshsync_sim_settle(sim, 600000, &error));
     overwrite_and_compact(simulated[0], "k", "v");
-    API_OK(meshsync_bundle_create(simulated[0], file, NULL, NULL, &error));
+    API_OK(test_bundle_create(simulated[0], file, NULL, NULL, &error));
     API_OK(meshsync_sim_disk_lose(sim, 1, MESHSYNC_SIM_KEY_KEPT, &error));
     API_OK(meshsync_sim_cut(sim, (meshsync_sim_pair){0, 1}));
     API_OK(meshsync_sim_space_join(sim, 1, &error));

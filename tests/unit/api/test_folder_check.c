@@ -3,6 +3,7 @@
  * Tests that a node in a restricted environment either starts or reports the problem. A new node
  * must not be created where a node was lost or where a disk is not mounted.
  */
+#include "encrypted.h"
 #include "unit/api/api_kit.h"
 
 #include <errno.h>
@@ -127,8 +128,7 @@ static int place_in_little(const char *folder, rlim_t bytes)
     meshsync_error error = {0};
     meshsync_stats stats = {.size = sizeof stats};
     char text[64] = "";
-    meshsync_options_init(&options, sizeof options);
-    options.path = folder;
+    options = test_options(folder);
     if (setrlimit(RLIMIT_AS, &limit) != 0) {
         return 1;
     }
@@ -231,8 +231,7 @@ static void test_a_reader_in_little_space(void **state)
     api_folder(folder);
     assert_int_equal(meshsync_node_close(api_open(folder)), MESHSYNC_OK);
     assert_int_equal(pipe(place_told) | pipe(place_go), 0);
-    meshsync_options_init(&options, sizeof options); /* A map of 64 GiB. */
-    options.path = folder;
+    options = test_options(folder); /* A map of 64 GiB. */
     API_OK(meshsync_node_open(&options, &node, &error));
     meshsync_space *space = api_space(node);
     API_OK(meshsync_node_close(node));

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests the two kinds of space that never sync: local spaces, and those adopted from a bundle. */
+#include "encrypted.h"
 #include "unit/api/api_kit.h"
 
 static meshsync_stats stats_of(meshsync_node *node)
@@ -32,7 +33,7 @@ static void test_hidden(void **state)
     api_get(space, "cursor", text);
     assert_string_equal(text, "");
     API_FAILS(MESHSYNC_E_STATE, meshsync_space_invite(local, 0, text, &error));
-    API_FAILS(MESHSYNC_E_STATE, meshsync_bundle_create(local, file, NULL, NULL, &error));
+    API_FAILS(MESHSYNC_E_STATE, test_bundle_create(local, file, NULL, NULL, &error));
     API_FAILS(MESHSYNC_E_UNSUPPORTED, meshsync_content_verify(local, NULL, NULL, &error));
     API_OK(meshsync_space_compact(local, NULL, &report, &error));
     assert_true(report.changes > 0);
@@ -97,7 +98,7 @@ static void test_adopt_then_join(void **state)
     api_join(file, folders[0], "bundle");
     API_OK(meshsync_space_create(nodes[0], "other", &spaces[0], &error));
     api_collections(spaces[0]);
-    API_OK(meshsync_bundle_create(spaces[0], file, NULL, &made, &error));
+    API_OK(test_bundle_create(spaces[0], file, NULL, &made, &error));
     API_FAILS(MESHSYNC_E_EXISTS, meshsync_bundle_adopt(nodes[0], file, "a", NULL, NULL, &error));
     API_FAILS(MESHSYNC_E_EXISTS, meshsync_bundle_adopt(nodes[1], file, "s", NULL, NULL, &error));
     API_OK(meshsync_bundle_adopt(nodes[1], file, "a", NULL, NULL, &error));

@@ -11,6 +11,7 @@
 
 #include <uv.h>
 
+#include "encrypted.h"
 #include "log/log.h"
 
 enum { OPEN_TIMES = 200 };
@@ -310,7 +311,7 @@ static void open_as_of_later(const char *folder, const char *row, uint32_t numbe
     const struct msy_store_options options = {
         .alloc = &alloc, .path = folder, .map_bytes = 64 << 20, .readers_max = 8};
     msy_put_be32(version, number);
-    API_OK(msy_store_open_lmdb(&options, &store, &error));
+    API_OK(test_open_store(&options, &store, &error));
     API_OK(msy_store_begin(store, MSY_TXN_WRITE, &txn));
     API_OK(msy_store_put(txn, MSY_TABLE_META, msy_key_name(row), msy_bytes(version, sizeof version),
                          MSY_PUT_ANY));

@@ -7,6 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "encrypted.h"
 #include "node/control_write.h"
 #include "state/state.h"
 
@@ -23,7 +24,7 @@ static void carry(struct sites *sites, int from)
 {
     meshsync_error error = {0};
     meshsync_bundle_info info = {.size = sizeof info};
-    API_OK(meshsync_bundle_create(sites->spaces[from], sites->file, NULL, &info, &error));
+    API_OK(test_bundle_create(sites->spaces[from], sites->file, NULL, &info, &error));
     API_OK(meshsync_bundle_apply(sites->nodes[1 - from], sites->file, &info, &error));
     assert_int_equal(info.rejected + info.pending, 0);
     assert_int_equal(unlink(sites->file), 0);
