@@ -35,7 +35,8 @@ TRIES = {
     "sim/test_sim": 3, "sim/test_ttl": 12, "sim/test_undo_model": 60, "sim/test_upgrade": 2,
     "unit/sync/test_compact_random": 7, "unit/sync/test_compare_since": 12,
     "unit/table/test_table_model": 2, "laws/test_image": 60, "sim/test_folded_counters": 6,
-    "sim/test_snapshot_schedules": 100, "unit/transfer/test_swarm": 60, "sim/test_relays": 6,
+    "sim/test_snapshot_schedules": 100, "unit/transfer/test_swarm": 60,
+    "conform/test_store_encrypted": 3, "sim/test_relays": 6,
 }
 # Programs that choose their faults by the seed, and have no entry in TRIES.
 STRIDED = ("sim/test_contents", "unit/folder/test_folder_model", "fault/test_key_changes",
@@ -80,10 +81,27 @@ ANALYSED_SHARE = 40  # One file in this many goes through the static analysers.
 TSAN_SAMPLE = ("conform/test_store_threads", "unit/files/", "unit/folder/test_folders",
                "unit/api/", "unit/node/", "unit/relay/", "unit/content_store/")
 # These spend their time on bulk data, in the same threads as the others.
-TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
+TSAN_LONG = ("unit/api/test_encrypted_memory",
+             "unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
              "unit/api/test_guard", "unit/api/test_undo")
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
                    "unit/wire/test_vectors")
+# A soak runs these again on encrypted stores and nodes (tests/encrypted.h), and a campaign a sample.
+ENCRYPTED = ("unit/api/", "unit/table/",
+             *("conform/test_store" + name for name in (
+                 "", "_damaged", "_journaled", "_lmdb", "_lmdb_readers", "_random", "_repack",
+                 "_sorted_runs")),
+             *("fault/test_" + name for name in (
+                 "alloc_api", "catch_up_crash", "damage", "journal", "kill_syscalls", "power_loss",
+                 "resource_limits", "shrink", "syscalls")))
+ENCRYPTED_SAMPLE = (*("conform/test_store" + name for name in (
+                        "", "_journaled", "_lmdb", "_lmdb_readers", "_repack")),
+                    "fault/test_damage", "fault/test_journal", "fault/test_shrink",
+                    *("unit/api/test_" + name for name in (
+                        "backup", "compacted_reads", "diff", "feed", "history", "read", "share",
+                        "tags", "write")))
+# These choose for themselves which nodes to encrypt.
+ENCRYPTED_EXCLUDED = ("unit/api/test_encrypted_memory", "unit/api/test_protection")
 # The tests of tests/connect.
 CONNECT_ASAN = ("test_kills", "test_source", "test_exec", "test_webhook")
 # These run thousands of commands, which start slowly under ASan, so only their drivers have it.
@@ -119,7 +137,8 @@ TSAN_EXCLUDED = ("unit/folder/test_folder_model", "fault/test_mailbox_crash",
 # Valgrind refuses the default 64 GiB map of the manual's programs, and serializes the threads of
 # race tests (TSan covers those). Also excluded: tests whose children exit without freeing memory,
 # the test that uses ptrace, and the long simulations, which would take minutes each.
-VALGRIND_EXCLUDED = ("unit/api/test_embedding", "conform/test_store_threads",
+VALGRIND_EXCLUDED = ("conform/test_store_encrypted", "unit/api/test_encrypted_memory",
+                     "unit/api/test_embedding", "conform/test_store_threads",
                      "conform/test_store_lmdb", "conform/test_store_lmdb_readers",
                      "unit/folder/test_folder_model",  # Its children are killed.
                      "unit/node/test_steady_state", *SIM_LONG)
@@ -132,6 +151,7 @@ def stale_names():
                 for path in glob.glob(f"tests/**/test_*.{pattern}", recursive=True)]
     names = (*TRIES, *STRIDED, *DEEP, *TSAN_SAMPLE, *TSAN_LONG, *VALGRIND_SAMPLE, *SIM_LONG,
              *STARTED_FIRST, *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
+             *ENCRYPTED, *ENCRYPTED_SAMPLE, *ENCRYPTED_EXCLUDED,
              *("e2e/" + name for name in E2E_LONG),
              *("connect/" + name for name in CONNECT_ASAN + CONNECT_ASAN_DRIVERS))
     return sorted({name for name in names if name not in programs and not (
@@ -246,6 +266,16 @@ def tests(flavour, prefixes=("",), timeout_s=300, wrapper=(), label=None, effort
 
 def without(jobs, names):
     return lambda context: [job for job in jobs(context) if not job.name.endswith(names)]
+
+
+def encrypted_tests(names):
+    """The programs with these names or in these folders, on encrypted stores."""
+    def jobs(context):
+        every = tests("plain", names, 900, label="encrypted", effort=0.2, **LESS,
+                      MESHSYNC_ENCRYPTED=1)
+        return [job for job in without(every, ENCRYPTED_EXCLUDED)(context)
+                if job.name.endswith(names) or os.path.dirname(name_of(job.argv[0])) + "/" in names]
+    return jobs
 
 
 def swarm(seeds, timeout_s):
@@ -610,6 +640,7 @@ PLANS = {
                                     deep_tests, swarm(4, 900), undo_with_releases,
                                     tables_with_releases, rolling_upgrades, tsan_sample,
                                     asan_sample, fuzz_replay, lint(ANALYSED_SHARE),
+                                    encrypted_tests(ENCRYPTED_SAMPLE),
                                     valgrind_sample, bench_small))),
     "packaging": Plan(60, *PACKAGING),
     "connectors": Plan(60, build("plain", "all", "python"), build("asan", "meshnode", "drivers"),

@@ -76,6 +76,7 @@ def round_stages(seed, share):
     yield plan.Stage("randomized tests", plan.together(
         plan.connectors("plain", ("soak_*", "test_*"), MESHSYNC_PROFILE="long"),
         plan.swarm(more("swarm") // 2, 3600), lambda _: [plan.kills(MESHSYNC_KILLS=more("kills"))],
+        plan.encrypted_tests(plan.ENCRYPTED),
         randomized(plan.DEEP, "deep_seconds"), randomized(others, "seconds"),
         plan.python("python-check", 1800, MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100)))
     yield plan.Stage("fuzzers", fuzzers)
