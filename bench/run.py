@@ -31,7 +31,8 @@ DOCUMENT = os.path.join(ROOT, "docs", "reference", "performance.md")
 MARKS = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- figures end -->)", re.DOTALL)
 PLOT = "performance.svg"
 PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "session",
-            "encrypted", "turns", "client", "arrow", "monitored", "sinks", "webhook",
+            "encrypted", "encrypted_files",
+            "turns", "client", "arrow", "monitored", "sinks", "webhook",
             "relay")
 LARGE = ("read", "memory", "catchup", "heal")
 SIZE_BYTES_MAX = 3 << 19
@@ -130,6 +131,9 @@ TABLES = {
                               for read in ("get", "scan")))
         for bench, subject, baseline in (("encrypted", "Encrypted node", "Plain node"),
                                          ("sqlcipher", "SQLCipher", "SQLite"))
+    } | {
+        f"encrypted_files: {what}": (f"Encrypted node, {what}", "Plain node")
+        for what in ("adding a large file", "reading a large file", "reading 4 KiB at random")
     },
     "replication": {
         "replicate: throughput, pipelined": ("Replication, 100 batches in flight", "Copy loop"),
