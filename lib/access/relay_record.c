@@ -10,7 +10,8 @@ enum { RELAY_RECORD_VERSION = 1, RELAY_RECORD_ITEMS = 5, RELAY_KEY_BYTES = 5 + 4
 
 bool msy_relay_place_same(const struct msy_relay_place *a, const struct msy_relay_place *b)
 {
-    return memcmp(a->relay_key, b->relay_key, sizeof a->relay_key) == 0 &&
+    return (a->address[0] == '\0') == (b->address[0] == '\0') &&
+           memcmp(a->relay_key, b->relay_key, sizeof a->relay_key) == 0 &&
            memcmp(a->id, b->id, sizeof a->id) == 0;
 }
 

@@ -23,7 +23,7 @@ meshsync_status msy_envelope_new(struct msy_alloc *alloc, const struct msy_ident
                                  const struct msy_keyring *ring, struct msy_envelope **envelope);
 void msy_envelope_free(struct msy_envelope *envelope);
 
-/* Where the encrypted bytes go or come from. Both functions are called in the order of the bytes. */
+/* Where the encrypted bytes go or come from. They are written and read in order. */
 struct msy_envelope_io {
     meshsync_status (*write)(void *user, meshsync_bytes bytes);
     meshsync_status (*read)(void *user, uint64_t offset, void *out, size_t len);

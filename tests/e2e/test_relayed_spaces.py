@@ -5,7 +5,7 @@ import os
 import shutil
 from pathlib import Path
 
-from diagnosis import SECONDS, SHAPES, do, id_of, run_scenes
+from diagnosis import SECONDS, SHAPES, do, id_of, paste, run_scenes
 from marker_search import search
 from support import converged, main, until
 
@@ -168,7 +168,7 @@ def moving(scene, checks):
     checks.that("no relay" in b.run("relay", "status", "s").err, "a removal reaches the members")
     assert b.start()
     tasks = Path(f"/proc/{b.process.pid}/task")
-    checks.that(until(lambda: "meshsync-relay" not in os.popen(f"cat {tasks}/*/comm").read(),
+    checks.that(until(lambda: "meshsync-relay" not in paste(f"cat {tasks}/*/comm").stdout,
                       SECONDS), "no thread remains")
 
 

@@ -186,7 +186,7 @@ static const struct settings_section {
      settings_open_space,
      settings_set_space,
      {NULL},
-     "the keys are ticket_file and require_label"},
+     "the keys are ticket_file, require_label, relay_ticket_file and relay_label"},
     {"mailbox", mailbox_section_open, mailbox_section_set, {NULL}, "the only key is quota"},
     {"source",
      connector_section_open,
