@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts the contents and the folder index of a stopped node to another key. The name of a
+/* Converts the contents and the indexes of a stopped node to another key. The name of a
  * space's directory depends on the key, so the old and the new one exist side by side. */
 #include <dirent.h>
 #include <errno.h>
@@ -13,8 +13,12 @@
 #include "log/history.h"
 #include "node/files_conversion.h"
 
-/* Address space for the folder index, beyond the size of its file. */
+/* Address space for an index, beyond the size of its file. */
 #define CONVERT_MAP_BYTES (UINT64_C(1) << 30)
+
+/* The other stores in a node's folder. The second belongs to lib/relay. */
+enum { CONVERT_INDEXES = 2 };
+static const char *const convert_indexes[CONVERT_INDEXES] = {MSY_FILES_FOLDERS, "mailboxes"};
 
 struct convert {
     struct msy_files_conversion job;
@@ -168,23 +172,23 @@ static meshsync_status convert_each_entry(struct convert *convert, convert_fn vi
     return status;
 }
 
-/* Converts the folder index in place, unless it has the key `to` already. */
-static meshsync_status convert_folders(struct convert *convert, const uint8_t *from,
-                                       const uint8_t *to)
+/* Converts an index in place, unless it has the key `to` already. */
+static meshsync_status convert_index(struct convert *convert, const char *name, const uint8_t *from,
+                                     const uint8_t *to)
 {
     struct msy_store *store = NULL;
     struct stat data = {0};
-    if (stat(convert_path(convert, MSY_FILES_FOLDERS, "/data.mdb", convert->path), &data) != 0 &&
+    if (stat(convert_path(convert, name, "/data.mdb", convert->path), &data) != 0 &&
         errno == ENOENT) {
         return MESHSYNC_OK;
     }
-    struct msy_store_options options = {
-        .alloc = convert->job.alloc,
-        .path = convert_path(convert, MSY_FILES_FOLDERS, "", convert->path),
-        .map_bytes = CONVERT_MAP_BYTES + ((uint64_t)data.st_size >> 20 << 22),
-        .readers_max = 8,
-        .direct_count = 1,
-        .key = from};
+    struct msy_store_options options = {.alloc = convert->job.alloc,
+                                        .path = convert_path(convert, name, "", convert->path),
+                                        .map_bytes = CONVERT_MAP_BYTES +
+                                                     ((uint64_t)data.st_size >> 20 << 22),
+                                        .readers_max = 8,
+                                        .direct_count = 1,
+                                        .key = from};
     /* The old key comes first: any key opens an emptied plain store, and leaves its free pages. */
     meshsync_status status = msy_store_open_lmdb(&options, &store, convert->error);
     if (status == MESHSYNC_OK) {
@@ -202,8 +206,10 @@ static meshsync_status convert_prepare(struct convert *convert)
     meshsync_status status = convert_each_entry(convert, convert_settle_mark);
     status = status == MESHSYNC_OK ? convert_each_entry(convert, convert_check_known) : status;
     status = status == MESHSYNC_OK ? convert_each_space(convert, convert_copy_space) : status;
-    return status == MESHSYNC_OK ? convert_folders(convert, convert->job.key, convert->job.other)
-                                 : status;
+    for (size_t i = 0; i < CONVERT_INDEXES && status == MESHSYNC_OK; i++) {
+        status = convert_index(convert, convert_indexes[i], convert->job.key, convert->job.other);
+    }
+    return status;
 }
 
 static meshsync_status convert_settle(struct convert *convert)
@@ -221,8 +227,8 @@ static meshsync_status convert_settle(struct convert *convert)
     status = status == MESHSYNC_OK
                  ? msy_file_sync_folder(&folder, convert->job.folder, convert->error)
                  : status;
-    if (status == MESHSYNC_OK) {
-        status = convert_folders(convert, convert->job.other, convert->job.key);
+    for (size_t i = 0; i < CONVERT_INDEXES && status == MESHSYNC_OK; i++) {
+        status = convert_index(convert, convert_indexes[i], convert->job.other, convert->job.key);
         /* A damaged index has prevented the conversion, and must not also keep the node shut. */
         status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
     }

@@ -67,7 +67,8 @@ static meshsync_status server_open_storage(struct msy_relay *relay, enum msy_txn
                                               .map_bytes = node->options.store_map_bytes,
                                               .readers_max = SERVER_READERS,
                                               .direct_count = SERVER_DIRECT_COMMITS,
-                                              .read_only = mode == MSY_TXN_READ};
+                                              .read_only = mode == MSY_TXN_READ,
+                                              .key = msy_node_store_key(node)};
     meshsync_error error;
     const meshsync_status status = msy_store_open_lmdb(&options, &relay->storage.index, &error);
     if (status != MESHSYNC_OK) {

@@ -133,6 +133,7 @@ static bool storage_step(struct msy_relay_storage *storage, bool back, struct ms
         !msy_relay_check(storage, msy_store_iter_open(storage->txn, MSY_RELAY_TABLE, &iter))) {
         return false;
     }
+    msy_store_release(storage->txn, 0);
     key->bytes[key->len] = 0;
     const meshsync_status status =
         back ? msy_store_seek_before(iter, msy_bytes(key->bytes, key->len), &found, &value)

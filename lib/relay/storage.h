@@ -36,7 +36,7 @@ struct msy_relay_row {
     uint64_t file, offset, size;
     struct msy_mailbox_position at;
     uint64_t value, time_ms;
-    meshsync_bytes data; /* Valid until the next write. */
+    meshsync_bytes data; /* Valid until the next write, or step to another row. */
 };
 struct msy_relay_box {
     uint64_t version, quota_bytes, envelope_bytes, blob_bytes, upload_bytes;

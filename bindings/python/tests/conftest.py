@@ -30,7 +30,7 @@ def pytest_sessionfinish(session):
 
 # These choose the protection themselves, edit the store's bytes, or rely on a plain node's defaults
 # in another process.
-PLAIN_ONLY = ("encrypt", "protect", "rotat", "at_rest", "reports_a_damaged_value",
+PLAIN_ONLY = ("encrypt", "protect", "rotat", "at_rest", "stolen_disk", "reports_a_damaged_value",
               "beside_meshnode_run", "a_client_process_fetches")
 
 

@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 import meshsync as ms
+from meshsync._temporary import is_plain
 
 pytestmark = pytest.mark.filterwarnings("error")
 MIB = 1 << 20
@@ -225,7 +226,7 @@ def test_a_checkout_is_reused_repaired_and_removed(lazy):
     with ThreadPoolExecutor(3) as pool:
         path, = set(pool.map(lambda _: there.at("prod").files("t").checkout("m"), range(3)))
     large, small = Path(path, "w.bin"), Path(path, "config.json")
-    assert tree_of(path) == TREE and large.stat().st_nlink == 2
+    assert tree_of(path) == TREE and large.stat().st_nlink == 1 + is_plain(there.node.path)
     assert not (large.stat().st_mode | small.stat().st_mode) & 0o222
     assert [pin.name for pin in there.contents.pins()] == [os.path.basename(path)]
     for changed in (small, large):

@@ -27,7 +27,7 @@ ROOT = Path(__file__).parents[3]
 search = runpy.run_path(str(ROOT / "tests/e2e/marker_search.py"))["search"]
 MIB = 1 << 20
 STORED = ("space table key value old column cell tag path tiny packed large received partial pin "
-          "rule folder synced client imported token upload source event").split()
+          "rule folder synced client imported token upload source event mailbox").split()
 SPACE, TABLE = "mark_space_7q", "mark_table_7q"
 
 
@@ -101,11 +101,15 @@ def use_the_library(disk):
     synced = disk.root / mark("folder")
     synced.mkdir()
     (synced / mark("synced")).write_bytes(bytes(500))
-    with ms.open(disk.root / "peer", listen="127.0.0.1:0") as peer, disk.open() as node:
+    with (ms.open(disk.root / "peer", listen="127.0.0.1:0") as peer,
+          disk.open(listen="127.0.0.1:0") as node):
         far = peer.space(SPACE)
         for value in ("old", "value"):
             far.table(TABLE)[mark("key")] = mark(value)
         space = node.join(far.invite(), wait=120)
+        relayed = peer.space("relayed")
+        relayed.add_relay(node.create_mailbox(mark("mailbox")))
+        relayed.wait_relay(120)
         space.contents.want("ask", "far")
         space.contents.want("none", match=mark("rule"))
         for name, size in (("received", 5000), ("partial", 3 * MIB)):
@@ -191,7 +195,7 @@ def test_no_marker_is_on_the_disk_or_in_a_backup(disk):
         backup.write_bytes(disk.run("backup", "-", "--content"))
         disk.expect(markers, pids=[daemon.pid])
     disk.expect(markers)
-    disk.expect([one for one in markers if one != mark("partial")], backup)
+    disk.expect([one for one in markers if one not in (mark("partial"), mark("mailbox"))], backup)
     ms.restore(backup, disk.root / "restored", **disk.unlock())
     disk.expect([SPACE, mark("large"), mark("pin")], disk.root / "restored")
     check_whole(disk, disk.root / "restored")
@@ -202,6 +206,7 @@ def test_no_marker_is_on_the_disk_or_in_a_backup(disk):
     check_whole(disk, disk.node)
     with disk.open(network=False) as node, node.space(SPACE).files("far").open("partial") as file:
         assert file.read(100) == data("partial", 3 * MIB)[:100]
+        assert [one.name for one in node.mailboxes()] == [mark("mailbox")]
     shutil.rmtree(next(disk.node.glob("content/*/index")))
     check_whole(disk, disk.node)
 
