@@ -707,7 +707,7 @@ meshsync_status msy_store_open_lmdb(const struct msy_store_options *options, str
 void msy_lmdb_remove_copies(int folder_fd)
 {
     static const char *const names[] = {MSY_LMDB_DATA_NAME, MSY_LMDB_NEW_NAME, MSY_JOURNAL_NAME,
-                                        "lock.mdb", "writer.lock"};
+                                        "lock.mdb",         "lock.new",        "writer.lock"};
     const int fd =
         openat(folder_fd, MSY_LMDB_CONVERT_NAME, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     /* After a failure, the next open tries again. */

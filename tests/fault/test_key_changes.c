@@ -53,6 +53,9 @@ static bool judge(struct change *change)
         vault_check(folder, secret, MESHSYNC_MODE_READ);
     }
     vault_check(folder, secret, MESHSYNC_MODE_WRITE);
+    char copy[sizeof folder + sizeof "/converting"]; /* It would block the next conversion. */
+    (void)snprintf(copy, sizeof copy, "%s/converting", folder);
+    assert_int_equal(access(copy, F_OK), -1);
     const meshsync_key_info info = vault_info(folder);
     const struct msy_keys keys = vault_keys(folder, secret);
     assert_int_equal(info.is_converting, 0);
