@@ -40,8 +40,7 @@ typedef enum meshsync_access_reason {
                                        ticket. */
     MESHSYNC_ACCESS_CLOSED = 10,  /**< The device's ticket has not admitted it.
                                        meshsync_access.words gives the cause. */
-    MESHSYNC_ACCESS_UNLABELLED =
-        11 /**< The device is waiting for the label that the space requires. Since 0.3. */
+    MESHSYNC_ACCESS_UNLABELLED = 11 /**< The device waits for the required label. Since 0.3. */
 } meshsync_access_reason;
 
 /** Size of the explanation in meshsync_access.words, including the terminating zero. */
@@ -164,11 +163,11 @@ typedef struct meshsync_space_plan {
                                allows compaction, as in all other spaces. Compaction requires some
                                trust: nodes accept the list of compacted changes from any member
                                that has the delete right (see docs/guides/compaction.md). */
-    /** NULL, or a label such as "eu" that the space requires forever. The founder has the label.
-     * Other devices receive no data until an administrator grants it. A label has up to
-     * MESHSYNC_NAME_BYTES_MAX ASCII letters, digits, dots, dashes and underscores, and begins with a
-     * letter or digit. A version 1 space cannot require one. Since 0.3. */
-    const char *label;
+    const char *label;    /**< NULL, or a label such as "eu" that the space requires forever. The
+                               founder has it. Other devices receive no data until they are granted
+                               it. A label has up to 64 ASCII letters, digits and characters of
+                               "._-", and begins with a letter or digit. Not for version 1.
+                               Since 0.3. */
 } meshsync_space_plan;
 
 /**
@@ -256,9 +255,8 @@ typedef struct meshsync_grant {
  level of 0, makes a member a signer and keeps its rights and level. */
     uint64_t level; /**< 2 to MESHSYNC_LEVEL_MAX to make the device an administrator of that level,
                          otherwise 0. */
-    /** NULL, or the label that the space requires. It is needed for a device that is not a member
-     * of such a space. A member keeps the label until it is revoked. Since 0.3. */
-    const char *label;
+    const char *label; /**< NULL, or the label that the space requires, which a device needs to
+                            become a member. It keeps the label until it is revoked. Since 0.3. */
 } meshsync_grant;
 
 /**

@@ -54,8 +54,7 @@ typedef struct meshsync_bundle_info {
                                  values. Since 0.3. */
     uint8_t digest[MESHSYNC_DIGEST_BYTES]; /**< Creating: the meshsync_digest.digest of the state
                                                 that the bundle was taken from. Since 0.3. */
-    uint64_t
-        recipients; /**< Number of devices that can open the bundle, or 0 if it is not encrypted. Since 0.3. */
+    uint64_t recipients; /**< Number of devices for which it is encrypted, or 0. Since 0.3. */
 } meshsync_bundle_info;
 
 /** The contents (see content.h) in a backup. */
@@ -69,14 +68,12 @@ typedef struct meshsync_backup_info {
 
 /** Bits of meshsync_content_options.flags for bundles and backups. */
 typedef enum meshsync_archive_flag {
-    MESHSYNC_ARCHIVE_CONTENT = 65536,  /**< create, backup: include the bytes of contents. */
-    MESHSYNC_ARCHIVE_TRUSTED = 131072, /**< apply: as meshsync_bundle_apply_trusted(). */
-    /** create: encrypt for the current members, of which there may be 256. This is the default on an encrypted node, and in a space that requires a label. */
-    MESHSYNC_ARCHIVE_ENCRYPT = 262144,
-    /** create: do not encrypt. A space that requires a label refuses this. */
-    MESHSYNC_ARCHIVE_PLAINTEXT = 524288,
-    /** create: export the history for an auditor. It is never encrypted, whatever the space. */
-    MESHSYNC_ARCHIVE_AUDIT = 1048576
+    MESHSYNC_ARCHIVE_CONTENT = 65536,    /**< create, backup: include the bytes of contents. */
+    MESHSYNC_ARCHIVE_TRUSTED = 131072,   /**< apply: as meshsync_bundle_apply_trusted(). */
+    MESHSYNC_ARCHIVE_ENCRYPT = 262144,   /**< create: encrypt for the members, at most 256. The
+                                            default on an encrypted node, or with a label. */
+    MESHSYNC_ARCHIVE_PLAINTEXT = 524288, /**< create: do not encrypt. Refused with a label. */
+    MESHSYNC_ARCHIVE_AUDIT = 1048576 /**< create: plaintext for an auditor, even with a label. */
 } meshsync_archive_flag;
 
 /**

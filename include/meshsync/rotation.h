@@ -59,8 +59,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_key_discard(
 
 /** How to invalidate an old key in a space. */
 typedef enum meshsync_rotation_action {
-    MESHSYNC_ROTATION_REPLACE =
-        1, /**< A higher administrator calls meshsync_access_replace_with(). */
+    MESHSYNC_ROTATION_REPLACE = 1, /**< A higher administrator replaces the old key. */
     MESHSYNC_ROTATION_REVOKE = 2,  /**< An administrator calls meshsync_access_revoke(). */
     MESHSYNC_ROTATION_RECOVER = 3, /**< This device calls meshsync_access_recover(). */
     MESHSYNC_ROTATION_UPGRADE = 4, /**< The founder must first upgrade the space from version 1. */

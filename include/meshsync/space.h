@@ -67,10 +67,8 @@ typedef struct meshsync_space_info {
     uint8_t outdated_peer[MESHSYNC_NODE_ID_BYTES]; /**< One of those peers. Since 0.3. */
     uint64_t previous_copy; /**< 1 if this node has the version MESHSYNC_PREVIOUS_COPY (version.h),
                                  otherwise 0. Since 0.3. */
-    char label
-        [MESHSYNC_NAME_BYTES_MAX +
-         1]; /**< The label that the space requires of its members, zero-terminated, or "". Since 0.3. */
-    uint8_t reserved2[7]; /**< Always 0. */
+    char label[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The required label, or "". Since 0.3. */
+    uint8_t reserved2[7];                    /**< Always 0. */
 } meshsync_space_info;
 
 /**

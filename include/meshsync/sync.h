@@ -245,7 +245,7 @@ typedef enum meshsync_refusal_reason {
     MESHSYNC_REFUSAL_TICKET_UNKNOWN = 6, /**< The refusing node has no record of the device's
                                               ticket. */
     MESHSYNC_REFUSAL_PENDING = 7,        /**< The device has a limited-use ticket and is waiting for
-                                              a member to admit it, or it is waiting for the label that the space requires. */
+                                              a member to admit it, or waits for a label. */
     MESHSYNC_REFUSAL_TICKET_USED_UP = 8, /**< The device's ticket has no uses left. */
     MESHSYNC_REFUSAL_TICKET_EXPIRED = 9, /**< The device's ticket has expired. */
     MESHSYNC_REFUSAL_TICKET_WITHDRAWN = 10, /**< The device's ticket was withdrawn. */

@@ -9,7 +9,8 @@
 enum { TERMS_VERSION = 1, TERMS_ELEMENTS = 5 };
 enum { TERMS_TOTALS = 1, TERMS_LENIENT = 2, TERMS_LABEL = 4, TERMS_SPACE_V3 = 8 };
 
-/* Encodes [1, recovery key or nil, sealed, old keys, random, compactable, flags], with the label as an eighth element if there is one. */
+/* Encodes [1, recovery key or nil, sealed, old keys, random, compactable, flags], with the label as
+ * an eighth element if there is one. */
 meshsync_status msy_terms_write(const struct msy_terms *terms,
                                 const uint8_t random[MSY_TERMS_RANDOM_BYTES], struct msy_buf *out)
 {

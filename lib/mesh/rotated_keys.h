@@ -4,7 +4,7 @@
 #ifndef MSY_MESH_ROTATED_KEYS_H
 #define MSY_MESH_ROTATED_KEYS_H
 
-#include "peer/machine.h"
+#include "peer/peer.h"
 
 /* Sends this device's succession, if it has one. */
 void msy_rotated_send(struct msy_mesh *mesh, struct msy_mesh_link *link);

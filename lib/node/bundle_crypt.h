@@ -20,7 +20,8 @@ struct msy_bundle_crypt {
 /* Call after reading the header. If the file is an envelope, verifies it and replaces bundle->file
  * with its content. */
 meshsync_status msy_bundle_decrypt(struct msy_bundle *bundle, const meshsync_node *node);
-/* Decides whether to encrypt the newly created bundle->file, and if so diverts it. The changes must come from `txn` too. `asker` is the maker of the base, or NULL. */
+/* Decides whether to encrypt the newly created bundle->file, and if so diverts it. The changes must
+ * come from `txn` too. `asker` is the maker of the base, or NULL. */
 meshsync_status msy_bundle_encrypt(struct msy_bundle_crypt *crypt, struct msy_bundle *bundle,
                                    const meshsync_space *space, struct msy_store_txn *txn,
                                    const uint8_t *asker);

@@ -15,7 +15,8 @@ meshsync_status msy_admin_name(meshsync_space *space, const char *name, meshsync
  * Returns E_CONFLICT if record->condition does not hold. */
 meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *record,
                                 meshsync_token *token, meshsync_error *error);
-/* The same, but signed by the node's next key or an old key, without superseding other values. `version` is the change format that the record needs. */
+/* The same, but signed by the node's next key or an old key, without superseding other values.
+ * `version` is the change format that the record needs. */
 meshsync_status msy_admin_write_as(meshsync_space *space, const uint8_t seed[32], uint32_t version,
                                    const struct msy_intent *record, meshsync_error *error);
 /* The same for a record that was made from the state at `lsn` (see struct msy_replica_event). */

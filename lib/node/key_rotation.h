@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rotates and discards the keys of a node that is open for writing, and that the caller closes next. */
+/* Rotates and discards the keys of a node that is open for writing, and that the caller closes
+ * next. */
 #ifndef MSY_NODE_KEY_ROTATION_H
 #define MSY_NODE_KEY_ROTATION_H
 
@@ -8,7 +9,8 @@
 meshsync_status msy_key_rotate(meshsync_node *node, bool anyway, meshsync_error *error);
 meshsync_status msy_key_discard(meshsync_node *node, bool anyway, uint32_t *count,
                                 meshsync_error *error);
-/* Gets the seed of an old key of the node, which the caller wipes. Returns false if the node does not keep that key. */
+/* Gets the seed of an old key of the node, which the caller wipes. Returns false if the node does
+ * not keep that key. */
 bool msy_key_old_seed(const meshsync_node *node, const uint8_t device[32], uint8_t seed[32]);
 
 #endif

@@ -9,7 +9,8 @@
 
 enum {
     MSY_SUCCESSION_LINK_BYTES = MSY_SIGN_PUBLIC_BYTES + MSY_SIGN_BYTES,
-    /* Maximum number of earlier keys that a device proves. Each costs a peer one signature check. */
+    /* Maximum number of earlier keys that a device proves. Each costs a peer one signature
+     * check. */
     MSY_SUCCESSION_LINKS_MAX = 32
 };
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Invitation tickets, which hold everything that a new node needs to find and join a space. The
- * text form is "mst1" ("mst2" for version 2 or 3, "mst3" with a label or mailbox), followed by the base64url encoding of the
- * fields and a checksum. docs/internals/ticket.md describes the format. */
+ * text form is "mst1" ("mst2" for version 2 or 3, "mst3" with a label or mailbox), followed by the
+ * base64url encoding of the fields and a checksum. docs/internals/ticket.md describes the
+ * format. */
 #ifndef MSY_SECURE_TICKET_FORMAT_H
 #define MSY_SECURE_TICKET_FORMAT_H
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests that a kill or power loss at any step of a key rotation leaves a node that opens, is a member
- * of its spaces and has its data, and that only the holder of a key can name its successor. It tries every MESHSYNC_KILL_STRIDE-th step (default 5). */
+/* Tests that a kill or power loss at any step of a key rotation leaves a node that opens, is a
+ * member of its spaces and has its data, and that only the holder of a key can name its successor.
+ * It tries every MESHSYNC_KILL_STRIDE-th step (default 5). */
 #include "unit/api/api_kit.h"
 
 #include <string.h>

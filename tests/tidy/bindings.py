@@ -25,7 +25,7 @@ PACKAGE_LAYERS = (
     ("_cells", "_times"),
     ("_arguments",),
     ("_secrets",),
-    ("_encryption",),
+    ("_encryption", "_rotation"),
     ("_archives",),
     ("_buffers", "_file_paths", "_frozen_folders", "_options", "_policy", "_progress"),
     ("_node_base",),

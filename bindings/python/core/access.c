@@ -209,7 +209,8 @@ static PyObject *access_done(meshsync_status status, const meshsync_error *error
     Py_RETURN_NONE;
 }
 
-/* access_create(node, name, version, compactable, label, keyed): creates a space and returns its recovery key. */
+/* access_create(node, name, version, compactable, label, keyed): creates a space and returns its
+ * recovery key. */
 static PyObject *access_create(PyObject *module, PyObject *args)
 {
     struct core_node *node = NULL;

@@ -170,7 +170,8 @@ static PyObject *secret_maintain(PyObject *module, PyObject *args)
                                    : PyLong_FromUnsignedLongLong(freed + peers);
 }
 
-/* rotate(folder, supplier, anyway, discard): rotates the key, or discards and counts the old ones. */
+/* rotate(folder, supplier, anyway, discard): rotates the key, or discards and counts the old
+ * ones. */
 static PyObject *secret_rotate(PyObject *module, PyObject *args)
 {
     meshsync_options options;

@@ -377,7 +377,8 @@ static bool standby_inherit_from(struct failover *own, const char *key, const ch
     return good;
 }
 
-/* A source keeps its position when `nodes` is added or removed, or when the node gets a new id, although its key changes. */
+/* A source keeps its position when `nodes` is added or removed, or when the node gets a new id,
+ * although its key changes. */
 static bool standby_inherit(struct failover *own, bool *dirty)
 {
     const struct connector_settings *settings = own->connector->settings;
