@@ -18,6 +18,8 @@ struct reader {
     struct msy_parcel parcel;
     struct msy_parcel_stack verified; /* The small envelopes of the page. */
     struct msy_work *batch;
+    bool is_applying; /* The writer has the previous page, and will fill in `applied`. */
+    struct msy_answer applied;
     struct msy_buf receipts;
     meshsync_error *error;
 };
@@ -36,9 +38,36 @@ static meshsync_status reader_fetch(void *user, uint64_t offset, void *out, size
     return reader->fetched;
 }
 
+/* Lets the writer apply the batch while this thread decrypts the next page. */
+static bool reader_hand_over(struct reader *reader)
+{
+    meshsync_node *node = reader->courier->node;
+    struct msy_work *work = reader->batch;
+    if (work == NULL || node->simulation != NULL) {
+        return false;
+    }
+    memset(&reader->applied, 0, sizeof reader->applied);
+    work->answer = &reader->applied;
+    work->event.type = MSY_REPLICA_CHANGES;
+    work->event.space = reader->courier->view.space->number;
+    work->event.bytes = msy_buf_bytes(&work->bytes);
+    reader->is_applying = msy_writer_put(&node->writer, work, MSY_WRITER_BLOCK) == MESHSYNC_OK;
+    reader->batch = reader->is_applying ? NULL : work;
+    return reader->is_applying;
+}
+
 static meshsync_status reader_commit(struct reader *reader)
 {
     struct msy_courier *courier = reader->courier;
+    struct msy_answer *applied = &reader->applied;
+    if (reader->is_applying) {
+        reader->is_applying = false;
+        msy_wakeup_wait(&courier->node->writer.wakeups[applied->wakeup], &applied->done);
+        if (applied->status != MESHSYNC_OK && applied->status != MESHSYNC_E_PROTOCOL) {
+            msy_buf_reset(&reader->receipts);
+            return msy_fail(reader->error, applied->status, "%s", applied->error.message);
+        }
+    }
     meshsync_status status =
         msy_bundle_submit(&reader->parcel.bundle, courier->view.space, &reader->batch);
     if (status == MESHSYNC_OK && (reader->receipts.len > 0 || reader->again)) {
@@ -157,6 +186,7 @@ static meshsync_status reader_take_page(struct reader *reader, bool *slow)
     const uint64_t bytes_max = courier->order.bytes_max;
     meshsync_status status = MESHSYNC_OK;
     reader_verify_ahead(reader);
+    status = reader->is_applying ? reader_commit(reader) : status;
     while (status == MESHSYNC_OK && msy_mailbox_page_next(&reader->page, &reader->item)) {
         const bool large = reader->item.bytes.len == 0;
         if (large && bytes_max > 0 && courier->in_bytes >= bytes_max) {
@@ -165,6 +195,9 @@ static meshsync_status reader_take_page(struct reader *reader, bool *slow)
             status = reader_take(reader);
         }
         *slow = *slow || large;
+    }
+    if (status == MESHSYNC_OK && reader->page.more && reader_hand_over(reader)) {
+        return status;
     }
     const meshsync_status committed = reader_commit(reader); /* Keep what came before a failure. */
     return committed != MESHSYNC_OK ? committed : status;
@@ -212,7 +245,7 @@ static meshsync_status reader_run(struct reader *reader, struct msy_mailbox_posi
         more = page->more || (first && page->end.seq != after.seq);
         after = page->end;
         status = reader_take_page(reader, &more);
-        if (status == MESHSYNC_OK && !reader->again) {
+        if (status == MESHSYNC_OK && !reader->again && !reader->is_applying) {
             courier->ledger.at.cursor = after.seq;
             courier->ledger.at.mark = after.mark;
         }
@@ -248,6 +281,10 @@ static meshsync_status receive_from(struct msy_courier *courier, struct msy_mail
     msy_parcel_stack_init(&reader.verified, &node->alloc);
     msy_buf_init(&reader.receipts, &node->alloc, UINT32_MAX);
     status = status == MESHSYNC_OK ? reader_run(&reader, after) : status;
+    if (reader.is_applying) { /* The run has ended early. */
+        const meshsync_status committed = reader_commit(&reader);
+        status = committed != MESHSYNC_OK ? committed : status;
+    }
     msy_relay_view_close(&courier->view);
     msy_buf_fini(&reader.receipts);
     msy_parcel_stack_fini(&reader.verified);

@@ -156,11 +156,17 @@ meshsync_status msy_mailbox_read(struct msy_mailbox *client, struct msy_mailbox_
     meshsync_status status = MESHSYNC_OK;
     if (!client->has_page || memcmp(&after, &client->page_after, sizeof after) != 0) {
         const struct msy_mailbox_fields fields = {.at = after};
-        status = msy_pipeline_call(client, MSY_READ_ITEMS, &fields, msy_bytes(NULL, 0), NULL);
+        status = msy_pipeline_is_pending(client, client->asked - 1, MSY_READ_ITEMS, &fields)
+                     ? msy_pipeline_drain(client)
+                     : msy_pipeline_call(client, MSY_READ_ITEMS, &fields, msy_bytes(NULL, 0), NULL);
         status = status == MESHSYNC_OK ? mailbox_keep_page(client, after) : status;
     }
     client->has_page = false;
     *page = status == MESHSYNC_OK ? client->page : (struct msy_mailbox_page){.end = after};
+    if (page->more) { /* The next page travels while the caller works. Its read reports failures. */
+        const struct msy_mailbox_fields next = {.at = page->end};
+        (void)msy_pipeline_send(client, MSY_READ_ITEMS, &next, msy_bytes(NULL, 0));
+    }
     return msy_pipeline_explain(client, status, error);
 }
 

@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 
 from diagnosis import SECONDS, do, run_scenes
-from support import main, until
+from support import digests, main, until
 from test_relayed_spaces import admit, begin, sync
 
 MB = 1000000
@@ -91,6 +91,19 @@ def restored(scene, checks):
     checks.that(get(scene, b, "file") == data, "a member uploads it again")
 
 
+def pages(scene, checks):
+    """Values that are not files, in more small envelopes than one reply holds."""
+    _, a = begin(scene)
+    b = admit(scene, a, "b")
+    assert b.start(listen=())
+    for i in range(40):
+        do(b, "put", "s", "c", f"k{i}", "--file", scene.place.write("in", os.urandom(60000)))
+        do(b, "wait", "s", "--relay")
+    checks.that(do(a, "sync", "--budget", "500kB")["more"], "a budget ends the first round")
+    checks.that(sync(a)["in_bytes"] < 1.6 * MB, "the second continues there")
+    checks.equal(*digests([a, b], "s"), "and gets the rest")
+
+
 def folders(scene, checks):
     _, a = begin(scene)
     b = admit(scene, a, "b")
@@ -111,4 +124,4 @@ def folders(scene, checks):
 
 
 if __name__ == "__main__":
-    main(lambda checks: run_scenes(checks, edits, garbage, restored, folders))
+    main(lambda checks: run_scenes(checks, edits, garbage, restored, pages, folders))
