@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Catch-up and latency through an untrusted relay, beside a trusted hub, in a space of 20 members.
  * The writer and the reader do not listen, so everything passes through the node in the middle. */
+#include <stdio.h>
+
 #include <meshsync/space_relay.h>
 
 #include "mesh.h"
@@ -115,6 +117,11 @@ static void measure(struct route *route, const struct kit_options *options)
     kit_add(&route->ms[RELAY_LATENCY], kit_quantile(&samples, 0.5));
     mesh_close(&route->writer);
     mesh_close(&route->reader);
+    if (route->is_relay) {
+        char mailboxes[KIT_PATH_BYTES_MAX + 16];
+        (void)snprintf(mailboxes, sizeof mailboxes, "%s/mailboxes", route->middle.folder);
+        kit_remove(mailboxes);
+    }
     mesh_close(&route->middle);
 }
 
