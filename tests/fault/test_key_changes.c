@@ -4,6 +4,7 @@
 #include "unit/api/vault_kit.h"
 
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
