@@ -158,7 +158,7 @@ uint64_t msy_ledger_first_kept(const struct msy_ledger *ledger, const uint8_t se
     return note->read + (stays ? 0 : 1);
 }
 
-/* Starts again from a full envelope. Whoever has more than it will send that again. */
+/* Starts again from a full envelope. A member that has more will send that again. */
 static meshsync_status ledger_set_root(struct msy_ledger *ledger,
                                        const struct msy_ledger_item *item)
 {

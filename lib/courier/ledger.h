@@ -106,7 +106,7 @@ void msy_ledger_set_members(struct msy_ledger *ledger, const uint8_t *devices, u
 /* Accounts for an envelope. Sets *replayed if it cannot belong at its position. */
 meshsync_status msy_ledger_add(struct msy_ledger *ledger, struct msy_ledger_log log,
                                const struct msy_ledger_item *item, bool *replayed);
-/* Returns the first item that must stay beside a full envelope with this note. A small envelope that
+/* Returns the first item that must stay beside the full envelope of a note. A small envelope that
  * its sender uploaded just before stays, because it lets other members skip the full one. */
 uint64_t msy_ledger_first_kept(const struct msy_ledger *ledger, const uint8_t sender[32],
                                const struct msy_note *note);

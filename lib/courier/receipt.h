@@ -27,7 +27,7 @@ struct msy_receipt {
 
 /* Appends a deep copy to a list. */
 meshsync_status msy_receipt_add(struct msy_buf *list, const struct msy_receipt *receipt);
-/* Enters a list into the ledger, advances its cursor, and empties the list. Leaves the view open. */
+/* Enters a list into the ledger, advances its cursor, and empties the list. Opens the view. */
 meshsync_status msy_receipts_book(struct msy_courier *courier, struct msy_buf *list,
                                   meshsync_error *error);
 
