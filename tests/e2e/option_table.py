@@ -38,7 +38,7 @@ PREFIX = Option("k", "z")
 CONTEXT = Option("{context}", "AA", "!")
 SECONDS = Option("5", "6", "soon")
 SPAN = Option("30d", "12h", "long")
-GRANTED_LABEL = Option("eu", "us", "e u", shown_by="tests/e2e/test_residency.py")
+GRANTED_LABEL = Option("eu", "us", "e u", shown_by="tests/e2e/test_residency.py", alone=True)
 RELAYED = "tests/e2e/test_relayed_spaces.py"
 FILES = "tests/e2e/test_files.py"
 ON_FILES = Option(shown_by=FILES)
@@ -344,7 +344,7 @@ COMMANDS = {
         "address": Option("unix:a", "unix:b", "nowhere", base="relay ticket m",
                           shown_by="tests/e2e/test_mailboxes.py")}),
     "relay add": Command("relay add s {mailbox}", {"label": Option(
-        "eu", "us", "e u", base="relay add eu {mailbox}", shown_by=RELAYED)}),
+        "eu", "us", "e u", base="relay add eu {mailbox}", shown_by=RELAYED, alone=True)}),
     "relay remove": Command("relay remove relayed"),
     "relay status": Command("relay status relayed"),
     "relay list": Command("relay list"),
@@ -361,7 +361,7 @@ COMMANDS = {
             "since": SPAN, "until": SPAN, "kind": Option("write", "admin", "all"), "limit": LIMIT,
             **dict.fromkeys(("who", "command", "space", "collection", "prefix"), PREFIX)}.items()}),
     "audit export": Command("audit export s out", {
-        "label": replace(GRANTED_LABEL, base="audit export eu out --label eu", alone=True),
+        "label": replace(GRANTED_LABEL, base="audit export eu out --label eu"),
         "since": Option("request", "five", "five"), "content": Option(shown_by=EXPORT),
         "verbose": PROGRESS}),
     "audit verify": Command("audit verify request", {
