@@ -93,8 +93,8 @@ meshsync_key_unprotect(const meshsync_options *options, meshsync_error *error);
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_SECRET        The secret is missing or wrong, or is an unlock key.
  * @retval MESHSYNC_E_STORE_LOCKED  A node has the folder open, for writing or reading.
- * @retval MESHSYNC_E_STATE         The folder has a store from meshsync_set_aside(), which would stay
- *     readable. Move or delete it first.
+ * @retval MESHSYNC_E_STATE         The folder has a store from meshsync_set_aside(), which would
+ *     stay readable. Move or delete it first.
  * @retval MESHSYNC_E_DISK_FULL     The copy does not fit on the disk.
  * @threads Any. Blocks while the data is copied.
  * @since 0.3
