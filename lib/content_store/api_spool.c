@@ -16,12 +16,13 @@ static meshsync_status spool_access(int fd, meshsync_bytes key, uint64_t offset,
     const struct msy_cs_file file = {.fd = fd};
     const struct msy_cs_region region = {
         .file = &file, .size = MSY_CS_UNBOUNDED, .key = key.data, .alloc = &alloc};
-    if (key.data == NULL || key.len != MESHSYNC_SPOOL_KEY_BYTES || msy_cs_is_zero(key)) {
+    if (key.data == NULL || (bytes.data == NULL && bytes.len > 0)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "%s has no data",
+                        key.data == NULL ? "key" : "bytes");
+    }
+    if (key.len != MESHSYNC_SPOOL_KEY_BYTES || msy_cs_is_zero(key)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the key must be %d random bytes",
                         MESHSYNC_SPOOL_KEY_BYTES);
-    }
-    if (bytes.data == NULL && bytes.len > 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the buffer is NULL");
     }
     if (msy_crypto_init() != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_RESOURCE, "cannot initialize libsodium");
@@ -51,5 +52,8 @@ meshsync_status meshsync_spool_write(int32_t fd, meshsync_bytes key, uint64_t of
 meshsync_status meshsync_spool_read(int32_t fd, meshsync_bytes key, uint64_t offset, void *buffer,
                                     size_t len, meshsync_error *error)
 {
+    if (buffer == NULL && len > 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "buffer is NULL");
+    }
     return spool_access(fd, key, offset, msy_bytes(buffer, len), buffer, error);
 }
