@@ -3,8 +3,8 @@
  * Implements Table.view(): zero-copy access to a value in the store's memory.
  *
  * Each view keeps its snapshot open, so closing the snapshot is deferred until the last view is
- * released. A node cannot be closed while views are in use. On an encrypted node, a view has its own
- * copy, so that it never keeps the snapshot from releasing its decrypted pages.
+ * released. A node cannot be closed while views are in use. On an encrypted node, a view has its
+ * own copy, so that it never keeps the snapshot from releasing its decrypted pages.
  */
 #include "core.h"
 

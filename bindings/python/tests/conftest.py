@@ -28,10 +28,10 @@ def pytest_sessionfinish(session):
         session.exitstatus = 1
 
 
-# These choose the protection themselves, edit the store's bytes, or rely on a plain node's defaults
-# in another process.
+# These choose their own protection, edit the store's bytes, or rely on a plain node's defaults:
+# hard links, unencrypted bundles, and no secret in another process.
 PLAIN_ONLY = ("encrypt", "protect", "rotat", "at_rest", "stolen_disk", "reports_a_damaged_value",
-              "beside_meshnode_run", "a_client_process_fetches")
+              "beside_meshnode_run", "a_client_process_fetches", "a_checkout_is_reused", "bundle")
 
 
 @pytest.fixture(autouse=bool(os.environ.get("MESHSYNC_ENCRYPTED")))
