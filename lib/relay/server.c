@@ -243,6 +243,7 @@ static size_t session_serve(struct msy_relay *relay, struct msy_relay_session *s
             session->has_input = msy_relay_queued(&stream->plain) > 0 ||
                                  msy_relay_queued(&stream->raw) > 0 ||
                                  message.len > MSY_MAILBOX_INLINE_BYTES_MAX;
+            session->active_ms = now_ms;
             bytes += message.len;
             count += 1;
             continue;
