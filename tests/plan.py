@@ -416,11 +416,11 @@ def compatibility(context):
 
 
 # Existing tests that also run on encrypted nodes: a sample in a campaign, and all in a soak.
-ENCRYPTED_SAMPLE = ("test_files", "test_http", "test_signers", "test_tables")
-ENCRYPTED_ALL = (*ENCRYPTED_SAMPLE, "test_folder_use", "test_ttl", "test_undo")
+E2E_ENCRYPTED_SAMPLE = ("test_files", "test_http", "test_signers", "test_tables")
+E2E_ENCRYPTED = (*E2E_ENCRYPTED_SAMPLE, "test_folder_use", "test_ttl", "test_undo")
 
 
-def encrypted(names):
+def e2e_encrypted(names):
     return lambda _: [Job("encrypted " + name, [sys.executable, f"tests/e2e/{name}.py"], 600,
                           environment_of("plain", PYTHONDONTWRITEBYTECODE=1, MESHSYNC_ENCRYPTED=1))
                       for name in names]
@@ -647,7 +647,7 @@ PLANS = {
                      Stage("sanitizers, long tests, lint",
                            together(connectors_sample, as_root,
                                     tests("plain", SIM_LONG, 900, effort=1, **CHECK),
-                                    end_to_end_long, consumers, encrypted(ENCRYPTED_SAMPLE),
+                                    end_to_end_long, consumers, e2e_encrypted(E2E_ENCRYPTED_SAMPLE),
                                     deep_tests, swarm(4, 900), undo_with_releases,
                                     tables_with_releases, rolling_upgrades, tsan_sample,
                                     asan_sample, fuzz_replay, lint(ANALYSED_SHARE),

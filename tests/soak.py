@@ -80,7 +80,7 @@ def round_stages(seed, share):
         randomized(plan.DEEP, "deep_seconds"), randomized(others, "seconds"),
         plan.python("python-check", 1800, MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100)))
     yield plan.Stage("encrypted nodes", plan.together(
-        plan.encrypted(plan.ENCRYPTED_ALL),
+        plan.e2e_encrypted(plan.E2E_ENCRYPTED),
         plan.python("python-check", 1800, MESHSYNC_RANDOM=1, MESHSYNC_ENCRYPTED=1)))
     yield plan.Stage("fuzzers", fuzzers)
 
