@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encryption at rest: an encrypted node against a plain one, and SQLCipher against SQLite. Each store
- * ends with puts * rounds keys. MESHSYNC_BENCH_CPU=1 measures CPU time, for a busy machine. */
+/* Encryption at rest: an encrypted node against a plain one, and SQLCipher against SQLite. Each
+ * store ends with puts * rounds keys. MESHSYNC_BENCH_CPU=1 measures CPU time, for a busy
+ * machine. */
 #include <dlfcn.h>
 #include <stdio.h>
 #include <stdlib.h>

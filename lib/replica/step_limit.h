@@ -5,8 +5,8 @@
 
 #include "replica/replica.h"
 
-/* Jobs keep pointers into the store throughout a step. In an encrypted store, they therefore end the
- * step instead of releasing pages. Without a limiter, a step never ends early. */
+/* Jobs keep pointers into the store throughout a step. In an encrypted store, they therefore end
+ * the step instead of releasing pages. Without a limiter, a step never ends early. */
 static inline bool msy_step_enough(struct msy_replica_limiter *limiter,
                                    const struct msy_store_txn *txn)
 {

@@ -634,17 +634,10 @@ meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct
                                   : msy_rewind_some(rewind, key, leaf, &whole);
 }
 
-static void rewind_drop_vectors(struct msy_rewind_clears *clears)
-{
-    for (uint32_t i = clears->count; i > 0 && clears->items[i - 1].vector.data != NULL; i--) {
-        clears->items[i - 1].vector = msy_bytes(NULL, 0);
-    }
-}
-
 void msy_rewind_drop_vectors(struct msy_rewind *rewind)
 {
-    rewind_drop_vectors(&rewind->own);
-    rewind_drop_vectors(&rewind->removals);
+    msy_rewind_clears_detach(&rewind->own);
+    msy_rewind_clears_detach(&rewind->removals);
     rewind->vector_of = NULL;
 }
 

@@ -153,13 +153,23 @@ meshsync_status msy_rewind_load_ancestors(struct msy_rewind *rewind, meshsync_by
     return status;
 }
 
-/* Forgets the vectors if the store has released pages since they were read. */
+void msy_rewind_clears_detach(struct msy_rewind_clears *clears)
+{
+    for (uint32_t i = clears->count; i > 0 && clears->items[i - 1].vector.data != NULL; i--) {
+        clears->items[i - 1].vector = msy_bytes(NULL, 0);
+    }
+}
+
+/* Forgets the vectors if the store has released pages since they were read. Loading the
+ * ancestors may release pages too, so call this just before using them. */
 static void rewind_drop_released(struct msy_rewind *rewind)
 {
     const uint64_t releases = msy_store_releases(rewind->pathlog.txn);
     if (releases != rewind->releases) {
         rewind->releases = releases;
-        msy_rewind_drop_vectors(rewind);
+        rewind->vector_of = NULL;
+        msy_rewind_clears_detach(&rewind->own);
+        msy_rewind_clears_detach(&rewind->removals);
     }
 }
 

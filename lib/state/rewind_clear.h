@@ -22,5 +22,7 @@ meshsync_status msy_rewind_check_ancestors(struct msy_rewind *rewind);
  * ops at the current path and at its ancestors. */
 meshsync_status msy_rewind_removed(struct msy_rewind *rewind, uint64_t lsn,
                                    const struct msy_tip *tip, bool *removed);
+/* Drops the list's pointers into the store. */
+void msy_rewind_clears_detach(struct msy_rewind_clears *clears);
 
 #endif

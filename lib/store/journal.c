@@ -7,7 +7,7 @@
  *   per row  u8 kind, u8 table, be16 key length, be32 value length, key, value
  *
  * An encrypted record fills its blocks. Its header is followed by u8 4, a nonce, the ciphertext of
- * (be32 length of the rows, rows, zeros) and a tag. An earlier release fails on that unknown kind. If
+ * (be32 length of the rows, rows, zeros) and a tag. An earlier release fails on that kind. If
  * the magic differed instead, it would take the journal for empty and delete it.
  */
 #include "store/journal.h"

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tells the system which pages a large value is about to touch. Otherwise each page costs a fault,
- * and a disk request of its own, because the store's map has no read-ahead. Advice may fail. */
+ * and a disk request of its own, because the store's map has no read-ahead. Advice may fail.
+ * Also cuts ranges from values. */
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/buf.h"
 #include "store/store_ops.h"
 
 /* Linux cuts a request down to the disk's read-ahead, which has this size by default. */
@@ -35,4 +37,17 @@ void msy_store_populate(meshsync_bytes bytes)
 #else
     (void)bytes;
 #endif
+}
+
+void msy_store_clamp(struct msy_store_range *range, size_t total)
+{
+    range->total = total;
+    range->at = range->at < total ? range->at : total;
+    range->len = range->len < total - range->at ? range->len : total - range->at;
+}
+
+meshsync_bytes msy_store_cut(meshsync_bytes value, struct msy_store_range *range)
+{
+    msy_store_clamp(range, value.len);
+    return msy_bytes(range->at > 0 ? value.data + range->at : value.data, range->len);
 }

@@ -76,7 +76,8 @@ static bool repack_next_run(struct repack_run *run, struct msy_store_repack *pas
             pages += page != repack_page(run, &row) ? 1 : 0;
             page = repack_page(run, &row);
             bytes += fit >= 2 ? run->page_bytes / fit : row.key.len + REPACK_ROW_HEAD_BYTES;
-            /* A cursor verifies the whole value in NAMES or an encrypted store, and otherwise its first page. */
+            /* A cursor verifies the whole value in NAMES or an encrypted store, and otherwise its
+             * first page. */
             outside += fit >= 2 ? 0
                                 : 1 + (row.table == MSY_TABLE_NAMES || msy_store_decrypts(row.txn)
                                            ? row.value.len / run->page_bytes
@@ -112,8 +113,8 @@ static meshsync_status repack_copy(struct repack_run *run)
     return row.status == MESHSYNC_OK ? run->copy.failed : row.status;
 }
 
-/* Ascending inserts leave LMDB's pages half full. Three of every seven rows are therefore inserted in a
- * later round, which fills the pages without splitting them again. */
+/* Ascending inserts leave LMDB's pages half full. Three of every seven rows are therefore inserted
+ * in a later round, which fills the pages without splitting them again. */
 static meshsync_status repack_rewrite(const struct repack_run *run)
 {
     meshsync_status status = MESHSYNC_OK;

@@ -202,19 +202,6 @@ meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, m
     return store_check_read(txn, table, key, value, status);
 }
 
-void msy_store_clamp(struct msy_store_range *range, size_t total)
-{
-    range->total = total;
-    range->at = range->at < total ? range->at : total;
-    range->len = range->len < total - range->at ? range->len : total - range->at;
-}
-
-meshsync_bytes msy_store_cut(meshsync_bytes value, struct msy_store_range *range)
-{
-    msy_store_clamp(range, value.len);
-    return msy_bytes(range->at > 0 ? value.data + range->at : value.data, range->len);
-}
-
 meshsync_status msy_store_get_range(struct msy_store_txn *txn, enum msy_table table,
                                     meshsync_bytes key, struct msy_store_range *range,
                                     meshsync_bytes *bytes)

@@ -50,7 +50,7 @@ def test(checks):
         refused(node.folder, "space", "list")
         checks.equal(node.run("verify", "t").code, 0, "and is whole")
         node.start()
-        node.run("collection", "create", "t", "r", "register")
+        node.run("collection", "t", "r", "--type", "register")
         for number in range(8):
             node.run("put", "t", "r", "k", f"value{number}")
         node.kill()

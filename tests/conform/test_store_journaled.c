@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Tests the journaled store, which commits to a journal and a memtable before the B-tree. Covers
+/* Tests the journaled store, which commits to a journal and a memtable before the B-tree. Covers
  * transactions of all sizes, snapshots and cursors that stay open during write-back, killed
- * processes, read-only processes, and a B-tree that is full or fails.
- */
+ * processes, read-only processes, and a B-tree that is full or fails. */
 #include "store_fixture.h"
 
 #include <errno.h>

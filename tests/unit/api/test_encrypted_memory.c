@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* On an encrypted store of ten times pinned_bytes_max, no operation pins much more than that limit. */
+/* On an encrypted store of ten times pinned_bytes_max, no operation pins much more than that
+ * limit. */
 #include <stdio.h>
 
 #include <meshsync/arrow.h>
