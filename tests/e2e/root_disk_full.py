@@ -163,7 +163,33 @@ def output(checks, place):
     checks.that(done.returncode == 4 and b"No space left" in done.stderr, "lost output", done)
 
 
+def relay(checks):
+    """A relay on a full disk refuses uploads, still serves what it has, and recovers."""
+    with Place("full-relay") as place:
+        folder, scene = mount(place, "tmpfs"), Scene(checks, place)
+        hub, a = place.node("tmpfs/hub"), scene.founder()
+        hub.log = place.path("hub.log")
+        assert hub.start()
+        b = scene.member(a, "b")
+        a.run("relay", "add", "s", hub.run("relay", "create").out.strip())
+        scene.carry(a, b)
+        a.run("put", "s", "c", "k", "stored")
+        a.run("sync")
+        fill(folder + "/filler")
+        a.run("put", "s", "c", "k", "refused")
+        checks.that("has a full disk" in a.run("sync").err, "a member names the relay's disk")
+        scene.finds(hub, "mailbox-full", says="free")
+        for wanted in ("stored", "refused"):
+            b.run("sync")
+            checks.equal(b.run("get", "s", "c", "k").out.strip(), wanted, "through the relay")
+            os.truncate(folder + "/filler", 0)
+            a.run("sync")
+        hub.stop()
+        subprocess.run(["umount", folder], check=True)
+
+
 def test(checks):
+    relay(checks)
     with Place("full") as place:
         output(checks, place)
         by_itself(checks, place)
