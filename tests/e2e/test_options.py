@@ -281,7 +281,7 @@ def refused(trials, name, table, running):
     """Bad values and contradictory repeats, on the store, in a running node, and without a node."""
     checks, spec, folder = trials.checks, COMMANDS[name], trials.copy()
     cases = [*refusals(name, table), (f"-d node {spec.base} -d lost", "", "--dir was given twice")]
-    creates = name in ("init", "run", "space create", "space join")
+    creates = name in ("init", "run", "space create", "space join", "relay create")
     for line, data, says in cases:
         for node in ("node", "missing") if creates else ("node",):
             answer = trials.run(folder, f"{line} --json", data, node)
