@@ -169,7 +169,7 @@ def test_fsspec():
         assert pool.apply_async(files.cat_file, ("lab/notes/k",)).get(120) == b"marker"
     with fsspec.open("meshsync://lab/notes/k", node="vault", secret_file="secret") as file:
         assert file.read() == b"marker"
-    ms.open("vault").close()
+    ms.open("vault", secret=SECRET).close()
 
 
 def test_mlflow():
@@ -182,7 +182,6 @@ def test_mlflow():
     with pytest.raises(ms.SecretError):
         source.load("frozen")
     assert list(source.load("frozen", secret=SECRET)["a"]) == [1]
-    ms.open("vault", read_only=True).close()
 
 
 def test_reads_of_ten_times_the_limit():

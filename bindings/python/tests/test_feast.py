@@ -58,7 +58,7 @@ def test_an_encrypted_node(feature_store, tmp_path):
     (tmp_path / "repo" / "secret").write_text("ab" * 32)
     ms.open(tmp_path / "vault", encrypt=True, secret="ab" * 32, cost="minimal").close()
     written = trips(feature_store.made("vault", "lab", secret_file="secret", encrypt=True), 1)
-    ms.open(tmp_path / "vault").close()
+    ms.open(tmp_path / "vault", secret="ab" * 32).close()
     with pytest.raises(ms.SecretError):
         trips(feature_store("vault", "lab", read_only=True), 1)
     assert trips(feature_store("vault", "lab", read_only=True,
