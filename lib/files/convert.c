@@ -10,7 +10,7 @@
 
 #include "files/files.h"
 #include "files/settings.h"
-#include "log/history.h"
+#include "log/log.h"
 #include "node/files_conversion.h"
 
 /* Address space for an index, beyond the size of its file. */
@@ -257,14 +257,17 @@ static meshsync_status convert_run(const struct msy_files_conversion *job, conve
                           inner.status == status ? inner.message : meshsync_strerror(status));
 }
 
-meshsync_status msy_files_convert_prepare(const struct msy_files_conversion *conversion,
+static meshsync_status convert_on_prepare(const struct msy_files_conversion *conversion,
                                           meshsync_error *error)
 {
     return convert_run(conversion, convert_prepare, error);
 }
 
-meshsync_status msy_files_convert_settle(const struct msy_files_conversion *conversion,
+static meshsync_status convert_on_settle(const struct msy_files_conversion *conversion,
                                          meshsync_error *error)
 {
     return convert_run(conversion, convert_settle, error);
 }
+
+const struct msy_conversion_hooks msy_conversion_hooks = {.prepare = convert_on_prepare,
+                                                          .settle = convert_on_settle};

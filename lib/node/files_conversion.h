@@ -13,12 +13,14 @@ struct msy_files_conversion {
     const uint8_t *key;      /* The key that it has now, or NULL if it is plain. */
     const uint8_t *other;    /* The conversion's other key, or NULL for plain. */
 };
-/* Makes durable copies under the other key, and leaves the originals usable. */
-meshsync_status msy_files_convert_prepare(const struct msy_files_conversion *conversion,
-                                          meshsync_error *error);
-/* Durably removes all that belongs to the other key, whether the conversion was committed or
+struct msy_conversion_hooks {
+    /* Makes durable copies under the other key, and leaves the originals usable. */
+    meshsync_status (*prepare)(const struct msy_files_conversion *conversion,
+                               meshsync_error *error);
+    /* Durably removes all that belongs to the other key, whether the conversion was committed or
  * abandoned. It may be repeated, and must succeed before the node writes again. */
-meshsync_status msy_files_convert_settle(const struct msy_files_conversion *conversion,
-                                         meshsync_error *error);
+    meshsync_status (*settle)(const struct msy_files_conversion *conversion, meshsync_error *error);
+};
+extern const struct msy_conversion_hooks msy_conversion_hooks;
 
 #endif

@@ -189,7 +189,7 @@ static meshsync_status keyed_settle(struct msy_keyed_store *at, meshsync_error *
                                                                 : ring->keys.next_key};
     /* A killed conversion may have renamed the store without making that durable. */
     meshsync_status status = msy_keyring_sync_folder(files.folder, error);
-    status = status == MESHSYNC_OK ? msy_files_convert_settle(&files, error) : status;
+    status = status == MESHSYNC_OK ? msy_conversion_hooks.settle(&files, error) : status;
     if (status == MESHSYNC_OK && is_done) {
         status = msy_addrfile_convert(at->alloc, files.folder, files.other, files.key, error);
     }

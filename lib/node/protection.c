@@ -148,7 +148,7 @@ static meshsync_status convert_copy(struct msy_keyed_store *at, meshsync_error *
     entropy.fill(entropy.user, ring->keys.next_key, sizeof ring->keys.next_key);
     ring->head.flags |= MSY_KEY_CONVERTING;
     meshsync_status status = msy_keyring_save(ring, files.folder, error);
-    status = status == MESHSYNC_OK ? msy_files_convert_prepare(&files, error) : status;
+    status = status == MESHSYNC_OK ? msy_conversion_hooks.prepare(&files, error) : status;
     return status == MESHSYNC_OK ? msy_store_convert(at->store, files.folder, files.other, error)
                                  : status;
 }
