@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
- * @file
+ * @file spool.h
  * Spools: encrypted temporary files, for data that is on its way to an encrypted node and does not
  * fit in memory.
  *
