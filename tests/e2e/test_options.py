@@ -182,6 +182,8 @@ class Trials:
         if "node/addresses.txt" in files:
             with open(os.path.join(folder, "node/addresses.txt"), encoding="utf-8") as file:
                 saved = file.read()
+        for space in status["spaces"]:
+            space.pop("relay", None)  # Its state changes with the first attempt to connect.
         return sorted(files), saved, status["id"], status["stats"]["lsn"], status["spaces"]
 
     @functools.cache  # noqa: B019 (there is one instance)
@@ -285,6 +287,8 @@ def refused(trials, name, table, running):
     for line, data, says in cases:
         for node in ("node", "missing") if creates else ("node",):
             answer = trials.run(folder, f"{line} --json", data, node)
+            # A node that has started may find the fixture's relay unreachable before it fails.
+            answer.err = re.sub(r'\{"time":[^{}]*"component":"relay"[^{}]*\}\n', "", answer.err)
             checks.that(answer.code > 0 and says in answer.error().get("message", "") and
                         answer.error() and answer.out == "", f"{line} is refused", answer)
         if name not in (*WITHOUT_NODE, "run", "restore", "shrink", "repair", "encrypt",
