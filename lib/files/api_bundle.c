@@ -3,7 +3,7 @@
  * for the contents. */
 #include "files/archive_select.h"
 #include "files/spaces.h"
-#include "node/bundle_file.h"
+#include "node/bundle_crypt.h"
 #include "node/files_hooks.h"
 #include "wire/message.h"
 
@@ -141,7 +141,8 @@ static meshsync_status bundle_written(void *user, struct msy_bundle *bundle,
         return status;
     }
     msy_files_archive_seek(archive, &bundle->file, bundle->info.bytes);
-    status = bundle_put_contents(call, true);
+    status = msy_bundle_check_recipients(bundle, call->selection.space);
+    status = status == MESHSYNC_OK ? bundle_put_contents(call, true) : status;
     status = status == MESHSYNC_OK ? msy_files_archive_finish(archive) : status;
     bundle->info.bytes = archive->frames.at;
     return status;

@@ -494,7 +494,7 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
         struct msy_bundle_crypt crypt = {.at = 0};
         status = bundle_fill(&bundle, space, &theirs, &crypt);
         status = status == MESHSYNC_OK ? job->written(job->user, &bundle, &theirs) : status;
-        status = msy_bundle_encrypt_end(&crypt, &bundle, space, status);
+        status = msy_bundle_encrypt_end(&crypt, &bundle, status);
         status = msy_file_finish(&bundle.file, path, status, error);
     }
     *info = bundle.info;

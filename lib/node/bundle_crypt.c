@@ -149,7 +149,8 @@ static meshsync_status crypt_write(void *user, meshsync_bytes bytes)
 
 static meshsync_status crypt_sink(void *user, meshsync_bytes bytes)
 {
-    return msy_envelope_write(user, bytes);
+    const struct msy_bundle_crypt *crypt = user;
+    return msy_envelope_write(crypt->envelope, bytes);
 }
 
 static bool crypt_lists(const struct msy_buf *devices, const uint8_t *device)
@@ -223,15 +224,18 @@ meshsync_status msy_bundle_encrypt(struct msy_bundle_crypt *crypt, struct msy_bu
     }
     bundle->file.is_stream = true;
     bundle->cipher.sink = crypt_sink;
-    bundle->cipher.user = crypt->envelope;
+    bundle->cipher.user = crypt;
     return msy_envelope_begin(crypt->envelope, msy_buf_bytes(&crypt->recipients), node->entropy,
                               (struct msy_envelope_io){.write = crypt_write, .user = crypt});
 }
 
-/* Contents are selected after the changes, so they could be newer than a revocation. */
-static meshsync_status crypt_recheck(const struct msy_bundle_crypt *crypt,
-                                     const meshsync_space *space)
+meshsync_status msy_bundle_check_recipients(const struct msy_bundle *bundle,
+                                            const meshsync_space *space)
 {
+    if (bundle->cipher.sink != crypt_sink) {
+        return MESHSYNC_OK;
+    }
+    const struct msy_bundle_crypt *crypt = bundle->cipher.user;
     struct msy_store_txn *txn = NULL;
     struct msy_buf now;
     meshsync_status status = msy_node_begin_read(space->node, &txn, crypt->error);
@@ -253,11 +257,9 @@ static meshsync_status crypt_recheck(const struct msy_bundle_crypt *crypt,
 }
 
 meshsync_status msy_bundle_encrypt_end(struct msy_bundle_crypt *crypt, struct msy_bundle *bundle,
-                                       const meshsync_space *space, meshsync_status status)
+                                       meshsync_status status)
 {
     if (crypt->envelope != NULL) {
-        status =
-            status == MESHSYNC_OK && bundle->job->has_tail ? crypt_recheck(crypt, space) : status;
         status = status == MESHSYNC_OK ? msy_envelope_end(crypt->envelope) : status;
         status = status == MESHSYNC_OK ? msy_file_sync(&crypt->outer, crypt->error) : status;
         msy_file_close(&bundle->file);

@@ -25,8 +25,12 @@ meshsync_status msy_bundle_decrypt(struct msy_bundle *bundle, const meshsync_nod
 meshsync_status msy_bundle_encrypt(struct msy_bundle_crypt *crypt, struct msy_bundle *bundle,
                                    const meshsync_space *space, struct msy_store_txn *txn,
                                    const uint8_t *asker);
+/* Returns E_CONFLICT if a recipient has been revoked. Call it after selecting data in a later
+ * transaction and before writing that data, since a recipient can read an unfinished stream. */
+meshsync_status msy_bundle_check_recipients(const struct msy_bundle *bundle,
+                                            const meshsync_space *space);
 /* Completes any envelope if `status` is OK. Always restores bundle->file, and frees the rest. */
 meshsync_status msy_bundle_encrypt_end(struct msy_bundle_crypt *crypt, struct msy_bundle *bundle,
-                                       const meshsync_space *space, meshsync_status status);
+                                       meshsync_status status);
 
 #endif

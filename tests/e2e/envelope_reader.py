@@ -42,16 +42,20 @@ def pieces(data, size, last):
     return [*((data[at:at + size], 0) for at in range(0, len(data), size)), (last, FINAL)]
 
 
-def read(data, seed):
-    """Return the header, the plaintext and its verified signature."""
-    header, state = stream(data, seed)
-    parts = []
+def segments(data, header, state):
+    """Yield each segment's plaintext, which a recipient can read without the signature."""
     for piece, wanted in pieces(data[len(header):-81], SEGMENT + EXTRA, data[-81:]):
         plain, tag = buffer(len(piece) - EXTRA), buffer(1)
         check(SODIUM.crypto_secretstream_xchacha20poly1305_pull(
             state, plain, None, tag, piece, LONG(len(piece)), None, LONG(0))
               or tag.raw[0] != wanted, "damaged")
-        parts.append(plain.raw)
+        yield plain.raw
+
+
+def read(data, seed):
+    """Return the header, the plaintext and its verified signature."""
+    header, state = stream(data, seed)
+    parts = list(segments(data, header, state))
     plain = b"".join(parts[:-1])
     verify(header, b"meshsync envelope 1", plain, parts[-1])
     return header, plain, parts[-1]

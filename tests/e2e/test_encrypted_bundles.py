@@ -3,13 +3,16 @@
 """Tests that only the members can open an encrypted bundle, as a file or a stream, and that a
 damaged one changes nothing."""
 
+import contextlib
 import os
 import pathlib
 import subprocess
 
+import envelope_reader
 from devices import WAIT_SECONDS, do, found, has, id_of, ticket
 from marker_search import search
 from support import MESHNODE, Place, main, until
+from test_envelopes import seed_of
 
 VALUE, CONTENT = "marker-of-a-value", "marker-of-a-content"
 
@@ -52,6 +55,58 @@ def members_only(place, checks):
                 "a revoked device cannot open a later bundle")
 
 
+def granted(place):
+    """Return a founder and a newcomer that has sent it nothing but its id."""
+    founder, member = place.node("founder"), place.node("member")
+    found(founder)
+    do(member, "space", "join", ticket(founder))
+    do(founder, "access", "grant", "s", id_of(member), "writer")
+    return founder, member
+
+
+def compacted(place, checks):
+    founder, member = granted(place)
+    old, new = os.urandom(100000), os.urandom(100000)
+    do(founder, "put", "s", "r", "file", "--content", "--file", place.write("old", old))
+    do(founder, "tag", "s", "v1")
+    do(founder, "put", "s", "r", "file", "--content", "--file", place.write("new", new))
+    do(founder, "space", "compact", "s")
+    whole = piped(founder, "bundle", "create", "s", "-", "--encrypt", "--content")
+    _, _, signature = envelope_reader.read(whole, seed_of(member))
+    other = piped(founder, "bundle", "create", "s", "-", "--plaintext")
+    forged = envelope_reader.rewrite(whole, seed_of(member), other, signature)
+    checks.that("damaged" in member.run("bundle", "apply", "-", data=forged).err,
+                "a recipient cannot substitute another valid bundle")
+    checks.equal(do(member, "bundle", "apply", "-", data=whole)[0]["installed"], 1, "a snapshot")
+    get = ("get", "s", "r", "file", "--file", "-")
+    checks.that(piped(member, *get) == new, "the current file arrives")
+    checks.that(piped(member, *get, "--at", "v1") == old, "and the tagged one")
+
+
+def revoked_meanwhile(place, checks):
+    """A full pipe holds the creator between the changes and the files."""
+    founder, member = granted(place)
+    do(founder, "put", "s", "r", "first", "--content", "--file", place.write("first", b"x" * 999))
+    do(founder, "put", "s", "r", "k", "--file",
+       place.write("value", VALUE.encode() + os.urandom(3000000)))
+    assert founder.start()
+    with subprocess.Popen([MESHNODE, "-d", founder.folder, "bundle", "create", "s", "-",
+                           "--encrypt", "--content"], bufsize=0, stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE) as process:
+        data = process.stdout.read(1)
+        do(founder, "access", "revoke", "s", id_of(member))
+        do(founder, "put", "s", "r", "later", "--content", "--file",
+           place.write("later", CONTENT.encode() + os.urandom(300000)))
+        rest, error = process.communicate(timeout=WAIT_SECONDS)
+    checks.that(process.returncode > 0 and b"revoked meanwhile" in error, "it fails", error)
+    data, plain = data + rest, b""
+    with contextlib.suppress(ValueError):
+        for part in envelope_reader.segments(data, *envelope_reader.stream(data, seed_of(member))):
+            plain += part
+    checks.equal((VALUE.encode() in plain, CONTENT.encode() in plain), (True, False),
+                 "the unfinished stream has nothing from after the revocation")
+
+
 def with_a_secret(place, checks):
     node = place.node("node")
     secret = place.write("secret", os.urandom(32).hex().encode())
@@ -80,7 +135,7 @@ def with_a_secret(place, checks):
 
 
 def test(checks):
-    for part in (members_only, with_a_secret):
+    for part in (members_only, compacted, revoked_meanwhile, with_a_secret):
         with Place("encrypted-bundles") as place:
             part(place, checks)
 
