@@ -181,6 +181,7 @@ def revoked(scene, checks):
     """This relay ignores the allow list, and gives a revoked device everything."""
     with MockRelay() as relay:
         a, b = pair(scene, relay.ticket)
+        old_ticket = do(a, "space", "invite", "s")["ticket"]
         do(a, "put", "s", "c", "before", "marker-before")
         sync(a)
         do(a, "access", "revoke", "s", id_of(b))
@@ -192,6 +193,15 @@ def revoked(scene, checks):
         checks.equal(set(search(["marker-before", "marker-after"], paths=[b.folder])),
                      {"marker-before"}, "it opens only what was sent before the revocation")
         checks.equal(set(rows(a)), {"before", "after"}, "and its writes have no effect")
+
+        do(a, "put", "s", "c", "later", "--content", "--file",
+           scene.place.write("later", os.urandom(300000)))
+        sync(a, b)
+        content = bytes.fromhex(do(a, "get", "s", "c", "later")["value"]["content"])
+        heard = scene.place.write("heard", b"".join(relay.heard))
+        checks.equal(search([content], paths=[b.folder, heard]), {},
+                     "neither it nor the relay gets the hash that opens a later file")
+        checks.that(confirms(relay, old_ticket, content, 300000), "but it can confirm a guess")
 
 
 def impostor(scene, checks):

@@ -297,6 +297,41 @@ static void test_damaged(void **state)
     pair_close(&pair);
 }
 
+static void test_every_byte_of_an_envelope(void **state)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .flags = MESHSYNC_ARCHIVE_ENCRYPT};
+    struct pair pair;
+    meshsync_error error = {0};
+    (void)state;
+    pair_open(&pair);
+    (void)create(pair.in_b, pair.back, NULL);
+    (void)apply(pair.a, pair.back);
+    (void)create_anew(pair.in_a, pair.back, NULL);
+    (void)apply(pair.b, pair.back);
+    api_put(pair.in_a, "k", "v");
+    API_OK(meshsync_bundle_create_with(pair.in_a, pair.file, pair.back, &options, NULL, &error));
+    struct content good = load(pair.file);
+    for (size_t i = 0; i < good.len; i++) {
+        good.bytes[i] ^= 1;
+        save(pair.third, good.bytes, good.len);
+        good.bytes[i] ^= 1;
+        const meshsync_status status = meshsync_bundle_apply(pair.b, pair.third, NULL, &error);
+        assert_true(status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_STORE_VERSION ||
+                    status == MESHSYNC_E_REFUSED);
+        assert_int_equal(unlink(pair.third), 0);
+        save(pair.third, good.bytes, i);
+        API_FAILS(MESHSYNC_E_STORE_CORRUPT,
+                  meshsync_bundle_apply(pair.b, pair.third, NULL, &error));
+        assert_int_equal(unlink(pair.third), 0);
+    }
+    const meshsync_bundle_info got = apply(pair.b, pair.file);
+    assert_int_equal(got.recipients, 2);
+    assert_true(got.accepted > 0 && got.duplicate == 0);
+    free(good.bytes);
+    pair_close(&pair);
+}
+
 /* Where the changes begin: behind the header and the VECTOR messages. */
 static size_t changes_at(const struct content *content)
 {
@@ -393,6 +428,6 @@ int main(void)
         cmocka_unit_test(test_there_and_back), cmocka_unit_test(test_request),
         cmocka_unit_test(test_forgotten),      cmocka_unit_test(test_many),
         cmocka_unit_test(test_damaged),        cmocka_unit_test(test_malicious),
-        cmocka_unit_test(test_refused)};
+        cmocka_unit_test(test_refused),        cmocka_unit_test(test_every_byte_of_an_envelope)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
