@@ -86,7 +86,7 @@ TSAN_LONG = ("unit/api/test_encrypted_memory",
              "unit/api/test_guard", "unit/api/test_undo")
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
                    "unit/wire/test_vectors")
-# A soak runs these again on encrypted stores and nodes (tests/encrypted.h), and a campaign a sample.
+# A soak runs these again on encrypted stores (tests/encrypted.h), and a campaign a sample.
 ENCRYPTED = ("unit/api/", "unit/table/",
              *("conform/test_store" + name for name in (
                  "", "_damaged", "_journaled", "_lmdb", "_lmdb_readers", "_random", "_repack",

@@ -170,7 +170,7 @@ MESHSYNC_API void meshsync_snapshot_let_go(meshsync_snapshot *snapshot);
  * held. The snapshot keeps showing the same state, and its open scans continue where they were.
  *
  * On an encrypted node, a snapshot keeps the pages that it has decrypted, so that borrowed values
- * stay valid. Beyond a limit (256 MiB by default), reads return MESHSYNC_E_LIMIT. Call this function
+ * stay valid. Beyond pinned_bytes_max, reads return MESHSYNC_E_LIMIT. Call this function
  * in a loop that reads more. It is cheap enough to call before every read, and does nothing on an
  * unencrypted node or an expired snapshot. Accepts NULL.
  *

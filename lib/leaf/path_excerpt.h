@@ -11,5 +11,10 @@
 meshsync_status msy_pathlog_excerpt(struct msy_pathlog *back, uint64_t lsn,
                                     meshsync_bytes collection, meshsync_bytes path,
                                     struct msy_pathlog_change **out);
+/* Like msy_change_parse_some(), for one op of a change or an excerpt. The result is valid until the
+ * next call on `back`. */
+meshsync_status msy_pathlog_parse_op(struct msy_pathlog *back,
+                                     const struct msy_pathlog_change *change,
+                                     const struct msy_pathlog_op *op, struct msy_change *parsed);
 
 #endif

@@ -19,7 +19,8 @@ enum { PATHLOG_SWAPPED_BYTES_MIN = 8192 };
 /* Smaller changes are decrypted whole. The last slot owns the excerpts and is never searched. */
 enum { PATHLOG_EXCERPT_BYTES_MIN = 16 << 10, PATHLOG_EXCERPT_SLOT = PATHLOG_SLOTS - 1 };
 
-/* Finds an op without the bytes of its change. These end a cache entry, in the order of `hash`. */
+/* Finds an op without the bytes of its change. These end a cache entry, in the order of `hash`.
+ * One more follows them, with the number of bytes before the first op. */
 struct pathlog_locator {
     uint32_t hash, position, len;
 };
@@ -36,7 +37,7 @@ void msy_pathlog_init(struct msy_pathlog *back, struct msy_alloc *alloc, struct 
     back->alloc = alloc;
     back->txn = txn;
     back->space = space;
-    msy_buf_init(&back->hashes, alloc, (size_t)MSY_CHANGE_OPS_MAX * MSY_CHANGE_HASH_BYTES);
+    msy_buf_init(&back->hashes, alloc, PATHLOG_BYTES_MAX);
     msy_buf_init(&back->places, alloc, (size_t)MSY_CHANGE_OPS_MAX * sizeof(struct msy_op_place));
 }
 
@@ -188,17 +189,19 @@ static int pathlog_locator_order(const void *a, const void *b)
 static void pathlog_fill_locators(const struct msy_pathlog_change *change)
 {
     struct pathlog_locator *locators = pathlog_locators(change);
+    struct pathlog_locator *start = &locators[change->ops_count];
     for (uint32_t i = 0; i < change->ops_count; i++) {
         const struct msy_pathlog_op *op = &change->ops[i];
+        const meshsync_bytes rest = {change->bytes.data + op->at, change->bytes.len - op->at};
         struct msy_pathlog_decoded decoded;
-        uint64_t ignored = 0;
+        struct msy_cursor cursor;
+        meshsync_bytes raw;
         msy_pathlog_read(change, op, &decoded);
-        for (uint32_t k = 0; k < 2 * decoded.kills_count; k++) {
-            (void)msy_mp_uint(&decoded.kills, &ignored);
-        }
+        msy_cursor_init(&cursor, rest);
         locators[i] = (struct pathlog_locator){
             pathlog_hash(change->collections[op->collection], decoded.path), i,
-            (uint32_t)(decoded.kills.at - change->bytes.data) - op->at};
+            (uint32_t)(msy_mp_raw(&cursor, &raw) ? raw.len : rest.len)};
+        start->len = i == 0 || op->at < start->len ? op->at : start->len;
     }
     qsort(locators, change->ops_count, sizeof *locators, pathlog_locator_order);
 }
@@ -212,7 +215,7 @@ static struct msy_pathlog_change *pathlog_cache_entry(struct msy_pathlog *back)
     const size_t names_bytes = parsed->collections_count * sizeof(meshsync_bytes);
     const bool locates = pathlog_has_locators(back, parsed->bytes);
     const size_t size = sizeof(struct msy_pathlog_change) + ops_bytes + refs_bytes + names_bytes +
-                        (locates ? parsed->ops_count * sizeof(struct pathlog_locator) : 0);
+                        (locates ? (parsed->ops_count + 1) * sizeof(struct pathlog_locator) : 0);
     struct msy_pathlog_change *change = (struct msy_pathlog_change *)msy_new(back->alloc, size);
     if (change == NULL) {
         return NULL;
@@ -418,6 +421,7 @@ struct pathlog_excerpt {
     struct msy_pathlog_change change;
     struct msy_pathlog_op op;
     meshsync_bytes collection;
+    uint32_t start_len; /* Covers the header and the tables of the change. */
 };
 
 static meshsync_status pathlog_read_part(const struct msy_pathlog *back, uint64_t lsn, size_t at,
@@ -467,7 +471,8 @@ meshsync_status msy_pathlog_excerpt(struct msy_pathlog *back, uint64_t lsn,
     if (made == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    *made = (struct pathlog_excerpt){.change = *whole, .op = *op};
+    *made = (struct pathlog_excerpt){
+        .change = *whole, .op = *op, .start_len = pathlog_locators(whole)[whole->ops_count].len};
     made->op.at = made->op.collection = 0;
     made->change.size = sizeof *made;
     made->change.ops = &made->op;
@@ -482,6 +487,27 @@ meshsync_status msy_pathlog_excerpt(struct msy_pathlog *back, uint64_t lsn,
     return status == MESHSYNC_OK
                ? pathlog_read_part(back, lsn, op->at, locator->len, &made->change.bytes)
                : status;
+}
+
+meshsync_status msy_pathlog_parse_op(struct msy_pathlog *back,
+                                     const struct msy_pathlog_change *change,
+                                     const struct msy_pathlog_op *op, struct msy_change *parsed)
+{
+    struct msy_op_place place = {.index = op->index, .at = op->at};
+    struct msy_buf *joined = &back->hashes;
+    meshsync_bytes start;
+    if (op->at != 0) { /* Only an excerpt begins with an op. */
+        return msy_change_parse_some(parsed, change->bytes, &place, 1);
+    }
+    place.at = ((const struct pathlog_excerpt *)change)->start_len;
+    msy_buf_reset(joined);
+    meshsync_status status = pathlog_read_part(back, change->lsn, 0, place.at, &start);
+    status = status == MESHSYNC_OK ? msy_buf_append(joined, start.data, start.len) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_buf_append(joined, change->bytes.data, change->bytes.len);
+    }
+    return status == MESHSYNC_OK ? msy_change_parse_some(parsed, msy_buf_bytes(joined), &place, 1)
+                                 : status;
 }
 
 /* ---- Lookup ---- */

@@ -80,7 +80,7 @@ void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, con
 void msy_pathlog_swap(struct msy_pathlog *a, struct msy_pathlog *b);
 void msy_pathlog_fini(struct msy_pathlog *back);
 /* Loads the change at an LSN. The result is valid until back->generation changes or the
- * store releases it. A discarded change is loaded without ops. Returns E_STORE_CORRUPT if the record is damaged or lost. */
+ * store releases it. A discarded change has no ops. A damaged or lost one is E_STORE_CORRUPT. */
 meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
                                    struct msy_pathlog_change **change);
 /* Like msy_pathlog_change(), for a change with a live op, which cannot have been discarded. */

@@ -4,6 +4,7 @@
  * the data that a reader of the cut sees. Declared in state/cut.h. */
 #include "state/cut.h"
 
+#include "leaf/path_excerpt.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "state/state.h"
@@ -53,7 +54,7 @@ static meshsync_status sum_op(struct sum *sum, const struct msy_pathlog_change *
     const struct msy_op_place place = {.index = op->index, .at = op->at};
     const struct msy_dot dot = {.actor = found->actor, .seq = found->seq, .index = op->index};
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
-    meshsync_status status = msy_change_parse_some(&sum->change, found->bytes, &place, 1);
+    meshsync_status status = msy_pathlog_parse_op(&sum->rewind.pathlog, found, op, &sum->change);
     if (status == MESHSYNC_OK) {
         status = msy_change_some_hashes(&msy_hasher_default, &sum->change, &place, hash);
     }
@@ -103,7 +104,8 @@ static meshsync_status sum_restored(struct sum *sum, meshsync_bytes path,
     struct msy_pathlog_change *found = NULL;
     const struct msy_pathlog_op *ops = NULL;
     uint32_t count = 0;
-    meshsync_status status = msy_pathlog_change(&sum->rewind.pathlog, entry->lsn, &found);
+    meshsync_status status = msy_pathlog_excerpt(
+        &sum->rewind.pathlog, entry->lsn, msy_key_name(sum->rewind.collection), path, &found);
     if (status != MESHSYNC_OK) {
         return status;
     }

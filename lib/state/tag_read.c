@@ -4,6 +4,7 @@
 
 #include "leaf/control.h"
 #include "leaf/folded.h"
+#include "leaf/path_excerpt.h"
 #include "state/tag_excluded.h"
 
 /* ---- Items ---- */
@@ -14,7 +15,8 @@ meshsync_status msy_item_locate(struct msy_pathlog *pathlog, meshsync_bytes coll
                                 const struct msy_pathlog_op **op)
 {
     uint32_t count = 0;
-    const meshsync_status status = msy_pathlog_live(pathlog, item->lsn, change);
+    const meshsync_status status =
+        msy_pathlog_excerpt(pathlog, item->lsn, collection, path, change);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -37,9 +39,8 @@ meshsync_status msy_item_complete(struct msy_pathlog *pathlog, struct msy_change
     }
     static const uint8_t unknown[MSY_ITEM_ID_BYTES];
     const struct msy_item stored = row->item;
-    const struct msy_op_place place = {.index = op->index, .at = op->at};
     msy_buf_reset(out);
-    status = msy_change_parse_some(parsed, change->bytes, &place, 1);
+    status = msy_pathlog_parse_op(pathlog, change, op, parsed);
     if (status == MESHSYNC_OK) {
         status = msy_item_put_op(&msy_hasher_default, parsed, change->hash, op->index, out);
     }

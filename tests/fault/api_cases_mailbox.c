@@ -32,6 +32,9 @@ meshsync_status case_space_relay(struct api_world *world)
     meshsync_error *error = &world->error;
     char ticket[MESHSYNC_MAILBOX_TICKET_BYTES_MAX];
     memcpy(nowhere.at.address, world->address, sizeof nowhere.at.address);
+    static uint32_t tries; /* A failed try may have left its mailbox with another space. */
+    tries += 1;
+    memcpy(nowhere.at.id, &tries, sizeof tries);
     msy_mailbox_ticket_format(&nowhere, ticket);
     meshsync_status status = meshsync_space_relay_add(space, ticket, NULL, error);
     THEN(meshsync_space_relay_get(space, &relay, error));
