@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "base/dynamic_array.h"
-#include "leaf/path_excerpt.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "wire/msgpack_check.h"

@@ -86,6 +86,16 @@ meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
 /* Like msy_pathlog_change(), for a change with a live op, which cannot have been discarded. */
 meshsync_status msy_pathlog_live(struct msy_pathlog *back, uint64_t lsn,
                                  struct msy_pathlog_change **change);
+/* Like msy_pathlog_change(), but the result may lack the ops at other paths, and its `bytes` may
+ * then have only the op. An encrypted store thus need not decrypt a large change for each key. */
+meshsync_status msy_pathlog_excerpt(struct msy_pathlog *back, uint64_t lsn,
+                                    meshsync_bytes collection, meshsync_bytes path,
+                                    struct msy_pathlog_change **out);
+/* Like msy_change_parse_some(), for one op of a change or an excerpt. The result is valid until the
+ * next call on `back`. */
+meshsync_status msy_pathlog_parse_op(struct msy_pathlog *back,
+                                     const struct msy_pathlog_change *change,
+                                     const struct msy_pathlog_op *op, struct msy_change *parsed);
 /* Finds the ops of a change at exactly this path. Returns *count entries at *ops, ascending by op
  * index. */
 void msy_pathlog_ops(const struct msy_pathlog_change *change, meshsync_bytes collection,

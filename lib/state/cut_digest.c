@@ -4,7 +4,6 @@
  * the data that a reader of the cut sees. Declared in state/cut.h. */
 #include "state/cut.h"
 
-#include "leaf/path_excerpt.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "state/state.h"

@@ -9,7 +9,6 @@
 #include "access/membership.h"
 #include "base/dynamic_array.h"
 #include "leaf/control.h"
-#include "leaf/path_excerpt.h"
 #include "log/log.h"
 #include "state/rewind_clear.h"
 #include "state/rewind_counter.h"

@@ -5,7 +5,6 @@
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
-#include "leaf/path_excerpt.h"
 
 meshsync_status msy_rewind_cross_break(struct msy_rewind *rewind, meshsync_bytes path, uint64_t lsn,
                                        uint64_t *before)

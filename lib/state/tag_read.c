@@ -4,7 +4,6 @@
 
 #include "leaf/control.h"
 #include "leaf/folded.h"
-#include "leaf/path_excerpt.h"
 #include "state/tag_excluded.h"
 
 /* ---- Items ---- */

@@ -6,7 +6,6 @@
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
-#include "leaf/path_excerpt.h"
 #include "wire/discarded_dot.h"
 
 /* Estimated encoded sizes of a change reference and a dot reference. */
