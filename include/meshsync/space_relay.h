@@ -49,7 +49,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_relay_remove(mesh
 
 /** What a node is doing with the relay of a space. Later releases may add states. */
 typedef enum meshsync_space_relay_state {
-    MESHSYNC_SPACE_RELAY_STOPPED = 0,     /**< The node is not started, or the device is revoked. */
+    MESHSYNC_SPACE_RELAY_STOPPED = 0,     /**< The node is not started. */
     MESHSYNC_SPACE_RELAY_PAUSED = 1,      /**< The node is metered, and waits for a sync round. */
     MESHSYNC_SPACE_RELAY_CONNECTING = 2,  /**< The first exchange has not ended yet. */
     MESHSYNC_SPACE_RELAY_LIVE = 3,        /**< Connected, and the last exchange succeeded. */

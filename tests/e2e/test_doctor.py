@@ -175,7 +175,7 @@ def documented(checks):
                                  __file__, "tests/operate/test_diagnosis.py",
                                  "tests/connect/test_engine.py",
                                  "tests/e2e/test_relayed_spaces.py",
-                                 "tests/e2e/test_mailboxes.py",
+                                 "tests/e2e/test_mailboxes.py", "tests/e2e/test_rotation.py",
                                  "tests/e2e/root_disk_full.py", "tests/compat/mixed_mesh.py")
     kinds = re.findall(r'\w\] =\s+\{"([a-z-]+)",[^"]*"([a-z-]+)"', source)
     checks.equal(re.findall(r"^\| `([a-z-]+)` .*\(([a-z-]+)\.md\)", index, re.M), kinds, "index")
