@@ -119,7 +119,8 @@ E2E_LONG = ("test_fifty_nodes",)
 # These repeat on bulk data the code paths that shorter tests run under ASan.
 ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",
              "fault/test_catch_up_crash", "fault/test_power_loss", "unit/api/test_undo",
-             "unit/replica/test_step_size", "unit/replica/test_supersede", "unit/sync/test_snapshots")
+             "unit/replica/test_step_size", "unit/replica/test_supersede",
+             "unit/sync/test_snapshots")
 # Single-threaded programs, which cannot have data races.
 SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", "unit/sync/",
                    "unit/transfer/", "unit/content/", "unit/folder/test_paths",

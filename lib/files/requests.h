@@ -57,7 +57,7 @@ struct msy_files_request {
     struct msy_wait_scope scope;
     meshsync_bytes name, data; /* At most MSY_FILES_SLICE_ITEMS roots. */
     uint64_t until_ms; /* When a client stops waiting for an owner, or 0 for busy_wait_ms alone. */
-    int fd; /* If it is a spool, `data` is its struct msy_cstore_spool. */
+    int fd;            /* If it is a spool, `data` is its struct msy_cstore_spool. */
     /* Is told the bytes done by ADD_FILE, and can cancel any operation that takes long. */
     struct msy_cstore_progress progress;
 };

@@ -12,6 +12,10 @@ from devices import WAIT_SECONDS, access, do, found, gets, has, id_of, says, sho
 from support import Place, Shapes, converged, main, until
 
 
+def finds(node, code):
+    return code in [finding["code"] for finding in node.json("doctor").one()["findings"]]
+
+
 def pair(place, *options, role=()):
     """A founder and a member that have synced and stopped."""
     founder, member = place.node("founder"), place.node("member")
@@ -64,7 +68,7 @@ def a_writer(place, checks):
     checks.that(log in after and "key rotate" in after, "the audit log continues", after)
     checks.that(founder.run(*member.steps[0]).code != 0, "no replacement before the last writes")
     checks.that("still valid" in member.run("key", "discard").err, "nor an early discard")
-    checks.that("old-key-valid" in member.json("doctor").out, "doctor shows the open step")
+    checks.that(finds(member, "old-key-valid"), "doctor shows the open step")
     do(member, "put", "s", "r", "between", "x")
     connect(founder, member)
     checks.that("stop" in member.run("key", "rotate").err, "a running node does not rotate")
@@ -74,7 +78,7 @@ def a_writer(place, checks):
     checks.that(has(founder, "unsent") and has(founder, "between"), "no write is lost")
     line = access(founder, member.id)
     checks.equal((line["name"], line["rights"]), ("laptop", ["read", "write", "delete"]), "kept")
-    checks.that("old-key-valid" not in member.json("doctor").out, "no step remains")
+    checks.that(not finds(member, "old-key-valid"), "no step remains")
     (directory / "note").write_text("text")
     checks.that(until(lambda: "note" in founder.run("scan", "s", "directory").out, WAIT_SECONDS),
                 "the folder syncs")
