@@ -960,11 +960,11 @@ def test(checks):
         control_socket(checks, place)
         open_lines(checks, place)
         demo(checks, shapes, place)
-        # Covered by test_bundle, test_access, test_upgrade, test_erase, test_files and
-        # test_port_mapping.
+        # The tests of these commands check their forms.
         others = ("bundle-", "access-", "space-invites", "space-withdraw", "space-upgrade", "erase",
                   "audit-", "token", "config-check", "reload", "connector-",
-                  "doctor", "survey", "ui", "relay-", "key-status",
+                  "doctor", "survey", "ui", "relay-", "mailbox", "key-status",
+                  "key-rotate", "key-discard",
                   "folder-", "content-", "get-file", "progress")
         unused = sorted(name for name in set(shapes.shapes) - shapes.used
                         if not name.startswith(others) and not name.endswith("mapped"))
