@@ -318,7 +318,7 @@ CALLS = {
                                 progress=False),
     "Files.delete": lambda w: dict(path="d", recursive=True, mass=True),
     "Files.save": lambda w: dict(SELECT | WAIT, target=w.folder / "saved"),
-    "Files.checkout": lambda w: SELECT | WAIT,
+    "Files.checkout": lambda w: dict(SELECT | WAIT, folder=w.folder / "copy"),
     "Files.fetch": lambda w: SELECT | WAIT,
     "Files.prefetch": lambda w: SELECT,
     "Files.pin": lambda w: dict(SELECT, name="new"),
