@@ -428,7 +428,7 @@ static meshsync_status spaces_learn_label(struct msy_replica *replica,
     const meshsync_status status = msy_access_terms(replica->txn, space->number, &found);
     if (status != MESHSYNC_OK || found.version < 2 ||
         strcmp(found.terms.label, space->row.label) == 0) {
-        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+        return status;
     }
     memcpy(space->row.label, found.terms.label, sizeof space->row.label);
     msy_replica_space_changed(replica, space);
