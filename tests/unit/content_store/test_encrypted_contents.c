@@ -164,7 +164,7 @@ static void any_writes_match_a_model(void **state)
     struct msy_prng prng;
     (void)state;
     msy_prng_init(&prng, number_of("MESHSYNC_SEED", 1));
-    for (uint64_t round = 0; round < 40 * number_of("MESHSYNC_SCHEDULES", 2); round++) {
+    for (uint64_t round = 0; round < number_of("MESHSYNC_SEEDS", 80); round++) {
         struct msy_cs_file file = {.fd = memfd_create("region", 0)};
         const struct msy_cs_region region = {.file = &file,
                                              .base = 7,
