@@ -342,7 +342,7 @@ bool msy_folder_begin(struct msy_folder *folder)
     if (folder->is_restored) {
         return step_pause(
             folder, MESHSYNC_FOLDER_UNMOUNTED,
-            "the node was restored from a backup: add the folder again to resume it, or remove it");
+            "the node was restored or repaired: add the folder again to resume it, or remove it");
     }
     if (!msy_folder_attach(folder)) {
         return step_pause(folder, MESHSYNC_FOLDER_UNMOUNTED,

@@ -126,7 +126,10 @@ static meshsync_status convert_check_folder(const meshsync_options *options, mes
         (void)closedir(entries);
     }
     if (status == MESHSYNC_OK && !has_store) {
-        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no node in %.160s", options->path);
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND,
+                        "there is no node in %.120s, or it has no store: after a repair, join its "
+                        "spaces first",
+                        options->path);
     }
     if (options->busy_wait_ms == 0 && protection_owner(-1, options->path) != 0) {
         return msy_fail(error, MESHSYNC_E_STORE_LOCKED,
