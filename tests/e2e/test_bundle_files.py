@@ -73,7 +73,7 @@ def backups(checks, place, a, b, work):
     checks.that("3 files not in the backup" in done.err, "a restore says what it lacks", done)
     status = again.run("folder", "status", "s")
     checks.that("folders are paused" in done.err and str(work) in status.out
-                and "restored from a backup" in status.out, "and which folders it had", status)
+                and "was restored" in status.out, "and which folders it had", status)
     again.run("folder", "add", "s", str(work))
     assert again.start(peers=(b.address(),))
     checks.that(until(lambda: tree(work) == expected and read(b, "unsynced"), 30, 0.2),
