@@ -97,7 +97,7 @@ static meshsync_status crypt_unpack(struct msy_bundle_crypt *crypt, struct msy_b
     if (reading.state == MSY_ENVELOPE_FOREIGN) {
         return msy_fail(crypt->error, MESHSYNC_E_REFUSED,
                         "%s is encrypted for other devices: its creator must first know this "
-                        "device as a member, or create it as plaintext",
+                        "device as a member, with the label if the space requires one",
                         file->label);
     }
     if (reading.state != MSY_ENVELOPE_VERIFIED) {

@@ -42,7 +42,9 @@ def commands(scene, checks):
         checks.equal((SHAPES.wrong("mailbox", box), box["quota_bytes"]), ("", 10**6), "a quota")
         checks.equal(do(hub, "status")["mailboxes"][0], box, "the status")
         for name in quotas(hub):
-            checks.equal(do(hub, "relay", "delete", name), {"deleted": name}, "deleting")
+            gone = do(hub, "relay", "delete", name)
+            checks.equal((gone, SHAPES.wrong("mailbox-delete", gone)), ({"deleted": name}, ""),
+                         "deleting")
         checks.equal(hub.run("relay", "delete", "mailbox-1").code, 1, "it is gone")
     checks.equal(raw(do(hub, "relay", "create"))[84:].decode(), hub.address(), "the own address")
     log = hub.run("audit", "log", "--kind", "admin").out

@@ -103,6 +103,12 @@ def configuration(place, checks):
             "version 1")
     file = place.write("conf", b"[space s]\nrequire_label = us\n")
     refused(checks, node.run("run", "--config", file), "does not require the label us")
+    place.write("ticket", ticket(node).encode())
+    file = place.write("conf", b"[space s]\nrequire_label = us\nticket_file = ticket\n")
+    misled = place.node("misled")
+    do(misled, "init")
+    refused(checks, misled.run("run", "--config", file), "does not require the label us")
+    checks.equal(do(misled, "space", "list"), [], "a wrong ticket leaves no space behind")
     started = place.path("started")
     driver = place.write("driver", f"""#!/bin/sh
 read hello; case "$hello" in *'"check":true'*) exit;; esac

@@ -87,7 +87,9 @@ def a_writer(place, checks):
     thief.start(peers=[founder.address()])
     checks.that(says(thief, "was removed"), "the old key is refused")
     checks.that(not has(thief, "between") and not has(founder, "forged"), "in both directions")
-    checks.equal(do(member, "key", "discard"), [{"discarded": 1}], "the old key is deleted")
+    discarded = do(member, "key", "discard")
+    checks.equal(discarded, [{"discarded": 1}], "the old key is deleted")
+    checks.equal(Shapes().wrong("key-discard", discarded[0]), "", "the documented output")
     checks.that("nothing to repair" in member.run("repair").out, "all spaces verify")
     do(member, "token", "revoke", "t")
 

@@ -157,6 +157,6 @@ int cmd_relay_delete(struct cli_context *ctx, int argc, char **argv)
     meshsync_error error = {.status = MESHSYNC_OK};
     (void)argc;
     const meshsync_status status = meshsync_mailbox_delete(ctx->node, argv[0], &error);
-    return status == MESHSYNC_OK ? print_result(ctx, "deleted", argv[0], "deleted mailbox ")
+    return status == MESHSYNC_OK ? print_result(ctx, "deleted", argv[0], "deleted mailbox")
                                  : cli_error(ctx, status, &error);
 }

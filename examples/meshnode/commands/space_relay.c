@@ -76,7 +76,7 @@ static void relay_print(struct cli_context *ctx, const meshsync_space_relay *rel
                   show_bytes(relay->quota_bytes, text[1]));
     }
     if (relay->unsent_changes == 0) {
-        io_text(&ctx->io, "nothing to send\n");
+        io_text(&ctx->io, "no changes to send (files are not counted)\n");
     } else {
         io_printf(&ctx->io, "%" PRIu64 " change%s to send\n", relay->unsent_changes,
                   plural_s(relay->unsent_changes));

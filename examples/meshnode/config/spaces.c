@@ -62,7 +62,19 @@ static int spaces_join(struct cli_context *ctx, const struct settings_space *wan
     return CLI_EXIT_DONE;
 }
 
-static int spaces_check_label(struct cli_context *ctx, const struct settings_space *wanted)
+static uint32_t spaces_count(meshsync_node *node)
+{
+    meshsync_space *space = NULL;
+    uint32_t count = 0;
+    while (meshsync_space_at(node, count, &space) == MESHSYNC_OK) {
+        count += 1;
+    }
+    return count;
+}
+
+/* A new space has no data and has contacted nobody, so a wrong one is simply removed. */
+static int spaces_check_label(struct cli_context *ctx, const struct settings_space *wanted,
+                              bool is_new)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space_info info = {.size = sizeof info};
@@ -72,6 +84,13 @@ static int spaces_check_label(struct cli_context *ctx, const struct settings_spa
     if (status != MESHSYNC_OK) {
         return cli_fail(ctx, status, "[space %s]: cannot check require_label: %s", wanted->name,
                         error.message);
+    }
+    if (is_new && info.joined == 0 && strcmp(info.label, wanted->label) != 0 &&
+        meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, NULL) == MESHSYNC_OK) {
+        return cli_fail(ctx, MESHSYNC_E_INVALID,
+                        "[space %s]: the ticket's space does not require the label %.80s, so the "
+                        "join was undone; correct require_label or ticket_file",
+                        wanted->name, wanted->label);
     }
     return strcmp(info.label, wanted->label) == 0
                ? CLI_EXIT_DONE
@@ -91,8 +110,14 @@ static int spaces_add_relay(struct cli_context *ctx, const struct settings_space
     meshsync_space *space = NULL;
     const char *reason = NULL;
     if (wanted->relay_ticket_path == NULL ||
-        meshsync_space_find(ctx->node, wanted->name, &space, NULL) != MESHSYNC_OK ||
-        meshsync_space_relay_get(space, &relay, NULL) == MESHSYNC_OK) {
+        meshsync_space_find(ctx->node, wanted->name, &space, NULL) != MESHSYNC_OK) {
+        return CLI_EXIT_DONE;
+    }
+    if (meshsync_space_relay_get(space, &relay, NULL) == MESHSYNC_OK) {
+        daemon_log(relay.quota_bytes == 0 ? MESHSYNC_LOG_WARN : MESHSYNC_LOG_INFO, "config",
+                   "[space %s]: relay_ticket_file is not read, because the space has a relay; to "
+                   "use another ticket, run 'meshnode relay add'",
+                   wanted->name);
         return CLI_EXIT_DONE;
     }
     const char *text = config_read(&scratch, wanted->relay_ticket_path, NULL, &reason);
@@ -115,11 +140,12 @@ int config_spaces_join(struct cli_context *ctx, const struct settings *settings)
 {
     int code = CLI_EXIT_DONE;
     for (size_t i = 0; code == CLI_EXIT_DONE && i < settings->spaces_count; i++) {
+        const uint32_t before = spaces_count(ctx->node);
         code = spaces_join(ctx, &settings->spaces[i]);
-        code = code == CLI_EXIT_DONE ? spaces_add_relay(ctx, &settings->spaces[i]) : code;
         if (code == CLI_EXIT_DONE && settings->spaces[i].label != NULL) {
-            code = spaces_check_label(ctx, &settings->spaces[i]);
+            code = spaces_check_label(ctx, &settings->spaces[i], spaces_count(ctx->node) > before);
         }
+        code = code == CLI_EXIT_DONE ? spaces_add_relay(ctx, &settings->spaces[i]) : code;
     }
     return code;
 }

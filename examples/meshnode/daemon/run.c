@@ -164,7 +164,7 @@ static void run_warn_history(struct cli_context *ctx)
     }
 }
 
-/* Returns true if the node is an active member of a space that has other devices. */
+/* Returns true if the node is an active member of a space with other devices and no relay. */
 static bool run_shares_a_space(meshsync_node *node)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
@@ -172,7 +172,9 @@ static bool run_shares_a_space(meshsync_node *node)
     (void)meshsync_node_id(node, id); /* Cannot fail on an open node. */
     for (uint32_t i = 0; meshsync_space_at(node, i, &space) == MESHSYNC_OK; i++) {
         meshsync_space_info info = {.size = sizeof info};
+        meshsync_space_relay relay = {.size = sizeof relay};
         if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left == 0 &&
+            meshsync_space_relay_get(space, &relay, NULL) != MESHSYNC_OK &&
             (info.members > 1 || memcmp(info.founder, id, sizeof id) != 0)) {
             return true;
         }
