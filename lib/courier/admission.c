@@ -259,11 +259,15 @@ meshsync_status msy_courier_allow(struct msy_courier *courier, meshsync_error *e
     /* A node that lacks changes may not know all members, so it removes nobody. */
     const uint8_t replaces = view->admin && at->broken == MSY_FAULT_NONE &&
                              msy_mailbox_state(courier->client)->role == MSY_MAILBOX_ADMIN;
+    /* Members that cannot know of a revocation yet would otherwise list the device again. */
+    const meshsync_bytes barred =
+        msy_bytes(courier->revoked.data, replaces != 0 ? courier->revoked.len : 0);
     const meshsync_bytes parts[] = {msy_buf_bytes(&view->members), msy_buf_bytes(&view->rights),
-                                    msy_bytes(&replaces, 1)};
-    const size_t count = view->rights.len;
+                                    msy_bytes(&replaces, 1), barred};
+    const size_t members = view->rights.len;
+    const size_t count = members + barred.len / 32;
     uint8_t hash[16];
-    msy_hash(hash, sizeof hash, parts, 3);
+    msy_hash(hash, sizeof hash, parts, 4);
     if (courier->allowed == msy_get_be64(hash)) {
         return MESHSYNC_OK;
     }
@@ -271,7 +275,11 @@ meshsync_status msy_courier_allow(struct msy_courier *courier, meshsync_error *e
     if (list == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = members; i < count; i++) {
+        memcpy(list[i].key, barred.data + 32 * (i - members), sizeof list[i].key);
+        list[i].role = MSY_MAILBOX_GUEST;
+    }
+    for (size_t i = 0; i < members; i++) {
         memcpy(list[i].key, view->members.data + 32 * i, sizeof list[i].key);
         list[i].role = (view->rights.data[i] & MSY_RELAY_ADMINISTERS) != 0 ? MSY_MAILBOX_ADMIN
                                                                            : MSY_MAILBOX_LISTED;
@@ -297,14 +305,14 @@ static meshsync_status join_claim(struct join *join, meshsync_error *error)
                                                MSY_RELAY_ROW_TICKET, &row);
     msy_cursor_init(&in, row);
     if (status == MESHSYNC_OK && msy_relay_place_read(&in, &place) &&
-        msy_relay_place_same(&place, &courier->ledger.place) &&
+        msy_relay_place_same(&place, msy_courier_place(courier)) &&
         msy_cursor_left(&in) == MSY_MAILBOX_SECRET_BYTES) {
         status =
             msy_mailbox_claim(courier->client, in.at,
                               msy_bytes(join->row.discovery, sizeof join->row.discovery), error);
     }
     /* A device that has had access learns nothing from the refusal of its used ticket. */
-    const bool had_access = courier->ledger.at.cursor > 0 ||
+    const bool had_access = (courier->ledger.at.cursor > 0 && !courier->entering) ||
                             msy_mailbox_state(courier->client)->role != MSY_MAILBOX_GUEST;
     return status == MESHSYNC_E_REFUSED && had_access ? MESHSYNC_OK : status;
 }

@@ -23,6 +23,8 @@ void msy_courier_init(struct msy_courier *courier, meshsync_space *space)
     msy_vector_init(&courier->scanned, &node->alloc);
     msy_buf_init(&courier->sent, &node->alloc, UINT32_MAX);
     msy_buf_init(&courier->wanted, &node->alloc, (size_t)MSY_NOTE_TAGS_MAX * MSY_NOTE_TAG_BYTES);
+    msy_buf_init(&courier->revoked, &node->alloc,
+                 (size_t)32 * (MSY_MAILBOX_DEVICES_MAX - MSY_LEDGER_MEMBERS_MAX));
     msy_quota_init(&courier->quota, options->send_day_bytes, options->send_hours);
     msy_rate_init(&courier->rate, each != 0 && (all == 0 || each < all) ? each : all,
                   options->send_burst_bytes, msy_node_mono_ms(node));
@@ -35,15 +37,21 @@ void msy_courier_fini(struct msy_courier *courier)
     msy_ledger_fini(&courier->ledger);
     msy_envelope_free(courier->envelope);
     msy_buf_fini(&courier->sent);
+    msy_buf_fini(&courier->revoked);
     msy_buf_fini(&courier->wanted);
     msy_vector_fini(&courier->scanned);
+}
+
+const struct msy_relay_place *msy_courier_place(const struct msy_courier *courier)
+{
+    return courier->entering ? &courier->next : &courier->ledger.place;
 }
 
 meshsync_status msy_courier_new_client(const struct msy_courier *courier,
                                        const struct msy_identity *identity,
                                        struct msy_mailbox **client, meshsync_error *error)
 {
-    const struct msy_relay_place *place = &courier->ledger.place;
+    const struct msy_relay_place *place = msy_courier_place(courier);
     struct msy_mailbox_address at;
     memcpy(at.address, place->address, sizeof at.address);
     memcpy(at.relay_key, place->relay_key, sizeof at.relay_key);

@@ -30,10 +30,14 @@ struct msy_courier_order {
 
 struct msy_courier {
     meshsync_node *node;
-    struct msy_mailbox *client; /* Borrowed. A client for ledger.place, or NULL without one. */
+    struct msy_mailbox *client; /* Borrowed. A client for msy_courier_place(), or NULL. */
     struct msy_relay_view view;
     struct msy_ledger ledger;
     bool loaded;
+    struct msy_relay_place next;   /* The mailbox to which an administrator is moving, if any. */
+    bool entering;                 /* True until that mailbox has let this device in. */
+    struct msy_buf revoked;        /* The keys of the devices whose revocation the mailbox lacks. */
+    uint64_t stale_root;           /* A root that a new signed snapshot should replace, or 0. */
     struct msy_envelope *envelope; /* Owned. NULL before the first read. */
     struct msy_buf sent;           /* The receipt for the last upload, unless it is booked. */
     struct msy_mailbox_position sent_at;
@@ -56,7 +60,7 @@ struct msy_courier {
     struct msy_courier_order order;
     uint64_t in_bytes, out_bytes;
     uint64_t due_ms; /* When to take the next step even without news, or UINT64_MAX. */
-    bool moved;      /* ledger.place has changed. Replace the client, and take another step. */
+    bool moved;      /* The place has changed. Replace the client, and take another step. */
     bool has_read;   /* Reading worked, so news can be awaited even if the step has failed. */
     bool continues;  /* Files are still being transferred, so a sync round is not over. */
     bool complete;   /* The mailbox was read, and holds all that this node had afterwards. */
@@ -64,6 +68,8 @@ struct msy_courier {
 
 void msy_courier_init(struct msy_courier *courier, meshsync_space *space);
 void msy_courier_fini(struct msy_courier *courier);
+/* Returns the mailbox that the next step contacts. */
+const struct msy_relay_place *msy_courier_place(const struct msy_courier *courier);
 meshsync_status msy_courier_new_client(const struct msy_courier *courier,
                                        const struct msy_identity *identity,
                                        struct msy_mailbox **client, meshsync_error *error);

@@ -32,6 +32,18 @@ struct step_plan {
     struct msy_vector goal, lacking;
 };
 
+/* True if compaction may shrink the root of a crowded mailbox. This stays true after a smaller
+ * envelope has carried the new signed snapshot. */
+static bool step_root_is_stale(struct msy_courier *courier)
+{
+    const struct msy_ledger_numbers *at = &courier->ledger.at;
+    if (courier->view.seals != 0 && courier->view.seals != at->seals) {
+        courier->stale_root = at->root;
+    }
+    return courier->stale_root == at->root && at->stuck == 0 && at->quota_bytes > 0 &&
+           at->stored_bytes > at->quota_bytes / 4 * 3 && at->root_bytes > at->quota_bytes / 8;
+}
+
 /* Rules 3 and 4. Leaves the view open. */
 static meshsync_status step_plan(struct msy_courier *courier, struct step_plan *plan,
                                  meshsync_error *error)
@@ -43,6 +55,10 @@ static meshsync_status step_plan(struct msy_courier *courier, struct step_plan *
         const struct msy_vector *goal = plan->goal.count > 0 ? &plan->goal : &view->tips;
         status = msy_ledger_lacks(&ledger->held, view->log, goal, &plan->lacking);
     }
+    if (status == MESHSYNC_OK) {
+        status = msy_relay_view_revoked(
+            view, ledger->at.root != 0 ? &ledger->held : &ledger->former, &courier->revoked);
+    }
     plan->own = false;
     for (uint32_t i = 0; i < plan->lacking.count && status == MESHSYNC_OK; i++) {
         struct msy_epoch epoch;
@@ -51,7 +67,8 @@ static meshsync_status step_plan(struct msy_courier *courier, struct step_plan *
         plan->own = plan->own || memcmp(epoch.device, courier->node->id, sizeof epoch.device) == 0;
     }
     plan->full = ledger->at.root == 0 || plan->squeezes ||
-                 (view->admin && msy_ledger_outgrown(ledger, view->erasures));
+                 (view->admin &&
+                  (step_root_is_stale(courier) || msy_ledger_outgrown(ledger, view->erasures)));
     plan->stored = plan->lacking.count == 0;
     plan->sends = !plan->stored || plan->full || msy_courier_has_extras(courier);
     return status;
@@ -258,7 +275,22 @@ static meshsync_status step_exchange(struct msy_courier *courier, struct step_pl
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Follows a change of the space's relay. An administrator first tells the old mailbox. */
+/* Gets into the next mailbox. Members that followed to an unusable one could not be called back. */
+static meshsync_status step_enter_next(struct msy_courier *courier, meshsync_error *error)
+{
+    const bool wanted = memcmp(&courier->view.place, &courier->next, sizeof courier->next) == 0;
+    const meshsync_status status = wanted ? msy_courier_enter(courier, error) : MESHSYNC_OK;
+    if (!wanted) {
+        memset(&courier->next, 0, sizeof courier->next);
+    }
+    courier->has_read = false;
+    courier->moved = status == MESHSYNC_OK;
+    courier->entering = !courier->moved;
+    return status;
+}
+
+/* Follows a change of the space's relay. An administrator first enters the new mailbox, and then
+ * tells the old one. */
 static meshsync_status step_move(struct msy_courier *courier, struct step_plan *plan,
                                  meshsync_error *error)
 {
@@ -266,10 +298,16 @@ static meshsync_status step_move(struct msy_courier *courier, struct step_plan *
     const struct msy_relay_view *view = &courier->view;
     courier->moved = true;
     if (!msy_relay_place_same(&view->place, &ledger->place)) {
+        const bool announces = view->admin && view->recorded && ledger->at.cursor > 0;
+        if (announces && view->place.address[0] != '\0' &&
+            memcmp(&view->place, &courier->next, sizeof view->place) != 0) {
+            courier->next = view->place;
+            courier->entering = true;
+            return MESHSYNC_OK;
+        }
         courier->order = (struct msy_courier_order){.hurry = true, .retry = true};
-        const meshsync_status status = view->admin && view->recorded && ledger->at.cursor > 0
-                                           ? step_exchange(courier, plan, error)
-                                           : MESHSYNC_OK;
+        const meshsync_status status =
+            announces ? step_exchange(courier, plan, error) : MESHSYNC_OK;
         if (status == MESHSYNC_E_CANCELLED) {
             return status;
         }
@@ -285,6 +323,7 @@ static meshsync_status step_move(struct msy_courier *courier, struct step_plan *
         ledger->at = (struct msy_ledger_numbers){.cursor = 0};
     }
     ledger->place = view->place;
+    memset(&courier->next, 0, sizeof courier->next);
     courier->send = (struct msy_backoff){.at_ms = 0};
     return msy_courier_save(courier, error);
 }
@@ -314,6 +353,9 @@ static meshsync_status step_run(struct msy_courier *courier, struct step_plan *p
     msy_relay_view_close(&courier->view);
     if (status != MESHSYNC_OK || courier->moved) {
         return status;
+    }
+    if (courier->entering) {
+        return step_enter_next(courier, error);
     }
     if (memcmp(&view->place, &ledger->place, sizeof view->place) != 0) {
         return step_move(courier, plan, error);
@@ -374,6 +416,11 @@ meshsync_status msy_courier_step(struct msy_courier *courier, const struct msy_c
     }
     msy_courier_due(courier, courier->save_ms != 0 ? courier->save_ms : UINT64_MAX);
     courier->complete = courier->complete && status == MESHSYNC_OK;
+    if (status != MESHSYNC_OK && error->status == status && courier->view.admin && at->cursor > 0 &&
+        courier->revoked.len > 0) {
+        const meshsync_error cause = *error;
+        return msy_fail(error, status, "a revocation is undelivered: %s", cause.message);
+    }
     return status == MESHSYNC_OK || error->status == status
                ? status
                : msy_fail(error, status, "cannot sync through the relay: %s",

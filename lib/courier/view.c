@@ -197,6 +197,38 @@ meshsync_status msy_relay_view_unsent(const struct msy_relay_view *view,
     return status;
 }
 
+meshsync_status msy_relay_view_revoked(const struct msy_relay_view *view,
+                                       const struct msy_vector *held, struct msy_buf *devices)
+{
+    const struct msy_ledger_log log = view->log;
+    struct msy_perms *perms = NULL;
+    meshsync_status status = msy_spaces_borrow_perms(view->space->node, log.txn, log.space, &perms);
+    msy_buf_reset(devices);
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && perms != NULL && msy_perms_device(perms, i) != NULL; i++) {
+        const uint8_t *device = msy_perms_device(perms, i);
+        struct msy_access access = {.why = MSY_ACCESS_STRANGER};
+        struct msy_sibling_order order;
+        bool covers = false;
+        if (!msy_perms_now(perms, device).member) {
+            msy_perms_why(perms, device, &access);
+        }
+        if (access.why != MSY_ACCESS_REMOVED) {
+            continue;
+        }
+        const struct msy_leaf_entry decision = {.lsn = access.decision_lsn};
+        status = msy_control_order(log.txn, &decision, &order);
+        if (status == MESHSYNC_OK) {
+            status = msy_history_covers(log.txn, log.space, held, &order.actor, order.seq, &covers);
+        }
+        if (status == MESHSYNC_OK && !covers && devices->len < devices->max) {
+            status = msy_buf_append(devices, device, 32);
+        }
+    }
+    msy_spaces_return_perms(view->space->node);
+    return status;
+}
+
 meshsync_status msy_relay_submit(meshsync_space *space, enum msy_replica_event_type type,
                                  meshsync_bytes bytes, meshsync_error *error)
 {

@@ -42,6 +42,9 @@ meshsync_status msy_relay_view_ledger(const struct msy_relay_view *view, struct 
 /* Counts the changes that `held` lacks. */
 meshsync_status msy_relay_view_unsent(const struct msy_relay_view *view,
                                       const struct msy_vector *held, uint64_t *count);
+/* Replaces `devices` with the keys of the devices whose revocation `held` lacks. */
+meshsync_status msy_relay_view_revoked(const struct msy_relay_view *view,
+                                       const struct msy_vector *held, struct msy_buf *devices);
 
 /* Runs an event of the space on the writer, and waits for it. */
 meshsync_status msy_relay_submit(meshsync_space *space, enum msy_replica_event_type type,

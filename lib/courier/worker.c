@@ -92,14 +92,14 @@ static void shift_drop_client(struct shift *shift)
     }
 }
 
-/* Creates a client for the ledger's place, unless there is one. */
+/* Creates a client for the courier's place, unless there is one. */
 static meshsync_status shift_prepare(struct shift *shift, bool cancelled)
 {
     struct msy_courier *courier = &shift->courier;
     struct worker *worker = shift->worker;
-    if (cancelled || memcmp(&shift->place, &courier->ledger.place, sizeof shift->place) != 0) {
+    if (cancelled || memcmp(&shift->place, msy_courier_place(courier), sizeof shift->place) != 0) {
         shift_drop_client(shift);
-        shift->place = courier->ledger.place;
+        shift->place = *msy_courier_place(courier);
     }
     if (courier->client != NULL || shift->place.address[0] == '\0') {
         return MESHSYNC_OK;
@@ -151,8 +151,8 @@ static void shift_publish(struct shift *shift, meshsync_status status, bool hurr
     worker->problem = status == MESHSYNC_OK ? (meshsync_error){.status = status} : shift->error;
     worker->in_bytes += courier->in_bytes;
     worker->out_bytes += courier->out_bytes;
-    worker->place = courier->ledger.place;
-    worker->at = courier->ledger.at;
+    worker->place = *msy_courier_place(courier);
+    worker->at = courier->entering ? (struct msy_ledger_numbers){.cursor = 0} : courier->ledger.at;
     worker->described = msy_vector_copy(&worker->held, &courier->ledger.held) == MESHSYNC_OK;
     couriers_unlock(node);
     if (changed) {

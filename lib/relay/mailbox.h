@@ -109,10 +109,11 @@ meshsync_status msy_mailbox_claim(struct msy_mailbox *client,
                                   meshsync_bytes purpose, meshsync_error *error);
 struct msy_mailbox_device {
     uint8_t key[32];
-    uint8_t role; /* LISTED or ADMIN. */
+    uint8_t role; /* enum msy_mailbox_role. */
 };
 /* Adding never lowers a role, and grants at most the caller's own. Only an administrator may
- * replace the list, and the new list must have an administrator. */
+ * replace the list, and the new list must have an administrator. A GUEST in it is barred: nobody
+ * can list it until the caller replaces the list again, or ceases to be an administrator. */
 meshsync_status msy_mailbox_allow(struct msy_mailbox *client,
                                   const struct msy_mailbox_device *devices, uint32_t count,
                                   bool replace, meshsync_error *error);

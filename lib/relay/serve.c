@@ -495,6 +495,34 @@ static void serve_set_role(struct msy_relay_call *call, const uint8_t *device, u
     call->role = memcmp(device, call->device, SERVE_KEY_BYTES) == 0 ? role : call->role;
 }
 
+/* Lifts the bars of the caller and of former administrators, and bars the guests in `entries`. */
+static void serve_replace_bars(struct msy_relay_call *call, meshsync_bytes entries)
+{
+    struct msy_relay_key key = serve_key(call, MSY_RELAY_BAR, NULL);
+    struct msy_relay_row bar;
+    uint32_t count = 0;
+    while (msy_relay_next(call->storage, &key, &bar)) {
+        if (memcmp(bar.data.data, call->device, SERVE_KEY_BYTES) == 0 ||
+            serve_role(call, bar.data.data) != MSY_MAILBOX_ADMIN) {
+            msy_relay_delete(call->storage, &key, NULL);
+        } else {
+            count += 1;
+        }
+    }
+    for (size_t at = 0; at < entries.len && count < MSY_MAILBOX_DEVICES_MAX;
+         at += SERVE_ENTRY_BYTES) {
+        key = serve_key(call, MSY_RELAY_BAR, entries.data + at);
+        if (call->role == MSY_MAILBOX_ADMIN &&
+            entries.data[at + SERVE_KEY_BYTES] == MSY_MAILBOX_GUEST &&
+            serve_role(call, entries.data + at) == MSY_MAILBOX_GUEST &&
+            !msy_relay_get(call->storage, &key, &bar)) {
+            bar = (struct msy_relay_row){.data = msy_bytes(call->device, SERVE_KEY_BYTES)};
+            msy_relay_put(call->storage, &key, &bar);
+            count += 1;
+        }
+    }
+}
+
 /* Lowers each listed device to the role that it has in `entries`. */
 static void serve_restrict(struct msy_relay_call *call, meshsync_bytes entries)
 {
@@ -510,6 +538,7 @@ static void serve_restrict(struct msy_relay_call *call, meshsync_bytes entries)
         }
         serve_set_role(call, device, role);
     }
+    serve_replace_bars(call, entries);
     serve_sweep_uploads(call);
 }
 
@@ -522,7 +551,7 @@ static meshsync_status serve_allow(struct msy_relay_call *call)
     bool has_administrator = !replaces;
     for (size_t at = 0; at < entries.len; at += SERVE_ENTRY_BYTES) {
         const uint8_t role = entries.data[at + SERVE_KEY_BYTES];
-        if (role != MSY_MAILBOX_LISTED && role != MSY_MAILBOX_ADMIN) {
+        if (role > MSY_MAILBOX_ADMIN || (role == MSY_MAILBOX_GUEST && !replaces)) {
             return MESHSYNC_E_INVALID;
         }
         has_administrator = has_administrator || role == MSY_MAILBOX_ADMIN;
@@ -537,7 +566,9 @@ static meshsync_status serve_allow(struct msy_relay_call *call)
     for (size_t at = 0; at < entries.len; at += SERVE_ENTRY_BYTES) {
         const uint64_t asked = entries.data[at + SERVE_KEY_BYTES];
         const uint64_t role = asked < own ? asked : own;
-        if (role > serve_role(call, entries.data + at)) {
+        struct msy_relay_row bar;
+        if (role > serve_role(call, entries.data + at) &&
+            !serve_get(call, MSY_RELAY_BAR, entries.data + at, &bar)) {
             serve_set_role(call, entries.data + at, role);
         }
     }

@@ -98,6 +98,7 @@ static bool storage_decode(struct msy_relay_storage *storage, meshsync_bytes key
     switch (key.data[0]) {
     case MSY_RELAY_NAME: good = good && row->data.len == MSY_MAILBOX_ID_BYTES; break;
     case MSY_RELAY_DEVICE: good = good && row->value <= MSY_MAILBOX_ADMIN; break;
+    case MSY_RELAY_BAR: good = good && row->data.len == MSY_SIGN_PUBLIC_BYTES; break;
     case MSY_RELAY_ITEM:
         good = good && row->data.len == MSY_SIGN_PUBLIC_BYTES + inline_bytes &&
                (row->file == 0) == (row->size <= MSY_MAILBOX_INLINE_BYTES_MAX);
@@ -242,8 +243,8 @@ void msy_relay_box_put(struct msy_relay_storage *storage, const uint8_t *id,
 
 bool msy_relay_purge(struct msy_relay_storage *storage)
 {
-    static const uint8_t kinds[] = {MSY_RELAY_UPLOAD, MSY_RELAY_ITEM, MSY_RELAY_BLOB,
-                                    MSY_RELAY_JOIN, MSY_RELAY_DEVICE};
+    static const uint8_t kinds[] = {MSY_RELAY_UPLOAD, MSY_RELAY_ITEM,   MSY_RELAY_BLOB,
+                                    MSY_RELAY_JOIN,   MSY_RELAY_DEVICE, MSY_RELAY_BAR};
     struct msy_relay_key deleted = msy_relay_key(MSY_RELAY_DELETED, NULL, NULL, 0);
     struct msy_relay_row row;
     uint32_t left = MSY_RELAY_PURGE_ROWS_MAX;

@@ -101,9 +101,12 @@ def labelled(scene, checks):
     sync(a)
     b = admit(scene, a, "b")
     checks.equal(do(b, "space", "info", "s")["changes"], 1, "no data without the label")
+    do(a, "bundle", "create", "s", scene.place.path("early"))
     do(a, "access", "grant", "s", id_of(b), "writer", "--label", "eu")
     sync(a, b)
     checks.equal(value(b, "k"), "v", "the label admits")
+    refusal = b.run("bundle", "apply", scene.place.path("early")).err
+    checks.that("label" in refusal and "plaintext" not in refusal, "a remedy that works", refusal)
 
 
 def running(scene, checks):
@@ -115,6 +118,7 @@ def running(scene, checks):
     b = scene.join(a, "b")
     assert b.start(listen=()) and converged([a, b], "s", SECONDS)
     scene.healthy(a, b)
+    checks.that("cannot sync" not in Path(b.log).read_text(), "a relay is a way to sync")
     checks.equal(do(b, "status")["spaces"][0]["relay"]["state"], "live", "status has the relay")
     hub.stop()
     shutil.copytree(hub.folder, hub.folder + ".old")
@@ -187,8 +191,67 @@ def rotation(scene, checks):
     checks.equal(value(a, "after"), "v", "the new key takes over")
 
 
+def revoking_when_full(scene, checks):
+    hub, a = begin(scene, "1MiB")
+    b, c = admit(scene, a, "b"), admit(scene, a, "c")
+    do(a, "access", "grant", "s", id_of(b), "admin")
+    sync(a)
+    do(a, "put", "s", "c", "large", "--file", scene.place.write("large", os.urandom(1_500_000)))
+    do(a, "access", "revoke", "s", id_of(c))
+    checks.that("revocation is undelivered" in a.run("sync").err, "the error names the risk")
+    do(b, "put", "s", "c", "k", "v")
+    sync(b)
+    checks.that(c.run("sync").code != 0 and value(c, "k") == "", "the revoked device stays out")
+    do(hub, "relay", "quota", "box", "50MB")
+    do(a, "put", "s", "c", "large", "small")
+    do(a, "space", "compact", "s", "--force")
+    sync(a, b)
+    hub.stop()
+    checks.that("revocation" not in a.run("sync").err + b.run("sync").err, "it was delivered")
+
+
+def compacting_when_full(scene, checks):
+    _, a = begin(scene, "2MiB")
+    for _ in range(4):
+        do(a, "put", "s", "c", "k", "--file", scene.place.write("value", os.urandom(450_000)))
+    sync(a)
+    do(a, "space", "compact", "s")
+    do(a, "put", "s", "c", "other", "v")
+    sync(a)
+    checks.that(status(a)["stored_bytes"] < 1_000_000, "compaction frees the mailbox", status(a))
+    checks.that("files are not counted" in a.run("relay", "status", "s").out, "what status omits")
+
+
+def unusable_replacement(scene, checks):
+    hub, first = relay_for(scene)
+    a = scene.founder()
+    do(a, "relay", "add", "s", first)
+    sync(a)
+    b = admit(scene, a, "b")
+    stale = do(hub, "relay", "create", "two", "--address", hub.address())["ticket"]
+    do(hub, "relay", "ticket", "two", "--address", hub.address())
+    second, dead = relay_for(scene, "second")
+    second.stop()
+    for ticket, cause in (stale, "already used"), (dead, second.address()):
+        do(a, "relay", "add", "s", ticket)
+        checks.that(cause in a.run("sync").err, f"the move fails: {cause}")
+        sync(b)
+    config = scene.place.write("a.conf", "[space s]\nrelay_ticket_file = other\n")
+    assert a.start(listen=(), extra=["--config", config])
+    checks.that(until(lambda: status(a)["problem"], SECONDS), "status shows the failed move")
+    checks.that(until(lambda: "is not read" in Path(a.log).read_text(), SECONDS),
+                "an ignored ticket file is logged")
+    do(a, "relay", "add", "s", first)
+    do(a, "put", "s", "c", "k", "v")
+    do(a, "wait", "s", "--relay", "--timeout", SECONDS, seconds=SECONDS)
+    sync(b)
+    checks.equal(value(b, "k"), "v", "the members stay with the working relay")
+    checks.equal(hub.run("relay", "delete", "two").out, "deleted mailbox two\n", "deleting")
+
+
 def test(checks):
-    run_scenes(checks, never_together, retention, labelled, running, metered, moving, rotation)
+    run_scenes(checks, never_together, retention, labelled, running, metered, moving, rotation,
+               revoking_when_full, compacting_when_full, unusable_replacement)
 
 
 if __name__ == "__main__":

@@ -163,6 +163,25 @@ static void test_roles(void **state)
     SAME(post_info(post).devices, 1);
 }
 
+static void test_bars(void **state)
+{
+    struct msy_mailbox_device list[] = {post_entry(post, 1, MSY_MAILBOX_ADMIN),
+                                        post_entry(post, 2, MSY_MAILBOX_GUEST),
+                                        post_entry(post, 0, MSY_MAILBOX_ADMIN)};
+    (void)state;
+    for (int demotes = 0; demotes < 2; demotes++) {
+        list[1].role = MSY_MAILBOX_GUEST;
+        API_FAILS(MESHSYNC_E_INVALID, msy_mailbox_allow(admin, list, 3, false, &error));
+        API_OK(msy_mailbox_allow(admin, list, 3, true, &error));
+        list[1].role = MSY_MAILBOX_LISTED;
+        API_OK(msy_mailbox_allow(member, list, 3, false, &error));
+        API_OK(msy_mailbox_allow(member, list, 3, true, &error));
+        SAME(role_of(guest), MSY_MAILBOX_GUEST);
+        API_OK(msy_mailbox_allow(demotes ? member : admin, list, demotes ? 2 : 3, true, &error));
+        SAME(role_of(guest), MSY_MAILBOX_LISTED);
+    }
+}
+
 static void test_tickets(void **state)
 {
     const meshsync_bytes space = msy_key_name("s");
@@ -450,6 +469,7 @@ int main(void)
         CASE(test_envelopes_of_any_size),
         CASE(test_an_upload_resumes),
         CASE(test_roles),
+        CASE(test_bars),
         CASE(test_tickets),
         CASE(test_mailboxes_are_separate),
         CASE(test_a_snapshot_replaces_a_full_mailbox),
