@@ -188,7 +188,7 @@ def configuration(checks, place):
     refused(checks, node, ("run", *config("secret_file = ../first")), "not encrypted")
     changing = "secret_command = cat second\nold_secret_file = ../first\nconvert = yes"
     for text, secret in (("secret_file = ../first\nconvert = yes", FIRST), (changing, SECOND),
-                         (changing, SECOND)):
+                         (changing, SECOND), (changing.replace("first", "deleted"), SECOND)):
         checks.that(node.start(extra=config(text)), text, Path(node.log).read_text())
         checks.that(do(node, "status").one()["encrypted"] and do(node, "reload"), "it is encrypted")
         node.stop()

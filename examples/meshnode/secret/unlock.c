@@ -2,6 +2,7 @@
 /* Chooses the source of a secret, and keeps the secret for as long as the command needs it. */
 #include "secret/unlock.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -242,6 +243,10 @@ int unlock_prepare_run(struct cli_context *ctx)
         meshsync_key_inspect(ctx->dir, &info, NULL) == MESHSYNC_OK && info.is_protected != 0;
     if (code != CLI_EXIT_DONE || !(locked || cli_given(&ctx->args, CLI_OPT_ENCRYPT))) {
         return code;
+    }
+    if (old != NULL && access(home_path(old, &expanded), F_OK) != 0 && errno == ENOENT) {
+        cli_warn(ctx, "the old secret file '%s' does not exist, so the secret is not changed", old);
+        old = NULL;
     }
     held.current = unlock_read(ctx, !locked || old != NULL, false);
     if (held.current != NULL && locked && old != NULL) {
