@@ -155,11 +155,14 @@ def lasting_faults(place):
     subprocess.run(["tar", "-xzf", Path(ROOT, "tests/vectors/mailboxes-1.tar.gz")], cwd=hub.folder,
                    check=True)
     must(hub, "relay", "quota", "m", "64KiB")
+    ticket = hub.json("relay", "create", "lost", "--quota", "1MB", "--address",
+                      "unix:" + place.path("nobody")).one()["ticket"]
     start(hub)
+    must(*mesh(place, "stranded"), "relay", "add", "s", ticket)
     return {("NodeDown", "dead"), ("Isolated", "alone"), ("ClockSkew", "ahead"),
             ("ClockSkew", "holding"), ("PeerStuck", "ahead"), ("Errors", "damaged"),
             ("FilesStalled", "cramped"), ("FolderBlocked", "source"), ("MailboxFull", "hub"),
-            ("ConnectorStalled", "bridge"), ("DeadLetters", "bridge")}
+            ("ConnectorStalled", "bridge"), ("DeadLetters", "bridge"), ("RelayFailed", "stranded")}
 
 
 def diverging_pair(place):
