@@ -40,12 +40,13 @@ def test_sources(tmp_path, monkeypatch):
     create().close()
     for source in ({"secret": SECRET + "\n"}, {"secret": SECRET.encode("utf-8-sig")},
                    {"secret": lambda: SECRET}, {"secret_file": tmp_path / "secret"},
-                   {"secret_command": "cat secret"}, {"secret_command": ["cat", "secret"]}):
+                   {"secret_command": "/bin/cat secret"},
+                   {"secret_command": ["/bin/cat", "secret"]}):
         assert read(**source) == read(read_only=True, **source) == b"marker"
     for source, message in (({}, "secret_file="), ({"secret": SECRET.strip()}, "wrong"),
                             ({"secret": "\n"}, "empty"), ({"secret_file": SECRET}, "No such"),
                             ({"secret_file": "/dev/zero"}, "too long"),
-                            ({"secret_command": "cat secret; exit 3"}, "status 3")):
+                            ({"secret_command": "/bin/cat secret; exit 3"}, "status 3")):
         with pytest.raises(ms.SecretError, match=message) as raised:
             read(**source)
         assert SECRET.strip() not in str(raised.value)

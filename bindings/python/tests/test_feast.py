@@ -62,7 +62,7 @@ def test_an_encrypted_node(feature_store, tmp_path):
     with pytest.raises(ms.SecretError):
         trips(feature_store("vault", "lab", read_only=True), 1)
     assert trips(feature_store("vault", "lab", read_only=True,
-                               secret_command=f"cat {tmp_path}/repo/secret"), 1) == written
+                               secret_command=f"/bin/cat {tmp_path}/repo/secret"), 1) == written
 
 
 def test_feast_serves_from_the_node(feature_store, space):
