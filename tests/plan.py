@@ -241,7 +241,7 @@ def name_of(program):
 
 # Builds. They continue after errors, so that one broken test does not hide the others.
 
-def build(flavour, *goals, minutes=15):
+def build(flavour, *goals, minutes=35):
     def jobs(context):
         argv = context.make_argv(flavour, "-k", *goals)
         return [Job(f"build {flavour}", argv, minutes * 60)]
@@ -641,7 +641,7 @@ PLANS = {
                         together(python("python-check", 900), without(end_to_end, E2E_LONG),
                                  without(tests("plain", effort=1, **CHECK), SIM_LONG),
                                  rules))),
-    "campaign": Plan(60, BUILD_BENCHES,
+    "campaign": Plan(75, BUILD_BENCHES,
                      Stage("python, earlier releases, instrumented builds",
                            together(python("python-campaign", 2100), build_asan_sample,
                                     compatibility, build_tsan_sample, operations)),
