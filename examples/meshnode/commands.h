@@ -64,9 +64,6 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_list(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_info(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_join(struct cli_context *ctx, int argc, char **argv);
-/* Like meshsync_space_join(), for a ticket that may be quoted, wrapped or inside JSON. */
-meshsync_status space_join_pasted(meshsync_node *node, const char *text, const char *name,
-                                  meshsync_space **space, meshsync_error *error);
 int cmd_space_leave(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_compact(struct cli_context *ctx, int argc, char **argv);
 /* Returns true if the command does not write to the store with these arguments. */
@@ -156,10 +153,5 @@ int cmd_undo(struct cli_context *ctx, int argc, char **argv);
 int cmd_run(struct cli_context *ctx, int argc, char **argv);
 int cmd_ui(struct cli_context *ctx, int argc, char **argv);
 int cmd_demo(struct cli_context *ctx, int argc, char **argv);
-
-/* Extracts a ticket from pasted text in one of two ways. If `index` is 0, takes the first word,
- * without any quotes. If `index` is 1, joins all words, because a mail program may have wrapped the
- * ticket. Returns a string that the caller frees, or NULL if out of memory. */
-char *space_ticket_form(const char *text, int index);
 
 #endif

@@ -72,8 +72,7 @@ static void report_json(struct cli_context *ctx, meshsync_status status, const c
     json_t *top = json_object();
     (void)json_object_set_new(top, "error", error);
     char *line = json_dumps(top, JSON_COMPACT);
-    io_err(&ctx->io, line != NULL ? line : "{\"error\":{\"code\":-100}}");
-    io_err(&ctx->io, "\n");
+    io_errf(&ctx->io, "%s\n", line != NULL ? line : "{\"error\":{\"code\":-100}}");
     free(line);
     json_decref(top);
 }
@@ -88,12 +87,8 @@ int cli_error_token(struct cli_context *ctx, meshsync_status status, const char 
         return cli_exit_code(status);
     }
     io_flush(&ctx->io);
-    char *line = NULL;
-    if (asprintf(&line, "meshnode: %s: %s\n", ctx->command != NULL ? ctx->command->name : "usage",
-                 message) >= 0) {
-        io_err(&ctx->io, line);
-        free(line);
-    }
+    io_errf(&ctx->io, "meshnode: %s: %s\n", ctx->command != NULL ? ctx->command->name : "usage",
+            message);
     return cli_exit_code(status);
 }
 

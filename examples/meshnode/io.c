@@ -170,6 +170,17 @@ void io_err(struct io *io, const char *text)
     free(line);
 }
 
+void io_errf(struct io *io, const char *format, ...)
+{
+    char *text = NULL;
+    va_list list;
+    va_start(list, format);
+    const int len = vasprintf(&text, format, list);
+    va_end(list);
+    io_err(io, len >= 0 ? text : "meshnode: out of memory\n");
+    free(len >= 0 ? text : NULL);
+}
+
 ssize_t io_read(struct io *io, void *data, size_t len)
 {
     return io->ops->read(io->self, data, len);

@@ -64,6 +64,8 @@ void io_discard(struct io *io);
 /* Writes at most one line to standard error, unbuffered. All newlines but a final one are
  * escaped. */
 void io_err(struct io *io, const char *text);
+/* Like io_err(). Use it for a line with several parts, so that no log line lands between them. */
+void io_errf(struct io *io, const char *format, ...) __attribute__((format(printf, 2, 3)));
 ssize_t io_read(struct io *io, void *data, size_t len);
 /* Returns the input in the form that the file reader takes. */
 struct reader_input io_input(struct io *io);

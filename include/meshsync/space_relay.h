@@ -63,6 +63,8 @@ typedef enum meshsync_space_relay_state {
 typedef struct meshsync_space_relay {
     size_t size;             /**< Set this to the sizeof of the struct. */
     uint64_t unsent_changes; /**< Number of this node's changes that the mailbox lacks. */
+    uint64_t unsent_files;   /**< Number of files here that the mailbox is not known to have. */
+    uint64_t missing_files;  /**< Number of files that this node wants and has not fetched. */
     uint64_t stored_bytes;   /**< Size of the mailbox's contents. */
     uint64_t quota_bytes;    /**< Limit on that size, or 0 if it is unknown. */
     uint64_t synced_ms;      /**< End of the last exchange in Unix milliseconds, or 0 for never. */
@@ -72,17 +74,19 @@ typedef struct meshsync_space_relay {
     uint64_t fault_ms;       /**< Time of the last fault in Unix milliseconds, or 0. */
     int32_t state;           /**< enum meshsync_space_relay_state. */
     uint8_t relay[MESHSYNC_NODE_ID_BYTES];          /**< The relay's node id. */
+    uint8_t mailbox[16];                            /**< The mailbox's id on that relay. */
     char address[MESHSYNC_ADDRESS_BYTES_MAX];       /**< The relay's address. */
     char problem[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Why the last exchange failed, or "". */
     char fault[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];   /**< What the last fault was, or "". */
 } meshsync_space_relay;
 
 /**
- * Describe the relay of a space, without contacting it.
+ * Describe the relay of a space, without contacting it. Equal files count once, and files of up to
+ * 128 bytes count only as changes.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The space has no relay.
- * @threads Any. Reads the store.
+ * @threads Any except the network thread. Waits briefly for new files to be indexed.
  * @since 0.3
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status

@@ -5,16 +5,13 @@
 #include <string.h>
 
 #include "commands.h"
+#include "commands/pasted_ticket.h"
 #include "connect/service.h"
 #include "init_rollback.h"
 #include "input.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"
-
-/* Maximum size of the standard input that contains a ticket. The limit leaves room for multi-byte
- * encodings and surrounding text. */
-enum { SPACE_TICKET_FILE_BYTES_MAX = 4 * MESHSYNC_TICKET_TEXT_BYTES_MAX };
 
 static json_t *space_json(const meshsync_space_info *info)
 {
@@ -60,11 +57,8 @@ static int space_print_result(struct cli_context *ctx, meshsync_space *space, co
     if (!ctx->json) {
         if (ctx->created) {
             const bool kept = creation_kept_key(ctx);
-            io_err(&ctx->io,
-                   kept ? "meshnode: there was no store in '" : "meshnode: there was no node in '");
-            io_err(&ctx->io, ctx->dir);
-            io_err(&ctx->io, kept ? "': a new one was created for the existing identity\n"
-                                  : "': a new one was created\n");
+            io_errf(&ctx->io, "meshnode: there was no %s in '%s': a new one was created%s\n",
+                    kept ? "store" : "node", ctx->dir, kept ? " for the existing identity" : "");
         }
         io_printf(&ctx->io, "%s space '", verb);
         print_bytes(ctx, meshsync_bytes_of(info.name));
@@ -234,46 +228,6 @@ int cmd_space_info(struct cli_context *ctx, int argc, char **argv)
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-char *space_ticket_form(const char *text, int index)
-{
-    static const char around[] = " \t\r\n\"'<>";
-    const char *from = text + strspn(text, around);
-    size_t len = strcspn(from, around);
-    char *ticket = strndup(from, index == 0 ? len : strlen(from));
-    char *to = ticket;
-    for (char *at = ticket; ticket != NULL && *at != '\0'; at++) {
-        if (strchr(around, *at) == NULL) {
-            *to++ = *at;
-        }
-    }
-    if (to != NULL) {
-        *to = '\0';
-    }
-    return ticket;
-}
-
-meshsync_status space_join_pasted(meshsync_node *node, const char *text, const char *name,
-                                  meshsync_space **space, meshsync_error *error)
-{
-    struct json_syntax_error problem;
-    json_t *json = json_read(text, strlen(text), &problem); /* From 'space invite --json'. */
-    const char *member = json_string_value(json_object_get(json, "ticket"));
-    meshsync_status status = MESHSYNC_E_INVALID;
-    for (int i = 0; i < 2 && status == MESHSYNC_E_INVALID; i++) {
-        char *ticket = space_ticket_form(member != NULL ? member : text, i);
-        meshsync_error later = {.status = MESHSYNC_E_NO_MEMORY, .message = "out of memory"};
-        status =
-            ticket != NULL ? meshsync_space_join(node, ticket, name, space, &later) : later.status;
-        free(ticket);
-        if (i == 0 || (status != MESHSYNC_E_INVALID && status != MESHSYNC_E_UNSUPPORTED)) {
-            *error = later; /* If both ways of extracting the ticket give a malformed ticket, keep
-                              the first error, which is more useful. */
-        }
-    }
-    json_decref(json);
-    return status == MESHSYNC_OK ? status : error->status;
-}
-
 int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -281,7 +235,7 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
     size_t len = 0;
     int code = CLI_EXIT_DONE;
     if (strcmp(argv[0], "-") == 0) {
-        code = read_text(ctx, SPACE_TICKET_FILE_BYTES_MAX, &text, &len);
+        code = read_text(ctx, PASTED_TICKET_BYTES_MAX, &text, &len);
     }
     if (code == CLI_EXIT_DONE) {
         meshsync_error error = {.status = MESHSYNC_OK};

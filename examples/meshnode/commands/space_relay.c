@@ -8,12 +8,11 @@
 
 #include "alarms.h"
 #include "commands.h"
+#include "commands/pasted_ticket.h"
 #include "input.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"
-
-enum { RELAY_TICKET_FILE_BYTES_MAX = 16384 };
 
 static const char *const relay_states[] = {"stopped", "paused",      "connecting", "live",
                                            "waiting", "unreachable", "full",       "failed"};
@@ -130,25 +129,6 @@ int cmd_relay_status(struct cli_context *ctx, int argc, char **argv)
     return code == CLI_EXIT_DONE ? relay_show(ctx, space) : code;
 }
 
-meshsync_status space_relay_add_pasted(meshsync_space *space, const char *text, const char *label,
-                                       meshsync_error *error)
-{
-    struct json_syntax_error problem;
-    json_t *json = json_read(text, strlen(text), &problem);
-    const char *member = json_string_value(json_object_get(json, "ticket"));
-    meshsync_status status = MESHSYNC_E_INVALID;
-    for (int i = 0; i < 2 && status == MESHSYNC_E_INVALID; i++) {
-        char *ticket = space_ticket_form(member != NULL ? member : text, i);
-        meshsync_error later = {.status = MESHSYNC_E_NO_MEMORY, .message = "out of memory"};
-        status =
-            ticket != NULL ? meshsync_space_relay_add(space, ticket, label, &later) : later.status;
-        free(ticket);
-        *error = i == 0 || status != MESHSYNC_E_INVALID ? later : *error;
-    }
-    json_decref(json);
-    return status;
-}
-
 int cmd_relay_add(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -158,7 +138,7 @@ int cmd_relay_add(struct cli_context *ctx, int argc, char **argv)
     size_t len = 0;
     int code = find_space(ctx, argv[0], &space);
     if (code == CLI_EXIT_DONE && strcmp(argv[1], "-") == 0) {
-        code = read_text(ctx, RELAY_TICKET_FILE_BYTES_MAX, &text, &len);
+        code = read_text(ctx, PASTED_TICKET_BYTES_MAX, &text, &len);
     }
     if (code == CLI_EXIT_DONE) {
         const meshsync_status status = space_relay_add_pasted(

@@ -9,9 +9,6 @@ int cmd_relay_add(struct cli_context *ctx, int argc, char **argv);
 int cmd_relay_remove(struct cli_context *ctx, int argc, char **argv);
 int cmd_relay_status(struct cli_context *ctx, int argc, char **argv);
 
-/* Like meshsync_space_relay_add(), but also accepts the output of 'relay create --json'. */
-meshsync_status space_relay_add_pasted(meshsync_space *space, const char *text, const char *label,
-                                       meshsync_error *error);
 /* Does the part of 'wait' that --relay adds. Starts the node if none is running. */
 int space_relay_wait(struct cli_context *ctx, meshsync_space *space, uint64_t timeout_ms);
 /* Reports the relay, if there is one: as the key "relay" of `item`, and as text. */

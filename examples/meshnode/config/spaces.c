@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "commands.h"
-#include "commands/space_relay.h"
+#include "commands/pasted_ticket.h"
 #include "daemon/daemon.h"
 
 static meshsync_status spaces_use_ticket(meshsync_node *node, const struct settings_space *wanted,

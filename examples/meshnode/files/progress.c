@@ -137,8 +137,7 @@ bool progress_report(struct progress *progress, const meshsync_content_progress 
         io_raw(&ctx->io, IO_ERR, "\033[K");
         progress->visible = true;
     } else if (line != NULL) {
-        io_err(&ctx->io, line);
-        io_err(&ctx->io, "\n");
+        io_errf(&ctx->io, "%s\n", line);
     }
     free(line);
     return io_alive(&ctx->io);
