@@ -37,7 +37,6 @@ struct msy_courier {
     struct msy_relay_place next;   /* The mailbox to which an administrator is moving, if any. */
     bool entering;                 /* True until that mailbox has let this device in. */
     struct msy_buf revoked;        /* The keys of the devices whose revocation the mailbox lacks. */
-    uint64_t stale_root;           /* A root that a new signed snapshot should replace, or 0. */
     struct msy_envelope *envelope; /* Owned. NULL before the first read. */
     struct msy_buf sent;           /* The receipt for the last upload, unless it is booked. */
     struct msy_mailbox_position sent_at;

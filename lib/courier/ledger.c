@@ -170,7 +170,7 @@ static meshsync_status ledger_set_root(struct msy_ledger *ledger,
     at->tail_bytes = 0;
     /* Keep the items that neither the sender nor this device has seen. */
     at->keep = at->unread > item->note->read || kept == item->note->read ? kept : item->seq;
-    at->seals = item->note->seals;
+    at->seals = ledger->root_seals = item->note->seals;
     at->tags = 0;
     at->stuck = 0;
     msy_vector_reset(&ledger->former);
@@ -245,12 +245,15 @@ meshsync_status msy_ledger_settle(struct msy_ledger *ledger, struct msy_ledger_l
     return status;
 }
 
-bool msy_ledger_outgrown(const struct msy_ledger *ledger, uint64_t erasures)
+bool msy_ledger_outgrown(const struct msy_ledger *ledger, uint64_t erasures, uint64_t seals)
 {
     const struct msy_ledger_numbers *at = &ledger->at;
     const bool doubled =
         at->tail_bytes > at->root_bytes && at->tail_bytes > MSY_LEDGER_TAIL_BYTES_MIN;
+    /* Compaction may have made the root smaller. */
+    const bool stale =
+        seals != 0 && seals != ledger->root_seals && at->root_bytes > at->quota_bytes / 8;
     const bool crowded = at->quota_bytes > 0 && at->stored_bytes > at->quota_bytes / 4 * 3 &&
-                         at->tail_bytes > at->quota_bytes / 8;
+                         (stale || at->tail_bytes > at->quota_bytes / 8);
     return erasures > at->root_erasures || (at->stuck == 0 && (doubled || crowded));
 }

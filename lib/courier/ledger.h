@@ -11,6 +11,7 @@ enum {
     /* A tag in a note is its id, and then the enum msy_page_base of a request, or ANSWERED. */
     MSY_NOTE_TAG_BYTES = MSY_TAG_ID_BYTES + 1,
     MSY_NOTE_TAG_ANSWERED = 255,
+    MSY_NOTE_PROOF_BYTES = 32,
     MSY_NOTE_TAGS_MAX = 256 /* Further tags are requested when these have arrived. */
 };
 
@@ -23,6 +24,7 @@ struct msy_note {
     struct msy_vector base; /* What the envelope builds on. Empty in a full envelope. */
     struct msy_vector news; /* The tips that it adds. */
     meshsync_bytes tags;    /* Borrowed. The tags that it requests, and then those that it has. */
+    const uint8_t *proof;   /* Borrowed, or NULL. See msy_courier_prove(). */
 };
 
 void msy_note_init(struct msy_note *note, struct msy_alloc *alloc);
@@ -66,6 +68,7 @@ struct msy_ledger_member {
 struct msy_ledger {
     struct msy_relay_place place;
     struct msy_ledger_numbers at;
+    uint64_t root_seals;       /* Fingerprint of the signed snapshots that the root has. */
     struct msy_vector held;    /* What each of `members` gets by reading from the root. */
     struct msy_vector former;  /* `held` before a member was added. It is not stored. */
     struct msy_vector missing; /* What members have sent to this device, and it still lacks. */
@@ -113,8 +116,8 @@ uint64_t msy_ledger_first_kept(const struct msy_ledger *ledger, const uint8_t se
 /* Call at the end of the mailbox, whose oldest item is `first`. */
 meshsync_status msy_ledger_settle(struct msy_ledger *ledger, struct msy_ledger_log log,
                                   uint64_t first);
-/* True if an administrator that has carried out `erasures` should write a full envelope. */
-bool msy_ledger_outgrown(const struct msy_ledger *ledger, uint64_t erasures);
+/* True if an administrator that has these erasures and snapshots should write a full envelope. */
+bool msy_ledger_outgrown(const struct msy_ledger *ledger, uint64_t erasures, uint64_t seals);
 
 /* Sets *has if the replica has, or has compacted, all of `tips`. */
 meshsync_status msy_ledger_log_has(struct msy_ledger_log log, const struct msy_vector *tips,

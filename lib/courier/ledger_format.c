@@ -56,6 +56,7 @@ meshsync_status msy_note_write(const struct msy_note *note, struct msy_buf *out)
     (void)msy_buf_append(out, note->tags.data, note->tags.len);
     format_put_vector(&note->base, out);
     format_put_vector(&note->news, out);
+    (void)msy_buf_append(out, note->proof, note->proof != NULL ? MSY_NOTE_PROOF_BYTES : 0);
     return msy_buf_end(out, start);
 }
 
@@ -72,8 +73,10 @@ meshsync_status msy_note_read(meshsync_bytes bytes, struct msy_note *note)
         !msy_cursor_bytes(&in, tags * MSY_NOTE_TAG_BYTES, &note->tags)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    const meshsync_status status = format_get_vector(&in, &note->base);
-    return status == MESHSYNC_OK ? format_get_vector(&in, &note->news) : status;
+    meshsync_status status = format_get_vector(&in, &note->base);
+    status = status == MESHSYNC_OK ? format_get_vector(&in, &note->news) : status;
+    note->proof = msy_cursor_take(&in, MSY_NOTE_PROOF_BYTES);
+    return status;
 }
 
 uint64_t msy_note_requests(meshsync_bytes tags)
@@ -103,6 +106,7 @@ meshsync_status msy_ledger_write(const struct msy_ledger *ledger, struct msy_buf
     }
     format_put_vector(&ledger->held, out);
     format_put_vector(&ledger->missing, out);
+    (void)msy_buf_append_be64(out, ledger->root_seals);
     return status == MESHSYNC_OK ? msy_buf_end(out, start) : status;
 }
 
@@ -129,6 +133,10 @@ meshsync_status msy_ledger_read(meshsync_bytes bytes, struct msy_ledger *ledger)
     }
     memcpy(&ledger->at, numbers, sizeof numbers);
     ledger->members_count = (uint32_t)count;
-    const meshsync_status status = format_get_vector(&in, &ledger->held);
-    return status == MESHSYNC_OK ? format_get_vector(&in, &ledger->missing) : status;
+    meshsync_status status = format_get_vector(&in, &ledger->held);
+    status = status == MESHSYNC_OK ? format_get_vector(&in, &ledger->missing) : status;
+    if (!msy_cursor_be64(&in, &ledger->root_seals)) {
+        ledger->root_seals = 0; /* Without the field, a crowded mailbox is rewritten once. */
+    }
+    return status;
 }

@@ -98,6 +98,24 @@ static meshsync_status reader_may_skip(struct reader *reader, bool *skips)
     return status;
 }
 
+/* Sets *trusts if the sender of the verified parcel may vouch for its redactions. */
+static meshsync_status reader_trusts(struct reader *reader, bool *trusts)
+{
+    struct msy_courier *courier = reader->courier;
+    const uint8_t *sender = reader->parcel.reading.sender;
+    meshsync_status status = MESHSYNC_OK;
+    if (courier->view.joining) { /* An earlier envelope may have brought the permissions. */
+        status = reader_commit(reader);
+        status = status == MESHSYNC_OK ? msy_courier_look(courier, reader->error) : status;
+    }
+    *trusts = msy_relay_view_may(&courier->view, sender, MSY_RELAY_REDACTS);
+    if (status == MESHSYNC_OK && !*trusts && courier->view.joining) {
+        status = msy_courier_newcomer_trusts(courier, sender, reader->parcel.note, trusts);
+    }
+    msy_relay_view_close(&courier->view);
+    return status;
+}
+
 static meshsync_status reader_open(struct reader *reader, struct msy_receipt *receipt)
 {
     const struct msy_relay_view *view = &reader->courier->view;
@@ -121,10 +139,12 @@ static meshsync_status reader_open(struct reader *reader, struct msy_receipt *re
         return dropped || reader->fetched == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
     }
     if (!skips) {
-        /* A joining device cannot know the sender's rights yet. */
-        const bool trusted =
-            view->joining || msy_relay_view_may(view, reading->sender, MSY_RELAY_REDACTS);
-        status = msy_bundle_apply_excerpt(&parcel->bundle, view->space, trusted, &reader->batch);
+        bool trusted = false;
+        status = reader_trusts(reader, &trusted);
+        if (status == MESHSYNC_OK) {
+            status =
+                msy_bundle_apply_excerpt(&parcel->bundle, view->space, trusted, &reader->batch);
+        }
     }
     receipt->kind = MSY_RECEIPT_OPENED;
     receipt->redacted = parcel->bundle.info.redacted > 0;

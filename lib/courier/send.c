@@ -2,6 +2,7 @@
 /* Builds an envelope from one view, and streams it to the mailbox. */
 #include "courier/send.h"
 
+#include "courier/admission.h"
 #include "courier/receipt.h"
 #include "node/bundle_envelope.h"
 
@@ -9,6 +10,7 @@ struct sender {
     struct msy_courier *courier;
     struct msy_relay_view now; /* Later states of the space. */
     struct msy_note note;
+    uint8_t proof[MSY_NOTE_PROOF_BYTES];
     struct msy_buf encoded, tags;
     uint64_t bytes;
     meshsync_error *error;
@@ -141,6 +143,10 @@ static meshsync_status sender_describe(struct sender *sender, const struct msy_v
         (courier->order.bytes_max > 0 || day_bytes > 0)) {
         status = sender_limit(sender,
                               courier->order.bytes_max > 0 ? courier->order.bytes_max : day_bytes);
+    }
+    if (status == MESHSYNC_OK && base->count == 0) {
+        note->proof = sender->proof;
+        status = msy_courier_prove(courier, courier->node->id, sender->proof);
     }
     status = status == MESHSYNC_OK ? sender_list_tags(sender, base->count == 0) : status;
     return status == MESHSYNC_OK ? msy_note_write(note, &sender->encoded) : status;

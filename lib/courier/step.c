@@ -32,18 +32,6 @@ struct step_plan {
     struct msy_vector goal, lacking;
 };
 
-/* True if compaction may shrink the root of a crowded mailbox. This stays true after a smaller
- * envelope has carried the new signed snapshot. */
-static bool step_root_is_stale(struct msy_courier *courier)
-{
-    const struct msy_ledger_numbers *at = &courier->ledger.at;
-    if (courier->view.seals != 0 && courier->view.seals != at->seals) {
-        courier->stale_root = at->root;
-    }
-    return courier->stale_root == at->root && at->stuck == 0 && at->quota_bytes > 0 &&
-           at->stored_bytes > at->quota_bytes / 4 * 3 && at->root_bytes > at->quota_bytes / 8;
-}
-
 /* Rules 3 and 4. Leaves the view open. */
 static meshsync_status step_plan(struct msy_courier *courier, struct step_plan *plan,
                                  meshsync_error *error)
@@ -67,8 +55,7 @@ static meshsync_status step_plan(struct msy_courier *courier, struct step_plan *
         plan->own = plan->own || memcmp(epoch.device, courier->node->id, sizeof epoch.device) == 0;
     }
     plan->full = ledger->at.root == 0 || plan->squeezes ||
-                 (view->admin &&
-                  (step_root_is_stale(courier) || msy_ledger_outgrown(ledger, view->erasures)));
+                 (view->admin && msy_ledger_outgrown(ledger, view->erasures, view->seals));
     plan->stored = plan->lacking.count == 0;
     plan->sends = !plan->stored || plan->full || msy_courier_has_extras(courier);
     return status;

@@ -7,7 +7,9 @@
 
 #include <meshsync/sim.h>
 
+#include "courier/admission.h"
 #include "courier/step.h"
+#include "node/bundle_envelope.h"
 #include "node/control_write.h"
 #include "secure/aead.h"
 #include "sim/fake_mailbox.h"
@@ -380,6 +382,126 @@ static void members_compact_and_the_mailbox_stays_small(void **state)
     settle();
 }
 
+static meshsync_status collect(void *user, meshsync_bytes bytes)
+{
+    return msy_buf_append(user, bytes.data, bytes.len);
+}
+
+/* Stores a full envelope with the data of `from`, which `signer` signs. */
+static void post_copy(uint32_t from, uint32_t signer, uint32_t prover, uint32_t to)
+{
+    struct msy_courier *courier = &sites[from].courier;
+    struct msy_relay_view *view = &courier->view;
+    struct msy_envelope *envelope = NULL;
+    struct msy_buf encoded, out;
+    meshsync_bundle_info info;
+    uint8_t proof[MSY_NOTE_PROOF_BYTES];
+    msy_buf_init(&encoded, &courier->node->alloc, UINT32_MAX);
+    out = encoded;
+    API_OK(msy_relay_view_open(view, &error));
+    const struct msy_note note = {.news = view->tips, .proof = prover < NODES ? proof : NULL};
+    API_OK(msy_courier_prove(courier, fake.clients[prover % NODES].device, proof));
+    API_OK(msy_note_write(&note, &encoded));
+    API_OK(msy_envelope_new(out.alloc, api_own(sites[signer].node)->simulation->identity, NULL,
+                            &envelope));
+    const struct msy_parcel_plan plan = {
+        .excerpt = {view->log.txn, view->log.space, &note.base, &note.news, {NULL, 0}, false},
+        .recipients = msy_bytes(fake.clients[to].device, 32),
+        .note = msy_buf_bytes(&encoded),
+        .io = {.write = collect, .user = &out}};
+    API_OK(msy_parcel_write(view->space, envelope, &plan, &info, &error));
+    fake_append((struct fake_item){.sender = signer, .data = out.data, .len = out.len});
+    msy_relay_view_close(view);
+    msy_envelope_free(envelope);
+    msy_buf_fini(&encoded);
+    msy_buf_fini(&out);
+}
+
+static void a_newcomer_checks_who_redacts(void **state)
+{
+    (void)state;
+    begin(2);
+    send(A, "secret");
+    send(A, "kept");
+    erase(A, "secret");
+    settle();
+    join(C, A, (meshsync_invite){.uses = 1});
+    fake.clients[C].role = MSY_MAILBOX_LISTED;
+    for (uint32_t prover = 0; prover < 2; prover++) { /* No proof, or that of another device. */
+        post_copy(A, D, prover == 0 ? NODES : A, C);
+        API_FAILS(MESHSYNC_E_REFUSED, visit(C));
+        assert_false(has(C, "kept"));
+    }
+    post_copy(A, D, D, C); /* The holder of a ticket could also connect directly. */
+    (void)visit(C);
+    assert_true(has(C, "kept"));
+}
+
+static void a_newcomer_refuses_the_redactions_of_a_revoked_device(void **state)
+{
+    (void)state;
+    begin(2);
+    revoke_by(A, B);
+    join(C, A, (meshsync_invite){.uses = 1});
+    send(A, "early");
+    post_copy(A, A, A, C);
+    fake.items[fake.last].hidden = true;
+    const struct fake_item revocation = fake.items[fake.last];
+    send(A, "secret");
+    send(A, "kept");
+    erase(A, "secret");
+    API_OK(visit(A));
+    fake_append((struct fake_item){.data = revocation.data, .len = revocation.len});
+    post_copy(A, B, B, C);
+    fake.clients[C].role = MSY_MAILBOX_LISTED;
+    API_FAILS(MESHSYNC_E_REFUSED, visit(C));
+    assert_true(has(C, "early") && !has(C, "kept"));
+}
+
+static void a_member_that_joined_after_an_erasure_admits(void **state)
+{
+    (void)state;
+    begin(1);
+    send(A, "secret");
+    erase(A, "secret");
+    send(A, "kept");
+    join(B, A, (meshsync_invite){.uses = 1});
+    settle();
+    join(C, B, (meshsync_invite){.uses = 1});
+    (void)visit(C);
+    API_OK(visit(B));
+    API_OK(visit(C));
+    assert_true(has(C, "kept"));
+}
+
+static void a_restart_does_not_postpone_a_rewrite(void **state)
+{
+    (void)state;
+    static char value[20000];
+    begin(1);
+    memset(value, 'v', sizeof value - 1);
+    for (int i = 0; i < 10; i++) {
+        api_put(sites[A].space, "key", value);
+    }
+    join(B, A, (meshsync_invite){.uses = 1});
+    settle();
+    assert_true(compact(A) > 0);
+    send(A, "secret"); /* A small envelope carries the signed snapshot. */
+    restart(A, false);
+    fake.quota = fake_bytes_from(0) + sizeof value;
+    API_OK(visit(A));
+    assert_in_range(fake_bytes_from(0), 1, 3 * sizeof value);
+
+    const uint64_t seq = fake.last;
+    erase(A, "secret");
+    API_OK(step_with(A, (struct msy_courier_order){.local = true}));
+    API_OK(msy_courier_save(&sites[A].courier, &error));
+    assert_true(fake.first <= seq);
+    restart(A, false);
+    API_OK(visit(A));
+    assert_true(fake.first > seq);
+}
+
 static void catching_up_takes_few_commits(void **state)
 {
     (void)state;
@@ -588,6 +710,10 @@ int main(void)
         cmocka_unit_test_teardown(a_removal_cancels_an_upload, end),
         cmocka_unit_test_teardown(an_erasure_empties_the_mailbox, end),
         cmocka_unit_test_teardown(members_compact_and_the_mailbox_stays_small, end),
+        cmocka_unit_test_teardown(a_newcomer_checks_who_redacts, end),
+        cmocka_unit_test_teardown(a_newcomer_refuses_the_redactions_of_a_revoked_device, end),
+        cmocka_unit_test_teardown(a_member_that_joined_after_an_erasure_admits, end),
+        cmocka_unit_test_teardown(a_restart_does_not_postpone_a_rewrite, end),
         cmocka_unit_test_teardown(catching_up_takes_few_commits, end),
         cmocka_unit_test_teardown(members_skip_the_envelope_for_a_newcomer, end),
         cmocka_unit_test_teardown(a_tag_that_cannot_be_computed_is_fetched, end),
