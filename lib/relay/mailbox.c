@@ -7,6 +7,7 @@
 
 #include "base/close_on_fork.h"
 #include "base/error.h"
+#include "relay/page_delta.h"
 #include "relay/pipeline.h"
 #include "system/clock.h"
 
@@ -141,8 +142,10 @@ static meshsync_status mailbox_keep_page(struct msy_mailbox *client,
 {
     struct msy_mailbox_reply *reply = &client->reply;
     msy_buf_reset(&client->page_bytes);
-    const meshsync_status status =
-        msy_buf_append(&client->page_bytes, reply->data.data, reply->data.len);
+    const meshsync_status status = msy_page_delta_expand(reply->data, &client->page_bytes);
+    if (status == MESHSYNC_E_PROTOCOL) {
+        return msy_pipeline_give_up(client, status);
+    }
     reply->data = msy_buf_bytes(&client->page_bytes);
     client->page_after = after;
     return status != MESHSYNC_OK || msy_mailbox_page_get(reply, after.seq, &client->page)

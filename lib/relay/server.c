@@ -16,6 +16,7 @@
 #include "base/dynamic_array.h"
 #include "base/file_owner.h"
 #include "node/relay_hooks.h"
+#include "relay/page_delta.h"
 #include "relay/stream.h"
 #include "system/clock.h"
 
@@ -200,8 +201,14 @@ static void session_execute(struct msy_relay *relay, struct msy_relay_session *s
     session->wait = request->fields;
     session->wait_until_ms = call.may_wait ? until_ms : 0;
     if (session->wait_until_ms == 0) {
+        struct msy_buf packed;
+        msy_buf_init(&packed, relay->data.alloc, relay->data.max);
+        if (request->op == MSY_READ_ITEMS || request->op == MSY_READ_WAIT) {
+            call.reply.data = msy_page_delta_pack(call.reply.data, &packed);
+        }
         (void)msy_relay_check(&relay->storage,
                               msy_mailbox_reply_put(&session->replies, &call.reply));
+        msy_buf_fini(&packed);
     }
 }
 

@@ -29,7 +29,7 @@ static const char preface_label[ENVELOPE_LABEL_BYTES] = "meshsync preface 1";
 struct envelope_secrets {
     crypto_generichash_state hash;
     crypto_secretstream_xchacha20poly1305_state stream;
-    uint8_t key[32];
+    uint8_t key[32], sending_key[32];
     uint8_t own[ENVELOPE_KEYS][MSY_DH_BYTES];
     uint8_t shared[ENVELOPE_AGREEMENTS][crypto_box_BEFORENMBYTES];
 };
@@ -45,6 +45,8 @@ struct msy_envelope {
         uint32_t own; /* The index of this device's key plus 1, or 0 if unused. */
     } agreements[ENVELOPE_AGREEMENTS];
 
+    /* The hash of the recipients of `sending_key`, or zeros, and the nonce that wraps it. */
+    uint8_t audience[MSY_HASH_BYTES], nonce[crypto_box_NONCEBYTES];
     bool has_written;
     uint8_t written[MSY_HASH_BYTES];
     struct msy_envelope_io io;
@@ -175,6 +177,23 @@ bool msy_envelope_check_preface(const struct msy_envelope *envelope, meshsync_by
 
 /* ---- Writing ---- */
 
+/* Keeps the key while the recipients are exactly the same, so that their entries repeat and a relay
+ * need not send them again. Each stream derives its own subkey from its random header. */
+static void envelope_choose_key(struct msy_envelope *envelope, meshsync_bytes recipients,
+                                struct msy_entropy entropy)
+{
+    struct envelope_secrets *secrets = envelope->secrets;
+    uint8_t audience[MSY_HASH_BYTES];
+    msy_hash(audience, sizeof audience, &recipients, 1);
+    if (memcmp(audience, envelope->audience, sizeof audience) != 0) {
+        memcpy(envelope->audience, audience, sizeof audience);
+        entropy.fill(entropy.user, envelope->nonce, sizeof envelope->nonce);
+        entropy.fill(entropy.user, secrets->sending_key, sizeof secrets->sending_key);
+    }
+    memcpy(envelope->header + ENVELOPE_AT_NONCE, envelope->nonce, sizeof envelope->nonce);
+    memcpy(secrets->key, secrets->sending_key, sizeof secrets->key);
+}
+
 meshsync_status msy_envelope_begin(struct msy_envelope *envelope, meshsync_bytes recipients,
                                    struct msy_entropy entropy, struct msy_envelope_io io)
 {
@@ -190,8 +209,7 @@ meshsync_status msy_envelope_begin(struct msy_envelope *envelope, meshsync_bytes
     memcpy(header, envelope_magic, sizeof envelope_magic);
     msy_put_be32(header + ENVELOPE_AT_COUNT, (uint32_t)count);
     memcpy(header + ENVELOPE_AT_SENDER, msy_identity_public(envelope->identity), 32);
-    entropy.fill(entropy.user, header + ENVELOPE_AT_NONCE, crypto_box_NONCEBYTES);
-    entropy.fill(entropy.user, secrets->key, sizeof secrets->key);
+    envelope_choose_key(envelope, recipients, entropy);
     (void)crypto_secretstream_xchacha20poly1305_init_push(
         &secrets->stream, header + ENVELOPE_AT_STREAM, secrets->key);
     for (size_t i = 0; i < count; i++) {
