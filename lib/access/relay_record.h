@@ -20,6 +20,9 @@ enum msy_relay_row {
     MSY_RELAY_ROW_LEDGER = 2  /* See courier/ledger.h. */
 };
 
+/* In place of a row, marks an MSY_REPLICA_RELAY event that reports this device's refusal. */
+enum { MSY_RELAY_REFUSAL = 0 };
+
 /* True if both are the same mailbox, at whichever address. */
 bool msy_relay_place_same(const struct msy_relay_place *a, const struct msy_relay_place *b);
 meshsync_status msy_relay_place_write(const struct msy_relay_place *place, struct msy_buf *out);

@@ -7,7 +7,9 @@
 #include "secure/keyring.h"
 #include "wire/msgpack_check.h"
 
-enum { JOIN_VERSION = 1 };
+enum { JOIN_FIRST = 1, JOIN_TOLD = 2 }; /* The first byte of a request. */
+enum { JOIN_REPORT_BYTES = 1 + 32 };    /* The reason for a refusal, and the member's key. */
+_Static_assert(JOIN_REPORT_BYTES + MSY_AEAD_EXTRA_BYTES == MSY_MAILBOX_ANSWER_BYTES, "it fits");
 
 /* The memory for one request. */
 struct join {
@@ -64,6 +66,21 @@ static bool join_is_control(meshsync_bytes change, struct msy_change_header *hea
            msy_mp_str(&names, &name) && name.len == 0;
 }
 
+/* True for the refusals that waiting does not end. */
+static bool join_is_final(int32_t reason)
+{
+    return reason >= MESHSYNC_REFUSAL_TICKET_USED_UP && reason <= MESHSYNC_REFUSAL_REMOVED;
+}
+
+/* An answer is valid for one device and one ticket. */
+static meshsync_bytes join_answer_context(uint8_t out[64], const uint8_t *device,
+                                          const uint8_t *invite)
+{
+    memcpy(out, device, 32);
+    memcpy(out + 32, invite, 32);
+    return msy_bytes(out, 64);
+}
+
 /* ---- The joining device ---- */
 
 /* Appends this device's changes up to its member record for `invite`. That is the first one, unless
@@ -103,6 +120,36 @@ static meshsync_status join_put_changes(struct join *join, const uint8_t invite[
     return status;
 }
 
+/* Sets courier->refusal, and stores a new one as a session does. */
+static meshsync_status join_learn(struct join *join, meshsync_error *error)
+{
+    struct msy_courier *courier = join->courier;
+    struct msy_refusal_note note;
+    uint8_t invite[MSY_SIGN_PUBLIC_BYTES], context[64];
+    uint8_t event[1 + JOIN_REPORT_BYTES] = {MSY_RELAY_REFUSAL};
+    msy_sign_public(invite, join->row.invite_seed);
+    const bool noted =
+        msy_refusal_read(courier->view.log.txn, courier->view.log.space, &note) == MESHSYNC_OK &&
+        note.basis == msy_get_be64(invite) && join_is_final(note.reason);
+    const struct msy_mailbox_state *state = msy_mailbox_state(courier->client);
+    courier->refusal =
+        noted && state->role == MSY_MAILBOX_GUEST ? note.reason : MESHSYNC_REFUSAL_NONE;
+    msy_relay_view_close(&courier->view);
+    if (!join->row.joining || state->has_request != MSY_MAILBOX_ANSWERED) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_mailbox_read_answer(courier->client, join->bytes, error);
+    if (status != MESHSYNC_OK ||
+        !msy_aead_open(event + 1, msy_bytes(join->bytes, MSY_MAILBOX_ANSWER_BYTES),
+                       join_answer_context(context, courier->node->id, invite), join->key) ||
+        !join_is_final(event[1]) || event[1] == courier->refusal) {
+        return status;
+    }
+    courier->refusal = event[1];
+    return msy_relay_submit(courier->view.space, MSY_REPLICA_RELAY, msy_bytes(event, sizeof event),
+                            error);
+}
+
 static meshsync_status join_post(struct join *join, meshsync_error *error)
 {
     struct msy_courier *courier = join->courier;
@@ -117,7 +164,7 @@ static meshsync_status join_post(struct join *join, meshsync_error *error)
         return MESHSYNC_OK;
     }
     const size_t start = msy_buf_begin(&join->plain);
-    (void)msy_buf_append_u8(&join->plain, JOIN_VERSION);
+    (void)msy_buf_append_u8(&join->plain, courier->refusal != 0 ? JOIN_TOLD : JOIN_FIRST);
     (void)msy_buf_append_be64(&join->plain, courier->ledger.at.cursor);
     (void)msy_buf_append(&join->plain, invite, sizeof invite);
     (void)msy_buf_append(&join->plain, proof, sizeof proof);
@@ -143,10 +190,16 @@ static meshsync_status join_post(struct join *join, meshsync_error *error)
 meshsync_status msy_courier_request(struct msy_courier *courier, meshsync_error *error)
 {
     const struct msy_relay_view *view = &courier->view;
-    const meshsync_status status = join_with(courier, NULL, join_post, error);
+    meshsync_status status = join_with(courier, NULL, join_learn, error);
+    /* A refused device still asks, since the refusal is unsigned and may come from a wrong clock. */
+    status = status == MESHSYNC_OK ? join_with(courier, NULL, join_post, error) : status;
     courier->has_read = status == MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (view->joining && courier->refusal != MESHSYNC_REFUSAL_NONE) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, "a member has refused this device: %s",
+                        msy_refusal_text(courier->refusal));
     }
     if (view->joining && view->label[0] != '\0') {
         return msy_fail(error, MESHSYNC_E_REFUSED,
@@ -155,7 +208,7 @@ meshsync_status msy_courier_request(struct msy_courier *courier, meshsync_error 
     return msy_fail(error, MESHSYNC_E_REFUSED,
                     view->joining
                         ? "waiting for a member to sync and answer the join request; if one has, "
-                          "its log says why it refused the ticket"
+                          "the device that made the ticket must sync too"
                     : view->member ? "the relay does not list this device: either it was revoked, "
                                      "or another member must sync with the relay first"
                                    : "this device is no longer a member: ask an administrator");
@@ -206,8 +259,9 @@ bool msy_join_request_parse(meshsync_bytes bytes, const uint8_t device[32],
     struct msy_actor actor = {{0}};
     uint8_t version = 0;
     msy_cursor_init(&in, bytes);
-    bool good = msy_cursor_u8(&in, &version) && version == JOIN_VERSION &&
+    bool good = msy_cursor_u8(&in, &version) && (version == JOIN_FIRST || version == JOIN_TOLD) &&
                 msy_cursor_be64(&in, &request->read);
+    request->told = version == JOIN_TOLD;
     request->invite = msy_cursor_take(&in, MSY_SIGN_PUBLIC_BYTES);
     request->proof = msy_cursor_take(&in, MSY_SIGN_BYTES);
     request->changes = msy_bytes(in.at, msy_cursor_left(&in));
@@ -242,6 +296,35 @@ static meshsync_status join_judge(const struct join *join, const struct msy_join
     return status;
 }
 
+static meshsync_status join_refuse(struct join *join, const struct msy_join_request *request,
+                                   int32_t reason, meshsync_error *error)
+{
+    struct msy_courier *courier = join->courier;
+    const meshsync_space *space = courier->view.space;
+    const uint8_t *device = join->item->sender;
+    const struct msy_log_ids ids = {.space = space->id, .peer = device};
+    const bool alarms = join_is_final(reason) && !request->told;
+    uint8_t report[JOIN_REPORT_BYTES] = {(uint8_t)reason};
+    uint8_t answer[MSY_MAILBOX_ANSWER_BYTES], context[64];
+    meshsync_error text;
+    (void)msy_fail(&text, MESHSYNC_E_REFUSED, "%016llx cannot join through the relay: %s",
+                   (unsigned long long)msy_get_be64(device), msy_refusal_text(reason));
+    if (alarms) {
+        msy_node_notice(courier->node, MESHSYNC_EVENT_ALARM, space->number, device, text.message);
+    }
+    msy_log_about(&courier->node->log, alarms ? MSY_LOG_WARN : MSY_LOG_INFO, "relay", &ids, "%s",
+                  text.message);
+    if (!join_is_final(reason)) {
+        return MESHSYNC_OK;
+    }
+    memcpy(report + 1, courier->node->id, 32);
+    msy_aead_seal(answer, msy_bytes(report, sizeof report),
+                  join_answer_context(context, device, request->invite), join->key);
+    /* A relay that cannot store the answer must not stop this node from reading. */
+    const meshsync_status status = msy_mailbox_answer(courier->client, device, answer, error);
+    return msy_mailbox_connected(courier->client) ? MESHSYNC_OK : status;
+}
+
 static meshsync_status join_answer(struct join *join, meshsync_error *error)
 {
     struct msy_courier *courier = join->courier;
@@ -273,13 +356,7 @@ static meshsync_status join_answer(struct join *join, meshsync_error *error)
                      : status;
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
     }
-    const struct msy_log_ids ids = {.space = space->id, .peer = device};
-    meshsync_error alarm;
-    (void)msy_fail(&alarm, MESHSYNC_E_REFUSED, "%016llx cannot join through the relay: %s",
-                   (unsigned long long)msy_get_be64(device), msy_refusal_text(reason));
-    msy_node_notice(courier->node, MESHSYNC_EVENT_ALARM, space->number, device, alarm.message);
-    msy_log_about(&courier->node->log, MSY_LOG_WARN, "relay", &ids, "%s", alarm.message);
-    return MESHSYNC_OK;
+    return join_refuse(join, &request, reason, error);
 }
 
 meshsync_status msy_courier_admit(struct msy_courier *courier, const struct msy_mailbox_item *item,
@@ -330,21 +407,31 @@ meshsync_status msy_courier_allow(struct msy_courier *courier, meshsync_error *e
 
 /* ---- Getting on the list ---- */
 
+meshsync_status msy_courier_ticket(const struct msy_courier *courier,
+                                   const struct msy_relay_place *place, const uint8_t **secret)
+{
+    struct msy_relay_place named;
+    struct msy_cursor in;
+    meshsync_bytes row;
+    const meshsync_status status = msy_relay_row_get(
+        courier->view.log.txn, courier->view.space->number, MSY_RELAY_ROW_TICKET, &row);
+    msy_cursor_init(&in, row);
+    const bool has = status == MESHSYNC_OK && msy_relay_place_read(&in, &named) &&
+                     msy_relay_place_same(&named, place) &&
+                     msy_cursor_left(&in) == MSY_MAILBOX_SECRET_BYTES;
+    *secret = has ? in.at : NULL;
+    return status;
+}
+
 /* Presents the mailbox ticket, if this device was given it. */
 static meshsync_status join_claim(struct join *join, meshsync_error *error)
 {
     struct msy_courier *courier = join->courier;
-    struct msy_relay_place place;
-    struct msy_cursor in;
-    meshsync_bytes row;
-    meshsync_status status = msy_relay_row_get(courier->view.log.txn, courier->view.space->number,
-                                               MSY_RELAY_ROW_TICKET, &row);
-    msy_cursor_init(&in, row);
-    if (status == MESHSYNC_OK && msy_relay_place_read(&in, &place) &&
-        msy_relay_place_same(&place, msy_courier_place(courier)) &&
-        msy_cursor_left(&in) == MSY_MAILBOX_SECRET_BYTES) {
+    const uint8_t *secret = NULL;
+    meshsync_status status = msy_courier_ticket(courier, msy_courier_place(courier), &secret);
+    if (secret != NULL) {
         status =
-            msy_mailbox_claim(courier->client, in.at,
+            msy_mailbox_claim(courier->client, secret,
                               msy_bytes(join->row.discovery, sizeof join->row.discovery), error);
     }
     /* A device that has had access learns nothing from the refusal of its used ticket. */

@@ -8,6 +8,7 @@
 /* A decrypted join request. The pointers are borrowed from its bytes. */
 struct msy_join_request {
     uint64_t read; /* The last item that the device had read. */
+    bool told;     /* The device knows that its ticket was refused. */
     const uint8_t *invite, *proof;
     meshsync_bytes changes; /* The device's first changes, each after its be32 length. */
 };
@@ -27,6 +28,9 @@ meshsync_status msy_courier_allow(struct msy_courier *courier, meshsync_error *e
 
 /* These need an open view. */
 
+/* Sets *secret to that of the mailbox ticket for a place, or to NULL if this node has none. */
+meshsync_status msy_courier_ticket(const struct msy_courier *courier,
+                                   const struct msy_relay_place *place, const uint8_t **secret);
 /* Computes the proof that `sender` has the space's discovery secret. */
 meshsync_status msy_courier_prove(const struct msy_courier *courier, const uint8_t sender[32],
                                   uint8_t proof[MSY_NOTE_PROOF_BYTES]);

@@ -34,8 +34,12 @@ struct msy_courier {
     struct msy_relay_view view;
     struct msy_ledger ledger;
     bool loaded;
-    struct msy_relay_place next;   /* The mailbox to which an administrator is moving, if any. */
-    bool entering;                 /* True until that mailbox has let this device in. */
+    struct msy_relay_place next; /* The mailbox to which this node is moving, if any. */
+    bool entering;               /* True while this node tries to get into that mailbox. */
+    bool staying;  /* True if that has failed, so that the ledger's mailbox stays in use. */
+    bool returned; /* True from that failure until the next exchange. */
+    meshsync_error move_error;
+    int32_t refusal;               /* Why a member has refused this device's ticket, or 0. */
     struct msy_buf revoked;        /* The keys of the devices whose revocation the mailbox lacks. */
     struct msy_envelope *envelope; /* Owned. NULL before the first read. */
     struct msy_buf sent;           /* The receipt for the last upload, unless it is booked. */
@@ -48,7 +52,7 @@ struct msy_courier {
     uint64_t allowed;                /* Fingerprint of the list that the relay has got, or 0. */
     uint64_t requested;              /* Fingerprint of the last join request, or 0. */
     bool announced;                  /* True once MESHSYNC_EVENT_SYNCED was raised. */
-    struct msy_backoff send, repair, reread;
+    struct msy_backoff send, repair, reread, move;
     meshsync_error send_error; /* Why the last upload failed. */
     struct msy_vector scanned; /* The changes that are known not to be critical. */
     struct msy_blobs *blobs;   /* Owned. NULL unless the space has files. */

@@ -227,6 +227,8 @@ static meshsync_status step_exchange(struct msy_courier *courier, struct step_pl
                                      meshsync_error *error)
 {
     const struct msy_relay_view *view = &courier->view;
+    const struct msy_relay_place *expected =
+        courier->staying ? &courier->next : &courier->ledger.place;
     uint64_t read = 0; /* The cursor when the plan's goal was set. */
     meshsync_status status = msy_courier_enter(courier, error);
     while (status == MESHSYNC_OK) {
@@ -234,7 +236,7 @@ static meshsync_status step_exchange(struct msy_courier *courier, struct step_pl
         status = status == MESHSYNC_OK ? step_plan(courier, plan, error) : status;
         status = status == MESHSYNC_OK ? msy_relay_view_check_size(view, error) : status;
         if (status == MESHSYNC_OK && !courier->moved &&
-            (!view->member || !msy_relay_place_same(&view->place, &courier->ledger.place))) {
+            (!view->member || !msy_relay_place_same(&view->place, expected))) {
             courier->moved = true;
             return MESHSYNC_OK;
         }
@@ -262,11 +264,34 @@ static meshsync_status step_exchange(struct msy_courier *courier, struct step_pl
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+/* Returns to the old mailbox after a failure to enter the next. The node that added the next one
+ * does not, because it would spread a record that it knows not to work. */
+static meshsync_status step_stay(struct msy_courier *courier, meshsync_status failure,
+                                 const meshsync_error *error)
+{
+    const uint8_t *secret = NULL;
+    meshsync_status status = msy_courier_look(courier, NULL);
+    status = status == MESHSYNC_OK ? msy_courier_ticket(courier, &courier->next, &secret) : status;
+    msy_relay_view_close(&courier->view);
+    if (status != MESHSYNC_OK || secret != NULL) {
+        return failure;
+    }
+    (void)msy_fail(&courier->move_error, failure,
+                   "staying with the previous relay until the new one works: %s",
+                   error->status == failure ? error->message : meshsync_strerror(failure));
+    msy_courier_back_off(courier, &courier->move, MSY_COURIER_RETRY_MS_MAX);
+    courier->staying = courier->returned = true;
+    return MESHSYNC_OK;
+}
+
 /* Gets into the next mailbox. Members that followed to an unusable one could not be called back. */
 static meshsync_status step_enter_next(struct msy_courier *courier, meshsync_error *error)
 {
     const bool wanted = memcmp(&courier->view.place, &courier->next, sizeof courier->next) == 0;
-    const meshsync_status status = wanted ? msy_courier_enter(courier, error) : MESHSYNC_OK;
+    meshsync_status status = wanted ? msy_courier_enter(courier, error) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_CANCELLED) {
+        status = step_stay(courier, status, error);
+    }
     if (!wanted) {
         memset(&courier->next, 0, sizeof courier->next);
     }
@@ -276,22 +301,23 @@ static meshsync_status step_enter_next(struct msy_courier *courier, meshsync_err
     return status;
 }
 
-/* Follows a change of the space's relay. An administrator first enters the new mailbox, and then
- * tells the old one. */
+/* Follows a change of the space's relay. A member first enters the new mailbox, and an
+ * administrator then tells the old one. */
 static meshsync_status step_move(struct msy_courier *courier, struct step_plan *plan,
                                  meshsync_error *error)
 {
     struct msy_ledger *ledger = &courier->ledger;
     const struct msy_relay_view *view = &courier->view;
     courier->moved = true;
+    const bool follows = view->member && view->recorded && ledger->at.cursor > 0;
+    if (follows && view->place.address[0] != '\0' &&
+        memcmp(&view->place, &courier->next, sizeof view->place) != 0) {
+        courier->next = view->place;
+        courier->entering = true;
+        return MESHSYNC_OK;
+    }
     if (!msy_relay_place_same(&view->place, &ledger->place)) {
-        const bool announces = view->admin && view->recorded && ledger->at.cursor > 0;
-        if (announces && view->place.address[0] != '\0' &&
-            memcmp(&view->place, &courier->next, sizeof view->place) != 0) {
-            courier->next = view->place;
-            courier->entering = true;
-            return MESHSYNC_OK;
-        }
+        const bool announces = follows && view->admin;
         courier->order = (struct msy_courier_order){.hurry = true, .retry = true};
         const meshsync_status status =
             announces ? step_exchange(courier, plan, error) : MESHSYNC_OK;
@@ -344,7 +370,13 @@ static meshsync_status step_run(struct msy_courier *courier, struct step_plan *p
     if (courier->entering) {
         return step_enter_next(courier, error);
     }
-    if (memcmp(&view->place, &ledger->place, sizeof view->place) != 0) {
+    if (courier->staying && (memcmp(&view->place, &courier->next, sizeof view->place) != 0 ||
+                             (!courier->returned && msy_courier_may(courier, &courier->move)))) {
+        courier->staying = false;
+        memset(&courier->next, 0, sizeof courier->next);
+    }
+    courier->returned = false;
+    if (!courier->staying && memcmp(&view->place, &ledger->place, sizeof view->place) != 0) {
         return step_move(courier, plan, error);
     }
     if (courier->client == NULL || (rests && step_is_idle(courier, plan))) {
@@ -392,6 +424,11 @@ meshsync_status msy_courier_step(struct msy_courier *courier, const struct msy_c
     msy_vector_init(&plan.lacking, &courier->node->alloc);
     meshsync_status status = step_run(courier, &plan, rests, error);
     status = step_files(courier, status, error);
+    if (courier->staying && !courier->moved && status != MESHSYNC_E_CANCELLED) {
+        msy_courier_due(courier, courier->move.at_ms);
+        *error = courier->move_error;
+        status = error->status;
+    }
     msy_vector_fini(&plan.goal);
     msy_vector_fini(&plan.lacking);
     const bool dirty = at->cursor != courier->saved.cursor || at->faults != courier->saved.faults ||

@@ -137,7 +137,8 @@ static void shift_publish(struct shift *shift, meshsync_status status, bool hurr
     struct worker *worker = shift->worker;
     meshsync_node *node = worker->node;
     const struct msy_log_ids ids = {.space = courier->view.space->id};
-    const bool waits = status == MESHSYNC_E_REFUSED && courier->view.joining;
+    const bool waits =
+        status == MESHSYNC_E_REFUSED && courier->view.joining && courier->refusal == 0;
     couriers_lock(node);
     const bool changed = worker->problem.status != status;
     if (hurried && waits && msy_clock_mono_ms() < worker->round_ms + WORKER_JOIN_MS) {
@@ -151,7 +152,7 @@ static void shift_publish(struct shift *shift, meshsync_status status, bool hurr
     worker->problem = status == MESHSYNC_OK ? (meshsync_error){.status = status} : shift->error;
     worker->in_bytes += courier->in_bytes;
     worker->out_bytes += courier->out_bytes;
-    worker->place = *msy_courier_place(courier);
+    worker->place = courier->staying ? courier->next : *msy_courier_place(courier);
     worker->at = courier->entering ? (struct msy_ledger_numbers){.cursor = 0} : courier->ledger.at;
     worker->described = msy_vector_copy(&worker->held, &courier->ledger.held) == MESHSYNC_OK;
     couriers_unlock(node);

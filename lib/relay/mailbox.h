@@ -32,6 +32,7 @@
 #define MSY_MAILBOX_NAMES_MAX 8192u
 
 enum { MSY_MAILBOX_ID_BYTES = 16, MSY_MAILBOX_SECRET_BYTES = 32, MSY_BLOB_NAME_BYTES = 32 };
+enum { MSY_MAILBOX_ANSWERED = 2, MSY_MAILBOX_ANSWER_BYTES = 73 };
 
 struct msy_mailbox_address {
     char address[MESHSYNC_ADDRESS_BYTES_MAX];
@@ -59,7 +60,7 @@ struct msy_mailbox_position {
 /* Every reply carries the state. A guest learns only `role` and `has_request`. */
 struct msy_mailbox_state {
     uint64_t role;        /* enum msy_mailbox_role. */
-    uint64_t has_request; /* 1 while the mailbox holds this guest's join request. */
+    uint64_t has_request; /* 1 while it holds this guest's join request, and 2 once answered. */
     uint64_t version;     /* Changes with the blobs, the allow list, the quota and any drop. */
     uint64_t run;         /* Changes when the relay restarts, after which blobs may be missing. */
     uint64_t first, last; /* Items before `first` were dropped. Numbers start at 1, with gaps. */
@@ -159,6 +160,14 @@ void msy_mailbox_put_abort(struct msy_mailbox *client);
  * can displace it, which clears `has_request` and ends a wait. */
 meshsync_status msy_mailbox_join(struct msy_mailbox *client, meshsync_bytes request,
                                  meshsync_error *error);
+/* Leaves an answer with the request of `device`, if it has one. */
+meshsync_status msy_mailbox_answer(struct msy_mailbox *client, const uint8_t device[32],
+                                   const uint8_t answer[MSY_MAILBOX_ANSWER_BYTES],
+                                   meshsync_error *error);
+/* Gets the answer to this guest's request, or zeros if there is none. */
+meshsync_status msy_mailbox_read_answer(struct msy_mailbox *client,
+                                        uint8_t answer[MSY_MAILBOX_ANSWER_BYTES],
+                                        meshsync_error *error);
 /* Drops the items before a number. Administrators only. */
 meshsync_status msy_mailbox_drop(struct msy_mailbox *client, uint64_t before,
                                  meshsync_error *error);

@@ -28,6 +28,7 @@ enum msy_mailbox_op {
     MSY_PUT_ABORT,
     MSY_PUT_JOIN,
     MSY_PUT_BLOBS,
+    MSY_PUT_ANSWER,
     MSY_LIST_STATE = MSY_MAILBOX_LIST << 8,
     MSY_LIST_HAVE,
     MSY_LIST_NAMES,

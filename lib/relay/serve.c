@@ -272,6 +272,32 @@ static meshsync_status serve_join(struct msy_relay_call *call)
     return MESHSYNC_OK;
 }
 
+/* The request stays, because another member may still admit the device. */
+static meshsync_status serve_answer(struct msy_relay_call *call)
+{
+    const meshsync_bytes data = call->request.data;
+    struct msy_relay_row join;
+    if (data.len != SERVE_KEY_BYTES + MSY_MAILBOX_ANSWER_BYTES) {
+        return MESHSYNC_E_INVALID;
+    }
+    const struct msy_relay_key key = serve_key(call, MSY_RELAY_JOIN, data.data);
+    if (msy_relay_get(call->storage, &key, &join)) {
+        join.data = msy_bytes(data.data + SERVE_KEY_BYTES, MSY_MAILBOX_ANSWER_BYTES);
+        msy_relay_put(call->storage, &key, &join);
+        call->storage->changed |= msy_relay_box_bit(call->request.id); /* Ends the guest's wait. */
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status serve_read_answer(struct msy_relay_call *call)
+{
+    struct msy_relay_row join;
+    if (call->role == MSY_MAILBOX_GUEST && serve_get(call, MSY_RELAY_JOIN, call->device, &join)) {
+        (void)msy_buf_append(call->data, join.data.data, join.data.len);
+    }
+    return MESHSYNC_OK;
+}
+
 static bool serve_has_position(struct msy_relay_call *call, struct msy_mailbox_position at)
 {
     const struct msy_relay_box *box = &call->box;
@@ -620,7 +646,8 @@ static const struct {
     {MSY_PUT_ABORT, MSY_MAILBOX_LISTED, 0, serve_abort},
     {MSY_PUT_JOIN, MSY_MAILBOX_GUEST, 0, serve_join},
     {MSY_PUT_BLOBS, MSY_MAILBOX_LISTED, 0, serve_put_blobs},
-    {MSY_LIST_STATE, MSY_MAILBOX_GUEST, 0, NULL},
+    {MSY_PUT_ANSWER, MSY_MAILBOX_LISTED, 0, serve_answer},
+    {MSY_LIST_STATE, MSY_MAILBOX_GUEST, 0, serve_read_answer},
     {MSY_LIST_HAVE, MSY_MAILBOX_LISTED, MSY_BLOB_NAME_BYTES, serve_have},
     {MSY_LIST_NAMES, MSY_MAILBOX_LISTED, MSY_BLOB_NAME_BYTES, serve_names},
     {MSY_READ_ITEMS, MSY_MAILBOX_LISTED, 0, serve_items},
@@ -648,7 +675,7 @@ static meshsync_status serve_dispatch(struct msy_relay_call *call)
         if (entry != 0 && (len % entry != 0 || len / entry > MSY_MAILBOX_NAMES_MAX)) {
             return MESHSYNC_E_INVALID;
         }
-        return serve_operations[i].run != NULL ? serve_operations[i].run(call) : MESHSYNC_OK;
+        return serve_operations[i].run(call);
     }
     return MESHSYNC_E_UNSUPPORTED;
 }
@@ -658,7 +685,9 @@ static struct msy_mailbox_state serve_state(struct msy_relay_call *call)
     const struct msy_relay_box *box = &call->box;
     if (call->role == MSY_MAILBOX_GUEST) {
         struct msy_relay_row join;
-        const uint64_t has_request = serve_get(call, MSY_RELAY_JOIN, call->device, &join);
+        const uint64_t has_request = !serve_get(call, MSY_RELAY_JOIN, call->device, &join) ? 0
+                                     : join.data.len > 0 ? MSY_MAILBOX_ANSWERED
+                                                         : 1;
         return (struct msy_mailbox_state){.has_request = has_request, .version = 1 + has_request};
     }
     return (struct msy_mailbox_state){.role = call->role,

@@ -4,6 +4,7 @@
 
 #include "access/relay_record.h"
 #include "replica/common.h"
+#include "replica/refusal_note.h"
 
 meshsync_status msy_relay_event(struct msy_replica *replica, struct msy_space_state *space,
                                 const struct msy_replica_event *event)
@@ -12,7 +13,9 @@ meshsync_status msy_relay_event(struct msy_replica *replica, struct msy_space_st
     const meshsync_bytes bytes = event->bytes;
     const bool waits = bytes.len == 0 && (space->seal.has_work || space->seal.considers);
     meshsync_status status = MESHSYNC_OK;
-    if (bytes.len > 0) {
+    if (bytes.len > 0 && bytes.data[0] == MSY_RELAY_REFUSAL) {
+        status = msy_refusal_reported(replica, space, msy_bytes(bytes.data + 1, bytes.len - 1));
+    } else if (bytes.len > 0) {
         replica->note_written = true;
         status = msy_relay_row_put(replica->txn, space->first, (enum msy_relay_row)bytes.data[0],
                                    msy_bytes(bytes.data + 1, bytes.len - 1));

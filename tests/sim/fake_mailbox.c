@@ -201,6 +201,15 @@ WRAP(put_commit, meshsync_status, struct msy_mailbox *client, struct msy_mailbox
     return reply(client, MSY_MAILBOX_LISTED, error);
 }
 
+/* The end-to-end tests cover the delivery of answers. */
+WRAP(answer, meshsync_status, struct msy_mailbox *client, const uint8_t *device,
+     const uint8_t *answer, meshsync_error *error)
+{
+    (void)device;
+    (void)answer;
+    return reply(client, MSY_MAILBOX_LISTED, error);
+}
+
 WRAP(join, meshsync_status, struct msy_mailbox *client, meshsync_bytes request,
      meshsync_error *error)
 {

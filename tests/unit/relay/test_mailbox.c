@@ -122,6 +122,27 @@ static void test_an_upload_resumes(void **state)
     SAME(post_info(post).stored_bytes, before);
 }
 
+static void test_a_guest_gets_its_answer(void **state)
+{
+    const struct msy_mailbox_device device = post_entry(post, 2, 0);
+    uint8_t got[MSY_MAILBOX_ANSWER_BYTES];
+    const uint8_t *answer = post_bytes(sizeof got).data;
+    (void)state;
+    API_OK(msy_mailbox_answer(member, device.key, answer, &error));
+    park(guest, NULL);
+    SAME(guest->state.has_request, 0);
+    API_OK(msy_mailbox_join(guest, post_bytes(9), &error));
+    park(guest, NULL);
+    SAME(msy_pipeline_call(member, MSY_PUT_ANSWER, NULL, post_bytes(9), NULL), MESHSYNC_E_INVALID);
+    API_OK(msy_mailbox_answer(member, device.key, answer, &error));
+    API_OK(msy_mailbox_wait(guest, NULL, 10000, &error)); /* Before the heartbeat. */
+    SAME(guest->state.has_request, MSY_MAILBOX_ANSWERED);
+    post_stop(post);
+    post_start(post);
+    API_OK(msy_mailbox_read_answer(guest, got, &error));
+    assert_memory_equal(got, answer, sizeof got);
+}
+
 static void test_roles(void **state)
 {
     const struct msy_mailbox_device list[] = {post_entry(post, 2, MSY_MAILBOX_ADMIN),
@@ -468,6 +489,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(test_envelopes_of_any_size),
         CASE(test_an_upload_resumes),
+        CASE(test_a_guest_gets_its_answer),
         CASE(test_roles),
         CASE(test_bars),
         CASE(test_tickets),

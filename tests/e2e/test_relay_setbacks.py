@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Devices recover from a refused ticket, a dead replacement relay and a link that keeps failing."""
+
+import contextlib
+import os
+import select
+import socket
+import socketserver
+import threading
+
+from diagnosis import SECONDS, do, run_scenes
+from support import converged, main, until
+from test_relayed_spaces import admit, begin, relay_for, status, sync, value
+
+
+def refused(scene, checks):
+    _, a = begin(scene)
+    once = do(a, "space", "invite", "s", "--uses", "1")["ticket"]
+    first, late, running = map(scene.place.node, ("first", "late", "running"))
+    for node in first, late, running:
+        do(node, "space", "join", once)
+    sync(first, a, late)
+    assert running.start(listen=()) and until(lambda: status(running)["problem"], SECONDS)
+    checks.equal(a.run("sync").err.count("used up"), 2, "the member reports each refusal")
+    checks.that(until(lambda: "used up" in str(status(running)), SECONDS),
+                "a running newcomer is told")
+    for _ in range(2):
+        told = late.run("sync")
+        checks.that(told.code != 0 and "used up" in told.err, "a sync says why it fails", told.err)
+    checks.that("used up" in late.run("status").out, "the newcomer remembers")
+    checks.that("used up" not in a.run("sync").err, "the member does not report it again")
+    do(late, "space", "join", do(a, "space", "invite", "s")["ticket"])
+    sync(late, a, late)
+    checks.that(converged([a, late], "s", 0), "the refusal does not apply to a new ticket")
+
+
+def dead_replacement(scene, checks):
+    hub, first = relay_for(scene)
+    a = scene.founder()
+    do(a, "relay", "add", "s", first)
+    sync(a)
+    b, c = admit(scene, a, "b"), admit(scene, a, "c")
+    second, ticket = relay_for(scene, "second")
+    second.stop()
+
+    def replace(name):
+        do(a, "relay", "add", "s", ticket)
+        do(a, "bundle", "create", "s", scene.place.path(name))
+        do(b, "bundle", "apply", scene.place.path(name))
+        do(b, "put", "s", "c", name, "v")
+        for node in b, c:
+            problem = node.run("sync").err
+            checks.that("previous relay" in problem and second.address() in problem,
+                        "a member reports the dead relay", problem)
+        checks.equal(value(c, name), "v", "the members keep using the working relay")
+
+    replace("undone")
+    do(a, "relay", "add", "s", first)
+    sync(a, b, c)
+    checks.equal(status(b)["address"], hub.address(), "the administrator can call them back")
+    replace("kept")
+    assert b.start(listen=())
+    checks.that(until(lambda: "previous relay" in str(status(b)), SECONDS), "status tells")
+    assert second.start(listen=second.addresses)
+    sync(a)
+    checks.that(until(lambda: status(b)["state"] == "live", SECONDS), "a running member follows")
+    hub.stop()
+    do(c, "put", "s", "c", "moved", "v")
+    sync(c)
+    checks.that(until(lambda: value(b, "moved") == "v", SECONDS), "the new relay carries data")
+
+
+class FlakyLink(socketserver.BaseRequestHandler):
+    """Forwards a connection, and drops it after 2.5 MB."""
+
+    def handle(self):
+        left = 2_500_000
+        with contextlib.suppress(OSError), socket.create_connection(self.server.target) as far:
+            other = {far: self.request, self.request: far}
+            while left > 0:
+                for end in select.select(list(other), [], [])[0]:
+                    if not (data := end.recv(65536)):
+                        return
+                    other[end].sendall(data)
+                    left -= len(data)
+            self.server.drops += 1
+
+
+def flaky_link(scene, checks):
+    hub = scene.place.node("hub")
+    assert hub.start()
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), FlakyLink) as link:
+        link.target, link.drops = ("127.0.0.1", int(hub.address().rpartition(":")[2])), 0
+        link.daemon_threads = True
+        threading.Thread(target=link.serve_forever, daemon=True).start()
+        try:
+            ticket = do(hub, "relay", "create", "box", "--address",
+                        f"127.0.0.1:{link.server_address[1]}")["ticket"]
+            a = scene.founder()
+            for key in "abc":
+                do(a, "put", "s", "c", key, "--file", scene.place.write("v", os.urandom(3 << 20)))
+            do(a, "relay", "add", "s", ticket)
+            sync(a)
+            checks.that(converged([a, admit(scene, a, "b")], "s", 0) and link.drops >= 9,
+                        "full envelopes resume in both directions", link.drops)
+        finally:
+            link.shutdown()
+
+
+def test(checks):
+    run_scenes(checks, refused, dead_replacement, flaky_link)
+
+
+if __name__ == "__main__":
+    main(test)
