@@ -1,15 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Marks the blobs of all live and tagged files, and sweeps the mailbox. Dropping one too many is
- * safe: every drop makes the members check their files against the mailbox again. */
+/* Marks the blobs of all live and tagged files, and sweeps the mailbox. Every drop makes the
+ * members check their files again, but a blob that is dropped wrongly is missing until then. */
 #include "courier/blob_collect.h"
 
 #include <stdlib.h>
+
+#include "courier/blob_secret.h"
 
 struct collect {
     struct msy_blobs *blobs;
     struct msy_buf marks, names, suspects;
     struct msy_buf *node;
     meshsync_status failed; /* Of the relay, which must not pass for a missing node. */
+    /* If a list node was missing, the mailbox's version at that time. An upload of that file may be
+     * under way, and its chunks are not marked. Otherwise 0. */
+    uint64_t version;
+    bool is_urgent;
 };
 
 static int collect_compare(const void *a, const void *b)
@@ -43,10 +49,17 @@ static meshsync_status collect_load(void *user, const uint8_t hash[MSY_CONTENT_I
     if (status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
+    collect->failed = msy_blob_secret_check(blobs->courier, blobs->error);
+    if (collect->failed != MESHSYNC_OK) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
     collect->node = node;
     collect->failed =
         msy_mailbox_blobs_get(blobs->courier->client, blobs->names + last * MSY_BLOB_NAME_BYTES, 1,
                               collect_on_node, collect, blobs->error);
+    if (node->len == 0 && collect->version == 0) {
+        collect->version = msy_mailbox_state(blobs->courier->client)->version;
+    }
     return node->len > 0 ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
@@ -103,8 +116,9 @@ static size_t collect_filter(struct msy_buf *names, const struct msy_buf *marks,
     return kept;
 }
 
-/* An envelope that has arrived meanwhile may use the blobs, and its sender may be gone. In a busy
- * space one always has, so a blob that two collections in a row find unused goes regardless. */
+/* An envelope or list node that has arrived meanwhile may use the blobs, and its sender may be
+ * gone. In a busy space one always has, so an urgent collection still drops the blobs that the
+ * previous one also found unused. */
 static meshsync_status collect_drop(struct collect *collect)
 {
     const struct msy_blobs *blobs = collect->blobs;
@@ -112,7 +126,10 @@ static meshsync_status collect_drop(struct collect *collect)
     struct msy_buf *names = &collect->names;
     const meshsync_status status = msy_mailbox_blobs_drop(
         courier->client, names->data, collect_filter(names, &collect->marks, false),
-        courier->ledger.at.cursor, blobs->error);
+        courier->ledger.at.cursor, collect->version, blobs->error);
+    if (status == MESHSYNC_OK && names->len > 0 && collect->version != 0) {
+        collect->version = msy_mailbox_state(courier->client)->version; /* The drop changed it. */
+    }
     if (status != MESHSYNC_E_CONFLICT) {
         return status;
     }
@@ -120,11 +137,12 @@ static meshsync_status collect_drop(struct collect *collect)
     for (size_t at = 0; at < names->len; at += MSY_BLOB_NAME_BYTES) {
         (void)msy_buf_append(&collect->suspects, names->data + at, MSY_BLOB_MARK_BYTES);
     }
-    return msy_buf_end(&collect->suspects, start) != MESHSYNC_OK
-               ? collect->suspects.failed
+    const meshsync_status listed = msy_buf_end(&collect->suspects, start);
+    return listed != MESHSYNC_OK || !collect->is_urgent
+               ? listed
                : msy_mailbox_blobs_drop(courier->client, names->data,
                                         collect_filter(names, &blobs->suspects, true), UINT64_MAX,
-                                        blobs->error);
+                                        0, blobs->error);
 }
 
 static meshsync_status collect_sweep(struct collect *collect)
@@ -148,9 +166,9 @@ static meshsync_status collect_sweep(struct collect *collect)
     return status;
 }
 
-meshsync_status msy_blobs_collect(struct msy_blobs *blobs)
+meshsync_status msy_blobs_collect(struct msy_blobs *blobs, bool is_urgent)
 {
-    struct collect collect = {.blobs = blobs};
+    struct collect collect = {.blobs = blobs, .is_urgent = is_urgent};
     msy_buf_init(&collect.marks, blobs->own->alloc, blobs->suspects.max);
     msy_buf_init(&collect.suspects, blobs->own->alloc, blobs->suspects.max);
     msy_buf_init(&collect.names, blobs->own->alloc, MSY_MAILBOX_PIECE_BYTES_MAX);

@@ -5,7 +5,8 @@
 
 #include "courier/blob_state.h"
 
-/* The index of contents must reflect all items of the mailbox up to the ledger's cursor. */
-meshsync_status msy_blobs_collect(struct msy_blobs *blobs);
+/* The index of contents must reflect all items of the mailbox up to the ledger's cursor. Returns
+ * E_CONFLICT if uploads got in the way. An urgent collection drops blobs in a busy mailbox too. */
+meshsync_status msy_blobs_collect(struct msy_blobs *blobs, bool is_urgent);
 
 #endif

@@ -3,6 +3,7 @@
 #include "courier/blob_fetch.h"
 
 #include "base/dynamic_array.h"
+#include "courier/blob_secret.h"
 #include "files/base_chunks.h"
 #include "files/collect_erasure.h"
 #include "files/leases.h"
@@ -284,14 +285,17 @@ meshsync_status msy_blobs_fetch(struct msy_blobs *blobs)
             break; /* Large files go one at a time, so that each base is indexed once. */
         }
     }
-    status = msy_mailbox_blobs_get(courier->client, blobs->names, blobs->count, fetch_on_blob,
-                                   blobs, blobs->error);
+    status = msy_blob_secret_check(courier, blobs->error);
+    if (status == MESHSYNC_OK) {
+        status = msy_mailbox_blobs_get(courier->client, blobs->names, blobs->count, fetch_on_blob,
+                                       blobs, blobs->error);
+    }
     fetch_retire(blobs, status != MESHSYNC_OK);
     msy_files_wake(blobs->own->files); /* The worker syncs the store. */
     if (status == MESHSYNC_OK && blobs->forged != NULL) {
         msy_courier_fault(courier, MSY_FAULT_DAMAGED);
         if (courier->view.admin) { /* A member that has the file then uploads it again. */
-            (void)msy_mailbox_blobs_drop(courier->client, blobs->forged, 1, UINT64_MAX, NULL);
+            (void)msy_mailbox_blobs_drop(courier->client, blobs->forged, 1, UINT64_MAX, 0, NULL);
         }
     }
     return status;

@@ -3,6 +3,8 @@
  * upload, and garbage collection can see what it has stored so far. */
 #include "courier/blob_send.h"
 
+#include "courier/blob_secret.h"
+
 /* Advances to the next unsent content, and leaves its offset at the end if it is skipped. */
 static meshsync_status send_advance(struct msy_blobs *blobs)
 {
@@ -102,7 +104,11 @@ static meshsync_status send_batch(struct msy_blobs *blobs, uint32_t *done)
 {
     struct msy_courier *courier = blobs->courier;
     uint8_t present[MSY_BLOBS_BATCH_MAX];
-    meshsync_status status =
+    meshsync_status status = msy_blob_secret_check(courier, blobs->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status =
         msy_mailbox_blobs_have(courier->client, blobs->names, blobs->count, present, blobs->error);
     for (bool goes_on = true; goes_on && *done < blobs->count && status == MESHSYNC_OK; ++*done) {
         meshsync_bytes sealed = {NULL, 0};

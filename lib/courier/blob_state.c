@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names, encrypts and batches blobs. A blob's key depends on the hash of its plaintext, so the
- * discovery secret, which a revoked device keeps, does not open it. */
+/* Names, encrypts and batches blobs. */
 #include "courier/blob_state.h"
 
 #include "files/policy.h"

@@ -33,11 +33,12 @@ struct msy_blobs {
     struct msy_files_space *own; /* During a step. */
     meshsync_error *error;
     uint64_t until_ms;
-    uint8_t *secret; /* Guarded. Derived from the discovery secret and the mailbox's id. */
+    uint8_t *secret; /* Guarded. Derived from the blob secret and the mailbox's id. */
     /* As in MSY_ROW_RELAYED: the state of the mailbox in which it has all contents that are not
      * listed as unsent, and what the last collection saw. */
     struct msy_blobs_saved {
         uint64_t mailbox, run, drops, kept_bytes, erasures;
+        uint64_t secret; /* A fingerprint of the one above. */
     } saved;
 
     bool is_sending, has_oversized;

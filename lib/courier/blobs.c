@@ -16,13 +16,20 @@ enum {
     BLOBS_GROWTH_BYTES = 1 << 20 /* Less garbage is not worth a collection. */
 };
 
+static uint64_t blobs_fingerprint(const struct msy_blobs *blobs)
+{
+    uint8_t hash[MSY_AEAD_KEY_BYTES];
+    msy_derive_key(hash, blobs->secret, "meshsync blob fingerprint 1", msy_bytes(NULL, 0));
+    return msy_get_be64(hash);
+}
+
 /* ---- With the turn of lib/files ---- */
 
 static meshsync_status blobs_save(struct msy_blobs *blobs)
 {
     const struct msy_blobs_saved *saved = &blobs->saved;
-    const uint64_t numbers[] = {saved->mailbox, saved->run, saved->drops, saved->kept_bytes,
-                                saved->erasures};
+    const uint64_t numbers[] = {saved->mailbox,    saved->run,      saved->drops,
+                                saved->kept_bytes, saved->erasures, saved->secret};
     uint8_t value[sizeof numbers];
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         msy_put_be64(value + i * sizeof numbers[0], numbers[i]);
@@ -34,8 +41,8 @@ static meshsync_status blobs_save(struct msy_blobs *blobs)
 static meshsync_status blobs_load(struct msy_blobs *blobs)
 {
     struct msy_blobs_saved *saved = &blobs->saved;
-    uint64_t *const numbers[] = {&saved->mailbox, &saved->run, &saved->drops, &saved->kept_bytes,
-                                 &saved->erasures};
+    uint64_t *const numbers[] = {&saved->mailbox,    &saved->run,      &saved->drops,
+                                 &saved->kept_bytes, &saved->erasures, &saved->secret};
     struct msy_cursor in;
     const meshsync_status status =
         msy_files_row_get(blobs->own, MSY_ROW_RELAYED, msy_bytes(NULL, 0));
@@ -48,16 +55,16 @@ static meshsync_status blobs_load(struct msy_blobs *blobs)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Lists all contents as unsent if the mailbox may have lost blobs. Otherwise returns E_END. */
+/* Lists all contents as unsent if the secret is new, or the mailbox may have lost blobs.
+ * Otherwise returns E_END. */
 static meshsync_status blobs_recheck(struct msy_blobs *blobs)
 {
     const struct msy_mailbox_state *state = msy_mailbox_state(blobs->courier->client);
     struct msy_blobs_saved *saved = &blobs->saved;
-    const uint64_t mailbox = msy_get_be64(blobs->courier->ledger.place.id);
+    const uint64_t secret = blobs_fingerprint(blobs);
     struct msy_cstore_info info = {.is_used = false};
     meshsync_status status = MESHSYNC_OK;
-    if (saved->mailbox == mailbox && saved->run == state->run &&
-        saved->drops == state->blob_drops) {
+    if (saved->secret == secret && saved->run == state->run && saved->drops == state->blob_drops) {
         return MESHSYNC_E_END;
     }
     while (status == MESHSYNC_OK &&
@@ -71,7 +78,13 @@ static meshsync_status blobs_recheck(struct msy_blobs *blobs)
     }
     blobs->is_sending = false;
     blobs->pass_version = 0;
-    saved->mailbox = mailbox;
+    if (saved->secret != secret) {
+        blobs->jobs_count = 0;
+        memset(blobs->positions, 0, sizeof blobs->positions);
+        saved->kept_bytes = 0;
+    }
+    saved->mailbox = msy_get_be64(blobs->courier->ledger.place.id);
+    saved->secret = secret;
     saved->run = state->run;
     saved->drops = state->blob_drops;
     return blobs_save(blobs);
@@ -119,17 +132,22 @@ static uint64_t blobs_room(const struct msy_mailbox_state *state)
            msy_files_min(state->quota_bytes, state->envelope_bytes + state->blob_bytes);
 }
 
-/* Collects after an erasure, when the blobs have doubled, and after news if space is short. */
+/* Collects after an erasure or a change of secret, when the blobs have doubled, and after news if
+ * space is short. Under a tentative secret, all files of the other members would seem unused. */
 static meshsync_status blobs_collect(struct msy_blobs *blobs)
 {
     struct msy_courier *courier = blobs->courier;
     const struct msy_mailbox_state *state = msy_mailbox_state(courier->client);
     const struct msy_ledger_numbers *at = &courier->ledger.at;
     const bool erases = blobs->saved.erasures != courier->view.erasures;
+    const bool is_renewed =
+        blobs->saved.mailbox != 0 && blobs->saved.secret != blobs_fingerprint(blobs);
     const bool is_short = blobs_room(state) < state->quota_bytes / 4 + MSY_MAILBOX_PIECE_BYTES_MAX;
     if (!courier->view.admin || state->role != MSY_MAILBOX_ADMIN || state->blobs == 0 ||
         at->stuck != 0 || at->broken != MSY_FAULT_NONE || at->cursor != state->last ||
-        !(erases || state->blob_bytes > 2 * blobs->saved.kept_bytes + BLOBS_GROWTH_BYTES ||
+        (courier->ledger.secret_is_tentative && !is_short && !erases) ||
+        !(erases || is_renewed ||
+          state->blob_bytes > 2 * blobs->saved.kept_bytes + BLOBS_GROWTH_BYTES ||
           (is_short && blobs->collected_cursor != at->cursor)) ||
         !msy_courier_may(courier, &blobs->collect)) {
         return MESHSYNC_OK;
@@ -139,7 +157,7 @@ static meshsync_status blobs_collect(struct msy_blobs *blobs)
         return status;
     }
     const bool is_erased = !erases || blobs_with_turn(blobs, blobs_await_erasures) == MESHSYNC_OK;
-    status = msy_blobs_collect(blobs);
+    status = msy_blobs_collect(blobs, erases || is_short);
     msy_courier_back_off(courier, &blobs->collect, (uint64_t)10 * MSY_COURIER_RETRY_MS_MAX);
     if (status != MESHSYNC_OK || !is_erased) {
         msy_courier_due(courier, blobs->collect.at_ms);
@@ -205,11 +223,9 @@ static meshsync_status blobs_work(struct msy_blobs *blobs)
                : status;
 }
 
-static meshsync_status blobs_create(struct msy_courier *courier, meshsync_error *error)
+static meshsync_status blobs_create(struct msy_courier *courier)
 {
     meshsync_node *node = courier->node;
-    struct msy_space_row_descriptor row;
-    struct msy_store_txn *txn = NULL;
     struct msy_blobs *blobs = msy_new(&node->alloc, sizeof *blobs);
     if (blobs == NULL) {
         return MESHSYNC_E_NO_MEMORY;
@@ -218,21 +234,12 @@ static meshsync_status blobs_create(struct msy_courier *courier, meshsync_error 
     blobs->secret = msy_guarded_new(MSY_AEAD_KEY_BYTES);
     msy_base_chunks_init(&blobs->base_chunks, &node->alloc);
     msy_buf_init(&blobs->suspects, &node->alloc, (size_t)MSY_BLOBS_MARKS_MAX * MSY_BLOB_MARK_BYTES);
-    meshsync_status status =
-        blobs->secret != NULL ? msy_node_begin_read(node, &txn, error) : MESHSYNC_E_NO_MEMORY;
-    if (status == MESHSYNC_OK) {
-        status = msy_access_row(txn, msy_space_in(txn, courier->view.space->number), &row);
-        msy_node_end_read(txn);
-    }
-    if (status == MESHSYNC_OK) {
-        msy_derive_key(blobs->secret, row.discovery, "meshsync blobs 1",
-                       msy_bytes(courier->ledger.place.id, MSY_MAILBOX_ID_BYTES));
-        courier->blobs = blobs;
-    } else {
+    if (blobs->secret == NULL) {
         msy_blobs_free(blobs);
+        return MESHSYNC_E_NO_MEMORY;
     }
-    msy_wipe(&row, sizeof row);
-    return status;
+    courier->blobs = blobs;
+    return MESHSYNC_OK;
 }
 
 meshsync_status msy_blobs_step(struct msy_courier *courier, meshsync_error *error)
@@ -240,14 +247,18 @@ meshsync_status msy_blobs_step(struct msy_courier *courier, meshsync_error *erro
     const uint64_t now_ms = msy_node_mono_ms(courier->node);
     const bool has_blobs = msy_mailbox_state(courier->client)->blobs > 0;
     struct msy_files_space *own = NULL;
+    if (courier->ledger.secret.since == 0) {
+        return MESHSYNC_OK; /* The envelope that brings one is due. */
+    }
     meshsync_status status = msy_files_acquire(courier->view.space, has_blobs, &own, error);
     if (status == MESHSYNC_E_NOT_FOUND) {
         return MESHSYNC_OK;
     }
-    status =
-        status == MESHSYNC_OK && courier->blobs == NULL ? blobs_create(courier, error) : status;
+    status = status == MESHSYNC_OK && courier->blobs == NULL ? blobs_create(courier) : status;
     struct msy_blobs *blobs = courier->blobs;
     if (status == MESHSYNC_OK) {
+        msy_derive_key(blobs->secret, courier->ledger.secret.key, "meshsync blobs 1",
+                       msy_bytes(courier->ledger.place.id, MSY_MAILBOX_ID_BYTES));
         blobs->own = own;
         blobs->error = error;
         /* A budget is for one step. */

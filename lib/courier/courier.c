@@ -67,6 +67,11 @@ meshsync_status msy_courier_look(struct msy_courier *courier, meshsync_error *er
         /* With too many members, keep reading, because a revocation may be on its way. */
         const size_t count = view->rights.len <= MSY_LEDGER_MEMBERS_MAX ? view->rights.len : 0;
         msy_ledger_set_members(&courier->ledger, view->members.data, (uint32_t)count);
+        const struct msy_blob_secret *secret = &courier->ledger.secret;
+        if (secret->since != 0 &&
+            memcmp(secret->revoked, view->revoked, sizeof view->revoked) != 0) {
+            msy_ledger_retire_secret(&courier->ledger);
+        }
     }
     return status;
 }

@@ -14,8 +14,15 @@ void msy_ledger_init(struct msy_ledger *ledger, struct msy_alloc *alloc)
     msy_vector_init(&ledger->missing, alloc);
 }
 
+void msy_ledger_retire_secret(struct msy_ledger *ledger)
+{
+    msy_wipe(&ledger->secret, sizeof ledger->secret);
+    ledger->secret_is_shared = ledger->secret_is_tentative = false;
+}
+
 void msy_ledger_fini(struct msy_ledger *ledger)
 {
+    msy_ledger_retire_secret(ledger);
     msy_vector_fini(&ledger->held);
     msy_vector_fini(&ledger->former);
     msy_vector_fini(&ledger->missing);
@@ -32,6 +39,7 @@ void msy_ledger_rewind(struct msy_ledger *ledger)
     const struct msy_ledger_numbers old = ledger->at;
     ledger->at = (struct msy_ledger_numbers){
         .faults = old.faults, .fault = old.fault, .fault_ms = old.fault_ms};
+    msy_ledger_retire_secret(ledger);
     ledger->members_count = 0;
     ledger->last.sender = 0;
     msy_vector_reset(&ledger->former);
@@ -52,9 +60,11 @@ struct msy_ledger_member *msy_ledger_member(struct msy_ledger *ledger, const uin
 void msy_ledger_set_members(struct msy_ledger *ledger, const uint8_t *devices, uint32_t count)
 {
     uint64_t next_read[MSY_LEDGER_MEMBERS_MAX];
+    uint32_t kept = 0;
     for (size_t i = 0; i < count; i++) {
         const struct msy_ledger_member *known = msy_ledger_member(ledger, devices + 32 * i);
         next_read[i] = known != NULL ? known->next_read : 0;
+        kept += known != NULL ? 1 : 0;
         if (known == NULL && ledger->at.root != 0) { /* It cannot open what the mailbox holds. */
             const struct msy_vector spare = ledger->former;
             ledger->former = ledger->held;
@@ -65,6 +75,9 @@ void msy_ledger_set_members(struct msy_ledger *ledger, const uint8_t *devices, u
     for (size_t i = 0; i < count; i++) {
         memcpy(ledger->members[i].device, devices + 32 * i, 32);
         ledger->members[i].next_read = next_read[i];
+    }
+    if (kept < ledger->members_count) {
+        msy_ledger_retire_secret(ledger);
     }
     ledger->members_count = count;
 }

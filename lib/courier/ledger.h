@@ -15,6 +15,13 @@ enum {
     MSY_NOTE_TAGS_MAX = 256 /* Further tags are requested when these have arrived. */
 };
 
+/* See courier/blob_secret.h. */
+struct msy_blob_secret {
+    uint64_t since;      /* The first item that its creator had not read, or 0 for no secret. */
+    uint8_t revoked[32]; /* Digest of the devices that never get it. */
+    uint8_t key[32];
+};
+
 /* What the sender of an envelope says about it. */
 struct msy_note {
     uint64_t mailbox;       /* The first bytes of the mailbox's id. */
@@ -25,6 +32,7 @@ struct msy_note {
     struct msy_vector news; /* The tips that it adds. */
     meshsync_bytes tags;    /* Borrowed. The tags that it requests, and then those that it has. */
     const uint8_t *proof;   /* Borrowed, or NULL. See msy_courier_prove(). */
+    struct msy_blob_secret secret;
 };
 
 void msy_note_init(struct msy_note *note, struct msy_alloc *alloc);
@@ -75,6 +83,9 @@ struct msy_ledger {
     struct {
         uint64_t seq, bytes, erasures, sender;
     } last; /* The last envelope with a base. It is not stored. */
+    struct msy_blob_secret secret;
+    bool secret_is_shared;    /* Every member gets it by reading from the root. */
+    bool secret_is_tentative; /* Envelopes that this device cannot open may have an older one. */
     uint32_t members_count;
     struct msy_ledger_member members[MSY_LEDGER_MEMBERS_MAX];
 };
@@ -102,9 +113,11 @@ meshsync_status msy_ledger_read(meshsync_bytes bytes, struct msy_ledger *ledger)
 void msy_ledger_rewind(struct msy_ledger *ledger);
 /* Assumes that the mailbox holds nothing, so that the next envelope is a full one. */
 void msy_ledger_clear(struct msy_ledger *ledger);
+void msy_ledger_retire_secret(struct msy_ledger *ledger);
 
 struct msy_ledger_member *msy_ledger_member(struct msy_ledger *ledger, const uint8_t device[32]);
-/* Sets the members from `count` keys, and clears the ledger if one of them is new. */
+/* Sets the members from `count` keys, clears the ledger if one of them is new, and retires the
+ * blob secret if one is lost. */
 void msy_ledger_set_members(struct msy_ledger *ledger, const uint8_t *devices, uint32_t count);
 /* Accounts for an envelope. Sets *replayed if it cannot belong at its position. */
 meshsync_status msy_ledger_add(struct msy_ledger *ledger, struct msy_ledger_log log,

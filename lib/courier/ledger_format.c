@@ -2,7 +2,7 @@
 /* Encodes the note of an envelope, and the stored form of a ledger. */
 #include "courier/ledger.h"
 
-enum { FORMAT_VERSION = 1, FORMAT_HASH_BYTES = 8 };
+enum { FORMAT_VERSION = 1, FORMAT_HASH_BYTES = 8, FORMAT_SHARED = 1, FORMAT_TENTATIVE = 2 };
 
 static void format_put_vector(const struct msy_vector *vector, struct msy_buf *out)
 {
@@ -31,6 +31,27 @@ static meshsync_status format_get_vector(struct msy_cursor *in, struct msy_vecto
     return status;
 }
 
+static void format_put_secret(const struct msy_blob_secret *secret, struct msy_buf *out)
+{
+    if (secret->since != 0) {
+        (void)msy_buf_append_varint(out, secret->since);
+        (void)msy_buf_append(out, secret->revoked, sizeof secret->revoked);
+        (void)msy_buf_append(out, secret->key, sizeof secret->key);
+    }
+}
+
+/* The secret is the last field, and is optional. */
+static meshsync_status format_get_secret(struct msy_cursor *in, struct msy_blob_secret *secret)
+{
+    memset(secret, 0, sizeof *secret);
+    return msy_cursor_left(in) == 0 ||
+                   (msy_cursor_varint(in, &secret->since) && secret->since != 0 &&
+                    msy_cursor_copy(in, secret->revoked, sizeof secret->revoked) &&
+                    msy_cursor_copy(in, secret->key, sizeof secret->key))
+               ? MESHSYNC_OK
+               : MESHSYNC_E_PROTOCOL;
+}
+
 void msy_note_init(struct msy_note *note, struct msy_alloc *alloc)
 {
     *note = (struct msy_note){.read = 0};
@@ -40,6 +61,7 @@ void msy_note_init(struct msy_note *note, struct msy_alloc *alloc)
 
 void msy_note_fini(struct msy_note *note)
 {
+    msy_wipe(&note->secret, sizeof note->secret);
     msy_vector_fini(&note->base);
     msy_vector_fini(&note->news);
 }
@@ -57,6 +79,7 @@ meshsync_status msy_note_write(const struct msy_note *note, struct msy_buf *out)
     format_put_vector(&note->base, out);
     format_put_vector(&note->news, out);
     (void)msy_buf_append(out, note->proof, note->proof != NULL ? MSY_NOTE_PROOF_BYTES : 0);
+    format_put_secret(&note->secret, out);
     return msy_buf_end(out, start);
 }
 
@@ -75,8 +98,10 @@ meshsync_status msy_note_read(meshsync_bytes bytes, struct msy_note *note)
     }
     meshsync_status status = format_get_vector(&in, &note->base);
     status = status == MESHSYNC_OK ? format_get_vector(&in, &note->news) : status;
-    note->proof = msy_cursor_take(&in, MSY_NOTE_PROOF_BYTES);
-    return status;
+    note->proof = note->base.count == 0 && msy_cursor_left(&in) >= MSY_NOTE_PROOF_BYTES
+                      ? msy_cursor_take(&in, MSY_NOTE_PROOF_BYTES)
+                      : NULL;
+    return status == MESHSYNC_OK ? format_get_secret(&in, &note->secret) : status;
 }
 
 uint64_t msy_note_requests(meshsync_bytes tags)
@@ -107,6 +132,9 @@ meshsync_status msy_ledger_write(const struct msy_ledger *ledger, struct msy_buf
     format_put_vector(&ledger->held, out);
     format_put_vector(&ledger->missing, out);
     (void)msy_buf_append_be64(out, ledger->root_seals);
+    (void)msy_buf_append_u8(out, (ledger->secret_is_shared ? FORMAT_SHARED : 0) |
+                                     (ledger->secret_is_tentative ? FORMAT_TENTATIVE : 0));
+    format_put_secret(&ledger->secret, out);
     return status == MESHSYNC_OK ? msy_buf_end(out, start) : status;
 }
 
@@ -138,5 +166,11 @@ meshsync_status msy_ledger_read(meshsync_bytes bytes, struct msy_ledger *ledger)
     if (!msy_cursor_be64(&in, &ledger->root_seals)) {
         ledger->root_seals = 0; /* Without the field, a crowded mailbox is rewritten once. */
     }
-    return status;
+    uint8_t flags = 0;
+    if (msy_cursor_left(&in) > 0) {
+        (void)msy_cursor_u8(&in, &flags);
+    }
+    ledger->secret_is_shared = (flags & FORMAT_SHARED) != 0;
+    ledger->secret_is_tentative = (flags & FORMAT_TENTATIVE) != 0;
+    return status == MESHSYNC_OK ? format_get_secret(&in, &ledger->secret) : status;
 }

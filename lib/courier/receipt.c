@@ -2,6 +2,8 @@
 /* Collects receipts, and judges each by the members at the time of booking. */
 #include "courier/receipt.h"
 
+#include "courier/blob_secret.h"
+
 meshsync_status msy_receipt_add(struct msy_buf *list, const struct msy_receipt *receipt)
 {
     const size_t start = msy_buf_begin(list);
@@ -14,18 +16,20 @@ meshsync_status msy_receipt_add(struct msy_buf *list, const struct msy_receipt *
     return msy_buf_end(list, start);
 }
 
-static bool receipt_is_for_all(const struct msy_relay_view *view, const struct msy_receipt *receipt)
+/* Counts the current members among the recipients. */
+static size_t receipt_members(const struct msy_relay_view *view, const struct msy_receipt *receipt)
 {
     const size_t count = receipt->recipients_count;
-    bool found = true;
-    for (size_t i = 0; i < view->rights.len && found; i++) {
-        found = false;
+    size_t members = 0;
+    for (size_t i = 0; i < view->rights.len; i++) {
+        bool found = false;
         for (size_t k = 0; k < count && !found; k++) { /* Both lists usually have the same order. */
             found = memcmp(receipt->recipients + (i + k) % count * MSY_RECEIPT_RECIPIENT_BYTES,
                            view->members.data + 32 * i, MSY_RECEIPT_RECIPIENT_BYTES) == 0;
         }
+        members += found ? 1 : 0;
     }
-    return found;
+    return members;
 }
 
 /* Tracks the other members' requests for tags that this node can answer. */
@@ -61,11 +65,15 @@ static meshsync_status receipt_book(struct msy_courier *courier, const struct ms
     const bool doubtful = receipt->redacted &&
                           !msy_relay_view_may(view, receipt->sender, MSY_RELAY_REDACTS) &&
                           msy_relay_view_may(view, courier->node->id, MSY_RELAY_REDACTS);
+    const size_t members = receipt_members(view, receipt);
     const struct msy_ledger_item item = {receipt->at.seq, receipt->bytes, receipt->sender, note,
-                                         !doubtful && receipt_is_for_all(view, receipt)};
+                                         !doubtful && members == view->rights.len};
     bool replayed = false;
     at->tail_bytes += receipt->kind != MSY_RECEIPT_JOIN ? receipt->bytes : 0;
     at->unread = receipt->kind == MSY_RECEIPT_FOREIGN ? item.seq : at->unread;
+    if (receipt->kind == MSY_RECEIPT_FOREIGN && courier->ledger.secret.since == 0) {
+        courier->ledger.secret_is_tentative = true;
+    }
     if (receipt->kind == MSY_RECEIPT_DAMAGED) {
         msy_courier_fault(courier, MSY_FAULT_DAMAGED);
         at->broken = MSY_FAULT_DAMAGED;
@@ -78,8 +86,11 @@ static meshsync_status receipt_book(struct msy_courier *courier, const struct ms
     if (replayed) {
         msy_courier_fault(courier, MSY_FAULT_REPLAYED);
     }
-    if (status != MESHSYNC_OK || replayed || !item.for_all ||
-        !msy_relay_view_may(view, item.sender, 0)) {
+    if (status != MESHSYNC_OK || replayed || !msy_relay_view_may(view, item.sender, 0)) {
+        return status;
+    }
+    msy_blob_secret_take(courier, &item, members == receipt->recipients_count);
+    if (!item.for_all) {
         return status;
     }
     const bool own = memcmp(item.sender, courier->node->id, sizeof receipt->sender) == 0;

@@ -3,6 +3,7 @@
 #include "courier/send.h"
 
 #include "courier/admission.h"
+#include "courier/blob_secret.h"
 #include "courier/receipt.h"
 #include "node/bundle_envelope.h"
 
@@ -21,6 +22,7 @@ bool msy_courier_has_extras(const struct msy_courier *courier)
     const struct msy_relay_view *view = &courier->view;
     const struct msy_ledger_numbers *at = &courier->ledger.at;
     return (view->seals != 0 && view->seals != at->seals) || courier->wanted.len > 0 ||
+           !courier->ledger.secret_is_shared ||
            (view->tags.len > 0 && msy_note_requests(msy_buf_bytes(&view->tags)) != at->tags);
 }
 
@@ -136,6 +138,7 @@ static meshsync_status sender_describe(struct sender *sender, const struct msy_v
     note->erasures = view->erasures;
     note->seals = view->seals;
     meshsync_status status = msy_vector_copy(&note->base, base);
+    msy_blob_secret_offer(sender->courier, note);
     if (status == MESHSYNC_OK) {
         status = msy_ledger_lacks(base, view->log, &view->tips, &note->news);
     }

@@ -2,6 +2,8 @@
 /* Reads the members, the mailbox, the snapshots and the erasures of a space in one transaction. */
 #include "courier/view.h"
 
+#include "secure/aead.h"
+
 void msy_relay_view_init(struct msy_relay_view *view, meshsync_space *space)
 {
     *view = (struct msy_relay_view){.space = space};
@@ -48,6 +50,24 @@ meshsync_status msy_relay_view_check_size(const struct msy_relay_view *view, mes
                           view->rights.len, MSY_LEDGER_MEMBERS_MAX);
 }
 
+/* The devices are sorted, so nodes with the same changes get the same digest. */
+static void view_digest_revoked(struct msy_relay_view *view, struct msy_perms *perms)
+{
+    memset(view->revoked, 0, sizeof view->revoked);
+    for (uint32_t i = 0; perms != NULL && msy_perms_device(perms, i) != NULL; i++) {
+        const uint8_t *device = msy_perms_device(perms, i);
+        struct msy_access access = {.why = MSY_ACCESS_STRANGER};
+        if (!msy_perms_now(perms, device).member) {
+            msy_perms_why(perms, device, &access);
+        }
+        if (access.why == MSY_ACCESS_REMOVED) {
+            uint8_t next[sizeof view->revoked];
+            msy_derive_key(next, view->revoked, "meshsync revoked 1", msy_bytes(device, 32));
+            memcpy(view->revoked, next, sizeof next);
+        }
+    }
+}
+
 static meshsync_status view_members(struct msy_relay_view *view, struct msy_perms *perms)
 {
     meshsync_node *node = view->space->node;
@@ -64,6 +84,7 @@ static meshsync_status view_members(struct msy_relay_view *view, struct msy_perm
             &view->rights, (now.level < MSY_RULES_LEVELS ? MSY_RELAY_ADMINISTERS : 0) |
                                ((now.actions & MSY_ACTION_DELETE) != 0 ? MSY_RELAY_REDACTS : 0));
     }
+    view_digest_revoked(view, perms);
     memcpy(view->self, node->id, sizeof view->self);
     if (status == MESHSYNC_OK && perms != NULL && !msy_relay_view_may(view, node->id, 0)) {
         struct msy_access own;

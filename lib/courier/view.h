@@ -19,6 +19,7 @@ struct msy_relay_view {
     uint8_t self[32]; /* This device's key, or its previous one while only that has the label. */
     struct msy_buf members; /* Their keys. */
     struct msy_buf rights;  /* One byte of enum msy_relay_right for each member. */
+    uint8_t revoked[32];    /* Digest of the keys of all revoked devices. */
     struct msy_vector tips; /* The version vector. */
     struct msy_buf tags;    /* The tags that this node must fetch, as in a note. */
     uint64_t seals;         /* Fingerprint of the signed snapshots, or 0 if there are none. */

@@ -540,9 +540,10 @@ meshsync_status msy_mailbox_blobs_list(struct msy_mailbox *client, const uint8_t
 }
 
 meshsync_status msy_mailbox_blobs_drop(struct msy_mailbox *client, const uint8_t *names,
-                                       size_t count, uint64_t read_to, meshsync_error *error)
+                                       size_t count, uint64_t read_to, uint64_t version,
+                                       meshsync_error *error)
 {
-    const struct msy_mailbox_fields fields = {.at.seq = read_to};
+    const struct msy_mailbox_fields fields = {.at.seq = read_to, .number = version};
     meshsync_status status = MESHSYNC_OK;
     for (size_t done = 0; done < count && status == MESHSYNC_OK; done += MSY_MAILBOX_NAMES_MAX) {
         status = msy_pipeline_call(client, MSY_DROP_BLOBS, &fields,

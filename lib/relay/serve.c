@@ -487,7 +487,9 @@ static meshsync_status serve_get_blobs(struct msy_relay_call *call)
 static meshsync_status serve_drop_blobs(struct msy_relay_call *call)
 {
     const meshsync_bytes names = call->request.data;
-    if (call->box.envelope.seq > call->request.fields.at.seq) {
+    const uint64_t version = call->request.fields.number;
+    if (call->box.envelope.seq > call->request.fields.at.seq ||
+        (version != 0 && version != SERVE_GUEST_VERSIONS + call->box.version)) {
         return MESHSYNC_E_CONFLICT;
     }
     for (size_t at = 0; at < names.len; at += MSY_BLOB_NAME_BYTES) {

@@ -19,6 +19,7 @@ from collections import namedtuple
 SODIUM = ctypes.CDLL(ctypes.util.find_library("sodium"))
 assert SODIUM.sodium_init() >= 0
 PREAMBLE, MIB = b"msy\x01", 1 << 20
+CONFLICT = 6
 Item = namedtuple("Item", "seq mark is_join sender data")
 
 
@@ -120,8 +121,8 @@ class Session(socketserver.BaseRequestHandler):
         relay.greetings.add(greeting.removeprefix(head).removesuffix(tail))
         self.sending, self.receiving = self.derive(), Cipher(self.chain)
 
-    def reply(self, numbers, data=b""):
-        content = bytes(2) + varints(*numbers) + data
+    def reply(self, numbers, data=b"", status=0):
+        content = status.to_bytes(2, "big") + varints(*numbers) + data
         message = b"\xa3" + len(content).to_bytes(4, "big") + content
         for at in range(0, len(message), 65519):
             self.send(self.sending.seal(message[at:at + 65519]))
@@ -141,7 +142,11 @@ class Session(socketserver.BaseRequestHandler):
                        and (not flags or seq == relay.last)
                        and not select.select([self.request], [], [], 0.05)[0]):
                     pass
+                relay.before.pop(op, lambda: None)()
                 with relay.lock:
+                    if op == (164, 1) and number not in (0, relay.version):
+                        self.reply((*relay.state(), 0, 0, 0, 0), status=CONFLICT)
+                        continue
                     result, data = relay.execute(self.device, op, *fields, rest.read())
                     state = relay.state()
                 self.reply((*state, *result), data)
@@ -160,6 +165,7 @@ class MockRelay(socketserver.ThreadingTCPServer):
         self.lock = threading.Lock()
         self.items, self.dropped, self.blobs, self.uploads = [], [], {}, {}
         self.heard, self.greetings = [], set()
+        self.before = {}  # Functions that run once, before the next request for an operation.
         self.first, self.last, self.version, self.blob_drops = 1, 0, 3, 0
         threading.Thread(target=self.serve_forever, args=(0.1,), daemon=True).start()
 

@@ -2,7 +2,6 @@
 """What a relay learns, and that one which omits, reorders, truncates, alters or replays can only
 delay the members."""
 
-import base64
 import hashlib
 import os
 from pathlib import Path
@@ -72,17 +71,6 @@ def disk(scene, checks):
     checks.that(box["stored_bytes"] > 600000 and box["written_ms"], "sizes and times leak", box)
 
 
-def confirms(relay, ticket, content, size):
-    """Tries each part of a space's ticket as the secret that names the root blob of a file."""
-    def derive(key, label, context):
-        return hashlib.blake2b(label + b"\0" + context, key=key, digest_size=32).digest()
-
-    raw, mailbox = base64.urlsafe_b64decode(ticket[4:] + "=="), relay.heard[0][6:22]
-    return any(derive(derive(raw[at:at + 32], b"meshsync blobs 1", mailbox),
-                      b"meshsync blob name 1", content + size.to_bytes(8, "big") + b"\1")
-               in relay.blobs for at in range(len(raw)))
-
-
 def wire(scene, checks):
     with MockRelay() as relay:
         a, b = pair(scene, relay.ticket)
@@ -97,8 +85,6 @@ def wire(scene, checks):
         envelope = relay.items[-1].data
         checks.that(all(bytes.fromhex(id_of(node))[:8] in envelope for node in (a, b)),
                     "the recipients leak")
-        checks.that(confirms(relay, do(a, "space", "invite", "s")["ticket"], markers[-1],
-                             os.path.getsize(scene.place.path("file"))), "a ticket confirms a file")
         checks.that(300000 < sum(map(len, relay.blobs.values())) < 340000, "a file's size leaks")
         a.stop()
 
@@ -181,7 +167,6 @@ def revoked(scene, checks):
     """This relay ignores the allow list, and gives a revoked device everything."""
     with MockRelay() as relay:
         a, b = pair(scene, relay.ticket)
-        old_ticket = do(a, "space", "invite", "s")["ticket"]
         do(a, "put", "s", "c", "before", "marker-before")
         sync(a)
         do(a, "access", "revoke", "s", id_of(b))
@@ -201,7 +186,6 @@ def revoked(scene, checks):
         heard = scene.place.write("heard", b"".join(relay.heard))
         checks.equal(search([content], paths=[b.folder, heard]), {},
                      "neither it nor the relay gets the hash that opens a later file")
-        checks.that(confirms(relay, old_ticket, content, 300000), "but it can confirm a guess")
 
 
 def impostor(scene, checks):

@@ -23,7 +23,7 @@ static meshsync_status step(struct msy_mailbox *client, uint64_t number)
 {
     static const size_t sizes[STEPS] = {100, 0, LARGE, 200, 70000, 0, 300};
     return number == 1   ? post_put_blob(client, BLOB)
-           : number == 5 ? msy_mailbox_blobs_drop(client, post_name(BLOB), 1, UINT64_MAX, NULL)
+           : number == 5 ? msy_mailbox_blobs_drop(client, post_name(BLOB), 1, UINT64_MAX, 0, NULL)
                          : post_put(client, sizes[number], number == 4 ? 3 : 0);
 }
 

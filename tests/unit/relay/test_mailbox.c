@@ -160,7 +160,7 @@ static void test_roles(void **state)
     SAME(post_put(guest, 2 * POST_MIB, 0), MESHSYNC_E_REFUSED);
     SAME(post_put(member, 10, 2), MESHSYNC_E_REFUSED);
     API_FAILS(MESHSYNC_E_REFUSED, msy_mailbox_drop(member, 2, &error));
-    API_FAILS(MESHSYNC_E_REFUSED, msy_mailbox_blobs_drop(member, post_name(1), 1, 9, &error));
+    API_FAILS(MESHSYNC_E_REFUSED, msy_mailbox_blobs_drop(member, post_name(1), 1, 9, 0, &error));
     API_FAILS(MESHSYNC_E_REFUSED, msy_mailbox_allow(member, list, 2, true, &error));
     SAME(role_of(guest), MSY_MAILBOX_GUEST);
     API_OK(msy_mailbox_allow(member, list, 2, false, &error));
@@ -314,8 +314,10 @@ static void test_blobs(void **state)
     SAME(listed.len, (COUNT - 1) * WIDTH);
     SAME(post_put_blob(member, POST_MIB) | post_put_blob(member, POST_MIB), MESHSYNC_OK);
     SAME(post_put(member, 1, 0), MESHSYNC_OK);
-    API_FAILS(MESHSYNC_E_CONFLICT, msy_mailbox_blobs_drop(admin, names, COUNT, 0, &error));
-    API_OK(msy_mailbox_blobs_drop(admin, listed.data, COUNT - 1, 1, &error));
+    API_FAILS(MESHSYNC_E_CONFLICT, msy_mailbox_blobs_drop(admin, names, COUNT, 0, 0, &error));
+    const uint64_t version = msy_mailbox_state(admin)->version;
+    API_FAILS(MESHSYNC_E_CONFLICT, msy_mailbox_blobs_drop(admin, names, 1, 1, version - 1, &error));
+    API_OK(msy_mailbox_blobs_drop(admin, listed.data, COUNT - 1, 1, version, &error));
     msy_buf_fini(&listed);
     assert_true(post_get_blob(admin, POST_MIB));
     SAME(post_info(post).blobs, 1);
