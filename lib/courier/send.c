@@ -7,6 +7,9 @@
 #include "courier/receipt.h"
 #include "node/bundle_envelope.h"
 
+/* In an envelope with more changes, the size of the note does not matter. */
+enum { SENDER_RUN_CHANGES_MAX = 16 };
+
 struct sender {
     struct msy_courier *courier;
     struct msy_relay_view now; /* Later states of the space. */
@@ -127,6 +130,45 @@ static meshsync_status sender_list_tags(struct sender *sender, bool full)
     return msy_buf_end(&sender->tags, start);
 }
 
+/* True if the changes after `from` up to `to` are this node's, and each depends only on the one
+ * before it. A failure only costs a longer note. */
+static bool sender_is_run(const struct sender *sender, const struct msy_tip *from,
+                          const struct msy_tip *to)
+{
+    const struct msy_ledger_log log = sender->courier->view.log;
+    struct msy_change_header *header = msy_new(sender->encoded.alloc, sizeof *header);
+    bool is_run = header != NULL && to->seq - from->seq <= SENDER_RUN_CHANGES_MAX;
+    for (uint64_t seq = to->seq; is_run && seq > from->seq; seq--) {
+        struct msy_record record;
+        meshsync_bytes header_bytes, body;
+        const uint8_t *signature = NULL;
+        uint64_t lsn = 0;
+        msy_store_release(log.txn, 0);
+        is_run = msy_history_find(log.txn, log.space, &to->actor, seq,
+                                  seq == to->seq ? to->hash : header->prev, &lsn) == MESHSYNC_OK &&
+                 msy_history_record(log.txn, lsn, &record) == MESHSYNC_OK &&
+                 (record.flags & MSY_RECORD_LOCAL) != 0 && !msy_record_lacks_ops(&record) &&
+                 msy_change_parse_header(record.change, header, &header_bytes, &signature,
+                                         &body) == MESHSYNC_OK &&
+                 header->heads_count == 0;
+    }
+    msy_free(sender->encoded.alloc, header, sizeof *header);
+    return is_run;
+}
+
+/* The whole base has a tip for each member, which can outweigh the changes. */
+static meshsync_status sender_write_note(struct sender *sender)
+{
+    struct msy_note note = sender->note;
+    const struct msy_tip *from =
+        note.news.count == 1 ? msy_vector_get(&note.base, &note.news.tips[0].actor) : NULL;
+    if (from != NULL && sender_is_run(sender, from, &note.news.tips[0])) {
+        note.base.tips += from - note.base.tips;
+        note.base.count = 1;
+    }
+    return msy_note_write(&note, &sender->encoded);
+}
+
 static meshsync_status sender_describe(struct sender *sender, const struct msy_vector *base)
 {
     const struct msy_courier *courier = sender->courier;
@@ -152,7 +194,7 @@ static meshsync_status sender_describe(struct sender *sender, const struct msy_v
         status = msy_courier_prove(courier, courier->node->id, sender->proof);
     }
     status = status == MESHSYNC_OK ? sender_list_tags(sender, base->count == 0) : status;
-    return status == MESHSYNC_OK ? msy_note_write(note, &sender->encoded) : status;
+    return status == MESHSYNC_OK ? sender_write_note(sender) : status;
 }
 
 static meshsync_status sender_upload(struct sender *sender, bool full, struct msy_receipt *receipt)
