@@ -193,6 +193,7 @@ TESTS := \
     tests/unit/presence/test_peer_time.c \
     tests/unit/presence/test_swim.c \
     tests/unit/relay/test_mailbox.c \
+    tests/unit/relay/test_page_delta.c \
     tests/unit/replica/test_access_admit.c \
     tests/unit/replica/test_access_update.c \
     tests/unit/replica/test_clock_held.c \
