@@ -80,6 +80,7 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
 ANALYSED_SHARE = 40  # One file in this many goes through the static analysers.
 TSAN_SAMPLE = ("conform/test_store_threads", "unit/files/", "unit/folder/test_folders",
                "unit/api/", "unit/node/", "unit/relay/", "unit/content_store/")
+TSAN_E2E = ("test_relayed_files",)
 # These spend their time on bulk data, in the same threads as the others.
 TSAN_LONG = ("unit/api/test_encrypted_memory",
              "unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
@@ -153,7 +154,7 @@ def stale_names():
     names = (*TRIES, *STRIDED, *DEEP, *TSAN_SAMPLE, *TSAN_LONG, *VALGRIND_SAMPLE, *SIM_LONG,
              *STARTED_FIRST, *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
              *ENCRYPTED, *ENCRYPTED_SAMPLE, *ENCRYPTED_EXCLUDED,
-             *("e2e/" + name for name in E2E_LONG),
+             *("e2e/" + name for name in E2E_LONG + TSAN_E2E),
              *("connect/" + name for name in CONNECT_ASAN + CONNECT_ASAN_DRIVERS))
     return sorted({name for name in names if name not in programs and not (
         name.endswith("/") and any(program.startswith(name) for program in programs))})
@@ -544,6 +545,10 @@ def tsan_tests(context, prefixes=("",)):
     """The tests under TSan, except TSAN_EXCLUDED and SINGLE_THREADED."""
     single = tuple("tsan " + prefix for prefix in SINGLE_THREADED)
     jobs = tests("tsan", prefixes, 1200, tsan_wrapper(), effort=0.2, **LESS)(context)
+    jobs += [Job(f"tsan e2e/{name}", [*tsan_wrapper(), sys.executable, f"tests/e2e/{name}.py"], 900,
+                 environment_of("tsan", PYTHONDONTWRITEBYTECODE=1,
+                                MESHNODE=os.path.abspath(f"{BUILD}/tsan/meshnode")))
+             for name in TSAN_E2E]
     return [job for job in jobs
             if not job.name.endswith(TSAN_EXCLUDED) and not job.name.startswith(single)]
 
@@ -605,7 +610,7 @@ BUILD_BENCHES = build("plain", "all", "tests", "python", "benches")
 BUILD_ASAN = build("asan", "tests", "fuzz-replays")
 ASAN_TESTS = Stage("tests, ASan and UBSan", tests("asan", timeout_s=900, effort=0.3, **LESS))
 REPLAY = Stage("fuzz corpus replay", fuzz_replay)
-BUILD_TSAN = build("tsan", "tests")
+BUILD_TSAN = build("tsan", "tests", "meshnode")
 TSAN_TESTS = Stage("tests, TSan", tsan_tests)
 
 
