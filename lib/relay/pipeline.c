@@ -117,7 +117,17 @@ static meshsync_status pipeline_transmit(struct msy_mailbox *client, const struc
     return msy_relay_stream_send(&client->dial.stream, msy_buf_bytes(message));
 }
 
-meshsync_status msy_pipeline_connect(struct msy_mailbox *client)
+/* Sends the unanswered requests before the number `end` again. */
+static meshsync_status pipeline_repeat(struct msy_mailbox *client, uint64_t end)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint64_t i = client->answered; i < end && status == MESHSYNC_OK; i++) {
+        status = pipeline_transmit(client, &msy_pipeline_slot(client, i)->message);
+    }
+    return status;
+}
+
+static meshsync_status pipeline_connect(struct msy_mailbox *client, uint64_t end)
 {
     const struct msy_mailbox_request request = {.op = MSY_LIST_STATE, .id = client->dial.at.id};
     struct msy_buf message;
@@ -128,9 +138,7 @@ meshsync_status msy_pipeline_connect(struct msy_mailbox *client)
     status = status == MESHSYNC_OK ? msy_pipeline_take(client, 0) : status;
     status = status == MESHSYNC_OK ? client->reply.status : status;
     msy_buf_fini(&message);
-    for (uint64_t i = client->answered; i < client->asked && status == MESHSYNC_OK; i++) {
-        status = pipeline_transmit(client, &msy_pipeline_slot(client, i)->message);
-    }
+    status = status == MESHSYNC_OK ? pipeline_repeat(client, end) : status;
     client->seen_version = UINT64_MAX;
     client->connected_ms = msy_clock_mono_ms();
     client->retry_at_ms =
@@ -139,23 +147,37 @@ meshsync_status msy_pipeline_connect(struct msy_mailbox *client)
     return status;
 }
 
+meshsync_status msy_pipeline_connect(struct msy_mailbox *client)
+{
+    return pipeline_connect(client, client->asked);
+}
+
 meshsync_status msy_pipeline_receive(struct msy_mailbox *client)
 {
     const struct msy_pipeline_request *oldest = msy_pipeline_slot(client, client->answered);
-    const bool resumes =
-        (oldest->op == MSY_PUT_PIECE || oldest->op == MSY_READ_RANGE) && oldest->fields.number > 0;
+    /* A new connection gets one piece across before it carries more. Otherwise a link that fails
+     * within a window could lose every reply. */
+    const bool is_piece = oldest->op == MSY_PUT_PIECE || oldest->op == MSY_READ_RANGE;
+    const bool is_bulk = is_piece || oldest->op == MSY_PUT_BLOBS || oldest->op == MSY_READ_BLOBS;
+    const uint64_t end = is_bulk ? client->answered + 1 : client->asked;
+    const bool resumes = is_piece && oldest->fields.number > 0;
     uint64_t until_ms = 0;
     meshsync_status status = MESHSYNC_OK;
     if (client->is_broken) {
         msy_mailbox_disconnect(client);
     }
     for (int tries = 1; status == MESHSYNC_OK || status == MESHSYNC_E_TIMEOUT; tries++) {
-        status = msy_mailbox_connected(client) ? MESHSYNC_OK : msy_pipeline_connect(client);
+        const bool connects = !msy_mailbox_connected(client);
+        status = connects ? pipeline_connect(client, end) : MESHSYNC_OK;
         const bool is_down =
             status != MESHSYNC_OK && (client->dial.errno_value | client->dial.lookup_result) != 0;
         status = status == MESHSYNC_OK ? msy_pipeline_take(client, 0) : status;
         if (status == MESHSYNC_OK) {
             msy_pipeline_retire(client, client->reply.status);
+            if (connects && is_bulk) {
+                client->retry_ms = MSY_MAILBOX_RETRY_MS_MIN;
+                client->is_broken = pipeline_repeat(client, client->asked) != MESHSYNC_OK;
+            }
             return status;
         }
         const uint64_t now_ms = msy_clock_mono_ms();
