@@ -92,4 +92,6 @@ struct msy_store_options;
 meshsync_status test_open_store(const struct msy_store_options *options, struct msy_store **store,
                                 meshsync_error *error);
 
+#define TEST_JOURNAL (test_encrypted() ? "journal.encrypted" : "journal")
+
 #endif

@@ -74,6 +74,22 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_remove(meshsync_
                                                                        const char *collection,
                                                                        meshsync_error *error);
 
+/**
+ * Read the whole index of a node's synced folders, to find damage. No file is read or changed.
+ *
+ * To replace a damaged index, close the node, and call meshsync_set_aside() on its subdirectory
+ * "folders". Each folder is then paused until meshsync_folder_add() resumes it.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_STORE_CORRUPT  The index is damaged.
+ * @retval MESHSYNC_E_READ_ONLY      The node is not open for writing.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_verify(meshsync_node *node,
+                                                                       meshsync_error *error);
+
 /** What a folder is doing. */
 typedef enum meshsync_folder_state {
     MESHSYNC_FOLDER_IDLE = 0,      /**< No known work remains. */

@@ -287,7 +287,9 @@ static uint64_t budget_index_share(const struct msy_cstore *store)
         return 0;
     }
     (void)fstatat(store->dir_fd, "index/data.mdb", &tree, 0); /* Stays zero if it is missing. */
-    (void)fstatat(store->dir_fd, "index/journal", &journal, 0);
+    (void)fstatat(store->dir_fd,
+                  store->index_key != NULL ? "index/journal.encrypted" : "index/journal", &journal,
+                  0);
     return msy_cs_min((uint64_t)(tree.st_size + journal.st_size), (uint64_t)room / 2);
 }
 

@@ -36,7 +36,8 @@ static meshsync_status api_enter(struct call *call, meshsync_space *space)
     status = status == MESHSYNC_OK ? msy_check_enter(node, error) : status;
     call->has_entered = status == MESHSYNC_OK;
     call->folders = msy_folders_of(node);
-    if (status == MESHSYNC_OK && call->folders != NULL && atomic_load(&call->folders->must_load)) {
+    if (status == MESHSYNC_OK && call->folders != NULL &&
+        (atomic_load(&call->folders->must_load) || msy_folders_have_new_spaces(call->folders))) {
         status = msy_folders_run(call->folders, msy_folders_load, NULL, error);
     }
     return status;
@@ -132,6 +133,24 @@ meshsync_status meshsync_folder_remove(meshsync_space *space, const char *collec
                      : msy_folders_run(call.folders, msy_folders_remove, &request, &call.error);
     }
     return api_leave(&call, status, error);
+}
+
+meshsync_status meshsync_folder_verify(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_node *own = NULL;
+    meshsync_error inner = {0};
+    meshsync_status status = msy_check_node(node, &own, &inner);
+    if (status == MESHSYNC_OK && own->read_only) {
+        status = msy_fail(&inner, MESHSYNC_E_READ_ONLY, "open the node for writing to verify it");
+    }
+    status = status == MESHSYNC_OK ? msy_check_enter(own, &inner) : status;
+    if (status == MESHSYNC_OK) {
+        struct msy_folders *folders = msy_folders_of(own);
+        status =
+            folders != NULL ? msy_folders_run(folders, msy_folders_verify, NULL, &inner) : status;
+        msy_progress_leave(&own->progress);
+    }
+    return msy_check_forward(status, &inner, "folder", error);
 }
 
 static struct msy_folder_slot *api_folder_at(const struct call *call, uint32_t index)

@@ -60,7 +60,7 @@ static int old_rescue(struct msy_folder *folder, const struct msy_folder_old *ol
         path = result == EEXIST ? path : msy_file_name(path); /* Its directory is unusable. */
         result = msy_disk_rename(&folder->disk, file, msy_folder_labelled(folder, path, label));
     }
-    if (result == 0) {
+    if (result == 0 && folder->space != NULL) {
         msy_folder_notify(folder,
                           "a program wrote to a file that a peer had replaced; that version "
                           "now has \"recovered\" in its name");
@@ -96,20 +96,27 @@ static bool old_hand_over(struct msy_folder *folder, const struct msy_folder_old
     return is_copied;
 }
 
+static bool old_is_written(struct msy_folder *folder, const struct msy_folder_old *old,
+                           const char *file, int *result)
+{
+    struct msy_disk_stamp stamp;
+    /* The inode is not compared, because some file systems do not keep it when mounted again. */
+    *result = msy_disk_stat(&folder->disk, file, &stamp);
+    stamp.inode = old->copy.stamp.inode;
+    return *result == 0 && !msy_disk_same(&stamp, &old->copy.stamp);
+}
+
 static void old_visit(struct msy_folder *folder, const struct msy_row *row, bool removes)
 {
     struct msy_folder_old old;
-    struct msy_disk_stamp stamp;
     msy_folder_old_decode(&folder->rows, row->key, row->value, &old);
     const char *file = msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot);
     removes |= folder->is_erasing && !msy_folder_is_in_history(folder, old.path, &old.copy, 0);
     if (!msy_folder_ok(folder)) {
         return;
     }
-    /* The inode is not compared, because some file systems do not keep it when mounted again. */
-    int result = msy_disk_stat(&folder->disk, file, &stamp);
-    stamp.inode = old.copy.stamp.inode;
-    if (result == 0 && !msy_disk_same(&stamp, &old.copy.stamp)) {
+    int result = 0;
+    if (old_is_written(folder, &old, file, &result)) {
         result = old_rescue(folder, &old, file);
     } else if (result == 0 && removes && old_hand_over(folder, &old, file)) {
         result = msy_disk_remove(&folder->disk, file, false);
@@ -164,6 +171,21 @@ void msy_folder_old_review(struct msy_folder *folder)
         old_visit(folder, &row, false);
     }
     old_remove_unknown(folder);
+}
+
+void msy_folder_old_rescue(struct msy_folder *folder)
+{
+    for (struct msy_row row = {.kind = MSY_ROW_OLD}; msy_folder_next(folder, &row);) {
+        struct msy_folder_old old;
+        int result = 0;
+        msy_folder_old_decode(&folder->rows, row.key, row.value, &old);
+        const char *file = msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot);
+        if (msy_folder_ok(folder) && old_is_written(folder, &old, file, &result)) {
+            result = old_rescue(folder, &old, file);
+        }
+        (void)msy_rows_check_errno(&folder->rows, result == ENOENT ? 0 : result,
+                                   "clean " MSY_FOLDER_OLD);
+    }
 }
 
 void msy_folder_old_discard(struct msy_folder *folder)

@@ -22,5 +22,7 @@ void msy_folder_old_expire(struct msy_folder *folder);
 void msy_folder_old_review(struct msy_folder *folder);
 /* Removes all files, because the folder is being removed. */
 void msy_folder_old_discard(struct msy_folder *folder);
+/* Only returns the files that a program has written to. Needs no space and no content store. */
+void msy_folder_old_rescue(struct msy_folder *folder);
 
 #endif

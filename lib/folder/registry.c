@@ -123,6 +123,8 @@ static void registry_destroy(struct msy_folder *folder, bool has_space)
                        NULL)) {
         msy_folder_recover(folder);
         msy_folder_old_discard(folder);
+    } else if (is_mounted) {
+        msy_folder_old_rescue(folder);
     }
     if (is_mounted && msy_folder_ok(folder)) {
         (void)msy_disk_clear(&folder->disk, MSY_FOLDER_NEW);
@@ -162,6 +164,36 @@ meshsync_status msy_folders_remove(struct msy_folders *folders, void *user, mesh
 
 /* ---- Loading ---- */
 
+static bool registry_is_listed(const struct msy_folders *folders, uint32_t number)
+{
+    for (uint32_t i = 0; i < folders->count; i++) {
+        if (folders->slots[i]->folder->rows.number == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Tells why a folder's space is missing. If it was not erased, then the node's store was replaced,
+ * and the folder stays unlisted and untouched until the space is joined again. */
+static bool registry_was_erased(meshsync_node *node, struct msy_folder *folder)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_bytes id;
+    bool was_erased = false;
+    if (folder->progress.store_id == 0) { /* It has not synced yet, or is partly removed. */
+        was_erased = !msy_folder_attach(folder);
+        msy_error_clear(&folder->rows.error);
+    } else if (msy_rows_check(&folder->rows, msy_node_begin_read(node, &txn, NULL), NULL)) {
+        const meshsync_status status =
+            msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_STORE_ID), &id);
+        was_erased = msy_rows_check(&folder->rows, status, NULL) && id.len >= 8 &&
+                     (msy_get_be64(id.data) | 1) == folder->progress.store_id;
+        msy_node_end_read(txn);
+    }
+    return was_erased;
+}
+
 static meshsync_status registry_load_one(struct msy_folders *folders, uint32_t number,
                                          meshsync_error *error)
 {
@@ -178,10 +210,10 @@ static meshsync_status registry_load_one(struct msy_folders *folders, uint32_t n
             folder->space = space;
         }
     }
-    if (status == MESHSYNC_E_END) {
-        registry_destroy(folder, false);
-    } else {
+    if (status != MESHSYNC_E_END) {
         (void)msy_rows_check(&folder->rows, status, NULL);
+    } else if (registry_was_erased(folders->node, folder)) {
+        registry_destroy(folder, false);
     }
     if (registry_result(&folder->rows, error) == MESHSYNC_OK && folder->space != NULL) {
         registry_insert(folders, slot);
@@ -240,7 +272,8 @@ static void registry_find_restored(struct msy_folders *folders, struct msy_rows 
     msy_buf_fini(&key);
 }
 
-meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsync_error *error)
+/* Prepares to read the index, and opens it if necessary. */
+static void registry_open(struct msy_folders *folders, struct msy_rows *rows, meshsync_error *error)
 {
     meshsync_node *node = folders->node;
     struct msy_store_options options = {.alloc = &node->alloc,
@@ -249,23 +282,70 @@ meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsy
                                         .direct_count = REGISTRY_DIRECT_COMMITS,
                                         .key = msy_node_store_key(node),
                                         .pinned_bytes_max = REGISTRY_PINNED_BYTES_MAX};
-    struct msy_rows rows;
-    (void)user;
     msy_folder_due(&options.map_bytes, node->options.store_map_bytes);
     options.bytes_max = options.map_bytes;
-    msy_rows_init(&rows, &node->alloc, NULL, MSY_TXN_READ);
-    options.path = msy_rows_join(&rows, registry_home(&rows, node), MSY_FILES_FOLDERS);
-    if (folders->store == NULL && msy_rows_ok(&rows)) {
-        (void)msy_rows_check(&rows, msy_store_open_lmdb(&options, &folders->store, error), error);
-        if (msy_rows_ok(&rows)) {
+    msy_rows_init(rows, &node->alloc, NULL, MSY_TXN_READ);
+    options.path = msy_rows_join(rows, registry_home(rows, node), MSY_FILES_FOLDERS);
+    if (folders->store == NULL && msy_rows_ok(rows)) {
+        const meshsync_status status = msy_store_open_lmdb(&options, &folders->store, error);
+        if (status == MESHSYNC_E_STORE_CORRUPT) {
+            (void)msy_fail(error, status, MSY_ROWS_DAMAGED_TEXT);
+        }
+        if (msy_rows_check(rows, status, error)) {
             msy_store_limit_memtable(folders->store, REGISTRY_MEMTABLE_BYTES);
         }
     }
-    rows.store = folders->store;
-    rows.number = folders->last_number;
-    while (msy_rows_next_folder(&rows) && msy_rows_commit(&rows) &&
-           msy_rows_check(&rows, registry_load_one(folders, rows.number, error), error)) {
-        folders->last_number = rows.number;
+    rows->store = folders->store;
+}
+
+meshsync_status msy_folders_verify(struct msy_folders *folders, void *user, meshsync_error *error)
+{
+    struct msy_rows rows;
+    (void)user;
+    registry_open(folders, &rows, error);
+    while (msy_rows_next_folder(&rows)) {
+        if (!msy_rows_any(&rows, MSY_ROW_SETTINGS) && msy_rows_ok(&rows)) {
+            (void)msy_fail(&rows.error, MESHSYNC_E_STORE_CORRUPT, MSY_ROWS_DAMAGED_TEXT);
+        }
+        for (enum msy_row_kind kind = MSY_ROW_SETTINGS; kind < MSY_ROW_KINDS; kind++) {
+            for (struct msy_row row = {.kind = kind}; msy_rows_next(&rows, &row);) {
+                msy_rows_reset(&rows);
+            }
+        }
+    }
+    (void)registry_result(&rows, error);
+    msy_rows_fini(&rows);
+    return error->status;
+}
+
+/* Erased spaces stay in the table, so this only grows. */
+static uint32_t registry_count_spaces(meshsync_node *node)
+{
+    (void)pthread_mutex_lock(&node->spaces.lock);
+    const uint32_t count = node->spaces.count;
+    (void)pthread_mutex_unlock(&node->spaces.lock);
+    return count;
+}
+
+bool msy_folders_have_new_spaces(struct msy_folders *folders)
+{
+    const uint32_t seen = atomic_load(&folders->spaces_seen);
+    return seen != 0 && seen <= registry_count_spaces(folders->node);
+}
+
+meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsync_error *error)
+{
+    const uint32_t spaces = registry_count_spaces(folders->node);
+    struct msy_rows rows;
+    (void)user;
+    registry_open(folders, &rows, error);
+    while (msy_rows_next_folder(&rows) && msy_rows_commit(&rows)) {
+        if (!registry_is_listed(folders, rows.number)) {
+            (void)msy_rows_check(&rows, registry_load_one(folders, rows.number, error), error);
+        }
+        if (rows.number > folders->last_number) {
+            folders->last_number = rows.number;
+        }
     }
     if (msy_rows_commit(&rows)) {
         registry_find_restored(folders, &rows);
@@ -273,6 +353,7 @@ meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsy
     (void)registry_result(&rows, error);
     msy_rows_fini(&rows);
     atomic_store(&folders->must_load, error->status != MESHSYNC_OK);
+    atomic_store(&folders->spaces_seen, spaces + 1);
     return error->status;
 }
 
@@ -310,6 +391,32 @@ static bool registry_overlaps(const char *a, const char *b)
                         (b[len] == 0 || b[len] == '/'));
 }
 
+/* A folder that waits for its space will resume, unless its marker is replaced or deleted. */
+static void registry_check_unlisted(struct msy_folders *folders, struct msy_folder *folder,
+                                    const char *directory)
+{
+    struct msy_folder *other = msy_folder_new(folder->alloc, folders->store, &folders->is_stopping);
+    if (other == NULL) {
+        (void)msy_rows_check(&folder->rows, MESHSYNC_E_NO_MEMORY, NULL);
+        return;
+    }
+    other->rows.mode = MSY_TXN_READ;
+    while (msy_folder_ok(folder) && msy_rows_next_folder(&other->rows)) {
+        msy_buf_reset(&other->local_ignore);
+        if (!registry_is_listed(folders, other->rows.number) && msy_folder_load(other) &&
+            strcmp(directory, other->directory) != 0 &&
+            registry_overlaps(directory, other->directory) && msy_folder_attach(other)) {
+            (void)msy_fail(
+                &folder->rows.error, MESHSYNC_E_EXISTS,
+                "the directory overlaps %.100s, which is synced once its space is joined "
+                "again: choose another, or delete " MSY_FOLDER_MARKER " there",
+                other->directory);
+        }
+    }
+    (void)msy_rows_check(&folder->rows, other->rows.error.status, &other->rows.error);
+    msy_folder_free(other);
+}
+
 static void registry_check_overlap(struct msy_folders *folders, struct msy_folder *folder,
                                    const char *directory)
 {
@@ -327,6 +434,7 @@ static void registry_check_overlap(struct msy_folders *folders, struct msy_folde
                            i < 2 ? "the node's data in" : "the synced folder", other);
         }
     }
+    registry_check_unlisted(folders, folder, directory);
 }
 
 /* True if the folder's marker is in `directory`, and no longer at the folder's own path. */
@@ -361,12 +469,15 @@ static void registry_set_options(struct msy_folder *folder, const meshsync_folde
     }
 }
 
-/* Two nodes would overwrite each other's marker and staged files. */
-static void registry_check_owner(struct msy_folder *folder)
+/* Two nodes would overwrite each other's marker and staged files. `restored` may be NULL. It
+ * has the id that this node had before any key rotation. */
+static void registry_check_owner(struct msy_folder *folder, const struct msy_folder *restored)
 {
+    char earlier[2 * REGISTRY_OWNER_BYTES + 1];
     char own[2 * REGISTRY_OWNER_BYTES + 1];
     char found[MSY_FOLDER_MARKER_BYTES] = "";
     size_t len = 0;
+    msy_hex_encode(earlier, (restored != NULL ? restored : folder)->id, REGISTRY_OWNER_BYTES);
     msy_hex_encode(own, folder->id, REGISTRY_OWNER_BYTES);
     if (msy_disk_attach(&folder->disk, folder->directory) == 0) {
         (void)msy_disk_read(&folder->disk, MSY_FOLDER_MARKER, found, sizeof found - 1, &len);
@@ -375,7 +486,7 @@ static void registry_check_owner(struct msy_folder *folder)
     const char *id = strrchr(found, ' ');
     if (msy_folder_ok(folder) && id != NULL &&
         strspn(id + 1, "0123456789abcdef") == 2 * sizeof folder->id &&
-        memcmp(id + 1, own, sizeof own - 1) != 0) {
+        memcmp(id + 1, own, sizeof own - 1) != 0 && memcmp(id + 1, earlier, sizeof own - 1) != 0) {
         (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
                        "the directory belongs to node %.16s: remove the folder there, or, if this "
                        "is a copy or that node is gone, delete " MSY_FOLDER_MARKER " in it",
@@ -410,6 +521,7 @@ static int registry_mark(struct msy_folder *folder, size_t existing)
 }
 
 static void registry_create(struct msy_folders *folders, struct msy_folder *folder,
+                            const struct msy_folder *restored,
                             const struct msy_folder_request *request)
 {
     size_t existing = 0;
@@ -426,7 +538,7 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     (void)snprintf(folder->directory, sizeof folder->directory, "%s", directory);
     registry_set_options(folder, &request->options);
     registry_check_overlap(folders, folder, directory);
-    registry_check_owner(folder);
+    registry_check_owner(folder, restored);
     for (uint32_t i = 0; i < folders->count && msy_folder_ok(folder); i++) {
         if (!folders->slots[i]->folder->is_restored &&
             registry_has_moved(folders->slots[i]->folder, directory)) {
@@ -500,7 +612,7 @@ meshsync_status msy_folders_add(struct msy_folders *folders, void *user, meshsyn
     }
     struct msy_folder *folder = slot->folder;
     if (is_new) {
-        registry_create(folders, folder, request);
+        registry_create(folders, folder, restored != NULL ? restored->folder : NULL, request);
     } else {
         registry_update(folders, folder, request);
     }

@@ -64,9 +64,7 @@ bool msy_rows_check_errno(struct msy_rows *rows, int errno_value, const char *wh
 static bool rows_check_store(struct msy_rows *rows, meshsync_status status)
 {
     if (status == MESHSYNC_E_STORE_CORRUPT && msy_rows_ok(rows)) {
-        (void)msy_fail(&rows->error, status,
-                       "the state of the folders is damaged: stop the node, delete \"folders\" in "
-                       "its directory, and add the folders again");
+        (void)msy_fail(&rows->error, status, MSY_ROWS_DAMAGED_TEXT);
     }
     return status != MESHSYNC_E_NOT_FOUND && status != MESHSYNC_E_END &&
            msy_rows_check(rows, status, NULL);

@@ -15,6 +15,9 @@
 #include "folder/names.h"
 #include "store/store.h"
 
+#define MSY_ROWS_DAMAGED_TEXT                                                                      \
+    "the index of synced folders is damaged: stop the node, and run 'meshnode repair'"
+
 /* These numbers are stored. */
 enum msy_row_kind {
     MSY_ROW_SETTINGS = 0,

@@ -8,6 +8,7 @@
 
 #include "base/interrupt.h"
 #include "folder/follow.h"
+#include "folder/registry.h"
 #include "folder/step.h"
 
 enum {
@@ -163,6 +164,11 @@ static void *thread_main(void *user)
             }
         }
         thread_run_job(folders);
+        meshsync_error error = {0};
+        if (msy_folders_have_new_spaces(folders) &&
+            msy_folders_load(folders, NULL, &error) != MESHSYNC_OK) {
+            msy_log_write(&folders->node->log, MSY_LOG_ERROR, "folder", "%s", error.message);
+        }
         for (uint32_t i = 0; i < folders->count; i++) {
             struct msy_folder_slot *slot = folders->slots[i];
             const bool is_active = thread_serve(folders, slot);

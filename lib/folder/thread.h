@@ -35,6 +35,7 @@ struct msy_folders {
     _Atomic bool must_exit, has_new_contents, has_new_rules;
     struct msy_store *store; /* Set by the thread before the first folder appears. */
     uint32_t last_number;
+    _Atomic uint32_t spaces_seen; /* The size of the table of spaces at the last load, plus 1. */
     struct msy_folder_entry entry;
     struct pollfd polled[MSY_FOLDERS_MAX + 2];
 

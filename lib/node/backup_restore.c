@@ -579,6 +579,8 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
      * a new store in this folder deletes any old journal. */
     (void)snprintf(name, sizeof name, "journal.damaged-%u", number);
     (void)renameat(folder_fd, "journal", folder_fd, name);
+    (void)snprintf(name, sizeof name, "journal.encrypted.damaged-%u", number);
+    (void)renameat(folder_fd, "journal.encrypted", folder_fd, name);
     return fsync(folder_fd) == 0 || errno == EINVAL
                ? MESHSYNC_OK
                : aside_fail(folder, "cannot sync the folder", error);

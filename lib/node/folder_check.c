@@ -203,11 +203,12 @@ meshsync_status msy_folder_check_new(struct msy_alloc *alloc, const char *folder
 {
     int fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
     bool has_key = fd >= 0 && folder_has(fd, "identity.key");
-    /* If any of the following three tests succeeds, the folder once held a complete node. The
+    /* If any of the following tests succeeds, the folder once held a complete node. The
      * tested files are written only after identity.key and data.mdb exist. Other files prove
      * nothing, because an interrupted attempt to create a node can leave them behind. */
-    bool had_node = fd >= 0 && (folder_is_marked(fd) || folder_has(fd, "journal") ||
-                                folder_has(fd, "data.mdb.damaged-1"));
+    bool had_node =
+        fd >= 0 && (folder_is_marked(fd) || folder_has(fd, "journal") ||
+                    folder_has(fd, "journal.encrypted") || folder_has(fd, "data.mdb.damaged-1"));
     if (fd >= 0) {
         (void)close(fd);
     }
@@ -231,8 +232,9 @@ meshsync_status msy_folder_check_new(struct msy_alloc *alloc, const char *folder
 
 void msy_folder_explain_denied(const char *folder, meshsync_error *error)
 {
-    static const char *const names[] = {"data.mdb", "lock.mdb",     "writer.lock",
-                                        "journal",  "identity.key", "addresses.txt"};
+    static const char *const names[] = {"data.mdb",         "lock.mdb",     "writer.lock",
+                                        "journal",          "identity.key", "addresses.txt",
+                                        "journal.encrypted"};
     struct stat info;
     const char *name = "";
     if (error == NULL || error->status != MESHSYNC_E_PERMISSION || stat(folder, &info) != 0) {

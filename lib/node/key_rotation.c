@@ -4,6 +4,7 @@
 
 #include "node/node.h"
 #include "node/rotation_spaces.h"
+#include "node/succession_copy.h"
 #include "secure/keyring.h"
 #include "secure/succession.h"
 
@@ -108,8 +109,9 @@ meshsync_status msy_key_rotate(meshsync_node *node, bool anyway, meshsync_error 
     status = status == MESHSYNC_OK ? key_switch(node, error) : status;
     if (status == MESHSYNC_OK) {
         msy_keyring_promote(node->keyring);
-        /* The rotation has happened. If this fails, the next opening repeats it. */
+        /* The rotation has happened. If these fail, the next opening repeats them. */
         (void)msy_keyring_save(node->keyring, node->options.path, NULL);
+        (void)msy_succession_keep(node, NULL);
     }
     return status;
 }

@@ -17,6 +17,7 @@
 #include "node/net_callbacks.h"
 #include "node/relay_hooks.h"
 #include "node/share_client.h"
+#include "node/succession_copy.h"
 #include "system/clock.h"
 
 /* ---- Opening: the folder, the store, the identity ---- */
@@ -173,7 +174,7 @@ static meshsync_status node_open_writer(meshsync_node *node, meshsync_error *err
     if (status == MESHSYNC_OK && node->options.remember == 0) {
         msy_addrfile_no_peers(node->remember);
     }
-    return status;
+    return status == MESHSYNC_OK ? msy_succession_keep(node, error) : status;
 }
 
 static meshsync_status node_open_parts(meshsync_node *node, const char *path, meshsync_error *error)

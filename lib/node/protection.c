@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #include "node/common.h"
@@ -104,26 +105,43 @@ meshsync_status msy_protection_remove(struct msy_protection_call *call)
 /* ---- Conversion ---- */
 
 /* A store that was set aside may have the only copy of some data, so it is never deleted. */
-static meshsync_status convert_check_folder(const meshsync_options *options, meshsync_error *error)
+static meshsync_status convert_check_aside(const char *path, bool *has_store, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
-    bool has_store = false;
-    DIR *entries = opendir(options->path);
+    DIR *entries = opendir(path);
     if (entries == NULL && errno != ENOENT && errno != ENOTDIR) {
         return msy_fail_errno(error, errno == EACCES ? MESHSYNC_E_PERMISSION : MESHSYNC_E_IO, errno,
-                              "cannot read %.160s", options->path);
+                              "cannot read %.160s", path);
     }
     for (const struct dirent *entry; entries != NULL && (entry = readdir(entries)) != NULL;) {
-        has_store = has_store || strcmp(entry->d_name, "data.mdb") == 0;
+        *has_store = *has_store || strcmp(entry->d_name, "data.mdb") == 0;
         if (strstr(entry->d_name, ".damaged-") != NULL) {
             status = msy_fail(error, MESHSYNC_E_STATE,
                               "%.80s/%.30s was set aside by a repair and cannot be converted: "
                               "delete the *.damaged-* files, or move them away",
-                              options->path, entry->d_name);
+                              path, entry->d_name);
         }
     }
     if (entries != NULL) {
         (void)closedir(entries);
+    }
+    return status;
+}
+
+static meshsync_status convert_check_folder(struct msy_alloc *alloc,
+                                            const meshsync_options *options, meshsync_error *error)
+{
+    bool has_store = false;
+    meshsync_status status = convert_check_aside(options->path, &has_store, error);
+    if (status == MESHSYNC_OK && has_store) {
+        const size_t size = strlen(options->path) + sizeof "/folders";
+        char *index = msy_new(alloc, size);
+        if (index == NULL) {
+            return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        }
+        (void)snprintf(index, size, "%s/folders", options->path);
+        status = convert_check_aside(index, &has_store, error);
+        msy_free(alloc, index, size);
     }
     if (status == MESHSYNC_OK && !has_store) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND,
@@ -199,7 +217,7 @@ meshsync_status msy_protection_encrypt(struct msy_protection_call *call)
         .alloc = call->alloc, .options = &call->options, .use = MSY_KEY_RENEW};
     call->options.encrypt = 0;
     call->options.protect = 0;
-    meshsync_status status = convert_check_folder(&call->options, &call->error);
+    meshsync_status status = convert_check_folder(call->alloc, &call->options, &call->error);
     status = status == MESHSYNC_OK ? msy_keyed_store_open(&at, &call->error) : status;
     status = status == MESHSYNC_OK ? convert_run(call, &at) : status;
     msy_keyed_store_close(&at);

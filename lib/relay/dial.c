@@ -21,17 +21,22 @@
 /* A device gives up a connection to a relay after this silence, which is two heartbeats. */
 #define MSY_MAILBOX_SILENT_MS_MAX 60000u
 
+static struct msy_relay_dial *dial_owner(struct msy_relay_dial *dial)
+{
+    return dial->owner != NULL ? dial->owner : dial;
+}
+
 void msy_relay_dial_signal(void *dial)
 {
-    (void)eventfd_write(((struct msy_relay_dial *)dial)->event_fd, 1); /* Cannot overflow. */
+    (void)eventfd_write(dial_owner(dial)->event_fd, 1); /* Cannot overflow. */
 }
 
 meshsync_status msy_relay_dial_poll(struct msy_relay_dial *dial, short events, uint64_t until_ms)
 {
-    struct pollfd fds[2] = {{dial->event_fd, POLLIN, 0}, {dial->stream.fd, events, 0}};
+    struct pollfd fds[2] = {{dial_owner(dial)->event_fd, POLLIN, 0}, {dial->stream.fd, events, 0}};
     const uint64_t now_ms = msy_clock_mono_ms();
     const uint64_t wait_ms = until_ms > now_ms ? until_ms - now_ms : 0;
-    if (atomic_load(&dial->cancelled)) {
+    if (atomic_load(&dial_owner(dial)->cancelled)) {
         return MESHSYNC_E_CANCELLED;
     }
     const int ready = poll(fds, events != 0 ? 2 : 1, wait_ms < INT32_MAX ? (int)wait_ms : -1);
@@ -43,7 +48,7 @@ meshsync_status msy_relay_dial_poll(struct msy_relay_dial *dial, short events, u
     }
     if (fds[0].revents != 0) {
         eventfd_t count;
-        (void)eventfd_read(dial->event_fd, &count);
+        (void)eventfd_read(dial_owner(dial)->event_fd, &count);
     }
     return fds[1].revents != 0 ? MESHSYNC_OK : ready == 0 ? MESHSYNC_E_TIMEOUT : MESHSYNC_E_BUSY;
 }
@@ -255,7 +260,7 @@ meshsync_status msy_relay_dial_open(struct msy_relay_dial *dial)
 {
     struct msy_address address;
     dial->errno_value = dial->lookup_result = 0;
-    meshsync_status status = atomic_load(&dial->cancelled)
+    meshsync_status status = atomic_load(&dial_owner(dial)->cancelled)
                                  ? MESHSYNC_E_CANCELLED
                                  : msy_address_parse(dial->at.address, &address, NULL);
     if (status == MESHSYNC_OK) {

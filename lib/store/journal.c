@@ -7,8 +7,7 @@
  *   per row  u8 kind, u8 table, be16 key length, be32 value length, key, value
  *
  * An encrypted record fills its blocks. Its header is followed by u8 4, a nonce, the ciphertext of
- * (be32 length of the rows, rows, zeros) and a tag. An earlier release fails on that kind. If
- * the magic differed instead, it would take the journal for empty and delete it.
+ * (be32 length of the rows, rows, zeros) and a tag.
  */
 #include "store/journal.h"
 
@@ -62,6 +61,7 @@ static meshsync_bytes journal_context(const uint8_t *head)
 void msy_journal_init(struct msy_journal *journal, struct msy_alloc *alloc, int folder_fd)
 {
     memset(journal, 0, sizeof *journal);
+    journal->name = MSY_JOURNAL_NAME;
     journal->folder_fd = folder_fd;
     journal->fd = -1;
     msy_buf_init(&journal->record, alloc, MSY_JOURNAL_RECORD_BYTES_MAX);
@@ -108,8 +108,8 @@ static bool journal_grow(struct msy_journal *journal, uint64_t bytes)
 static bool journal_make(struct msy_journal *journal)
 {
     int flags = O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW;
-    journal->fd = openat(journal->folder_fd, MSY_JOURNAL_NAME, flags, 0600);
-    msy_owner_match_folder(journal->folder_fd, MSY_JOURNAL_NAME);
+    journal->fd = openat(journal->folder_fd, journal->name, flags, 0600);
+    msy_owner_match_folder(journal->folder_fd, journal->name);
     journal->file_bytes = 0;
     if (journal->fd >= 0) {
         msy_disk_disable_cow(journal->fd);
@@ -233,7 +233,7 @@ meshsync_status msy_journal_remove(struct msy_journal *journal)
         (void)close(journal->fd); /* The file's records are no longer valid. */
         journal->fd = -1;
     }
-    if (unlinkat(journal->folder_fd, MSY_JOURNAL_NAME, 0) != 0 && errno != ENOENT) {
+    if (unlinkat(journal->folder_fd, journal->name, 0) != 0 && errno != ENOENT) {
         return MESHSYNC_E_IO;
     }
     return MESHSYNC_OK;
@@ -293,10 +293,12 @@ static meshsync_status journal_load_from(int fd, struct msy_buf *bytes, meshsync
                               : msy_fail_errno(error, MESHSYNC_E_IO, errno, "sync the journal");
 }
 
-static meshsync_status journal_load(int folder_fd, struct msy_buf *bytes, meshsync_error *error)
+static meshsync_status journal_load(const struct msy_journal *journal, struct msy_buf *bytes,
+                                    meshsync_error *error)
 {
     /* Use O_NONBLOCK, because opening a FIFO with this name would block forever. */
-    int fd = openat(folder_fd, MSY_JOURNAL_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    int fd =
+        openat(journal->folder_fd, journal->name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (fd < 0) {
         return errno == ENOENT ? MESHSYNC_OK
                                : msy_fail_errno(error, MESHSYNC_E_IO, errno, "open the journal");
@@ -403,7 +405,7 @@ meshsync_status msy_journal_read(const struct msy_journal *journal, uint64_t bas
     size_t end = 0;
     *count = 0;
     msy_buf_init(&file, journal->record.alloc, MSY_JOURNAL_BYTES_MAX);
-    meshsync_status status = journal_load(journal->folder_fd, &file, error);
+    meshsync_status status = journal_load(journal, &file, error);
     if (status == MESHSYNC_OK) {
         status = journal_measure(&file, base, &end, count, error);
     }

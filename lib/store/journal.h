@@ -19,6 +19,9 @@
 #include "store/memtable.h"
 
 #define MSY_JOURNAL_NAME "journal"
+/* Releases 0.1 and 0.2 read the journal before the store's format. They would report encrypted
+ * records as damage, so those have a file that they do not know. */
+#define MSY_JOURNAL_ENCRYPTED_NAME "journal.encrypted"
 
 /* Each record starts on a block boundary, so writing it never rewrites a sector of another
  * record. */
@@ -33,6 +36,7 @@ enum { MSY_JOURNAL_BYTES_MAX = 16 << 20 };
 enum { MSY_JOURNAL_BYTES_KEPT = 256 << 10 };
 
 struct msy_journal {
+    const char *name;
     int folder_fd;         /* Owned. */
     int fd;                /* Owned; -1 until the file is created. */
     struct msy_buf record; /* The record being built: a header, then the rows. */

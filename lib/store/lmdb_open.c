@@ -295,6 +295,15 @@ static MDB_env *open_env_with_readers(const struct opening *opening, unsigned fl
     return env;
 }
 
+/* Removes the journal of a store that no longer exists. */
+static meshsync_status open_remove_journal(const struct opening *opening, const char *name)
+{
+    if (unlinkat(opening->dir_fd, name, 0) == 0) {
+        return open_sync_dir(opening, ".");
+    }
+    return errno == ENOENT ? MESHSYNC_OK : open_fail_errno(opening, errno, "remove an old journal");
+}
+
 /* Creates a store atomically. LMDB syncs neither a new file nor its folder. The file is therefore
  * created under a temporary name, and renamed once it is on disk. After a crash the store either is
  * complete or does not exist. */
@@ -307,12 +316,9 @@ static meshsync_status open_create(const struct opening *opening)
         return msy_fail(opening->error, MESHSYNC_E_NO_MEMORY, "store: no memory for a path");
     }
     (void)snprintf(path, path_size, "%s/" MSY_LMDB_NEW_NAME, opening->options->path);
-    meshsync_status status = MESHSYNC_OK;
-    if (unlinkat(opening->dir_fd, MSY_JOURNAL_NAME, 0) == 0) {
-        /* The removed journal belonged to a store that no longer exists. */
-        status = open_sync_dir(opening, ".");
-    } else if (errno != ENOENT) {
-        status = open_fail_errno(opening, errno, "remove an old " MSY_JOURNAL_NAME);
+    meshsync_status status = open_remove_journal(opening, MSY_JOURNAL_NAME);
+    if (status == MESHSYNC_OK) {
+        status = open_remove_journal(opening, MSY_JOURNAL_ENCRYPTED_NAME);
     }
     if (status == MESHSYNC_OK && unlinkat(opening->dir_fd, MSY_LMDB_NEW_NAME, 0) != 0 &&
         errno != ENOENT) {
@@ -706,8 +712,9 @@ meshsync_status msy_store_open_lmdb(const struct msy_store_options *options, str
 
 void msy_lmdb_remove_copies(int folder_fd)
 {
-    static const char *const names[] = {MSY_LMDB_DATA_NAME, MSY_LMDB_NEW_NAME, MSY_JOURNAL_NAME,
-                                        "lock.mdb",         "lock.new",        "writer.lock"};
+    static const char *const names[] = {
+        MSY_LMDB_DATA_NAME, MSY_LMDB_NEW_NAME, MSY_JOURNAL_NAME, MSY_JOURNAL_ENCRYPTED_NAME,
+        "lock.mdb",         "lock.new",        "writer.lock"};
     const int fd =
         openat(folder_fd, MSY_LMDB_CONVERT_NAME, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     /* After a failure, the next open tries again. */

@@ -763,6 +763,8 @@ meshsync_status msy_store_open_journaled(struct msy_store *tree,
     store->head.encrypted = store->rows != tree;
     if (store->head.encrypted) {
         store->journal.key = ((struct msy_encrypted_store *)store->rows)->keys->journal;
+        /* Encrypted records under the plain name are still replayed. */
+        store->journal.name = has_journal ? MSY_JOURNAL_NAME : MSY_JOURNAL_ENCRYPTED_NAME;
     }
     status = status == MESHSYNC_OK ? open_journal(store, error) : status;
     if (status != MESHSYNC_OK) {

@@ -54,9 +54,11 @@ def test(checks):
         for number in range(8):
             node.run("put", "t", "r", "k", f"value{number}")
         node.kill()
-        checks.that(Path(node.folder, "journal").exists(), "a killed node leaves its journal")
-        answer = command(node.folder, "space", "create", "u", program=program)
-        checks.that(answer.code > 0, "the release refuses it", answer)
+        checks.that(Path(node.folder, "journal.encrypted").exists(), "a kill leaves the journal")
+        before = files_of(node)
+        for line in ("space create u", "get t r k", "repair", "run --listen 127.0.0.1:0"):
+            refused(node.folder, *line.split())
+        checks.that(files_of(node) == before, "the killed node is unchanged")
         checks.that("value7" in node.run("get", "t", "r", "k").out, "and no commit is lost")
 
 

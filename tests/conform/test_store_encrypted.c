@@ -449,9 +449,9 @@ static void the_journal_is_encrypted_and_survives_a_wrong_key(void **state)
     (void)state;
     put_journaled(1);
     put_journaled(2);
-    assert_false(has_marker("journal"));
+    assert_false(has_marker("journal.encrypted"));
     load("data.mdb", &data);
-    load("journal", &journal);
+    load("journal.encrypted", &journal);
     fixture_close(&fixture);
     save("data.mdb", &data);
     for (int moves = 0; moves < 2; moves++) {
@@ -461,10 +461,10 @@ static void the_journal_is_encrypted_and_survives_a_wrong_key(void **state)
             memcpy(altered.bytes + 36, journal.bytes + 4096 + 36, 4096 - 36);
         }
         msy_put_be32(altered.bytes + 4, msy_crc32c(0, altered.bytes + 8, 4096 - 8));
-        save("journal", &altered);
+        save("journal.encrypted", &altered);
         assert_int_equal(open_with(TEST_KEY), MESHSYNC_E_STORE_CORRUPT);
     }
-    save("journal", &journal);
+    save("journal.encrypted", &journal);
     assert_int_equal(open_with(NULL), MESHSYNC_E_SECRET);
     assert_int_equal(open_with(OTHER_KEY), MESHSYNC_E_SECRET);
     load("data.mdb", &altered);
@@ -496,7 +496,7 @@ static void a_kept_store_opens_with_any_prefix_of_its_journal(void **state)
         fixture_close(&fixture);
         journal.len = records * 4096;
         save("data.mdb", &data);
-        save("journal", &journal);
+        save(records == 1 ? "journal" : "journal.encrypted", &journal); /* Both are read. */
         fixture_open(&fixture);
         OK(scan_now());
         model.values[10 + records].data = NULL;
@@ -511,7 +511,7 @@ static void collect_nonces(uint8_t (*nonces)[MSY_AEAD_NONCE_BYTES])
     static struct file file;
     fixture_open(&fixture);
     put_journaled(0);
-    load("journal", &file);
+    load("journal.encrypted", &file);
     memcpy(nonces[0], file.bytes + 37, sizeof *nonces);
     fill(30, 1000);
     for (uint64_t page = 1; page < NONCES_EACH; page++) {

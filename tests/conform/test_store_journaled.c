@@ -69,7 +69,7 @@ __attribute__((visibility("default"))) int openat(int folder, const char *name, 
     va_start(more, flags);
     mode_t mode = (flags & O_CREAT) != 0 ? (mode_t)va_arg(more, int) : 0;
     va_end(more);
-    if (awaited != NULL && strcmp(name, "journal") == 0) {
+    if (awaited != NULL && strcmp(name, TEST_JOURNAL) == 0) {
         await_commits(awaited, 3);
     }
     return (int)syscall(SYS_openat, folder, name, flags, mode);
@@ -630,7 +630,7 @@ static void who_writes_little_needs_no_journal(void **state)
     char path[sizeof fixture->path + 16];
     fixture->options.direct_count = 2;
     fixture_open(fixture);
-    (void)snprintf(path, sizeof path, "%s/journal", fixture->path);
+    (void)snprintf(path, sizeof path, "%s/%s", fixture->path, TEST_JOURNAL);
     fixture_put_one(fixture, "a", "1");
     fixture_put_one(fixture, "a", "2");
     assert_int_not_equal(access(path, F_OK), 0);
@@ -648,7 +648,7 @@ static void who_writes_much_gets_a_journal_at_once(void **state)
     char path[sizeof fixture->path + 16];
     fixture->options.direct_count = 2;
     fixture_open(fixture);
-    (void)snprintf(path, sizeof path, "%s/journal", fixture->path);
+    (void)snprintf(path, sizeof path, "%s/%s", fixture->path, TEST_JOURNAL);
     struct msy_store_txn *txn = fixture_begin(fixture, MSY_TXN_WRITE);
     for (uint32_t i = 0; i < KEYS_COUNT; i++) {
         put_row(&world, txn, i, 1000);
@@ -691,7 +691,7 @@ static void rest_and_die(const struct fixture *fixture)
     struct world world = {.fixture = &own};
     struct stat about;
     char path[sizeof own.path + 16];
-    (void)snprintf(path, sizeof path, "%s/journal", own.path);
+    (void)snprintf(path, sizeof path, "%s/%s", own.path, TEST_JOURNAL);
     fixture_open(&own);
     for (uint32_t i = 0; i < KEYS_COUNT; i++) {
         struct msy_store_txn *txn = fixture_begin(&own, MSY_TXN_WRITE);

@@ -93,9 +93,11 @@ def rekeying(checks, place, node):
         node.run("put", "s", "r", "last", f"write {i}")
     node.kill()
     before, old_file = ciphertext(node), file_of(node).read_bytes()
-    checks.that({"journal", "data.mdb", "addresses.txt"} < set(before.values()), "the samples")
+    checks.that({"journal.encrypted", "data.mdb", "addresses.txt"} < set(before.values()),
+                "the samples")
     checks.equal(node.run("encrypt").code, 0, "rekey after a kill")
-    checks.equal({before[part] for part in ciphertext(node) if part in before}, set(), "none stays")
+    checks.equal({before[part] for part in ciphertext(node) if part in before}, {"succession"},
+                 "only what the device key encrypts stays")
     was, now = (key_file.read(data, SECRET) for data in (old_file, file_of(node).read_bytes()))
     checks.that(now.store_key != was.store_key and now.next_key == bytes(32) and
                 now.previous == was.previous, "only the store key is replaced")

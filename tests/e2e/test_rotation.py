@@ -5,8 +5,10 @@ of the old key is refused once it has been replaced."""
 
 import os
 import pathlib
+import select
 import shlex
 import shutil
+import socket
 
 from devices import WAIT_SECONDS, access, do, found, gets, has, id_of, says, shows, ticket
 from support import Place, Shapes, converged, main, until
@@ -235,9 +237,56 @@ def with_a_label_through_a_relay(place, checks):
     exchange(checks, "with the label", founder, member)
 
 
+def forward_until_next(server, target):
+    """Forwards one connection until another arrives, and of that only the handshake."""
+    near, far = server.accept()[0], socket.socket(socket.AF_UNIX)
+    far.connect(target)
+    while server not in (ready := select.select([server, near, far], [], [], WAIT_SECONDS)[0]):
+        data = ready[0].recv(65536)
+        assert data
+        (far if ready[0] is near else near).sendall(data)
+    stalled = server.accept()[0]
+    with socket.socket(socket.AF_UNIX) as other:
+        other.connect(target)
+        while select.select([stalled, other], [], [], WAIT_SECONDS)[0][0] is stalled:
+            other.sendall(stalled.recv(65536))
+        while select.select([stalled, other], [], [], WAIT_SECONDS)[0][0] is other:
+            stalled.sendall(other.recv(65536))
+    return near, far, stalled
+
+
+def a_relay_stalls_the_old_key(place, checks):
+    relay, path, moved = place.node("relay"), place.path("relay.sock"), place.path("moved.sock")
+    secret = place.write("secret", "s" * 32)
+    relay.start([f"unix:{path}"])
+    for name, unlock in (("plain", ()), ("encrypted", ("--secret-file", secret))):
+        node = place.node(name)
+        found(node)
+        mailbox = do(relay, "relay", "create", "--quota", "10MiB")[0]["ticket"]
+        do(node, "relay", "add", "s", mailbox)
+        do(node, "sync")
+        rotate(node)
+        if unlock:
+            do(node, "encrypt", *unlock, "--cost", "minimal")
+        os.rename(path, moved)
+        with socket.socket(socket.AF_UNIX) as server:
+            server.bind(path)
+            server.listen()
+            server.settimeout(WAIT_SECONDS)
+            assert node.start(listen=(), extra=unlock)
+            near, far, stalled = forward_until_next(server, moved)
+            with near, far, stalled:
+                node.process.terminate()
+                # Unless it is cancelled, the connection waits for a minute.
+                checks.that(until(lambda node=node: node.process.poll() == 0, 30),
+                            f"{name}: it stops")
+        os.rename(moved, path)
+
+
 def test(checks):
     for part in (a_writer, a_thief_rotates, a_founder_and_a_reader_at_once, version_1, with_a_label,
-                 with_a_secret, through_a_relay, with_a_label_through_a_relay):
+                 with_a_secret, through_a_relay, with_a_label_through_a_relay,
+                 a_relay_stalls_the_old_key):
         with Place("rotation") as place:
             part(place, checks)
 

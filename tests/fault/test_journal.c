@@ -76,7 +76,7 @@ SEEN int openat(int dir_fd, const char *path, int flags, ...)
     va_start(more, flags);
     mode_t mode = (flags & O_CREAT) != 0 ? (mode_t)va_arg(more, int) : 0;
     va_end(more);
-    if (waits && strcmp(path, "journal") == 0) {
+    if (waits && strncmp(path, "journal", 7) == 0) {
         turn_to(turns[0]);
         turn_wait(turns[1]);
     }
@@ -160,7 +160,7 @@ static void test_a_tree_that_takes_nothing(void **state)
 static size_t load_journal(const char *in, int flags, uint8_t bytes[JOURNAL_BYTES], int *fd)
 {
     char path[WORK_PATH_BYTES_MAX + 20];
-    (void)snprintf(path, sizeof path, "%s/journal", in);
+    (void)snprintf(path, sizeof path, "%s/%s", in, TEST_JOURNAL);
     *fd = open(path, flags | O_CLOEXEC);
     assert_true(*fd >= 0);
     ssize_t len = read(*fd, bytes, JOURNAL_BYTES);

@@ -112,7 +112,7 @@ static bool may_commit(const struct disk *disk, const struct disk_event *event)
         return false;
     }
     const char *name = disk_first_name(disk, event->file);
-    return strcmp(name, "n/journal") == 0
+    return strncmp(name, "n/journal", 9) == 0
                ? !is_zeros(event)
                : strstr(name, ".mdb") != NULL && event->offset < POWER_META_BYTES &&
                      event->len < POWER_META_BYTES / 2;

@@ -143,7 +143,7 @@ static void test_a_cut_at_any_action(void **state)
     struct disk *disk = killed_node(place, &digest);
     const int32_t begun = disk_events_count(disk);
     api_join(folder, place, "n");
-    assert_true(stat_of(folder, "journal").st_size > 0);
+    assert_true(stat_of(folder, TEST_JOURNAL).st_size > 0);
     API_OK(test_shrink(folder, NULL, &error));
     disk_stop();
     const off_t small = stat_of(folder, "data.mdb").st_size;

@@ -11,7 +11,8 @@ from datetime import timedelta
 from . import _arguments, _core
 from ._errors import Invalid, NotFound, ReadOnly, WrongState
 
-_NODE_FILES = ("addresses.txt", "data.mdb", "identity.key", "journal", "lock.mdb", "writer.lock")
+_NODE_FILES = ("addresses.txt", "data.mdb", "identity.key", "journal", "journal.encrypted",
+               "lock.mdb", "writer.lock")
 _SWITCHES = ("create", "encrypt", "metered", "mode", "protect", "remember")
 _NEED_NETWORK = ("compression", "exchange", "history_ms", "keepalive_ms", "metered", "retry_ms_max",
                  "send_burst_bytes", "send_bytes_per_s", "send_day_bytes", "send_hours",

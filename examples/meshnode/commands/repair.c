@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'repair' command, which moves a damaged store aside so that peers can rebuild it. */
+#include <limits.h>
+#include <stdio.h>
+
 #include "audit/local.h"
 #include "commands.h"
 #include "print.h"
@@ -22,6 +25,19 @@ static bool repair_is_intact(meshsync_node *node)
     return status != MESHSYNC_E_STORE_CORRUPT;
 }
 
+/* The content stores still have the settings of the folders. */
+static meshsync_status repair_folders(struct cli_context *ctx, meshsync_error *error)
+{
+    char path[PATH_MAX + sizeof "/folders"];
+    (void)snprintf(path, sizeof path, "%s/folders", ctx->dir);
+    const meshsync_status status = meshsync_set_aside(path, error);
+    if (status == MESHSYNC_OK) {
+        cli_warn(ctx, "the damaged index of synced folders was moved aside; resume each folder "
+                      "that 'meshnode folder status' lists with 'meshnode folder add'");
+    }
+    return status;
+}
+
 int cmd_repair(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -39,7 +55,16 @@ int cmd_repair(struct cli_context *ctx, int argc, char **argv)
         sound = status == MESHSYNC_OK;
     }
     if (node != NULL) {
+        meshsync_error why = {.status = MESHSYNC_OK};
+        meshsync_status folders = meshsync_folder_verify(node, &why);
         (void)meshsync_node_close(node); /* Any write is already durable. */
+        if (folders == MESHSYNC_E_STORE_CORRUPT) {
+            folders = repair_folders(ctx, &why);
+            discarded += 1;
+        }
+        if (folders != MESHSYNC_OK && sound) {
+            return cli_error(ctx, folders, &why);
+        }
     }
     if (sound) {
         return print_result(ctx, "sound", ctx->dir,
