@@ -4,6 +4,7 @@
 
 #include "api/check_arguments.h"
 #include "base/interrupt.h"
+#include "courier/backlog.h"
 #include "courier/courier.h"
 #include "courier/worker.h"
 #include "node/control_write.h"
@@ -194,6 +195,7 @@ static meshsync_status relay_describe(const struct msy_relay_view *view, struct 
     relay->fault_ms = ledger->at.fault_ms;
     (void)snprintf(relay->fault, sizeof relay->fault, "%s", msy_fault_text(ledger->at.fault));
     memcpy(relay->relay, view->place.relay_key, sizeof relay->relay);
+    memcpy(relay->mailbox, view->place.id, sizeof relay->mailbox);
     memcpy(relay->address, view->place.address, sizeof relay->address);
     return status == MESHSYNC_OK
                ? msy_relay_view_unsent(view, &ledger->held, &relay->unsent_changes)
@@ -213,7 +215,8 @@ static meshsync_status relay_get(struct msy_relay_view *view, meshsync_space_rel
     status = relay_describe(view, ledger, relay);
     msy_ledger_fini(ledger);
     msy_free(alloc, ledger, sizeof *ledger);
-    return status;
+    msy_relay_view_close(view);
+    return status == MESHSYNC_OK ? msy_backlog_count(view->space, relay, error) : status;
 }
 
 /* Waits for one slice of time. */

@@ -6,10 +6,11 @@ import json
 import os
 import signal
 import socket
+import subprocess
 import urllib.error
 import urllib.request
 
-from support import Place, Shapes, command, converged, main, until
+from support import MESHNODE, Place, Shapes, command, converged, main, until
 
 PLAIN = """[node]
 log_level = info
@@ -121,6 +122,40 @@ def errors(checks, place):
     for folder, used in ((None, place.path("a #b")), (place.path("flag"), place.path("flag"))):
         answer = command(folder, "run", "--config", path, env={**os.environ, "MESHNODE_DIR": "x"})
         checks.that(used in answer.error().get("message", ""), f"the directory is {used}", answer)
+
+
+def secret_files(checks, place):
+    place.write("good", bytes(range(256)))
+    place.write("blank", "\n")
+    place.write("long", "x" * 5000)
+    os.mkfifo(place.path("fifo"))
+    for key, before in ("secret_file", "#"), ("old_secret_file", "secret_file = good"):
+        absent = (2, "No such") if key == "secret_file" else (0, "does not exist")
+        for name, code, says in (("good", 0, ""), ("blank", 2, "empty"), ("long", 2, "bytes"),
+                                 (".", 2, "directory"), ("good/x", 2, "cannot open"),
+                                 ("fifo", 0, "not checked"), (SECRET, *absent)):
+            answer = check(place.write("keys", f"[node]\n{before}\n{key} = {name}\nencrypt = yes"))
+            checks.that(answer.code == code and says in answer.err and SECRET not in answer.err and
+                        (code == 0 or f"keys:3: {key}" in answer.err), f"{key} = {name}", answer)
+    answer = check(place.write("keys", "[space a]\nrelay_ticket_file = blank"))
+    checks.that("relay_ticket_file" in answer.err, "an empty mailbox ticket", answer)
+
+
+def whole_lines(checks, place):
+    """Another thread can log between any two writes. A packet socket shows their boundaries."""
+    config = place.write("lines.conf", "[space a]\nticket_file = absent")
+    for words, says in ((["run", "--json", "--config", config], b'{"error"'),
+                        (["space", "create", "s"], b"there was no node")):
+        ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        with ours:
+            with theirs:
+                subprocess.run([MESHNODE, "-d", place.path("lines-" + words[0]), *words],
+                               stdout=subprocess.DEVNULL, stderr=theirs, timeout=60, check=False)
+            writes = []
+            while packet := ours.recv(65536):
+                writes.append(packet)
+        checks.that(says in b"".join(writes) and all(part.endswith(b"\n") for part in writes),
+                    f"{words[0]} writes whole lines", writes)
 
 
 def reloads(checks, place):
@@ -245,7 +280,7 @@ def spaces(checks, place):
 
 def test(checks):
     with Place("config") as place:
-        for part in (errors, reloads, streams, spaces, http):
+        for part in (errors, secret_files, whole_lines, reloads, streams, spaces, http):
             part(checks, place)
 
 

@@ -219,7 +219,6 @@ def compacting_when_full(scene, checks):
     do(a, "put", "s", "c", "other", "v")
     sync(a)
     checks.that(status(a)["stored_bytes"] < 1_000_000, "compaction frees the mailbox", status(a))
-    checks.that("files are not counted" in a.run("relay", "status", "s").out, "what status omits")
 
 
 def unusable_replacement(scene, checks):
@@ -239,7 +238,7 @@ def unusable_replacement(scene, checks):
     config = scene.place.write("a.conf", "[space s]\nrelay_ticket_file = other\n")
     assert a.start(listen=(), extra=["--config", config])
     checks.that(until(lambda: status(a)["problem"], SECONDS), "status shows the failed move")
-    checks.that(until(lambda: "is not read" in Path(a.log).read_text(), SECONDS),
+    checks.that(until(lambda: "cannot use relay_ticket" in Path(a.log).read_text(), SECONDS),
                 "an ignored ticket file is logged")
     do(a, "relay", "add", "s", first)
     do(a, "put", "s", "c", "k", "v")

@@ -38,11 +38,12 @@ static PyObject *relay_get(PyObject *module, PyObject *args)
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? Py_NewRef(Py_None) : core_raise(status, &error);
     }
-    return Py_BuildValue("sNiyKKKKKs", got.address, core_hex(got.relay, sizeof got.relay),
+    return Py_BuildValue("sNiyKKKKKsKK", got.address, core_hex(got.relay, sizeof got.relay),
                          (int)got.state, got.problem, (unsigned long long)got.unsent_changes,
                          (unsigned long long)got.stored_bytes, (unsigned long long)got.quota_bytes,
                          (unsigned long long)got.synced_ms, (unsigned long long)got.faults,
-                         got.fault);
+                         got.fault, (unsigned long long)got.unsent_files,
+                         (unsigned long long)got.missing_files);
 }
 
 /* relay_wait(space, timeout_ms) */

@@ -40,6 +40,10 @@ class Relay(NamedTuple):
     """How often the relay has lost, altered or repeated envelopes."""
     fault: str | None
     """What the last fault was."""
+    unsent_files: int
+    """The number of files here that the mailbox is not known to have."""
+    missing_files: int
+    """The number of files that this node wants and has not fetched."""
 
 
 class RelayMixin(SpaceBase):
@@ -65,10 +69,11 @@ class RelayMixin(SpaceBase):
         found = _core.relay_get(self)
         if found is None:
             return None
-        address, node, state, problem, unsent, stored, quota, synced_ms, faults, fault = found
+        address, node, state, problem, unsent, stored, quota, synced_ms, faults, fault = found[:-2]
         return Relay(address, node, _STATES[state], problem.decode(errors="replace") or None,
                      unsent, stored, quota or None,
-                     from_us(synced_ms * 1000) if synced_ms else None, faults, fault or None)
+                     from_us(synced_ms * 1000) if synced_ms else None, faults, fault or None,
+                     *found[-2:])
 
     def wait_relay(self, timeout: float = 30) -> None:
         """Wait until this node has read the mailbox, and the relay has stored all its data.

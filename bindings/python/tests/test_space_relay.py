@@ -48,6 +48,18 @@ def test_a_client_process_uses_the_owners_relay(tmp_path, hub, run):
             """, tmp_path / "a", hub.create_mailbox("lab", quota=10 ** 7)) == "live mst3\n"
 
 
+def test_files_are_counted(tmp_path, hub):
+    with ms.open(tmp_path / "a") as a:
+        here = a.space("lab")
+        here.add_relay(hub.create_mailbox("lab", quota=10 ** 7))
+        here.files("f")["sent"] = b"a" * 1000
+        here.wait_relay(60)
+        assert here.relay().unsent_files == 0
+        hub.close()
+        here.files("f")["unsent"] = b"b" * 1000
+        assert (here.relay().unsent_files, here.relay().missing_files) == (1, 0)
+
+
 def test_refusals(node, space, hub):
     ticket = hub.create_mailbox("lab", quota=10 ** 7)
     for error, call in ((ms.NotFound, space.wait_relay), (ms.NotFound, space.remove_relay),

@@ -48,6 +48,8 @@ static json_t *relay_json(meshsync_space *space, const meshsync_space_relay *rel
         !json_put(line, "state", json_string(relay_state(relay))) ||
         !json_put(line, "problem", relay_text(relay->problem)) ||
         !json_put(line, "unsent", json_of_u64(relay->unsent_changes)) ||
+        !json_put(line, "unsent_files", json_of_u64(relay->unsent_files)) ||
+        !json_put(line, "missing_files", json_of_u64(relay->missing_files)) ||
         !json_put(line, "stored_bytes", json_of_u64(relay->stored_bytes)) ||
         !json_put(line, "quota_bytes", relay_number(relay->quota_bytes)) ||
         !json_put(line, "synced_ms", relay_number(relay->synced_ms)) ||
@@ -74,12 +76,18 @@ static void relay_print(struct cli_context *ctx, const meshsync_space_relay *rel
         io_printf(&ctx->io, "stored %s of %s, ", show_bytes(relay->stored_bytes, text[0]),
                   show_bytes(relay->quota_bytes, text[1]));
     }
-    if (relay->unsent_changes == 0) {
-        io_text(&ctx->io, "no changes to send (files are not counted)\n");
+    if (relay->unsent_changes == 0 && relay->unsent_files == 0) {
+        io_text(&ctx->io, "nothing to send");
     } else {
-        io_printf(&ctx->io, "%" PRIu64 " change%s to send\n", relay->unsent_changes,
-                  plural_s(relay->unsent_changes));
+        io_printf(&ctx->io, "%" PRIu64 " change%s and %" PRIu64 " file%s to send",
+                  relay->unsent_changes, plural_s(relay->unsent_changes), relay->unsent_files,
+                  plural_s(relay->unsent_files));
     }
+    if (relay->missing_files > 0) {
+        io_printf(&ctx->io, ", %" PRIu64 " file%s to fetch", relay->missing_files,
+                  plural_s(relay->missing_files));
+    }
+    io_text(&ctx->io, "\n");
     if (relay->problem[0] != '\0') {
         io_printf(&ctx->io, "  %s\n", relay->problem);
     }

@@ -3,10 +3,10 @@
 #include "config/spaces.h"
 
 #include <string.h>
-#include <unistd.h>
 
 #include "commands.h"
 #include "commands/pasted_ticket.h"
+#include "config/relay_ticket.h"
 #include "daemon/daemon.h"
 
 static meshsync_status spaces_use_ticket(meshsync_node *node, const struct settings_space *wanted,
@@ -101,41 +101,6 @@ static int spaces_check_label(struct cli_context *ctx, const struct settings_spa
                      wanted->name, wanted->label);
 }
 
-/* Only a space without a relay gets one, or two nodes could replace each other's at every start. */
-static int spaces_add_relay(struct cli_context *ctx, const struct settings_space *wanted)
-{
-    meshsync_space_relay relay = {.size = sizeof relay};
-    meshsync_error error = {.status = MESHSYNC_OK};
-    struct config_file scratch = {.path = NULL};
-    meshsync_space *space = NULL;
-    const char *reason = NULL;
-    if (wanted->relay_ticket_path == NULL ||
-        meshsync_space_find(ctx->node, wanted->name, &space, NULL) != MESHSYNC_OK) {
-        return CLI_EXIT_DONE;
-    }
-    if (meshsync_space_relay_get(space, &relay, NULL) == MESHSYNC_OK) {
-        daemon_log(relay.quota_bytes == 0 ? MESHSYNC_LOG_WARN : MESHSYNC_LOG_INFO, "config",
-                   "[space %s]: relay_ticket_file is not read, because the space has a relay; to "
-                   "use another ticket, run 'meshnode relay add'",
-                   wanted->name);
-        return CLI_EXIT_DONE;
-    }
-    const char *text = config_read(&scratch, wanted->relay_ticket_path, NULL, &reason);
-    const meshsync_status status =
-        text != NULL ? space_relay_add_pasted(space, text, wanted->relay_label, &error)
-                     : daemon_fail(&error, MESHSYNC_E_INVALID, "%s", reason);
-    config_fini(&scratch);
-    if (status != MESHSYNC_OK && status != MESHSYNC_E_REFUSED) {
-        return cli_fail(ctx, status, "[space %s]: cannot use relay_ticket_file %s: %s",
-                        wanted->name, settings_shown_path(wanted->relay_ticket_path),
-                        error.message);
-    }
-    daemon_log(status == MESHSYNC_OK ? MESHSYNC_LOG_INFO : MESHSYNC_LOG_WARN, "config",
-               "[space %s]: %s", wanted->name,
-               status == MESHSYNC_OK ? "added the relay" : error.message);
-    return CLI_EXIT_DONE;
-}
-
 int config_spaces_join(struct cli_context *ctx, const struct settings *settings)
 {
     int code = CLI_EXIT_DONE;
@@ -145,39 +110,40 @@ int config_spaces_join(struct cli_context *ctx, const struct settings *settings)
         if (code == CLI_EXIT_DONE && settings->spaces[i].label != NULL) {
             code = spaces_check_label(ctx, &settings->spaces[i], spaces_count(ctx->node) > before);
         }
-        code = code == CLI_EXIT_DONE ? spaces_add_relay(ctx, &settings->spaces[i]) : code;
+        code = code == CLI_EXIT_DONE ? config_relay_apply(ctx, &settings->spaces[i]) : code;
     }
     return code;
+}
+
+static void spaces_check_ticket(struct cli_context *ctx, const struct settings_space *wanted,
+                                bool is_relay)
+{
+    const char *path = is_relay ? wanted->relay_ticket_path : wanted->ticket_path;
+    struct config_file scratch = {.path = NULL};
+    const char *reason = NULL;
+    if (path == NULL) {
+        return;
+    }
+    const char *text = config_read(&scratch, path, NULL, &reason);
+    if (text == NULL || strstr(text, is_relay ? "msm" : "mst") == NULL) {
+        cli_warn(ctx, "[space %s]: cannot use %s %s: %s; the node starts only if it already has %s",
+                 wanted->name, is_relay ? "relay_ticket_file" : "ticket_file",
+                 settings_shown_path(path),
+                 text == NULL ? reason : "it holds no ticket of that kind",
+                 is_relay ? "a relay" : "the space");
+    }
+    config_fini(&scratch);
 }
 
 void config_spaces_check(struct cli_context *ctx, const struct settings *settings)
 {
     for (size_t i = 0; i < settings->spaces_count; i++) {
         const struct settings_space *wanted = &settings->spaces[i];
-        struct config_file scratch = {.path = NULL};
-        const char *reason = NULL;
         if (wanted->relay_ticket_path == NULL && wanted->relay_label != NULL) {
             cli_warn(ctx, "[space %s]: relay_label has no effect without relay_ticket_file",
                      wanted->name);
-        } else if (wanted->relay_ticket_path != NULL &&
-                   access(wanted->relay_ticket_path, R_OK) != 0) {
-            cli_warn(
-                ctx,
-                "[space %s]: cannot read relay_ticket_file %s; the node starts only if the space "
-                "already has a relay",
-                wanted->name, settings_shown_path(wanted->relay_ticket_path));
         }
-        if (wanted->ticket_path == NULL) {
-            continue;
-        }
-        const char *text = config_read(&scratch, wanted->ticket_path, NULL, &reason);
-        if (text == NULL || strstr(text, "mst") == NULL) {
-            cli_warn(ctx,
-                     "[space %s]: cannot use ticket_file %s: %s; the node starts only if it "
-                     "already has the space",
-                     wanted->name, settings_shown_path(wanted->ticket_path),
-                     text == NULL ? reason : "it holds no ticket");
-        }
-        config_fini(&scratch);
+        spaces_check_ticket(ctx, wanted, true);
+        spaces_check_ticket(ctx, wanted, false);
     }
 }
