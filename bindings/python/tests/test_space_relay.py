@@ -52,11 +52,11 @@ def test_files_are_counted(tmp_path, hub):
     with ms.open(tmp_path / "a") as a:
         here = a.space("lab")
         here.add_relay(hub.create_mailbox("lab", quota=10 ** 7))
-        here.files("f")["sent"] = b"a" * 1000
+        here.files("f").write("sent", b"a" * 1000)
         here.wait_relay(60)
         assert here.relay().unsent_files == 0
         hub.close()
-        here.files("f")["unsent"] = b"b" * 1000
+        here.files("f").write("unsent", b"b" * 1000)
         assert (here.relay().unsent_files, here.relay().missing_files) == (1, 0)
 
 
