@@ -444,17 +444,9 @@ static meshsync_status join_claim(struct join *join, meshsync_error *error)
 static meshsync_status join_succeed(struct msy_courier *courier, const uint8_t *seed,
                                     meshsync_error *error)
 {
-    struct msy_mailbox_device self = {.role = MSY_MAILBOX_ADMIN};
-    struct msy_mailbox *client = NULL;
-    memcpy(self.key, courier->node->id, sizeof self.key);
     struct msy_identity *earlier = NULL;
     meshsync_status status = msy_identity_new(seed, &earlier, error);
-    status =
-        status == MESHSYNC_OK ? msy_courier_new_client(courier, earlier, &client, error) : status;
-    if (status == MESHSYNC_OK) {
-        status = msy_mailbox_allow(client, &self, 1, false, error);
-        msy_mailbox_free(client);
-    }
+    status = status == MESHSYNC_OK ? msy_mailbox_succeed(courier->client, earlier, error) : status;
     msy_identity_free(earlier);
     return status == MESHSYNC_OK || status == MESHSYNC_E_REFUSED
                ? msy_mailbox_refresh(courier->client, error)

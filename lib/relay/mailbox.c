@@ -135,6 +135,22 @@ meshsync_status msy_mailbox_allow(struct msy_mailbox *client,
                              msy_bytes(devices, count * sizeof *devices), error);
 }
 
+meshsync_status msy_mailbox_succeed(struct msy_mailbox *client, const struct msy_identity *earlier,
+                                    meshsync_error *error)
+{
+    struct msy_mailbox_device self = {.role = MSY_MAILBOX_ADMIN};
+    struct msy_mailbox *other = NULL;
+    memcpy(self.key, msy_identity_public(client->dial.identity), sizeof self.key);
+    meshsync_status status =
+        msy_mailbox_new(client->dial.alloc, earlier, &client->dial.at, &other, error);
+    if (other != NULL) {
+        other->dial.owner = &client->dial;
+        status = msy_mailbox_allow(other, &self, 1, false, error);
+        msy_mailbox_free(other);
+    }
+    return status;
+}
+
 /* ---- Reading and waiting ---- */
 
 static meshsync_status mailbox_keep_page(struct msy_mailbox *client,

@@ -118,6 +118,10 @@ struct msy_mailbox_device {
 meshsync_status msy_mailbox_allow(struct msy_mailbox *client,
                                   const struct msy_mailbox_device *devices, uint32_t count,
                                   bool replace, meshsync_error *error);
+/* Lists this device with the role of its earlier key, in a second session.
+ * Cancelling the client also ends that session. */
+meshsync_status msy_mailbox_succeed(struct msy_mailbox *client, const struct msy_identity *earlier,
+                                    meshsync_error *error);
 
 /* ---- Items: envelopes and join requests ---- */
 
