@@ -191,7 +191,7 @@ meshsync_status msy_courier_request(struct msy_courier *courier, meshsync_error 
 {
     const struct msy_relay_view *view = &courier->view;
     meshsync_status status = join_with(courier, NULL, join_learn, error);
-    /* A refused device still asks, since the refusal is unsigned and may come from a wrong clock. */
+    /* A refused device still asks: the refusal is unsigned and may come from a wrong clock. */
     status = status == MESHSYNC_OK ? join_with(courier, NULL, join_post, error) : status;
     courier->has_read = status == MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
