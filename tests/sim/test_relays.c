@@ -134,6 +134,13 @@ static bool is_out(uint32_t at)
     return sites[at].revoked;
 }
 
+static bool shares_blob_secret(uint32_t one, uint32_t other)
+{
+    const struct msy_blob_secret *secret = &sites[one].courier.ledger.secret;
+    return secret->since != 0 &&
+           memcmp(secret->key, sites[other].courier.ledger.secret.key, sizeof secret->key) == 0;
+}
+
 /* Runs the members until none of them sends any more, and checks that they agree. */
 static void settle(void)
 {
@@ -155,6 +162,9 @@ static void settle(void)
             API_OK(meshsync_space_digest(sites[i].space, &digest, &error));
             assert_memory_equal(digest.digest, first.digest, sizeof first.digest);
             assert_true(sites[i].courier.complete);
+            assert_true(shares_blob_secret(i, A));
+        } else if (sites[i].space != NULL && sites[i].revoked) {
+            assert_false(shares_blob_secret(i, A));
         }
     }
 }
