@@ -559,11 +559,12 @@ meshsync_status msy_mailbox_blobs_drop(struct msy_mailbox *client, const uint8_t
                                        size_t count, uint64_t read_to, uint64_t version,
                                        meshsync_error *error)
 {
-    const struct msy_mailbox_fields fields = {.at.seq = read_to, .number = version};
+    struct msy_mailbox_fields fields = {.at.seq = read_to, .number = version};
     meshsync_status status = MESHSYNC_OK;
     for (size_t done = 0; done < count && status == MESHSYNC_OK; done += MSY_MAILBOX_NAMES_MAX) {
         status = msy_pipeline_call(client, MSY_DROP_BLOBS, &fields,
                                    mailbox_names(names, done, count, MSY_MAILBOX_NAMES_MAX), error);
+        fields.number = version != 0 ? client->state.version : 0; /* The drop changed it. */
     }
     return status;
 }

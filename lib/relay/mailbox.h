@@ -199,7 +199,7 @@ meshsync_status msy_mailbox_blobs_list(struct msy_mailbox *client, const uint8_t
                                        struct msy_buf *names, meshsync_error *error);
 /* Administrators only. Returns E_CONFLICT if an envelope has arrived after the item `read_to`,
  * since it may use the blobs. UINT64_MAX allows any. A nonzero `version` must also be the
- * mailbox's, and is for at most MSY_MAILBOX_NAMES_MAX names. */
+ * mailbox's. */
 meshsync_status msy_mailbox_blobs_drop(struct msy_mailbox *client, const uint8_t *names,
                                        size_t count, uint64_t read_to, uint64_t version,
                                        meshsync_error *error);
