@@ -152,7 +152,7 @@ static meshsync_status guests_trace_change(const struct guests *at, struct guest
     struct msy_record record;
     meshsync_bytes unused;
     const uint8_t *signature = NULL;
-    meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
+    meshsync_status status = msy_history_record_head(at->txn, lsn, &record);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -194,6 +194,7 @@ static meshsync_status guests_compare(const struct guests *at, uint32_t key)
     trace->top = perms->source.records[perms->tickets[key].withdrawn - 1].lsn;
     trace->oldest = trace->top > GUESTS_TRACE_MAX ? trace->top - GUESTS_TRACE_MAX : 0;
     trace->cause[0] = true;
+    const uint32_t mark = msy_store_mark(at->txn);
     uint64_t next = trace->top; /* trace->cause is final for this LSN and all higher LSNs. */
     for (uint32_t i = 0; i < perms->source.records_count && status == MESHSYNC_OK; i++) {
         struct msy_records_entry *record = &perms->source.records[i];
@@ -203,6 +204,7 @@ static meshsync_status guests_compare(const struct guests *at, uint32_t key)
         }
         for (; next > record->lsn && record->lsn > trace->oldest && status == MESHSYNC_OK; next--) {
             if (trace->cause[trace->top - next]) {
+                msy_store_release(at->txn, mark);
                 status = guests_trace_change(at, trace, next);
             }
         }

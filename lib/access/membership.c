@@ -94,8 +94,10 @@ static meshsync_status access_past(const struct access_at *at, meshsync_bytes pa
     meshsync_status status = MESHSYNC_OK;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_pathlog_init(&back, &alloc, at->txn, at->space);
+    const uint32_t mark = msy_store_mark(at->txn);
     for (uint32_t i = 0;
          (at->all || i < MSY_ACCESS_PAST_MAX) && lsn != 0 && status == MESHSYNC_OK && !stop; i++) {
+        msy_store_release(at->txn, mark);
         status = access_change(&back, path, &lsn, visit, user, &stop);
     }
     msy_pathlog_fini(&back);

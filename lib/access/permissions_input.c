@@ -305,7 +305,9 @@ static meshsync_status records_path(struct records_at *at, uint64_t lsn)
     meshsync_status status = MESHSYNC_OK;
     list->lsn = lsn > list->lsn ? lsn : list->lsn;
     list->paths_count += 1;
+    const uint32_t mark = msy_store_mark(at->from->txn);
     while (lsn > at->since && status == MESHSYNC_OK) {
+        msy_store_release(at->from->txn, mark);
         struct msy_pathlog_change *change = NULL;
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
@@ -337,7 +339,7 @@ static meshsync_status records_of_type(struct records_at *at, uint32_t number, c
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
     struct msy_leaf leaf;
-    struct msy_store_each row = {.txn = at->from->txn, .table = MSY_TABLE_STATE};
+    struct msy_store_each row = {.txn = at->from->txn, .table = MSY_TABLE_STATE, .releases = true};
     (void)msy_path_append(path, &len, sizeof path, msy_key_name(word)); /* The path always fits. */
     row.prefix = msy_key_state(prefix, at->from->space, number, msy_bytes(path, len));
     msy_leaf_init(&leaf, at->list->alloc);

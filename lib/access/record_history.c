@@ -215,7 +215,9 @@ static meshsync_status query_history(struct msy_pathlog *back, meshsync_bytes pa
                                      query_fn visit, void *user)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(back->txn);
     while (lsn != 0 && status == MESHSYNC_OK) { /* Each change links to the previous one. */
+        msy_store_release(back->txn, mark);
         struct msy_pathlog_change *change = NULL;
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;

@@ -239,11 +239,20 @@ meshsync_status msy_control_record_at(struct msy_store_txn *txn, uint32_t space,
     return msy_store_suspect(txn, lsn, damaged ? MESHSYNC_E_STORE_CORRUPT : status);
 }
 
+/* Reads a record for its header. Encrypted pages are authenticated, so the checksum is not worth
+ * decrypting the whole change. */
+static meshsync_status control_record_head(struct msy_store_txn *txn, uint64_t lsn,
+                                           struct msy_record *record)
+{
+    return msy_store_decrypts(txn) ? msy_history_record_head(txn, lsn, record)
+                                   : msy_history_record(txn, lsn, record);
+}
+
 meshsync_status msy_control_timestamp(struct msy_store_txn *txn, uint64_t lsn, uint64_t *hlc)
 {
     struct msy_record record;
     struct msy_change_header header;
-    meshsync_status status = msy_history_record(txn, lsn, &record);
+    meshsync_status status = control_record_head(txn, lsn, &record);
     header.hlc = 0; /* The timestamp of a compacted change is unknown. */
     if (status == MESHSYNC_OK && !msy_record_is_stub(&record)) {
         status = msy_store_suspect(txn, lsn, msy_control_header(&record, &header));
@@ -267,7 +276,7 @@ meshsync_status msy_control_order(struct msy_store_txn *txn, const struct msy_le
         order->hash_prefix = msy_get_be64(tip.hash);
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_history_record(txn, entry->lsn, &record);
+    meshsync_status status = control_record_head(txn, entry->lsn, &record);
     if (status == MESHSYNC_OK) {
         status = msy_control_header(&record, &header);
     }

@@ -17,11 +17,14 @@ enum { PATHLOG_SWAPPED_BYTES_MIN = 8192 };
 
 /* Smaller changes are decrypted whole. The last slot owns the excerpts and is never searched. */
 enum { PATHLOG_EXCERPT_BYTES_MIN = 16 << 10, PATHLOG_EXCERPT_SLOT = PATHLOG_SLOTS - 1 };
+/* Each op can cost a page, so with more at one path the whole change is no slower. */
+enum { PATHLOG_EXCERPT_OPS_MAX = 32 };
 
 /* Finds an op without the bytes of its change. These end a cache entry, in the order of `hash`.
  * One more follows them, with the number of bytes before the first op. */
 struct pathlog_locator {
     uint32_t hash, position, len;
+    bool is_counter;
 };
 
 struct msy_pathlog_sorted {
@@ -180,9 +183,12 @@ static uint32_t pathlog_hash(meshsync_bytes collection, meshsync_bytes path)
 
 static int pathlog_locator_order(const void *a, const void *b)
 {
-    const uint32_t left = ((const struct pathlog_locator *)a)->hash;
-    const uint32_t right = ((const struct pathlog_locator *)b)->hash;
-    return (left > right) - (left < right);
+    const struct pathlog_locator *left = (const struct pathlog_locator *)a;
+    const struct pathlog_locator *right = (const struct pathlog_locator *)b;
+    if (left->hash != right->hash) {
+        return left->hash < right->hash ? -1 : 1;
+    }
+    return (left->position > right->position) - (left->position < right->position);
 }
 
 static void pathlog_fill_locators(const struct msy_pathlog_change *change)
@@ -199,7 +205,8 @@ static void pathlog_fill_locators(const struct msy_pathlog_change *change)
         msy_cursor_init(&cursor, rest);
         locators[i] = (struct pathlog_locator){
             pathlog_hash(change->collections[op->collection], decoded.path), i,
-            (uint32_t)(msy_mp_raw(&cursor, &raw) ? raw.len : rest.len)};
+            (uint32_t)(msy_mp_raw(&cursor, &raw) ? raw.len : rest.len),
+            decoded.kind == MSY_OP_ADD || decoded.kind == MSY_OP_RESET};
         start->len = i == 0 || op->at < start->len ? op->at : start->len;
     }
     qsort(locators, change->ops_count, sizeof *locators, pathlog_locator_order);
@@ -418,9 +425,19 @@ meshsync_status msy_pathlog_live(struct msy_pathlog *back, uint64_t lsn,
 
 struct pathlog_excerpt {
     struct msy_pathlog_change change;
-    struct msy_pathlog_op op;
     meshsync_bytes collection;
-    uint32_t start_len; /* Covers the header and the tables of the change. */
+    uint32_t start_len;          /* Covers the header and the tables of the change. */
+    struct msy_pathlog_op ops[]; /* Followed by their bytes, if those are copied. */
+};
+
+/* The ops of a change at one path. */
+struct pathlog_selection {
+    const struct pathlog_locator *locators;
+    uint32_t count;
+    uint32_t from, to; /* The part of the change that has them all. */
+    /* A counter's ops can be spread over a whole batch, so they are copied. Values are not, because
+     * leaves point at them after the cache is emptied. */
+    uint32_t copied_bytes;
 };
 
 static meshsync_status pathlog_read_part(const struct msy_pathlog *back, uint64_t lsn, size_t at,
@@ -433,18 +450,59 @@ static meshsync_status pathlog_read_part(const struct msy_pathlog *back, uint64_
         msy_store_get_range(back->txn, MSY_TABLE_LOG, msy_key_log(key, lsn), &range, bytes));
 }
 
-/* Returns NULL unless exactly one op has the hash. */
-static const struct pathlog_locator *pathlog_locate(const struct msy_pathlog_change *change,
-                                                    uint32_t hash)
+/* Returns false if the hash belongs to no op, to too many, or to two collections. */
+static bool pathlog_select(const struct msy_pathlog_change *change, uint32_t hash,
+                           struct pathlog_selection *found)
 {
     const struct pathlog_locator *all = pathlog_locators(change);
     const struct pathlog_locator wanted = {.hash = hash};
     uint32_t at = 0;
-    return msy_array_find(all, change->ops_count, sizeof *all, &wanted, pathlog_locator_order,
-                          &at) &&
-                   (at + 1 == change->ops_count || all[at + 1].hash != hash)
-               ? &all[at]
-               : NULL;
+    bool is_counter = true;
+    (void)msy_array_find(all, change->ops_count, sizeof *all, &wanted, pathlog_locator_order, &at);
+    *found = (struct pathlog_selection){.locators = &all[at], .from = UINT32_MAX};
+    for (; at < change->ops_count && all[at].hash == hash; at++, found->count++) {
+        const struct msy_pathlog_op *op = &change->ops[all[at].position];
+        if (found->count == PATHLOG_EXCERPT_OPS_MAX ||
+            op->collection != change->ops[found->locators->position].collection) {
+            return false;
+        }
+        found->from = op->at < found->from ? op->at : found->from;
+        found->to = op->at + all[at].len > found->to ? op->at + all[at].len : found->to;
+        found->copied_bytes += all[at].len;
+        is_counter = is_counter && all[at].is_counter;
+    }
+    found->copied_bytes = is_counter && found->count > 1 ? found->copied_bytes : 0;
+    return found->count > 0;
+}
+
+static meshsync_status pathlog_read_ops(const struct msy_pathlog *back,
+                                        const struct msy_pathlog_change *whole,
+                                        const struct pathlog_selection *found,
+                                        struct pathlog_excerpt *made)
+{
+    uint8_t *copy = (uint8_t *)&made->ops[found->count];
+    uint32_t len = 0;
+    for (uint32_t i = 0; i < found->count; i++) {
+        const struct msy_pathlog_op *op = &whole->ops[found->locators[i].position];
+        made->ops[i] = *op;
+        made->ops[i].collection = 0;
+        made->ops[i].at = found->copied_bytes > 0 ? len : op->at - found->from;
+        if (found->copied_bytes > 0) {
+            meshsync_bytes part;
+            const meshsync_status status =
+                pathlog_read_part(back, whole->lsn, op->at, found->locators[i].len, &part);
+            if (status != MESHSYNC_OK) {
+                return status;
+            }
+            memcpy(copy + len, part.data, part.len);
+            len += (uint32_t)part.len;
+        }
+    }
+    made->change.bytes = msy_bytes(copy, len);
+    return found->copied_bytes > 0
+               ? MESHSYNC_OK
+               : pathlog_read_part(back, whole->lsn, found->from, found->to - found->from,
+                                   &made->change.bytes);
 }
 
 meshsync_status msy_pathlog_excerpt(struct msy_pathlog *back, uint64_t lsn,
@@ -456,36 +514,33 @@ meshsync_status msy_pathlog_excerpt(struct msy_pathlog *back, uint64_t lsn,
         msy_pathlog_reset(back);
     }
     const struct msy_pathlog_change *whole = may ? pathlog_find(back, lsn) : NULL;
-    const struct pathlog_locator *locator =
-        whole != NULL && whole->round == back->round && !pathlog_is_current(back, whole) &&
-                pathlog_has_locators(back, whole->bytes)
-            ? pathlog_locate(whole, pathlog_hash(collection, path))
-            : NULL;
-    if (locator == NULL) {
+    struct pathlog_selection found;
+    if (whole == NULL || whole->round != back->round || pathlog_is_current(back, whole) ||
+        !pathlog_has_locators(back, whole->bytes) ||
+        !pathlog_select(whole, pathlog_hash(collection, path), &found)) {
         return msy_pathlog_change(back, lsn, out);
     }
-    const struct msy_pathlog_op *op = &whole->ops[locator->position];
-    const meshsync_bytes name = whole->collections[op->collection];
-    struct pathlog_excerpt *made = msy_new(back->alloc, sizeof *made);
+    const meshsync_bytes name = whole->collections[whole->ops[found.locators->position].collection];
+    const size_t size =
+        sizeof(struct pathlog_excerpt) + found.count * sizeof *whole->ops + found.copied_bytes;
+    struct pathlog_excerpt *made = msy_new(back->alloc, size);
     if (made == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    *made = (struct pathlog_excerpt){
-        .change = *whole, .op = *op, .start_len = pathlog_locators(whole)[whole->ops_count].len};
-    made->op.at = made->op.collection = 0;
-    made->change.size = sizeof *made;
-    made->change.ops = &made->op;
+    made->start_len = pathlog_locators(whole)[whole->ops_count].len;
+    made->change = *whole;
+    made->change.size = size;
+    made->change.ops = made->ops;
+    made->change.ops_count = found.count;
     made->change.collections = &made->collection;
-    made->change.ops_count = made->change.collections_count = 1;
+    made->change.collections_count = 1;
     made->change.next = back->slots[PATHLOG_EXCERPT_SLOT];
     *out = back->slots[PATHLOG_EXCERPT_SLOT] = &made->change;
-    back->bytes_kept += sizeof *made;
+    back->bytes_kept += size;
     const size_t name_at = name.len > 0 ? (uintptr_t)name.data - (uintptr_t)whole->bytes.data : 0;
     const meshsync_status status =
         pathlog_read_part(back, lsn, name_at, name.len, &made->collection);
-    return status == MESHSYNC_OK
-               ? pathlog_read_part(back, lsn, op->at, locator->len, &made->change.bytes)
-               : status;
+    return status == MESHSYNC_OK ? pathlog_read_ops(back, whole, &found, made) : status;
 }
 
 meshsync_status msy_pathlog_parse_op(struct msy_pathlog *back,
@@ -495,7 +550,7 @@ meshsync_status msy_pathlog_parse_op(struct msy_pathlog *back,
     struct msy_op_place place = {.index = op->index, .at = op->at};
     struct msy_buf *joined = &back->hashes;
     meshsync_bytes start;
-    if (op->at != 0) { /* Only an excerpt begins with an op. */
+    if (change->ops == (const void *)(change + 1)) { /* The layout of a whole change. */
         return msy_change_parse_some(parsed, change->bytes, &place, 1);
     }
     place.at = ((const struct pathlog_excerpt *)change)->start_len;
@@ -503,7 +558,7 @@ meshsync_status msy_pathlog_parse_op(struct msy_pathlog *back,
     meshsync_status status = pathlog_read_part(back, change->lsn, 0, place.at, &start);
     status = status == MESHSYNC_OK ? msy_buf_append(joined, start.data, start.len) : status;
     if (status == MESHSYNC_OK) {
-        status = msy_buf_append(joined, change->bytes.data, change->bytes.len);
+        status = msy_buf_append(joined, change->bytes.data + op->at, change->bytes.len - op->at);
     }
     return status == MESHSYNC_OK ? msy_change_parse_some(parsed, msy_buf_bytes(joined), &place, 1)
                                  : status;

@@ -231,7 +231,9 @@ static meshsync_status exclude_orphan(struct exclude *at, const struct msy_pathl
 static meshsync_status exclude_orphans(struct exclude *at)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(at->replica->txn);
     for (uint64_t lsn = 1; lsn < at->cleared_lsn && status == MESHSYNC_OK; lsn++) {
+        msy_store_release(at->replica->txn, mark);
         struct msy_pathlog_change *found = NULL;
         struct msy_record record;
         status = msy_history_record_from(at->replica->txn, &lsn, &record);

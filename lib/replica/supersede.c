@@ -548,8 +548,10 @@ meshsync_status msy_supersede_history(struct msy_commit *at, const struct msy_ws
                                         .path = supersede_hash(replica, at->name, path),
                                         .newest = supersede_newest(context),
                                         .whole = control};
+    const uint32_t mark = msy_store_mark(replica->txn);
     for (uint32_t i = 0;
          lsn != 0 && (control || i < MSY_SUPERSEDE_OPS_MAX) && status == MESHSYNC_OK; i++) {
+        msy_store_release(replica->txn, mark);
         struct supersede_change change;
         status = supersede_read(replica, lsn, &change);
         status = status == MESHSYNC_OK ? supersede_visit(&walk, &change, &lsn) : status;

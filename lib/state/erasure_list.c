@@ -34,6 +34,7 @@ meshsync_status msy_erased_init(struct msy_erased *erased, struct msy_alloc *all
                                 struct msy_store_txn *txn, uint32_t space)
 {
     msy_pathlog_init(&erased->pathlog, alloc, txn, space);
+    erased->mark = msy_store_mark(txn);
     return msy_erased_newest(txn, alloc, space, &erased->next);
 }
 
@@ -53,6 +54,7 @@ uint64_t msy_erased_before(const struct msy_pathlog_change *change)
 meshsync_status msy_erased_next(struct msy_erased *erased)
 {
     struct msy_record record;
+    msy_store_release(erased->pathlog.txn, erased->mark);
     meshsync_status status =
         erased->next == 0 ? MESHSYNC_E_END
                           : msy_pathlog_change(&erased->pathlog, erased->next, &erased->change);

@@ -26,12 +26,14 @@ struct msy_erased {
     uint64_t next;                     /* LSN of the next erasure, or 0 at the end. */
     struct msy_pathlog_change *change; /* The current erasure; valid until the next lookup. */
     bool done;
+    uint32_t mark;
 };
 /* Initializes the iterator. The caller must call msy_erased_fini(), even after a failure. */
 meshsync_status msy_erased_init(struct msy_erased *erased, struct msy_alloc *alloc,
                                 struct msy_store_txn *txn, uint32_t space);
 void msy_erased_fini(struct msy_erased *erased);
-/* Advances to the next older erasure. Returns E_END after the oldest. */
+/* Advances to the next older erasure, and releases what the transaction has read since
+ * msy_erased_init(). Returns E_END after the oldest. */
 meshsync_status msy_erased_next(struct msy_erased *erased);
 
 /* Gets the tip of the last erasure that this node has carried out. tip->seq is 0 if there is

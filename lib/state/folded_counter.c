@@ -171,7 +171,9 @@ static meshsync_status upgrade_walk(struct msy_pathlog *back, meshsync_bytes pat
                                     struct msy_upgrade_query *query)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(back->txn);
     while (lsn != 0 && status == MESHSYNC_OK) {
+        msy_store_release(back->txn, mark);
         struct msy_pathlog_change *found = NULL;
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
@@ -273,13 +275,16 @@ static meshsync_status folded_list_undone(struct msy_rewind *rewind, struct msy_
     uint64_t lsn = by.lsn;
     uint64_t start = 0;
     meshsync_status status = folded_runs_start(rewind, &start);
+    const uint32_t mark = msy_store_mark(rewind->pathlog.txn);
     while (status == MESHSYNC_OK && lsn != 0 && lsn >= start) {
+        msy_store_release(rewind->pathlog.txn, mark);
         struct msy_pathlog_change *found = NULL;
         const struct msy_pathlog_op *ops = NULL;
         struct msy_totals undone = {0};
         uint32_t count = 0;
         uint64_t before = 0;
-        status = msy_pathlog_change(&rewind->pathlog, lsn, &found);
+        status = msy_pathlog_excerpt(&rewind->pathlog, lsn, msy_key_name(rewind->collection),
+                                     rewind->path, &found);
         if (status == MESHSYNC_OK) {
             msy_pathlog_ops(found, msy_key_name(rewind->collection), rewind->path, &ops, &count);
         }
@@ -324,7 +329,8 @@ static meshsync_status folded_load(struct msy_rewind *rewind, struct msy_folded_
 {
     const struct msy_pathlog_op *ops = NULL;
     uint32_t count = 0;
-    const meshsync_status status = msy_pathlog_change(&rewind->pathlog, reset.lsn, found);
+    const meshsync_status status = msy_pathlog_excerpt(
+        &rewind->pathlog, reset.lsn, msy_key_name(rewind->collection), rewind->path, found);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -359,9 +365,11 @@ meshsync_status msy_folded_ranges(struct msy_rewind *rewind, const struct msy_le
     struct msy_folded_reset undo = {0};
     meshsync_status status = MESHSYNC_OK;
     rewind->runs_count = 0;
+    const uint32_t mark = msy_store_mark(rewind->pathlog.txn);
     /* Newest first, because a version 2 undo disables earlier RESET ops. */
     for (uint32_t i = leaf->folded != NULL ? leaf->folded->resets_count : 0;
          i > 0 && status == MESHSYNC_OK; i--) {
+        msy_store_release(rewind->pathlog.txn, mark);
         const struct msy_folded_reset reset = leaf->folded->resets[i - 1];
         struct msy_pathlog_change *found = NULL;
         struct msy_pathlog_decoded op = {0};
@@ -505,7 +513,9 @@ static meshsync_status derive_subtract_rest(struct derive *at,
     if (prefix == NULL || prefix->seq != sum->seq || msy_cancelled_contains(&at->merged, &run)) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status = msy_pathlog_change(&at->rewind->pathlog, omitted->lsn, &found);
+    const meshsync_status status =
+        msy_pathlog_excerpt(&at->rewind->pathlog, omitted->lsn,
+                            msy_key_name(at->rewind->collection), at->rewind->path, &found);
     if (status == MESHSYNC_OK) {
         msy_pathlog_ops(found, msy_key_name(at->rewind->collection), at->rewind->path, &ops,
                         &count);
@@ -572,11 +582,14 @@ meshsync_status msy_folded_derive(struct msy_rewind *rewind, struct msy_leaf *le
     for (uint32_t i = 0; i < folded->sums_count; i++) {
         at.left = msy_totals_add(at.left, folded->sums[i].totals);
     }
+    const uint32_t mark = msy_store_mark(rewind->pathlog.txn);
     meshsync_status status = derive_collect(&at);
     for (uint32_t i = 0; i < at.merged.count && status == MESHSYNC_OK; i++) {
+        msy_store_release(rewind->pathlog.txn, mark);
         status = derive_subtract(&at, &at.merged.items[i].range); /* An actor's reset is first. */
     }
     for (uint32_t i = 0; i < folded->omitted_count && status == MESHSYNC_OK; i++) {
+        msy_store_release(rewind->pathlog.txn, mark);
         status = derive_subtract_rest(&at, &folded->omitted[i]);
     }
     leaf->plus = at.left.plus;

@@ -289,11 +289,15 @@ static meshsync_status rewind_kill_rest(struct msy_rewind *rewind, struct msy_le
     if (!rewind->killed && !cleared) {
         return MESHSYNC_OK;
     }
+    const uint32_t mark = msy_store_mark(rewind->pathlog.txn);
     for (uint32_t i = leaf->entries_count; i > 0 && status == MESHSYNC_OK; i--) {
+        msy_store_release(rewind->pathlog.txn, mark);
         const struct msy_leaf_entry entry = leaf->entries[i - 1];
         struct msy_pathlog_change *found = NULL;
         bool dead = false;
-        status = msy_pathlog_live(&rewind->pathlog, entry.lsn, &found);
+        status = msy_pathlog_excerpt(&rewind->pathlog, entry.lsn, msy_key_name(rewind->collection),
+                                     rewind->path, &found);
+        status = status == MESHSYNC_OK && found->discarded ? MESHSYNC_E_STORE_CORRUPT : status;
         if (status == MESHSYNC_OK) {
             const struct msy_ref ref = msy_pathlog_ref(found);
             const struct msy_tip tip = msy_rewind_tip(found);
@@ -447,7 +451,8 @@ static meshsync_status rewind_list_all(struct msy_rewind *rewind, uint64_t lsn)
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
         const uint64_t at = lsn;
-        status = msy_pathlog_change(&rewind->pathlog, lsn, &found);
+        status = msy_pathlog_excerpt(&rewind->pathlog, lsn, msy_key_name(rewind->collection),
+                                     rewind->path, &found);
         lsn = 0;
         if (status == MESHSYNC_OK) {
             msy_pathlog_ops(found, msy_key_name(rewind->collection), rewind->path, &ops, &count);

@@ -344,7 +344,8 @@ meshsync_status msy_rewind_counter(struct msy_rewind *rewind, meshsync_bytes key
         struct msy_pathlog_change *found = NULL;
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
-        status = msy_pathlog_change(&rewind->pathlog, lsn, &found);
+        status = msy_pathlog_excerpt(&rewind->pathlog, lsn, msy_key_name(rewind->collection),
+                                     rewind->path, &found);
         lsn = 0;
         if (status == MESHSYNC_OK) {
             msy_pathlog_ops(found, msy_key_name(rewind->collection), rewind->path, &ops, &count);
@@ -415,11 +416,15 @@ meshsync_status msy_rewind_folded_reset(struct msy_rewind *rewind, struct msy_le
 meshsync_status msy_rewind_folded_end(struct msy_rewind *rewind, struct msy_leaf *leaf)
 {
     meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(rewind->pathlog.txn);
     for (uint32_t i = rewind->killed && leaf->folded != NULL ? leaf->folded->resets_count : 0;
          i > 0 && status == MESHSYNC_OK; i--) {
+        msy_store_release(rewind->pathlog.txn, mark);
         const struct msy_folded_reset reset = leaf->folded->resets[i - 1];
         struct msy_pathlog_change *found = NULL;
-        status = msy_pathlog_live(&rewind->pathlog, reset.lsn, &found);
+        status = msy_pathlog_excerpt(&rewind->pathlog, reset.lsn, msy_key_name(rewind->collection),
+                                     rewind->path, &found);
+        status = status == MESHSYNC_OK && found->discarded ? MESHSYNC_E_STORE_CORRUPT : status;
         if (status == MESHSYNC_OK) {
             const struct msy_ref ref = msy_pathlog_ref(found);
             const struct msy_rewind_dot *name =

@@ -64,16 +64,21 @@ static void digest_end_collection(struct msy_tag_sum *sum)
 static meshsync_status digest_add_counter_ops(struct digest_walk *walk, uint64_t *lsn)
 {
     const struct msy_tag_position *position = walk->position;
-    struct msy_pathlog_change *change = NULL;
-    const struct msy_pathlog_op *ops = NULL;
-    uint32_t count = 0;
-    meshsync_status status = msy_pathlog_change(&walk->source->rewind.pathlog, *lsn, &change);
+    const meshsync_bytes collection = msy_key_name(position->collection);
+    const meshsync_bytes path = {position->path, position->path_len};
+    const uint64_t at = *lsn;
+    meshsync_status status = MESHSYNC_OK;
     *lsn = 0;
-    if (status == MESHSYNC_OK) {
-        msy_pathlog_ops(change, msy_key_name(position->collection),
-                        msy_bytes(position->path, position->path_len), &ops, &count);
-    }
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = 0, count = 1; i < count && status == MESHSYNC_OK; i++) {
+        struct msy_pathlog_change *change = NULL; /* Reading a row may evict it. */
+        const struct msy_pathlog_op *ops = NULL;
+        status = msy_pathlog_excerpt(&walk->source->rewind.pathlog, at, collection, path, &change);
+        if (status == MESHSYNC_OK) {
+            msy_pathlog_ops(change, collection, path, &ops, &count);
+        }
+        if (status != MESHSYNC_OK || count == 0) {
+            break;
+        }
         const struct msy_item item = {
             .type = MSY_ITEM_STORED, .lsn = change->lsn, .op = {.index = ops[i].index}};
         struct msy_pathlog_decoded decoded;
@@ -102,8 +107,10 @@ static meshsync_status digest_add_increments(struct digest_walk *walk, meshsync_
     msy_leaf_reset(leaf);
     status = status == MESHSYNC_OK ? msy_leaf_read(leaf, key, value) : status;
     status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    const uint32_t mark = msy_store_mark(rewind->pathlog.txn);
     for (uint64_t lsn = leaf->has_counter ? leaf->last_lsn : 0;
          lsn != 0 && status == MESHSYNC_OK;) {
+        msy_store_release(rewind->pathlog.txn, mark);
         status = digest_add_counter_ops(walk, &lsn);
     }
     if (status != MESHSYNC_OK || source->cut != NULL) {

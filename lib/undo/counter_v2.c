@@ -190,7 +190,8 @@ static meshsync_status refs_find_all(struct refs *refs)
         struct msy_pathlog_change *found = NULL;
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
-        status = msy_pathlog_change(&at->rewind.pathlog, lsn, &found);
+        status = msy_pathlog_excerpt(&at->rewind.pathlog, lsn, msy_key_name(at->schema.name),
+                                     at->path, &found);
         lsn = 0;
         if (status == MESHSYNC_OK) {
             msy_pathlog_ops(found, msy_key_name(at->schema.name), at->path, &ops, &count);

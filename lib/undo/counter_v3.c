@@ -77,7 +77,8 @@ static meshsync_status ranges_add_increments(struct ranges *plan)
         const struct msy_pathlog_op *ops = NULL;
         struct msy_totals added = {0};
         uint32_t count = 0;
-        status = msy_pathlog_change(&at->rewind.pathlog, lsn, &found);
+        status = msy_pathlog_excerpt(&at->rewind.pathlog, lsn, msy_key_name(at->schema.name),
+                                     at->path, &found);
         lsn = 0;
         if (status == MESHSYNC_OK) {
             msy_pathlog_ops(found, msy_key_name(at->schema.name), at->path, &ops, &count);
