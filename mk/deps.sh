@@ -12,7 +12,7 @@ drivers="libcurl4-openssl-dev libpq-dev librdkafka-dev libnats-dev libmosquitto-
 servers="postgresql-15 kcat nats-server mosquitto mosquitto-clients maven python3-venv openssl"
 bench="$build $drivers python3 wrk libsqlite3-0 libsqlcipher0"
 demo="$build iso-codes"
-check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev jq
+check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev jq strace
     python3-dev python3-pytest python3-numpy python3-hypothesis"
 campaign="$check $servers clang-format clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     e2fsprogs xfsprogs btrfs-progs libfaketime tzdata prometheus debhelper systemd

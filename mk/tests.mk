@@ -117,6 +117,7 @@ TESTS := \
     tests/unit/api/test_dns.c \
     tests/unit/api/test_embedding.c \
     tests/unit/api/test_encrypted_memory.c \
+    tests/unit/api/test_encrypted_reads.c \
     tests/unit/api/test_erase.c \
     tests/unit/api/test_feed.c \
     tests/unit/api/test_fields.c \

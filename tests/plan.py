@@ -82,7 +82,7 @@ TSAN_SAMPLE = ("conform/test_store_threads", "unit/files/", "unit/folder/test_fo
                "unit/api/", "unit/node/", "unit/relay/", "unit/content_store/")
 TSAN_E2E = ("test_relayed_files",)
 # These spend their time on bulk data, in the same threads as the others.
-TSAN_LONG = ("unit/api/test_encrypted_memory",
+TSAN_LONG = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
              "unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
              "unit/api/test_guard", "unit/api/test_undo")
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
@@ -102,7 +102,8 @@ ENCRYPTED_SAMPLE = (*("conform/test_store" + name for name in (
                         "backup", "compacted_reads", "diff", "feed", "history", "read", "share",
                         "tags", "write")))
 # These choose for themselves which nodes to encrypt.
-ENCRYPTED_EXCLUDED = ("unit/api/test_encrypted_memory", "unit/api/test_protection")
+ENCRYPTED_EXCLUDED = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
+                      "unit/api/test_protection")
 # The tests of tests/connect.
 CONNECT_ASAN = ("test_kills", "test_source", "test_exec", "test_webhook")
 # These run thousands of commands, which start slowly under ASan, so only their drivers have it.
@@ -140,6 +141,7 @@ TSAN_EXCLUDED = ("unit/folder/test_folder_model", "fault/test_mailbox_crash",
 # race tests (TSan covers those). Also excluded: tests whose children exit without freeing memory,
 # the test that uses ptrace, and the long simulations, which would take minutes each.
 VALGRIND_EXCLUDED = ("conform/test_store_encrypted", "unit/api/test_encrypted_memory",
+                     "unit/api/test_encrypted_reads",
                      "unit/api/test_embedding", "conform/test_store_threads",
                      "conform/test_store_lmdb", "conform/test_store_lmdb_readers",
                      "unit/folder/test_folder_model",  # Its children are killed.
