@@ -267,6 +267,10 @@ static meshsync_status worker_serve(struct worker *worker)
         more = !msy_progress_closing(&node->progress) && !atomic_load(&space->erased) &&
                shift_turn(shift);
     }
+    if (shift->courier.save_ms != 0 && !atomic_load(&space->erased)) {
+        /* Otherwise the next start would download the latest items again. */
+        (void)msy_courier_save(&shift->courier, NULL);
+    }
     shift_drop_client(shift);
     msy_courier_fini(&shift->courier);
     msy_free(&node->alloc, shift, sizeof *shift);
@@ -397,6 +401,7 @@ void msy_couriers_stop(meshsync_node *node)
     for (struct worker *at = node->couriers->workers; at != NULL; at = at->next) {
         if (at->joinable) {
             (void)pthread_join(at->thread, NULL);
+            at->joinable = false;
         }
     }
 }

@@ -523,6 +523,7 @@ meshsync_status msy_node_close(meshsync_node *node)
         return status;
     }
     msy_share_end(node); /* Let the commits of clients finish while the writer still runs. */
+    msy_courier_hooks.stop(node); /* They also need it, to store their positions. */
     if (msy_network_started(node->network)) {
         msy_network_close(node->network);
     }

@@ -10,7 +10,7 @@ import envelope_reader
 from diagnosis import SECONDS, do, id_of, run_scenes
 from marker_search import search
 from mock_relay import MockRelay, ticket_for
-from support import digests, main
+from support import digests, main, until
 from test_envelopes import seed_of
 
 
@@ -163,6 +163,45 @@ def chain(scene, checks):
         checks.equal(set(rows(b)), {"x"}, "the rewritten envelope is refused")
 
 
+def runs(scene, checks):
+    """Consecutive envelopes share their wrapped keys, but only while the recipients stay."""
+    with MockRelay() as relay:
+        a, b = pair(scene, relay.ticket)
+        assert a.start(listen=())
+
+        def send(*command):
+            do(a, *command)
+            do(a, "wait", "s", "--relay")
+            return relay.items[-1].data
+
+        _, one, two = (send("put", "s", "c", key, "v") for key in "xyz")
+        header, _, _ = envelope_reader.read(one, seed_of(b))
+        checks.equal((two[104:len(header)] == header[104:], two[80:104] == header[80:104]),
+                     (True, False), "the entries repeat, and the stream's header does not")
+        # The note has 17 fixed bytes and three small varints before its base.
+        checks.equal(envelope_reader.read(two, seed_of(b))[1][21 + 20], 1, "the base is one tip")
+
+        def old_key_opens(data):
+            body = data[104 + 56 * data[23]:]
+            data = header[:80] + data[80:104] + header[104:] + body
+            try:
+                return any(envelope_reader.segments(data,
+                                                    *envelope_reader.stream(data, seed_of(b))))
+            except ValueError:
+                return False
+
+        assert b.start(listen=())
+        do(b, "wait", "s", "--relay")
+        send("put", "s", "c", "last", "v")
+        checks.that(until(lambda: "last" in rows(b), SECONDS), "a running member receives it")
+        b.stop()
+        checks.equal(do(b, "sync")["in_bytes"], 0, "and does not read it again after a restart")
+
+        send("access", "revoke", "s", id_of(b))
+        checks.equal([old_key_opens(data) for data in (two, send("put", "s", "c", "k", "v"))],
+                     [True, False], "a revocation replaces the key")
+
+
 def revoked(scene, checks):
     """This relay ignores the allow list, and gives a revoked device everything."""
     with MockRelay() as relay:
@@ -198,4 +237,4 @@ def impostor(scene, checks):
 
 
 if __name__ == "__main__":
-    main(lambda checks: run_scenes(checks, disk, wire, lies, chain, revoked, impostor))
+    main(lambda checks: run_scenes(checks, disk, wire, lies, chain, runs, revoked, impostor))
