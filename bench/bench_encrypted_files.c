@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compares adding and reading a large file on an encrypted and an unencrypted node. The file has
  * 16 KiB for each of --puts. */
-#include <ftw.h>
 #include <stdio.h>
 
 #include "own.h"
@@ -9,14 +8,6 @@
 enum { FILES_UNIT_BYTES = 16384, FILES_RANGE_BYTES = 4096 };
 enum files_kind { FILES_ADD, FILES_READ, FILES_RANGES, FILES_KINDS };
 static uint64_t buffer[(1 << 20) / 8];
-
-static int files_remove(const char *path, const struct stat *about, int type, struct FTW *at)
-{
-    (void)about;
-    (void)type;
-    (void)at;
-    return remove(path);
-}
 
 static void files_make(const char *path, uint64_t units)
 {
@@ -76,7 +67,6 @@ static void files_round(bool encrypts, const char *path, uint64_t units,
     own_options = NULL;
     files_measure(own.space, path, units, figures);
     own_close(&own);
-    (void)nftw(own.folder, files_remove, 8, FTW_DEPTH | FTW_PHYS);
 }
 
 int main(int argc, char **argv)

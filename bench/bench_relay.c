@@ -1,15 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Catch-up and latency through an untrusted relay, beside a trusted hub, in a space of 20 members.
  * The writer and the reader do not listen, so everything passes through the node in the middle. */
-#include <stdio.h>
-
 #include <meshsync/space_relay.h>
 
 #include "mesh.h"
 #include "own.h"
 
 enum { RELAY_MEMBERS = 20, RELAY_SAMPLES = 50 };
-enum { RELAY_UPLOAD, RELAY_BACKLOG, RELAY_SMALL, RELAY_LATENCY, RELAY_RESULTS };
+enum { RELAY_FILE_UNIT_BYTES = 4096 }; /* The file has one unit for each of --puts. */
+enum {
+    RELAY_UPLOAD,
+    RELAY_BACKLOG,
+    RELAY_SMALL,
+    RELAY_LATENCY,
+    RELAY_FILE_UP,
+    RELAY_FILE_DOWN,
+    RELAY_RESULTS
+};
 
 struct route {
     bool is_relay;
@@ -75,6 +82,38 @@ static void set_up(struct route *route)
     route->reader = founder;
 }
 
+static void put_file(meshsync_space *space, uint64_t units)
+{
+    const meshsync_bytes key = {(const uint8_t *)"file", 4};
+    uint64_t unit[RELAY_FILE_UNIT_BYTES / 8];
+    meshsync_content_writer *file = NULL;
+    meshsync_reference reference;
+    meshsync_txn *txn = NULL;
+    kit_ok(meshsync_content_create(space, NULL, &file, &error), &error, "create");
+    for (uint64_t n = 0; n < units; n++) {
+        for (size_t i = 0; i < sizeof unit / sizeof *unit; i++) {
+            unit[i] = kit_pick(n * sizeof unit + i, UINT64_MAX);
+        }
+        kit_ok(meshsync_content_write(file, (meshsync_bytes){(uint8_t *)unit, sizeof unit}, &error),
+               &error, "write");
+    }
+    kit_ok(meshsync_content_finish(file, &reference, &error), &error, "finish");
+    kit_ok(meshsync_txn_begin(space, &txn, &error), &error, "begin");
+    kit_ok(meshsync_txn_put(txn, "data", &(meshsync_path){&key, 1}, &reference.value, NULL, &error),
+           &error, "put");
+    kit_ok(meshsync_txn_commit(txn, NULL, NULL, &error), &error, "commit");
+}
+
+static void wait_for_files(const struct mesh_node *node)
+{
+    meshsync_content_status status = {.size = sizeof status};
+    kit_ok(meshsync_content_wait(node->space, NULL, 0, NULL, &error), &error, "files");
+    kit_ok(meshsync_content_get_status(node->space, &status, &error), &error, "status");
+    if (status.count != 1) {
+        kit_fail("the file", "it has not arrived");
+    }
+}
+
 /* The writer is gone when the reader comes. */
 static void catch_up(struct route *route, int result)
 {
@@ -82,6 +121,9 @@ static void catch_up(struct route *route, int result)
     const double start_s = kit_now_s();
     go_online(route, &route->reader);
     mesh_wait(&route->reader, &route->writer);
+    if (result == RELAY_FILE_DOWN) {
+        wait_for_files(&route->reader);
+    }
     kit_add(&route->ms[result], (kit_now_s() - start_s) * 1000);
 }
 
@@ -115,20 +157,28 @@ static void measure(struct route *route, const struct kit_options *options)
         kit_add(&samples, (kit_now_s() - start_s) * 1000);
     }
     kit_add(&route->ms[RELAY_LATENCY], kit_quantile(&samples, 0.5));
+
+    mesh_offline(&route->reader);
+    mesh_offline(&route->writer);
+    put_file(route->writer.space, options->puts);
+    start_s = kit_now_s();
+    go_online(route, &route->writer);
+    deposit(route);
+    if (!route->is_relay) {
+        wait_for_files(&route->middle);
+    }
+    kit_add(&route->ms[RELAY_FILE_UP], (kit_now_s() - start_s) * 1000);
+    catch_up(route, RELAY_FILE_DOWN);
     mesh_close(&route->writer);
     mesh_close(&route->reader);
-    if (route->is_relay) {
-        char mailboxes[KIT_PATH_BYTES_MAX + 16];
-        (void)snprintf(mailboxes, sizeof mailboxes, "%s/mailboxes", route->middle.folder);
-        kit_remove(mailboxes);
-    }
     mesh_close(&route->middle);
 }
 
 int main(int argc, char **argv)
 {
-    static const char *const names[] = {"upload of a backlog", "catch-up, one backlog",
-                                        "catch-up, small envelopes", "put to visible"};
+    static const char *const names[] = {"upload of a backlog",       "catch-up, one backlog",
+                                        "catch-up, small envelopes", "put to visible",
+                                        "upload of a file",          "catch-up, one file"};
     static struct route hub, relay = {.is_relay = true};
     struct kit_options options = {.puts = 10000, .batch = 1000, .single = 2000, .rounds = 3};
     kit_options(argc, argv, &options);
@@ -136,7 +186,7 @@ int main(int argc, char **argv)
         measure(&hub, &options);
         measure(&relay, &options);
     }
-    const uint64_t counts[] = {options.puts, options.puts, options.single, RELAY_SAMPLES};
+    const uint64_t counts[] = {options.puts, options.puts, options.single, RELAY_SAMPLES, 1, 1};
     for (int i = 0; i < RELAY_RESULTS; i++) {
         kit_print(&(struct kit_report){.bench = "relay",
                                        .what = names[i],

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "kit.h"
 
-#include <dirent.h>
+#include <ftw.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,19 +76,17 @@ void kit_folder(char *path)
     }
 }
 
+static int kit_remove_entry(const char *path, const struct stat *about, int type, struct FTW *at)
+{
+    (void)about;
+    (void)type;
+    (void)at;
+    return remove(path);
+}
+
 void kit_remove(const char *path)
 {
-    char file[KIT_PATH_BYTES_MAX];
-    DIR *entries = opendir(path);
-    if (entries == NULL) {
-        return;
-    }
-    for (const struct dirent *entry = readdir(entries); entry != NULL; entry = readdir(entries)) {
-        (void)snprintf(file, sizeof file, "%.250s/%.250s", path, entry->d_name);
-        (void)unlink(file);
-    }
-    (void)closedir(entries);
-    (void)rmdir(path);
+    (void)nftw(path, kit_remove_entry, 8, FTW_DEPTH | FTW_PHYS);
 }
 
 /* A mixing step of splitmix64: neighbours end up far apart. */
