@@ -37,7 +37,9 @@ PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "
 LARGE = ("read", "memory", "catchup", "heal")
 SIZE_BYTES_MAX = 3 << 19
 SIZES = {"normal": ["--puts", "10000", "--rounds", "10"],
-         "large": ["--puts", "1000000", "--batch", "10000", "--rounds", "10", "--sorted", "1"]}
+         "large": ["--puts", "1000000", "--batch", "10000", "--rounds", "10", "--sorted", "1"],
+         # Each round sets up two spaces of 20 members, and waits for thousands of commits.
+         "relay": ["--puts", "10000", "--rounds", "5"]}
 # For each result with a target: the number of the target, and the ratio to reach.
 TARGETS = {
     "local: batched": ("1", 0.75),
@@ -146,7 +148,7 @@ TABLES = {
         "replicate: put to visible, p99": ("Replication latency, p99", "Copy loop"),
         **{f"relay: {what}": (f"Through a relay: {what}", "A trusted hub")
            for what in ("upload of a backlog", "catch-up, one backlog", "catch-up, small envelopes",
-                        "put to visible")},
+                        "put to visible", "upload of a file", "catch-up, one file")},
         "monitored: replication": ("Replication with metrics and audit", "meshnode without them"),
         "sinks: stalled, commits": ("Local commits with a stalled sink", "No sink"),
         "webhook: requests": ("Signed webhook to nginx", "`wrk` with one connection"),
@@ -399,10 +401,10 @@ def size(build, like):
 
 def measure_all(given):
     names = [name for name in (LARGE if given.large else PROGRAMS) if given.only in name]
-    options = given.options or SIZES["large" if given.large else "normal"]
     os.makedirs(os.path.join(HERE, "results"), exist_ok=True)
     results = []
     for name in names:
+        options = given.options or SIZES.get(name, SIZES["large" if given.large else "normal"])
         program = os.path.join(given.build, "bench", "bench_" + name)
         if name == "monitored":
             program = os.path.join(given.build, "unaudited", "meshnode")
