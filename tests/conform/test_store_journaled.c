@@ -627,7 +627,7 @@ static void what_is_gone_is_not_in_the_way_for_long(void **state)
 static void who_writes_little_needs_no_journal(void **state)
 {
     struct fixture *fixture = (struct fixture *)*state;
-    char path[sizeof fixture->path + 16];
+    char path[sizeof fixture->path + 32];
     fixture->options.direct_count = 2;
     fixture_open(fixture);
     (void)snprintf(path, sizeof path, "%s/%s", fixture->path, TEST_JOURNAL);
@@ -645,7 +645,7 @@ static void who_writes_much_gets_a_journal_at_once(void **state)
 {
     struct fixture *fixture = (struct fixture *)*state;
     struct world world = {.fixture = fixture};
-    char path[sizeof fixture->path + 16];
+    char path[sizeof fixture->path + 32];
     fixture->options.direct_count = 2;
     fixture_open(fixture);
     (void)snprintf(path, sizeof path, "%s/%s", fixture->path, TEST_JOURNAL);
@@ -664,7 +664,7 @@ static void large_transactions_use_the_same_pages(void **state)
     struct world world = {.fixture = fixture};
     enum { ROW_BYTES = 40000, TIMES = 12 };
     struct stat about;
-    char path[sizeof fixture->path + 16];
+    char path[sizeof fixture->path + 32];
     fixture_open(fixture);
     (void)snprintf(path, sizeof path, "%s/data.mdb", fixture->path);
     struct msy_store_txn *txn = fixture_begin(fixture, MSY_TXN_WRITE);
@@ -690,7 +690,7 @@ static void rest_and_die(const struct fixture *fixture)
     struct fixture own = *fixture;
     struct world world = {.fixture = &own};
     struct stat about;
-    char path[sizeof own.path + 16];
+    char path[sizeof own.path + 32];
     (void)snprintf(path, sizeof path, "%s/%s", own.path, TEST_JOURNAL);
     fixture_open(&own);
     for (uint32_t i = 0; i < KEYS_COUNT; i++) {
