@@ -410,6 +410,17 @@ def schedule(checks, place):
     node.stop()
 
 
+def edited_position(checks, place):
+    source = Source(place, "edited")
+    source.commit(put("k", 1))
+    source.node.stop()
+    [(key, record)] = source.node.values("meshsync.connectors").items()
+    source.node.must("put", "s", "meshsync.connectors", key, "--json-value",
+                     json.dumps({**record, "position": 9, "serial": record["serial"] + 1}))
+    source.node.start()
+    checks.equal(source.accept(), 9, "a writer of the records can make a source skip messages")
+
+
 def example(checks, place):
     path = Path(place.path("events.jsonl"))
     path.write_bytes(b'{"n":1}\noops\n\xff\n{"n":')
@@ -430,7 +441,7 @@ def test(checks):
         concurrently(checks, [partial_commits,
                               operations, random_stream, dead_letters, malformed, oversize,
                               snapshots, full_store, schedule, example, many_letters,
-                              retry_after_delete], place)
+                              retry_after_delete, edited_position], place)
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ from harness import MESHNODE, WAIT_SECONDS, Place, clients, concurrently, main, 
 
 clients()
 from cloudevents.http import from_dict, from_http  # noqa: E402
+from marker_search import search  # noqa: E402
 from standardwebhooks import Webhook, WebhookVerificationError  # noqa: E402
 
 OLD, NEW = ("whsec_" + base64.b64encode(bytes(range(190, 190 + n))).decode() for n in (24, 64))
@@ -94,6 +95,9 @@ def signatures_and_rotation(checks, place):
                      (headers["webhook-id"], "meshsync.put", f"c/k{number}", {"value": "grüß"}),
                      "the body is a CloudEvent")
         checks.equal(headers["Authorization"], "Bearer a:b", "extra headers are sent")
+    secrets = [OLD[6:], base64.b64decode(OLD[6:]), "Bearer a:b"]
+    checks.equal(set(search([*secrets, "sink/hook"], [node.folder])), {"sink/hook"},
+                 "no secret is stored, so none is replicated")
 
 
 def poison_in_batch(checks, place):

@@ -32,6 +32,10 @@ def formats(checks, node):
     checks.equal([name for name in found if "é" in name or '"_local' in name], [],
                  "erased and hidden spaces have no metrics")
     checks.equal(found["scrape_errors"], 0, "nothing failed")
+    must(node, "collection", "more0", "c", "--type", "register")
+    must(node, "put", "more0", "c", "marker-key", "marker-value")
+    checks.equal([path for path in ("/metrics", "/livez", "/readyz")
+                  if "marker" in get(url, path)[2]], [], "no keys or values are shown")
 
 
 def test(checks):

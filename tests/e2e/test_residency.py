@@ -4,10 +4,12 @@
 that granting and withdrawing the label work."""
 
 import os
+import tarfile
+from pathlib import Path
 
 from devices import WAIT_SECONDS, do, found, gets, has, id_of, says, shows, ticket, without_label
 from marker_search import search
-from support import Place, main, until
+from support import ROOT, Place, main, until
 
 VALUE, CONTENT = "marker-of-a-value", "marker-of-a-content"
 
@@ -124,8 +126,28 @@ touch {started}; echo '{{"ready":true}}'; cat >/dev/null
     checks.that(until(lambda: os.path.exists(started), WAIT_SECONDS), "and then runs")
 
 
+def kept_sample(place, checks):
+    """The archive has a founder's store, a ticket with a label and a mailbox, an encrypted bundle,
+    and the key of a member that has not joined yet. Never write it again."""
+    with tarfile.open(Path(ROOT, "tests/vectors/labelled-1.tar.gz")) as archive:
+        archive.extractall(place.folder)
+    founder, member, guest = (place.node(name) for name in ("founder", "member", "guest"))
+    for node in (member, guest):
+        said = node.run("space", "join", Path(place.path("ticket")).read_text()).out
+        checks.that("grant the label eu" in said, "the ticket has the label", said)
+        checks.equal(do(node, "relay", "status", "s")[0]["address"], "127.0.0.1:1", "and the relay")
+    refused(checks, guest.run("bundle", "apply", place.path("bundle")), "for other devices")
+    do(member, "bundle", "apply", place.path("bundle"))
+    for node in (founder, member):
+        checks.equal([node.run("get", "s", "r", key, "--file", "-").out
+                      for key in ("secret", "file")], [VALUE, CONTENT * 100], "the data is whole")
+        do(node, "verify", "s")
+    refused(checks, founder.run("access", "grant", "s", id_of(guest), "writer"), "pass --label")
+    do(founder, "access", "grant", "s", id_of(member), "reader")  # It has the label.
+
+
 def test(checks):
-    for part in (routes, configuration, through_a_relay):
+    for part in (routes, configuration, through_a_relay, kept_sample):
         with Place("residency") as place:
             part(place, checks)
 

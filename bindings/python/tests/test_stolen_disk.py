@@ -8,6 +8,7 @@ import contextlib
 import gzip
 import http.client
 import io
+import json
 import os
 import random
 import runpy
@@ -25,6 +26,7 @@ from meshsync._temporary import temporary_file
 
 ROOT = Path(__file__).parents[3]
 search = runpy.run_path(str(ROOT / "tests/e2e/marker_search.py"))["search"]
+read_keys = runpy.run_path(str(ROOT / "tests/e2e/key_file.py"))["read"]
 MIB = 1 << 20
 STORED = ("space table key value old column cell tag path tiny packed large received partial pin "
           "rule folder synced client imported token upload source event mailbox").split()
@@ -209,6 +211,154 @@ def test_no_marker_is_on_the_disk_or_in_a_backup(disk):
         assert [one.name for one in node.mailboxes()] == [mark("mailbox")]
     shutil.rmtree(next(disk.node.glob("content/*/index")))
     check_whole(disk, disk.node)
+
+
+def fill(space):
+    """Write a tagged value, a current one and a file. Return their markers and the space's."""
+    space.table(TABLE)[mark("key")] = mark("old")
+    space.tag(mark("tag"))
+    space.table(TABLE)[mark("key")] = mark("value")
+    space.files("files").write(mark("path"), FILES["large"])
+    return [SPACE, TABLE, *map(mark, ("key", "old", "tag", "value", "path", "large")),
+            bytes.fromhex(space.id),
+            bytes.fromhex(space.files("files").info(mark("path")).content.id)]
+
+
+def check_filled(space):
+    assert space.table(TABLE)[mark("key")] == mark("value")
+    assert space.files("files").read(mark("path")) == FILES["large"]
+
+
+def expect_while_running(disk, markers, *command):
+    """Search all that a command writes to the disk, including the files that it deletes again."""
+    trace, written = disk.root / "trace", disk.root / "written"
+    done = subprocess.run(
+        ["/usr/bin/strace", "-f", "-y", "-xx", "-s", str(16 * MIB), "-o", trace, "-e",
+         "trace=write,writev,pwrite64,pwritev,pwritev2", *disk.command(*command)],
+        capture_output=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stderr
+    below = "<" + os.fsencode(disk.path.resolve()).hex()
+    written.write_bytes(b"".join(
+        bytes.fromhex(part) for line in trace.read_text().replace("\\x", "").splitlines()
+        if below in line for part in line.split('"')[1::2]))
+    assert written.stat().st_size > 0
+    disk.expect(markers, written)
+    disk.expect(markers)
+    return done.stdout
+
+
+def test_a_rotation_leaves_no_marker(disk):
+    with disk.open(network=False) as node:
+        markers, old = fill(node.space(SPACE)), bytes.fromhex(node.id)
+    assert not (disk.node / "succession").exists()
+    expect_while_running(disk, [old], "key", "rotate", "--anyway")
+    assert (disk.node / "succession").exists()  # Only the fact of the rotation leaks.
+    keys = read_keys((disk.node / "identity.key").read_bytes(),
+                     disk.secret.read_bytes() if disk.encrypted else None)
+    with disk.open(network=False) as node:
+        check_filled(node.space(SPACE))
+        node.backup(disk.root / "backup", content=True)
+        assert bytes.fromhex(node.id) != old
+        markers += [old, bytes.fromhex(node.id), keys.seed, keys.previous[0]]
+    disk.expect(markers)
+    disk.expect(markers, disk.root / "backup")
+
+
+@pytest.mark.parametrize(("encrypt", "snapshot"), [(False, False), (True, True)])
+def test_bundles_leave_no_marker(disk, encrypt, snapshot):
+    bundle = disk.root / "bundle"
+    with ms.open(disk.root / "peer", network=False) as peer, disk.open(network=False) as node:
+        far = peer.space(SPACE)
+        markers = fill(far)
+        node.join(far.invite())
+        far.grant(node.id, "writer")
+        if snapshot:
+            far.compact(force=True)
+        far.create_bundle(bundle, content=True, encrypt=encrypt)
+    report = expect_while_running(disk, markers, "bundle", "apply", bundle, "--json")
+    assert json.loads(report).get("installed", 0) == snapshot
+    with disk.open(network=False) as node:
+        check_filled(node.space(SPACE))
+    expect_while_running(disk, markers[1:], "bundle", "create", SPACE, disk.path / "bundle",
+                         "--content")
+
+
+def test_a_snapshot_from_a_peer_leaves_no_marker(disk):
+    with ms.open(disk.root / "peer", listen="127.0.0.1:0") as peer:
+        far = peer.space(SPACE)
+        markers = [*fill(far), bytes.fromhex(peer.id)]
+        far.table(TABLE)["k"] = mark("compacted")
+        far.table(TABLE)["k"] = ""
+        assert far.compact(force=True).changes > 0
+        disk.run("space", "join", far.invite())
+        expect_while_running(disk, markers, "sync", "--timeout", "100")
+    assert not search([mark("compacted")], [disk.path])
+    with disk.open(network=False) as node:
+        check_filled(node.space(SPACE))
+
+
+def test_a_member_that_uses_a_relay_keeps_no_marker(disk):
+    with (ms.open(disk.root / "hub", listen="127.0.0.1:0") as hub,
+          ms.open(disk.root / "peer") as peer):  # Neither member listens.
+        far = peer.space(SPACE)
+        far.add_relay(hub.create_mailbox("box"))
+        far.wait_relay(120)
+        with disk.open() as node:
+            node.join(far.invite(), wait=120)
+        markers = [*fill(far)[1:], bytes.fromhex(peer.id)]
+        far.wait_relay(120)
+        with disk.open(network=False) as node:
+            node.space(SPACE).table("sent")["k"] = data("sent", 200_000)
+            node.space(SPACE).files("own").write("f", data("upload", 200_000))
+        expect_while_running(disk, markers, "sync", "--timeout", "100")
+        until(lambda: "own" in far.tables() and far.files("own").list())
+        assert far.files("own").read("f") == data("upload", 200_000)
+        sent = [mark("sent"), mark("upload"), bytes.fromhex(hub.id), far.relay().address]
+    disk.expect(sent)
+    assert not disk.encrypted or not search(sent, [disk.root / "written"])
+    with disk.open(network=False) as node:
+        check_filled(node.space(SPACE))
+
+
+def test_hosted_envelopes_show_their_devices_if_they_are_large(tmp_path):
+    disk = Disk(tmp_path, True)
+    with (disk.open(listen="127.0.0.1:0") as hub, ms.open(tmp_path / "a") as sender,
+          ms.open(tmp_path / "b") as recipient):
+        space = sender.space(SPACE)
+        space.add_relay(hub.create_mailbox("box"))
+        space.wait_relay(120)
+        recipient.join(space.invite(), wait=120)
+        devices = {bytes.fromhex(sender.id), bytes.fromhex(recipient.id)[:8]}
+        disk.expect(devices)
+        space.table(TABLE)["k"] = data("value", 200_000)
+        space.wait_relay(120)
+        assert set(search(devices, [disk.path])) == devices
+        disk.expect([SPACE, TABLE, mark("value"), bytes.fromhex(space.id),
+                     bytes.fromhex(recipient.id)])
+
+
+def test_the_size_of_a_backup_shows_how_well_files_compress(tmp_path):
+    noise, sizes = random.Random(1).randbytes(MIB), {}
+    for name, content in (("noise", noise), ("text", noise.hex().encode()[:MIB])):
+        (tmp_path / name).mkdir()
+        with Disk(tmp_path / name, True).open(network=False) as node:
+            node.space("lab").files("files").write("f", content)
+            node.backup(tmp_path / name / "backup", content=True)
+        assert not search([content[:32]], [tmp_path / name])
+        sizes[name] = (tmp_path / name / "backup").stat().st_size
+    assert sizes["noise"] - sizes["text"] > MIB // 4
+
+
+def test_a_conversion_does_not_cover_earlier_backups(tmp_path):
+    disk = Disk(tmp_path, False)
+    with disk.open(network=False) as node:
+        fill(node.space(SPACE))
+        node.backup(tmp_path / "backup", content=True)
+    disk.convert()
+    ms.restore(tmp_path / "backup", tmp_path / "copy")
+    with ms.open(tmp_path / "copy", network=False) as copy, disk.open(network=False) as node:
+        check_filled(copy.space(SPACE))
+        assert copy.id == node.id
 
 
 def test_temporary_files_hold_no_marker(disk, monkeypatch):

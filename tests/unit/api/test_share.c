@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
@@ -352,6 +353,24 @@ static void test_another_release_is_refused(void **state)
     msy_share_link_close(&link);
 }
 
+/* Only root can check this. The system call changes the user of this thread alone. */
+static void another_user_is_refused(struct pair *pair)
+{
+    struct msy_share_message message;
+    struct msy_share_link link;
+    if (geteuid() != 0 || syscall(SYS_setresuid, -1, 65534, -1) != 0) {
+        return;
+    }
+    (void)syscall(SYS_setfsuid, 0); /* The folder stays accessible. */
+    msy_share_link_init(&link, &api_own(pair->owner)->alloc, link_wait);
+    link.fd = folder_socket(pair->folder, false);
+    assert_int_equal(syscall(SYS_setresuid, -1, 0, -1), 0);
+    assert_int_equal(msy_share_receive(&link, &message), MESHSYNC_OK);
+    assert_int_equal(message.code, MSY_SHARE_GOODBYE);
+    assert_int_equal(message.a, -MESHSYNC_E_PERMISSION);
+    msy_share_link_close(&link);
+}
+
 static void test_the_owner_requires_write_access_to_the_folder(void **state)
 {
     struct pair *pair = *state;
@@ -363,6 +382,7 @@ static void test_the_owner_requires_write_access_to_the_folder(void **state)
                           openat(folder_fd, MSY_SHARE_ADDRESS_FILE, O_RDWR | O_CLOEXEC)};
     uint8_t store[MSY_SHARE_STORE_BYTES];
     assert_int_equal(msy_share_store_id(owner, folder_fd, store, NULL), MESHSYNC_OK);
+    another_user_is_refused(pair);
     for (size_t i = 0; i < 4; i++) {
         struct msy_share_message message = {
             .code = MSY_SHARE_HELLO, .a = MSY_SHARE_VERSION, .data = {store, sizeof store}};

@@ -383,15 +383,35 @@ static void test_a_restored_or_wiped_relay_is_noticed(void **state)
     API_FAILS(MESHSYNC_E_AUTH, msy_mailbox_refresh(member, &error));
 }
 
-static void test_the_kept_sample(void **state)
+static void open_sample(const char *name)
 {
     char text[MESHSYNC_MAILBOX_TICKET_BYTES_MAX];
-    (void)state;
-    restart_after("rm -r node/mailboxes && "
-                  "tar -xzf \"$OLDPWD/tests/vectors/mailboxes-1.tar.gz\" -C node");
+    (void)snprintf(text, sizeof text,
+                   "rm -r node/mailboxes && tar -xzf \"$OLDPWD/tests/vectors/%s\" -C node", name);
+    restart_after(text);
     API_OK(meshsync_mailbox_ticket(post->node, "m", NULL, text, &error));
     API_OK(msy_mailbox_ticket_parse(text, &post->ticket, &error));
-    admin->dial.at = post->ticket.at;
+    admin->dial.at = member->dial.at = guest->dial.at = post->ticket.at;
+}
+
+/* The sample has two administrators, of which the first has barred the guest. */
+static void test_a_kept_bar(void **state)
+{
+    const struct msy_mailbox_device list[] = {post_entry(post, 1, MSY_MAILBOX_ADMIN),
+                                              post_entry(post, 2, MSY_MAILBOX_LISTED),
+                                              post_entry(post, 0, MSY_MAILBOX_ADMIN)};
+    (void)state;
+    open_sample("mailboxes-barred-1.tar.gz");
+    API_OK(msy_mailbox_allow(member, list, 3, true, &error));
+    SAME(role_of(guest), MSY_MAILBOX_GUEST);
+    API_OK(msy_mailbox_allow(admin, list, 3, true, &error));
+    SAME(role_of(guest), MSY_MAILBOX_LISTED);
+}
+
+static void test_the_kept_sample(void **state)
+{
+    (void)state;
+    open_sample("mailboxes-1.tar.gz");
     SAME(post_read(admin, NULL), 65637);
     assert_true(post_get_blob(admin, 9) && post_get_blob(admin, 2000));
     SAME(post_info(post).join_requests, 1);
@@ -500,6 +520,7 @@ int main(void)
         CASE(test_blobs),
         CASE(test_damaged_files),
         CASE(test_a_restored_or_wiped_relay_is_noticed),
+        CASE(test_a_kept_bar),
         CASE(test_the_kept_sample),
         CASE(test_waiting),
         CASE(test_256_members_among_strangers),
