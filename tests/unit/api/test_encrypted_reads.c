@@ -62,6 +62,15 @@ static const meshsync_path *path_of(int key)
     return &path;
 }
 
+static const meshsync_path *field_of(int key)
+{
+    static meshsync_bytes parts[2];
+    static const meshsync_path path = {parts, 2};
+    parts[0] = path_of(key)->parts[0];
+    parts[1] = meshsync_bytes_of("field");
+    return &path;
+}
+
 static void put(meshsync_txn *txn, int key, int64_t number)
 {
     const meshsync_value value = {.type = MESHSYNC_VALUE_INT, .integer = number};
@@ -115,7 +124,8 @@ static void read_keys(const char *at, const char *collection, uint32_t siblings)
     API_OK(meshsync_snapshot_open_at(space, at, &snapshot, &error));
     for (int key = 0; key < KEYS; key++) {
         meshsync_snapshot_release(snapshot);
-        API_OK(meshsync_get(snapshot, collection, path_of(key), &entry, &error));
+        const meshsync_path *path = *collection == 'm' ? field_of(key) : path_of(key);
+        API_OK(meshsync_get(snapshot, collection, path, &entry, &error));
         assert_int_equal(entry.value.integer, 1000 + key);
         assert_true(entry.siblings_count >= siblings);
     }
@@ -202,6 +212,31 @@ static void counters(void **state)
     read_the_past("c", 0);
 }
 
+static void write_maps(int64_t base)
+{
+    for (int change = 0; change < CHANGES; change++) {
+        meshsync_txn *txn = NULL;
+        API_OK(meshsync_txn_begin(space, &txn, &error));
+        for (int key = change; key < KEYS; key += CHANGES) {
+            const meshsync_value value = {.type = MESHSYNC_VALUE_INT, .integer = base + key};
+            API_OK(meshsync_txn_delete(txn, "m", path_of(key), NULL, &error));
+            API_OK(meshsync_txn_put(txn, "m", field_of(key), &value, NULL, &error));
+        }
+        pad(txn, change, PADDING_BYTES);
+        API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+    }
+}
+
+static void replaced_maps(void **state)
+{
+    (void)state;
+    write_maps(5);
+    write_maps(1000);
+    note_version();
+    write_maps(2000);
+    read_the_past("m", 1);
+}
+
 /* A counter's value depends on the RESET op of each undo, and these undos are large. */
 static void a_counter_with_many_undos(void **state)
 {
@@ -271,6 +306,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(overwritten_values, setup, teardown),
         cmocka_unit_test_setup_teardown(values_written_twice_in_a_change, setup, teardown),
+        cmocka_unit_test_setup_teardown(replaced_maps, setup, teardown),
         cmocka_unit_test_setup_teardown(concurrent_values, setup, teardown),
         cmocka_unit_test_prestate_setup_teardown(counters, setup, teardown, &unfolded),
         cmocka_unit_test_setup_teardown(counters, setup, teardown),
