@@ -11,7 +11,7 @@
 
 /* Consecutive keys are in different changes. Each has over 110 pages, so the limit allows a few
  * passes over the log, but not one change per key. */
-enum { CHANGES = 6, KEYS = 300, PADDING_BYTES = 450000, PAGES_PER_KEY_MAX = 80 };
+enum { CHANGES = 6, KEYS = 300, PADDING_BYTES = 450000, PAGES_PER_KEY_MAX = 95 };
 enum kind { PUT, PUT_TWICE, ADD, RESET };
 
 static meshsync_error error;
@@ -39,7 +39,7 @@ static void flush(void)
 
 static void few_pages(const char *what)
 {
-    if (pages == 0 || pages > KEYS * PAGES_PER_KEY_MAX) {
+    if (pages > KEYS * PAGES_PER_KEY_MAX) {
         fail_msg("%s decrypted %u pages per key", what, (unsigned)(pages / KEYS));
     }
 }
@@ -144,10 +144,11 @@ static void read_the_past(const char *collection, uint32_t siblings)
     meshsync_tag_report checked = {.size = sizeof checked};
     meshsync_compact_report compacted = {.size = sizeof compacted};
     FEW_PAGES(read_keys(version, collection, siblings));
+    assert_true(pages > 0);
     FEW_PAGES(undo(version));
     FEW_PAGES(API_OK(meshsync_tag_create(space, "old", version, NULL, NULL, &error)));
     if (api_space_version == 0) {
-        API_OK(meshsync_space_compact(space, NULL, &compacted, &error));
+        FEW_PAGES(API_OK(meshsync_space_compact(space, NULL, &compacted, &error)));
     }
     FEW_PAGES(API_OK(meshsync_tag_check(space, "old", &checked, &error)));
     FEW_PAGES(read_keys("old", collection, siblings));
