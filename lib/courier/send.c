@@ -148,8 +148,8 @@ static bool sender_is_run(const struct sender *sender, const struct msy_tip *fro
                                   seq == to->seq ? to->hash : header->prev, &lsn) == MESHSYNC_OK &&
                  msy_history_record(log.txn, lsn, &record) == MESHSYNC_OK &&
                  (record.flags & MSY_RECORD_LOCAL) != 0 && !msy_record_lacks_ops(&record) &&
-                 msy_change_parse_header(record.change, header, &header_bytes, &signature,
-                                         &body) == MESHSYNC_OK &&
+                 msy_change_parse_header(record.change, header, &header_bytes, &signature, &body) ==
+                     MESHSYNC_OK &&
                  header->heads_count == 0;
     }
     msy_free(sender->encoded.alloc, header, sizeof *header);

@@ -14,6 +14,8 @@ enum {
     ENVELOPE_AT_STREAM = 80,
     ENVELOPE_AT_ENTRIES = 104,
     ENVELOPE_PREFIX_BYTES = 8,
+    /* An entry, the sender and the nonce. */
+    ENVELOPE_WRAP_BYTES = MSY_ENVELOPE_ENTRY_BYTES + ENVELOPE_AT_STREAM - ENVELOPE_AT_SENDER,
     ENVELOPE_EXTRA_BYTES = crypto_secretstream_xchacha20poly1305_ABYTES,
     ENVELOPE_FINAL_BYTES = MSY_SIGN_BYTES + ENVELOPE_EXTRA_BYTES,
     ENVELOPE_LABEL_BYTES = 20,
@@ -29,7 +31,7 @@ static const char preface_label[ENVELOPE_LABEL_BYTES] = "meshsync preface 1";
 struct envelope_secrets {
     crypto_generichash_state hash;
     crypto_secretstream_xchacha20poly1305_state stream;
-    uint8_t key[32], sending_key[32];
+    uint8_t sending_key[32], reading_key[32];
     uint8_t own[ENVELOPE_KEYS][MSY_DH_BYTES];
     uint8_t shared[ENVELOPE_AGREEMENTS][crypto_box_BEFORENMBYTES];
 };
@@ -47,6 +49,8 @@ struct msy_envelope {
 
     /* The hash of the recipients of `sending_key`, or zeros, and the nonce that wraps it. */
     uint8_t audience[MSY_HASH_BYTES], nonce[crypto_box_NONCEBYTES];
+    bool has_unwrapped;
+    uint8_t unwrapped[ENVELOPE_WRAP_BYTES]; /* The source of `reading_key`. */
     bool has_written;
     uint8_t written[MSY_HASH_BYTES];
     struct msy_envelope_io io;
@@ -137,7 +141,6 @@ struct envelope_signed {
 static void envelope_start(struct msy_envelope *envelope)
 {
     struct envelope_secrets *secrets = envelope->secrets;
-    msy_wipe(secrets->key, sizeof secrets->key);
     (void)crypto_generichash_init(&secrets->hash, NULL, 0, MSY_HASH_BYTES);
     (void)crypto_generichash_update(&secrets->hash, envelope->header, envelope->header_len);
     envelope->offset = envelope->header_len;
@@ -191,7 +194,6 @@ static void envelope_choose_key(struct msy_envelope *envelope, meshsync_bytes re
         entropy.fill(entropy.user, secrets->sending_key, sizeof secrets->sending_key);
     }
     memcpy(envelope->header + ENVELOPE_AT_NONCE, envelope->nonce, sizeof envelope->nonce);
-    memcpy(secrets->key, secrets->sending_key, sizeof secrets->key);
 }
 
 meshsync_status msy_envelope_begin(struct msy_envelope *envelope, meshsync_bytes recipients,
@@ -211,14 +213,15 @@ meshsync_status msy_envelope_begin(struct msy_envelope *envelope, meshsync_bytes
     memcpy(header + ENVELOPE_AT_SENDER, msy_identity_public(envelope->identity), 32);
     envelope_choose_key(envelope, recipients, entropy);
     (void)crypto_secretstream_xchacha20poly1305_init_push(
-        &secrets->stream, header + ENVELOPE_AT_STREAM, secrets->key);
+        &secrets->stream, header + ENVELOPE_AT_STREAM, secrets->sending_key);
     for (size_t i = 0; i < count; i++) {
         uint8_t *entry = header + ENVELOPE_AT_ENTRIES + i * MSY_ENVELOPE_ENTRY_BYTES;
         const uint8_t *shared = envelope_agree(envelope, 0, recipients.data + 32 * i);
         memcpy(entry, recipients.data + 32 * i, ENVELOPE_PREFIX_BYTES);
         if (shared != NULL) { /* A grant to a mistyped id must not stop the other members. */
-            (void)crypto_box_easy_afternm(entry + ENVELOPE_PREFIX_BYTES, secrets->key,
-                                          sizeof secrets->key, header + ENVELOPE_AT_NONCE, shared);
+            (void)crypto_box_easy_afternm(entry + ENVELOPE_PREFIX_BYTES, secrets->sending_key,
+                                          sizeof secrets->sending_key, header + ENVELOPE_AT_NONCE,
+                                          shared);
         }
     }
     envelope_start(envelope);
@@ -271,6 +274,25 @@ const uint8_t *msy_envelope_written(const struct msy_envelope *envelope)
 
 /* ---- Reading ---- */
 
+/* Sets the reading key. Consecutive envelopes of a sender usually have the same one. */
+static bool envelope_open_entry(struct msy_envelope *envelope, uint32_t own, const uint8_t *entry)
+{
+    const uint8_t *sender = envelope->header + ENVELOPE_AT_SENDER;
+    uint8_t wrap[ENVELOPE_WRAP_BYTES];
+    memcpy(wrap, entry, MSY_ENVELOPE_ENTRY_BYTES);
+    memcpy(wrap + MSY_ENVELOPE_ENTRY_BYTES, sender, sizeof wrap - MSY_ENVELOPE_ENTRY_BYTES);
+    if (!envelope->has_unwrapped || memcmp(wrap, envelope->unwrapped, sizeof wrap) != 0) {
+        const uint8_t *shared = envelope_agree(envelope, own, sender);
+        memcpy(envelope->unwrapped, wrap, sizeof wrap);
+        envelope->has_unwrapped =
+            shared != NULL && crypto_box_open_easy_afternm(
+                                  envelope->secrets->reading_key, entry + ENVELOPE_PREFIX_BYTES,
+                                  MSY_ENVELOPE_ENTRY_BYTES - ENVELOPE_PREFIX_BYTES,
+                                  envelope->header + ENVELOPE_AT_NONCE, shared) == 0;
+    }
+    return envelope->has_unwrapped;
+}
+
 static enum msy_envelope_state envelope_unwrap(struct msy_envelope *envelope,
                                                const struct msy_envelope_reading *reading)
 {
@@ -278,17 +300,15 @@ static enum msy_envelope_state envelope_unwrap(struct msy_envelope *envelope,
     enum msy_envelope_state state = MSY_ENVELOPE_FOREIGN;
     for (uint32_t own = 0; own < envelope->own_count; own++) {
         for (size_t i = 0; i < reading->entries_count; i++) {
-            const uint8_t *entry = reading->entries + i * MSY_ENVELOPE_ENTRY_BYTES;
+            const uint8_t *entry =
+                envelope->header + ENVELOPE_AT_ENTRIES + i * MSY_ENVELOPE_ENTRY_BYTES;
             if (memcmp(entry, envelope->own[own], ENVELOPE_PREFIX_BYTES) != 0) {
                 continue;
             }
-            const uint8_t *shared = envelope_agree(envelope, own, reading->sender);
-            if (shared != NULL &&
-                crypto_box_open_easy_afternm(secrets->key, entry + ENVELOPE_PREFIX_BYTES,
-                                             MSY_ENVELOPE_ENTRY_BYTES - ENVELOPE_PREFIX_BYTES,
-                                             envelope->header + ENVELOPE_AT_NONCE, shared) == 0 &&
+            if (envelope_open_entry(envelope, own, entry) &&
                 crypto_secretstream_xchacha20poly1305_init_pull(
-                    &secrets->stream, envelope->header + ENVELOPE_AT_STREAM, secrets->key) == 0) {
+                    &secrets->stream, envelope->header + ENVELOPE_AT_STREAM,
+                    secrets->reading_key) == 0) {
                 envelope_start(envelope);
                 return MSY_ENVELOPE_OPEN;
             }
