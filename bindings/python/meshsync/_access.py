@@ -308,6 +308,10 @@ class AccessMixin(SpaceBase):
                stolen: bool = False) -> Revoked:
         """Revoke a device's access. Its later writes are excluded on all nodes.
 
+        So are earlier writes that this node has not received, even if a relay has them. To keep
+        those, sync first, as with wait_relay(). Afterwards, if you trust the device, reinstate it
+        with grant(), sync both nodes, and revoke it again.
+
         Args:
             device: A device ID, a unique ID prefix, or an item of access().
             with_invited: Also revoke the members that the device invited or admitted, recursively.
