@@ -43,7 +43,7 @@ static const char import_details[] =
     "several columns, as in --key site,day.\n"
     "Byte order marks, UTF-16 and the CSV separator are detected automatically.\n"
     "Ambiguous input is rejected, and the error names the option that resolves it.\n"
-    "Rows are committed in transactions of 1,000; after an error, the rows that were\n"
+    "A large import takes several transactions; after an error, the rows that were\n"
     "already committed are kept.\n";
 
 static const char watch_details[] =
@@ -132,6 +132,13 @@ static const char grant_details[] =
     "Requires an administrator of the space. Specify a device by its full ID or a\n"
     "unique prefix of it ('access SPACE' lists the devices). The role signer needs\n"
     "version 3. It keeps the device's other rights, and any other role ends it.\n";
+
+static const char revoke_details[] =
+    "Requires an administrator of the space. Specify a device by its full ID or a\n"
+    "unique prefix of it ('access SPACE' lists the devices).\n"
+    "Writes that this node has not received are excluded, even if a relay has them.\n"
+    "To keep them, sync first ('wait SPACE --relay'). Afterwards, if you trust the\n"
+    "device, reinstate it with 'access grant', sync both, and revoke it again.\n";
 
 static const char recover_details[] =
     "Reads the recovery key from standard input, which keeps it out of the shell\n"
@@ -263,7 +270,7 @@ static const struct cli_command commands[] = {
      "Set a device's role: reader, writer, member, admin or signer", grant_details,
      CLI_OPTIONS(CLI_OPT_LEVEL, CLI_OPT_LABEL), CLI_WRITES, 3, 3, cmd_access_grant},
     {"access revoke", "SPACE WHO", "Revoke a device, so that all nodes ignore its further writes",
-     grant_details,
+     revoke_details,
      CLI_OPTIONS(CLI_OPT_WITH_INVITED, CLI_OPT_STOLEN, CLI_OPT_WITHDRAW_TICKETS, CLI_OPT_DRY_RUN),
      CLI_WRITES, 2, 2, cmd_access_revoke},
     {"access replace", "SPACE OLD NEW",

@@ -138,7 +138,8 @@ static meshsync_status round_all(meshsync_node *node, struct msy_mesh_event even
     round->peers += (uint32_t)relays.report.peers;
     round->more = round->more || relays.report.more != 0 || (forwards && bytes_max != 0);
     if (status == MESHSYNC_OK && round->peers == 0 && relays.relays > 0) {
-        return msy_fail(error, MESHSYNC_E_UNREACHABLE, "%s",
+        const bool refused = relays.error.status == MESHSYNC_E_REFUSED;
+        return msy_fail(error, refused ? MESHSYNC_E_REFUSED : MESHSYNC_E_UNREACHABLE, "%s",
                         relays.error.status != MESHSYNC_OK
                             ? relays.error.message
                             : "the exchange with the relay did not end in time: sync again with a "

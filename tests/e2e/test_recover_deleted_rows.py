@@ -62,6 +62,9 @@ def messages(checks, node):
     answer = node.run("collection", "lab", "fligths", "--fields", "a:f4")
     checks.that(answer.code == 1 and "there is no collection 'fligths'" in answer.err,
                 "columns of a collection that is not there", answer)
+    answer = node.run("import", "lab", "new", "-", "--key", "id", "--infer-types", data="")
+    checks.that(answer.code == 1 and "--type register" in answer.err,
+                "import says how to create a collection", answer)
     node.run("collection", "lab", "tags", "--type", "set")
     node.run("add", "lab", "tags", "k", "v1.2")
     answer = node.run("history", "lab", "tags", "k")

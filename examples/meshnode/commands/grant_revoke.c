@@ -7,6 +7,7 @@
 #include "commands.h"
 #include "commands/access.h"
 #include "commands/open_tickets.h"
+#include "commands/space_relay.h"
 #include "input.h"
 #include "lookup.h"
 #include "print.h"
@@ -275,6 +276,14 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE) {
         code = grant_print_revoked(ctx, argv[0], !dry, &removed);
+    }
+    if (code == CLI_EXIT_DONE && space_relay_exists(space)) {
+        cli_warn(ctx,
+                 "revoking excludes any writes of the device that this node has not fetched from "
+                 "the relay; to keep them, %s",
+                 dry ? "run 'meshnode wait SPACE --relay' first"
+                     : "and only if you trust the device, reinstate it with 'access grant', sync "
+                       "both nodes, and revoke it again");
     }
     if (code == CLI_EXIT_DONE) {
         code = open_tickets_report(ctx, space, argv[0], &removed);

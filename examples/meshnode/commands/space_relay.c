@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admission_warnings.h"
 #include "alarms.h"
 #include "commands.h"
 #include "commands/pasted_ticket.h"
@@ -22,6 +23,12 @@ static const char *relay_state(const meshsync_space_relay *relay)
     return (size_t)relay->state < sizeof relay_states / sizeof *relay_states
                ? relay_states[relay->state]
                : "unknown";
+}
+
+bool space_relay_exists(meshsync_space *space)
+{
+    meshsync_space_relay relay = {.size = sizeof relay};
+    return meshsync_space_relay_get(space, &relay, NULL) == MESHSYNC_OK;
 }
 
 bool space_relay_works(const meshsync_space_relay *relay)
@@ -134,7 +141,11 @@ int cmd_relay_status(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     meshsync_space *space = NULL;
     const int code = find_space(ctx, argv[0], &space);
-    return code == CLI_EXIT_DONE ? relay_show(ctx, space) : code;
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    warn_if_not_admitted(ctx, space);
+    return relay_show(ctx, space);
 }
 
 int cmd_relay_add(struct cli_context *ctx, int argc, char **argv)

@@ -13,6 +13,7 @@ int cmd_relay_status(struct cli_context *ctx, int argc, char **argv);
 int space_relay_wait(struct cli_context *ctx, meshsync_space *space, uint64_t timeout_ms);
 /* Reports the relay, if there is one: as the key "relay" of `item`, and as text. */
 bool space_relay_report(struct cli_context *ctx, meshsync_space *space, struct json_t *item);
+bool space_relay_exists(meshsync_space *space);
 /* True unless the node's last attempt to sync through the relay has failed. */
 bool space_relay_works(const meshsync_space_relay *relay);
 

@@ -9,6 +9,7 @@
 #include "admission_warnings.h"
 #include "alarms.h"
 #include "commands.h"
+#include "commands/space_relay.h"
 #include "commit.h"
 #include "files/progress.h"
 #include "home_paths.h"
@@ -74,14 +75,29 @@ static int sync_start(struct cli_context *ctx)
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
+static bool sync_has_relay(meshsync_node *node)
+{
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; meshsync_space_at(node, i, &space) == MESHSYNC_OK; i++) {
+        if (space_relay_exists(space)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int sync_print_result(struct cli_context *ctx, const meshsync_sync_report *report)
 {
     char in[32];
     char out[32];
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s of changes received, %s sent, with %" PRIu64 " peer%s; %s\n",
-                  show_bytes(report->in_bytes, in), show_bytes(report->out_bytes, out),
-                  report->peers, report->peers == 1 ? "" : "s",
+        io_printf(&ctx->io, "%s of changes received, %s sent", show_bytes(report->in_bytes, in),
+                  show_bytes(report->out_bytes, out));
+        if (!sync_has_relay(ctx->node)) { /* The report counts relays as peers. */
+            io_printf(&ctx->io, ", with %" PRIu64 " peer%s", report->peers,
+                      report->peers == 1 ? "" : "s");
+        }
+        io_printf(&ctx->io, "; %s\n",
                   report->more != 0 ? "more changes remain" : "everything is in sync");
         return CLI_EXIT_DONE;
     }

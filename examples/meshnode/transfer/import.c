@@ -485,6 +485,14 @@ int cmd_import(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         code = find_space(ctx, argv[0], &import.space);
     }
+    if (code == CLI_EXIT_DONE &&
+        meshsync_collection_find(import.space, argv[1], &info, NULL) == MESHSYNC_E_NOT_FOUND) {
+        return cli_fail(
+            ctx, MESHSYNC_E_NOT_FOUND,
+            "there is no collection '%s' in this space; create it with 'meshnode collection SPACE "
+            "NAME --type register', or see 'meshnode collection list SPACE'",
+            argv[1]);
+    }
     if (code == CLI_EXIT_DONE) {
         code = find_collection(ctx, import.space, argv[1], &info);
     }
