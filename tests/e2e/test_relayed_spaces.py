@@ -60,6 +60,8 @@ def never_together(scene, checks):
     checks.that(sync(reader)["more"], "a newcomer is not in sync yet")
     sync(b, reader, late)
     checks.that("used up" in b.run("sync").err, "a member says why it refuses a ticket")
+    checks.equal(late.run("sync").code, 5, "the newcomer is refused")
+    checks.that("used up" in late.run("relay", "status", "s").err, "and its status says why")
     do(late, "space", "join", do(a, "space", "invite", "s", "--uses", "1")["ticket"])
     sync(late, mine)
     markers = ["marker-key", "marker-value", "marker-name",
@@ -71,6 +73,34 @@ def never_together(scene, checks):
     do(a, "access", "revoke", "s", id_of(b))
     sync(a)
     checks.that("revoked" in b.run("sync").err, "a revoked device loses the mailbox")
+
+
+def unfetched_writes(scene, checks):
+    _, a = begin(scene)
+    b, c = admit(scene, a, "b"), admit(scene, a, "c")
+    do(c, "put", "s", "c", "k", "v")
+    do(c, "put", "s", "c", "file", "--file", "-", "--content", data="text" * 50000)
+    out = c.run("sync").out
+    checks.that("in sync" in out and "peer" not in out, "the relay is not called a peer", out)
+    for options, remedy in (["--dry-run"], "--relay' first"), ([], "access grant"):
+        answer = a.run("access", "revoke", "s", id_of(c), *options)
+        checks.that(remedy in answer.err, "revoking warns of unfetched writes", answer)
+    sync(a, b, a)
+    checks.equal(value(a, "k"), "", "they are excluded")
+    checks.equal(c.run("sync").code, 5, "the device is refused")
+    do(a, "access", "grant", "s", id_of(c), "writer")
+    do(a, "wait", "s", "--relay")
+    checks.equal(value(a, "k"), "v", "values return without the device")
+    sync(c, a)
+    do(c, "put", "s", "c", "k", "last")
+    sync(c)
+    do(a, "wait", "s", "--relay")
+    do(a, "access", "revoke", "s", id_of(c))
+    sync(a, b, a, b)
+    for node in a, b:
+        checks.equal(value(node, "k"), "last", "fetching first keeps a write")
+        checks.that(node.run("get", "s", "c", "file", "--file", "-").out == "text" * 50000,
+                    "the recovered file stays")
 
 
 def retention(scene, checks):
@@ -250,7 +280,7 @@ def unusable_replacement(scene, checks):
 
 def test(checks):
     run_scenes(checks, never_together, retention, labelled, running, metered, moving, rotation,
-               revoking_when_full, compacting_when_full, unusable_replacement)
+               revoking_when_full, compacting_when_full, unfetched_writes, unusable_replacement)
 
 
 if __name__ == "__main__":
