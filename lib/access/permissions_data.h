@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Internal structures of a permission snapshot. Only permissions_snapshot.c and dependent_members.c
- * include this file. */
+/* Internal structures of a permission snapshot. Only files in this directory include it. */
 #ifndef MSY_ACCESS_PERMISSIONS_DATA_H
 #define MSY_ACCESS_PERMISSIONS_DATA_H
 
@@ -21,6 +20,7 @@ struct perms_device {
     uint32_t about_first; /* Start of the decisions about this device in the `about` array. */
     uint32_t about_count;
     bool steady;     /* True if no access decision about this device exempts earlier changes. */
+    bool rejoined;   /* True if the device has several member records. */
     uint8_t sets;    /* Bit s is set if the device is in set s (enum msy_guests_set). */
     uint32_t joined; /* Index + 1 of the device's latest member record, or 0 if it has none. */
 };

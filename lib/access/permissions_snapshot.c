@@ -374,6 +374,7 @@ static void perms_index_tickets(struct msy_perms *perms)
     for (uint32_t i = 0; i < perms->source.records_count; i++) {
         if (records[i].type == MSY_RULES_MEMBER) {
             uint32_t *joined = &perms->answers[msy_perms_author(perms, i)].joined;
+            perms->answers[msy_perms_author(perms, i)].rejoined = *joined != 0;
             *joined = records[i].lsn > perms_lsn(perms, *joined) ? i + 1 : *joined;
         } else if (records[i].type == MSY_RULES_INVITATION) {
             uint32_t *made = &perms->tickets[perms->records[i].subject].made;

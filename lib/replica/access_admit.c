@@ -3,6 +3,7 @@
  * with a withdrawn ticket. In this file, a device that joined with a ticket is called a guest. */
 #include "replica/access_admit.h"
 
+#include "access/replaced_ticket.h"
 #include "base/error.h"
 #include "replica/access_track.h"
 #include "replica/access_update.h"
@@ -71,11 +72,14 @@ struct admit_guest {
     uint8_t key[32]; /* Key of the invitation that the guest used. */
     struct msy_query_invite invite;
     uint32_t actions; /* Actions to grant to the guest. */
+    bool rejoined;    /* True if the record for a closed ticket already makes it a member. */
+    bool narrows;     /* True if a decision of this node replaces that ticket's role. */
+    bool counts;      /* True if admitting it takes one of the ticket's uses. */
     bool may;         /* True if this node may admit the joining device, now or later. */
 };
 
 static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_space_state *space,
-                                      struct admit_guest *guest)
+                                      uint32_t held, struct admit_guest *guest)
 {
     const uint8_t *self = msy_identity_public(replica->identity);
     const struct msy_query_invite *invite = &guest->invite;
@@ -90,13 +94,16 @@ static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_sp
     if (status == MESHSYNC_OK) {
         const struct msy_perms *perms = msy_track_latest_perms(space);
         open = msy_guests_authorized(perms, guest->key) &&
-               msy_perms_used(perms, guest->key) < invite->uses;
+               (!guest->counts || msy_perms_used(perms, guest->key) < invite->uses);
     }
     if (status == MESHSYNC_OK && invite->own) {
         status = admit_same_owner(replica, space->number, self, invite->author, &same);
     }
     const bool own_may = own.member && (invite->own || (own.actions & MSY_ACTION_INVITE) != 0);
-    guest->may = open && own_may && same;
+    /* Only an administrator's decision takes away what the closed ticket gave. */
+    guest->narrows = guest->rejoined && own.level < MSY_RULES_LEVELS;
+    guest->may = open && own_may && same &&
+                 (guest->counts || (guest->narrows && (held & ~invite->actions) != 0));
     guest->actions = invite->actions & issuer.actions & own.actions;
     return status;
 }
@@ -110,23 +117,34 @@ static meshsync_status admit_check(struct msy_replica *replica, struct msy_space
     struct msy_access access;
     *guest = (struct admit_guest){.device = device};
     meshsync_status status = msy_authz_now(replica, space, device, &access);
-    if (status != MESHSYNC_OK || access.member || access.why == MSY_ACCESS_REMOVED) {
+    /* A refused device's first member record arrives with its second, and predates the refusal. */
+    if (status == MESHSYNC_OK && access.member &&
+        msy_guests_replaced_ticket(msy_track_latest_perms(space), device, replica->now_ms)) {
+        msy_perms_why(msy_track_latest_perms(space), device, &access);
+        guest->rejoined = access.why == MSY_ACCESS_INVITED || access.why == MSY_ACCESS_ADMITTED;
+    }
+    if (status != MESHSYNC_OK || (access.member && !guest->rejoined) ||
+        access.why == MSY_ACCESS_REMOVED) {
         return status;
     }
     msy_query_init(&query, replica->alloc);
     status = msy_query_read(&query, replica->txn, space->number, device);
-    const bool waits = status == MESHSYNC_OK && query.decisions_count == 0 && query.has_invite;
+    const bool decided = query.decisions_count != 0;
+    const bool waits = status == MESHSYNC_OK && (!decided || guest->rejoined) && query.has_invite;
     memcpy(guest->key, query.invite, sizeof guest->key);
     msy_query_fini(&query);
     if (!waits) {
         return status;
     }
     status = msy_query_invite(replica->txn, space->number, guest->key, &guest->invite);
-    if (status == MESHSYNC_E_NOT_FOUND || guest->invite.uses == 0 ||
-        (guest->invite.expires_ms != 0 && replica->now_ms > guest->invite.expires_ms)) {
+    guest->counts = !decided && guest->invite.uses != 0;
+    if (status == MESHSYNC_E_NOT_FOUND || (guest->counts && guest->invite.expires_ms != 0 &&
+                                           replica->now_ms > guest->invite.expires_ms)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    return status == MESHSYNC_OK ? admit_evaluate(replica, space, guest) : status;
+    return status == MESHSYNC_OK
+               ? admit_evaluate(replica, space, guest->rejoined ? access.actions : 0, guest)
+               : status;
 }
 
 /* ---- Admission ---- */
@@ -150,6 +168,29 @@ static meshsync_status admit_grant(struct msy_replica *replica, struct msy_space
     return status;
 }
 
+/* Gives a rejoined device the role of its new ticket. Its earlier changes stay authorized. */
+static meshsync_status admit_narrow(struct msy_replica *replica, struct msy_space_state *space,
+                                    const struct admit_guest *guest)
+{
+    const struct msy_decision role = {.actions = guest->actions, .level = MSY_RULES_LEVEL_OTHERS};
+    struct msy_query query;
+    struct msy_request request;
+    struct msy_tip tip;
+    msy_query_init(&query, replica->alloc);
+    msy_request_init(&request, replica->alloc);
+    meshsync_status status = msy_query_read(&query, replica->txn, space->number, guest->device);
+    if (status == MESHSYNC_OK) {
+        status = msy_query_cutoff(&query, replica->txn, space->number,
+                                  msy_track_latest_perms(space), guest->device);
+    }
+    query.own = guest->invite.own;
+    status = status == MESHSYNC_OK ? msy_query_put(&query, guest->device, role, &request) : status;
+    status = status == MESHSYNC_OK ? msy_commit_own(replica, space, &request, &tip) : status;
+    msy_request_fini(&request);
+    msy_query_fini(&query);
+    return status;
+}
+
 /* ---- Waiting guests ---- */
 
 static struct msy_guest *admit_find(struct msy_replica *replica, uint32_t space,
@@ -170,7 +211,7 @@ static uint64_t admit_due_ms(const struct msy_replica *replica, const struct adm
 {
     const uint8_t *self = msy_identity_public(replica->identity);
     const uint64_t turn = (msy_get_be64(self) ^ msy_get_be64(guest->device)) % ADMIT_SLOTS;
-    return memcmp(self, guest->invite.author, sizeof guest->invite.author) == 0
+    return guest->rejoined || memcmp(self, guest->invite.author, sizeof guest->invite.author) == 0
                ? replica->now_ms
                : replica->now_ms + ADMIT_HEAD_START_MS + turn * ADMIT_SLOT_MS;
 }
@@ -282,7 +323,8 @@ static meshsync_status admit_due(struct msy_replica *replica)
             status = admit_check(replica, space, kept.device, &guest);
         }
         if (status == MESHSYNC_OK && guest.may) {
-            status = admit_grant(replica, space, &guest);
+            status = guest.narrows ? admit_narrow(replica, space, &guest)
+                                   : admit_grant(replica, space, &guest);
         }
     }
     return status;
