@@ -42,6 +42,7 @@ void msy_ledger_rewind(struct msy_ledger *ledger)
     msy_ledger_retire_secret(ledger);
     ledger->members_count = 0;
     ledger->last.sender = 0;
+    memset(&ledger->requests, 0, sizeof ledger->requests);
     msy_vector_reset(&ledger->former);
     msy_vector_reset(&ledger->held);
     msy_vector_reset(&ledger->missing);

@@ -83,6 +83,11 @@ struct msy_ledger {
     struct {
         uint64_t seq, bytes, erasures, sender;
     } last; /* The last envelope with a base. It is not stored. */
+    struct {
+        bool waiting;         /* Only this is stored. The others are 0 if they are unknown. */
+        uint64_t after, mark; /* The position before the first. */
+        uint64_t last;
+    } requests; /* The join requests that were read, but not yet judged. */
     struct msy_blob_secret secret;
     bool secret_is_shared;    /* Every member gets it by reading from the root. */
     bool secret_is_tentative; /* Envelopes that this device cannot open may have an older one. */

@@ -2,7 +2,8 @@
 /* Encodes the note of an envelope, and the stored form of a ledger. */
 #include "courier/ledger.h"
 
-enum { FORMAT_VERSION = 1, FORMAT_HASH_BYTES = 8, FORMAT_SHARED = 1, FORMAT_TENTATIVE = 2 };
+enum { FORMAT_VERSION = 1, FORMAT_HASH_BYTES = 8 };
+enum { FORMAT_SHARED = 1, FORMAT_TENTATIVE = 2, FORMAT_REQUESTS = 4 };
 
 static void format_put_vector(const struct msy_vector *vector, struct msy_buf *out)
 {
@@ -133,7 +134,8 @@ meshsync_status msy_ledger_write(const struct msy_ledger *ledger, struct msy_buf
     format_put_vector(&ledger->missing, out);
     (void)msy_buf_append_be64(out, ledger->root_seals);
     (void)msy_buf_append_u8(out, (ledger->secret_is_shared ? FORMAT_SHARED : 0) |
-                                     (ledger->secret_is_tentative ? FORMAT_TENTATIVE : 0));
+                                     (ledger->secret_is_tentative ? FORMAT_TENTATIVE : 0) |
+                                     (ledger->requests.waiting ? FORMAT_REQUESTS : 0));
     format_put_secret(&ledger->secret, out);
     return status == MESHSYNC_OK ? msy_buf_end(out, start) : status;
 }
@@ -170,6 +172,7 @@ meshsync_status msy_ledger_read(meshsync_bytes bytes, struct msy_ledger *ledger)
     if (msy_cursor_left(&in) > 0) {
         (void)msy_cursor_u8(&in, &flags);
     }
+    ledger->requests.waiting = (flags & FORMAT_REQUESTS) != 0;
     ledger->secret_is_shared = (flags & FORMAT_SHARED) != 0;
     ledger->secret_is_tentative = (flags & FORMAT_TENTATIVE) != 0;
     return status == MESHSYNC_OK ? format_get_secret(&in, &ledger->secret) : status;

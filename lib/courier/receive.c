@@ -171,8 +171,13 @@ static meshsync_status reader_take(struct reader *reader)
     if (!item->is_join) {
         status = reader_open(reader, &receipt);
     } else if (!reader->again) {
-        status = reader_commit(reader);
-        status = status == MESHSYNC_OK ? msy_courier_admit(courier, item, reader->error) : status;
+        struct msy_ledger *ledger = &courier->ledger;
+        if (!ledger->requests.waiting) {
+            ledger->requests.waiting = true;
+            ledger->requests.after = item->at.seq - 1;
+            ledger->requests.mark = item->at.mark; /* A request repeats the mark before it. */
+        }
+        ledger->requests.last = item->at.seq;
     }
     return status == MESHSYNC_OK && !reader->again ? msy_receipt_add(&reader->receipts, &receipt)
                                                    : status;
@@ -245,6 +250,29 @@ static void reader_observe(struct reader *reader)
     at->stored_bytes = state->envelope_bytes + state->blob_bytes;
 }
 
+/* Fetches the waiting join requests again and judges them. This must follow a read to the end,
+ * because any later envelope may withdraw a ticket, use it up or revoke its issuer. */
+static meshsync_status reader_judge_requests(struct reader *reader)
+{
+    struct msy_courier *courier = reader->courier;
+    struct msy_ledger *ledger = &courier->ledger;
+    struct msy_mailbox_page *page = &reader->page;
+    struct msy_mailbox_position after = {ledger->requests.after, ledger->requests.mark};
+    const uint64_t last = ledger->requests.last != 0 ? ledger->requests.last : ledger->at.cursor;
+    meshsync_status status = MESHSYNC_OK;
+    for (bool more = true; more && status == MESHSYNC_OK; after = page->end) {
+        status = msy_mailbox_read(courier->client, after, page, reader->error);
+        while (status == MESHSYNC_OK && msy_mailbox_page_next(page, &reader->item)) {
+            if (reader->item.is_join && reader->item.at.seq <= last) {
+                status = msy_courier_admit(courier, &reader->item, reader->error);
+            }
+        }
+        more = page->more && page->end.seq > after.seq && page->end.seq < last;
+    }
+    ledger->requests.waiting = status != MESHSYNC_OK;
+    return status;
+}
+
 static meshsync_status reader_run(struct reader *reader, struct msy_mailbox_position after)
 {
     struct msy_courier *courier = reader->courier;
@@ -277,6 +305,9 @@ static meshsync_status reader_run(struct reader *reader, struct msy_mailbox_posi
             courier->in_bytes >= bytes_max) {
             status = MESHSYNC_E_END;
         }
+    }
+    if (status == MESHSYNC_OK && !reader->again && courier->ledger.requests.waiting) {
+        status = reader_judge_requests(reader);
     }
     status = status == MESHSYNC_OK ? msy_courier_look(courier, reader->error) : status;
     return status == MESHSYNC_OK ? msy_ledger_settle(&courier->ledger, courier->view.log,
