@@ -2,13 +2,15 @@
 """Devices recover from a refused ticket, a dead replacement relay and a link that keeps failing."""
 
 import contextlib
+import json
 import os
 import select
 import socket
 import socketserver
 import threading
+import time
 
-from diagnosis import SECONDS, do, run_scenes
+from diagnosis import SECONDS, do, id_of, run_scenes
 from support import converged, main, until
 from test_relayed_spaces import admit, begin, relay_for, status, sync, value
 
@@ -32,6 +34,89 @@ def refused(scene, checks):
     do(late, "space", "join", do(a, "space", "invite", "s")["ticket"])
     sync(late, a, late)
     checks.that(converged([a, late], "s", 0), "the refusal does not apply to a new ticket")
+
+
+def newest_ticket(node):
+    lines = node.run("space", "invite", "s", "--list", "--json").out.splitlines()
+    return max(map(json.loads, lines), key=lambda ticket: ticket["made_ms"])
+
+
+def closed_later(scene, checks):
+    _, a = begin(scene)
+    b, inviter = admit(scene, a, "b"), admit(scene, a, "inviter")
+    do(a, "put", "s", "c", "k", "v")
+    x = scene.join(a, "x")
+    ticket = newest_ticket(a)["id"]
+    y = scene.join(inviter, "y", "--uses", "1")
+    sync(inviter, a, x, y)
+    do(a, "space", "invite", "s", "--withdraw", ticket)
+    do(a, "access", "revoke", "s", id_of(inviter))
+    sync(a, b)
+    for node, reason in (x, "withdrawn"), (y, "may not invite"):
+        told = node.run("sync").err
+        checks.that(reason in told and not value(node, "k"), f"refused as {reason}", told)
+
+
+def second_ticket(scene, checks):
+    _, a = begin(scene)
+    b = admit(scene, a, "b")
+
+    def rejoin(node, *options):
+        ticket = do(a, "space", "invite", "s", "--role", "reader", *options)["ticket"]
+        do(node, "space", "join", ticket)
+
+    def withdrawn(name):
+        node = scene.join(a, name)
+        do(a, "space", "invite", "s", "--withdraw", newest_ticket(a)["id"])
+        return node
+
+    def check(node, how):
+        checks.equal(newest_ticket(a)["used"], 1, f"{how}: the new ticket is used")
+        checks.that(value(node, "k") == "v" and node.run("put", "s", "c", "k", "v").code != 0,
+                    f"{how}: the new ticket's role applies")
+
+    do(a, "put", "s", "c", "k", "v")
+    expired = scene.place.node("expired")
+    do(expired, "space", "join", do(a, "space", "invite", "s", "--expires", "5")["ticket"])
+    expiry = time.time() + 5
+    rejoin(x := withdrawn("x"), "--uses", "1")
+    sync(a, x, b)
+    checks.equal(newest_ticket(b)["used"], 1, "an ordinary member counts the use")
+    sync(a, x)
+    check(x, "through a member")
+    rejoin(y := withdrawn("y"))
+    sync(y, a, y)
+    check(y, "unlimited")
+    time.sleep(max(0, expiry - time.time()))
+    rejoin(expired, "--uses", "1")
+    sync(expired, a, expired)
+    check(expired, "after expiry")
+    rejoin(w := withdrawn("w"), "--uses", "1")
+    scene.carry(w, a)
+    scene.carry(a, w)
+    check(w, "by bundle")
+    do(a, "relay", "remove", "s")
+    assert a.start()
+    z = withdrawn("z")
+    assert z.start(listen=(), peers=a.addresses)
+    checks.that(until(lambda: "withdrawn" in z.run("status").out, SECONDS), "a session refuses too")
+    z.stop()
+    rejoin(z, "--uses", "1")
+    assert z.start(listen=(), peers=a.addresses) and converged([a, z], "s", SECONDS)
+    check(z, "directly")
+
+
+def interrupted(scene, checks):
+    _, a = begin(scene)
+    b = admit(scene, a, "b")
+    x = scene.join(a, "x", "--mine")
+    sync(x)
+    for key in "ab":
+        do(b, "put", "s", "c", key, "--file", scene.place.write("v", os.urandom(200000)))
+        sync(b)
+    checks.that(do(a, "sync", "--budget", "100000")["more"], "the budget ends the read")
+    sync(a, x)
+    checks.that(converged([a, x], "s", 0), "a request that was read outlasts a restart")
 
 
 def dead_replacement(scene, checks):
@@ -108,7 +193,8 @@ def flaky_link(scene, checks):
 
 
 def test(checks):
-    run_scenes(checks, refused, dead_replacement, flaky_link)
+    run_scenes(checks, refused, closed_later, second_ticket, interrupted, dead_replacement,
+               flaky_link)
 
 
 if __name__ == "__main__":
