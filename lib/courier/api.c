@@ -187,6 +187,11 @@ static meshsync_status relay_describe(const struct msy_relay_view *view, struct 
         ledger->at = (struct msy_ledger_numbers){.cursor = 0};
         ledger->place = view->place;
     }
+    if (ledger->refused) {
+        (void)snprintf(relay->problem, sizeof relay->problem,
+                       "the relay refused this device at the last sync: either it was revoked, or "
+                       "another member must sync with the relay first");
+    }
     status = status == MESHSYNC_OK ? msy_couriers_describe(view->space, ledger, relay) : status;
     relay->stored_bytes = ledger->at.stored_bytes;
     relay->quota_bytes = ledger->at.quota_bytes;

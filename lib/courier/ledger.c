@@ -40,6 +40,7 @@ void msy_ledger_rewind(struct msy_ledger *ledger)
     ledger->at = (struct msy_ledger_numbers){
         .faults = old.faults, .fault = old.fault, .fault_ms = old.fault_ms};
     msy_ledger_retire_secret(ledger);
+    ledger->refused = false;
     ledger->members_count = 0;
     ledger->last.sender = 0;
     memset(&ledger->requests, 0, sizeof ledger->requests);

@@ -91,6 +91,7 @@ struct msy_ledger {
     struct msy_blob_secret secret;
     bool secret_is_shared;    /* Every member gets it by reading from the root. */
     bool secret_is_tentative; /* Envelopes that this device cannot open may have an older one. */
+    bool refused;             /* The relay kept this device out when it last answered. */
     uint32_t members_count;
     struct msy_ledger_member members[MSY_LEDGER_MEMBERS_MAX];
 };

@@ -3,7 +3,7 @@
 #include "courier/ledger.h"
 
 enum { FORMAT_VERSION = 1, FORMAT_HASH_BYTES = 8 };
-enum { FORMAT_SHARED = 1, FORMAT_TENTATIVE = 2, FORMAT_REQUESTS = 4 };
+enum { FORMAT_SHARED = 1, FORMAT_TENTATIVE = 2, FORMAT_REQUESTS = 4, FORMAT_REFUSED = 8 };
 
 static void format_put_vector(const struct msy_vector *vector, struct msy_buf *out)
 {
@@ -135,6 +135,7 @@ meshsync_status msy_ledger_write(const struct msy_ledger *ledger, struct msy_buf
     (void)msy_buf_append_be64(out, ledger->root_seals);
     (void)msy_buf_append_u8(out, (ledger->secret_is_shared ? FORMAT_SHARED : 0) |
                                      (ledger->secret_is_tentative ? FORMAT_TENTATIVE : 0) |
+                                     (ledger->refused ? FORMAT_REFUSED : 0) |
                                      (ledger->requests.waiting ? FORMAT_REQUESTS : 0));
     format_put_secret(&ledger->secret, out);
     return status == MESHSYNC_OK ? msy_buf_end(out, start) : status;
@@ -173,6 +174,7 @@ meshsync_status msy_ledger_read(meshsync_bytes bytes, struct msy_ledger *ledger)
         (void)msy_cursor_u8(&in, &flags);
     }
     ledger->requests.waiting = (flags & FORMAT_REQUESTS) != 0;
+    ledger->refused = (flags & FORMAT_REFUSED) != 0;
     ledger->secret_is_shared = (flags & FORMAT_SHARED) != 0;
     ledger->secret_is_tentative = (flags & FORMAT_TENTATIVE) != 0;
     return status == MESHSYNC_OK ? format_get_secret(&in, &ledger->secret) : status;

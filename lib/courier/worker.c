@@ -131,6 +131,20 @@ static meshsync_space_relay_state shift_state(const struct shift *shift, meshsyn
     }
 }
 
+/* Stores a refusal, so that a stopped node can report it. A newcomer's is stored with its reason. */
+static void shift_note_refusal(struct msy_courier *courier, meshsync_status status)
+{
+    if (!courier->has_read || courier->client == NULL || courier->entering || courier->staying) {
+        return;
+    }
+    const bool refused = status == MESHSYNC_E_REFUSED && !courier->view.joining &&
+                         msy_mailbox_state(courier->client)->role == MSY_MAILBOX_GUEST;
+    if (refused != courier->ledger.refused) {
+        courier->ledger.refused = refused;
+        (void)msy_courier_save(courier, NULL); /* If this fails, the next save includes it. */
+    }
+}
+
 static void shift_publish(struct shift *shift, meshsync_status status, bool hurried)
 {
     struct msy_courier *courier = &shift->courier;
@@ -139,6 +153,7 @@ static void shift_publish(struct shift *shift, meshsync_status status, bool hurr
     const struct msy_log_ids ids = {.space = courier->view.space->id};
     const bool waits =
         status == MESHSYNC_E_REFUSED && courier->view.joining && courier->refusal == 0;
+    shift_note_refusal(courier, status);
     couriers_lock(node);
     const bool changed = worker->problem.status != status;
     if (hurried && waits && msy_clock_mono_ms() < worker->round_ms + WORKER_JOIN_MS) {

@@ -21,7 +21,7 @@ MAY_INCLUDE = {
     "state": (*DATA, "leaf", "access"),
     "undo": (*DATA, "leaf", "state"),
     "verify": STATE,
-    "replica": (*STATE, "access/relay_record.h", "verify"),
+    "replica": (*STATE, "access/relay_record.h", "access/replaced_ticket.h", "verify"),
     "peer": DATA,
     "presence": (*DATA, "peer/peer.h"),
     "sync": (*DATA, "peer/peer.h"),
