@@ -94,6 +94,19 @@ static meshsync_status introduce_first(struct msy_mesh *mesh, struct msy_store_t
                                                                      : status;
 }
 
+/* True if this device's first change is for another ticket than its current one. */
+static bool introduce_is_outdated(const struct msy_mesh_space *space, meshsync_bytes change)
+{
+    uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
+    msy_sign_public(invite, space->invite_seed);
+    for (size_t i = 0; i + sizeof invite <= change.len; i++) {
+        if (memcmp(change.data + i, invite, sizeof invite) == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_link *link, struct msy_channel *channel,
                                    struct msy_mesh_space *space)
@@ -105,6 +118,13 @@ meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *
     }
     channel->serve->introduced = true;
     meshsync_status status = introduce_first(mesh, txn, space, &record);
+    /* On its own, the record for a withdrawn ticket would get this device revoked. A peer that
+     * accepts the new ticket fetches both records instead. */
+    if (status == MESHSYNC_OK && space->joining && !space->labelled &&
+        (channel->grants || channel->refused == MESHSYNC_REFUSAL_PENDING) &&
+        introduce_is_outdated(space, record.change)) {
+        return MESHSYNC_OK;
+    }
     if (status == MESHSYNC_OK && msy_record_full(&record) &&
         record.change.len <= INTRODUCE_BYTES_MAX) {
         status = msy_session_change(link, channel, MSY_CHANGES_INTRODUCTION, record.change);
@@ -118,15 +138,10 @@ meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *
 meshsync_status msy_introduce_pending(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       struct msy_channel *channel, struct msy_mesh_space *space)
 {
-    uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
     struct msy_record record;
-    msy_sign_public(invite, space->invite_seed);
     channel->serve->introduced = false;
     const meshsync_status status = introduce_first(mesh, txn, space, &record);
-    channel->rejoined = status == MESHSYNC_OK;
-    for (size_t i = 0; channel->rejoined && i + sizeof invite <= record.change.len; i++) {
-        channel->rejoined = memcmp(record.change.data + i, invite, sizeof invite) != 0;
-    }
+    channel->rejoined = status == MESHSYNC_OK && introduce_is_outdated(space, record.change);
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
                                                                                 : status;
 }

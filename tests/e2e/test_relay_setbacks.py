@@ -97,13 +97,20 @@ def second_ticket(scene, checks):
     check(w, "by bundle")
     do(a, "relay", "remove", "s")
     assert a.start()
-    z = withdrawn("z")
-    assert z.start(listen=(), peers=a.addresses)
-    checks.that(until(lambda: "withdrawn" in z.run("status").out, SECONDS), "a session refuses too")
-    z.stop()
-    rejoin(z, "--uses", "1")
-    assert z.start(listen=(), peers=a.addresses) and converged([a, z], "s", SECONDS)
-    check(z, "directly")
+
+    def directly(name, *options):
+        z = withdrawn(name)
+        assert z.start(listen=(), peers=a.addresses)
+        checks.that(until(lambda: "withdrawn" in z.run("status").out, SECONDS), "a session refuses")
+        ticket = do(a, "space", "invite", "s", "--role", "reader", *options)["ticket"]
+        # The status shows a refusal a moment before the node has stored it.
+        assert until(lambda: z.run("space", "join", ticket).code == 0, SECONDS)
+        assert converged([a, z], "s", SECONDS)
+        check(z, "directly, " + name)
+        z.stop()
+
+    directly("limited", "--uses", "1")
+    directly("unlimited")
 
 
 def interrupted(scene, checks):

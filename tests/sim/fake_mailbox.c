@@ -42,6 +42,9 @@ void fake_append(struct fake_item item)
     }
     item.data = memcpy(copy, item.data, item.len);
     item.at = (struct msy_mailbox_position){++fake.last, ++fake.marks};
+    if (item.is_join) { /* As at a real relay, a request repeats the mark before it. */
+        item.at.mark = fake.items[fake.last - 1].at.mark;
+    }
     fake.items[fake.last] = item;
 }
 
