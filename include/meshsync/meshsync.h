@@ -45,6 +45,7 @@
 #include <meshsync/merge.h>
 #include <meshsync/node.h>
 #include <meshsync/options.h>
+#include <meshsync/outlook.h>
 #include <meshsync/queue.h>
 #include <meshsync/read.h>
 #include <meshsync/relay.h>

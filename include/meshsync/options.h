@@ -185,6 +185,11 @@ typedef struct meshsync_options {
     uint64_t pinned_bytes_max;      /**< Limit on the decrypted pages that one snapshot holds, in
                                          bytes: 1 MiB to 16 TiB. The page cache takes a quarter as
                                          much. The default, 0, selects 256 MiB. */
+    uint64_t syncs_per_day;         /**< Average number of sync rounds that a metered node may start
+                                         by itself per day, timed by its backlog: 4 to 1,440. With
+                                         the default, 0, it waits for meshsync_node_sync(). */
+    uint64_t sync_bytes;            /**< Budget of each such round in each direction, in bytes: up
+                                         to 1 TiB. The default, 0, means no limit. */
 } meshsync_options;
 
 /**

@@ -107,8 +107,10 @@ typedef enum meshsync_event_type {
                                         meshsync_wait_peer_queued(). */
     MESHSYNC_EVENT_GUARD = 36,     /**< Node event: a peer deleted more keys than a collection's
                                         policy allows; see meshsync_policy. */
-    MESHSYNC_EVENT_ERASED = 37     /**< Only in histories: a value was written and has since been
+    MESHSYNC_EVENT_ERASED = 37,    /**< Only in histories: a value was written and has since been
                                         erased. */
+    MESHSYNC_EVENT_UNUSUAL = 38    /**< Node event: the node's activity has left its weekly range;
+                                        see outlook.h. The value is a message. */
 } meshsync_event_type;
 
 /**

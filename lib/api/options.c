@@ -16,7 +16,7 @@
 #define OPTION_DAY_MS ((uint64_t)24 * 3600 * 1000)
 
 _Static_assert(sizeof(meshsync_options) ==
-                   offsetof(meshsync_options, pinned_bytes_max) + sizeof(uint64_t),
+                   offsetof(meshsync_options, sync_bytes) + sizeof(uint64_t),
                "meshsync_options ends in padding");
 
 static const struct msy_option option_table[] = {
@@ -70,6 +70,9 @@ static const struct msy_option option_table[] = {
      MESHSYNC_COST_DEFAULT, MESHSYNC_COST_MINIMAL, false},
     {"pinned_bytes_max", MSY_OPTION_BYTES, offsetof(meshsync_options, pinned_bytes_max), 0,
      OPTION_MIB, 16 * OPTION_TIB, true},
+    {"syncs_per_day", MSY_OPTION_U64, offsetof(meshsync_options, syncs_per_day), 0, 4, 1440, true},
+    {"sync_bytes", MSY_OPTION_BYTES, offsetof(meshsync_options, sync_bytes), 0, 0, OPTION_TIB,
+     false},
 };
 
 const struct msy_option *msy_options_table(size_t *count)

@@ -3,6 +3,7 @@
 #ifndef MSY_NODE_COURIER_HOOKS_H
 #define MSY_NODE_COURIER_HOOKS_H
 
+#include <meshsync/space_relay.h>
 #include <meshsync/sync.h>
 
 #include "node/share_protocol.h"
@@ -29,6 +30,8 @@ struct msy_courier_hooks {
     void (*round_begin)(meshsync_node *node, uint64_t bytes_max);
     /* Describes those exchanges. If `ends` is set, also cancels the unfinished ones. */
     void (*round_get)(meshsync_node *node, bool ends, struct msy_relay_round *round);
+    /* Like meshsync_space_relay_get(), but counts no files and therefore never waits. */
+    meshsync_status (*describe)(meshsync_space *space, meshsync_space_relay *relay);
     /* Executes a client's MSY_SHARE_SPACE_RELAY request. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                struct msy_buf *reply, meshsync_error *error);

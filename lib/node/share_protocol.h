@@ -35,7 +35,8 @@ enum msy_share_op {
     MSY_SHARE_COMPACT = 19,
     MSY_SHARE_FILES = 20,
     MSY_SHARE_SPACE_PEER_AT = 21,
-    MSY_SHARE_SPACE_RELAY = 24
+    MSY_SHARE_SPACE_RELAY = 24,
+    MSY_SHARE_OUTLOOK = 25
 };
 
 /* A request or a reply. The meaning of the arguments depends on the operation. */

@@ -16,7 +16,8 @@ struct msy_simulation {
     struct msy_store *store; /* store and identity are borrowed until the node is closed. */
     const struct msy_identity *identity;
     struct msy_entropy entropy;
-    void *user; /* Passed to the functions below. */
+    struct msy_buf *outlook; /* Borrowed. Stands for the file of node/outlook_file.h. */
+    void *user;              /* Passed to the functions below. */
     /* Runs a work item and delivers its result before returning. Takes ownership of work. */
     void (*call)(void *user, struct msy_work *work);
     /* Queues a work item. On failure the caller keeps ownership. */
