@@ -47,11 +47,12 @@ all:
 # goals below skip the probe, because they must work before any dependency is installed.
 BARE_GOALS := help deps check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint tidy \
     format clean dist uninstall abi-accept packaging
-# The library needs no jansson or inih, and only tests need cmocka.
+# The core library needs no Jansson, PCRE2 or inih, and only tests need cmocka.
 LIB_GOALS := lib pc install-lib
+ML_GOALS := $(LIB_GOALS) ml install-ml
 GOALS := $(filter-out $(BARE_GOALS),$(or $(MAKECMDGOALS),all))
-NEEDED := $(if $(filter-out $(LIB_GOALS),$(GOALS)),jansson inih) \
-    $(if $(filter-out $(LIB_GOALS),$(GOALS)),$(if $(filter 0,$(HTTP)),,libmicrohttpd)) \
+NEEDED := $(if $(filter-out $(LIB_GOALS),$(GOALS)),jansson libpcre2-8) \
+    $(if $(filter-out $(ML_GOALS),$(GOALS)),inih $(if $(filter 0,$(HTTP)),,libmicrohttpd)) \
     $(if $(filter tests $(O)/tests/%,$(GOALS)),cmocka)
 ifneq ($(GOALS),)
 include $(O)/config.mk
@@ -76,7 +77,7 @@ include mk/deploy.mk
 include mk/python.mk
 include mk/check.mk
 
-all: lib pc meshnode drivers examples
+all: lib ml pc meshnode drivers examples
 
 .PHONY: help
 help:

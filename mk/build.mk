@@ -6,6 +6,9 @@ LIB_DIRS := base clock wire secure store log leaf access state undo verify repli
     folder relay courier
 LIB_SOURCES := $(sort $(wildcard $(addprefix lib/,$(addsuffix /*.c,$(LIB_DIRS)))))
 SIM_SOURCES := $(sort $(wildcard lib/sim/*.c))
+# libmeshsync-ml calls only the core's public API. It has its own copy of a few utilities.
+ML_SOURCES := $(sort $(wildcard lib/ml/*/*.c))
+ML_UTILITIES := $(addprefix lib/base/,bytes.c base64.c error.c glob.c sized.c)
 # The file reader is part of both meshnode and the Python extension.
 READER_SOURCES := $(sort $(wildcard examples/reader/*.c))
 MESHNODE_SOURCES := $(sort $(wildcard examples/meshnode/*.c examples/meshnode/*/*.c)) \
@@ -53,8 +56,10 @@ endif
 objects = $(patsubst %.c,$(O)/obj/%.o,$(1))
 LIB_OBJECTS := $(call objects,$(LIB_SOURCES))
 SIM_OBJECTS := $(call objects,$(SIM_SOURCES))
+ML_OBJECTS := $(call objects,$(ML_SOURCES) $(ML_UTILITIES))
+ML_LIBS = $(JANSSON_LIBS) $(LIBPCRE2_8_LIBS) $(DEP_LIBS) -lm
 MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES)) $(O)/obj/ui_assets.o $(O)/obj/shapes.o
-MESHNODE_LIBS = $(JANSSON_LIBS) $(INIH_LIBS) $(DEP_LIBS) -lm
+MESHNODE_LIBS = $(INIH_LIBS) $(ML_LIBS)
 EXAMPLES := $(patsubst examples/%.c,$(O)/examples/%,$(EXAMPLE_SOURCES))
 BENCHES := $(patsubst bench/%.c,$(O)/bench/%,$(BENCH_SOURCES))
 TEST_PROGRAMS := $(patsubst %.c,$(O)/%,$(TESTS))
@@ -68,10 +73,15 @@ SIM_STATIC := $(if $(SIM_SOURCES),$(O)/libmeshsync-sim.a)
 SHARED_FILE := libmeshsync.so.$(SOVERSION).$(VERSION:0.%=%)
 SONAME := libmeshsync.so.$(SOVERSION)
 SHARED := $(O)/libmeshsync.so
+ML_STATIC := $(O)/libmeshsync-ml.a
+ML_SHARED_FILE := $(SHARED_FILE:libmeshsync%=libmeshsync-ml%)
+ML_SONAME := libmeshsync-ml.so.$(SOVERSION)
+ML_SHARED := $(O)/libmeshsync-ml.so
 
 .PHONY: lib meshnode examples tests test-list fuzzers fuzz-list fuzz-replays replay-list benches \
-    bench-list example-list
+    bench-list example-list ml
 lib: $(STATIC) $(SIM_STATIC) $(if $(filter plain,$(FLAVOUR)),$(SHARED))
+ml: $(ML_STATIC) $(if $(filter plain,$(FLAVOUR)),$(ML_SHARED))
 meshnode: $(if $(MESHNODE_SOURCES),$(O)/meshnode)
 examples: $(EXAMPLES)
 tests: $(TEST_PROGRAMS) $(TEST_PROGRAMS_CXX)
@@ -110,6 +120,11 @@ $(O)/obj/lib/%.o: lib/%.c $(O)/flags
 	    $(if $(filter lib/base/callback_wrappers.c,$<),$(CALL_CFLAGS)) \
 	    $(LIB_CFLAGS) $(LIB_STACK) -Iinclude -Ilib $(DEP_CFLAGS) $(DEPFLAGS) -c $< -o $@
 
+$(O)/obj/lib/ml/%.o: lib/ml/%.c $(O)/flags
+	@mkdir -p $(@D)
+	$(call say,CC)$(COMPILE) $(CC_FASTEST) $(LIB_CFLAGS) -Iinclude -Ilib $(DEP_CFLAGS) \
+	    $(JANSSON_CFLAGS) $(LIBPCRE2_8_CFLAGS) $(DEPFLAGS) -c $< -o $@
+
 $(O)/obj/examples/%.o: examples/%.c $(O)/flags
 	@mkdir -p $(@D)
 	$(call say,CC)$(COMPILE) -Iinclude -Iexamples -Iexamples/meshnode $(DEP_CFLAGS) \
@@ -147,6 +162,7 @@ $(O)/obj/tests/%.o: tests/%.cpp $(O)/flags
 
 # Libraries.
 $(STATIC): $(LIB_OBJECTS)
+$(ML_STATIC): $(ML_OBJECTS)
 $(O)/libmeshsync-sim.a: $(SIM_OBJECTS)
 $(O)/tests/libsupport.a: $(call objects,$(TEST_SUPPORT))
 $(O)/bench/libsupport.a: $(call objects,$(BENCH_SUPPORT_SOURCES))
@@ -166,6 +182,14 @@ $(SHARED): $(O)/$(SHARED_FILE)
 	@ln -sf $(SHARED_FILE) $(O)/$(SONAME)
 	@ln -sf $(SONAME) $@
 
+$(O)/$(ML_SHARED_FILE): $(ML_OBJECTS) $(SHARED) lib/ml/meshsync-ml.map
+	$(call say,LD)$(LINK) -shared -Wl,-soname,$(ML_SONAME) \
+	    -Wl,--version-script=lib/ml/meshsync-ml.map -Wl,-z,defs -Wl,--as-needed -Wl,--gc-sections \
+	    -Wl,-Bsymbolic-functions $(LD_PACKED) -o $@ $(ML_OBJECTS) $(SHARED) $(ML_LIBS)
+$(ML_SHARED): $(O)/$(ML_SHARED_FILE)
+	@ln -sf $(ML_SHARED_FILE) $(O)/$(ML_SONAME)
+	@ln -sf $(ML_SONAME) $@
+
 # Programs. All link the static library, so that they run where they are.
 # meshnode loads libmicrohttpd on demand. linked/meshnode links it, for the tools that bundle a
 # binary's libraries.
@@ -174,21 +198,23 @@ $(O)/linked/meshnode: HTTP_LIBS = \
 # unaudited/meshnode is the baseline of bench/monitored.py.
 $(O)/unaudited/meshnode: HTTP_LIBS = $(O)/obj/bench/unaudited.o -Wl,--wrap=audit_wants
 $(O)/unaudited/meshnode: $(O)/obj/bench/unaudited.o
-$(O)/meshnode $(O)/linked/meshnode $(O)/unaudited/meshnode: $(MESHNODE_OBJECTS) $(STATIC)
+$(O)/meshnode $(O)/linked/meshnode $(O)/unaudited/meshnode: $(MESHNODE_OBJECTS) $(ML_STATIC) \
+    $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $(MESHNODE_OBJECTS) $(STATIC) $(MESHNODE_LIBS) \
+	$(call say,LD)$(LINK) -o $@ $(MESHNODE_OBJECTS) $(ML_STATIC) $(STATIC) $(MESHNODE_LIBS) \
 	    $(HTTP_LIBS)
 
-$(EXAMPLES): $(O)/examples/%: $(O)/obj/examples/%.o $(SIM_STATIC) $(STATIC)
+$(EXAMPLES): $(O)/examples/%: $(O)/obj/examples/%.o $(ML_STATIC) $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $< $(SIM_STATIC) $(STATIC) $(DEP_LIBS)
+	$(call say,LD)$(LINK) -o $@ $^ $(ML_LIBS)
 
 # bench_steps times internal functions, which it lists in WRAP() lines.
 $(O)/bench/bench_steps: BENCH_WRAPS = \
     $(shell sed -n 's/^WRAP(\(.*\));/-Wl,--wrap=msy_\1/p' bench/bench_steps.c)
-$(BENCHES): $(O)/bench/%: $(O)/obj/bench/%.o $(O)/bench/libsupport.a $(SIM_STATIC) $(STATIC)
+$(BENCHES): $(O)/bench/%: $(O)/obj/bench/%.o $(O)/bench/libsupport.a $(ML_STATIC) $(SIM_STATIC) \
+    $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $^ $(BENCH_WRAPS) $(DEP_LIBS) -lm
+	$(call say,LD)$(LINK) -o $@ $^ $(BENCH_WRAPS) $(ML_LIBS)
 
 # The folder tests replace the calls that their shim lists in WRAP() lines.
 $(O)/tests/unit/folder/test_folder%: TEST_WRAPS = \
@@ -198,10 +224,10 @@ $(O)/tests/sim/test_relays: TEST_WRAPS = \
 $(O)/tests/unit/api/test_encrypted_reads: TEST_WRAPS = -Wl,--wrap=msy_aead_open
 $(O)/tests/unit/content_store/test_content_store: TEST_WRAPS = \
     -Wl,--wrap=msy_cs_file_read,--wrap=msy_cs_disk_sync
-$(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(SIM_STATIC) $(STATIC)
+$(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(ML_STATIC) \
+    $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) $(LD_TESTS) $(TEST_WRAPS) -o $@ $^ \
-	    $(CMOCKA_LIBS) $(JANSSON_LIBS) $(DEP_LIBS) -lm
+	$(call say,LD)$(LINK) $(LD_TESTS) $(TEST_WRAPS) -o $@ $^ $(CMOCKA_LIBS) $(ML_LIBS)
 
 $(TEST_PROGRAMS_CXX): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
 	@mkdir -p $(@D)
@@ -216,13 +242,14 @@ $(O)/meshnode: HTTP_LIBS = $(call objects,$(TEST_TSAN))
 endif
 
 $(FUZZERS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/fuzz/libsupport.a $(O)/libdrivers.a \
-    $(O)/libmeshnode.a $(SIM_STATIC) $(STATIC)
+    $(O)/libmeshnode.a $(ML_STATIC) $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) -fsanitize=fuzzer -o $@ $^ $(MESHNODE_LIBS)
 
 # The same targets without the fuzzer: they replay the corpus once.
 $(FUZZ_REPLAYS): $(O)/tests/replay/%: $(O)/obj/tests/fuzz/%.o $(O)/obj/tests/fuzz/replay.o \
-    $(O)/tests/fuzz/libsupport.a $(O)/libdrivers.a $(O)/libmeshnode.a $(SIM_STATIC) $(STATIC)
+    $(O)/tests/fuzz/libsupport.a $(O)/libdrivers.a $(O)/libmeshnode.a $(ML_STATIC) $(SIM_STATIC) \
+    $(STATIC)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) -o $@ $^ $(MESHNODE_LIBS)
 
@@ -236,7 +263,7 @@ $(E2E_HELPERS): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
 # Keep intermediate objects, so that relinking a test does not recompile them.
 .SECONDARY:
 
--include $(patsubst %.o,%.d,$(LIB_OBJECTS) $(SIM_OBJECTS) $(MESHNODE_OBJECTS) \
+-include $(patsubst %.o,%.d,$(LIB_OBJECTS) $(SIM_OBJECTS) $(ML_OBJECTS) $(MESHNODE_OBJECTS) \
     $(call objects,$(EXAMPLE_SOURCES) $(BENCH_SOURCES) $(BENCH_SUPPORT_SOURCES) $(TESTS) \
     $(TEST_SUPPORT) $(TEST_INTERPOSE) $(FUZZ_SOURCES) $(FUZZ_SUPPORT_SOURCES) \
     $(FUZZ_REPLAY_SOURCE) $(E2E_SOURCES)) $(TEST_PROGRAMS_CXX:$(O)/%=$(O)/obj/%.o))

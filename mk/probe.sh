@@ -3,7 +3,7 @@
 # Writes to standard output what the makefiles need to know of this machine: the kind of compiler
 # and the flags of the libraries. Fails, naming all that is missing, when there is too little to
 # build the library, or one of the libraries that are named is not there.
-# usage: mk/probe.sh COMPILER PKG_CONFIG [jansson] [inih] [cmocka] [libmicrohttpd]
+# usage: mk/probe.sh COMPILER PKG_CONFIG [jansson] [libpcre2-8] [inih] [cmocka] [libmicrohttpd]
 set -u
 cc=$1
 pkg_config=$2
@@ -41,6 +41,7 @@ for name in libuv lmdb libsodium libzstd "$@"; do
     libuv) package=libuv1-dev ;;
     lmdb) package=liblmdb-dev ;;
     jansson) package=libjansson-dev ;;
+    libpcre2-8) package=libpcre2-dev ;;
     inih) package=libinih-dev ;;
     cmocka) package=libcmocka-dev ;;
     *) package=$name-dev ;;
@@ -51,7 +52,8 @@ if [ -n "$missing" ]; then
     echo "meshsync: missing:$missing" >&2
     echo "    On Debian and Ubuntu: sudo apt-get install$packages" >&2
     case " $missing " in
-    *" jansson "*) echo "    Only meshnode needs jansson: 'make install-lib' goes without." >&2 ;;
+    *" jansson "* | *" libpcre2-8 "*)
+        echo "    The core library needs neither Jansson nor PCRE2: 'make install-lib'." >&2 ;;
     *" libmicrohttpd "*) echo "    HTTP=0 builds meshnode without its HTTP server." >&2 ;;
     esac
     exit 1
@@ -129,8 +131,8 @@ UV_PRIVATE_PC := $uv_private
 DEP_CFLAGS := $(cflags_of $core)$gateways
 DEP_LIBS := $(libs_of $core) -ldl
 END
-for name in jansson inih cmocka libmicrohttpd; do
-    upper=$(echo "$name" | tr '[:lower:]' '[:upper:]')
+for name in jansson libpcre2-8 inih cmocka libmicrohttpd; do
+    upper=$(echo "$name" | tr '[:lower:]-' '[:upper:]_')
     if exists "$name"; then
         echo "FOUND += $name"
         echo "${upper}_CFLAGS := $(cflags_of "$name")"

@@ -122,10 +122,9 @@ $(O)/obj/bindings/python/core/%.o: bindings/python/core/%.c $(O)/flags
 	$(call say,CC)$(COMPILE) $(PYTHON_WARNINGS) -Iinclude -isystem $(PYTHON_INCLUDE) \
 	    -Iexamples $(JANSSON_CFLAGS) -DPy_LIMITED_API=0x030B0000 $(DEPFLAGS) -c $< -o $@
 
-$(PYTHON_CORE): $(call objects,$(PYTHON_CORE_SOURCES) $(READER_SOURCES)) $(STATIC)
+$(PYTHON_CORE): $(call objects,$(PYTHON_CORE_SOURCES) $(READER_SOURCES)) $(ML_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -shared -Wl,--exclude-libs,ALL -Wl,--as-needed -o $@ $^ \
-	    $(JANSSON_LIBS) $(DEP_LIBS) -lm
+	$(call say,LD)$(LINK) -shared -Wl,--exclude-libs,ALL -Wl,--as-needed -o $@ $^ $(ML_LIBS)
 
 $(PYTHON_FOLDER)/%: bindings/python/meshsync/%
 	@mkdir -p $(@D)

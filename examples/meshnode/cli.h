@@ -175,6 +175,34 @@ enum cli_option {
     CLI_OPT_OLD_SECRET_FILE,
     CLI_OPT_CONVERT,
     CLI_OPT_DECRYPTED_MAX,
+    CLI_OPT_FORCE_RULES,
+    CLI_OPT_ONLY_COLUMNS,
+    CLI_OPT_PUBLISH,
+    CLI_OPT_THRESHOLD,
+    CLI_OPT_FROM_VERSION,
+    CLI_OPT_PREFER,
+    CLI_OPT_PERCENT,
+    CLI_OPT_DEVICES,
+    CLI_OPT_MAX_FAILURES,
+    CLI_OPT_ABORT,
+    CLI_OPT_BEGIN,
+    CLI_OPT_HEALTHY,
+    CLI_OPT_FAILED,
+    CLI_OPT_UPSTREAM,
+    CLI_OPT_DOWNSTREAM,
+    CLI_OPT_SINCE_VERSION,
+    CLI_OPT_INSERT,
+    CLI_OPT_REMOVE,
+    CLI_OPT_BASE_VERSION,
+    CLI_OPT_WEIGHT,
+    CLI_OPT_EPSILON,
+    CLI_OPT_DELTA,
+    CLI_OPT_PRIVACY_BUDGET,
+    CLI_OPT_ROUND,
+    CLI_OPT_ONCE,
+    CLI_OPT_OUTPUT,
+    CLI_OPT_SYNCS_PER_DAY,
+    CLI_OPT_SYNC_BUDGET,
     CLI_OPT_SECRET_FILE,
     CLI_OPT_SECRET_COMMAND,
     CLI_OPT_COUNT
@@ -310,6 +338,7 @@ struct cli_option_info {
     const char *help;
     char letter; /* Short option, or 0. */
 };
+extern const struct cli_option_info cli_option_table[CLI_OPT_COUNT];
 struct cli_option_info cli_option_describe(const struct cli_command *command,
                                            enum cli_option option);
 void cli_help(const struct cli_command *command, struct io *io);

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of all options, the command-line parser built on getopt_long(), and the --help
- * output. */
+/* The command-line parser, built on getopt_long(), and the --help output. */
 #include <getopt.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -21,259 +20,7 @@ enum { PARSE_NUMBER_MARK = '\001' };
  * distinct value. All other options take at most one value. */
 #define PARSE_EVERY_USE CLI_OPT_LISTEN, CLI_OPT_INPUT, CLI_OPT_IGNORE
 #define PARSE_EVERY_VALUE                                                                          \
-    CLI_OPT_PEER, CLI_OPT_FIELDS, CLI_OPT_FIELD, CLI_OPT_COMMENT, CLI_OPT_MISSING
-
-static const struct cli_option_info parse_options[CLI_OPT_COUNT] = {
-    [CLI_OPT_DIR] = {"dir", "DIR", "data directory (default: $MESHNODE_DIR, or ./meshnode-data)",
-                     'd'},
-    [CLI_OPT_JSON] = {"json", NULL, "print results and errors as JSON", 0},
-    [CLI_OPT_HELP] = {"help", NULL, "print this help", 'h'},
-    [CLI_OPT_VERBOSE] = {"verbose", NULL, "report progress and events; 'run -vv' logs more detail",
-                         'v'},
-    [CLI_OPT_CONFIG] = {"config", "FILE", "read settings from this file; options override it", 0},
-    [CLI_OPT_LOG_LEVEL] = {"log-level", "LEVEL", "error, warn (default), info or debug", 0},
-    [CLI_OPT_HTTP] = {"http", "ADDR:PORT",
-                      "serve the HTTP API and the dashboard; a bare port means loopback", 0},
-    [CLI_OPT_METRICS] = {"metrics", "ADDR:PORT",
-                         "serve metrics and health probes; a bare port means loopback", 0},
-    [CLI_OPT_LISTEN] = {"listen", "ADDR:PORT", "accept connections on this address", 0},
-    [CLI_OPT_PEER] = {"peer", "ADDR:PORT", "connect to this peer", 0},
-    [CLI_OPT_LAN] = {"lan", "IF", "discover nodes on this network interface, or on 'all'", 0},
-    [CLI_OPT_LAN_GROUP] = {"lan-group", "GROUP:PORT",
-                           "multicast group for --lan (default: one IPv4 and one IPv6 group)", 0},
-    [CLI_OPT_MAP_PORTS] = {"map-ports", NULL,
-                           "ask the router to forward the listening ports (NAT-PMP, UPnP)", 0},
-    [CLI_OPT_ROUTER] = {"router", "ROUTER",
-                        "router for --map-ports: an IPv4 address or a UPnP description URL", 0},
-    [CLI_OPT_EXCHANGE] = {"exchange", "WHOSE",
-                          "which addresses to exchange with peers: all (default), own or none", 0},
-    [CLI_OPT_NO_REMEMBER] = {"no-remember", NULL, "do not load or save peer addresses between runs",
-                             0},
-    [CLI_OPT_NO_CREATE] = {"no-create", NULL,
-                           "fail if the node does not exist, instead of creating it", 0},
-    [CLI_OPT_ANYWAY] = {"anyway", NULL,
-                        "create the node even if an earlier one was lost, its disk is missing, or "
-                        "the file system is remote",
-                        0},
-    [CLI_OPT_UPGRADE_VERSION] = {"version", "N", "the new space version: 2 (default) or 3", 0},
-    [CLI_OPT_UPGRADE_ANYWAY] = {"anyway", NULL,
-                                "upgrade even if some members run a release that is too old", 0},
-    [CLI_OPT_RATE] = {"rate", "BYTES", "send at most BYTES of changes per second in total", 0},
-    [CLI_OPT_PEER_RATE] = {"peer-rate", "BYTES",
-                           "send at most BYTES of changes per second to each peer", 0},
-    [CLI_OPT_BURST] = {"burst", "BYTES",
-                       "largest burst after an idle period (default: one second at the rate)", 0},
-    [CLI_OPT_DAY_BYTES] = {"day-bytes", "BYTES", "send at most BYTES of changes per day (UTC)", 0},
-    [CLI_OPT_METERED] = {"metered", "WHAT",
-                         "limit automatic sync to 'critical' changes, or to 'notes' (announcements "
-                         "of changes, without data)",
-                         0},
-    [CLI_OPT_BUDGET] = {"budget", "BYTES",
-                        "transfer at most BYTES in each direction, by priority (e.g. 40kB)", 0},
-    [CLI_OPT_HOURS] = {"hours", "FROM-TO", "send changes only during these hours (UTC), e.g. 22-6",
-                       0},
-    [CLI_OPT_AS] = {"as", "NAME", "local name for the space (default: the name in the ticket)", 0},
-    [CLI_OPT_ERASE] = {"erase", NULL, "also delete the space's data from this node", 0},
-    [CLI_OPT_EXPIRES] = {"expires", "S",
-                         "expiry: seconds, a duration such as 1h30min, or a time (default: never)",
-                         0},
-    [CLI_OPT_TYPE] = {"type", "TYPE", "register, counter, set or map", 0},
-    [CLI_OPT_VIEW] = {"view", "VIEW", "how reads resolve concurrent values: lww, mv, max or min",
-                      0},
-    [CLI_OPT_PRIORITY] = {"priority", "P", "sync priority: critical, normal or bulk", 0},
-    [CLI_OPT_FIELDS] = {"fields", "NAME:TYPE,...",
-                        "columns of the collection's rows; list the existing ones first", 0},
-    [CLI_OPT_COLUMNS] = {"columns", "NAME:TYPE,...",
-                         "add typed columns, e.g. label:str,embedding:f4[384]", 0},
-    [CLI_OPT_TYPED_KEY] = {"key", "NAME:TYPE,...", "the table's typed key, e.g. id:i8", 0},
-    [CLI_OPT_BY_COLUMN] = {"by-column", NULL,
-                           "let concurrent writes to different columns of a row merge", 0},
-    [CLI_OPT_WIDEN] = {"widen", NULL, "let --columns widen existing columns, e.g. from i8 to f8",
-                       0},
-    [CLI_OPT_DROP] = {"drop", NULL, "delete the table with all its rows and columns", 0},
-    [CLI_OPT_FILE] = {"file", "FILE", "read the value from FILE ('-' for standard input)", 0},
-    [CLI_OPT_JSON_VALUE] = {"json-value", NULL, "parse the value as JSON", 0},
-    [CLI_OPT_MSGPACK] = {"msgpack", NULL, "store the --file input as one MessagePack object", 0},
-    [CLI_OPT_VALUE_TYPE] = {"type", "TYPE",
-                            "type of the JSON value, as shown by 'get --json' (e.g. array, row)",
-                            0},
-    [CLI_OPT_CONTEXT] = {"context", "C",
-                         "replace only the values seen by the read that returned context C", 0},
-    [CLI_OPT_IF_ABSENT] = {"if-absent", NULL, "write only if the key or field does not exist", 0},
-    [CLI_OPT_IF_CONTEXT] = {"if-context", "C",
-                            "write only if nothing changed since the read that returned context C",
-                            0},
-    [CLI_OPT_ACK] = {"ack", "A",
-                     "when to return: queued, durable (default), or the number of peers that must "
-                     "store the write",
-                     0},
-    [CLI_OPT_TIMEOUT] = {"timeout", "S", "seconds, or a duration such as 1h30min (default: 30)", 0},
-    [CLI_OPT_PREFIX] = {"prefix", "P", "only keys that start with P", 0},
-    [CLI_OPT_FROM_KEY] = {"from", "K", "start at key K", 0},
-    [CLI_OPT_FROM_CURSOR] = {"from", "CURSOR",
-                             "resume after this cursor, or from the beginning with 'start'", 0},
-    [CLI_OPT_LIMIT] = {"limit", "N", "print at most N entries", 0},
-    [CLI_OPT_REVERSE] = {"reverse", NULL, "list keys in descending order", 0},
-    [CLI_OPT_FORMAT_IN] = {"format", "FORMAT",
-                           "jsonl, json or csv (default: from the file extension)", 0},
-    [CLI_OPT_FORMAT_OUT] = {"format", "FORMAT", "jsonl (default) or csv", 0},
-    [CLI_OPT_KEY] = {"key", "FIELD", "use this JSON member or CSV column as the key", 0},
-    [CLI_OPT_ENCODING] =
-        {"encoding", "NAME",
-         "encoding of input without a byte order mark, e.g. windows-1252 (default: UTF-8)", 0},
-    [CLI_OPT_SEPARATOR] = {"separator", "C", "CSV field separator: one character, or 'tab'", 0},
-    [CLI_OPT_DECIMAL] = {"decimal", "C", "decimal separator of CSV numbers: '.' or ','", 0},
-    [CLI_OPT_SKIP_LINES] = {"skip-lines", "N", "skip the first N lines of a CSV file", 0},
-    [CLI_OPT_COMMENT] = {"comment", "TEXT", "skip CSV lines that start with TEXT", 0},
-    [CLI_OPT_QUOTE] = {"quote", "HOW",
-                       "'double' if double quotes enclose CSV fields, 'none' if they are text", 0},
-    [CLI_OPT_SHORT_ROWS] = {"short-rows", NULL, "accept CSV rows that omit their last fields", 0},
-    [CLI_OPT_LIST] = {"list", "NAME", "import this array of a JSON object that contains several",
-                      0},
-    [CLI_OPT_SPREADSHEET] = {"spreadsheet", NULL,
-                             "use CSV that keeps spreadsheets from reinterpreting text", 0},
-    [CLI_OPT_REPLACE] = {"replace", NULL, "if a key occurs in several rows, keep the last row", 0},
-    [CLI_OPT_INFER_TYPES] = {"infer-types", NULL,
-                             "store typed rows, and infer the column types from the file", 0},
-    [CLI_OPT_UPDATE] = {"update", NULL, "change only the given columns", 0},
-    [CLI_OPT_DUPLICATES] = {"duplicates", "HOW",
-                            "for a repeated key: error (default), first or last", 0},
-    [CLI_OPT_SKIP_MISSING_KEYS] = {"skip-missing-keys", NULL, "skip the rows that have no key", 0},
-    [CLI_OPT_ADD_COLUMNS] = {"add-columns", NULL, "add the file's new columns to the table", 0},
-    [CLI_OPT_MISSING] = {"missing", "TEXT", "read TEXT as a missing value", 0},
-    [CLI_OPT_DATE_ORDER] = {"date-order", "ORDER", "dmy or mdy, for dates such as 01/02/2024", 0},
-    [CLI_OPT_COLLECTION] = {"collection", "C", "only this collection", 0},
-    [CLI_OPT_VERSION] = {"version", "TOKEN", "version to wait for (default: the current version)",
-                         0},
-    [CLI_OPT_PEERS] = {"peers", "K", "wait until K peers have stored the version durably", 0},
-    [CLI_OPT_RELAY] = {"relay", NULL, "also wait until the space's relay has stored everything", 0},
-    [CLI_OPT_AGREED] = {"agreed", NULL, "also wait until the peers' digests match this node's", 0},
-    [CLI_OPT_MESH] = {"mesh", NULL, "also ask the other nodes for their findings", 0},
-    [CLI_OPT_CACHED] = {"cached", NULL, "show the stored answers, without asking or waiting", 0},
-    [CLI_OPT_SINCE] = {"since", "BUNDLE",
-                       "omit the changes that the creator of BUNDLE had ('-' for standard input)",
-                       0},
-    [CLI_OPT_AT] = {"at", "VERSION",
-                    "use this version: a tag, a token, or a time such as 2026-07-01T12:00Z", 0},
-    [CLI_OPT_BY] = {"by", "DEVICE", "only commits by this device (ID or ID prefix)", 0},
-    [CLI_OPT_SINCE_TIME] = {"since", "T", "only commits made at or after time T", 0},
-    [CLI_OPT_LOAD] = {"load", "ID", "only the commits of the import or load with this ID", 0},
-    [CLI_OPT_UNTIL] = {"until", "T", "only commits made before time T", 0},
-    [CLI_OPT_TO] = {"to", "VERSION", "revert to this version: a tag, a token, or a time", 0},
-    [CLI_OPT_DRY_RUN] = {"dry-run", NULL, "report what would be done, but change nothing", 0},
-    [CLI_OPT_SPACE] = {"space", "SPACE", "only this space", 0},
-    [CLI_OPT_KIND] = {"kind", "KIND", "only records of this kind: read, write, admin or denied", 0},
-    [CLI_OPT_WHO] = {"who", "WHO", "only this token name, Unix user or IP address", 0},
-    [CLI_OPT_COMMAND] = {"command", "NAME", "only this command, or its subcommands", 0},
-    [CLI_OPT_DIGEST] = {"digest", "HEX", "the digest that the last export printed (required)", 0},
-    [CLI_OPT_INTO] = {"into", "DIR", "keep the verified data as a node in this new directory", 0},
-    [CLI_OPT_CHANGES] = {"changes", NULL, "also list who changed what, oldest first", 0},
-    [CLI_OPT_ALLOW_GAPS] = {"allow-gaps", NULL, "accept compacted history and erased values", 0},
-    [CLI_OPT_QUOTA] = {"quota", "BYTES", "how much the mailbox may store (default: 10GiB)", 0},
-    [CLI_OPT_ADDRESS] = {"address", "ADDRESS",
-                         "where devices reach this node (default: its listening address)", 0},
-    [CLI_OPT_AUDIT_MAX] = {"audit-max", "BYTES", "size limit of the access log (default: 512MiB)",
-                           0},
-    [CLI_OPT_LABEL] = {"label", "LABEL", "grant the label that the space requires", 0},
-    [CLI_OPT_PLAINTEXT] = {"plaintext", NULL,
-                           "do not encrypt the bundle, although the node is encrypted", 0},
-    [CLI_OPT_ROTATE_KEY] = {"rotate-key", "IDS",
-                            "first rotate the device key if its id is one of IDS", 0},
-    [CLI_OPT_REQUIRE_LABEL] = {"require-label", "LABEL",
-                               "send data only to devices that were granted LABEL", 0},
-    [CLI_OPT_ENCRYPT] = {"encrypt", NULL, "encrypt a new node, and refuse an unencrypted one", 0},
-    [CLI_OPT_COST] = {"cost", "COST",
-                      "work to try a new secret: default, low, or minimal (for random secrets)", 0},
-    [CLI_OPT_NEW_SECRET_FILE] = {"new-secret-file", "FILE", "read the new secret from FILE", 0},
-    [CLI_OPT_NEW_SECRET_COMMAND] = {"new-secret-command", "COMMAND",
-                                    "run this shell command, which prints the new secret", 0},
-    [CLI_OPT_OLD_SECRET_FILE] = {"old-secret-file", "FILE",
-                                 "if the node still has the secret in FILE, change it first", 0},
-    [CLI_OPT_CONVERT] = {"convert", NULL, "with --encrypt, first encrypt an unencrypted node", 0},
-    [CLI_OPT_DECRYPTED_MAX] = {"decrypted-max", "BYTES",
-                               "memory for the decrypted pages of one read (default: 256MiB)", 0},
-    [CLI_OPT_SECRET_FILE] = {"secret-file", "FILE", "read the node's secret from FILE", 0},
-    [CLI_OPT_SECRET_COMMAND] = {"secret-command", "COMMAND",
-                                "run this shell command, which prints the node's secret", 0},
-    [CLI_OPT_TRUST] = {"trust", NULL, "accept the bundle's claim that values in it were erased", 0},
-    [CLI_OPT_FIELD] = {"field", "FIELD", "erase only this field of each key in a map", 0},
-    [CLI_OPT_WHY] = {"why", "TEXT", "record a reason, which 'history' shows", 0},
-    [CLI_OPT_JOB] = {"job", "NAME", "record the name of the program or pipeline that writes", 0},
-    [CLI_OPT_RUN] = {"run", "ID", "record the ID of this run of the job", 0},
-    [CLI_OPT_INPUT] = {"input", "REF", "record a source from which the data was derived", 0},
-    [CLI_OPT_GUARD] = {"guard", "KEYS [PERCENT]",
-                       "refuse deletes that exceed both KEYS keys and PERCENT of the collection "
-                       "(default: 50), or 'off'",
-                       0},
-    [CLI_OPT_MASS] = {"mass", NULL, "allow a mass delete that the collection's guard would refuse",
-                      0},
-    [CLI_OPT_TTL] = {"ttl", "SPAN", "time to live of values (e.g. 90s, 15min, 12h, 30d), or 'off'",
-                     0},
-    [CLI_OPT_ALIAS_OF] = {"as", "OTHER",
-                          "create or move the alias NAME so that it refers to the tag OTHER", 0},
-    [CLI_OPT_NOTE] = {"note", "TEXT", "description of the tag", 0},
-    [CLI_OPT_DELETE] = {"delete", NULL, "delete the tag or alias, but no data", 0},
-    [CLI_OPT_CHECK] = {"check", NULL,
-                       "verify that this node's data at the tag matches that of the tag's creator",
-                       0},
-    [CLI_OPT_SPACE_VERSION] = {"version", "N",
-                               "space version: 1 (compatible with release 0.1) or 2 (strict)", 0},
-    [CLI_OPT_COMPACTABLE] = {"compactable", NULL, "allow compaction in a strict space", 0},
-    [CLI_OPT_LEVEL] = {"level", "N",
-                       "administrator level, from 2 (default) to 15; level 2 outranks level 3", 0},
-    [CLI_OPT_STOLEN] = {"stolen", NULL, "also void its snapshots that this node has not accepted",
-                        0},
-    [CLI_OPT_WITH_INVITED] = {"with-invited", NULL,
-                              "also revoke the devices that it invited or admitted, recursively",
-                              0},
-    [CLI_OPT_WITHDRAW_TICKETS] = {"withdraw-tickets", NULL,
-                                  "also withdraw the open tickets that this node issued", 0},
-    [CLI_OPT_ROLE] = {"role", "ROLE",
-                      "role of the invited devices: reader, writer or member (default)", 0},
-    [CLI_OPT_USES] = {"uses", "N", "admit at most N devices (default: unlimited)", 0},
-    [CLI_OPT_MINE] = {"mine", NULL,
-                      "invite another device of your own: one use, valid for ten minutes", 0},
-    [CLI_OPT_INVITES] = {"list", NULL, "list the issued tickets and how often each was used", 0},
-    [CLI_OPT_WITHDRAW] = {"withdraw", "ID", "withdraw the ticket with this ID, as shown by --list",
-                          0},
-    [CLI_OPT_FORCE_SIGN] =
-        {"force", NULL, "sign although this node is unreconciled; values may vanish or reappear",
-         0},
-    [CLI_OPT_DROP_PREVIOUS] = {"drop-previous", NULL,
-                               "only delete the copy that --at previous-copy reads", 0},
-    [CLI_OPT_KEEP_SPAN] = {"keep", "SPAN",
-                           "keep all versions from this period, e.g. 30d, 12h or 90min", 0},
-    [CLI_OPT_HISTORY] = {"history", "SPAN",
-                         "periodically run 'space compact --keep SPAN' (default: never)", 0},
-    [CLI_OPT_RETENTION] =
-        {"history", "SPAN",
-         "retention period: a duration such as 30d, 'all', 'live' (no history), or "
-         "'off' (each node decides)",
-         0},
-    [CLI_OPT_KEEP] = {"keep", NULL, "keep the data directories afterwards", 0},
-    [CLI_OPT_UI] = {"ui", NULL, "keep the nodes running, and print a link to the dashboard", 0},
-    [CLI_OPT_IGNORE] = {"ignore", "PATTERN",
-                        "on this node, skip the paths that match this .gitignore line", 0},
-    [CLI_OPT_LINKS] = {"links", "WHICH",
-                       "symbolic links to create: those that stay 'inside' (default), or 'all'", 0},
-    [CLI_OPT_MODES] = {"modes", NULL, "sync all permission bits, not only the execute bit", 0},
-    [CLI_OPT_RECEIVE_ONLY] = {"receive-only", NULL, "do not send local changes", 0},
-    [CLI_OPT_NO_GUARD] = {"no-guard", NULL, "do not give the collection a delete guard", 0},
-    [CLI_OPT_CONTENT] = {"content", NULL, "include the bytes of files", 0},
-    [CLI_OPT_BASE] = {"base", "KEY",
-                      "let peers fetch only the differences from the file under this key", 0},
-    [CLI_OPT_MATCH] = {"match", "PATTERN", "only keys that match, e.g. 'labels/**'", 0},
-    [CLI_OPT_MIN_SIZE] = {"min-size", "BYTES", "only files of at least this size, e.g. 100MB", 0},
-    [CLI_OPT_MAX_SIZE] = {"max-size", "BYTES", "only files of at most this size", 0},
-    [CLI_OPT_CACHE] = {"cache", NULL, "also remove all cached files", 0},
-    [CLI_OPT_REPLACED] = {"replaced", NULL,
-                          "also remove replaced versions that no tag, pin or policy retains", 0},
-    [CLI_OPT_CONTENT_PATH] = {"content-path", "DIR", "store files in this directory from now on",
-                              0},
-    [CLI_OPT_CONTENT_MAX] =
-        {"content-bytes-max", "BYTES",
-         "disk space for each space's files; remembered (at first: half of the free space)", 0},
-};
+    CLI_OPT_PEER, CLI_OPT_FIELDS, CLI_OPT_FIELD, CLI_OPT_COMMENT, CLI_OPT_MISSING, CLI_OPT_DEVICES
 
 /* Help for options whose meaning depends on the command. */
 static const struct {
@@ -422,7 +169,7 @@ static struct option parse_long(const char *name, int option)
 {
     return (struct option){.name = name,
                            .has_arg =
-                               parse_options[option].argument ? required_argument : no_argument,
+                               cli_option_table[option].argument ? required_argument : no_argument,
                            .val = PARSE_CODE_FIRST + option};
 }
 
@@ -437,7 +184,7 @@ static void parse_tables(const struct cli_command *command, struct option longs[
                         positional argument. */
     *letter++ = ':';
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
-        const struct cli_option_info *option = &parse_options[i];
+        const struct cli_option_info *option = &cli_option_table[i];
         if (!cli_accepts(command, (enum cli_option)i)) {
             continue;
         }
@@ -465,7 +212,7 @@ static int parse_by_code(int code)
         return code - PARSE_CODE_FIRST;
     }
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
-        if (parse_options[i].letter != 0 && parse_options[i].letter == code) {
+        if (cli_option_table[i].letter != 0 && cli_option_table[i].letter == code) {
             return i;
         }
     }
@@ -474,12 +221,12 @@ static int parse_by_code(int code)
 
 bool cli_option_is_single(enum cli_option option)
 {
-    return parse_options[option].argument != NULL && !parse_is_repeatable(option);
+    return cli_option_table[option].argument != NULL && !parse_is_repeatable(option);
 }
 
 const char *cli_option_name(enum cli_option option)
 {
-    return parse_options[option].name;
+    return cli_option_table[option].name;
 }
 
 /* Records one use of an option. Repeating a single-valued option replaces its value; cli_check()
@@ -496,7 +243,7 @@ static bool parse_add(const struct cli_command *command, struct cli_args *args,
             continue;
         }
         const bool same =
-            parse_options[option].argument == NULL || cli_same_value(option, use->text, text);
+            cli_option_table[option].argument == NULL || cli_same_value(option, use->text, text);
         if (same || !parse_is_repeatable(option)) {
             args->repeated[option] = true;
             use->other = same ? use->other : use->text;
@@ -650,7 +397,7 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
     }
     (void)fputc('\0', out);
     for (int i = 0; i < args->given_count; i++) {
-        const struct cli_option_info *option = &parse_options[args->given[i].option];
+        const struct cli_option_info *option = &cli_option_table[args->given[i].option];
         if (args->given[i].option == CLI_OPT_DIR || unlock_is_source(args->given[i].option)) {
             continue;
         }
@@ -683,7 +430,7 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
 struct cli_option_info cli_option_describe(const struct cli_command *command,
                                            enum cli_option option)
 {
-    struct cli_option_info described = parse_options[option];
+    struct cli_option_info described = cli_option_table[option];
     char name[32];
     (void)snprintf(name, sizeof name, ",%s,", command->name);
     for (size_t i = 0; i < sizeof parse_variants / sizeof parse_variants[0]; i++) {

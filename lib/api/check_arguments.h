@@ -4,22 +4,12 @@
 #define MSY_API_CHECK_ARGUMENTS_H
 
 #include "base/error.h"
+#include "base/sized.h"
 #include "node/node.h"
 
 /* Maximum number of changes that a version token can name. */
 enum { MSY_TOKEN_TIPS_MAX = 10 };
 
-/*
- * Copies a struct from the application into `full`, which holds the defaults. Both structs begin
- * with a size_t field that gives their size. Returns E_INVALID if the application did not set the
- * size. Returns E_UNSUPPORTED if the application set a field that only a newer release supports.
- */
-meshsync_status msy_check_read_sized(const void *given, void *full, size_t full_size,
-                                     const char *what, meshsync_error *error);
-/* Copies `full` into the application's struct, up to the size given in that struct's first field.
- * Returns E_INVALID if the size is not set. */
-meshsync_status msy_check_write_sized(void *given, const void *full, size_t full_size,
-                                      const char *what, meshsync_error *error);
 /* Fails with E_INVALID if pointer is NULL. */
 static inline meshsync_status msy_check_given(const void *pointer, const char *what,
                                               meshsync_error *error)
@@ -68,9 +58,6 @@ static inline meshsync_status msy_check_forward(meshsync_status status, const me
 meshsync_status msy_check_enter(meshsync_node *node, meshsync_error *error);
 /* Returns E_INVALID if bytes has a length but no data. */
 meshsync_status msy_check_bytes(meshsync_bytes bytes, const char *what, meshsync_error *error);
-/* Returns E_INVALID if the application passed a result struct without setting its size. Call this
- * first, so that an operation cannot take effect and then fail on this check. */
-meshsync_status msy_check_result(const void *given, const char *what, meshsync_error *error);
 
 /* Warnings about arguments that are harmless but have no effect. Such arguments are not errors,
  * because earlier releases accepted them. */

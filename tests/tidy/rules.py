@@ -48,6 +48,8 @@ MAY_INCLUDE = {
                "content_store/content_store.h", "files/files.h"),
     "courier": (*STATE, "system", "node", "api", "access/relay_record.h", "relay/mailbox.h",
                 "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "files"),
+    # libmeshsync-ml uses the public API, and its own copy of these utilities.
+    "ml": ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h"),
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h",
             "node/files_hooks.h", "content_store/content_store.h", "files/files.h"),
 }
@@ -68,14 +70,16 @@ CIRCLE_FILES_MAX = 3
 FOREIGN = {
     "uv.h": ("net", "node"), "uv": ("net", "node"),
     "lmdb.h": "store",
-    "msgpack.h": "wire", "msgpack": "wire", "zstd.h": "wire", "zstd_errors.h": "wire",
-    "sodium.h": "secure", "sodium": "secure",
+    "msgpack.h": ("wire", "ml"), "msgpack": ("wire", "ml"),
+    "zstd.h": "wire", "zstd_errors.h": "wire",
+    "sodium.h": ("secure", "ml"), "sodium": ("secure", "ml"),
+    "jansson.h": "ml", "pcre2.h": "ml",
     # Both are loaded, not linked: see net/port_mapping_protocols.h.
     "natpmp.h": "net", "miniupnpc": "net", "dlfcn.h": "net",
     "signal.h": "system",  # To keep the host's signals out of our own threads.
 }
 # Headers that lib/ must never include, and headers that the core must not include.
-FOREIGN_NEVER = ("jansson.h", "cmocka.h", "assert.h", "locale.h", "alloca.h")
+FOREIGN_NEVER = ("cmocka.h", "assert.h", "locale.h", "alloca.h")
 NOT_IN_CORE = ("pthread.h", "threads.h", "time.h", "sys/time.h", "sys/socket.h", "netinet/in.h",
                "arpa/inet.h", "poll.h", "sys/epoll.h", "netdb.h")
 # Files of the core that are ports to the system, or guard it, and why.
@@ -143,6 +147,8 @@ MAY_CALL = {
     # Reached in test and simulator builds alone.
     "lib/base/error.c": ("fprintf", "abort"),
 }
+# Like Jansson and PCRE2, libmeshsync-ml takes its memory from the C library.
+ML_MAY_CALL = ("malloc", "calloc", "realloc", "free", "strdup", "strndup")
 # Variables that outlive a call, in the core; each is known to be harmless.
 MAY_KEEP = {
     "lib/base/error.c": ("assert_failures",),

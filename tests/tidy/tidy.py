@@ -272,7 +272,7 @@ def calls(source, paths):
         banned.update(rules.BANNED_IN_LIB)
     if folder in rules.CORE:
         banned.update(rules.BANNED_IN_CORE)
-    for name in rules.MAY_CALL.get(source.path, ()):
+    for name in rules.ML_MAY_CALL if folder == "ml" else rules.MAY_CALL.get(source.path, ()):
         banned.pop(name, None)
     call = re.compile(r"(?<![\w.>])(" + "|".join(map(re.escape, banned)) + r")\s*\(")
     for number, line in enumerate(source.code, 1):
