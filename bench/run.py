@@ -22,6 +22,7 @@ import monitored
 import nodes
 import sinks
 import webhook
+from ml import harness
 from peers import cdc_table, files_table, http_table, kafka_table
 from peers import table as table_of_peers
 
@@ -456,7 +457,8 @@ def main():
         **{name: table(group) for name, group in groups.items()},
         "large": table([result for name in LARGE for result in kept(name + "-large")]),
         "profile": profiles(), **peers("peers", table_of_peers), **peers("files", files_table),
-        **peers("http", http_table), **peers("kafka", kafka_table), **peers("cdc", cdc_table)})
+        **peers("http", http_table), **peers("kafka", kafka_table), **peers("cdc", cdc_table),
+        **harness.document()})
     for line in table(results):
         print(line)
 

@@ -8,7 +8,7 @@ SOURCES_TO_FORMAT = $(sort $(shell find include lib examples tests bench -name '
     -o -name '*.[ch]pp' 2>/dev/null))
 
 .PHONY: deps demo check campaign soak asan ubsan tsan valgrind fuzz coverage lint tidy format \
-    bench bench-large bench-peers abi-accept packaging
+    bench bench-large bench-peers bench-ml abi-accept packaging
 deps:
 	@sh mk/deps.sh campaign
 
@@ -55,6 +55,13 @@ bench-peers:
 	@$(PYTHON) bench/peers/http_api.py --build $(O)
 	@$(PYTHON) bench/peers/kafka.py --build $(O)
 	@$(PYTHON) bench/peers/cdc.py --build $(O)
+	@$(MAKE) bench-ml
+$(O)/venv-bench/packages: bench/ml/requirements.txt
+	@$(PYTHON_TESTED) -m venv $(@D) && $(@D)/bin/pip install -q --no-compile -r $< && touch $@
+bench-ml:
+	@$(BENCH) ml python $(O)/venv-bench/packages
+	@for program in bench/ml/bench_*.py; do MESHSYNC_BUILD=$(abspath $(O)) \
+	    PYTHONPATH=$(abspath $(O))/python $(O)/venv-bench/bin/python $$program || exit 1; done
 	@$(PYTHON) bench/run.py --build $(O) --document
 
 abi-accept:

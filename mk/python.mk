@@ -49,6 +49,8 @@ PYTHON_VENV_FEAST := $(O)/venv-feast
 PYTHON_PACKAGES := polars fsspec mlflow-skinny openlineage-python openpyxl python-calamine gunicorn
 # The test of a real model needs a release of transformers that supports Debian's torch.
 PYTHON_MODEL_PACKAGES := 'transformers==4.40.2' pillow
+# The independent implementations that test_oracle_*.py compare with.
+PYTHON_ORACLES := jsonschema scipy scikit-learn networkx dp-accounting
 $(PYTHON_VENV)/tools:
 	@$(PYTHON_TESTED) -m venv --system-site-packages $(PYTHON_VENV)
 	@$(PYTHON_VENV)/bin/pip install -q 'setuptools>=77' build wheel auditwheel patchelf && touch $@
@@ -60,7 +62,7 @@ $(PYTHON_VENV)/packages: $(PYTHON_VENV)/tools mk/python.mk
 $(PYTHON_VENV_NEW)/packages: mk/python.mk
 	@$(PYTHON_TESTED) -m venv $(PYTHON_VENV_NEW)
 	@$(PYTHON_VENV_NEW)/bin/pip install -q --no-compile pytest hypothesis duckdb zarr pandas \
-	    pyarrow dask $(PYTHON_PACKAGES) && touch $@
+	    pyarrow dask $(PYTHON_PACKAGES) $(PYTHON_ORACLES) && touch $@
 $(PYTHON_VENV_FEAST)/packages:
 	@$(PYTHON_TESTED) -m venv $(PYTHON_VENV_FEAST)
 	@$(PYTHON_VENV_FEAST)/bin/pip install -q --no-compile pytest feast && touch $@
@@ -92,6 +94,7 @@ python-campaign: wheel $(addsuffix /packages,$(PYTHON_VENV) $(PYTHON_VENV_NEW) $
 	@$(PYTHON_VENV_NEW)/bin/pip $(PYTHON_INSTALL_WHEEL)
 	@PATH=$(abspath $(PYTHON_VENV_NEW)/bin) $(PYTHON_TEST_WHEEL) -k 'not resume' \
 	    $(call python_tests,columns fsspec* integrations lineage load_* round_trip* rows sites)
+	@PATH=$(abspath $(PYTHON_VENV_NEW)/bin) $(PYTHON_TEST_WHEEL) $(call python_tests,oracle_*)
 	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_VENV_NEW)/bin/python tests/compat/old_programs.py \
 	    0.2 integrations
 	@$(PYTHON_VENV_FEAST)/bin/pip $(PYTHON_INSTALL_WHEEL)

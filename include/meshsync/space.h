@@ -158,6 +158,14 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_local_at(meshsync_node 
 MESHSYNC_API const char *meshsync_space_name(const meshsync_space *space);
 
 /**
+ * Get the node that a space belongs to, or NULL if the handle is invalid.
+ *
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API meshsync_node *meshsync_space_node(const meshsync_space *space);
+
+/**
  * Get current information about a space.
  *
  * @threads Any. Reads the store.

@@ -124,6 +124,13 @@ const char *meshsync_space_name(const meshsync_space *space)
     return own != NULL ? own->name : NULL; /* Names never change. */
 }
 
+meshsync_node *meshsync_space_node(const meshsync_space *space)
+{
+    meshsync_status status = MESHSYNC_OK;
+    const meshsync_space *own = msy_handle_get(space, MSY_HANDLE_SPACE, &status, NULL);
+    return own != NULL ? own->node->handle : NULL;
+}
+
 meshsync_status meshsync_space_get_info(meshsync_space *space, meshsync_space_info *info,
                                         meshsync_error *error)
 {

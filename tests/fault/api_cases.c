@@ -831,7 +831,8 @@ const struct api_case api_cases[] = {
     {"meshsync_local_ensure meshsync_local_at", case_local},
     {"meshsync_bundle_adopt", case_adopt},
     {"meshsync_space_join", case_space_join},
-    {"meshsync_space_find meshsync_space_get_info meshsync_space_name", case_space_look},
+    {"meshsync_space_find meshsync_space_get_info meshsync_space_name meshsync_space_node",
+     case_space_look},
     {"meshsync_space_at", case_space_at},
     {"meshsync_access_next meshsync_access_explain", case_access},
     {"meshsync_space_create_with meshsync_access_grant meshsync_access_revoke "

@@ -80,6 +80,7 @@ meshsync_status case_space_look(struct api_world *world)
     meshsync_status status = meshsync_space_find(world->nodes[0], "s", &space, &world->error);
     if (status == MESHSYNC_OK) {
         assert_string_equal(meshsync_space_name(space), "s");
+        assert_non_null(meshsync_space_node(space));
         status = meshsync_space_get_info(world->spaces[0], &info, &world->error);
     }
     return status;

@@ -16,6 +16,9 @@ for name in os.environ.get("MESHSYNC_WITHOUT", "").split():
 
 import meshsync as ms  # noqa: E402
 
+# These compare with large packages, and run only when named: see `make python-campaign`.
+collect_ignore_glob = ["test_oracle_*.py"]
+
 
 def pytest_sessionfinish(session):
     """Fail the run if a test was skipped although all optional packages are installed."""

@@ -251,6 +251,7 @@ static void test_a_wait_can_be_ended(void **state)
     API_OK(meshsync_node_close(node));
     assert_null(meshsync_space_name(space));
     assert_null(meshsync_space_name(NULL));
+    assert_null(meshsync_space_node(space));
     api_remove(folder);
 }
 
