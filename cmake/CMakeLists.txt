@@ -30,6 +30,12 @@ add_custom_target(meshsync_make COMMAND ${make} ${arguments} lib VERBATIM
 foreach(target meshsync static sim)
     add_dependencies(meshsync::${target} meshsync_make)
 endforeach()
+# Only a project that links these targets builds them, and so needs Jansson and PCRE2.
+add_custom_target(meshsync_make_ml COMMAND ${make} ${arguments} ml VERBATIM
+    BYPRODUCTS "${out}/libmeshsync-ml.so" "${out}/libmeshsync-ml.a")
+add_dependencies(meshsync_make_ml meshsync_make)
+add_dependencies(meshsync::ml meshsync_make_ml)
+add_dependencies(meshsync::ml_static meshsync_make_ml)
 
 if(CMAKE_SOURCE_DIR STREQUAL source)
     # Nobody else's project: built and installed for its own sake.

@@ -26,6 +26,8 @@ FUZZ_SUPPORT_SOURCES := $(sort $(filter-out $(FUZZ_SOURCES) $(FUZZ_REPLAY_SOURCE
     $(wildcard tests/fuzz/*.c)))
 E2E_SOURCES := $(sort $(wildcard tests/e2e/*.c))
 PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h include/meshsync/*.hpp))
+# Each subject of libmeshsync-ml has a folder and a public header of the same name.
+ML_HEADERS := $(wildcard $(patsubst lib/ml/%,include/meshsync/%.h,$(wildcard lib/ml/*)))
 
 # Hot files, which are optimized for speed. Each has at least 0.5% of the instructions of a row of
 # bench/profile.py, or reads TTL values, or limits the simulator. The others are optimized for size.

@@ -65,7 +65,7 @@ bench-ml:
 	@$(PYTHON) bench/run.py --build $(O) --document
 
 abi-accept:
-	@$(SUBMAKE) lib
+	@$(SUBMAKE) lib ml
 	@$(PYTHON) tests/abi/abi.py --accept --lib $(O)/libmeshsync.so
 	@$(PYTHON) tests/docs/docs.py --accept
 	@$(PYTHON) bindings/generate.py

@@ -2,7 +2,7 @@
 # The Debian packages and the container image. Both reuse the build in $(O).
 
 .PHONY: deb image
-deb: lib meshnode drivers
+deb: lib ml meshnode drivers
 	@rm -f $(O)/deb/*.deb
 	@sh deploy/debian/build.sh $(O) $(O)/deb
 

@@ -5,7 +5,8 @@
 FILL = sed -e 's|@PREFIX@|$(abspath $(PREFIX))|' -e 's|@LIBDIR@|$(abspath $(libdir))|' \
     -e 's|@INCLUDEDIR@|$(abspath $(includedir))|' -e 's|@VERSION@|$(VERSION)|' \
     -e 's|@SOVERSION@|$(SOVERSION)|' -e 's|@MSGPACK_PC@|$(MSGPACK_PC)|' \
-    -e 's|@UV_PRIVATE_PC@|$(UV_PRIVATE_PC)|' -e 's|@DEP_LIBS@|$(DEP_LIBS)|'
+    -e 's|@UV_PRIVATE_PC@|$(UV_PRIVATE_PC)|' -e 's|@DEP_LIBS@|$(DEP_LIBS)|' \
+    -e 's|@ML_LIBS@|$(ML_LIBS)|'
 PC_FILES := meshsync.pc $(if $(SIM_SOURCES),meshsync-sim.pc)
 CMAKE_FILES := meshsync-config.cmake meshsync-config-version.cmake
 CMAKE_DIR := cmake/meshsync
@@ -19,19 +20,21 @@ $(GENERATED)/$(CMAKE_DIR)/%.cmake: cmake/%.cmake.in $(O)/config.mk FORCE
 	@mkdir -p $(@D)
 	@$(FILL) $< | cmp -s - $@ || $(FILL) $< >$@
 
-.PHONY: pc install install-lib uninstall dist
-pc: $(addprefix $(GENERATED)/,$(PC_FILES)) \
-    $(addprefix $(GENERATED)/$(CMAKE_DIR)/,$(CMAKE_FILES))
+.PHONY: pc install install-lib install-ml uninstall dist
+pc: $(addprefix $(GENERATED)/,$(PC_FILES) meshsync-ml.pc) \
+    $(addprefix $(GENERATED)/$(CMAKE_DIR)/,$(CMAKE_FILES) meshsync-ml.cmake)
 
 # Installed with the repository's layout, so that the README's links work.
 DOCUMENTS := README.md CHANGELOG.md CONTRIBUTING.md LICENSE \
     $(wildcard docs/*.md docs/*/*.md docs/*/*.svg docs/*/*.png examples/*.c examples/*.cpp)
 DOCUMENT_DIRS = $(addprefix $(docdir)/,$(sort $(dir $(wildcard docs/*/*.md))) docs examples)
 
+LDCONFIG = if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" -eq 0 ]; then ldconfig 2>/dev/null || :; fi
+
 install-lib: lib pc
 	$(INSTALL) -d $(addprefix $(DESTDIR),$(libdir)/$(CMAKE_DIR) $(pkgconfigdir) \
 	    $(includedir)/meshsync $(DOCUMENT_DIRS))
-	$(INSTALL) -m 644 $(PUBLIC_HEADERS) $(DESTDIR)$(includedir)/meshsync
+	$(INSTALL) -m 644 $(filter-out $(ML_HEADERS),$(PUBLIC_HEADERS)) $(DESTDIR)$(includedir)/meshsync
 	$(INSTALL) -m 644 $(STATIC) $(SIM_STATIC) $(DESTDIR)$(libdir)
 	$(INSTALL) -m 755 $(O)/$(SHARED_FILE) $(DESTDIR)$(libdir)
 	ln -sf $(SHARED_FILE) $(DESTDIR)$(libdir)/$(SONAME)
@@ -41,9 +44,19 @@ install-lib: lib pc
 	    $(DESTDIR)$(libdir)/$(CMAKE_DIR)
 	@for file in $(DOCUMENTS); do \
 	    $(INSTALL) -m 644 $$file $(DESTDIR)$(docdir)/$$file || exit 1; done
-	@if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" -eq 0 ]; then ldconfig 2>/dev/null || :; fi
+	@$(LDCONFIG)
 
-install: install-lib meshnode drivers $(GENERATED)/meshnode.1
+install-ml: install-lib ml
+	$(INSTALL) -m 644 $(ML_HEADERS) $(DESTDIR)$(includedir)/meshsync
+	$(INSTALL) -m 644 $(ML_STATIC) $(DESTDIR)$(libdir)
+	$(INSTALL) -m 755 $(O)/$(ML_SHARED_FILE) $(DESTDIR)$(libdir)
+	ln -sf $(ML_SHARED_FILE) $(DESTDIR)$(libdir)/$(ML_SONAME)
+	ln -sf $(ML_SONAME) $(DESTDIR)$(libdir)/libmeshsync-ml.so
+	$(INSTALL) -m 644 $(GENERATED)/meshsync-ml.pc $(DESTDIR)$(pkgconfigdir)
+	$(INSTALL) -m 644 $(GENERATED)/$(CMAKE_DIR)/meshsync-ml.cmake $(DESTDIR)$(libdir)/$(CMAKE_DIR)
+	@$(LDCONFIG)
+
+install: install-ml meshnode drivers $(GENERATED)/meshnode.1
 	$(INSTALL) -d $(DESTDIR)$(bindir) $(DESTDIR)$(mandir)/man1
 	$(INSTALL) -m 755 $(O)/meshnode $(DRIVERS) $(DESTDIR)$(bindir)
 	$(INSTALL) -m 644 $(GENERATED)/meshnode.1 $(DESTDIR)$(mandir)/man1
@@ -55,7 +68,9 @@ uninstall:
 	rm -f $(addprefix $(DESTDIR)$(includedir)/meshsync/,$(notdir $(PUBLIC_HEADERS)))
 	rm -f $(addprefix $(DESTDIR)$(libdir)/,libmeshsync.a libmeshsync-sim.a $(SHARED_FILE) \
 	    $(SONAME) libmeshsync.so $(addprefix $(CMAKE_DIR)/,$(CMAKE_FILES)))
-	rm -f $(addprefix $(DESTDIR)$(pkgconfigdir)/,$(PC_FILES))
+	rm -f $(addprefix $(DESTDIR)$(libdir)/,libmeshsync-ml.a $(ML_SHARED_FILE) $(ML_SONAME) \
+	    libmeshsync-ml.so $(CMAKE_DIR)/meshsync-ml.cmake)
+	rm -f $(addprefix $(DESTDIR)$(pkgconfigdir)/,$(PC_FILES) meshsync-ml.pc)
 	rm -f $(addprefix $(DESTDIR)$(docdir)/,$(DOCUMENTS))
 	rm -f $(DESTDIR)$(bindir)/meshnode $(DESTDIR)$(mandir)/man1/meshnode.1
 	rm -f $(addprefix $(DESTDIR)$(bindir)/meshnode-,$(DRIVERS_IN_C) pulsar)

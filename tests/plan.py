@@ -502,7 +502,8 @@ def lint(analysed_share):
     checks together, so they get only one file in analysed_share. Files are sampled by a hash of
     their path, so that adding a file does not change the rest of the sample."""
     def jobs(context):
-        files = sorted(glob.glob("lib/*/*.c") + glob.glob("examples/**/*.c", recursive=True))
+        files = sorted(path for root in ("lib", "examples")
+                       for path in glob.glob(f"{root}/**/*.c", recursive=True))
         some = [path for path in files if zlib.crc32(path.encode()) % analysed_share == 0]
         # cppcheck's uninitialized-value checks ignore status codes; valgrind and clang cover those.
         cppcheck = Job("cppcheck", ["cppcheck", "--quiet", "--error-exitcode=1", "--inline-suppr",

@@ -29,9 +29,13 @@ def headers():
     return texts
 
 
-def declared_symbols():
-    """What the headers promise of the shared library; the simulator is a library of its own."""
-    return sorted({name for path, text in headers().items() if not path.endswith("/sim.h")
+def library_of(header):
+    subject = os.path.basename(header)[:-2]
+    return "sim" if subject == "sim" else "ml" if os.path.isdir(f"lib/ml/{subject}") else "core"
+
+
+def declared_symbols(library):
+    return sorted({name for path, text in headers().items() if library_of(path) == library
                    for name in EXPORTED.findall(text)})
 
 
@@ -109,25 +113,28 @@ def compare(what, golden, lines, accept):
     return 1 if gone or new else 0
 
 
+def compare_symbols(library, path, golden, accept):
+    symbols = exported_symbols(path)
+    failed = compare(f"{library} symbols", golden, symbols, accept)
+    for name in sorted(set(declared_symbols(library)) ^ set(symbols)):
+        print(f"{library} symbols: {name} is only in the",
+              "library" if name in symbols else "headers")
+        failed = 1
+    return failed
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--lib", required=True, help="the shared library")
+    parser.add_argument("--lib", required=True, help="the core library; libmeshsync-ml is beside it")
     parser.add_argument("--accept", action="store_true")
     args = parser.parse_args()
     os.chdir(os.path.join(HERE, "..", ".."))
     failed = compare("status", "status.golden", status_lines(), args.accept)
     failed |= compare("layout", "layout.golden", layout_lines(), args.accept)
-    symbols = exported_symbols(args.lib)
-    failed |= compare("symbols", "symbols.golden", symbols, args.accept)
-    failed |= compare_size(args.lib)
-    promised = declared_symbols()
-    for name in sorted(set(promised) - set(symbols)):
-        print(f"symbols: {name} is in the headers and not in the library")
-        failed = 1
-    for name in sorted(set(symbols) - set(promised)):
-        print(f"symbols: {name} is in the library and not in the headers")
-        failed = 1
-    return failed
+    failed |= compare_symbols("core", args.lib, "symbols.golden", args.accept)
+    failed |= compare_symbols("ml", os.path.join(os.path.dirname(args.lib), "libmeshsync-ml.so"),
+                              "symbols-ml.golden", args.accept)
+    return failed | compare_size(args.lib)
 
 
 if __name__ == "__main__":

@@ -144,7 +144,7 @@ def check_links(path, text):
 
 def known_names():
     names = set()
-    for path in glob.glob("include/meshsync/*.h") + glob.glob("lib/*/*.[ch]"):
+    for path in glob.glob("include/meshsync/*.h") + glob.glob("lib/**/*.[ch]", recursive=True):
         names |= set(re.findall(r"\b(?:meshsync|MESHSYNC|MSY)_\w+", read(path)))
     # Environment variables and build switches.
     for path in glob.glob("tests/**/*.[chp]*", recursive=True) + ["mk/flags.mk"]:
@@ -258,7 +258,7 @@ def check_all_limits():
         yield f"{LIMITS_PAGE}: the page does not exist"
         return
     text = read(LIMITS_PAGE)
-    everything = limits(*SHARED_LIMITS, *sorted(glob.glob("lib/*/*.[ch]")))
+    everything = limits(*SHARED_LIMITS, *sorted(glob.glob("lib/**/*.[ch]", recursive=True)))
     for required, found in ((True, limits()), (False, everything)):
         for name, value, _ in found:
             row = re.search(rf"^\|\s*`{name}`\s*\|\s*([^|]*?)\s*\|", text, re.MULTILINE)

@@ -15,7 +15,9 @@ CLIENTS = {"webhook": "libcurl", "postgres": "libpq", "kafka": "librdkafka", "na
 UNIT = "lib/systemd/system/meshnode.service"
 FILES = {
     "libmeshsync0": ["usr/lib/*/libmeshsync.so.0"],
-    "libmeshsync-dev": ["usr/include/meshsync/meshsync.h", "usr/lib/*/pkgconfig/meshsync.pc"],
+    "libmeshsync-ml0": ["usr/lib/*/libmeshsync-ml.so.0"],
+    "libmeshsync-dev": ["usr/include/meshsync/meshsync.h", "usr/lib/*/pkgconfig/meshsync.pc",
+                        "usr/include/meshsync/rules.h", "usr/lib/*/pkgconfig/meshsync-ml.pc"],
     "meshnode": ["**/" + UNIT, "usr/share/man/man1/meshnode.1.gz",
                  "usr/bin/meshnode-exec", "usr/bin/meshnode-schedule",
                  "usr/share/bash-completion/completions/meshnode",

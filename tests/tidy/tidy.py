@@ -159,7 +159,7 @@ def files_called():
     """The file of lib/ that defines each function, and the files that each file calls."""
     homes = {}
     sources = []
-    for path in glob.glob("lib/*/*.c"):
+    for path in glob.glob("lib/**/*.c", recursive=True):
         with open(path, encoding="utf-8") as file:
             sources.append(Source(path, file.read()))
         for function in sources[-1].functions():
