@@ -207,13 +207,19 @@ typedef struct meshsync_history_change {
     int32_t reserved;                       /**< Always 0. */
     int32_t excluded; /**< 1 if the change has no effect because its device was not authorized to
                            make it. */
-    int32_t reserved_end; /**< Always 0. */
+    int32_t reserved_end;           /**< Always 0. */
+    const char *const *collections; /**< In the history of a space, the names of the collections
+                                         that the change wrote. Since 0.3. */
+    size_t collections_count;       /**< Number of names. Since 0.3. */
 } meshsync_history_change;
 
 /**
  * Open the history of a path. The path may be a register, a counter, a whole set or map, a set
  * element or a map field, and it may have been deleted. The history omits changes that are
  * committed after this call, and changes that compaction has discarded (see compact.h).
+ *
+ * Since 0.3, @p collection and @p path may both be NULL. This opens the history of the space: every
+ * change that wrote to a collection, with the names of the collections instead of ops.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist.
@@ -245,6 +251,41 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_history_next(
 
 /** Close a history. NULL is a no-op. @threads One at a time per history. @since 0.2 */
 MESHSYNC_API void meshsync_history_close(meshsync_history *history);
+
+/** Where a version lies in this node's log. Compare with meshsync_history_change.lsn. */
+typedef struct meshsync_version_position {
+    size_t size;    /**< Set this to the sizeof of the struct. */
+    uint64_t first; /**< The version ends at this position or later. */
+    uint64_t last;  /**< The version includes no stored change after this position. It differs from
+                         `first` only if compaction has made the position uncertain. */
+    uint64_t named; /**< Position of the change that gave a tag or alias its present meaning. It is
+                         0 for a token or a time. */
+} meshsync_version_position;
+
+/** The part of one device's changes that a version includes. */
+typedef struct meshsync_version_bound {
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< Set this to the device. */
+    uint64_t lsn; /**< Receives the position up to which its changes are included. */
+} meshsync_version_bound;
+
+/**
+ * Find a version in this node's log, even if compaction has made its data unreadable. A token or a
+ * time includes every change up to its position. A tag omits the changes that its creator lacked,
+ * so it has a position for each device.
+ *
+ * @param[in]     version  A version in a form that meshsync_snapshot_open_at() accepts.
+ * @param[in,out] bounds   The devices to ask about. May be NULL if @p count is 0.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID    See meshsync_snapshot_open_at().
+ * @retval MESHSYNC_E_NOT_FOUND  See meshsync_snapshot_open_at().
+ * @retval MESHSYNC_E_CONFLICT   See meshsync_snapshot_open_at().
+ * @threads Any. Reads the store.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_version_locate(meshsync_space *space, const char *version, meshsync_version_bound *bounds,
+                        size_t count, meshsync_version_position *position, meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

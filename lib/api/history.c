@@ -93,6 +93,30 @@ meshsync_status meshsync_snapshot_open_at(meshsync_space *space, const char *ver
     return status;
 }
 
+meshsync_status meshsync_version_locate(meshsync_space *space, const char *version,
+                                        meshsync_version_bound *bounds, size_t count,
+                                        meshsync_version_position *position, meshsync_error *error)
+{
+    struct msy_location found = {.bounds = bounds, .count = count};
+    struct msy_store_txn *txn = NULL;
+    meshsync_error inner;
+    meshsync_status status = msy_check_space(space, &space, error);
+    status = status == MESHSYNC_OK ? msy_check_given(version, "version", error) : status;
+    status = status == MESHSYNC_OK && count > 0 ? msy_check_given(bounds, "bounds", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_given(position, "position", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_result(position, "position", error) : status;
+    status = status == MESHSYNC_OK ? msy_node_begin_long_read(space->node, &txn, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_resolve_locate(txn, msy_space_in(txn, space->number), version, &found,
+                                msy_check_inner(&inner));
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(position, &found.at, sizeof found.at, "position", error)
+               : msy_check_forward(status, &inner, "finding the version", error);
+}
+
 /* ---- Histories ---- */
 
 struct meshsync_history {
@@ -116,7 +140,7 @@ static meshsync_status history_start(meshsync_history *history, const char *coll
                                      meshsync_bytes path, meshsync_error *error)
 {
     meshsync_space *space = history->space;
-    const meshsync_bytes name = {(const uint8_t *)collection, strlen(collection)};
+    const meshsync_bytes name = meshsync_bytes_of(collection);
     struct msy_store_txn *txn = NULL;
     meshsync_error inner;
     meshsync_status status = msy_node_begin_long_read(space->node, &txn, error);
@@ -138,17 +162,18 @@ meshsync_status meshsync_history_open(meshsync_space *space, const char *collect
                                       meshsync_error *error)
 {
     uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
-    meshsync_bytes at;
+    meshsync_bytes at = {encoded, 0};
+    const bool whole = collection == NULL && path == NULL;
     meshsync_status status = msy_check_given(history, "history", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     *history = NULL;
     status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !whole) {
         status = msy_check_name(collection, "collection name", error);
     }
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !whole) {
         status = msy_check_path(path, encoded, &at, error);
     }
     if (status != MESHSYNC_OK) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Iterates over the history of a key by merging the histories of its path, its descendants and its
- * ancestors. */
+ * ancestors, or over the history of a space by reading the log backwards. */
 #include "state/key_history.h"
 
 #include "access/device_name.h"
@@ -11,6 +11,7 @@
 #include "leaf/control.h"
 #include "log/log.h"
 #include "state/state.h"
+#include "wire/msgpack_check.h"
 #include "wire/value.h"
 
 /* ---- Max-heap of LSNs ---- */
@@ -123,6 +124,10 @@ meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *all
     keylog->pathlog.copy = &keylog->copy;
     msy_lineage_init(&keylog->lineage_buf, alloc);
     keylog->lineage.size = sizeof keylog->lineage;
+    if (of->collection.len == 0) {
+        const meshsync_status read = msy_history_last_lsn(of->txn, &keylog->unread);
+        return read == MESHSYNC_OK ? read : msy_fail(error, read, "the log cannot be read");
+    }
     meshsync_status status = msy_schema_find(of->txn, of->space, of->collection, &schema);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND
@@ -152,6 +157,7 @@ void msy_keylog_fini(struct msy_keylog *keylog)
     msy_pathlog_fini(&keylog->pathlog);
     msy_buf_fini(&keylog->copy);
     msy_lineage_fini(&keylog->lineage_buf);
+    msy_free(keylog->alloc, (void *)keylog->names, keylog->names_cap * sizeof *keylog->names);
     msy_free(keylog->alloc, keylog->lsns, keylog->lsns_cap * sizeof *keylog->lsns);
     msy_free(keylog->alloc, keylog->ops, keylog->ops_cap * sizeof *keylog->ops);
 }
@@ -221,21 +227,12 @@ static meshsync_status keylog_visit(struct msy_keylog *keylog,
     return status;
 }
 
-/* Reads a change's header, and looks up the change's author, tip and commit metadata. */
+/* Looks up a change's author, tip and commit metadata. */
 static meshsync_status keylog_read(struct msy_keylog *keylog, struct msy_store_txn *txn,
-                                   const struct msy_pathlog_change *found, struct msy_tip *tip,
+                                   const struct msy_change_header *header, struct msy_tip *tip,
                                    struct msy_epoch *epoch)
 {
-    struct msy_change_header *header = &keylog->pathlog.parsed->header;
-    meshsync_bytes header_bytes;
-    meshsync_bytes body;
-    const uint8_t *signature = NULL;
-    meshsync_status status =
-        msy_change_parse_header(found->bytes, header, &header_bytes, &signature, &body);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_history_epoch(txn, keylog->space, &found->actor, epoch);
+    meshsync_status status = msy_history_epoch(txn, keylog->space, &header->actor, epoch);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -249,37 +246,119 @@ static meshsync_status keylog_read(struct msy_keylog *keylog, struct msy_store_t
                : status;
 }
 
+/* Copies the names of the collections that a change wrote, except the control collection. */
+static meshsync_status keylog_names(struct msy_keylog *keylog, meshsync_bytes body)
+{
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    if (!msy_change_collections(body, &cursor, &count)) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    keylog->names_count = 0;
+    if (!msy_array_grow(keylog->alloc, (void *)&keylog->names, &keylog->names_cap, count,
+                        sizeof *keylog->names) ||
+        msy_buf_reserve(&keylog->copy, count * sizeof keylog->collection) != MESHSYNC_OK) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        char *copy = (char *)keylog->copy.data + i * sizeof keylog->collection;
+        meshsync_bytes name;
+        if (!msy_mp_str(&cursor, &name) || name.len > MESHSYNC_NAME_BYTES_MAX) {
+            return MESHSYNC_E_STORE_CORRUPT;
+        }
+        if (name.len > 0) {
+            memcpy(copy, name.data, name.len);
+            copy[name.len] = '\0';
+            keylog->names[keylog->names_count++] = copy;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 static meshsync_status keylog_fill(struct msy_keylog *keylog, struct msy_store_txn *txn,
                                    const struct msy_pathlog_change *found,
                                    meshsync_history_change *change)
 {
-    const struct msy_change_header *header = &keylog->pathlog.parsed->header;
+    struct msy_change_header header;
     struct msy_epoch epoch;
-    struct msy_tip tip = {.actor = found->actor, .seq = found->seq};
+    meshsync_bytes header_bytes;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    if (msy_change_parse_header(found->bytes, &header, &header_bytes, &signature, &body) !=
+        MESHSYNC_OK) {
+        return msy_store_suspect(txn, found->lsn, MESHSYNC_E_STORE_CORRUPT);
+    }
+    struct msy_tip tip = {.actor = header.actor, .seq = header.seq};
     memcpy(tip.hash, found->hash, sizeof tip.hash);
-    meshsync_status status = keylog_read(keylog, txn, found, &tip, &epoch);
+    meshsync_status status = keylog_read(keylog, txn, &header, &tip, &epoch);
+    if (status == MESHSYNC_OK && keylog->collection[0] == '\0') {
+        status = keylog_names(keylog, body);
+    }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     memset(change, 0, sizeof *change);
     change->size = sizeof *change;
-    change->hlc = header->hlc;
+    change->hlc = header.hlc;
     change->lsn = found->lsn;
     change->device_name = keylog->device_name;
     change->lineage = &keylog->lineage;
     change->ops = keylog->ops;
     change->ops_count = keylog->ops_count;
-    memcpy(change->actor, found->actor.id, sizeof change->actor);
+    change->collections = keylog->names;
+    change->collections_count = keylog->names_count;
+    memcpy(change->actor, header.actor.id, sizeof change->actor);
     memcpy(change->device, epoch.device, sizeof change->device);
     change->local = found->local ? 1 : 0;
     change->excluded = found->authorized ? 0 : 1;
     return msy_token_make(&tip, 1, &change->version);
 }
 
+static meshsync_status keylog_fill_record(struct msy_keylog *keylog, struct msy_store_txn *txn,
+                                          const struct msy_record *record,
+                                          meshsync_history_change *change)
+{
+    struct msy_pathlog_change found = {.lsn = keylog->unread,
+                                       .bytes = record->change,
+                                       .local = (record->flags & MSY_RECORD_LOCAL) != 0};
+    memcpy(found.hash, record->hash, sizeof found.hash);
+    const meshsync_status status =
+        msy_record_checksum_ok(record, found.lsn)
+            ? msy_history_authorized(txn, keylog->space, found.lsn, &found.authorized)
+            : msy_store_suspect(txn, found.lsn, MESHSYNC_E_STORE_CORRUPT);
+    return status == MESHSYNC_OK ? keylog_fill(keylog, txn, &found, change) : status;
+}
+
+static meshsync_status keylog_next_of_space(struct msy_keylog *keylog, struct msy_store_txn *txn,
+                                            meshsync_history_change *change, meshsync_error *error)
+{
+    const uint32_t mark = msy_store_mark(txn);
+    for (keylog->names_count = 0; keylog->names_count == 0; keylog->unread--) {
+        msy_store_release(txn, mark);
+        struct msy_record record;
+        meshsync_status status = keylog->unread == 0
+                                     ? MESHSYNC_E_END
+                                     : msy_history_record_until(txn, &keylog->unread, &record);
+        if (status == MESHSYNC_OK && record.space == keylog->space &&
+            !msy_record_is_stub(&record)) {
+            status = keylog_fill_record(keylog, txn, &record, change);
+        }
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_END
+                       ? status
+                       : msy_fail(error, status, "a change in the space's history cannot be read");
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_keylog_next(struct msy_keylog *keylog, struct msy_store_txn *txn,
                                 meshsync_history_change *change, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
+    if (keylog->collection[0] == '\0') {
+        return keylog_next_of_space(keylog, txn, change, error);
+    }
     keylog->pathlog.txn = txn;
     keylog->ops_count = 0;
     const uint32_t mark = msy_store_mark(txn);

@@ -20,6 +20,9 @@ struct msy_keylog {
     size_t path_len;
     uint64_t *lsns; /* Max-heap of the changes that are still to be returned. */
     uint32_t lsns_count, lsns_cap;
+    uint64_t unread;    /* The history of a space continues at this LSN. */
+    const char **names; /* Its current change's collections, which point into `copy`. */
+    uint32_t names_count, names_cap;
     struct msy_buf copy;
     struct msy_pathlog pathlog;
     meshsync_history_op *ops;
@@ -33,7 +36,7 @@ struct msy_keylog {
 struct msy_keylog_query {
     struct msy_store_txn *txn;
     uint32_t space;
-    meshsync_bytes collection; /* Collection name. */
+    meshsync_bytes collection; /* Collection name, or empty for the history of the space. */
     meshsync_bytes path;       /* Encoded path. */
 };
 /* Initializes the iterator. Returns E_NOT_FOUND if the collection does not exist, or E_LIMIT if

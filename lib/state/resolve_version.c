@@ -314,3 +314,134 @@ meshsync_status msy_resolve_version(struct msy_store_txn *txn, uint32_t space, c
     }
     return msy_tag_find_cut(txn, space, version, cut, error);
 }
+
+/* ---- Locating versions that need not be readable ---- */
+
+static void locate_raise(uint64_t *lsn, uint64_t to)
+{
+    *lsn = to > *lsn ? to : *lsn;
+}
+
+/* Finds the last stored change that the device wrote up to a discarded one. *lsn is 0 if none. */
+static meshsync_status locate_stored(struct msy_store_txn *txn, uint32_t space, struct msy_tip tip,
+                                     uint64_t *lsn)
+{
+    for (;;) {
+        struct msy_epoch epoch;
+        meshsync_status status = msy_history_stored_until(txn, space, &tip.actor, &tip.seq, lsn);
+        if (status != MESHSYNC_E_END) {
+            return status;
+        }
+        *lsn = 0;
+        status = msy_history_epoch(txn, space, &tip.actor, &epoch);
+        if (status != MESHSYNC_OK || !epoch.has_predecessor) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        }
+        tip = epoch.predecessor;
+    }
+}
+
+static meshsync_status locate_tag_tip(struct msy_store_txn *txn, uint32_t space,
+                                      const struct msy_tip *tip, struct msy_location *location)
+{
+    struct msy_epoch epoch;
+    uint64_t lsn = 0;
+    meshsync_status status = msy_history_find(txn, space, &tip->actor, tip->seq, tip->hash, &lsn);
+    status = status == MESHSYNC_E_FORGOTTEN ? locate_stored(txn, space, *tip, &lsn) : status;
+    if (status != MESHSYNC_OK || lsn == 0) {
+        return status;
+    }
+    locate_raise(&location->at.first, lsn);
+    status = msy_history_epoch(txn, space, &tip->actor, &epoch);
+    for (size_t i = 0; i < location->count && status == MESHSYNC_OK; i++) {
+        if (memcmp(location->bounds[i].device, epoch.device, sizeof epoch.device) == 0) {
+            locate_raise(&location->bounds[i].lsn, lsn);
+        }
+    }
+    return status;
+}
+
+static meshsync_status locate_tag(struct msy_store_txn *txn, uint32_t space, const char *name,
+                                  struct msy_location *location, meshsync_error *error)
+{
+    struct msy_tag tag;
+    struct msy_tip tip;
+    char target[sizeof tag.of];
+    meshsync_status status = msy_tag_resolve(txn, space, name, &tag, error); /* Rejects cycles. */
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (const char *next = name; next[0] != '\0' && status == MESHSYNC_OK; next = target) {
+        status = msy_tag_find(txn, space, msy_key_name(next), &tag);
+        locate_raise(&location->at.named, tag.lsn);
+        memcpy(target, tag.of, sizeof target);
+    }
+    while (status == MESHSYNC_OK && msy_decision_next_tip(&tag.tips, &tip)) {
+        status = locate_tag_tip(txn, space, &tip, location);
+    }
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "the changes of the tag \"%s\" cannot be read", name);
+}
+
+/* Finds the range in which a compacted token or time ended. */
+static meshsync_status locate_compacted(struct msy_store_txn *txn, uint32_t space,
+                                        const char *version, uint64_t past,
+                                        meshsync_version_position *at)
+{
+    struct msy_tip tips[RESOLVE_TIPS_MAX];
+    uint32_t count = 0;
+    meshsync_status status = MESHSYNC_OK;
+    at->first = 0;
+    if (!resolve_read_token(version, tips, &count)) {
+        at->last = past;
+        return status;
+    }
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        uint64_t before = 0;
+        uint64_t after = past;
+        status = locate_stored(txn, space, tips[i], &before);
+        if (status == MESHSYNC_OK) {
+            status = msy_history_stored_from(txn, space, &tips[i].actor, &tips[i].seq, &after);
+        }
+        after = status == MESHSYNC_OK && after < past ? after : past;
+        status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+        locate_raise(&at->first, before);
+        locate_raise(&at->last, after > 0 ? after - 1 : 0);
+    }
+    return status;
+}
+
+static meshsync_status locate_lsn(struct msy_store_txn *txn, uint32_t space, const char *version,
+                                  meshsync_version_position *at, meshsync_error *error)
+{
+    struct msy_watermark watermark;
+    uint64_t ms = 0;
+    const meshsync_status found = resolve_lsn(txn, space, version, &at->first, error);
+    if (found != MESHSYNC_OK && found != MESHSYNC_E_FORGOTTEN) {
+        return found;
+    }
+    meshsync_status status = msy_watermark_read(txn, space, &watermark);
+    if (status == MESHSYNC_OK &&
+        (found == MESHSYNC_E_FORGOTTEN ||
+         (msy_date_parse(version, &ms) && at->first + 1 < watermark.past))) {
+        status = locate_compacted(txn, space, version, watermark.past, at);
+    }
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
+}
+
+meshsync_status msy_resolve_locate(struct msy_store_txn *txn, uint32_t space, const char *version,
+                                   struct msy_location *location, meshsync_error *error)
+{
+    const bool is_tag = msy_resolve_is_tag(txn, space, version);
+    for (size_t i = 0; i < location->count; i++) {
+        location->bounds[i].lsn = 0;
+    }
+    const meshsync_status status = is_tag ? locate_tag(txn, space, version, location, error)
+                                          : locate_lsn(txn, space, version, &location->at, error);
+    locate_raise(&location->at.last, location->at.first);
+    for (size_t i = 0; i < location->count && !is_tag; i++) {
+        location->bounds[i].lsn = location->at.last;
+    }
+    return status;
+}

@@ -4,6 +4,8 @@
 #ifndef MSY_STATE_RESOLVE_VERSION_H
 #define MSY_STATE_RESOLVE_VERSION_H
 
+#include <meshsync/version.h>
+
 #include "state/cut.h"
 
 /*
@@ -15,6 +17,14 @@
  */
 meshsync_status msy_resolve_version(struct msy_store_txn *txn, uint32_t space, const char *version,
                                     struct msy_cut *cut, meshsync_error *error);
+/* The arguments and result of meshsync_version_locate(). Start with zeros in `at`. */
+struct msy_location {
+    meshsync_version_bound *bounds;
+    size_t count;
+    meshsync_version_position at;
+};
+meshsync_status msy_resolve_locate(struct msy_store_txn *txn, uint32_t space, const char *version,
+                                   struct msy_location *location, meshsync_error *error);
 /* Returns true if text is reserved and cannot be a tag name. Version tokens and "now" are reserved,
  * as is text that starts like 2026-07-01 or "time:". When adding a time format, do not reserve more
  * names, because existing tags with those names would become unreadable. */

@@ -4,6 +4,22 @@
 
 #include <stdio.h>
 
+static meshsync_status history_of_space(struct api_world *world, const char *version)
+{
+    meshsync_history *history = NULL;
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_version_position at = {.size = sizeof at};
+    meshsync_status status =
+        meshsync_history_open(world->spaces[0], NULL, NULL, &history, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_history_next(history, &change, &world->error);
+    }
+    meshsync_history_close(history);
+    return status == MESHSYNC_OK
+               ? meshsync_version_locate(world->spaces[0], version, NULL, 0, &at, &world->error)
+               : status;
+}
+
 meshsync_status api_case_history(struct api_world *world)
 {
     static const meshsync_note note = {"ticket", "T-1"};
@@ -49,7 +65,7 @@ meshsync_status api_case_history(struct api_world *world)
         status = meshsync_history_next(history, &change, &world->error);
     }
     meshsync_history_close(history);
-    return status;
+    return status == MESHSYNC_OK ? history_of_space(world, version) : status;
 }
 
 /* A guard that refuses nothing of what the other cases delete. */
