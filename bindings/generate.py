@@ -20,7 +20,6 @@ import tempfile
 from collections.abc import Iterator
 from typing import Any
 
-HEADER = "meshsync/meshsync.h"
 FILE = "bindings/api.json"
 Node = dict[str, Any]
 
@@ -43,10 +42,17 @@ def summary(node: Node) -> str:
     return ""
 
 
+def includes() -> str:
+    """Include the headers of both libraries, except those of the simulator."""
+    names = sorted(name for name in os.listdir("include/meshsync") if name.endswith(".h"))
+    return "".join(f"#include <meshsync/{name}>\n" for name in ["meshsync.h", *names]
+                   if name != "sim.h")
+
+
 def declarations() -> list[Node]:
     tree = subprocess.run(
         ["clang", "-std=c11", "-Iinclude", "-fsyntax-only", "-Xclang", "-ast-dump=json", "-x", "c",
-         f"include/{HEADER}"], stdout=subprocess.PIPE, check=True)
+         "-"], input=includes(), stdout=subprocess.PIPE, check=True, text=True)
     nodes: list[Node] = json.loads(tree.stdout)["inner"]
     return [node for node in nodes if node.get("name", "").startswith("meshsync_")]
 
@@ -59,7 +65,7 @@ def members(record: Node) -> list[Node]:
 def numbers(expressions: list[str]) -> dict[str, int]:
     """Evaluate constant C expressions, such as offsets, by compiling and running them."""
     lines = "".join(f'    printf("%lld\\n", (long long)({text}));\n' for text in expressions)
-    program = (f"#include <{HEADER}>\n#include <stddef.h>\n#include <stdio.h>\n"
+    program = (f"{includes()}#include <stddef.h>\n#include <stdio.h>\n"
                f"int main(void)\n{{\n{lines}    return 0;\n}}\n")
     with tempfile.TemporaryDirectory() as folder:
         tool = os.path.join(folder, "numbers")
@@ -71,8 +77,8 @@ def numbers(expressions: list[str]) -> dict[str, int]:
 
 def constants() -> dict[str, int]:
     """Return the macros that are integer constants."""
-    output = subprocess.run(["clang", "-std=c11", "-Iinclude", "-dM", "-E", "-x", "c",
-                           f"include/{HEADER}"], stdout=subprocess.PIPE, check=True, text=True)
+    output = subprocess.run(["clang", "-std=c11", "-Iinclude", "-dM", "-E", "-x", "c", "-"],
+                            input=includes(), stdout=subprocess.PIPE, check=True, text=True)
     names = re.findall(r"^#define (MESHSYNC_[A-Z0-9_]+) \(?-?[0-9]", output.stdout, re.MULTILINE)
     return numbers(sorted(names))
 

@@ -365,7 +365,19 @@ static meshsync_status schema_read_row(const struct msy_control_row *row, void *
 
 bool msy_collection_is_hidden(meshsync_bytes name)
 {
-    return msy_bytes_equal(name, msy_key_name(MESHSYNC_SURVEY_COLLECTION));
+    /* Earlier releases did not reserve the prefix, so other names with it remain visible. */
+    static const char *const hidden[] = {MESHSYNC_SURVEY_COLLECTION, "meshsync.rules",
+                                         "meshsync.rollouts", "meshsync.tasks", "meshsync.budgets"};
+    const size_t dot = strlen("meshsync");
+    if (name.len <= dot || name.data[dot] != '.') {
+        return false;
+    }
+    for (size_t i = 0; i < sizeof hidden / sizeof hidden[0]; i++) {
+        if (msy_bytes_equal(name, msy_key_name(hidden[i]))) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool msy_collection_matches(meshsync_bytes name, meshsync_bytes only)

@@ -65,7 +65,7 @@ static inline bool msy_schema_is_mixed(const struct msy_schema *schema)
 {
     return schema->type == MESHSYNC_REGISTER && (schema->flags & MSY_SCHEMA_WAS_MAP) != 0;
 }
-/* True for the collection of survey records, which are not the user's data. */
+/* True for the collections of the survey and of libmeshsync-ml, which are not the user's data. */
 bool msy_collection_is_hidden(meshsync_bytes name);
 /* True if `only` names the collection, or if `only` is empty and the collection is not hidden. */
 bool msy_collection_matches(meshsync_bytes name, meshsync_bytes only);
