@@ -166,7 +166,7 @@ typedef struct meshsync_feed_options {
     const char *collection; /**< Deliver only events of this collection, or of all collections if
                                  NULL. */
     int32_t from_now;       /**< 1 to deliver only new events. Ignored if `from` is set. */
-    int32_t control;        /**< 1 to deliver events for control records too. */
+    int32_t control;        /**< 1 to deliver control records and those of libmeshsync-ml too. */
     meshsync_bytes prefix;  /**< Deliver only events for keys that begin with these bytes. */
     int32_t log;            /**< 1 to deliver log messages too, up to meshsync_options.log_level.
                                  Only queues support this. */

@@ -334,7 +334,10 @@ static bool feed_wants(const struct msy_feed_reader *feed, meshsync_bytes collec
     if (collection.len == 0) {
         return feed->control;
     }
-    return msy_collection_matches(collection, msy_key_name(feed->collection)) &&
+    /* Rules, roll-outs and tasks count as control records, so that an audit sees them. */
+    const bool everything = feed->control && feed->collection[0] == '\0' &&
+                            !msy_bytes_equal(collection, msy_key_name(MESHSYNC_SURVEY_COLLECTION));
+    return (everything || msy_collection_matches(collection, msy_key_name(feed->collection))) &&
            path.len >= feed->prefix_len && memcmp(path.data, feed->prefix, feed->prefix_len) == 0;
 }
 

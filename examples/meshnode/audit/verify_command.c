@@ -160,11 +160,12 @@ static int verify_print_changes(struct verify_run *run)
     struct tables tables = {.space = run->space};
     meshsync_collection_info info = {.size = sizeof info};
     meshsync_event event = {.size = sizeof event};
+    const meshsync_feed_options options = {.size = sizeof options, .control = 1};
     meshsync_feed *feed = NULL;
     json_t *names = json_object();
     meshsync_status status = verify_read_names(run, names);
-    status =
-        status == MESHSYNC_OK ? meshsync_feed_open(run->space, NULL, &feed, &run->error) : status;
+    status = status == MESHSYNC_OK ? meshsync_feed_open(run->space, &options, &feed, &run->error)
+                                   : status;
     while (status == MESHSYNC_OK &&
            (status = meshsync_feed_next(feed, 0, &event, &run->error)) == MESHSYNC_OK) {
         if (event.type > MESHSYNC_EVENT_OTHER) {
