@@ -96,6 +96,13 @@ static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_sp
         open = msy_guests_authorized(perms, guest->key) &&
                (!guest->counts || msy_perms_used(perms, guest->key) < invite->uses);
     }
+    if (status == MESHSYNC_OK && guest->rejoined) {
+        /* The holder of a withdrawn ticket must not renew its access with a ticket of its own. */
+        struct msy_perms *perms = msy_track_latest_perms(space);
+        status = msy_guests_find(perms, replica->txn, space->number, MSY_GUESTS_LATE, NULL);
+        open = open && !msy_guests_has(perms, MSY_GUESTS_LATE, invite->author) &&
+               memcmp(invite->author, guest->device, sizeof invite->author) != 0;
+    }
     if (status == MESHSYNC_OK && invite->own) {
         status = admit_same_owner(replica, space->number, self, invite->author, &same);
     }
@@ -288,7 +295,11 @@ static meshsync_status admit_revoke_late(struct msy_replica *replica, struct msy
     status = msy_guests_find(perms, replica->txn, space->number, MSY_GUESTS_LATE_OWN, self);
     while (status == MESHSYNC_OK && request.intents_count < ADMIT_REVOKED_MAX &&
            (device = msy_guests_next(perms, MSY_GUESTS_LATE_OWN, device)) != NULL) {
-        status = admit_revoke(replica, space, device, &request);
+        struct admit_guest guest;
+        status = admit_check(replica, space, device, &guest);
+        if (status == MESHSYNC_OK && !(guest.rejoined && guest.may)) {
+            status = admit_revoke(replica, space, device, &request);
+        }
     }
     if (status == MESHSYNC_OK && request.intents_count > 0) {
         status = msy_commit_own(replica, space, &request, &tip);

@@ -121,7 +121,6 @@ meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *
     /* On its own, the record for a withdrawn ticket would get this device revoked. A peer that
      * accepts the new ticket fetches both records instead. */
     if (status == MESHSYNC_OK && space->joining && !space->labelled &&
-        (channel->grants || channel->refused == MESHSYNC_REFUSAL_PENDING) &&
         introduce_is_outdated(space, record.change)) {
         return MESHSYNC_OK;
     }

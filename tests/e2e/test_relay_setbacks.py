@@ -70,10 +70,15 @@ def second_ticket(scene, checks):
         do(a, "space", "invite", "s", "--withdraw", newest_ticket(a)["id"])
         return node
 
+    def role(node):
+        roles = dict(line.split()[:2] for line in a.run("access", "s").out.splitlines())
+        return roles[id_of(node)[:16]]
+
     def check(node, how):
         checks.equal(newest_ticket(a)["used"], 1, f"{how}: the new ticket is used")
         checks.that(value(node, "k") == "v" and node.run("put", "s", "c", "k", "v").code != 0,
                     f"{how}: the new ticket's role applies")
+        checks.equal(role(node), "reader", f"{how}: the device is not revoked")
 
     do(a, "put", "s", "c", "k", "v")
     expired = scene.place.node("expired")
@@ -95,6 +100,12 @@ def second_ticket(scene, checks):
     scene.carry(w, a)
     scene.carry(a, w)
     check(w, "by bundle")
+    late = withdrawn("late")
+    own = do(late, "space", "invite", "s", "--uses", "1")["ticket"]
+    do(late, "space", "leave", "s")
+    do(late, "space", "join", own)
+    scene.carry(late, a)
+    checks.equal(role(late), "nothing", "a ticket of its own does not renew a device's access")
     do(a, "relay", "remove", "s")
     assert a.start()
 

@@ -152,8 +152,10 @@ static void settle(void)
             (void)(sites[i].revoked ? MESHSYNC_OK
                                     : step_with(i, (struct msy_courier_order){.retry = true}));
         }
-        API_OK(meshsync_sim_run_for(sim, 2000));
         quiet = marks == fake.marks ? quiet + 1 : 0;
+        if (quiet < 3) { /* A timer may write a checkpoint, which only another round would send. */
+            API_OK(meshsync_sim_run_for(sim, 2000));
+        }
     }
     API_OK(meshsync_space_digest(sites[A].space, &first, &error));
     for (uint32_t i = 0; i < NODES; i++) {
