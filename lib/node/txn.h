@@ -18,6 +18,7 @@ struct msy_txn_type {
     uint64_t generation; /* 0 if the entry is empty. */
     uint32_t space;
     int32_t type;
+    bool has_rules;  /* False if no collection of the space has rules. */
     uint64_t ttl_ms; /* TTL from the collection's policy. */
     size_t name_len;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
@@ -60,6 +61,9 @@ struct meshsync_txn {
     struct msy_store_txn *over;
     uint32_t over_index;
     struct msy_txn_hooks *hooks; /* Owned, or NULL. */
+    bool has_rules;              /* From the cache entry that msy_txn_type() used last. */
+    bool unchecked;              /* Set by meshsync_txn_use_rules(). */
+    struct msy_view *rules_view; /* Owned, or NULL. Holds the rules that writes are checked with. */
 };
 
 meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **txn, meshsync_error *error);
@@ -90,5 +94,7 @@ meshsync_status msy_txn_pack(meshsync_bytes msgpack, struct msy_buf *out, meshsy
  * thread. If the transaction has more than one write, the change is flagged as an explicit
  * transaction. */
 void msy_txn_prepare(meshsync_txn *txn);
+/* Frees a view that holds the rules for writes, and sets *view to NULL. It may be NULL already. */
+void msy_txn_free_rules_view(struct msy_view **view);
 
 #endif

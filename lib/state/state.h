@@ -63,6 +63,9 @@ struct msy_merge_port {
     void *user;
 };
 
+struct msy_rules_port; /* See state/rules_filter.h. */
+struct msy_checker;
+
 struct msy_view {
     struct msy_store_txn *txn;  /* Read transaction. */
     struct msy_store_txn *over; /* Overlay of uncommitted leaves that replace those of txn; may be
@@ -80,6 +83,12 @@ struct msy_view {
     uint8_t store_id[16];
     struct msy_alloc *alloc;
     struct msy_merge_port merge;
+    struct msy_rules_port *rules;    /* Borrowed. NULL if reads ignore the collections' rules. */
+    struct msy_checker *checker;     /* Owned, or NULL. The rules that were applied last. */
+    bool filters;                    /* False if the collection of `schema` has no rules. */
+    bool checker_known;              /* True if `checker` belongs to that collection. */
+    bool unfiltered;                 /* True to suspend the rules. */
+    bool hid;                        /* Set whenever the rules hide a value. */
     struct msy_leaf leaf;            /* Describes the last entry returned. */
     struct msy_sibling_order *order; /* Siblings of leaf, ascending. */
     uint32_t order_cap;
@@ -133,6 +142,8 @@ struct msy_scanner {
     struct msy_store_row unread;
     char collection_name[MESHSYNC_NAME_BYTES_MAX + 1];
     struct msy_scanner_chunk *chunks; /* Owned. Copies made for the last batch. */
+    struct msy_checker *quarantine;   /* Owned, or NULL. Selects the values that break it. */
+    bool trial;                       /* True if `quarantine` is not the collection's own rules. */
 };
 meshsync_status msy_scanner_open(struct msy_scanner *walk, struct msy_view *view,
                                  meshsync_bytes collection, const meshsync_scan_options *options,

@@ -63,6 +63,8 @@ struct msy_load {
     uint32_t line_input;                     /* MSY_NAME_ABSENT if there is none. */
     bool by_column;
     bool guards; /* True if stored rows must be checked for values that the load would remove. */
+    struct msy_view *rules_view; /* Owned, or NULL. */
+    struct msy_checker *checker; /* Borrowed from `rules_view`. NULL if there are no rules. */
 
     /* The current group. */
     struct msy_load_batch *batches;
