@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "base/interrupt.h"
 
 /* ---- Snapshots ---- */
 
@@ -205,7 +206,9 @@ static meshsync_status history_step(meshsync_history *history, meshsync_history_
     struct msy_store_txn *txn = NULL;
     meshsync_history_change full;
     meshsync_error inner;
-    meshsync_status status = msy_node_begin_long_read(node, &txn, error);
+    /* A step in the history of a space makes too few reads for the store to poll. */
+    meshsync_status status = history->trace.unread > 0 ? msy_interrupt_poll(error) : MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? msy_node_begin_long_read(node, &txn, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Attaches commit metadata (why, job, run, inputs and notes) to a transaction, and iterates over
- * the history of a key. */
+/* Attaches commit metadata (why, job, run, inputs and notes) to a transaction, iterates over the
+ * history of a key, and runs lineage queries. */
 #include "core.h"
 
 #include <string.h>
+
+#include <meshsync/lineage.h>
 
 #define HISTORY_NAME "meshsync.history"
 
@@ -181,10 +183,60 @@ static PyObject *history_next(PyObject *module, PyObject *args)
     return found;
 }
 
+/* ---- Lineage queries ---- */
+
+static PyObject *history_step(const meshsync_lineage_step *step)
+{
+    char first[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    const meshsync_lineage *lineage = step->lineage;
+    meshsync_token_format(&step->first, first);
+    meshsync_token_format(&step->version, version);
+    return Py_BuildValue("KKszzNKssNszzzN", (unsigned long long)(step->hlc >> 16),
+                         (unsigned long long)step->depth, step->collection, step->input,
+                         step->source, PyBool_FromLong(step->unknown_version),
+                         (unsigned long long)step->commits, first, version,
+                         core_hex(step->device, sizeof step->device), step->device_name,
+                         lineage->why, lineage->job, lineage->run, history_notes(lineage));
+}
+
+/* lineage(space, collection, direction, version) -> ([fields of LineageStep, ...], compacted_ms) */
+static PyObject *history_lineage(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *name = NULL, *version = NULL;
+    int direction = 0;
+    uint64_t before_ms = 0;
+    meshsync_lineage_walk *walk = NULL;
+    meshsync_lineage_step step = {.size = sizeof step};
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!siz", core.space, &space, &name, &direction, &version) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(space->node);
+    meshsync_status status =
+        meshsync_lineage_open(space->handle, name, direction, version, &walk, &error);
+    core_acquire_gil(space->node, state);
+    status = status == MESHSYNC_OK ? meshsync_lineage_compacted(walk, &before_ms, &error) : status;
+    PyObject *steps = status == MESHSYNC_OK ? PyList_New(0) : core_raise(status, &error);
+    while (steps != NULL && meshsync_lineage_next(walk, &step, NULL) == MESHSYNC_OK) {
+        PyObject *one = history_step(&step);
+        if (one == NULL || PyList_Append(steps, one) != 0) {
+            Py_CLEAR(steps);
+        }
+        Py_XDECREF(one);
+    }
+    meshsync_lineage_close(walk);
+    return steps != NULL ? Py_BuildValue("NK", steps, (unsigned long long)before_ms) : NULL;
+}
+
 static PyMethodDef history_methods[] = {
     {"explain", history_explain, METH_VARARGS, NULL},
     {"history", history_open, METH_VARARGS, NULL},
     {"history_next", history_next, METH_VARARGS, NULL},
+    {"lineage", history_lineage, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 

@@ -119,6 +119,9 @@ class Files:
     def __repr__(self) -> str:
         return f"<meshsync files of {self._place()}>"
 
+    def _as_input(self) -> str:
+        return self._table._as_input()
+
     def _place(self) -> str:
         tag = self._snapshot and self._snapshot.tag
         return f"table {self.name!r}" + (f" at {tag!r}" if tag else "")

@@ -296,6 +296,7 @@ def freeze(snapshot: SnapshotBase, table: TableBase, folder: str | None) -> Froz
         raise Invalid(f"{error}; only a table with a schema or with uniform rows can be frozen"
                       ) from None
     frozen.space, frozen.version = snapshot.space.name, snapshot.version
+    frozen._input = table._as_input()
     frozen._old_digests = old
     with contextlib.suppress(OSError):  # The folder may belong to another user.
         os.utime(frozen.path)

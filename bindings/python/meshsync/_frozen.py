@@ -71,14 +71,20 @@ class Frozen(Mapping[str, Any]):
         self._columns = {name: _Column._make([*info, str(at)])
                          for at, (name, info) in enumerate(meta["columns"].items())}
         self._old_digests: list[str] = []  # What release 0.2 would have called these rows.
+        self._input = f"{self.space}/{self.table}@{self.version}"
+
+    def _as_input(self) -> str:
+        return self._input
 
     def __reduce__(self) -> tuple[Callable[..., Frozen], tuple[str], dict[str, Any]]:
         # Each worker process maps the files itself.
         return Frozen, (self.path,), {"lease": self._folder.lease(), "space": self.space,
-                                      "version": self.version, "old": self._old_digests}
+                                      "version": self.version, "old": self._old_digests,
+                                      "input": self._input}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         self.space, self.version, self._old_digests = state["space"], state["version"], state["old"]
+        self._input = state.get("input", self._input)
         self._folder.end_lease(state["lease"])
 
     def __iter__(self) -> Iterator[str]:

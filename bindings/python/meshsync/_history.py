@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from . import _core
 from ._errors import WrongType
-from ._space_base import SpaceBase
+from ._space_base import SnapshotBase, SpaceBase
 from ._values import from_us, to_us
 
 # Operation types, with their values in the library's enum meshsync_event_type.
@@ -84,6 +84,13 @@ class HistoryMixin(_core.Table):
     """Adds history() to tables, counters, sets and maps."""
 
     space: SpaceBase
+    _snapshot: SnapshotBase | None = None
+
+    def _as_input(self) -> str:
+        """Name this as a commit's input. Unlike its name, the space's ID is valid on every node."""
+        seen = self._snapshot
+        version = "" if seen is None else seen._opened_at or getattr(seen, "version", "")
+        return f"{self.space.id}/{self.name}" + (f"@{version}" if version else "")
 
     def history(self, key: Any) -> Iterator[Change]:
         """Iterate over the changes to a key, newest first, even if the key has been deleted.

@@ -109,7 +109,6 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
 
     space: TxnMixin
     _merge: Callable[[list[Any]], Any] | None = None
-    _snapshot: SnapshotBase | None = None
     _given: Schema = ()
 
     @classmethod

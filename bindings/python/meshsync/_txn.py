@@ -4,9 +4,9 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from threading import Event
-from typing import Any, NamedTuple, TypedDict, cast
+from typing import Any, NamedTuple, Protocol, TypedDict, cast
 
 from . import _arguments, _core, _policy
 from ._arguments import U32_MAX, flag, integer, warn
@@ -20,13 +20,28 @@ _OUTLIVED = ("a transaction ended while a task that it started was writing in a 
              "the task inside the block, or start it outside")
 
 
+class Input(Protocol):
+    """A collection, a frozen table or a tree of files that a commit was derived from."""
+
+    def _as_input(self) -> str: ...
+
+
+def _input_names(inputs: Any) -> tuple[str, ...]:
+    # A single table is iterable too, but its keys are not inputs.
+    if isinstance(inputs, (str, bytes)) or not isinstance(inputs, Iterable) or hasattr(
+            inputs, "_as_input"):
+        inputs = [inputs]
+    return _arguments.texts("inputs", [one._as_input() if hasattr(one, "_as_input") else one
+                                       for one in inputs])
+
+
 class LineageArgs(TypedDict, total=False):
     """The lineage keyword arguments of Space.txn()."""
 
     why: str | None
     job: str | None
     run: str | None
-    inputs: Sequence[str]
+    inputs: Sequence[str | Input]
     notes: Mapping[str, str] | None
 
 
@@ -255,7 +270,7 @@ class TxnMixin(WaitMixin):
     """Adds txn() to Space."""
 
     def txn(self, *, peers: int = 0, timeout: float = _TXN_TIMEOUT_S, why: str | None = None,
-            job: str | None = None, run: str | None = None, inputs: Sequence[str] = (),
+            job: str | None = None, run: str | None = None, inputs: Sequence[str | Input] = (),
             notes: Mapping[str, str] | None = None, ttl: _policy.Span | None = None,
             mass: bool = False) -> Txn:
         """Return a transaction. All writes in `with space.txn():` appear atomically on every node.
@@ -270,7 +285,8 @@ class TxnMixin(WaitMixin):
             why: The reason for the commit.
             job: The job that made the commit.
             run: The run of that job.
-            inputs: The sources from which the data was derived.
+            inputs: The sources from which the data was derived: URIs, or tables of a snapshot.
+                upstream() and downstream() follow them.
             notes: Further metadata, as a mapping of strings.
             ttl: How long until the written values expire, as a timedelta or seconds.
             mass: Allow deleting more keys than a table's delete guard permits. See set_policy().
@@ -285,5 +301,5 @@ class TxnMixin(WaitMixin):
         txn._mass = flag("mass", mass)
         for pair in (notes or {}).items():
             _arguments.texts("notes", pair)
-        txn._lineage = Lineage(why, job, run, _arguments.texts("inputs", inputs), notes or None)
+        txn._lineage = Lineage(why, job, run, _input_names(inputs), notes or None)
         return txn

@@ -19,35 +19,6 @@ struct history_run {
     struct field_path at; /* The requested key, field or element. */
 };
 
-static bool history_set_text(json_t *line, const char *name, const char *text)
-{
-    return text == NULL || json_put(line, name, json_of_bytes(meshsync_bytes_of(text)));
-}
-
-static bool history_set_lineage(json_t *line, const meshsync_lineage *lineage)
-{
-    bool good = history_set_text(line, "why", lineage->why) &&
-                history_set_text(line, "job", lineage->job) &&
-                history_set_text(line, "run", lineage->run);
-    if (good && lineage->inputs_count > 0) {
-        json_t *inputs = json_array();
-        for (size_t i = 0; i < lineage->inputs_count; i++) {
-            good = json_array_append_new(
-                       inputs, json_of_bytes(meshsync_bytes_of(lineage->inputs[i]))) == 0 &&
-                   good;
-        }
-        good = json_put(line, "inputs", inputs) && good;
-    }
-    if (good && lineage->notes_count > 0) {
-        json_t *notes = json_object();
-        for (size_t i = 0; i < lineage->notes_count; i++) {
-            good = history_set_text(notes, lineage->notes[i].name, lineage->notes[i].text) && good;
-        }
-        good = json_put(line, "notes", notes) && good;
-    }
-    return good;
-}
-
 static struct shown_op history_op(const struct history_run *run,
                                   const meshsync_history_change *change, size_t index)
 {
@@ -67,14 +38,15 @@ static json_t *history_json(const struct history_run *run, const meshsync_histor
 {
     json_t *line = json_object();
     json_t *ops = json_array();
-    bool good = json_put(line, "version", json_of_token(&change->version)) &&
-                json_put(line, "hlc", json_of_hlc(change->hlc)) &&
-                json_put(line, "device", json_of_hex(change->device, sizeof change->device)) &&
-                json_put(line, "local", json_boolean(change->local != 0)) &&
-                (change->excluded == 0 || json_put(line, "excluded", json_true())) &&
-                (change->device_name[0] == '\0' ||
-                 history_set_text(line, "device_name", change->device_name)) &&
-                history_set_lineage(line, change->lineage);
+    bool good =
+        json_put(line, "version", json_of_token(&change->version)) &&
+        json_put(line, "hlc", json_of_hlc(change->hlc)) &&
+        json_put(line, "device", json_of_hex(change->device, sizeof change->device)) &&
+        json_put(line, "local", json_boolean(change->local != 0)) &&
+        (change->excluded == 0 || json_put(line, "excluded", json_true())) &&
+        (change->device_name[0] == '\0' ||
+         json_put(line, "device_name", json_of_bytes(meshsync_bytes_of(change->device_name)))) &&
+        op_set_lineage(line, change->lineage);
     for (size_t i = 0; i < change->ops_count && good; i++) {
         const struct shown_op op = history_op(run, change, i);
         json_t *item = json_object();

@@ -67,3 +67,31 @@ bool op_set(json_t *line, const struct shown_op *op)
     }
     return good;
 }
+
+static bool op_set_text(json_t *line, const char *name, const char *text)
+{
+    return text == NULL || json_put(line, name, json_of_bytes(meshsync_bytes_of(text)));
+}
+
+bool op_set_lineage(json_t *line, const meshsync_lineage *lineage)
+{
+    bool good = op_set_text(line, "why", lineage->why) && op_set_text(line, "job", lineage->job) &&
+                op_set_text(line, "run", lineage->run);
+    if (good && lineage->inputs_count > 0) {
+        json_t *inputs = json_array();
+        for (size_t i = 0; i < lineage->inputs_count; i++) {
+            good = json_array_append_new(
+                       inputs, json_of_bytes(meshsync_bytes_of(lineage->inputs[i]))) == 0 &&
+                   good;
+        }
+        good = json_put(line, "inputs", inputs) && good;
+    }
+    if (good && lineage->notes_count > 0) {
+        json_t *notes = json_object();
+        for (size_t i = 0; i < lineage->notes_count; i++) {
+            good = op_set_text(notes, lineage->notes[i].name, lineage->notes[i].text) && good;
+        }
+        good = json_put(line, "notes", notes) && good;
+    }
+    return good;
+}

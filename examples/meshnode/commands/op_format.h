@@ -22,5 +22,7 @@ const char *op_name(const struct shown_op *op);
 bool op_set(json_t *line, const struct shown_op *op);
 /* Adds only the field, the element or the increment. */
 bool op_set_operands(json_t *line, const struct shown_op *op);
+/* Adds those of "why", "job", "run", "inputs" and "notes" that a commit declared. */
+bool op_set_lineage(json_t *line, const meshsync_lineage *lineage);
 
 #endif
