@@ -20,6 +20,11 @@ def looking_back(case, space):
                                     "1")), 1, "history, limited")
     words = case.node.run("history", space, "registers", "past").out
     case.checks.that("why: a reason" in words and "input: raw/a" in words, "in words", words)
+    for start in (("registers", "--upstream"), ("raw/a", "--downstream")):
+        steps = case.one("lineage", "lineage", space, *start)["steps"]
+        case.checks.equal([step["version"] for step in steps if step.get("input") == "raw/a"],
+                          [first], f"lineage {start[1]}")
+    case.fails(1, "MESHSYNC_E_NOT_FOUND", "lineage", space, "never", says="never")
     case.checks.equal(case.one("get", "get", space, "registers", "past", "--at", first)["value"],
                       "one", "get at a version")
     case.fails(1, "MESHSYNC_E_NOT_FOUND", "get", space, "registers", "past")

@@ -86,6 +86,7 @@ def cases(world):
         "watch": [Case(SPACE, "--from", "start", "--limit", "20", "--timeout", "0.05")],
         "conflicts": [Case(SPACE)],
         "history": [Case(SPACE, name, EVIL) for name in (VALUES, COUNTERS, SETS, MAPS)],
+        "lineage": [Case(SPACE, VALUES), Case(SPACE, EVIL + "?", "--downstream")],
         "diff": [Case(SPACE, version)],
         "tag": [Case(SPACE), Case(SPACE, EVIL, "--check"), Case(SPACE, EVIL)],
         "content want": [Case(SPACE, FILES, "all", "--match", EVIL)],

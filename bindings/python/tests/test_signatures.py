@@ -205,6 +205,8 @@ CALLS = {
     "Space.untag": lambda w: dict(name="v1"),
     "Space.check": lambda w: dict(tag="v1"),
     "Space.diff": lambda w: dict(before="v1", after=None, table="t", prefix="k"),
+    "Space.upstream": lambda w: dict(table=w.Table.name, at=w.version),
+    "Space.downstream": lambda w: dict(table=w.Table.name, since=w.version),
     "Space.undo": lambda w: dict(commit=w.version, to=None, device=None, since=None, until=None,
                                  table="t", prefix="k", why="w", dry_run=False, mass=False,
                                  load=None),
