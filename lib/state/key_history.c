@@ -125,6 +125,11 @@ meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *all
     msy_lineage_init(&keylog->lineage_buf, alloc);
     keylog->lineage.size = sizeof keylog->lineage;
     if (of->collection.len == 0) {
+        keylog->pathlog.parsed = (struct msy_change *)msy_new(alloc, sizeof(struct msy_change));
+        if (keylog->pathlog.parsed == NULL) {
+            return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        }
+        msy_change_init(keylog->pathlog.parsed, alloc);
         const meshsync_status read = msy_history_last_lsn(of->txn, &keylog->unread);
         return read == MESHSYNC_OK ? read : msy_fail(error, read, "the log cannot be read");
     }
@@ -279,18 +284,18 @@ static meshsync_status keylog_fill(struct msy_keylog *keylog, struct msy_store_t
                                    const struct msy_pathlog_change *found,
                                    meshsync_history_change *change)
 {
-    struct msy_change_header header;
+    struct msy_change_header *header = &keylog->pathlog.parsed->header;
     struct msy_epoch epoch;
     meshsync_bytes header_bytes;
     meshsync_bytes body;
     const uint8_t *signature = NULL;
-    if (msy_change_parse_header(found->bytes, &header, &header_bytes, &signature, &body) !=
+    if (msy_change_parse_header(found->bytes, header, &header_bytes, &signature, &body) !=
         MESHSYNC_OK) {
         return msy_store_suspect(txn, found->lsn, MESHSYNC_E_STORE_CORRUPT);
     }
-    struct msy_tip tip = {.actor = header.actor, .seq = header.seq};
+    struct msy_tip tip = {.actor = header->actor, .seq = header->seq};
     memcpy(tip.hash, found->hash, sizeof tip.hash);
-    meshsync_status status = keylog_read(keylog, txn, &header, &tip, &epoch);
+    meshsync_status status = keylog_read(keylog, txn, header, &tip, &epoch);
     if (status == MESHSYNC_OK && keylog->collection[0] == '\0') {
         status = keylog_names(keylog, body);
     }
@@ -299,7 +304,7 @@ static meshsync_status keylog_fill(struct msy_keylog *keylog, struct msy_store_t
     }
     memset(change, 0, sizeof *change);
     change->size = sizeof *change;
-    change->hlc = header.hlc;
+    change->hlc = header->hlc;
     change->lsn = found->lsn;
     change->device_name = keylog->device_name;
     change->lineage = &keylog->lineage;
@@ -307,7 +312,7 @@ static meshsync_status keylog_fill(struct msy_keylog *keylog, struct msy_store_t
     change->ops_count = keylog->ops_count;
     change->collections = keylog->names;
     change->collections_count = keylog->names_count;
-    memcpy(change->actor, header.actor.id, sizeof change->actor);
+    memcpy(change->actor, header->actor.id, sizeof change->actor);
     memcpy(change->device, epoch.device, sizeof change->device);
     change->local = found->local ? 1 : 0;
     change->excluded = found->authorized ? 0 : 1;
