@@ -5,6 +5,7 @@
 
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "ml/rollout.h"
 
 #define WRITE_OPTIONS                                                                              \
     CLI_OPT_ACK, CLI_OPT_TIMEOUT, CLI_OPT_WHY, CLI_OPT_JOB, CLI_OPT_RUN, CLI_OPT_INPUT
@@ -407,6 +408,11 @@ static const struct cli_command commands[] = {
     {"tag", "SPACE [NAME]", "Tag the current version for all nodes, or list the tags", tag_details,
      CLI_OPTIONS(CLI_OPT_ALIAS_OF, CLI_OPT_NOTE, CLI_OPT_AT, CLI_OPT_DELETE, CLI_OPT_CHECK),
      CLI_WRITES, 1, 2, cmd_tag},
+    {"rollout", "SPACE ALIAS [TAG]", "Give a new tag to some devices, or show how they fare",
+     rollout_details,
+     CLI_OPTIONS(CLI_OPT_PERCENT, CLI_OPT_DEVICES, CLI_OPT_MAX_FAILURES, CLI_OPT_ABORT,
+                 CLI_OPT_BEGIN, CLI_OPT_HEALTHY, CLI_OPT_FAILED, CLI_OPT_WHY),
+     CLI_WRITES, 2, 3, cmd_rollout},
     {"undo", "SPACE [VERSION]", "Undo a commit, a device's writes, or all writes since a version",
      undo_details,
      CLI_OPTIONS(CLI_OPT_BY, CLI_OPT_SINCE_TIME, CLI_OPT_UNTIL, CLI_OPT_TO, CLI_OPT_COLLECTION,
@@ -614,5 +620,6 @@ bool cli_prints_result(const struct cli_context *ctx)
 {
     return (ctx->command->flags & CLI_PRINTS) != 0 || cli_prints_secret(ctx) ||
            cli_given(&ctx->args, CLI_OPT_INVITES) || cli_given(&ctx->args, CLI_OPT_DRY_RUN) ||
+           cmd_rollout_reads(ctx) || cli_given(&ctx->args, CLI_OPT_BEGIN) ||
            (ctx->command->handler == cmd_tag && ctx->args.argc == 1);
 }

@@ -44,6 +44,7 @@ PACKAGE_LAYERS = (
     ("_access", "_conflicts", "_counters_sets_maps", "_file_parts", "_frozen"),
     ("_bundles", "_compaction", "_diff", "_freeze", "_tags", "_undo"),
     ("_files",),
+    ("_rollout",),
     ("_erasure",),
     ("_node", "_torch_files"),
     ("_file_batch", "_open"),
@@ -66,7 +67,7 @@ CORE_LAYERS = (
     ("load",),
     ("access", "columns", "compact", "content", "diff", "erase", "folder", "history",
      "space_relay",
-     "mailbox", "node",
+     "mailbox", "rollout", "node",
      "space", "table", "tags", "undo", "watch_queue", "zero_copy"),
     ("module",),
 )

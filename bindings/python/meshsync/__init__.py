@@ -10,22 +10,43 @@ Each node reads and writes its own copy of the data, and the copies converge wit
 """
 
 from . import _cells, _core, _errors, _node, _old_pickles, _values  # noqa: F401
-from ._archives import BackupReport, BundleReport
 from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
+from ._archives import BackupReport, BundleReport
 from ._arguments import ArgumentWarning
 from ._columns import Columns
 from ._compaction import Compacted
 from ._conflicts import Contested, Written
-from ._contents import (Availability, ContentPeer, ContentReport, Contents, ContentStatus, Pin,
-                        Rule)
+from ._contents import Availability, ContentPeer, ContentReport, Contents, ContentStatus, Pin, Rule
 from ._counters_sets_maps import Elements, Fields
 from ._diff import Difference
 from ._encryption import Protection, encrypt, protect, protection, unprotect
 from ._erasure import Erased
-from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Error, Exists, Expired,
-                      FileNotFound, Forgotten, Forked, Invalid, Limit, Locked, MergeMissing,
-                      NotFound, ReadOnly, Refused, SecretError, Timeout, Unsupported, WrongState,
-                      WrongType)
+from ._errors import (
+                        Busy,
+                        ClockWrong,
+                        Closed,
+                        Conflict,
+                        Corrupt,
+                        DiskFull,
+                        Error,
+                        Exists,
+                        Expired,
+                        FileNotFound,
+                        Forgotten,
+                        Forked,
+                        Invalid,
+                        Limit,
+                        Locked,
+                        MergeMissing,
+                        NotFound,
+                        ReadOnly,
+                        Refused,
+                        SecretError,
+                        Timeout,
+                        Unsupported,
+                        WrongState,
+                        WrongType,
+)
 from ._file_paths import File
 from ._files import Files
 from ._folders import Folder, FolderItem, FolderStatus
@@ -37,6 +58,7 @@ from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table,
 from ._open import open, restore, shrink
 from ._policy import Policy
 from ._progress import Progress
+from ._rollout import Rollout, Trial
 from ._rotation import discard_keys, rotate_key
 from ._secrets import PROMPT
 from ._space_relay import Relay
@@ -61,7 +83,8 @@ __all__ = [
     "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "LoadResult", "Locked",
     "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound", "Op", "PROMPT", "Pin",
     "Policy", "Progress", "Protection", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked",
-    "Rule", "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn",
-    "Undone", "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "discard_keys",
-    "encrypt", "open", "protect", "protection", "restore", "rotate_key", "shrink", "unprotect",
+    "Rollout", "Rule", "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket",
+    "Timeout", "Trial", "Txn", "Undone", "Unsupported", "Watch", "Written", "WrongState",
+    "WrongType", "clean", "discard_keys", "encrypt", "open", "protect", "protection", "restore",
+    "rotate_key", "shrink", "unprotect",
 ]

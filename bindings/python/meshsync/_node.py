@@ -22,13 +22,20 @@ from . import _access, _archives, _arguments, _core, _diff, _schema, _tags
 from ._arguments import DEFAULT, flag, integer, warn
 from ._bundles import BundlesMixin
 from ._compaction import CompactionMixin
-from ._progress import Meter, Reporter
 from ._conflicts import Contested, Written
 from ._contents import Contents
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
 from ._erasure import ErasureMixin
-from ._errors import (Exists, Invalid, MergeMissing, NotFound, ReadOnly, Refused, WrongState,
-                      WrongType)
+from ._errors import (
+    Exists,
+    Invalid,
+    MergeMissing,
+    NotFound,
+    ReadOnly,
+    Refused,
+    WrongState,
+    WrongType,
+)
 from ._escape import escaped
 from ._files import Files
 from ._folders import FoldersMixin
@@ -39,6 +46,8 @@ from ._mailboxes import MailboxesMixin
 from ._messages import counted
 from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
+from ._progress import Meter, Reporter
+from ._rollout import RolloutMixin
 from ._space_base import SnapshotBase
 from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase, TableBase
 from ._txn import TxnMixin
@@ -231,7 +240,7 @@ class Node(MailboxesMixin, NodeBase):
 
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
-            BundlesMixin, FoldersMixin, _access.AccessMixin):
+            BundlesMixin, FoldersMixin, RolloutMixin, _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node

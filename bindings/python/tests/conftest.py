@@ -78,6 +78,18 @@ def pair(tmp_path):
             yield here, two.join(here.invite(), wait=20)
 
 
+@pytest.fixture
+def exchange(tmp_path):
+    """Give the copies of a space on offline nodes each other's changes, through the first one."""
+    def exchange_them(hub, *others):
+        outward = [(hub, one) for one in others]
+        for sender, receiver in outward + [pair[::-1] for pair in outward] + outward:
+            sender.create_bundle(tmp_path / "exchange", encrypt=False)
+            receiver.node.apply_bundle(tmp_path / "exchange")
+            os.unlink(tmp_path / "exchange")
+    return exchange_them
+
+
 def start(program, *args, **more):
     """Start a program that uses this build of the package, capturing its output."""
     return subprocess.Popen([sys.executable, "-c", textwrap.dedent(program), *map(str, args)],

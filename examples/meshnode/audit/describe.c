@@ -35,6 +35,10 @@ static enum audit_kind describe_kind(const struct cli_context *ctx, int code)
         (ctx->status == MESHSYNC_E_REFUSED || ctx->status == MESHSYNC_E_AUTH)) {
         return AUDIT_DENIED;
     }
+    if (cli_given(&ctx->args, CLI_OPT_BEGIN) || cli_given(&ctx->args, CLI_OPT_HEALTHY) ||
+        cli_given(&ctx->args, CLI_OPT_FAILED)) {
+        return AUDIT_WRITE;
+    }
     if (describe_is(ctx, "audit export,bundle create,ui,")) {
         return AUDIT_ADMIN;
     }

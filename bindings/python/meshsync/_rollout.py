@@ -1,0 +1,134 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Staged roll-outs: some devices try a new tag before an alias moves to it."""
+
+from __future__ import annotations
+
+import contextlib
+import numbers
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple, cast
+
+from . import _core
+from ._arguments import flag, integer, text, texts, warn
+from ._errors import Invalid, WrongState
+from ._space_base import SpaceBase
+
+_WAITING, _STARTED, _HEALTHY, _FAILED = range(4)
+
+
+class Trial(NamedTuple):
+    """A device that a roll-out selects, and its report."""
+
+    device: str
+    name: str
+    state: str
+    """One of "waiting", "started", "healthy" and "failed"."""
+    why: str
+
+
+class Rollout(NamedTuple):
+    """The result of Space.rollout(): a roll-out as this node knows it."""
+
+    state: str
+    """One of "none", "active", "rolled back", "aborted", "ended" and "invalid"."""
+    tag: str
+    """The new tag, or "" if there is no valid plan."""
+    stable: str
+    """The tag to which the alias points."""
+    current: str
+    """The tag that this device should use."""
+    percent: float
+    max_failures: int
+    healthy: int
+    failed: int
+    devices: list[Trial]
+
+
+def _percent(value: Any) -> float:
+    if isinstance(value, bool) or not isinstance(value, numbers.Real):
+        raise TypeError(f"percent must be a number, not {value!r}")
+    if not 0 < float(value) <= 100:
+        raise Invalid(f"percent must be from 0.01 to 100, not {value!r}; to stop, pass abort=True")
+    return float(value)
+
+
+def _result_of(error: BaseException) -> int:
+    """Ctrl-C, a cancelled task and a clean exit say nothing about the version."""
+    if isinstance(error, SystemExit):
+        return _FAILED if error.code else _WAITING
+    return _FAILED if isinstance(error, Exception) else _WAITING
+
+
+class RolloutMixin(SpaceBase):
+    """The roll-out methods of Space."""
+
+    def _outside_txn(self) -> None:
+        if self._in_txn():
+            raise WrongState("a roll-out commits by itself: use it outside `with space.txn()`")
+
+    def rollout(self, alias: str, tag: str | None = None, *, percent: float | None = None,
+                devices: str | Iterable[str] = (), max_failures: int | None = None,
+                abort: bool = False) -> Rollout:
+        """Start, widen or abort a roll-out, and return its state. To finish it, move the alias.
+
+        Args:
+            alias: The alias of the stable tag. Without other arguments, the call only reads.
+            tag: The new tag. Giving the same tag again adds devices, and keeps omitted settings.
+            percent: Each device's chance of being selected.
+            devices: Further devices, as names, patterns such as "van-*", or IDs.
+            max_failures: All devices fall back once this many have failed. The default is 1.
+            abort: Return all devices to the stable tag.
+        """
+        alias, abort = text("alias", alias), flag("abort", abort)
+        patterns = texts("devices", devices)
+        share = 0.0 if percent is None else _percent(percent)
+        limit = 0 if max_failures is None else integer("max_failures", max_failures, 1, 2**32 - 1)
+        if tag is None and (share or patterns or limit):
+            raise Invalid("percent, devices and max_failures need the tag to roll out")
+        if tag is not None and abort:
+            raise Invalid("tag and abort contradict each other: pass only one")
+        if tag is not None or abort:
+            self._outside_txn()
+            _core.rollout_set(self, alias, None if abort else text("tag", tag), share, patterns,
+                              limit)
+        found: list[tuple[str, str, str, str]] = []
+        plan = _core.rollout_status(self, alias, found)
+        if tag is not None and not found:
+            warn("percent selects none of the present devices: raise it, or pass devices")
+        trials = [Trial(*one) for one in found]
+        counts = Counter(one.state for one in trials)
+        return Rollout(*plan, counts["healthy"], counts["failed"], trials)
+
+    def _record_trial(self, alias: str, state: int, why: str = "") -> tuple[str, bool]:
+        self._outside_txn()
+        reason = why.replace("\0", "\\0").encode(errors="backslashreplace")
+        return _core.rollout_trial(self, text("alias", alias), state, reason)
+
+    @contextlib.contextmanager
+    def trial(self, alias: str) -> Iterator[Any]:
+        """Open a snapshot of this device's tag for a `with` block, and report how the block ends.
+
+        If a roll-out gives this device the new tag, a normal end reports it as healthy. An
+        exception reports a failure and propagates, and the next trial gets the stable tag. So does
+        the trial after a crash, which is why only one process per device should call this.
+        """
+        tag, recorded = self._record_trial(alias, _STARTED)
+        try:
+            with cast(Any, self).at(tag) as snapshot:
+                yield snapshot
+        except BaseException as error:
+            if recorded:
+                why = f"{type(error).__name__}: {error}".removesuffix(": ")
+                self._record_trial(alias, _result_of(error), why)
+            raise
+        if recorded:
+            self._record_trial(alias, _HEALTHY)
+
+    def report(self, alias: str, healthy: bool, *, why: str = "") -> bool:
+        """Report on the new tag after trial(), for example when its error rate rises.
+
+        Returns False, and writes nothing, if this device is not trying a new tag.
+        """
+        state = _HEALTHY if flag("healthy", healthy) else _FAILED
+        return self._record_trial(alias, state, text("why", why))[1]
