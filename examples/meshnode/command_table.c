@@ -5,6 +5,7 @@
 
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "ml/profile.h"
 #include "ml/rollout.h"
 
 #define WRITE_OPTIONS                                                                              \
@@ -413,6 +414,12 @@ static const struct cli_command commands[] = {
      CLI_OPTIONS(CLI_OPT_PERCENT, CLI_OPT_DEVICES, CLI_OPT_MAX_FAILURES, CLI_OPT_ABORT,
                  CLI_OPT_BEGIN, CLI_OPT_HEALTHY, CLI_OPT_FAILED, CLI_OPT_WHY),
      CLI_WRITES, 2, 3, cmd_rollout},
+    {"profile", "SOURCE [COLLECTION]", "Show or publish the statistics of a table's columns",
+     profile_details, CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_ONLY_COLUMNS, CLI_OPT_PUBLISH),
+     CLI_WRITES | CLI_LONG_RUNNING, 1, 2, cmd_profile},
+    {"drift", "SOURCE SOURCE", "Compare the distributions of two tables, versions or profiles",
+     drift_details, CLI_OPTIONS(CLI_OPT_ONLY_COLUMNS, CLI_OPT_THRESHOLD),
+     CLI_PRINTS | CLI_LONG_RUNNING, 2, 2, cmd_drift},
     {"undo", "SPACE [VERSION]", "Undo a commit, a device's writes, or all writes since a version",
      undo_details,
      CLI_OPTIONS(CLI_OPT_BY, CLI_OPT_SINCE_TIME, CLI_OPT_UNTIL, CLI_OPT_TO, CLI_OPT_COLLECTION,
@@ -620,6 +627,7 @@ bool cli_prints_result(const struct cli_context *ctx)
 {
     return (ctx->command->flags & CLI_PRINTS) != 0 || cli_prints_secret(ctx) ||
            cli_given(&ctx->args, CLI_OPT_INVITES) || cli_given(&ctx->args, CLI_OPT_DRY_RUN) ||
-           cmd_rollout_reads(ctx) || cli_given(&ctx->args, CLI_OPT_BEGIN) ||
+           cmd_profile_reads(ctx) || cmd_rollout_reads(ctx) ||
+           cli_given(&ctx->args, CLI_OPT_BEGIN) ||
            (ctx->command->handler == cmd_tag && ctx->args.argc == 1);
 }

@@ -14,6 +14,7 @@
 #include "daemon/control.h"
 #include "home_paths.h"
 #include "init_rollback.h"
+#include "ml/profile.h"
 #include "ml/rollout.h"
 #include "secret/unlock.h"
 #include "streams.h"
@@ -99,7 +100,8 @@ static bool dispatch_reads(const struct cli_context *ctx)
     if (ctx->command->handler == cmd_wait) { /* Only the owner finds out which files are missing. */
         return !cli_given(&ctx->args, CLI_OPT_CONTENT) && !cli_given(&ctx->args, CLI_OPT_RELAY);
     }
-    return (ctx->command->flags & CLI_WRITES) == 0 || cmd_rollout_reads(ctx) ||
+    return (ctx->command->flags & CLI_WRITES) == 0 || cmd_profile_reads(ctx) ||
+           cmd_rollout_reads(ctx) ||
            (ctx->command->handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||
            (ctx->command->handler == cmd_space_compact && cmd_space_compact_reads(&ctx->args));
 }

@@ -19,7 +19,7 @@ CORE = "bindings/python/core"
 
 PACKAGE_LAYERS = (
     ("_core", "_escape"),
-    ("_messages",),
+    ("_charts", "_messages"),
     ("_errors", "_log"),
     ("_values",),
     ("_cells", "_times"),
@@ -30,7 +30,7 @@ PACKAGE_LAYERS = (
     ("_buffers", "_file_paths", "_frozen_folders", "_options", "_policy", "_progress"),
     ("_node_base",),
     ("_space_base", "_takeover"),
-    ("_space_relay",),
+    ("_profile", "_space_relay"),
     ("_file_io", "_wait"),
     ("_contents", "_history", "_txn"),
     ("_checkout", "_folders", "_mailboxes", "_schema", "_watch"),
@@ -66,7 +66,7 @@ CORE_LAYERS = (
     ("load_stream", "scan", "table_write"),
     ("load",),
     ("access", "columns", "compact", "content", "diff", "erase", "folder", "history",
-     "space_relay",
+     "profile", "space_relay",
      "mailbox", "rollout", "node",
      "space", "table", "tags", "undo", "watch_queue", "zero_copy"),
     ("module",),

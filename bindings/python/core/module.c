@@ -2,6 +2,7 @@
 /* Initializes the meshsync._core extension module, and defines the module functions that need no
  * open node. */
 #include "core.h"
+#include "profile.h"
 #include "secret.h"
 
 static PyObject *module_setup(PyObject *self, PyObject *args)
@@ -149,9 +150,10 @@ PyMODINIT_FUNC PyInit__core(void)
         core_add_history(module) != 0 || core_add_access(module) != 0 ||
         core_add_rollout(module) != 0 || core_add_tags(module) != 0 || core_add_diff(module) != 0 ||
         core_add_undo(module) != 0 || core_add_load(module) != 0 || core_add_compact(module) != 0 ||
-        core_add_erase(module) != 0 || core_add_space_relay(module) != 0 ||
-        core_add_content(module) != 0 || core_add_secret(module) != 0 ||
-        core_add_folder(module) != 0 || core_add_mailbox(module) != 0) {
+        core_add_profile(module) != 0 || core_add_erase(module) != 0 ||
+        core_add_space_relay(module) != 0 || core_add_content(module) != 0 ||
+        core_add_secret(module) != 0 || core_add_folder(module) != 0 ||
+        core_add_mailbox(module) != 0) {
         Py_XDECREF(module);
         return NULL;
     }

@@ -69,6 +69,11 @@ static int32_t signals_poll(void *unused)
     return cancel;
 }
 
+int32_t core_signal_poll(void *unused)
+{
+    return signals.owner == PyThread_get_thread_ident() ? signals_poll(unused) : 0;
+}
+
 int core_signal_defer_close(struct core_node *node)
 {
     if (signals.running && signals.owner == PyThread_get_thread_ident()) {

@@ -57,6 +57,7 @@ from ._mailboxes import Mailbox, MailboxTicket
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket
 from ._open import open, restore, shrink
 from ._policy import Policy
+from ._profile import ColumnDrift, ColumnProfile, DriftReport, Profile, drift
 from ._progress import Progress
 from ._rollout import Rollout, Trial
 from ._rotation import discard_keys, rotate_key
@@ -76,15 +77,16 @@ __version__ = _core.version
 
 __all__ = [
     "Access", "ArgumentWarning", "Availability", "BackupReport", "BundleReport", "Busy", "ByColumn",
-    "Change", "ClockWrong", "Closed", "Columns", "Compacted", "Conflict", "Content", "ContentPeer",
-    "ContentReport", "ContentStatus", "Contents", "Contested", "Corrupt", "Counters", "Decision",
-    "Difference", "DiskFull", "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired",
-    "Extension", "Fields", "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus",
-    "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "LoadResult", "Locked",
-    "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound", "Op", "PROMPT", "Pin",
-    "Policy", "Progress", "Protection", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked",
-    "Rollout", "Rule", "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket",
-    "Timeout", "Trial", "Txn", "Undone", "Unsupported", "Watch", "Written", "WrongState",
-    "WrongType", "clean", "discard_keys", "encrypt", "open", "protect", "protection", "restore",
-    "rotate_key", "shrink", "unprotect",
+    "Change", "ClockWrong", "Closed", "ColumnDrift", "ColumnProfile", "Columns", "Compacted",
+    "Conflict", "Content", "ContentPeer", "ContentReport", "ContentStatus", "Contents", "Contested",
+    "Corrupt", "Counters", "Decision", "Difference", "DiskFull", "DriftReport", "Elements", "Entry",
+    "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields", "File", "FileNotFound",
+    "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten", "Forked", "Frozen", "Invalid",
+    "Invitation", "Limit", "LoadResult", "Locked", "Mailbox", "MailboxTicket", "Maps",
+    "MergeMissing", "Node", "NotFound", "Op", "PROMPT", "Pin", "Policy", "Profile", "Progress",
+    "Protection", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule",
+    "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Trial", "Txn",
+    "Undone", "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "discard_keys",
+    "drift", "encrypt", "open", "protect", "protection", "restore", "rotate_key", "shrink",
+    "unprotect",
 ]

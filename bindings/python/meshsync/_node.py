@@ -46,9 +46,9 @@ from ._mailboxes import MailboxesMixin
 from ._messages import counted
 from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
+from ._profile import ProfileMixin, SnapshotProfileMixin
 from ._progress import Meter, Reporter
 from ._rollout import RolloutMixin
-from ._space_base import SnapshotBase
 from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase, TableBase
 from ._txn import TxnMixin
 from ._undo import UndoMixin
@@ -240,7 +240,7 @@ class Node(MailboxesMixin, NodeBase):
 
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
-            BundlesMixin, FoldersMixin, RolloutMixin, _access.AccessMixin):
+            BundlesMixin, FoldersMixin, ProfileMixin, RolloutMixin, _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node
@@ -589,7 +589,7 @@ class Maps(MapsBase):
 _P = TypeVar("_P", Counters, Sets, Maps)
 
 
-class Snapshot(SnapshotBase):
+class Snapshot(SnapshotProfileMixin):
     """A consistent, read-only view of a space. `snapshot[name]` returns one of its collections."""
 
     space: Space

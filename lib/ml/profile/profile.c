@@ -1,0 +1,323 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creates profiles, and adds rows and other profiles to them. Each update first allocates all that
+ * it needs, so that a failure changes nothing. */
+#include "ml/profile/profile.h"
+
+#include <stdlib.h>
+
+meshsync_status msy_profile_null(const char *function, meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_INVALID, "%s() was given NULL for a required argument",
+                    function);
+}
+
+static meshsync_status profile_too_wide(meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_LIMIT,
+                    "a profile has at most %d columns; select fewer columns",
+                    MESHSYNC_PROFILE_COLUMNS_MAX);
+}
+
+static meshsync_status profile_too_long(meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_LIMIT,
+                    "a profile counts at most 2^53 rows; merge each profile only once");
+}
+
+static int profile_compare_names(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+static meshsync_status profile_select(meshsync_profile *profile, const char *const *names,
+                                      size_t count, meshsync_error *error)
+{
+    if (count > MESHSYNC_PROFILE_COLUMNS_MAX) {
+        return profile_too_wide(error);
+    }
+    if ((profile->selected = calloc(count, sizeof *profile->selected)) == NULL) {
+        return msy_ml_no_memory(error);
+    }
+    profile->selected_count = count;
+    for (size_t i = 0; i < count; i++) {
+        if (names == NULL || names[i] == NULL) {
+            return msy_fail(error, MESHSYNC_E_INVALID, "options.columns lacks name %zu", i);
+        }
+        if ((profile->selected[i] = strdup(names[i])) == NULL) {
+            return msy_ml_no_memory(error);
+        }
+    }
+    qsort(profile->selected, count, sizeof *profile->selected, profile_compare_names);
+    return MESHSYNC_OK;
+}
+
+meshsync_status meshsync_profile_new(const meshsync_profile_options *options,
+                                     meshsync_profile **profile, meshsync_error *error)
+{
+    meshsync_profile_options given = {0};
+    if (profile == NULL) {
+        return msy_profile_null(__func__, error);
+    }
+    *profile = NULL;
+    meshsync_status status =
+        options == NULL ? MESHSYNC_OK
+                        : msy_check_read_sized(options, &given, sizeof given, "options", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    meshsync_profile *made = calloc(1, sizeof *made);
+    if (made == NULL) {
+        return msy_ml_no_memory(error);
+    }
+    if (given.columns_count > 0 &&
+        (status = profile_select(made, given.columns, given.columns_count, error)) != MESHSYNC_OK) {
+        meshsync_profile_free(made);
+        return status;
+    }
+    *profile = made;
+    return MESHSYNC_OK;
+}
+
+static void profile_truncate(meshsync_profile *profile, size_t count)
+{
+    while (profile->columns_count > count) {
+        struct msy_profile_column *column = &profile->columns[--profile->columns_count];
+        for (int32_t type = 0; type < MSY_PROFILE_TYPES; type++) {
+            msy_summary_free(column->summaries[type]);
+        }
+        free(column->name);
+    }
+}
+
+void meshsync_profile_free(meshsync_profile *profile)
+{
+    if (profile == NULL) {
+        return;
+    }
+    profile_truncate(profile, 0);
+    for (size_t i = 0; i < profile->selected_count; i++) {
+        free(profile->selected[i]);
+    }
+    free(profile->selected);
+    free(profile->columns);
+    free(profile->places);
+    free(profile);
+}
+
+/* ---- Columns ---- */
+
+struct msy_profile_column *msy_profile_find(const meshsync_profile *profile, const char *name,
+                                            size_t hint)
+{
+    for (size_t i = 0; i < profile->columns_count; i++, hint++) {
+        hint = hint < profile->columns_count ? hint : 0;
+        if (strcmp(profile->columns[hint].name, name) == 0) {
+            return &profile->columns[hint];
+        }
+    }
+    return NULL;
+}
+
+meshsync_status msy_profile_ensure(meshsync_profile *profile, const char *name, int32_t *index,
+                                   meshsync_error *error)
+{
+    if (profile->selected_count > 0 && bsearch(&name, profile->selected, profile->selected_count,
+                                               sizeof name, profile_compare_names) == NULL) {
+        *index = -1;
+        return MESHSYNC_OK;
+    }
+    const struct msy_profile_column *found = msy_profile_find(profile, name, (size_t)*index);
+    if (found != NULL) {
+        *index = (int32_t)(found - profile->columns);
+        return MESHSYNC_OK;
+    }
+    if (profile->columns_count == MESHSYNC_PROFILE_COLUMNS_MAX) {
+        return profile_too_wide(error);
+    }
+    if (strlen(name) > MESHSYNC_COLUMN_NAME_BYTES_MAX || !msy_utf8_valid(msy_key_name(name))) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "a column's name must be at most %d bytes of UTF-8",
+                        MESHSYNC_COLUMN_NAME_BYTES_MAX);
+    }
+    char *copy = strdup(name);
+    if (copy == NULL ||
+        msy_ml_reserve(&profile->columns, &profile->columns_capacity, profile->columns_count + 1,
+                       sizeof *profile->columns, error) != MESHSYNC_OK) {
+        free(copy);
+        return msy_ml_no_memory(error);
+    }
+    *index = (int32_t)profile->columns_count;
+    profile->columns[profile->columns_count++] = (struct msy_profile_column){.name = copy};
+    return MESHSYNC_OK;
+}
+
+uint64_t msy_profile_count(const struct msy_profile_column *column, int32_t type)
+{
+    return column == NULL || column->summaries[type] == NULL ? 0 : column->summaries[type]->count;
+}
+
+uint64_t msy_profile_values(const struct msy_profile_column *column)
+{
+    uint64_t values = 0;
+    for (int32_t type = 0; type < MSY_PROFILE_TYPES; type++) {
+        values += msy_profile_count(column, type);
+    }
+    return values;
+}
+
+int32_t msy_profile_commonest_type(const struct msy_profile_column *column)
+{
+    int32_t best = MESHSYNC_PROFILE_NULL;
+    for (int32_t type = 0; type < MSY_PROFILE_TYPES; type++) {
+        best = msy_profile_count(column, type) > msy_profile_count(column, best) ? type : best;
+    }
+    return best;
+}
+
+/* ---- Rows ---- */
+
+static meshsync_status profile_place(meshsync_profile *profile, const meshsync_cell *cells,
+                                     size_t count, meshsync_error *error)
+{
+    meshsync_status status = msy_ml_reserve(&profile->places, &profile->places_capacity, count,
+                                            sizeof *profile->places, error);
+    int32_t at = -1;
+    profile->placements++;
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        at++;
+        status = msy_profile_ensure(profile, cells[i].name, &at, error);
+        profile->places[i].column = at;
+        if (status == MESHSYNC_OK && at >= 0) {
+            if (profile->columns[at].placed == profile->placements) {
+                return msy_fail(error, MESHSYNC_E_INVALID, "the row has column \"%s\" twice",
+                                cells[i].name);
+            }
+            profile->columns[at].placed = profile->placements;
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_profile_add(meshsync_profile *profile, const meshsync_cell *cells, size_t count,
+                                bool same_names, meshsync_error *error)
+{
+    const size_t before = profile->columns_count;
+    if (profile->rows == MSY_PROFILE_ROWS_MAX) {
+        return profile_too_long(error);
+    }
+    meshsync_status status = same_names ? MESHSYNC_OK : profile_place(profile, cells, count, error);
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        struct msy_profile_place *place = &profile->places[i];
+        place->type = place->column < 0 ? MESHSYNC_PROFILE_NULL : msy_summary_type(&cells[i]);
+        if (place->type != MESHSYNC_PROFILE_NULL &&
+            !msy_summary_reserve(&profile->columns[place->column].summaries[place->type],
+                                 place->type, 1)) {
+            status = msy_ml_no_memory(error);
+        }
+    }
+    if (status != MESHSYNC_OK) {
+        profile_truncate(profile, before);
+        return status;
+    }
+    for (size_t i = 0; i < count; i++) {
+        const struct msy_profile_place place = profile->places[i];
+        if (place.column >= 0) {
+            profile->columns[place.column].cells++;
+        }
+        if (place.type != MESHSYNC_PROFILE_NULL) {
+            msy_summary_add(profile->columns[place.column].summaries[place.type], &cells[i]);
+        }
+    }
+    profile->rows++;
+    return MESHSYNC_OK;
+}
+
+/* Checks the parts of a cell that a profile reads. */
+static bool profile_cell_valid(const meshsync_cell *cell)
+{
+    const int32_t kind = cell->type.kind;
+    if (cell->name == NULL || kind < 0 || kind > MESHSYNC_KIND_DECIMAL ||
+        (kind > MESHSYNC_KIND_F8 && kind < MESHSYNC_KIND_STR)) {
+        return false;
+    }
+    switch (cell->type.lists == 0 && cell->type.dims_count == 0 ? kind : MESHSYNC_KIND_NULL) {
+    case MESHSYNC_KIND_BOOL: return cell->integer == 0 || cell->integer == 1;
+    case MESHSYNC_KIND_STR:
+        return cell->bytes.len == 0 || (cell->bytes.data != NULL && msy_utf8_valid(cell->bytes));
+    case MESHSYNC_KIND_DECIMAL:
+        return cell->bytes.data != NULL && cell->bytes.len == 16 && cell->type.scale <= 38;
+    default: return true;
+    }
+}
+
+meshsync_status meshsync_profile_add_row(meshsync_profile *profile, const meshsync_cell *cells,
+                                         size_t cells_count, meshsync_error *error)
+{
+    if (profile == NULL || (cells == NULL && cells_count > 0)) {
+        return msy_profile_null(__func__, error);
+    }
+    for (size_t i = 0; i < cells_count; i++) {
+        if (!profile_cell_valid(&cells[i])) {
+            return msy_fail(error, MESHSYNC_E_INVALID,
+                            "cell %zu needs a name and a valid value of its type", i);
+        }
+    }
+    return msy_profile_add(profile, cells, cells_count, false, error);
+}
+
+/* ---- Merging ---- */
+
+static meshsync_status profile_prepare_merge(meshsync_profile *profile,
+                                             const meshsync_profile *other, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; i < other->columns_count && status == MESHSYNC_OK; i++) {
+        const struct msy_profile_column *from = &other->columns[i];
+        int32_t at = (int32_t)i;
+        status = msy_profile_ensure(profile, from->name, &at, error);
+        for (int32_t type = 0; type < MSY_PROFILE_TYPES && status == MESHSYNC_OK && at >= 0;
+             type++) {
+            if (msy_profile_count(from, type) > 0 &&
+                !msy_summary_reserve(&profile->columns[at].summaries[type], type,
+                                     from->summaries[type]->histogram.used)) {
+                status = msy_ml_no_memory(error);
+            }
+        }
+    }
+    return status;
+}
+
+meshsync_status meshsync_profile_merge(meshsync_profile *profile, const meshsync_profile *other,
+                                       meshsync_error *error)
+{
+    if (profile == NULL || other == NULL) {
+        return msy_profile_null(__func__, error);
+    }
+    if (profile == other) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "a profile cannot be merged into itself");
+    }
+    if (other->rows > MSY_PROFILE_ROWS_MAX - profile->rows) {
+        return profile_too_long(error);
+    }
+    const size_t before = profile->columns_count;
+    const meshsync_status status = profile_prepare_merge(profile, other, error);
+    if (status != MESHSYNC_OK) {
+        profile_truncate(profile, before);
+        return status;
+    }
+    for (size_t i = 0; i < other->columns_count; i++) {
+        const struct msy_profile_column *from = &other->columns[i];
+        struct msy_profile_column *column = msy_profile_find(profile, from->name, i);
+        if (column == NULL) {
+            continue;
+        }
+        column->cells += from->cells;
+        for (int32_t type = 0; type < MSY_PROFILE_TYPES; type++) {
+            if (msy_profile_count(from, type) > 0) {
+                msy_summary_merge(column->summaries[type], from->summaries[type]);
+            }
+        }
+    }
+    profile->rows += other->rows;
+    return MESHSYNC_OK;
+}

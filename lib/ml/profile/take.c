@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Profiles a stored collection. */
+#include "ml/profile/profile.h"
+
+#include <stdlib.h>
+
+/* Rows between two polls of the interrupt handler, which may need a system call. */
+enum { TAKE_POLL_ROWS = 1024 };
+
+static const char take_value_name[] = "value";
+
+struct take {
+    meshsync_profile *profile;
+    meshsync_profile_options options;
+    meshsync_snapshot *snapshot;
+    const char *collection;
+    meshsync_table *table; /* NULL for counters. */
+    meshsync_scan *scan;
+    uint64_t revision; /* Of the previous row, if `after_row`. */
+    bool after_row;
+    const char *key_names[MESHSYNC_KEY_COLUMNS_MAX]; /* NULL unless the key column is selected. */
+    bool with_key;
+    meshsync_cell *cells; /* A row together with its key. */
+    size_t cells_capacity;
+};
+
+/* Adds the declared columns, which exist even without rows. */
+static meshsync_status take_columns(struct take *take, meshsync_error *error)
+{
+    meshsync_profile *profile = take->profile;
+    meshsync_table_info info = {.size = sizeof info};
+    meshsync_status status = meshsync_table_get_info(take->table, take->snapshot, &info, error);
+    for (size_t i = 0; status == MESHSYNC_OK && i < info.columns_count; i++) {
+        int32_t at = 0;
+        status = msy_profile_ensure(profile, info.columns[i].name, &at, error);
+    }
+    for (size_t i = 0; status == MESHSYNC_OK && i < info.key_count && profile->selected_count > 0;
+         i++) {
+        const size_t before = profile->columns_count;
+        int32_t at = 0;
+        status = msy_profile_ensure(profile, info.key[i].name, &at, error);
+        if (profile->columns_count > before) {
+            take->key_names[i] = profile->columns[at].name;
+            take->with_key = true;
+        }
+    }
+    return status;
+}
+
+/* Lets the row reader decode a JSON or MessagePack value, which may be a number or a time. */
+static meshsync_status take_decode(struct take *take, const meshsync_value *value,
+                                   meshsync_cell *cell, meshsync_error *error)
+{
+    const meshsync_bytes parts[2] = {msy_key_name(take_value_name), msy_key_name(take_value_name)};
+    const meshsync_path path = {parts, 2};
+    const meshsync_sibling sibling = {.value = *value};
+    meshsync_table_row row = {.size = sizeof row};
+    meshsync_error inner;
+    const meshsync_status status =
+        meshsync_table_decode(take->table, take->snapshot, &path, &sibling, &row, &inner);
+    if (status == MESHSYNC_OK && row.cells_count == 1) {
+        *cell = row.cells[0];
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_TYPE
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "%s", inner.message);
+}
+
+static meshsync_status take_value(struct take *take, const meshsync_value *value,
+                                  meshsync_error *error)
+{
+    meshsync_cell cell = {.name = take_value_name,
+                          .type.kind = MESHSYNC_KIND_BYTES,
+                          .integer = value->integer,
+                          .real = value->real,
+                          .bytes = value->bytes};
+    meshsync_status status = MESHSYNC_OK;
+    switch (value->type) {
+    case MESHSYNC_VALUE_NIL: cell.type.kind = MESHSYNC_KIND_NULL; break;
+    case MESHSYNC_VALUE_BOOL: cell.type.kind = MESHSYNC_KIND_BOOL; break;
+    case MESHSYNC_VALUE_INT: cell.type.kind = MESHSYNC_KIND_I8; break;
+    case MESHSYNC_VALUE_FLOAT: cell.type.kind = MESHSYNC_KIND_F8; break;
+    case MESHSYNC_VALUE_STRING: cell.type.kind = MESHSYNC_KIND_STR; break;
+    case MESHSYNC_VALUE_JSON:
+    case MESHSYNC_VALUE_MSGPACK: status = take_decode(take, value, &cell, error); break;
+    default: break;
+    }
+    take->after_row = false;
+    return status == MESHSYNC_OK ? meshsync_profile_add_row(take->profile, &cell, 1, error)
+                                 : status;
+}
+
+static meshsync_status take_keyed_row(struct take *take, const meshsync_table_row *row,
+                                      meshsync_error *error)
+{
+    meshsync_cell key[MESHSYNC_KEY_COLUMNS_MAX];
+    size_t key_count = 0;
+    size_t count = 0;
+    meshsync_status status =
+        msy_ml_reserve(&take->cells, &take->cells_capacity,
+                       row->cells_count + MESHSYNC_KEY_COLUMNS_MAX, sizeof *take->cells, error);
+    if (status != MESHSYNC_OK ||
+        (status = meshsync_table_key_read(take->table, row->key, key, &key_count, error)) !=
+            MESHSYNC_OK) {
+        return status;
+    }
+    for (; count < row->cells_count; count++) {
+        take->cells[count] = row->cells[count];
+    }
+    for (size_t i = 0; i < key_count; i++) {
+        if ((key[i].name = take->key_names[i]) != NULL) {
+            take->cells[count++] = key[i];
+        }
+    }
+    return msy_profile_add(take->profile, take->cells, count, false, error);
+}
+
+static meshsync_status take_row(struct take *take, meshsync_error *error)
+{
+    meshsync_table_row row = {.size = sizeof row};
+    const meshsync_status status = meshsync_table_next(take->table, take->scan, &row, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (row.is_row == 0) {
+        return take_value(take, &row.other, error);
+    }
+    if (take->with_key) {
+        return take_keyed_row(take, &row, error);
+    }
+    const bool same_names = take->after_row && row.revision == take->revision;
+    take->after_row = true;
+    take->revision = row.revision;
+    return msy_profile_add(take->profile, row.cells, row.cells_count, same_names, error);
+}
+
+static meshsync_status take_counter(struct take *take, meshsync_error *error)
+{
+    meshsync_entry entry;
+    const meshsync_status status = meshsync_scan_next(take->scan, &entry, error);
+    return status == MESHSYNC_OK ? take_value(take, &entry.value, error) : status;
+}
+
+static meshsync_status take_open(struct take *take, meshsync_space *space, meshsync_error *error)
+{
+    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_status status = meshsync_collection_find(space, take->collection, &info, error);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) { /* It may have been dropped. */
+        return status;
+    }
+    if (info.type == MESHSYNC_SET) {
+        return msy_fail(error, MESHSYNC_E_TYPE,
+                        "%s holds sets; only rows, values and counters can be profiled",
+                        take->collection);
+    }
+    status = meshsync_scan_open(take->snapshot, take->collection, NULL, &take->scan, error);
+    if (status != MESHSYNC_OK || info.type == MESHSYNC_COUNTER) {
+        return status;
+    }
+    status = meshsync_table_open(space, take->collection, &options, &take->table, error);
+    return status == MESHSYNC_OK ? take_columns(take, error) : status;
+}
+
+static meshsync_status take_all(struct take *take, meshsync_space *space, meshsync_error *error)
+{
+    const meshsync_profile_options *options = &take->options;
+    meshsync_status status = take_open(take, space, error);
+    while (status == MESHSYNC_OK) {
+        if (take->profile->rows % TAKE_POLL_ROWS == 0 && options->interrupt != NULL &&
+            options->interrupt(options->user) != 0) {
+            return msy_fail(error, MESHSYNC_E_CANCELLED, "profiling was cancelled");
+        }
+        meshsync_snapshot_release(take->snapshot);
+        status = take->table != NULL ? take_row(take, error) : take_counter(take, error);
+    }
+    if (status != MESHSYNC_E_END) {
+        return status;
+    }
+    for (size_t i = 0; i < options->columns_count && options->missing_ok == 0; i++) {
+        if (msy_profile_find(take->profile, options->columns[i], i) == NULL) {
+            return msy_fail(error, MESHSYNC_E_NOT_FOUND, "%s has no column \"%s\"",
+                            take->collection, options->columns[i]);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status meshsync_profile_take(meshsync_space *space, meshsync_snapshot *snapshot,
+                                      const char *collection,
+                                      const meshsync_profile_options *options,
+                                      meshsync_profile **profile, meshsync_error *error)
+{
+    struct take take = {.snapshot = snapshot, .collection = collection};
+    meshsync_error inner = {0};
+    if (space == NULL || snapshot == NULL || collection == NULL || profile == NULL) {
+        return msy_profile_null(__func__, error);
+    }
+    meshsync_status status = meshsync_profile_new(options, profile, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    take.profile = *profile;
+    if (options != NULL) { /* meshsync_profile_new() has checked them. */
+        (void)msy_check_read_sized(options, &take.options, sizeof take.options, "options", NULL);
+    }
+    /* A transaction's snapshot cannot be held. The scan reports any other failure. */
+    const bool held = meshsync_snapshot_hold(snapshot, NULL) == MESHSYNC_OK;
+    status = take_all(&take, space, &inner);
+    meshsync_scan_close(take.scan);
+    meshsync_table_close(take.table);
+    free(take.cells);
+    if (held) {
+        meshsync_snapshot_let_go(snapshot);
+    }
+    if (status != MESHSYNC_OK) {
+        meshsync_profile_free(*profile);
+        *profile = NULL;
+        if (error != NULL) {
+            *error = inner;
+        }
+    }
+    return status;
+}
