@@ -3,7 +3,7 @@
 
 LIB_DIRS := base clock wire secure store log leaf access state undo verify replica peer \
     presence sync mesh couple system net node api table content content_store transfer files \
-    folder relay courier
+    folder relay courier outlook
 LIB_SOURCES := $(sort $(wildcard $(addprefix lib/,$(addsuffix /*.c,$(LIB_DIRS)))))
 SIM_SOURCES := $(sort $(wildcard lib/sim/*.c))
 # libmeshsync-ml calls only the core's public API. It has its own copy of a few utilities.

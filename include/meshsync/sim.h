@@ -554,6 +554,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_meter(meshsync_sim 
                                                                    meshsync_metered metered,
                                                                    uint64_t round_bytes);
 
+/**
+ * Let a node sample its activity as a started node does, for meshsync_node_outlook() and
+ * MESHSYNC_EVENT_UNUSUAL. While the node is metered, it also starts sync rounds according to the
+ * options @p syncs_per_day and @p sync_bytes. The setting survives restarts.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The node does not exist, or an option is out of range.
+ * @threads Exclusive.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_sample(meshsync_sim *sim,
+                                                                    uint32_t node,
+                                                                    uint64_t syncs_per_day,
+                                                                    uint64_t sync_bytes);
+
 /** Overrides the protocol that a node offers, to emulate an earlier or later release. */
 typedef struct meshsync_sim_protocol {
     size_t size;          /**< Set this to the sizeof of the struct. */

@@ -19,7 +19,7 @@ static void node_warn_of_options(meshsync_node *node)
     /* These options all default to 0, so any nonzero value was set by the caller. */
     const uint64_t settings = rates | given->send_burst_bytes | given->send_day_bytes |
                               given->send_hours | given->compression | given->metered |
-                              given->exchange | given->history_ms;
+                              given->exchange | given->history_ms | given->syncs_per_day;
     if (node->read_only &&
         (settings != 0 || given->create == 2 || given->remember != defaults.remember ||
          given->keepalive_ms != defaults.keepalive_ms ||

@@ -255,6 +255,10 @@ meshsync_status msy_options_complete(const meshsync_options *given, meshsync_opt
             error, MESHSYNC_E_INVALID, "option store_bytes_max: %llu exceeds store_map_bytes, %llu",
             (unsigned long long)full->store_bytes_max, (unsigned long long)full->store_map_bytes);
     }
+    if (full->sync_bytes != 0 && full->syncs_per_day == 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "option sync_bytes limits only timed syncs: set syncs_per_day too");
+    }
     if (full->store_bytes_max == 0) {
         full->store_bytes_max = full->store_map_bytes;
     }

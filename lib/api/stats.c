@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Public functions that return a node's statistics and the library's version. */
+/* Public functions that return a node's statistics and forecasts, and the library's version. */
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "node/sampler.h"
 
 meshsync_status meshsync_node_stats(meshsync_node *node, meshsync_stats *stats)
 {
@@ -18,6 +19,18 @@ meshsync_status meshsync_node_stats(meshsync_node *node, meshsync_stats *stats)
     status = msy_node_get_stats(node, &full);
     return status == MESHSYNC_OK ? msy_check_write_sized(stats, &full, sizeof full, "stats", NULL)
                                  : status;
+}
+
+meshsync_status meshsync_node_outlook(meshsync_node *node, meshsync_outlook *outlook,
+                                      meshsync_error *error)
+{
+    meshsync_outlook full;
+    meshsync_status status = msy_check_node(node, &node, error);
+    status = status == MESHSYNC_OK ? msy_check_given(outlook, "outlook", error) : status;
+    status = status == MESHSYNC_OK ? msy_node_outlook(node, &full, error) : status;
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(outlook, &full, sizeof full, "outlook", error)
+               : status;
 }
 
 const char *meshsync_version(void)

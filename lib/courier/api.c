@@ -221,7 +221,16 @@ static meshsync_status relay_get(struct msy_relay_view *view, meshsync_space_rel
     msy_ledger_fini(ledger);
     msy_free(alloc, ledger, sizeof *ledger);
     msy_relay_view_close(view);
-    return status == MESHSYNC_OK ? msy_backlog_count(view->space, relay, error) : status;
+    return status;
+}
+
+static meshsync_status relay_get_changes(meshsync_space *space, meshsync_space_relay *relay)
+{
+    struct msy_relay_view view;
+    msy_relay_view_init(&view, space);
+    const meshsync_status status = relay_get(&view, relay, NULL);
+    msy_relay_view_fini(&view);
+    return status;
 }
 
 /* Waits for one slice of time. */
@@ -263,7 +272,10 @@ static meshsync_status relay_execute(meshsync_space *space, const struct msy_sha
     switch (request->a) {
     case RELAY_ADD: status = relay_add(&view, request, &inner); break;
     case RELAY_REMOVE: status = relay_remove(&view, &inner); break;
-    case RELAY_GET: status = relay_get(&view, &reply->relay, &inner); break;
+    case RELAY_GET:
+        status = relay_get(&view, &reply->relay, &inner);
+        status = status == MESHSYNC_OK ? msy_backlog_count(space, &reply->relay, &inner) : status;
+        break;
     case RELAY_WAIT: status = relay_wait(&view, reply, &inner); break;
     default: break;
     }
@@ -398,5 +410,6 @@ const struct msy_courier_hooks msy_courier_hooks = {.init = msy_couriers_init,
                                                     .changed = msy_couriers_changed,
                                                     .round_begin = msy_couriers_round_begin,
                                                     .round_get = msy_couriers_round_get,
+                                                    .describe = relay_get_changes,
                                                     .request = relay_serve,
                                                     .invite = relay_invite};

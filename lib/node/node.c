@@ -16,6 +16,7 @@
 #include "node/keyed_store.h"
 #include "node/net_callbacks.h"
 #include "node/relay_hooks.h"
+#include "node/sampler.h"
 #include "node/share_client.h"
 #include "node/succession_copy.h"
 #include "system/clock.h"
@@ -344,6 +345,7 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
     }
     msy_reserve_std_fds();
     status = node_open_parts(node, options->path, error);
+    status = status == MESHSYNC_OK && !node->read_only ? msy_sampler_open(node, error) : status;
     if (status == MESHSYNC_OK && options->mode != MESHSYNC_MODE_READ) {
         status = msy_writer_start(&node->writer, error);
     }
@@ -424,6 +426,7 @@ meshsync_status msy_node_start(meshsync_node *node, enum msy_net_mode mode, stru
     if (status == MESHSYNC_OK) {
         status = msy_compact_start(node, error);
     }
+    status = status == MESHSYNC_OK ? msy_sampler_start(node, error) : status;
     (void)pthread_mutex_unlock(&node->lock);
     if (status == MESHSYNC_OK) {
         msy_courier_hooks.start(node);
@@ -449,6 +452,7 @@ void msy_node_finish(meshsync_node *node)
         node->simulation->closing(node->simulation->user);
     }
     msy_progress_close(&node->progress);
+    msy_sampler_stop(node);
     msy_writer_stop(&node->writer);
     msy_writer_join(&node->writer);
     msy_share_end(node);
@@ -466,6 +470,7 @@ void msy_node_finish(meshsync_node *node)
     node_free_owned(node);
     msy_files_hooks.fini(node);
     msy_courier_hooks.fini(node);
+    msy_sampler_free(node);
     struct msy_merge_entry *merge = atomic_load(&node->merges);
     while (merge != NULL) {
         struct msy_merge_entry *next = merge->next;
@@ -522,6 +527,7 @@ meshsync_status msy_node_close(meshsync_node *node)
     if (status != MESHSYNC_OK) {
         return status;
     }
+    msy_sampler_stop(node);
     msy_share_end(node); /* Let the commits of clients finish while the writer still runs. */
     msy_courier_hooks.stop(node); /* They also need it, to store their positions. */
     if (msy_network_started(node->network)) {

@@ -15,6 +15,7 @@
 #include "node/files_hooks.h"
 #include "node/node_stats.h"
 #include "node/node_status.h"
+#include "node/sampler.h"
 #include "node/share_validate.h"
 #include "node/space_create_join_leave.h"
 #include "node/sync_round.h"
@@ -327,6 +328,7 @@ static meshsync_status call_query(struct call *call)
     union {
         meshsync_owner_info owner;
         meshsync_stats stats;
+        meshsync_outlook outlook;
         meshsync_peer_info peer;
         meshsync_space_peer space_peer;
         meshsync_refusal refusal;
@@ -339,6 +341,9 @@ static meshsync_status call_query(struct call *call)
         return call_return(call, msy_node_owner(node, &as.owner, NULL), &as, sizeof as.owner);
     case MSY_SHARE_STATS:
         return call_return(call, msy_node_get_stats(node, &as.stats), &as, sizeof as.stats);
+    case MSY_SHARE_OUTLOOK:
+        return call_return(call, msy_node_outlook(node, &as.outlook, &call->error), &as,
+                           sizeof as.outlook);
     case MSY_SHARE_PEER_AT:
         as.peer.size = sizeof as.peer;
         return call_return(call, msy_node_peer_at(node, call_index(call), &as.peer), &as,
@@ -449,6 +454,7 @@ static meshsync_status call_dispatch(struct call *call)
     case MSY_SHARE_WAIT_SYNCED: return call_wait_synced(call);
     case MSY_SHARE_OWNER:
     case MSY_SHARE_STATS:
+    case MSY_SHARE_OUTLOOK:
     case MSY_SHARE_PEER_AT:
     case MSY_SHARE_SPACE_PEER_AT:
     case MSY_SHARE_REFUSAL_AT:

@@ -147,6 +147,7 @@ meshsync_status meshsync_sim_node(meshsync_sim *sim, uint32_t number, meshsync_n
             .store = node->store,
             .identity = node->identity,
             .entropy = msy_prng_entropy(&node->prng),
+            .outlook = &node->outlook,
             .user = node,
             .call = app_call,
             .put = app_put,

@@ -139,6 +139,9 @@ static void sim_second(struct msy_sim_node *node)
         msy_sim_work_push(node, work);
     }
     msy_sim_schedule(node->sim, &next, 1000000);
+    if (node->samples) {
+        msy_sim_sampling_step(node);
+    }
 }
 
 static void sim_dispatch(struct meshsync_sim *sim, const struct msy_sim_event *event)

@@ -125,6 +125,9 @@ struct msy_sim_node {
     uint64_t commit_us_max; /* Maximum commit time, or 0 for the simulation's default. */
     uint64_t metered;       /* enum meshsync_metered. */
     uint64_t rounds;
+    bool samples; /* These three are set by meshsync_sim_sample(). */
+    uint64_t syncs_per_day, sync_bytes;
+    struct msy_buf outlook; /* The sampler's file. It survives crashes. */
     meshsync_sim_protocol protocol;
     uint64_t sent_us_last; /* Latest send time of any packet that has arrived here. */
     struct msy_sim_work *work_first, *work_last;
@@ -285,6 +288,8 @@ void msy_sim_app_complete(struct msy_sim_node *node, struct msy_sim_work *work,
 void msy_sim_app_end(struct msy_sim_node *node);
 /* Connects the application's node handle to the current mesh state machine, which may be NULL. */
 void msy_sim_app_attach_mesh(struct msy_sim_node *node);
+/* Call this every second for a node that takes samples. */
+void msy_sim_sampling_step(struct msy_sim_node *node);
 /* These functions report events to the application: a commit, an alarm, an event of the write
  * guard, or a network event. */
 void msy_sim_app_committed(struct msy_sim_node *node);

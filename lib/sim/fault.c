@@ -249,6 +249,7 @@ static meshsync_status fault_replace(struct msy_sim_node *node, struct msy_store
     msy_sim_read_end(node->sim);
     msy_sim_node_stop(node, true);
     msy_sim_app_end(node);
+    msy_buf_reset(&node->outlook);
     msy_store_close(node->store);
     node->store = store;
     return msy_sim_disks_copy(&node->content.disks, disks, false) == MESHSYNC_OK

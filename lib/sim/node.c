@@ -47,6 +47,7 @@ meshsync_status msy_sim_node_new(struct meshsync_sim *sim, const uint8_t seed[MS
     memcpy(node->seed, seed, sizeof node->seed);
     msy_prng_init(&node->prng, msy_prng_next(&sim->prng));
     msy_alloc_init(&node->memory, NULL, NULL, 0);
+    msy_buf_init(&node->outlook, &sim->alloc, MSY_SIM_FLOW_BYTES_MAX);
     msy_buf_init(&node->content.queue, &sim->alloc, MSY_SIM_FLOW_BYTES_MAX);
     msy_replica_effects_init(&node->replica_effects, &node->memory);
     msy_mesh_effects_init(&node->mesh_effects, &node->memory);
@@ -90,6 +91,7 @@ void msy_sim_node_free(struct msy_sim_node *node)
     msy_store_close(node->backup);
     msy_sim_disks_free(&node->content.disks);
     msy_sim_disks_free(&node->content.backup);
+    msy_buf_fini(&node->outlook);
     msy_buf_fini(&node->content.queue);
     msy_identity_free(node->identity);
     msy_replica_effects_fini(&node->replica_effects);

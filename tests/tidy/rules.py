@@ -2,7 +2,8 @@
 """The rule tables of tidy.py."""
 
 CORE = ("base", "clock", "wire", "secure", "store", "log", "leaf", "access", "state", "undo",
-        "verify", "replica", "peer", "presence", "sync", "mesh", "couple", "content", "transfer")
+        "verify", "replica", "peer", "presence", "sync", "mesh", "couple", "content", "transfer",
+        "outlook")
 TOOLS = ("base", "clock", "wire", "secure")
 # Outside a module, only its module header may be included. TOOLS are open to all.
 DATA = (*TOOLS, "store/store.h", "log/log.h")
@@ -30,10 +31,12 @@ MAY_INCLUDE = {
              "sync/sync.h", "sync/pace_metered.h"),
     "couple": (*STATE, "replica/replica.h", "mesh/mesh.h"),
     "system": ("base",),
+    "outlook": ("base",),
     "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system"),
-    "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h"),
+    "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h",
+             "outlook/outlook.h"),
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
-            "node/key_rotation.h",
+            "node/key_rotation.h", "node/sampler.h",
             "node/protection.h", "net/net.h", "node/node.h", "node/files_hooks.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "system", "node", "api"),
@@ -51,7 +54,8 @@ MAY_INCLUDE = {
     # libmeshsync-ml uses the public API, and its own copy of these utilities.
     "ml": ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h"),
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h",
-            "node/files_hooks.h", "content_store/content_store.h", "files/files.h"),
+            "node/files_hooks.h", "node/sampler.h", "content_store/content_store.h",
+            "files/files.h"),
 }
 
 # For each subsystem of the mesh state machine, the files that may access its state directly.

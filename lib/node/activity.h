@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Measures the quantities that a node's forecasts are based on. */
+#ifndef MSY_NODE_ACTIVITY_H
+#define MSY_NODE_ACTIVITY_H
+
+#include <meshsync/outlook.h>
+
+#include "node/common.h"
+
+struct msy_activity {
+    uint64_t at_ms; /* Monotonic time. */
+    /* The counter behind each rate, and the backlog, which may be MESHSYNC_OUTLOOK_UNKNOWN. */
+    uint64_t totals[MESHSYNC_SERIES_COUNT];
+    uint64_t movable; /* The part of the backlog that a sync round could transfer now. */
+    bool uncounted;   /* A relay, or the peer of a joining device, may have more. */
+    bool metered;
+};
+
+meshsync_status msy_activity_measure(meshsync_node *node, struct msy_activity *activity);
+/* Computes one sample of each series from two measurements. */
+void msy_activity_sample(const struct msy_activity *before, const struct msy_activity *now,
+                         float values[MESHSYNC_SERIES_COUNT]);
+/* Gets the number of bytes by which the store can still grow. */
+meshsync_status msy_activity_free_bytes(meshsync_node *node, uint64_t *bytes);
+
+#endif
