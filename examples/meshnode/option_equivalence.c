@@ -153,12 +153,13 @@ static bool same_encoding(const char *a, const char *b)
 
 bool cli_same_value(enum cli_option option, const char *a, const char *b)
 {
-    cli_options numbers =
-        CLI_OPTIONS(CLI_OPT_LIMIT, CLI_OPT_ACK, CLI_OPT_PEERS, CLI_OPT_SKIP_LINES, CLI_OPT_GUARD,
-                    CLI_OPT_SPACE_VERSION, CLI_OPT_LEVEL, CLI_OPT_USES, CLI_OPT_UNTIL);
-    cli_options sizes = CLI_OPTIONS(
-        CLI_OPT_RATE, CLI_OPT_PEER_RATE, CLI_OPT_BURST, CLI_OPT_DAY_BYTES, CLI_OPT_BUDGET,
-        CLI_OPT_MIN_SIZE, CLI_OPT_MAX_SIZE, CLI_OPT_CONTENT_MAX, CLI_OPT_AUDIT_MAX, CLI_OPT_QUOTA);
+    cli_options numbers = CLI_OPTIONS(CLI_OPT_LIMIT, CLI_OPT_ACK, CLI_OPT_PEERS, CLI_OPT_SKIP_LINES,
+                                      CLI_OPT_GUARD, CLI_OPT_SPACE_VERSION, CLI_OPT_LEVEL,
+                                      CLI_OPT_USES, CLI_OPT_SYNCS_PER_DAY, CLI_OPT_UNTIL);
+    cli_options sizes =
+        CLI_OPTIONS(CLI_OPT_RATE, CLI_OPT_PEER_RATE, CLI_OPT_BURST, CLI_OPT_DAY_BYTES,
+                    CLI_OPT_SYNC_BUDGET, CLI_OPT_BUDGET, CLI_OPT_MIN_SIZE, CLI_OPT_MAX_SIZE,
+                    CLI_OPT_CONTENT_MAX, CLI_OPT_AUDIT_MAX, CLI_OPT_QUOTA);
     cli_options spans =
         CLI_OPTIONS(CLI_OPT_TTL, CLI_OPT_KEEP_SPAN, CLI_OPT_HISTORY, CLI_OPT_RETENTION);
     cli_options times =

@@ -560,6 +560,11 @@ class node
         return detail::give_sized<meshsync_stats>(
             [&](auto *out, auto *) { return meshsync_node_stats(raw(), out); });
     }
+    result<meshsync_outlook> outlook() const
+    {
+        return detail::give_sized<meshsync_outlook>(
+            [&](auto *out, auto *why) { return meshsync_node_outlook(raw(), out, why); });
+    }
     result<std::vector<meshsync_peer_info>> peers() const
     {
         return detail::all<meshsync_peer_info>([&](std::uint32_t i) {

@@ -3,6 +3,7 @@
 #include "node/activity.h"
 
 #include <math.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 
 #include "node/courier_hooks.h"
@@ -73,18 +74,34 @@ void msy_activity_sample(const struct msy_activity *before, const struct msy_act
     values[MESHSYNC_SERIES_BACKLOG] = backlog != MESHSYNC_OUTLOOK_UNKNOWN ? (float)backlog : NAN;
 }
 
+static uint64_t activity_left(uint64_t total, uint64_t used)
+{
+    return total > used ? total - used : 0;
+}
+
+/* Writes fail at 95% of the limit. The data file's unused pages count as free disk space. Blocks
+ * that are preallocated beyond its end do not, because they may be reserved for a flush. */
 meshsync_status msy_activity_free_bytes(meshsync_node *node, uint64_t *bytes)
 {
+    enum { RESERVE_BYTES = 1 << 20 };
     struct msy_store_stats store = {0};
     struct statvfs disk;
+    struct stat file;
     const meshsync_status status = msy_store_get_usage(node->store, &store);
-    *bytes = store.bytes_max == 0                 ? MESHSYNC_OUTLOOK_UNKNOWN
-             : store.bytes_max > store.used_bytes ? store.bytes_max - store.used_bytes
-                                                  : 0;
-    /* Some file systems do not report their size. */
-    if (node->folder_fd >= 0 && fstatvfs(node->folder_fd, &disk) == 0 && disk.f_blocks > 0) {
-        const uint64_t on_disk = (uint64_t)disk.f_bavail * disk.f_frsize;
-        *bytes = on_disk < *bytes ? on_disk : *bytes;
+    *bytes = store.bytes_max != 0
+                 ? activity_left(store.bytes_max - store.bytes_max / 20, store.used_bytes)
+                 : MESHSYNC_OUTLOOK_UNKNOWN;
+    if (status != MESHSYNC_OK || node->simulation != NULL) {
+        return status;
     }
-    return status;
+    if (fstatvfs(node->folder_fd, &disk) != 0 ||
+        fstatat(node->folder_fd, "data.mdb", &file, 0) != 0) {
+        return MESHSYNC_E_IO;
+    }
+    const uint64_t unused = activity_left((uint64_t)file.st_size, store.used_bytes);
+    const uint64_t on_disk =
+        activity_left((uint64_t)disk.f_bavail * disk.f_frsize + unused, RESERVE_BYTES);
+    /* Some file systems do not report their size. */
+    *bytes = disk.f_blocks > 0 && on_disk < *bytes ? on_disk : *bytes;
+    return MESHSYNC_OK;
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "node/activity.h"
+#include "node/files_hooks.h"
 #include "node/outlook_file.h"
 #include "node/share_client.h"
 #include "node/sync_round.h"
@@ -190,6 +191,9 @@ bool msy_sampler_step(meshsync_node *node)
     const bool saves =
         now.at_ms - sampler->sampled.at_ms >= MSY_SAMPLE_MS && sampler_sample(node, &now);
     const uint64_t backlog = now.totals[MESHSYNC_SERIES_BACKLOG];
+    if (timed && now.metered && backlog == 0 && !now.uncounted) { /* A pin is not a change. */
+        now.uncounted = msy_files_hooks.remain(node, 0, UINT64_MAX);
+    }
     (void)pthread_mutex_lock(&sampler->lock);
     const uint64_t left_ms = msy_drain_observe(&sampler->drain, now.at_ms, backlog);
     const bool syncs = timed && sampler_time(node, &now);

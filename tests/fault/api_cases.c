@@ -212,6 +212,14 @@ static meshsync_status case_stats(struct api_world *world)
     return meshsync_node_stats(world->nodes[0], &stats);
 }
 
+static meshsync_status case_outlook(struct api_world *world)
+{
+    meshsync_outlook outlook = {.size = sizeof outlook};
+    world->deep = true;
+    assert_string_equal(meshsync_series_name(MESHSYNC_SERIES_COUNT), "unknown");
+    return meshsync_node_outlook(world->nodes[0], &outlook, &world->error);
+}
+
 static meshsync_status case_words(struct api_world *world)
 {
     (void)world;
@@ -823,6 +831,7 @@ const struct api_case api_cases[] = {
     {"meshsync_key_rotate meshsync_key_discard", case_rotate},
     {"meshsync_set_aside", case_set_aside},
     {"meshsync_node_stats", case_stats},
+    {"meshsync_node_outlook meshsync_series_name", case_outlook},
     {"meshsync_version meshsync_version_number meshsync_build_info "
      "meshsync_strerror meshsync_status_name",
      case_words},

@@ -267,6 +267,36 @@ static PyObject *node_stats(struct core_node *self, PyObject *args)
     return all;
 }
 
+static PyObject *node_outlook(struct core_node *self, PyObject *args)
+{
+    meshsync_outlook all = {.size = sizeof all};
+    meshsync_error error;
+    (void)args;
+    if (core_check(self) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(self);
+    const meshsync_status status = meshsync_node_outlook(self->handle, &all, &error);
+    core_acquire_gil(self, state);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    PyObject *trends = PyList_New(0);
+    for (int32_t i = 0; trends != NULL && i < MESHSYNC_SERIES_COUNT; i++) {
+        const meshsync_trend *at = &all.trends[i];
+        PyObject *trend =
+            Py_BuildValue("sddkddd", meshsync_series_name(i), at->week_mean, at->hour_mean,
+                          at->unusual_since_ms, at->unusual_value, at->usual_low, at->usual_high);
+        if (trend == NULL || PyList_Append(trends, trend) != 0) {
+            Py_CLEAR(trends);
+        }
+        Py_XDECREF(trend);
+    }
+    return Py_BuildValue("kkkkkkkkN", all.sampled_ms, all.free_bytes, all.full_ms,
+                         all.full_recent_ms, all.backlog_changes, all.caught_up_ms, all.timed_syncs,
+                         all.syncs_available, trends);
+}
+
 static PyObject *peer_refusals(meshsync_node *node, const meshsync_peer_info *info)
 {
     meshsync_refusal refusal = {.size = sizeof refusal};
@@ -379,6 +409,7 @@ static PyMethodDef node_methods[] = {
     {"_lan", (PyCFunction)node_lan, METH_VARARGS, NULL},
     {"_id", (PyCFunction)node_id, METH_NOARGS, NULL},
     {"stats", (PyCFunction)node_stats, METH_NOARGS, NULL},
+    {"_outlook", (PyCFunction)node_outlook, METH_NOARGS, NULL},
     {"_others", (PyCFunction)node_others, METH_VARARGS, NULL},
     {"_spaces", (PyCFunction)node_spaces, METH_NOARGS, NULL},
     {"_log", core_log_next, METH_VARARGS | METH_STATIC, NULL},

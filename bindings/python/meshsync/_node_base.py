@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 from . import _archives, _arguments, _core, _options
 from ._arguments import U32_MAX, integer, warn
 from ._errors import Invalid, WrongState
+from ._outlook import Outlook, outlook_of
 from ._progress import Meter, Reporter
 from ._secrets import Location
 
@@ -172,6 +173,10 @@ class NodeBase(_core.Node):
     def remove_peer(self, address: str) -> None:
         """Stop dialing a peer."""
         self._peer(_expanded(address), False)
+
+    def outlook(self) -> Outlook:
+        """Forecast when the store is full and the backlog is empty, and report unusual activity."""
+        return outlook_of(self._outlook())
 
     def peers(self) -> list[dict[str, Any]]:
         """Return the status of each peer as a dict.

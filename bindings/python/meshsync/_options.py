@@ -16,7 +16,7 @@ _NODE_FILES = ("addresses.txt", "data.mdb", "identity.key", "journal", "journal.
 _SWITCHES = ("create", "encrypt", "metered", "mode", "protect", "remember")
 _NEED_NETWORK = ("compression", "exchange", "history_ms", "keepalive_ms", "metered", "retry_ms_max",
                  "send_burst_bytes", "send_bytes_per_s", "send_day_bytes", "send_hours",
-                 "send_peer_bytes_per_s")
+                 "send_peer_bytes_per_s", "sync_bytes", "syncs_per_day")
 _NEED_STORE = (*_NEED_NETWORK, "clock_ahead_ms_max", "content_bytes_max", "content_path",
                "remember", "store_bytes_max")
 _NEED_WRITER = (*_NEED_STORE, "busy_wait_ms")

@@ -17,7 +17,7 @@ from ._values import from_us
 
 _KINDS = {**OP_KINDS, 20: "peer_up", 21: "peer_down", 22: "synced", 23: "alarm", 24: "overflow",
           26: "mapped", 27: "unmapped", 28: "member", 29: "content", 30: "folder",
-          31: "held"}
+          31: "held", 38: "unusual"}
 _FIRST_NODE_EVENT = 20  # Event types with lower numbers report writes.
 _OVERFLOW = 24
 _SLICE_MS = 100

@@ -8,6 +8,7 @@
 #include "commands.h"
 #include "commands/compact_blocker.h"
 #include "commands/mailbox.h"
+#include "commands/outlook.h"
 #include "commands/space_relay.h"
 #include "connect/service.h"
 #include "files/summary.h"
@@ -386,7 +387,7 @@ static int status_json(struct cli_context *ctx, const uint8_t *id, const meshsyn
                 json_put(line, "stats", status_stats(stats));
     good = json_put(line, "spaces", spaces) && good;
     good = json_put(line, "peers", peers) && good && connectors_report(ctx, line) &&
-           mailboxes_report(ctx, line);
+           mailboxes_report(ctx, line) && outlook_report(ctx, line);
     if (!good) {
         json_decref(line);
         return no_memory(ctx);
@@ -416,6 +417,7 @@ static int status_print(struct cli_context *ctx, const uint8_t *id, const meshsy
         io_printf(&ctx->io, "key    protected by a secret\ndata   %sencrypted\n",
                   key->is_encrypted != 0 ? "" : "not ");
     }
+    (void)outlook_report(ctx, NULL);
     json_t *unused = json_array();
     int code = status_spaces(ctx, unused);
     json_decref(unused);

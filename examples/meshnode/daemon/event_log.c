@@ -122,6 +122,11 @@ static void event_log(struct daemon *daemon, const meshsync_event *event)
     if (event->type == MESHSYNC_EVENT_MEMBER && daemon->event_log != NULL) {
         event_log_member(daemon->event_log, event);
     }
+    if (event->type == MESHSYNC_EVENT_UNUSUAL && event->value.bytes.len > 0) {
+        (void)snprintf(message, sizeof message, "unusual activity: %.*s",
+                       (int)event->value.bytes.len, (const char *)event->value.bytes.data);
+        event_log_write(MESHSYNC_LOG_WARN, "node", message, event);
+    }
     if (event->type == MESHSYNC_EVENT_ALARM) {
         const meshsync_bytes reason = event->value.bytes;
         (void)snprintf(message, sizeof message, "alarm: %.*s", (int)reason.len,

@@ -25,6 +25,7 @@ static int node_options_rates(struct cli_context *ctx, meshsync_options *options
                  {CLI_OPT_PEER_RATE, "peer-rate", "send_peer_bytes_per_s"},
                  {CLI_OPT_BURST, "burst", "send_burst_bytes"},
                  {CLI_OPT_DAY_BYTES, "day-bytes", "send_day_bytes"},
+                 {CLI_OPT_SYNC_BUDGET, "sync-budget", "sync_bytes"},
                  {CLI_OPT_DECRYPTED_MAX, "decrypted-max", "pinned_bytes_max"},
                  {CLI_OPT_CONTENT_MAX, "content-bytes-max", "content_bytes_max"}};
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -139,6 +140,12 @@ int node_options_read(struct cli_context *ctx, meshsync_options *options)
         return cli_usage(ctx, "--metered takes critical or notes, not '%s'", metered_text);
     }
     options->metered = metered;
+    const char *syncs = cli_text(&ctx->args, CLI_OPT_SYNCS_PER_DAY);
+    if (syncs != NULL &&
+        (meshsync_options_set(options, "syncs_per_day", syncs, NULL) != MESHSYNC_OK ||
+         options->syncs_per_day == 0)) {
+        return cli_usage(ctx, "--syncs-per-day takes a number from 4 to 1440, not '%s'", syncs);
+    }
     options->log_level = log_level_of(&ctx->args);
     if (options->log_level == 0) {
         return cli_usage(ctx, "--log-level takes error, warn, info or debug, not '%s'",

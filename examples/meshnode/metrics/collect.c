@@ -2,12 +2,10 @@
 /* Defines the metrics that are read at each scrape. docs/reference/metrics.md lists them. */
 #include "metrics/collect.h"
 
-#include <limits.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <time.h>
 
 #include "audit/audit.h"
@@ -20,7 +18,7 @@
  * peers. */
 #define METRICS_PEERS_MAX 64u
 
-enum { ID_LABEL_BYTES = 9, STORE_RESERVE_BYTES = 1 << 20 };
+enum { ID_LABEL_BYTES = 9 };
 
 struct scrape {
     const struct daemon *daemon;
@@ -86,27 +84,41 @@ static void collect_statistic(struct exposition *page, const char *name, uint64_
     }
 }
 
-/* Writes fail at 95% of the limit. The data file's unused pages count as free disk space. Blocks
- * that are preallocated beyond its end do not, because they may be reserved for a flush. */
-static void collect_free_space(struct scrape *scrape, const meshsync_stats *stats)
+static double outlook_number(uint64_t value)
 {
-    char path[PATH_MAX];
-    struct statvfs disk;
-    struct stat file;
-    (void)snprintf(path, sizeof path, "%s/data.mdb", scrape->daemon->dir);
-    if (statvfs(path, &disk) != 0 || stat(path, &file) != 0) {
-        scrape->errors += 1;
+    return value == MESHSYNC_OUTLOOK_UNKNOWN ? (double)NAN
+           : value == MESHSYNC_OUTLOOK_NEVER ? (double)INFINITY
+                                             : (double)value;
+}
+
+static void collect_outlook(struct scrape *scrape)
+{
+    static const char full_help[] = "forecast of the time until the store is full";
+    struct exposition *page = scrape->page;
+    meshsync_outlook outlook = {.size = sizeof outlook};
+    if (!scrape_ok(scrape, meshsync_node_outlook(scrape->daemon->node, &outlook, NULL))) {
         return;
     }
-    const uint64_t allocated = (uint64_t)file.st_size;
-    const uint64_t below_limit =
-        remaining(stats->store_bytes_max - stats->store_bytes_max / 20, stats->store_used_bytes);
-    const uint64_t on_disk = remaining((uint64_t)disk.f_bavail * disk.f_frsize +
-                                           remaining(allocated, stats->store_used_bytes),
-                                       STORE_RESERVE_BYTES);
-    exposition_count(scrape->page, "store_free_bytes",
-                     disk.f_blocks > 0 && on_disk < below_limit ? on_disk : below_limit,
+    label_one(page, "window", "week");
+    exposition_real(page, "store_full_seconds", outlook_number(outlook.full_ms) / 1e3, full_help);
+    label_one(page, "window", "hour");
+    exposition_real(page, "store_full_seconds", outlook_number(outlook.full_recent_ms) / 1e3,
+                    full_help);
+    for (int32_t i = 0; i < MESHSYNC_SERIES_COUNT; i++) {
+        label_one(page, "series", meshsync_series_name(i));
+        exposition_count(page, "unusual", outlook.trends[i].unusual_since_ms != 0,
+                         "1 if the series left its weekly range in the last 6 hours");
+    }
+    label_one(page, NULL, NULL);
+    exposition_count(page, "store_free_bytes", outlook.free_bytes,
                      "bytes that the store can add before its limit or the disk is reached");
+    exposition_real(page, "backlog_changes", outlook_number(outlook.backlog_changes),
+                    "changes to send and to receive");
+    exposition_real(page, "caught_up_seconds", outlook_number(outlook.caught_up_ms) / 1e3,
+                    "forecast of the time until the backlog is empty");
+    exposition_count(page, "timed_syncs_total", outlook.timed_syncs, "timed sync rounds started");
+    exposition_real(page, "timed_syncs_available", outlook_number(outlook.syncs_available),
+                    "timed sync rounds saved up for bursts");
 }
 
 static void collect_statistics(struct scrape *scrape)
@@ -121,7 +133,7 @@ static void collect_statistics(struct scrape *scrape)
 #define SUFFIX_NOW ""
 #define COLLECT(name, kind, help) collect_statistic(page, #name SUFFIX_##kind, stats.name, help);
     MESHSYNC_STATS_MAP(COLLECT)
-    collect_free_space(scrape, &stats);
+    collect_outlook(scrape);
     meshsync_key_info key = {.size = sizeof key};
     if (scrape_ok(scrape, meshsync_node_key_info(scrape->daemon->node, &key, NULL))) {
         exposition_count(page, "key_protected", key.is_protected != 0,

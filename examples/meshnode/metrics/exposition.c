@@ -3,6 +3,8 @@
  * its own buffer until the page is complete. */
 #include "metrics/exposition.h"
 
+#include <float.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -150,7 +152,12 @@ static void page_sample(struct exposition *page, const struct family *family, co
         page_wrote(page, fputc('"', out));
         separator = ',';
     }
-    page_wrote(page, fprintf(out, "%s %.15g\n", separator == ',' ? "}" : "", value));
+    page_wrote(page, fputs(separator == ',' ? "} " : " ", out));
+    if (isnan(value) || value > DBL_MAX) {
+        page_wrote(page, fputs(isnan(value) ? "NaN\n" : "+Inf\n", out));
+    } else {
+        page_wrote(page, fprintf(out, "%.15g\n", value));
+    }
 }
 
 void exposition_real(struct exposition *page, const char *name, double value, const char *help)

@@ -5,6 +5,7 @@ import { useConflicts } from "./conflicts.js";
 import { h } from "./dom.js";
 import { count, number, quote, size, span, visible } from "./format.js";
 import { condition, isLost, linkOf, membersOf, reported, roundTrip, surveyTools } from "./mesh.js";
+import { outlookCard } from "./outlook.js";
 import {
   badge, card, command, empty, figures, icon, loaded, muted, sentence, table, tag,
 } from "./widgets.js";
@@ -144,5 +145,5 @@ export function overview(page) {
     ...(connectors.lines.length > 0
       ? [card("Connectors", null, loaded(connectors, (all) => connectorTable(page, all)))] : []),
     findings);
-  return summary;
+  return page.status?.outlook ? [...summary, outlookCard(page.status.outlook)] : summary;
 }

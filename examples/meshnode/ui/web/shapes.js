@@ -32,7 +32,14 @@
  *   received_bytes: number, sent_bytes: number}[]}} Peer
  * @typedef {{name: string, role: string, driver: string, state: string, error: string | null,
  *   owner: string | null, processed: number, lag_ms: number, dead_letters: number}} Connector
- * @typedef {{id: string, up_ms: number, stats: Record<string, number>, peers: Peer[]}} Status
+ * @typedef {{id: string, up_ms: number, stats: Record<string, number>, peers: Peer[],
+ *   outlook?: Outlook}} Status
+ * @typedef {number | "never" | null} Forecast
+ * @typedef {{week: number | null, hour: number | null,
+ *   unusual: {since_ms: number, value: number, low: number, high: number} | null}} Trend
+ * @typedef {{sampled_ms: number, free_bytes: number, full_ms: Forecast, full_recent_ms: Forecast,
+ *   backlog: number | null, caught_up_ms: Forecast, timed_syncs: number,
+ *   syncs_available: number | null, trends: Record<string, Trend>}} Outlook
  *
  * @typedef {{code: string, severity: string, node: string | null, peer: string | null,
  *   summary: string, evidence: string[], next: string, runbook: string}} Finding
