@@ -5,6 +5,7 @@
 
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "ml/lineage.h"
 #include "ml/profile.h"
 #include "ml/rollout.h"
 
@@ -406,6 +407,10 @@ static const struct cli_command commands[] = {
      CLI_PRINTS, 3, 4, cmd_history},
     {"diff", "SPACE VERSION [VERSION]", "Show the differences between two versions", diff_details,
      CLI_OPTIONS(CLI_OPT_COLLECTION, CLI_OPT_PREFIX), CLI_LONG_RUNNING, 2, 3, cmd_diff},
+    {"lineage", "SPACE COLLECTION", "Show a collection's sources, or what was made from it",
+     lineage_details,
+     CLI_OPTIONS(CLI_OPT_UPSTREAM, CLI_OPT_AT, CLI_OPT_DOWNSTREAM, CLI_OPT_SINCE_VERSION),
+     CLI_PRINTS, 2, 2, cmd_lineage},
     {"tag", "SPACE [NAME]", "Tag the current version for all nodes, or list the tags", tag_details,
      CLI_OPTIONS(CLI_OPT_ALIAS_OF, CLI_OPT_NOTE, CLI_OPT_AT, CLI_OPT_DELETE, CLI_OPT_CHECK),
      CLI_WRITES, 1, 2, cmd_tag},

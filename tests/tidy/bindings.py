@@ -33,7 +33,7 @@ PACKAGE_LAYERS = (
     ("_profile", "_space_relay"),
     ("_file_io", "_wait"),
     ("_contents", "_history", "_txn"),
-    ("_checkout", "_folders", "_mailboxes", "_schema", "_watch"),
+    ("_checkout", "_folders", "_lineage", "_mailboxes", "_schema", "_watch"),
     ("_columns", "_load_column"),
     ("_load",),
     ("_load_arrow",),

@@ -53,6 +53,7 @@ from ._folders import Folder, FolderItem, FolderStatus
 from ._frozen import Frozen
 from ._frozen_folders import clean
 from ._history import Change, Op
+from ._lineage import LineageStep, LineageSteps
 from ._mailboxes import Mailbox, MailboxTicket
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket
 from ._open import open, restore, shrink
@@ -82,7 +83,8 @@ __all__ = [
     "Corrupt", "Counters", "Decision", "Difference", "DiskFull", "DriftReport", "Elements", "Entry",
     "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields", "File", "FileNotFound",
     "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten", "Forked", "Frozen", "Invalid",
-    "Invitation", "Limit", "LoadResult", "Locked", "Mailbox", "MailboxTicket", "Maps",
+    "Invitation", "Limit",
+    "LineageStep", "LineageSteps", "LoadResult", "Locked", "Mailbox", "MailboxTicket", "Maps",
     "MergeMissing", "Node", "NotFound", "Op", "PROMPT", "Pin", "Policy", "Profile", "Progress",
     "Protection", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule",
     "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Trial", "Txn",

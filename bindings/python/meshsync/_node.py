@@ -42,6 +42,7 @@ from ._folders import FoldersMixin
 from ._freeze import freeze
 from ._frozen import Frozen
 from ._history import converter, version_of
+from ._lineage import LineageMixin
 from ._mailboxes import MailboxesMixin
 from ._messages import counted
 from ._node_base import VIEWS, Merge, NodeBase
@@ -240,7 +241,7 @@ class Node(MailboxesMixin, NodeBase):
 
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
-            BundlesMixin, FoldersMixin, ProfileMixin, RolloutMixin, _access.AccessMixin):
+            BundlesMixin, FoldersMixin, ProfileMixin, RolloutMixin, LineageMixin, _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node
@@ -419,7 +420,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
 
     def _open_collection(self, kind: type[_P], name: str, snapshot: Snapshot | None) -> _P:
         table = kind(self, name, snapshot, None, None)
-        table.space = self
+        table.space, table._snapshot = self, snapshot
         return table
 
     def tables(self) -> dict[str, str]:
