@@ -162,8 +162,8 @@ bool cli_same_value(enum cli_option option, const char *a, const char *b)
                     CLI_OPT_CONTENT_MAX, CLI_OPT_AUDIT_MAX, CLI_OPT_QUOTA);
     cli_options spans =
         CLI_OPTIONS(CLI_OPT_TTL, CLI_OPT_KEEP_SPAN, CLI_OPT_HISTORY, CLI_OPT_RETENTION);
-    cli_options times =
-        CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_TO, CLI_OPT_SINCE_TIME, CLI_OPT_UNTIL, CLI_OPT_EXPIRES);
+    cli_options times = CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_TO, CLI_OPT_SINCE_TIME,
+                                    CLI_OPT_SINCE_VERSION, CLI_OPT_UNTIL, CLI_OPT_EXPIRES);
     return strcmp(a, b) == 0 || (cli_options_have(numbers, option) && same_number(a, b)) ||
            (cli_options_have(sizes, option) && same_bytes(a, b)) ||
            (cli_options_have(spans, option) && same_duration(a, b, 0)) ||

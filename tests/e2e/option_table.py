@@ -274,6 +274,10 @@ COMMANDS = {
     "conflicts": Command("conflicts s", {"at": AT}),
     "history": Command("history s r k1", {"limit": LIMIT}),
     "diff": Command("diff s old", {"collection": Option("r", "c", "missing"), "prefix": PREFIX}),
+    "lineage": Command("lineage s r", {
+        "at": AT, "since": AT, "downstream": FLAG,
+        "upstream": Option(shown_by="tests/e2e/cli_history.py")}, hides=(
+            ("since", "downstream"), ("downstream", "since"))),
     "tag": Command("tag s new", probe="tag s", options={
         "as": Option("old", "older", "missing"), "note": Option("a", "b", "\udcff"),
         "at": replace(AT, probe="get s r k1 --at new"),
