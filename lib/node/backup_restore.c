@@ -11,6 +11,7 @@
 
 #include "base/close_on_fork.h"
 #include "node/keyed_store.h"
+#include "node/private_files.h"
 #include "node/sealed_file.h"
 #include "node/share_client.h"
 #include "secure/aead.h"
@@ -423,6 +424,10 @@ static meshsync_status restore_new_id(struct restore *restore)
         msy_store_use_reserve(txn);
         status = msy_store_put(txn, MSY_TABLE_META, msy_key_name(MSY_META_STORE_ID),
                                msy_bytes(id, sizeof id), MSY_PUT_ANY);
+        if (status == MESHSYNC_OK) {
+            status = msy_store_put(txn, MSY_TABLE_META, msy_key_name(MSY_META_RESTORED),
+                                   msy_bytes("\1", 1), MSY_PUT_ANY);
+        }
         if (status == MESHSYNC_OK) {
             status = msy_store_commit(txn);
         } else {

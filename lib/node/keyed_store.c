@@ -10,6 +10,7 @@
 #include "base/interrupt.h"
 #include "node/common.h"
 #include "node/files_conversion.h"
+#include "node/private_files.h"
 #include "node/outlook_file.h"
 #include "system/clock.h"
 
@@ -193,6 +194,9 @@ static meshsync_status keyed_settle(struct msy_keyed_store *at, meshsync_error *
     status = status == MESHSYNC_OK ? msy_conversion_hooks.settle(&files, error) : status;
     if (status == MESHSYNC_OK && is_done) {
         status = msy_addrfile_convert(at->alloc, files.folder, files.other, files.key, error);
+    }
+    if (status == MESHSYNC_OK && is_done) {
+        status = msy_private_convert(files.folder, files.other, files.key, error);
     }
     if (status == MESHSYNC_OK && is_done) {
         status = msy_outlook_file_convert(at->alloc, files.folder, files.other, files.key, error);

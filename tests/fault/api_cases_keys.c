@@ -5,9 +5,33 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meshsync/private.h>
+
 #include "encrypted.h"
 #include "fault/api_cases.h"
 #include "unit/api/vault_kit.h"
+
+static void keys_count_call(void *calls)
+{
+    *(int *)calls += 1;
+}
+
+/* Reads the private file that was written before the node was encrypted. */
+static meshsync_status keys_read_private(meshsync_node *node, meshsync_error *error)
+{
+    uint8_t found[4];
+    size_t len = 0;
+    int32_t lost = 1;
+    int calls = 0;
+    meshsync_status status = meshsync_private_locked(node, "a", keys_count_call, &calls, error);
+    assert_int_equal(calls, status == MESHSYNC_OK);
+    status = status == MESHSYNC_OK ? meshsync_private_lost(node, &lost, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_private_read(node, "a", found, sizeof found, &len, error);
+    }
+    assert_true(status != MESHSYNC_OK || (lost == 0 && len == 4 && memcmp(found, "kept", 4) == 0));
+    return status;
+}
 
 meshsync_status case_encryption(struct api_world *world)
 {
@@ -29,6 +53,9 @@ meshsync_status case_encryption(struct api_world *world)
     meshsync_options plain = case_options(world, folder);
     plain.encrypt = 0;
     meshsync_status status = meshsync_node_open(&plain, &node, error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_private_write(node, "a", meshsync_bytes_of("kept"), error);
+    }
     assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
     node = NULL;
     status = status == MESHSYNC_OK ? meshsync_key_protect(&options, error) : status;
@@ -37,6 +64,7 @@ meshsync_status case_encryption(struct api_world *world)
     status = status == MESHSYNC_OK ? meshsync_shrink_with(&options, NULL, error) : status;
     status = status == MESHSYNC_OK ? meshsync_known_peers_with(&options, &count, error) : status;
     status = status == MESHSYNC_OK ? meshsync_node_open(&options, &node, error) : status;
+    status = status == MESHSYNC_OK ? keys_read_private(node, error) : status;
     status = status == MESHSYNC_OK ? meshsync_node_key_info(node, &info, error) : status;
     status = status == MESHSYNC_OK ? meshsync_node_unlock_key(node, key, error) : status;
     status = status == MESHSYNC_OK ? meshsync_node_backup(node, backup, error) : status;

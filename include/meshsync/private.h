@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file private.h
+ * @brief Private files: local state that must never go back to an earlier version.
+ *
+ * A private file suits one-time keys and spending limits. Unlike a local space, it has no history
+ * and is not part of backups. It survives a repair, a key rotation and meshsync_encrypt(). On an
+ * encrypted node, its name and its bytes are encrypted. All processes of a node see the same files.
+ *
+ * A name has 1 to 128 bytes. Names that begin with "meshsync." are reserved.
+ */
+#ifndef MESHSYNC_PRIVATE_H
+#define MESHSYNC_PRIVATE_H
+
+#include <meshsync/types.h>
+
+MESHSYNC_BEGIN_DECLS
+
+/** The maximum size of a private file. */
+#define MESHSYNC_PRIVATE_BYTES_MAX (256u << 20)
+
+/**
+ * Read a private file. The bytes are durable, even if their writer was killed.
+ *
+ * @param[out] len  Receives the size of the file.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND
+ * @retval MESHSYNC_E_LIMIT          The file has more than @p capacity bytes.
+ * @retval MESHSYNC_E_STORE_CORRUPT  The file is damaged.
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_private_read(meshsync_node *node,
+                                                                      const char *name,
+                                                                      uint8_t *buffer,
+                                                                      size_t capacity, size_t *len,
+                                                                      meshsync_error *error);
+
+/**
+ * Replace a private file atomically and durably. After a failure it has the old or the new bytes.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_READ_ONLY
+ * @threads One at a time per name; see meshsync_private_locked(). Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_private_write(meshsync_node *node,
+                                                                       const char *name,
+                                                                       meshsync_bytes bytes,
+                                                                       meshsync_error *error);
+
+/** Runs while a name is locked. It may call the library and lock other names. */
+typedef void (*meshsync_private_fn)(void *user);
+
+/**
+ * Call a function while no other thread or process has the same name locked.
+ *
+ * @retval MESHSYNC_OK      The function was called.
+ * @retval MESHSYNC_E_BUSY  The name stayed locked for a minute.
+ * @retval MESHSYNC_E_READ_ONLY
+ * @threads Any except the network thread. Polls the interrupt handler while it waits.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_private_locked(meshsync_node *node, const char *name, meshsync_private_fn callback,
+                        void *user, meshsync_error *error);
+
+/**
+ * Find out whether a node may have lost private files, because it was restored from a backup.
+ *
+ * @param[out] lost  Receives 1 or 0.
+ * @threads Any. Reads the store.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_private_lost(meshsync_node *node,
+                                                                      int32_t *lost,
+                                                                      meshsync_error *error);
+
+MESHSYNC_END_DECLS
+
+#endif

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements meshsync/private.h. docs/internals/federated.md specifies the format. */
+#ifndef MSY_NODE_PRIVATE_FILES_H
+#define MSY_NODE_PRIVATE_FILES_H
+
+#include <meshsync/private.h>
+
+/* A key of the META table that a restore adds. */
+#define MSY_META_RESTORED "restored"
+
+enum { MSY_PRIVATE_NAME_BYTES_MAX = 128 };
+
+meshsync_status msy_private_read(meshsync_node *node, const char *name, uint8_t *buffer,
+                                 size_t capacity, size_t *len, meshsync_error *error);
+meshsync_status msy_private_write(meshsync_node *node, const char *name, meshsync_bytes bytes,
+                                  meshsync_error *error);
+meshsync_status msy_private_locked(meshsync_node *node, const char *name,
+                                   meshsync_private_fn callback, void *user, meshsync_error *error);
+meshsync_status msy_private_lost(meshsync_node *node, int32_t *lost, meshsync_error *error);
+/* Re-encrypts the files of a stopped node. `from` is NULL if it was plain. It may be repeated. */
+meshsync_status msy_private_convert(const char *path, const uint8_t *from, const uint8_t *to,
+                                    meshsync_error *error);
+
+#endif
