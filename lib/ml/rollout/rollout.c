@@ -27,9 +27,11 @@ static meshsync_status rollout_put(const struct msy_rollout *rollout, meshsync_t
     }
     /* An abort or a failure that was committed since the snapshot must survive. */
     const meshsync_condition seen = {.context = entry.context, .kind = MESHSYNC_WITH_CONTEXT};
-    return status == MESHSYNC_OK ? meshsync_txn_put(txn, MSY_ROLLOUTS, &path, &value,
-                                                    entry.kind == 0 ? &seen : NULL, rollout->error)
-                                 : status;
+    return status == MESHSYNC_OK
+               ? meshsync_txn_put(txn, MSY_ROLLOUTS, &path, &value,
+                                  entry.kind == 0 && seen.context.len > 0 ? &seen : NULL,
+                                  rollout->error)
+               : status;
 }
 
 /* Commits a record durably. Frees `json`, which is NULL if memory ran out. */
