@@ -17,6 +17,7 @@ typedef struct meshsync_diff_options {
     size_t size;            /**< Set this to the sizeof of the struct. */
     const char *collection; /**< Compare only this collection, or all collections if NULL. */
     meshsync_bytes prefix;  /**< Compare only keys that begin with these bytes. */
+    uint64_t expiry; /**< 1 to also list values that differ only in expiry time. Since 0.3. */
 } meshsync_diff_options;
 
 /** How a path differs between the two versions. */
@@ -40,6 +41,8 @@ typedef struct meshsync_difference {
     int32_t collection_type; /**< enum meshsync_collection_type. */
     int32_t before_kind;     /**< The meshsync_entry.kind of the path in the first version. */
     int32_t after_kind;      /**< The meshsync_entry.kind of the path in the second version. */
+    uint64_t before_due_ms;  /**< Expiry time of `before` in Unix milliseconds, or 0. Since 0.3. */
+    uint64_t after_due_ms;   /**< Expiry time of `after` in Unix milliseconds, or 0. Since 0.3. */
 } meshsync_difference;
 
 /**

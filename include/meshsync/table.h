@@ -131,6 +131,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_inspect(meshsync_
                                                                        meshsync_table_info *info,
                                                                        meshsync_error *error);
 
+/**
+ * Add the columns and the key that a table has in a snapshot to another table of the space, and
+ * commit. Unlike a declaration, this preserves untyped, tentative and widened columns, so stored
+ * rows can be copied unchanged. A name that has another type in the target becomes a clash. The
+ * schemas of releases before 0.3 are not copied.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The target does not exist.
+ * @retval MESHSYNC_E_TYPE       The target is a counter or a set.
+ * @threads One at a time per table and snapshot. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_copy_columns(
+    meshsync_table *table, meshsync_snapshot *snapshot, const char *target, meshsync_error *error);
+
 /** A row that was read from a table. */
 typedef struct meshsync_table_row {
     size_t size;                /**< Set this to the sizeof of the struct. */

@@ -134,6 +134,7 @@ static meshsync_status diff_start(meshsync_diff *diff, const char *before, const
     }
     msy_node_end_read(txn);
     msy_diff_init(&diff->diff, &space->node->alloc, &of);
+    diff->diff.expiry = options->expiry != 0;
     return status;
 }
 

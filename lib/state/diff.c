@@ -480,6 +480,7 @@ static meshsync_status diff_compare(struct msy_diff *diff, meshsync_difference *
                                     meshsync_error *error)
 {
     meshsync_entry entries[2];
+    uint64_t due_ms[2];
     bool there[2];
     for (size_t i = 0; i < 2; i++) {
         meshsync_status status =
@@ -489,8 +490,10 @@ static meshsync_status diff_compare(struct msy_diff *diff, meshsync_difference *
             return status;
         }
         there[i] = status == MESHSYNC_OK;
+        due_ms[i] = there[i] && entries[i].kind == 0 ? diff->views[i].expiry_ms : 0;
     }
-    if (there[0] == there[1] && (!there[0] || diff_same(&entries[0], &entries[1]))) {
+    if (there[0] == there[1] && (!diff->expiry || due_ms[0] == due_ms[1]) &&
+        (!there[0] || diff_same(&entries[0], &entries[1]))) {
         return MESHSYNC_E_NOT_FOUND;
     }
     memset(difference, 0, sizeof *difference);
@@ -501,6 +504,8 @@ static meshsync_status diff_compare(struct msy_diff *diff, meshsync_difference *
     difference->type = !there[0]   ? MESHSYNC_DIFFERENCE_ADDED
                        : !there[1] ? MESHSYNC_DIFFERENCE_REMOVED
                                    : MESHSYNC_DIFFERENCE_CHANGED;
+    difference->before_due_ms = due_ms[0];
+    difference->after_due_ms = due_ms[1];
     if (there[0]) {
         difference->before = entries[0].value;
         difference->before_kind = entries[0].kind;

@@ -279,6 +279,7 @@ struct msy_diff {
     uint64_t first_lsn, last_lsn;  /* LSN range of the changes that are in only one cut. */
     meshsync_bytes collection;     /* Filter by name; empty for all. Borrowed. */
     meshsync_bytes prefix;         /* Filter on encoded paths. Borrowed. */
+    bool expiry;                   /* True if expiry times are compared too. */
     uint32_t paths_max;            /* Maximum number of paths in memory: MSY_DIFF_PATHS_MAX, or less
                                       in tests. */
 

@@ -906,7 +906,8 @@ const struct api_case api_cases[] = {
     {"meshsync_undo", api_case_undo},
     {"meshsync_table_open meshsync_table_close meshsync_table_get_info meshsync_table_get "
      "meshsync_table_next meshsync_table_decode meshsync_table_put meshsync_table_key_pack "
-     "meshsync_table_key_read meshsync_table_drop meshsync_table_inspect",
+     "meshsync_table_key_read meshsync_table_drop meshsync_table_inspect "
+     "meshsync_table_copy_columns",
      api_case_table},
     {"meshsync_type_parse meshsync_type_format meshsync_cell_null meshsync_cell_bool "
      "meshsync_cell_int meshsync_cell_float meshsync_cell_string meshsync_cell_vector "

@@ -78,6 +78,8 @@ static meshsync_status table_read(struct api_world *world, meshsync_table *table
     meshsync_scan *scan = NULL;
     size_t count = 0;
     meshsync_status status = meshsync_table_get_info(table, snapshot, &info, error);
+    status = status == MESHSYNC_OK ? meshsync_table_copy_columns(table, snapshot, "rows", error)
+                                   : status;
     status = status == MESHSYNC_OK ? meshsync_table_inspect(table, snapshot, &info, error) : status;
     status = status == MESHSYNC_OK ? meshsync_table_get(table, snapshot, key, &row, error) : status;
     assert_true(status != MESHSYNC_OK || row.cells[0].integer == 7);

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements meshsync_table_copy_columns(), which lists one table's layouts in another. */
+#include "table/handle.h"
+#include "table/records_write.h"
+
+/* Adds the records of a layout that the target lacks. */
+static meshsync_status copy_layout(meshsync_txn *txn, const struct msy_catalog *target,
+                                   const struct msy_cached_layout *from, meshsync_error *error)
+{
+    const struct msy_cached_layout *own = msy_layout_cache_find(&target->layouts, from->layout->id);
+    const bool listed = own != NULL && own->listed == target->builds;
+    struct msy_listing listing = {target->generation, from->rank, txn->space->node->id};
+    meshsync_status status = MESHSYNC_OK;
+    if (from->rank < MSY_RANK_RETYPED ? !listed || own->rank >= MSY_RANK_RETYPED
+                                      : from->rank == MSY_RANK_UNDONE && !listed) {
+        /* New columns follow those that the target has. */
+        listing.rank = from->rank > target->recorded_count ? from->rank : target->recorded_count;
+        status = msy_records_add_layout(txn, target->name, from->layout, listing, error);
+    }
+    /* The two marks share a path, and a confirmed type must not become tentative again. */
+    const bool marked = listed && (own->retyped || (own->untyped && !from->retyped));
+    if (status == MESHSYNC_OK && (from->retyped || from->untyped) && !marked) {
+        listing.rank = from->retyped ? MSY_RANK_RETYPED : MSY_RANK_UNTYPED;
+        status = msy_records_add_layout(txn, target->name, from->layout, listing, error);
+    }
+    return status;
+}
+
+static meshsync_status copy_commit(const struct msy_catalog *from, meshsync_table *target,
+                                   meshsync_error *error)
+{
+    meshsync_txn *txn = NULL;
+    meshsync_status status = msy_table_learn(target, error);
+    if (status == MESHSYNC_OK && !target->catalog.exists) {
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no collection \"%s\"", target->name);
+    }
+    status =
+        status == MESHSYNC_OK ? msy_table_check_type(target, target->catalog.type, error) : status;
+    status = status == MESHSYNC_OK ? msy_node_may_write(target->space->node, error) : status;
+    status = status == MESHSYNC_OK ? msy_txn_begin(target->space, &txn, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (uint32_t i = 0; i < from->layouts.count && status == MESHSYNC_OK; i++) {
+        if (from->layouts.items[i]->listed == from->builds) {
+            status = copy_layout(txn, &target->catalog, from->layouts.items[i], error);
+        }
+    }
+    if (status != MESHSYNC_OK) {
+        msy_txn_end(txn);
+        return status;
+    }
+    return meshsync_txn_commit((meshsync_txn *)txn->handle, NULL, NULL, error);
+}
+
+meshsync_status meshsync_table_copy_columns(meshsync_table *table, meshsync_snapshot *snapshot,
+                                            const char *target, meshsync_error *error)
+{
+    meshsync_table_info info = {.size = sizeof info};
+    meshsync_status status = meshsync_table_get_info(table, snapshot, &info, error);
+    status = status == MESHSYNC_OK ? msy_check_name(target, "target", error) : status;
+    status = status == MESHSYNC_OK ? msy_table_acquire(table, &table, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    meshsync_node *node = table->space->node;
+    status = msy_check_enter(node, error);
+    if (status != MESHSYNC_OK) {
+        return msy_table_release(table, status);
+    }
+    meshsync_table *other = msy_table_new(table->space, msy_key_name(target));
+    if (other != NULL) {
+        status = copy_commit(&table->catalog, other, error);
+        msy_table_free(other);
+    } else {
+        status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    status = msy_table_release(table, status);
+    msy_progress_leave(&node->progress);
+    return status;
+}
