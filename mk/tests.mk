@@ -62,6 +62,7 @@ TESTS := \
     tests/laws/test_undo.c \
     tests/sim/test_access_decisions.c \
     tests/sim/test_app.c \
+    tests/sim/test_outlook.c \
     tests/sim/test_arguments.c \
     tests/sim/test_checkpoints.c \
     tests/sim/test_clears.c \

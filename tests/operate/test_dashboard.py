@@ -14,6 +14,7 @@ from pathlib import Path
 import web_tools
 
 sys.path.insert(0, str(web_tools.ROOT / "tests" / "e2e"))
+import outlook_file
 from proxy import Mesh
 from support import Place, converged, main, until
 
@@ -467,6 +468,26 @@ def connectors(scene):
     scene.lists("table[aria-label=Connectors]", [])
 
 
+def outlook(scene):
+    node = scene.place.node("van")
+    do(node, "space", "create", "fleet")
+    Path(node.folder, "outlook").write_bytes(outlook_file.busy_week())
+    assert node.start(extra=["--http", "0", "--metered", "notes", "--syncs-per-day", "24"])
+    scene.go("overview?space=lab")
+    scene.shows("Outlook", "BacklogNone")
+    own = scene.page
+    scene.page = own.context.browser.new_page(viewport=WIDE)
+    scene.page.goto(do(node, "ui")["url"])
+    scene.shows("free, full in", "at the last hour's rate", "Unknown without a peer",
+                "0 started, 0 saved up", "Store growth169.0 MB/min2.0 MB/min", "9,100/min",
+                "weekly range 0 to 2,300", within="main")
+    scene.lists("table[aria-label=Activity] .badge", ["Unusual"])
+    scene.inspect("outlook")
+    scene.page.close()
+    scene.page = own
+    node.stop()
+
+
 def link_with_tls(scene):
     node, cert, key = scene.place.node("tls"), scene.place.path("cert"), scene.place.path("key")
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj",
@@ -479,7 +500,8 @@ def link_with_tls(scene):
 
 STEPS = (empty_states, healthy_mesh, only_a_click_writes, lag_has_a_direction, cut_off, values,
          message_pack, collection_kinds, paging, updates_keep_the_place, partition_and_healing,
-         file_transfer, keyboard_and_theme, connectors, revoked, node_down, tokens, link_with_tls)
+         file_transfer, keyboard_and_theme, connectors, outlook, revoked, node_down, tokens,
+         link_with_tls)
 
 
 def test(checks):

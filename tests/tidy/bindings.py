@@ -22,7 +22,7 @@ PACKAGE_LAYERS = (
     ("_charts", "_messages"),
     ("_errors", "_log"),
     ("_values",),
-    ("_cells", "_times"),
+    ("_cells", "_outlook", "_times"),
     ("_arguments",),
     ("_secrets", "_temporary"),
     ("_encryption", "_rotation"),

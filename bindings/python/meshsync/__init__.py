@@ -57,6 +57,7 @@ from ._lineage import LineageStep, LineageSteps
 from ._mailboxes import Mailbox, MailboxTicket
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket
 from ._open import open, restore, shrink
+from ._outlook import Outlook, Trend, Unusual
 from ._policy import Policy
 from ._profile import ColumnDrift, ColumnProfile, DriftReport, Profile, drift
 from ._progress import Progress
@@ -83,12 +84,11 @@ __all__ = [
     "Corrupt", "Counters", "Decision", "Difference", "DiskFull", "DriftReport", "Elements", "Entry",
     "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields", "File", "FileNotFound",
     "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten", "Forked", "Frozen", "Invalid",
-    "Invitation", "Limit",
-    "LineageStep", "LineageSteps", "LoadResult", "Locked", "Mailbox", "MailboxTicket", "Maps",
-    "MergeMissing", "Node", "NotFound", "Op", "PROMPT", "Pin", "Policy", "Profile", "Progress",
-    "Protection", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule",
-    "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Trial", "Txn",
-    "Undone", "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "discard_keys",
-    "drift", "encrypt", "open", "protect", "protection", "restore", "rotate_key", "shrink",
-    "unprotect",
+    "Invitation", "Limit", "LineageStep", "LineageSteps", "LoadResult", "Locked", "Mailbox",
+    "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound", "Op", "Outlook", "PROMPT", "Pin",
+    "Policy", "Profile", "Progress", "Protection", "ReadOnly", "RecoveryKey", "Refused", "Relay",
+    "Revoked", "Rollout", "Rule", "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag",
+    "Ticket", "Timeout", "Trend", "Trial", "Txn", "Undone", "Unsupported", "Unusual", "Watch",
+    "Written", "WrongState", "WrongType", "clean", "discard_keys", "drift", "encrypt", "open",
+    "protect", "protection", "restore", "rotate_key", "shrink", "unprotect",
 ]
