@@ -18,8 +18,7 @@ static bool activity_add_space(meshsync_space *space, const meshsync_stats *stat
     bool known = msy_courier_hooks.describe(space, &relay) == MESHSYNC_OK;
     uint64_t out = relay.unsent_changes;
     uint64_t in = 0;
-    activity->uncounted =
-        activity->uncounted || known || (stats->sessions > 0 && !atomic_load(&space->synced));
+    activity->uncounted = activity->uncounted || known;
     activity->totals[MESHSYNC_SERIES_BYTES_IN] += relay.in_bytes;
     activity->totals[MESHSYNC_SERIES_BYTES_OUT] += relay.out_bytes;
     for (uint32_t i = 0;; i++) {
@@ -33,6 +32,9 @@ static bool activity_add_space(meshsync_space *space, const meshsync_stats *stat
             out = peer.lag_changes > out ? peer.lag_changes : out;
             in = peer.behind_changes > in ? peer.behind_changes : in;
         }
+    }
+    if (!known && stats->sessions > 0 && !atomic_load(&space->synced)) {
+        activity->uncounted = true;
     }
     in = in < UINT32_MAX ? in : UINT32_MAX; /* It is only a peer's claim. */
     activity->totals[MESHSYNC_SERIES_BACKLOG] += in + out;

@@ -17,6 +17,8 @@ enum {
     SAMPLER_BUSY_MS = 1000,
     /* Longest timed round. The round delays the next sample. */
     SAMPLER_ROUND_MS = 10 * 60 * 1000,
+    /* The same for a joining device. If it is refused, the round lasts until its timeout. */
+    SAMPLER_JOIN_MS = 30000,
     /* A round that reached nobody is repeated this many times per average interval. */
     SAMPLER_RETRIES = 4
 };
@@ -141,10 +143,12 @@ static bool sampler_time(meshsync_node *node, const struct msy_activity *now)
 static void sampler_run_round(meshsync_node *node)
 {
     struct msy_sampler *sampler = node->sampler;
+    const bool joins = sampler->last.totals[MESHSYNC_SERIES_BACKLOG] == MESHSYNC_OUTLOOK_UNKNOWN;
     meshsync_sync_report report = {.size = sizeof report};
     meshsync_error error = {0};
     const meshsync_status status =
-        msy_sync_round_run(node, node->options.sync_bytes, SAMPLER_ROUND_MS, &report, &error);
+        msy_sync_round_run(node, node->options.sync_bytes,
+                           joins ? SAMPLER_JOIN_MS : SAMPLER_ROUND_MS, &report, &error);
     const bool failed = status != MESHSYNC_OK && !msy_progress_closing(&node->progress);
     sampler->rounds = atomic_load(&node->rounds);
     (void)pthread_mutex_lock(&sampler->lock);
