@@ -189,32 +189,27 @@ static bool walk_expand(meshsync_lineage_walk *walk, const struct walk_step *ste
             walk_push_taken(walk, run->inputs[step->input].node, step->depth + 1));
 }
 
-static bool walk_take_since(meshsync_lineage_walk *walk, struct msy_graph_node *node, uint64_t lsn)
+static bool walk_take_since(meshsync_lineage_walk *walk, struct msy_graph_node *node,
+                            const char *text, uint64_t lsn)
 {
-    const struct msy_graph_edge *writes = node->writes.items;
-    size_t count = 0;
-    while (count < node->writes.count && writes[count].commit->lsn >= lsn) {
-        count++;
+    meshsync_token token;
+    const bool is_token = text != NULL && meshsync_token_parse(text, &token, NULL) == MESHSYNC_OK;
+    /* If the version is that of one write, spare the readers of tags that were made without it. */
+    for (size_t i = 0; is_token && i < node->writes.count; i++) {
+        const struct msy_graph_commit *write = node->writes.items[i].commit;
+        if (write->lsn == lsn && write->token_len == token.len) {
+            return walk_take_readers(walk, node, write);
+        }
     }
-    if (count == 0 || writes[count - 1].commit->lsn != lsn) {
-        /* An external input has no versions, so the reader's own position counts. */
-        return walk_take(walk, node,
-                         (struct walk_wanted){.lsn = node->external && lsn > 0 ? lsn - 1 : lsn});
-    }
-    /* The version is a write. Spare the readers of tags that were made without it. */
-    bool good = true;
-    for (; count > 0 && good; count--) {
-        good = walk_take_readers(walk, node, writes[count - 1].commit);
-    }
-    return good;
+    return walk_take(walk, node, (struct walk_wanted){.lsn = lsn});
 }
 
-static bool walk_search(meshsync_lineage_walk *walk, struct msy_graph_node *node,
+static bool walk_search(meshsync_lineage_walk *walk, struct msy_graph_node *node, const char *text,
                         const struct msy_graph_version *version)
 {
     const struct walk_wanted writes = {.view = {version->at.last, version->bounds, false}};
     bool good = walk->upstream ? walk_take(walk, node, writes)
-                               : walk_take_since(walk, node, version->at.first);
+                               : walk_take_since(walk, node, text, version->at.first);
     good = good && walk_push_taken(walk, node, 0);
     while (good && walk->stack.count > 0) {
         const struct walk_step step = walk->stack.items[--walk->stack.count];
@@ -237,7 +232,7 @@ static meshsync_status walk_query(meshsync_lineage_walk *walk, const char *name,
     struct msy_graph_node *node = msy_graph_find(&graph->collections, name);
     node = node != NULL || walk->upstream ? node : msy_graph_find(&graph->externals, name);
     if (node != NULL) {
-        return walk_search(walk, node, &version) ? MESHSYNC_OK : msy_ml_no_memory(error);
+        return walk_search(walk, node, text, &version) ? MESHSYNC_OK : msy_ml_no_memory(error);
     }
     status = meshsync_collection_find(graph->space, name, &info, error);
     if (!walk->upstream && name[0] != '\0' &&
