@@ -6,6 +6,7 @@
 
 #include "api/check_arguments.h"
 #include "node/files_hooks.h"
+#include "state/rules_filter.h"
 #include "system/clock.h"
 
 enum { TXN_TIMEOUT_MS = 30000 };
@@ -232,6 +233,10 @@ static meshsync_status txn_put(meshsync_txn *txn, const char *collection, const 
         msy_check_warn(txn->work.node, MSY_WARN_NIL);
     }
     status = txn_encode(txn, value, &intent.payload, error);
+    if (status == MESHSYNC_OK && txn->has_rules && !txn->unchecked) {
+        const struct msy_rules_port *rules = atomic_load(&txn->work.node->rules);
+        status = rules->check_put(txn, &intent, error);
+    }
     if (status == MESHSYNC_OK) {
         status = txn_add_expiry(txn, &intent.payload, error);
     }

@@ -70,3 +70,21 @@ meshsync_status msy_call_secret(const meshsync_options *options, int32_t purpose
 {
     return options->secret(options->secret_user, purpose, secret, len, error);
 }
+
+meshsync_status msy_call_rules_open(const meshsync_validator *validator, meshsync_bytes rules,
+                                    void **checker)
+{
+    return validator->open(validator->user, rules, checker);
+}
+
+meshsync_status msy_call_rules_check(const meshsync_validator *validator, void *checker,
+                                     const meshsync_candidate *value, meshsync_error *reason)
+{
+    return validator->check(checker, value, reason);
+}
+
+int32_t msy_call_rules_compare(const meshsync_validator *validator, void *checker,
+                               const meshsync_candidate *a, const meshsync_candidate *b)
+{
+    return validator->compare(checker, a, b);
+}

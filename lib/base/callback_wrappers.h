@@ -14,6 +14,7 @@
 #include <meshsync/merge.h>
 #include <meshsync/node.h>
 #include <meshsync/space.h>
+#include <meshsync/validator.h>
 #include <meshsync/watch.h>
 
 void *msy_call_realloc(meshsync_realloc_fn fn, void *user, void *ptr, size_t old_size,
@@ -36,5 +37,11 @@ meshsync_status msy_call_row(meshsync_row_fn fn, void *user, meshsync_table_row 
 meshsync_status msy_call_secret(const meshsync_options *options, int32_t purpose, uint8_t *secret,
                                 size_t *len, meshsync_error *error);
 void msy_call_close(meshsync_close_fn fn, void *user);
+meshsync_status msy_call_rules_open(const meshsync_validator *validator, meshsync_bytes rules,
+                                    void **checker);
+meshsync_status msy_call_rules_check(const meshsync_validator *validator, void *checker,
+                                     const meshsync_candidate *value, meshsync_error *reason);
+int32_t msy_call_rules_compare(const meshsync_validator *validator, void *checker,
+                               const meshsync_candidate *a, const meshsync_candidate *b);
 
 #endif

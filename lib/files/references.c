@@ -22,6 +22,7 @@ meshsync_status msy_references_open(meshsync_space *space, const char *tag,
     if (status == MESHSYNC_OK) {
         *snapshot = (meshsync_snapshot *)msy_handle_object(*snapshot, MSY_HANDLE_SNAPSHOT);
         (*snapshot)->view.now_ms = 0;
+        (*snapshot)->view.unfiltered = true;
         (*snapshot)->view.merge.find = NULL;
         (*snapshot)->view.brief = true;
     }

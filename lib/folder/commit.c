@@ -3,6 +3,8 @@
  * guard allows. */
 #include "folder/commit.h"
 
+#include <meshsync/validator.h>
+
 #include "folder/versions.h"
 
 static meshsync_status commit_write(struct msy_folder *folder, meshsync_txn *txn,
@@ -57,6 +59,9 @@ static bool commit_try(struct msy_folder_batch *batch, bool with_guarded)
         const struct msy_folder_action *action = &batch->actions[i];
         if (commit_is_due(action, with_guarded) && action->context.len > 0) {
             status = txn == NULL ? meshsync_txn_begin(folder->space->handle, &txn, &error) : status;
+            status = status == MESHSYNC_OK
+                         ? meshsync_txn_use_rules(txn, MESHSYNC_RULES_IGNORE, &error)
+                         : status;
             status = status == MESHSYNC_OK ? commit_write(folder, txn, action, &error) : status;
             options.mass &= !action->is_guarded;
         }

@@ -23,6 +23,7 @@ struct msy_view *msy_folder_view(struct msy_folder *folder)
     meshsync_snapshot *snapshot = msy_handle_object(folder->snapshot, MSY_HANDLE_SNAPSHOT);
     /* A file expires when its deletion is committed, whatever the clock of this node says. */
     snapshot->view.now_ms = 0;
+    snapshot->view.unfiltered = true; /* A hidden file would count as deleted. */
     return &snapshot->view;
 }
 

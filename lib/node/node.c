@@ -19,6 +19,7 @@
 #include "node/sampler.h"
 #include "node/share_client.h"
 #include "node/succession_copy.h"
+#include "state/rules_filter.h"
 #include "system/clock.h"
 
 /* ---- Opening: the folder, the store, the identity ---- */
@@ -471,6 +472,10 @@ void msy_node_finish(meshsync_node *node)
     msy_files_hooks.fini(node);
     msy_courier_hooks.fini(node);
     msy_sampler_free(node);
+    struct msy_rules_port *rules = atomic_load(&node->rules);
+    if (rules != NULL) {
+        rules->free(rules);
+    }
     struct msy_merge_entry *merge = atomic_load(&node->merges);
     while (merge != NULL) {
         struct msy_merge_entry *next = merge->next;

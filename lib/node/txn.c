@@ -5,6 +5,7 @@
 
 #include <stddef.h>
 
+#include "state/rules_filter.h"
 #include "wire/change_lineage.h"
 #include "wire/msgpack_canonicalize.h"
 #include "wire/value.h"
@@ -21,8 +22,19 @@ static meshsync_txn *txn_of_owned(struct msy_owned *owned)
     return (meshsync_txn *)(void *)((char *)owned - offsetof(meshsync_txn, owned));
 }
 
+void msy_txn_free_rules_view(struct msy_view **view)
+{
+    if (*view != NULL) {
+        struct msy_alloc *alloc = (*view)->alloc;
+        msy_view_fini(*view);
+        msy_free(alloc, *view, sizeof **view);
+        *view = NULL;
+    }
+}
+
 static void txn_drop_overlay(meshsync_txn *txn)
 {
+    msy_txn_free_rules_view(&txn->rules_view);
     if (txn->has_snapshot) {
         msy_snapshot_unpin(&txn->snapshot);
         msy_snapshot_free_scans(&txn->snapshot);
@@ -104,6 +116,7 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
     txn->due_ms = 0;
     txn->ttl_applied = false;
     txn->ttl_missed = false;
+    txn->unchecked = false;
     msy_exclusive_release(&txn->exclusive);
     *out = txn;
     return MESHSYNC_OK;
@@ -168,6 +181,17 @@ static meshsync_status txn_read_ttl(meshsync_txn *txn, struct msy_store_txn *rea
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
+/* Rules change without a new schema generation, so only their collection's existence is cached. A
+ * read error counts as true, and is reported when the rules are read. */
+static bool txn_has_rules(const meshsync_txn *txn, struct msy_store_txn *read)
+{
+    struct msy_schema schema;
+    return atomic_load(&txn->work.node->rules) != NULL &&
+           msy_schema_find(read, msy_space_in(read, txn->space->number),
+                           msy_key_name(MESHSYNC_RULES_COLLECTION),
+                           &schema) != MESHSYNC_E_NOT_FOUND;
+}
+
 meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32_t *type,
                              meshsync_error *error)
 {
@@ -184,6 +208,7 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
             memcmp(known->name, collection.data, collection.len) == 0) {
             *type = known->type;
             txn->policy_ttl_ms = known->ttl_ms;
+            txn->has_rules = known->has_rules;
             return MESHSYNC_OK;
         }
     }
@@ -194,6 +219,7 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
     status = msy_schema_find(read, msy_space_in(read, txn->space->number), collection, &schema);
     if (status == MESHSYNC_OK) {
         status = txn_read_ttl(txn, read, collection);
+        txn->has_rules = txn_has_rules(txn, read);
     }
     msy_node_end_read(read);
     if (status != MESHSYNC_OK) {
@@ -208,6 +234,7 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
     keep->generation = generation;
     keep->space = txn->space->number;
     keep->type = schema.type;
+    keep->has_rules = txn->has_rules;
     keep->ttl_ms = txn->policy_ttl_ms;
     keep->name_len = collection.len;
     memcpy(keep->name, collection.data, collection.len);

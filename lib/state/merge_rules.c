@@ -9,6 +9,7 @@
 #include "base/dynamic_array.h"
 #include "leaf/control.h"
 #include "log/log.h"
+#include "state/rules_filter.h"
 #include "wire/value.h"
 
 /* Scratch space for a merge function's output, in addition to the total size of the siblings. */
@@ -230,6 +231,50 @@ static meshsync_status merge_custom(struct msy_view *view, meshsync_value *value
     return status;
 }
 
+meshsync_status msy_merge_prefer(struct msy_view *view)
+{
+    const meshsync_bytes path =
+        msy_bytes(view->key + MSY_STATE_PREFIX_BYTES, view->key_len - MSY_STATE_PREFIX_BYTES);
+    const uint32_t count = view->siblings_count;
+    meshsync_sibling pair[2]; /* The next sibling, and one of the best so far. */
+    uint32_t kept = 1;
+    /* An uncommitted write, which sorts last, has no author yet. */
+    if (!view->filters || view->unfiltered || view->checker == NULL ||
+        view->order[count - 1].hlc == UINT64_MAX) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_merge_sibling(view, 0, &pair[1]);
+    for (uint32_t i = 1; i < count && status == MESHSYNC_OK; i++) {
+        int32_t order = -1;
+        status = msy_merge_sibling(view, i, &pair[0]);
+        if (status == MESHSYNC_OK) {
+            status = view->rules->compare(view->checker, view, path, pair, &order);
+        }
+        if (order > 0) {
+            pair[1] = pair[0];
+            kept = 0;
+        }
+        if (order >= 0) {
+            view->order[kept++] = view->order[i];
+        }
+    }
+    view->siblings_count = kept;
+    return status;
+}
+
+static meshsync_status merge_by_view(struct msy_view *view, meshsync_value *value)
+{
+    switch (view->siblings_count > 1 ? view->schema.view : MESHSYNC_VIEW_LWW) {
+    case MESHSYNC_VIEW_MAX:
+    case MESHSYNC_VIEW_MIN:
+        return merge_extreme(view, view->schema.view == MESHSYNC_VIEW_MAX, value);
+    case MESHSYNC_VIEW_CUSTOM: return merge_custom(view, value);
+    default: /* LWW, MV, and views from later releases. */
+        return merge_value(view, view->order[view->siblings_count - 1].entry, value,
+                           &view->expiry_ms);
+    }
+}
+
 meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_value *value)
 {
     uint32_t count = 0;
@@ -246,16 +291,9 @@ meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_
         return merge_value(view, only, value, &view->expiry_ms);
     }
     meshsync_status status = msy_merge_sort(view, kind);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    switch (view->schema.view) {
-    case MESHSYNC_VIEW_MAX:
-    case MESHSYNC_VIEW_MIN:
-        return merge_extreme(view, view->schema.view == MESHSYNC_VIEW_MAX, value);
-    case MESHSYNC_VIEW_CUSTOM: return merge_custom(view, value);
-    default: /* LWW, MV, and views from later releases. */
-        return merge_value(view, view->order[view->siblings_count - 1].entry, value,
-                           &view->expiry_ms);
-    }
+    status = status == MESHSYNC_OK && kind == MSY_OP_VALUE ? msy_merge_prefer(view) : status;
+    status = status == MESHSYNC_OK ? merge_by_view(view, value) : status;
+    view->ordered = view->ordered && view->siblings_count == count;
+    view->siblings_count = count;
+    return status;
 }

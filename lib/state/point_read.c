@@ -10,6 +10,7 @@
 #include "state/history_available.h"
 #include "state/merge_rules.h"
 #include "state/rewind.h"
+#include "state/rules_filter.h"
 #include "wire/value.h"
 
 #define VIEW_PROVISIONAL_FIRST UINT32_C(0x80000000)
@@ -44,6 +45,8 @@ meshsync_status msy_view_init(struct msy_view *view, struct msy_alloc *alloc,
 
 void msy_view_fini(struct msy_view *view)
 {
+    msy_checker_release(view->checker);
+    view->checker = NULL;
     msy_leaf_fini(&view->leaf);
     msy_buf_fini(&view->context);
     msy_buf_fini(&view->scratch);
@@ -180,6 +183,8 @@ meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection
         return MESHSYNC_OK;
     }
     view->schema_known = false;
+    view->checker_known = false;
+    view->filters = view->rules != NULL;
     if (view->cut != NULL) {
         view->rewind->from = view->cut->from; /* Reset the value that msy_cut_enter() set for the
                                                  previous path. */
@@ -251,6 +256,11 @@ meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, mesh
         return msy_fail(error, status, "no memory for the context");
     }
     entry->context = (meshsync_bytes){view->context.data, view->brief ? 0 : view->context.len};
+    /* The context includes hidden values, so that a conditional write can replace them. */
+    status = msy_filter_leaf(view, msy_bytes(view->key, view->key_len), &view->leaf);
+    if (status != MESHSYNC_OK) {
+        return msy_filter_fail(view, status, error);
+    }
     if (view_is_plain(view)) {
         view->expiry_ms = msy_value_decode_timed(view->leaf.entries[0].payload, &entry->value);
         view->siblings_count = 1;

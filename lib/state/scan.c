@@ -7,6 +7,8 @@
 #include "base/interrupt.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
+#include "state/merge_rules.h"
+#include "state/rules_filter.h"
 
 /* One step may pass over any number of keys, such as all that were written after a tag. It polls
  * the interrupt handler at this interval. */
@@ -106,6 +108,7 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
             low_len = found.len;
             low[low_len++] = 0;
             status = msy_view_leaf(view, found, value, &leaf);
+            status = status == MESHSYNC_OK ? msy_filter_leaf(view, found, &leaf) : status;
             *lives = status == MESHSYNC_OK && scan_leaf_is_live(&leaf);
         }
     }
@@ -239,6 +242,8 @@ void msy_scanner_close(struct msy_scanner *walk)
     msy_store_iter_close(walk->iter);
     msy_store_iter_close(walk->over_iter);
     msy_scanner_free_batch(walk);
+    msy_checker_release(walk->quarantine);
+    walk->quarantine = NULL;
     walk->iter = NULL;
     walk->over_iter = NULL;
     walk->done = true;
@@ -338,8 +343,19 @@ static meshsync_status scan_enter(struct msy_scanner *walk, uint32_t number)
     return MESHSYNC_OK;
 }
 
+static meshsync_status scan_show_unfiltered(struct msy_view *view, meshsync_entry *entry,
+                                            meshsync_error *error)
+{
+    const bool unfiltered = view->unfiltered;
+    view->unfiltered = true;
+    const meshsync_status status = msy_view_show(view, entry, error);
+    view->unfiltered = unfiltered;
+    return status;
+}
+
 static meshsync_status scan_conflict(struct msy_scanner *walk, meshsync_bytes key,
-                                     meshsync_entry *entry, meshsync_error *error)
+                                     meshsync_bytes value, meshsync_entry *entry,
+                                     meshsync_error *error)
 {
     struct msy_view *view = walk->view;
     uint32_t values = 0;
@@ -352,7 +368,45 @@ static meshsync_status scan_conflict(struct msy_scanner *walk, meshsync_bytes ke
         return status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
     }
     status = msy_view_schema(view, msy_key_name(walk->collection_name), error);
-    return status == MESHSYNC_OK ? msy_view_show(view, entry, error) : status;
+    view->hid = false;
+    status = status == MESHSYNC_OK ? msy_view_show(view, entry, error) : status;
+    if (!view->hid || (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND)) {
+        return status;
+    }
+    /* The value is the one that reads return, but the siblings include those in quarantine. */
+    const meshsync_status loaded = msy_view_leaf(view, key, value, &view->leaf);
+    if (loaded != MESHSYNC_OK) {
+        return msy_filter_fail(view, loaded, error);
+    }
+    view->ordered = false;
+    entry->siblings_count = values;
+    return status == MESHSYNC_OK ? status : scan_show_unfiltered(view, entry, error);
+}
+
+static meshsync_status scan_quarantined(struct msy_scanner *walk, meshsync_entry *entry,
+                                        meshsync_error *error)
+{
+    struct msy_view *view = walk->view;
+    struct msy_checker *checker = walk->quarantine;
+    meshsync_sibling latest;
+    meshsync_status status = scan_show_unfiltered(view, entry, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_filter_keep_invalid(walk);
+    if (status == MESHSYNC_OK && view->leaf.entries_count == 0) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    status = status == MESHSYNC_OK ? msy_merge_sort(view, MSY_OP_VALUE) : status;
+    if (status == MESHSYNC_OK &&
+        (status = msy_merge_sibling(view, view->siblings_count - 1, &latest)) == MESHSYNC_OK) {
+        entry->value = latest.value;
+        entry->siblings_count = view->siblings_count;
+        status = checker->port->check(checker, view, entry->key, &latest, &checker->reason);
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_REFUSED
+               ? MESHSYNC_OK
+               : msy_filter_fail(view, status, error);
 }
 
 /* Produces one entry for a child path in a non-recursive scan. The entry holds the child's own
@@ -435,6 +489,7 @@ bool msy_scanner_enter(struct msy_scanner *walk, meshsync_entry *entry)
     const meshsync_bytes rest = {row.key.data + walk->base_len, row.key.len - walk->base_len};
     const size_t part = msy_path_first_bytes(rest);
     if (part == 0 || part == rest.len || scan_load(walk, row.key, row.value, NULL) != MESHSYNC_OK ||
+        msy_filter_leaf(walk->view, row.key, &walk->view->leaf) != MESHSYNC_OK ||
         !scan_leaf_is_live(&walk->view->leaf)) {
         return false;
     }
@@ -516,8 +571,9 @@ meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry
             status = scan_load(walk, key, value, error);
             const meshsync_bytes kept = msy_bytes(walk->view->key, walk->view->key_len);
             if (status == MESHSYNC_OK) {
-                status = walk->conflicts ? scan_conflict(walk, kept, entry, error)
-                                         : msy_view_show(walk->view, entry, error);
+                status = walk->conflicts            ? scan_conflict(walk, kept, value, entry, error)
+                         : walk->quarantine != NULL ? scan_quarantined(walk, entry, error)
+                                                    : msy_view_show(walk->view, entry, error);
             }
             walk->stepped = walk->over_iter == NULL && !msy_view_is_pinned(walk->view);
             if (!walk->stepped) {

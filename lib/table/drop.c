@@ -124,7 +124,8 @@ static meshsync_status drop_fill(struct drop *drop, meshsync_txn *txn, struct ms
     const struct msy_catalog *catalog = &drop->table->catalog;
     uint64_t dots = 0;
     uint32_t deltas = 0;
-    view->now_ms = 0; /* Values that have expired are deleted too. */
+    view->now_ms = 0; /* Expired and quarantined values are deleted too. */
+    view->unfiltered = true;
     meshsync_status status =
         msy_catalog_refresh(&drop->table->catalog, (struct msy_table_view){view, NULL}, error);
     if (status == MESHSYNC_OK && !drop->started && !catalog->exists) {

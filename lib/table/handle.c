@@ -2,6 +2,8 @@
 /* Opens and closes table handles, and keeps track of the columns that a handle knows. */
 #include "table/handle.h"
 
+#include <meshsync/validator.h>
+
 #include "base/interrupt.h"
 #include "table/records_write.h"
 
@@ -310,6 +312,9 @@ static meshsync_status open_check_rows(meshsync_table *table, meshsync_error *er
     meshsync_scan *scan = NULL;
     meshsync_status status =
         meshsync_snapshot_open((meshsync_space *)table->space->handle, &snapshot, error);
+    if (status == MESHSYNC_OK) { /* A quarantined row may become visible again. */
+        status = meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_IGNORE, error);
+    }
     if (status == MESHSYNC_OK) {
         status = meshsync_scan_open(snapshot, table->name, NULL, &scan, error);
     }

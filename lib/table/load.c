@@ -11,6 +11,7 @@
 #include "base/path_encoding.h"
 #include "table/cell_convert.h"
 #include "table/cell_text.h"
+#include "table/checker.h"
 #include "table/key_encoding.h"
 #include "table/retype.h"
 #include "table/table.h"
@@ -279,7 +280,12 @@ static meshsync_status load_guard(struct msy_load *load, struct msy_load_place a
                                               &load->snapshot, &load->error);
     }
     if (status == MESHSYNC_OK) {
+        /* Quarantined values count too. The snapshot may belong to the caller's transaction. */
+        meshsync_snapshot *own = msy_handle_object(load->snapshot, MSY_HANDLE_SNAPSHOT);
+        const bool unfiltered = own->view.unfiltered;
+        own->view.unfiltered = true;
         status = meshsync_table_get(load->table, load->snapshot, key, &row, &load->error);
+        own->view.unfiltered = unfiltered;
     }
     for (size_t i = 0; status == MESHSYNC_OK && i < row.cells_count; i++) {
         if (!msy_cell_is_null(&row.cells[i]) &&
@@ -335,11 +341,29 @@ static bool load_suggest_widen(struct msy_load *load, struct msy_load_place at, 
     return true;
 }
 
+/* Checks load->cells before any row of the group is written. */
+static meshsync_status load_check_rules(struct msy_load *load, struct msy_load_place at)
+{
+    meshsync_error reason;
+    const struct msy_checked_row row = {
+        .key = msy_buf_bytes(&load->key),
+        .key_layout = msy_table_known(msy_handle_object(load->table, MSY_HANDLE_TABLE)),
+        .cells = load->cells,
+        .count = load->columns_count,
+        .partial = load->options.mode == MESHSYNC_ROW_UPDATE,
+        .by_column = load->by_column};
+    const meshsync_status status = msy_checker_check_row(load->checker, &row, &reason);
+    if (status == MESHSYNC_E_REFUSED) {
+        (void)msy_fail(&load->error, status, "the row breaks the rules: %s", reason.message);
+    }
+    return status == MESHSYNC_OK ? status : msy_load_fail(load, status, at, row.key, NULL);
+}
+
 static meshsync_status load_check_row(struct msy_load *load, struct msy_load_place at)
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < load->columns_count; i++) {
-        if (load->sources[i].safe) {
+        if (load->sources[i].safe && load->checker == NULL) {
             continue;
         }
         meshsync_status status = msy_load_cell(load, at, i);
@@ -360,7 +384,8 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
         }
     }
     load->cell_bytes += (load->input.children_count + load->reader.items) * sizeof(int64_t);
-    return load->guards ? load_guard(load, at) : MESHSYNC_OK;
+    const meshsync_status status = load->guards ? load_guard(load, at) : MESHSYNC_OK;
+    return status == MESHSYNC_OK && load->checker != NULL ? load_check_rules(load, at) : status;
 }
 
 static meshsync_status load_add_row(struct msy_load *load, struct msy_load_place at)
@@ -501,7 +526,15 @@ static meshsync_status load_run(struct msy_load *load, meshsync_table *handle,
     }
     meshsync_status status = msy_table_acquire(handle, &table, &load->error);
     if (status == MESHSYNC_OK) {
-        status = msy_table_release(table, msy_load_plan(load, table));
+        const meshsync_txn *txn =
+            load->options.txn != NULL ? msy_load_txn(load->options.txn, NULL) : NULL;
+        status = msy_load_plan(load, table);
+        if (status == MESHSYNC_OK && (txn == NULL || !txn->unchecked)) {
+            status = msy_checker_current(load->space, &load->rules_view,
+                                         msy_key_name(msy_table_name(table)), &load->checker,
+                                         &load->error);
+        }
+        status = msy_table_release(table, status);
     }
     load_close_snapshot(load);
     status = status == MESHSYNC_OK ? load_batches(load, stream) : status;
@@ -535,6 +568,7 @@ static void load_fini(struct msy_load *load)
     for (uint32_t i = 0; i < load->batches_count; i++) {
         msy_arrow_release(NULL, &load->batches[i].array);
     }
+    msy_txn_free_rules_view(&load->rules_view);
     meshsync_table_close(load->table);
     msy_arrow_release(&load->schema, NULL);
     msy_free(load->alloc, load->batches, load->batches_cap * sizeof *load->batches);

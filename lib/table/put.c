@@ -67,7 +67,7 @@ static meshsync_status put_commit_once(meshsync_txn *txn, const meshsync_commit_
 }
 
 static meshsync_status put_commit_again(meshsync_space *space, const struct msy_request *failed,
-                                        const meshsync_commit_options *options,
+                                        bool unchecked, const meshsync_commit_options *options,
                                         meshsync_token *token, meshsync_error *error)
 {
     meshsync_txn *txn = NULL;
@@ -75,6 +75,8 @@ static meshsync_status put_commit_again(meshsync_space *space, const struct msy_
     if (status != MESHSYNC_OK) {
         return status;
     }
+    txn->has_rules = true; /* Not known, because no type is looked up. */
+    txn->unchecked = unchecked;
     status = put_rebuild(txn, failed, error);
     if (status == MESHSYNC_OK &&
         msy_buf_append(&txn->meta, failed->meta.data, failed->meta.len) != MESHSYNC_OK) {
@@ -92,6 +94,7 @@ static meshsync_status put_commit(meshsync_txn *txn, const meshsync_commit_optio
 {
     meshsync_space *space = txn->space;
     const size_t len = txn->work.request.bytes.len;
+    const bool unchecked = txn->unchecked;
     struct msy_request copy = {.intents_count = 0};
     meshsync_error inner;
     if (msy_progress_enter(&space->node->progress) != MESHSYNC_OK) {
@@ -113,7 +116,7 @@ static meshsync_status put_commit(meshsync_txn *txn, const meshsync_commit_optio
     for (uint32_t i = 0; i < PUT_TRIES_MAX && status == MESHSYNC_E_CONFLICT &&
                          strcmp(inner.message, MSY_CHANGED_MESSAGE) == 0;
          i++) {
-        status = put_commit_again(space, &copy, options, token, &inner);
+        status = put_commit_again(space, &copy, unchecked, options, token, &inner);
     }
     if (status != MESHSYNC_OK && error != NULL) {
         *error = inner;

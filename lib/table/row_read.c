@@ -5,6 +5,7 @@
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "base/path_encoding.h"
+#include "state/merge_rules.h"
 #include "table/cell_convert.h"
 #include "table/key_encoding.h"
 #include "table/row_encoding.h"
@@ -519,13 +520,16 @@ static meshsync_status read_extreme(struct msy_row_reader *reader, struct msy_ta
     bool stored = false;
     bool all_rows = true;
     int best = 0;
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = msy_view_sibling(at.view, 0, &siblings[0], error); /* Sorts them. */
+    if (status == MESHSYNC_OK && (status = msy_merge_prefer(at.view)) != MESHSYNC_OK) {
+        (void)msy_row_fail(reader, NULL, status, NULL, error);
+    }
     for (int i = 0; i < 2; i++) {
         msy_row_reader_init(&rows[i], reader->catalog);
         rows[i].key = reader->key;
         rows[i].as_written = true;
     }
-    for (uint32_t i = 0; i < entry->siblings_count && status == MESHSYNC_OK && all_rows; i++) {
+    for (uint32_t i = 0; i < at.view->siblings_count && status == MESHSYNC_OK && all_rows; i++) {
         const int next = i == 0 ? best : 1 - best;
         status = read_sibling(&rows[next], at, i, &siblings[next], error);
         all_rows = rows[next].is_row;
@@ -540,6 +544,8 @@ static meshsync_status read_extreme(struct msy_row_reader *reader, struct msy_ta
     if (status == MESHSYNC_OK && all_rows && stored) {
         entry->value = siblings[best].value;
     }
+    at.view->ordered = at.view->ordered && at.view->siblings_count == entry->siblings_count;
+    at.view->siblings_count = entry->siblings_count;
     msy_row_reader_fini(&rows[0]);
     msy_row_reader_fini(&rows[1]);
     return status;

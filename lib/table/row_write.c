@@ -10,6 +10,7 @@
 
 #include "base/path_encoding.h"
 #include "table/cell_convert.h"
+#include "table/checker.h"
 #include "table/key_encoding.h"
 #include "table/row_encoding.h"
 
@@ -172,6 +173,21 @@ static meshsync_status write_check_stored(const struct msy_row_write *write, mes
                : status;
 }
 
+static meshsync_status write_check_rules(const struct msy_row_write *write,
+                                         const meshsync_cell *cells, uint32_t count, bool by_column,
+                                         meshsync_error *error)
+{
+    if (!write->txn->has_rules || write->txn->unchecked) {
+        return MESHSYNC_OK;
+    }
+    const struct msy_checked_row row = {.key = write->key,
+                                        .key_layout = msy_catalog_key(&write->table->catalog),
+                                        .cells = cells,
+                                        .count = count,
+                                        .by_column = by_column};
+    return msy_checker_check_write(write->txn, write->table->name, &row, error);
+}
+
 /* ---- Rows as values ---- */
 
 /* What a write is based on. */
@@ -205,7 +221,13 @@ static meshsync_status value_find_base(const struct msy_row_write *write, struct
     if (status ==
         MESHSYNC_E_NOT_FOUND) { /* Formatting "not found" would cost more than the read. */
         msy_leaf_reset(&view->leaf);
+        view->hid = false;
+        view->unfiltered = write->txn->unchecked || !write->txn->has_rules;
         status = msy_view_get(view, name, write->path, &base->entry, NULL);
+        if (status == MESHSYNC_E_NOT_FOUND && view->hid) {
+            view->unfiltered = true; /* Correcting one cell of a bad row keeps its other cells. */
+            status = msy_view_get(view, name, write->path, &base->entry, NULL);
+        }
         base->last_lsn = view->leaf.last_lsn;
         base->exists = status == MESHSYNC_OK;
     }
@@ -400,6 +422,9 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     if (status == MESHSYNC_OK && !value_is_plain(write, &base)) {
         status = value_combine(write, &base, &result, error);
     }
+    if (status == MESHSYNC_OK) {
+        status = write_check_rules(write, result.cells, result.layout->columns_count, false, error);
+    }
     if (status == MESHSYNC_OK && write->layout == table->known) {
         status = msy_row_write_record(table, write->txn, table->known, error);
     }
@@ -544,7 +569,9 @@ static meshsync_status fields_collect(struct fields_batch *batch, bool exists,
             (status = write_place(write, i, &place, error)) != MESHSYNC_OK) {
             continue;
         }
-        const bool changed = forced || !msy_cell_equal(&stored->cells[place], cell);
+        /* A cell that looks unchanged may conceal a quarantined value, which the write replaces. */
+        const bool changed =
+            forced || txn->snapshot.view.hid || !msy_cell_equal(&stored->cells[place], cell);
         stored->cells[place] = *cell;
         if (changed && msy_cell_is_null(cell) && !was_value) {
             status = fields_add(batch, MSY_INTENT_DELETE, cell, error);
@@ -592,10 +619,12 @@ meshsync_status msy_row_write_fields(const struct msy_row_write *write, meshsync
     const struct msy_table_view at = {&write->txn->snapshot.view, write->txn};
     struct fields_batch batch = {.write = write};
     meshsync_entry entry;
-    meshsync_status status = msy_row_begin(&table->stored, write->key, error);
+    meshsync_status status = write_check_rules(write, write->cells, write->count, true, error);
+    status = status == MESHSYNC_OK ? msy_row_begin(&table->stored, write->key, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
+    at.view->hid = false;
     status = msy_view_get(at.view, msy_key_name(table->name), write->path, &entry, NULL);
     const bool exists = status == MESHSYNC_OK;
     if (exists) {

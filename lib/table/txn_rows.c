@@ -38,6 +38,7 @@ meshsync_status msy_txn_rows_open(meshsync_txn *txn, const struct msy_txn_hooks 
         status = msy_view_init(&rows->view, &node->alloc, read, NULL,
                                msy_space_in(read, txn->space->number), &merges);
         rows->has_view = status == MESHSYNC_OK;
+        rows->view.rules = atomic_load(&node->rules);
     }
     /* The view keeps its stamp and its schema, which need not be more recent than the transaction.
      * The exception is a collection that had no number, because it had no data. */

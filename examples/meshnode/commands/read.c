@@ -11,6 +11,7 @@
 #include "commit.h"
 #include "files/bytes.h"
 #include "lookup.h"
+#include "ml/rules.h"
 #include "print.h"
 #include "values/values.h"
 
@@ -133,6 +134,17 @@ static int read_missing(struct reading *reading, meshsync_status status, const c
                     past ? "was" : "is", collection, past ? " then" : "");
 }
 
+/* Like read_missing(), but also says if the path is in quarantine. */
+static int read_missing_path(struct reading *reading, meshsync_status status, const char *what,
+                             const char *collection, const meshsync_path *path)
+{
+    return status == MESHSYNC_E_NOT_FOUND && rules_hide(reading->snapshot, collection, path)
+               ? cli_fail(reading->ctx, status,
+                          "'%s' is hidden by the rules of '%s'; see 'meshnode quarantine'", what,
+                          collection)
+               : read_missing(reading, status, what, collection);
+}
+
 static int get_key(struct reading *reading, const char *collection, const char *text,
                    meshsync_bytes key)
 {
@@ -145,7 +157,7 @@ static int get_key(struct reading *reading, const char *collection, const char *
         meshsync_get(reading->snapshot, collection, &path, &entry, &reading->error);
     if (status != MESHSYNC_OK) {
         json_decref(shown.row);
-        return read_missing(reading, status, text, collection);
+        return read_missing_path(reading, status, text, collection, &path);
     }
     if ((entry.kind == ENTRY_CONTAINER || entry.kind == ENTRY_ELEMENT) && shown.row == NULL &&
         shown.error.status == MESHSYNC_OK) {
@@ -408,7 +420,7 @@ static int mget_path(struct reading *reading, const char *collection, struct fie
     meshsync_status status =
         meshsync_get(reading->snapshot, collection, &path, &entry, &reading->error);
     if (status != MESHSYNC_OK) {
-        return read_missing(reading, status, text, collection);
+        return read_missing_path(reading, status, text, collection, &path);
     }
     json_t *line = json_object();
     bool good = json_put(line, "key", key_json(&reading->tables, collection, entry.key));

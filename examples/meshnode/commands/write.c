@@ -12,6 +12,7 @@
 #include "http/server.h"
 #include "input.h"
 #include "lookup.h"
+#include "ml/rules.h"
 #include "tables/tables.h"
 
 /* Several times the number of requests that can compete for a key. */
@@ -154,6 +155,9 @@ static int write_observe(struct write_run *run, bool deletes)
     meshsync_snapshot *snapshot = NULL;
     meshsync_entry entry = {.kind = ENTRY_VALUE};
     meshsync_status status = meshsync_snapshot_open(run->space, &snapshot, &run->error);
+    if (status == MESHSYNC_OK) { /* Conditions see quarantined values. */
+        status = meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_IGNORE, &run->error);
+    }
     if (status == MESHSYNC_OK) {
         status = meshsync_get(snapshot, run->collection, &path, &entry, &run->error);
     }
@@ -191,6 +195,9 @@ static int write_probe(struct write_run *run)
     const meshsync_path path = field_path_get(&run->path);
     meshsync_txn *txn = NULL;
     meshsync_status status = meshsync_txn_begin(run->space, &txn, &run->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_use_rules(txn, MESHSYNC_RULES_IGNORE, &run->error);
+    }
     if (status == MESHSYNC_OK) {
         status = meshsync_txn_put(txn, run->collection, &path, &empty, NULL, &run->error);
     }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ml/rules.h"
 #include "reader/json_scan.h"
 
 /* The last write of a dropped row precedes its delete, which several nodes may have made. */
@@ -143,7 +144,10 @@ meshsync_status sink_values_renew(struct sink_values *values)
     reading->tables.snapshot = reading->snapshot;
     reading->convert = value_of_field;
     values->fresh = false;
-    return status;
+    /* A sink follows the feed, which has no event when a change of the rules shows or hides a row. */
+    return status == MESHSYNC_OK ? meshsync_snapshot_use_rules(
+                                       reading->snapshot, MESHSYNC_RULES_IGNORE, &reading->error)
+                                 : status;
 }
 
 void sink_values_release(struct sink_values *values)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "connect/source_write.h"
+#include "ml/rules.h"
 
 /* Deletes per commit. With the longest keys, they fill half of a transaction. */
 enum { SWEEP_KEYS_MAX = 8192 };
@@ -108,6 +109,9 @@ static bool snapshot_open(struct source_snapshot *snapshot)
     return snapshot->stored != NULL ||
            (row_check(&writer->error,
                       meshsync_snapshot_open(writer->space, &snapshot->stored, &error), &error) &&
+            row_check(&writer->error,
+                      meshsync_snapshot_use_rules(snapshot->stored, MESHSYNC_RULES_IGNORE, &error),
+                      &error) &&
             row_check(&writer->error, meshsync_snapshot_hold(snapshot->stored, &error), &error));
 }
 

@@ -2,6 +2,7 @@
 /* Applies the operations of a source. Puts and deletes of whole keys, which are nearly all of them,
  * are read in place. The others go through the code of 'txn'. */
 #include "connect/source_write.h"
+#include "ml/rules.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +17,8 @@ bool source_is_full(const struct row_error *error)
 bool source_is_refusal(const struct row_error *error)
 {
     return error->status == MESHSYNC_E_INVALID || error->status == MESHSYNC_E_TYPE ||
-           error->status == MESHSYNC_E_LIMIT || error->status == MESHSYNC_E_UNSUPPORTED;
+           error->status == MESHSYNC_E_LIMIT || error->status == MESHSYNC_E_UNSUPPORTED ||
+           rules_refused(error->status, error->message);
 }
 
 static bool write_no_memory(struct source_writer *writer)
@@ -317,6 +319,9 @@ static json_t *patch_base(struct source_writer *writer, meshsync_txn *txn)
     meshsync_table_row row = {.size = sizeof row};
     meshsync_entry entry = {.kind = 0};
     meshsync_status status = meshsync_txn_snapshot(txn, &view, error);
+    if (status == MESHSYNC_OK) { /* A patch may correct a quarantined row. */
+        status = meshsync_snapshot_use_rules(view, MESHSYNC_RULES_IGNORE, error);
+    }
     if (status == MESHSYNC_OK) {
         meshsync_snapshot_release(view);
         status = target->table->typed

@@ -14,6 +14,7 @@
 #include "commands.h"
 #include "daemon/daemon.h"
 #include "home_paths.h"
+#include "ml/rules.h"
 #include "secret/source.h"
 
 /* Only the main thread uses this. */
@@ -142,7 +143,11 @@ static void unlock_replace(struct secret **secret, struct secret *next)
 meshsync_status cli_node_open(const meshsync_options *options, meshsync_node **node,
                               meshsync_error *error)
 {
-    const meshsync_status status = meshsync_node_open(options, node, error);
+    meshsync_status status = meshsync_node_open(options, node, error);
+    if (status == MESHSYNC_OK && (status = meshsync_rules_enable(*node, error)) != MESHSYNC_OK) {
+        (void)meshsync_node_close(*node);
+        *node = NULL;
+    }
     if (status == MESHSYNC_OK && held.current != NULL && held.derived == NULL &&
         (held.derived = secret_new()) != NULL) {
         held.derived->len = MESHSYNC_UNLOCK_KEY_BYTES;

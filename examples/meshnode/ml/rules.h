@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The commands 'rules' and 'quarantine', and what other commands need to know about rules. */
+#ifndef MESHNODE_ML_RULES_H
+#define MESHNODE_ML_RULES_H
+
+#include <meshsync/rules.h>
+
+#include "cli.h"
+
+extern const char rules_details[], quarantine_details[];
+
+int cmd_rules(struct cli_context *ctx, int argc, char **argv);
+int cmd_quarantine(struct cli_context *ctx, int argc, char **argv);
+/* Returns true if the command is 'rules', and only prints them. */
+bool cmd_rules_reads(const struct cli_context *ctx);
+
+/* Returns true if a write failed because of its value, and not for lack of permission. */
+bool rules_refused(meshsync_status status, const char *message);
+/* Returns true if a path that reads as absent has a value in quarantine. */
+bool rules_hide(meshsync_snapshot *snapshot, const char *collection, const meshsync_path *path);
+
+#endif

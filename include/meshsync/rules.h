@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file rules.h
+ * @brief Rules for the values of a collection, in a subset of JSON Schema. Part of libmeshsync-ml.
+ *
+ * A node that has enabled the rules refuses a bad local write with MESHSYNC_E_REFUSED, and the
+ * transaction stays usable. It stores a bad value from a peer, but hides it from reads. List those
+ * values with meshsync_quarantine_open(). Any writer can change the rules, so they catch mistakes
+ * and not attacks. The guide "Rules and quarantine" lists the keywords.
+ */
+#ifndef MESHSYNC_RULES_H
+#define MESHSYNC_RULES_H
+
+#include <meshsync/validator.h>
+
+MESHSYNC_BEGIN_DECLS
+
+/** Maximum size of a collection's rules, in bytes of JSON. */
+#define MESHSYNC_RULES_BYTES_MAX 65536
+/** Maximum number of levels of members and items that rules can describe. */
+#define MESHSYNC_RULES_DEPTH_MAX 8
+
+/**
+ * Make a node apply the rules of all its spaces. Call this directly after meshsync_node_open().
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_EXISTS  The node already has a validator.
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_enable(meshsync_node *node,
+                                                                      meshsync_error *error);
+
+/**
+ * Set the rules of a register or map collection, for all nodes. The collection need not exist yet.
+ *
+ * @param[in] json   The schema, as zero-terminated UTF-8. "{}" removes the rules.
+ * @param[in] force  1 to set the rules even if they hide existing values, otherwise 0.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The schema is malformed, or has an unknown keyword or a bad pattern.
+ *                             @p error gives the location.
+ * @retval MESHSYNC_E_LIMIT    The schema is too large or too deep.
+ * @retval MESHSYNC_E_REFUSED  The rules would hide values that are visible now, and @p error counts
+ *                             them. Or this device may not write.
+ * @retval MESHSYNC_E_STATE    meshsync_rules_enable() was not called.
+ * @retval MESHSYNC_E_TYPE     The collection is a counter or a set.
+ * @threads Any except the network thread. Reads the whole collection unless forced, and blocks on
+ *     the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_set(meshsync_space *space,
+                                                                   const char *collection,
+                                                                   const char *json, int32_t force,
+                                                                   meshsync_error *error);
+
+/**
+ * Get the rules of a collection as of a snapshot.
+ *
+ * @param[out] json  Receives the text, which is not zero-terminated. It is borrowed like a value.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The collection has no rules.
+ * @threads One at a time per snapshot. Reads the store.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_get(meshsync_snapshot *snapshot,
+                                                                   const char *collection,
+                                                                   meshsync_bytes *json,
+                                                                   meshsync_error *error);
+
+MESHSYNC_END_DECLS
+
+#endif

@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The public functions that enable, store and read the rules of collections. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "ml/rules/check.h"
+
+/* Removing rules stores this text. A delete would need another permission, and would let compaction
+ * make an earlier version look as if it had no rules. */
+static const char rules_none[] = "{}";
+
+static meshsync_status rules_open(void *user, meshsync_bytes rules, void **checker)
+{
+    struct msy_ruleset *set = NULL;
+    (void)user;
+    const meshsync_status status = msy_ruleset_new(rules, MSY_RULESET_STORED, &set, NULL);
+    *checker = set;
+    return status;
+}
+
+static meshsync_status rules_check(void *checker, const meshsync_candidate *value,
+                                   meshsync_error *reason)
+{
+    return msy_ruleset_check(checker, value, reason);
+}
+
+static int32_t rules_compare(void *checker, const meshsync_candidate *a,
+                             const meshsync_candidate *b)
+{
+    return msy_ruleset_compare(checker, a, b);
+}
+
+static void rules_close(void *checker)
+{
+    msy_ruleset_free(checker);
+}
+
+meshsync_status meshsync_rules_enable(meshsync_node *node, meshsync_error *error)
+{
+    const meshsync_validator validator = {.size = sizeof validator,
+                                          .open = rules_open,
+                                          .check = rules_check,
+                                          .compare = rules_compare,
+                                          .close = rules_close};
+    return meshsync_validator_register(node, &validator, error);
+}
+
+/* Fails if the rules would hide values that are visible now. */
+static meshsync_status rules_try(meshsync_space *space, const char *collection, const char *json,
+                                 meshsync_error *error)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    meshsync_error inner;
+    char first[112] = "";
+    uint64_t count = 0;
+    meshsync_status status = meshsync_snapshot_open(space, &snapshot, &inner);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_hold(snapshot, &inner) : status;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_quarantine_open(snapshot, collection, json, &scan, &inner);
+    }
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_scan_next(scan, &entry, &inner)) == MESHSYNC_OK) {
+        if (count++ == 0) {
+            msy_text_escape(meshsync_scan_reason(scan), first, sizeof first);
+        }
+        meshsync_snapshot_release(snapshot);
+    }
+    meshsync_snapshot_close(snapshot);
+    if (status != MESHSYNC_E_END) {
+        return msy_fail(error, status, "%s", inner.message);
+    }
+    return count == 0
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_REFUSED,
+                          "the rules would hide %" PRIu64
+                          " existing value%s (%s%s): correct the data, or set force",
+                          count, count == 1 ? "" : "s", count == 1 ? "" : "the first: ", first);
+}
+
+static meshsync_status rules_store(meshsync_space *space, const char *collection, const char *json,
+                                   meshsync_error *error)
+{
+    const meshsync_bytes key = meshsync_bytes_of(collection);
+    const meshsync_value value = {.type = MESHSYNC_VALUE_JSON, .bytes = meshsync_bytes_of(json)};
+    meshsync_txn *txn = NULL;
+    meshsync_status status = meshsync_collection_ensure(
+        space, MESHSYNC_RULES_COLLECTION, MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL, 0, error);
+    status = status == MESHSYNC_OK ? meshsync_txn_begin(space, &txn, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_txn_set_ttl(txn, MESHSYNC_TTL_NONE, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_put(txn, MESHSYNC_RULES_COLLECTION, &(meshsync_path){&key, 1}, &value,
+                                  NULL, error);
+    }
+    if (status != MESHSYNC_OK) {
+        meshsync_txn_abort(txn);
+        return status;
+    }
+    return meshsync_txn_commit(txn, NULL, NULL, error);
+}
+
+meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection, const char *json,
+                                   int32_t force, meshsync_error *error)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    struct msy_ruleset *set = NULL;
+    meshsync_error inner;
+    meshsync_status status = meshsync_collection_find(space, collection, &info, &inner);
+    const bool exists = status == MESHSYNC_OK;
+    if (!exists && status != MESHSYNC_E_NOT_FOUND) {
+        return msy_fail(error, status, "%s", inner.message);
+    }
+    if (json == NULL || (force != 0 && force != 1)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "%s",
+                        json == NULL ? "json is NULL: pass \"{}\" to remove the rules"
+                                     : "force is neither 0 nor 1");
+    }
+    if (strncmp(collection, "meshsync.", strlen("meshsync.")) == 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "\"%s\" belongs to meshsync and cannot have rules", collection);
+    }
+    json += strncmp(json, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; /* A byte order mark. */
+    status = msy_ruleset_new(
+        meshsync_bytes_of(json),
+        exists && info.type == MESHSYNC_MAP ? MSY_RULESET_MAP : MSY_RULESET_REGISTER, &set, error);
+    const bool removes = set == NULL;
+    msy_ruleset_free(set);
+    if (!removes && exists && info.type != MESHSYNC_REGISTER && info.type != MESHSYNC_MAP) {
+        return msy_fail(
+            error, MESHSYNC_E_TYPE,
+            "\"%s\" holds counters or sets: only tables, registers and maps can have rules",
+            collection);
+    }
+    if (!removes && exists && force == 0) {
+        status = rules_try(space, collection, json, error);
+    }
+    return status == MESHSYNC_OK
+               ? rules_store(space, collection, removes ? rules_none : json, error)
+               : status;
+}
+
+meshsync_status meshsync_rules_get(meshsync_snapshot *snapshot, const char *collection,
+                                   meshsync_bytes *json, meshsync_error *error)
+{
+    meshsync_entry entry;
+    if (collection == NULL || json == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "%s is NULL",
+                        json == NULL ? "json" : "collection");
+    }
+    const meshsync_bytes key = meshsync_bytes_of(collection);
+    *json = msy_bytes(NULL, 0);
+    const meshsync_status status =
+        meshsync_get(snapshot, MESHSYNC_RULES_COLLECTION, &(meshsync_path){&key, 1}, &entry, error);
+    if (status == MESHSYNC_OK && entry.value.type == MESHSYNC_VALUE_JSON &&
+        !msy_bytes_equal(entry.value.bytes, meshsync_bytes_of(rules_none))) {
+        *json = entry.value.bytes;
+        return MESHSYNC_OK;
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? msy_fail(error, MESHSYNC_E_NOT_FOUND, "\"%s\" has no rules", collection)
+               : status;
+}
