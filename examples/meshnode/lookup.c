@@ -51,6 +51,22 @@ int find_collection(struct cli_context *ctx, meshsync_space *space, const char *
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
+int refuse_internal_collection(struct cli_context *ctx, const char *name)
+{
+    static const char *const commands[][2] = {{"meshsync.rules", "rules"},
+                                              {"meshsync.rollouts", "rollout"},
+                                              {"meshsync.tasks", "task"},
+                                              {"meshsync.budgets", "budget"}};
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        if (strcmp(name, commands[i][0]) == 0) {
+            return cli_fail(ctx, MESHSYNC_E_REFUSED,
+                            "'%s' is an internal collection; change it with 'meshnode %s'", name,
+                            commands[i][1]);
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
 static int32_t name_index(const char *const *names, size_t count, const char *name)
 {
     for (size_t i = 1; i < count; i++) {

@@ -123,6 +123,18 @@ static meshsync_status undo_parse_commit(struct undo_run *run, meshsync_error *e
     return msy_check_token(&token, run->tips, &run->choice.commits_count, error);
 }
 
+/* These records count by their author, and an undo would write them again as this device. */
+static meshsync_status undo_check_collection(const char *name, meshsync_error *error)
+{
+    if (strcmp(name, "meshsync.rollouts") == 0 || strcmp(name, "meshsync.tasks") == 0 ||
+        strcmp(name, "meshsync.budgets") == 0) {
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "the records in \"%s\" cannot be undone; start a new roll-out or task",
+                        name);
+    }
+    return msy_check_name(name, "collection name", error);
+}
+
 static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
 {
     const meshsync_undo_selection *selection = &run->selection;
@@ -145,7 +157,7 @@ static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
     choice->until_ms = UINT64_MAX;
     choice->device = selection->device;
     if (selection->collection != NULL) {
-        status = msy_check_name(selection->collection, "collection name", error);
+        status = undo_check_collection(selection->collection, error);
         choice->collection = msy_key_name(selection->collection);
     }
     if (status == MESHSYNC_OK) {

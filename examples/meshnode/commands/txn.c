@@ -59,7 +59,11 @@ static int txn_check_line(struct cli_context *ctx, const json_t *line, struct tx
     const bool counts = strcmp(op, "incr") == 0;
     const bool adds = strcmp(op, "add") == 0;
     const bool element = adds || strcmp(op, "remove") == 0;
+    const char *name = json_string_value(json_object_get(line, "collection"));
     const char *problem = NULL;
+    if (http_is_request(ctx) && refuse_internal_collection(ctx, name) != CLI_EXIT_DONE) {
+        return CLI_EXIT_REFUSED;
+    }
     tally->expires = tally->expires || puts;
     tally->permanent = tally->permanent || counts || adds;
     if ((counts || adds) && txn_has(line, "due_ms")) {

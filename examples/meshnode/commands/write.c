@@ -57,6 +57,9 @@ static int write_begin(struct write_run *run, struct cli_context *ctx, char **ar
     if (code == CLI_EXIT_DONE) {
         code = find_space(ctx, argv[0], &run->space);
     }
+    if (code == CLI_EXIT_DONE && http_is_request(ctx)) {
+        code = refuse_internal_collection(ctx, argv[1]);
+    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }

@@ -485,6 +485,9 @@ int cmd_import(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         code = find_space(ctx, argv[0], &import.space);
     }
+    if (code == CLI_EXIT_DONE) {
+        code = refuse_internal_collection(ctx, argv[1]);
+    }
     if (code == CLI_EXIT_DONE &&
         meshsync_collection_find(import.space, argv[1], &info, NULL) == MESHSYNC_E_NOT_FOUND) {
         return cli_fail(
