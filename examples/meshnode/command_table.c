@@ -8,6 +8,7 @@
 #include "ml/lineage.h"
 #include "ml/profile.h"
 #include "ml/rollout.h"
+#include "ml/text.h"
 
 #define WRITE_OPTIONS                                                                              \
     CLI_OPT_ACK, CLI_OPT_TIMEOUT, CLI_OPT_WHY, CLI_OPT_JOB, CLI_OPT_RUN, CLI_OPT_INPUT
@@ -341,6 +342,13 @@ static const struct cli_command commands[] = {
     {"mdel", "SPACE COLLECTION KEY FIELD[.FIELD...]",
      "Delete a field of a map, including its nested fields", NULL, CLI_OPTIONS(REMOVE_OPTIONS),
      CLI_WRITES, 4, 4, cmd_mdel},
+    {"list", "SPACE COLLECTION KEY [VALUE...]", "Print a list, or insert or remove items",
+     list_details,
+     CLI_OPTIONS(CLI_OPT_INSERT, CLI_OPT_REMOVE, CLI_OPT_JSON_VALUE, CLI_OPT_AT, REMOVE_OPTIONS),
+     CLI_WRITES | CLI_ANY_ARGS, 3, 3, cmd_list},
+    {"text", "SPACE COLLECTION KEY", "Print a text, or merge an edited copy into it", text_details,
+     CLI_OPTIONS(CLI_OPT_FILE, CLI_OPT_BASE_VERSION, CLI_OPT_ENCODING, CLI_OPT_AT, REMOVE_OPTIONS),
+     CLI_WRITES | CLI_STDIN, 3, 3, cmd_text},
     {"txn", "SPACE", "Apply JSON lines from standard input as one transaction", txn_details,
      CLI_OPTIONS(REMOVE_OPTIONS, CLI_OPT_ENCODING, CLI_OPT_TTL),
      CLI_WRITES | CLI_STDIN | CLI_LONG_RUNNING, 1, 1, cmd_txn},
@@ -633,7 +641,7 @@ bool cli_prints_result(const struct cli_context *ctx)
 {
     return (ctx->command->flags & CLI_PRINTS) != 0 || cli_prints_secret(ctx) ||
            cli_given(&ctx->args, CLI_OPT_INVITES) || cli_given(&ctx->args, CLI_OPT_DRY_RUN) ||
-           cmd_profile_reads(ctx) || cmd_rollout_reads(ctx) ||
-           cli_given(&ctx->args, CLI_OPT_BEGIN) ||
+           cmd_profile_reads(ctx) || cmd_rollout_reads(ctx) || cmd_text_reads(ctx) ||
+           cli_given(&ctx->args, CLI_OPT_REMOVE) || cli_given(&ctx->args, CLI_OPT_BEGIN) ||
            (ctx->command->handler == cmd_tag && ctx->args.argc == 1);
 }

@@ -65,7 +65,8 @@ static int text_convert(struct cli_context *ctx, meshsync_bytes bytes, char *tex
 {
     struct source source;
     ssize_t n = 0;
-    source_init(&source, (struct reader_input){.read = text_of_memory, .self = &bytes}, NULL);
+    source_init(&source, (struct reader_input){.read = text_of_memory, .self = &bytes},
+                cli_text(&ctx->args, CLI_OPT_ENCODING));
     *len = 0;
     while ((n = source_read(&source, text + *len, capacity - *len)) > 0) {
         *len += (size_t)n;
@@ -81,10 +82,12 @@ int read_text(struct cli_context *ctx, size_t max, char **text, size_t *len)
     uint8_t *data = NULL;
     size_t data_len = 0;
     *text = NULL;
-    int code = read_input(ctx, max, &data, &data_len);
+    const char *encoding = NULL;
+    int code = read_encoding(ctx, &encoding);
+    code = code == CLI_EXIT_DONE ? read_input(ctx, max, &data, &data_len) : code;
     if (code == CLI_EXIT_DONE) {
-        /* Two bytes of UTF-16 need at most three bytes of UTF-8. */
-        size_t capacity = data_len + data_len / 2 + 16;
+        /* Two bytes of UTF-16 need at most three bytes of UTF-8. One byte of TSCII needs 12. */
+        size_t capacity = (encoding != NULL ? 12 * data_len : data_len + data_len / 2) + 16;
         *text = malloc(capacity);
         code = *text != NULL
                    ? text_convert(ctx, (meshsync_bytes){data, data_len}, *text, capacity, len)

@@ -29,6 +29,7 @@ static const struct {
     const char *argument;
     const char *help;
 } parse_variants[] = {
+    {CLI_OPT_FILE, ",text,", "FILE", "read the edited text from FILE, or from standard input if -"},
     {CLI_OPT_ENCRYPT, ",bundle create,", NULL, "encrypt the bundle for the current members"},
     {CLI_OPT_LABEL, ",audit export,", "LABEL",
      "state that the recipient qualifies for the space's label"},

@@ -15,6 +15,8 @@
 
 #include <uv.h>
 
+#include <meshsync/basis.h>
+
 meshsync_options case_options(struct api_world *world, const char *path)
 {
     meshsync_options options = api_options(path);
@@ -288,6 +290,12 @@ static meshsync_status case_snapshot_facts(struct api_world *world)
     }
     if (status == MESHSYNC_OK) {
         status = meshsync_snapshot_count(snapshot, "r", &keys, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        const meshsync_bytes key = meshsync_bytes_of("k");
+        meshsync_basis basis = {.size = sizeof basis};
+        status = meshsync_snapshot_basis(snapshot, "m", &(meshsync_path){&key, 1}, &basis,
+                                         &world->error);
     }
     meshsync_snapshot_close(snapshot);
     return status;
@@ -883,7 +891,8 @@ const struct api_case api_cases[] = {
     {"meshsync_txn_commit_async", case_txn_async},
     {"meshsync_txn_commit_queued", case_txn_queued},
     {"meshsync_snapshot_hold meshsync_snapshot_let_go meshsync_snapshot_get_info "
-     "meshsync_snapshot_collection meshsync_snapshot_count meshsync_snapshot_release",
+     "meshsync_snapshot_collection meshsync_snapshot_count meshsync_snapshot_release "
+     "meshsync_snapshot_basis",
      case_snapshot_facts},
     {"meshsync_snapshot_renew meshsync_snapshot_resume meshsync_snapshot_share meshsync_scan_take",
      case_snapshot_shared},

@@ -41,7 +41,7 @@ PACKAGE_LAYERS = (
     ("_load_file",),
     ("_table_load",),
     ("_table",),
-    ("_access", "_conflicts", "_counters_sets_maps", "_file_parts", "_frozen"),
+    ("_access", "_conflicts", "_counters_sets_maps", "_file_parts", "_frozen", "_text"),
     ("_bundles", "_compaction", "_diff", "_freeze", "_tags", "_undo"),
     ("_files",),
     ("_rollout",),
@@ -68,7 +68,7 @@ CORE_LAYERS = (
     ("access", "columns", "compact", "content", "diff", "erase", "folder", "history",
      "profile", "space_relay",
      "mailbox", "rollout", "node",
-     "space", "table", "tags", "undo", "watch_queue", "zero_copy"),
+     "space", "table", "tags", "text", "undo", "watch_queue", "zero_copy"),
     ("module",),
 )
 

@@ -68,6 +68,7 @@ from ._space_relay import Relay
 from ._table import Entry
 from ._table_load import LoadResult
 from ._tags import Tag
+from ._text import List, Lists, Text, Texts
 from ._txn import Txn
 from ._undo import Undone
 from ._values import Content, Extension
@@ -84,11 +85,12 @@ __all__ = [
     "Corrupt", "Counters", "Decision", "Difference", "DiskFull", "DriftReport", "Elements", "Entry",
     "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields", "File", "FileNotFound",
     "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten", "Forked", "Frozen", "Invalid",
-    "Invitation", "Limit", "LineageStep", "LineageSteps", "LoadResult", "Locked", "Mailbox",
-    "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound", "Op", "Outlook", "PROMPT", "Pin",
-    "Policy", "Profile", "Progress", "Protection", "ReadOnly", "RecoveryKey", "Refused", "Relay",
-    "Revoked", "Rollout", "Rule", "SecretError", "Sets", "Snapshot", "Space", "Table", "Tag",
-    "Ticket", "Timeout", "Trend", "Trial", "Txn", "Undone", "Unsupported", "Unusual", "Watch",
-    "Written", "WrongState", "WrongType", "clean", "discard_keys", "drift", "encrypt", "open",
-    "protect", "protection", "restore", "rotate_key", "shrink", "unprotect",
+    "Invitation", "Limit", "LineageStep", "LineageSteps", "List", "Lists", "LoadResult", "Locked",
+    "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound", "Op", "Outlook",
+    "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection", "ReadOnly", "RecoveryKey",
+    "Refused", "Relay", "Revoked", "Rollout", "Rule", "SecretError", "Sets", "Snapshot", "Space",
+    "Table", "Tag", "Text", "Texts", "Ticket", "Timeout", "Trend", "Trial", "Txn", "Undone",
+    "Unsupported", "Unusual", "Watch", "Written", "WrongState", "WrongType", "clean",
+    "discard_keys", "drift", "encrypt", "open", "protect", "protection", "restore", "rotate_key",
+    "shrink", "unprotect",
 ]

@@ -51,6 +51,7 @@ from ._profile import ProfileMixin, SnapshotProfileMixin
 from ._progress import Meter, Reporter
 from ._rollout import RolloutMixin
 from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase, TableBase
+from ._text import Lists, Texts
 from ._txn import TxnMixin
 from ._undo import UndoMixin
 from ._values import from_us
@@ -418,6 +419,16 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         self._ensure(name, _MAP)
         return self._open_collection(Maps, name, None)
 
+    def lists(self, name: str) -> Lists:
+        """Open a collection of lists that merge concurrent edits, creating it if necessary."""
+        self._ensure(name, _MAP)
+        return Lists._make(self, name, None)
+
+    def texts(self, name: str) -> Texts:
+        """Open a collection of texts that merge concurrent edits, creating it if necessary."""
+        self._ensure(name, _MAP)
+        return Texts._make(self, name, None)
+
     def _open_collection(self, kind: type[_P], name: str, snapshot: Snapshot | None) -> _P:
         table = kind(self, name, snapshot, None, None)
         table.space, table._snapshot = self, snapshot
@@ -630,6 +641,14 @@ class Snapshot(SnapshotProfileMixin):
             yield Contested(self.space, name, key,
                             [Written(value, device, from_us((hlc >> 16) * 1000))
                              for value, device, hlc in siblings], seen)
+
+    def lists(self, name: str) -> Lists:
+        """Return the lists of a collection, for reading."""
+        return Lists._make(self.space, self[name].name, self)
+
+    def texts(self, name: str) -> Texts:
+        """Return the texts of a collection, for reading."""
+        return Texts._make(self.space, self[name].name, self)
 
     def files(self, name: str) -> Files:
         """Return the files of a table, for reading."""

@@ -8,6 +8,7 @@
 
 #include "audit/audit.h"
 #include "commands.h"
+#include "ml/text.h"
 #include "streams.h"
 
 enum { DESCRIBE_DETAIL_BYTES = 512 };
@@ -45,12 +46,14 @@ static enum audit_kind describe_kind(const struct cli_context *ctx, int code)
     if ((ctx->command->flags & (CLI_WRITES | CLI_RUNNING)) == 0 ||
         (cli_prints_result(ctx) && !cli_prints_secret(ctx)) ||
         describe_is(ctx, "init,doctor,survey,") ||
-        (handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||
+        (handler == cmd_tag && cmd_tag_reads(&ctx->args)) || cmd_text_reads(ctx) ||
         (describe_is(ctx, "erase,content want,") && ctx->args.argc == 1)) {
         return AUDIT_READ;
     }
-    return describe_is(ctx, "profile,put,del,incr,add,remove,mset,mdel,txn,import,undo,sync,bundle "
-                            "apply,folder sync,folder get,folder release,folder restore,")
+    return describe_is(
+               ctx,
+               "profile,put,del,incr,add,remove,mset,mdel,list,text,txn,import,undo,sync,bundle "
+               "apply,folder sync,folder get,folder release,folder restore,")
                ? AUDIT_WRITE
                : AUDIT_ADMIN;
 }

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file basis.h
+ * @brief The committed state and the uncommitted writes that make up a snapshot. Libraries that
+ * build data types on top of maps need this; applications rarely do.
+ *
+ * Threads: as in read.h.
+ */
+#ifndef MESHSYNC_BASIS_H
+#define MESHSYNC_BASIS_H
+
+#include <meshsync/write.h>
+
+MESHSYNC_BEGIN_DECLS
+
+/** The basis of a snapshot. For a snapshot of an earlier version, only `space` is set. */
+typedef struct meshsync_basis {
+    size_t size;            /**< Set this to the sizeof of the struct. */
+    meshsync_space *space;  /**< The snapshot's space. */
+    uint64_t lsn;           /**< The last position in this node's log that the snapshot includes. */
+    uint64_t writes;        /**< Number of uncommitted writes, at any path. */
+    uint64_t writes_bytes;  /**< Their encoded size. */
+    meshsync_token version; /**< The committed version. If it has too many heads for a token, this
+                                 names the one that arrived last, which identifies the same state on
+                                 this node only. */
+    uint32_t first_len;     /**< Length of `first`, or 0 if nothing was written there. */
+    uint32_t last_len;      /**< Length of `last`. */
+    uint8_t first[MESHSYNC_PATH_BYTES_MAX]; /**< The lowest encoded path with an uncommitted write,
+                                                 at or below the requested path. */
+    uint8_t last[MESHSYNC_PATH_BYTES_MAX];  /**< The highest such path. */
+} meshsync_basis;
+
+/**
+ * Get the basis of a snapshot, with the range of uncommitted writes at or below @p path.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist in the snapshot.
+ * @retval MESHSYNC_E_TYPE       The collection does not hold maps.
+ * @retval MESHSYNC_E_EXPIRED
+ * @threads One at a time per snapshot. Reads the store.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_basis(meshsync_snapshot *snapshot,
+                                                                        const char *collection,
+                                                                        const meshsync_path *path,
+                                                                        meshsync_basis *basis,
+                                                                        meshsync_error *error);
+
+MESHSYNC_END_DECLS
+
+#endif

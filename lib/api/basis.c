@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements meshsync/basis.h. */
+#include <meshsync/basis.h>
+
+#include "api/read.h"
+#include "state/point_read.h"
+
+static meshsync_status basis_version(const meshsync_snapshot *snapshot, meshsync_token *version)
+{
+    const uint32_t space = msy_space_in(snapshot->txn, snapshot->space->number);
+    struct msy_vector heads;
+    uint64_t latest = 0;
+    msy_vector_init(&heads, &snapshot->space->node->alloc);
+    meshsync_status status = msy_history_heads(snapshot->txn, space, &heads);
+    const bool fits =
+        status == MESHSYNC_OK && msy_token_make(heads.tips, heads.count, version) == MESHSYNC_OK;
+    for (uint32_t i = 0; !fits && i < heads.count && status == MESHSYNC_OK; i++) {
+        const struct msy_tip *tip = &heads.tips[i];
+        uint64_t lsn = 0;
+        status = msy_history_find(snapshot->txn, space, &tip->actor, tip->seq, tip->hash, &lsn);
+        if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN) {
+            status = MESHSYNC_OK; /* A compacted head is older than any stored one. */
+            lsn = 0;
+        }
+        if (status == MESHSYNC_OK && lsn >= latest) {
+            latest = lsn;
+            status = msy_token_make(tip, 1, version);
+        }
+    }
+    msy_vector_fini(&heads);
+    return status;
+}
+
+/* Copies the first or last path at or below `path` that the overlay holds, if there is one. */
+static meshsync_status basis_edge(const struct msy_view *view, meshsync_bytes path, bool last,
+                                  uint8_t *out, uint32_t *out_len)
+{
+    uint8_t low[MSY_KEY_BYTES_MAX];
+    uint8_t high[MSY_KEY_BYTES_MAX];
+    meshsync_bytes key;
+    meshsync_bytes value;
+    struct msy_view_range range = {
+        .low = msy_key_state(low, view->space, view->schema.collection, path),
+        .high = msy_key_state(high, view->space, view->schema.collection, path),
+        .descending = last};
+    (void)msy_key_after(high, &range.high.len);
+    meshsync_status status = msy_store_iter_open(view->over, MSY_TABLE_STATE, &range.iter);
+    if (status == MESHSYNC_OK) {
+        status = msy_view_seek(&range, &key, &value);
+    }
+    if (status == MESHSYNC_OK) {
+        *out_len = (uint32_t)(key.len - MSY_STATE_PREFIX_BYTES);
+        memcpy(out, key.data + MSY_STATE_PREFIX_BYTES, *out_len);
+    }
+    msy_store_iter_close(range.iter);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status basis_read(meshsync_snapshot *snapshot, meshsync_bytes path,
+                                  meshsync_basis *basis)
+{
+    meshsync_status status = msy_history_last_lsn(snapshot->txn, &basis->lsn);
+    if (status == MESHSYNC_OK) {
+        status = basis_version(snapshot, &basis->version);
+    }
+    if (status != MESHSYNC_OK || !snapshot->of_txn) {
+        return status;
+    }
+    const meshsync_txn *txn = (const void *)((char *)snapshot - offsetof(meshsync_txn, snapshot));
+    basis->writes = txn->work.request.intents_count;
+    basis->writes_bytes = txn->work.request.bytes.len;
+    status = basis_edge(&snapshot->view, path, false, basis->first, &basis->first_len);
+    return status == MESHSYNC_OK
+               ? basis_edge(&snapshot->view, path, true, basis->last, &basis->last_len)
+               : status;
+}
+
+static meshsync_status basis_get(meshsync_snapshot *snapshot, const char *collection,
+                                 meshsync_bytes path, meshsync_basis *basis, meshsync_error *error)
+{
+    meshsync_basis full = {.space = snapshot->space->handle};
+    meshsync_bytes name;
+    meshsync_status status = msy_read_enter(snapshot, collection, &name, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_view_schema(&snapshot->view, name, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (snapshot->view.schema.type != MESHSYNC_MAP) {
+        return msy_fail(error, MESHSYNC_E_TYPE,
+                        "\"%s\" is not a collection of maps: use another collection", collection);
+    }
+    status = snapshot->past ? MESHSYNC_OK : basis_read(snapshot, path, &full);
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(basis, &full, sizeof full, "basis", error)
+               : msy_fail(error, status, "version of the snapshot: %s", meshsync_strerror(status));
+}
+
+meshsync_status meshsync_snapshot_basis(meshsync_snapshot *snapshot, const char *collection,
+                                        const meshsync_path *path, meshsync_basis *basis,
+                                        meshsync_error *error)
+{
+    uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes encoded;
+    meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_path(path, bytes, &encoded, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(basis, "basis", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = basis_get(snapshot, collection, encoded, basis, error);
+    }
+    return msy_read_release(snapshot, status);
+}

@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A process-wide cache of bounds. An entry describes a committed state, and the change feed brings it up to date. The cache affects only speed, so any failure just discards the entry. */
+#include "ml/text/bounds.h"
+
+#include <sodium.h>
+#include <stdatomic.h>
+#include <string.h>
+#include <time.h>
+
+enum {
+    BOUNDS_LISTS_MAX = 128,
+    BOUNDS_COST_NS_MIN = 100000, /* Below this, reading the feed would save little. */
+    /* An entry lasts this many times as long as its scan took, which spends 1% of the time on scans. They find values that appeared without an event, as after a repair. */
+    BOUNDS_LIFETIME_FACTOR = 100
+};
+
+static struct msy_bounds bounds_cache[BOUNDS_LISTS_MAX];
+/* No thread waits for an entry, so a fork() cannot cause a deadlock. */
+static atomic_bool bounds_busy[BOUNDS_LISTS_MAX];
+static _Atomic uint64_t bounds_owners[BOUNDS_LISTS_MAX]; /* The start of each entry's id. */
+static atomic_uint bounds_next;
+
+static uint64_t bounds_now_ns(void)
+{
+    struct timespec now = {0};
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
+}
+
+void msy_bounds_clear(struct msy_bounds *bounds)
+{
+    bounds->low.len = 1;
+    bounds->low.bytes[0] = UINT8_MAX;
+    bounds->high.len = 0;
+}
+
+void msy_bounds_include(struct msy_bounds *bounds, meshsync_bytes position)
+{
+    if (msy_bytes_compare(position, msy_position_bytes(&bounds->low)) < 0) {
+        memcpy(bounds->low.bytes, position.data, position.len);
+        bounds->low.len = position.len;
+    }
+    if (msy_bytes_compare(position, msy_position_bytes(&bounds->high)) > 0) {
+        memcpy(bounds->high.bytes, position.data, position.len);
+        bounds->high.len = position.len;
+    }
+}
+
+static void bounds_include_path(const struct msy_sequence *sequence, struct msy_bounds *bounds,
+                                meshsync_bytes path)
+{
+    uint8_t part[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    if (path.len > 0 && meshsync_entry_part(path, 0, part, &len) == MESHSYNC_OK &&
+        msy_bytes_equal(msy_bytes(part, len), sequence->key)) {
+        const bool field = meshsync_entry_part(path, 1, part, &len) == MESHSYNC_OK;
+        msy_bounds_include(bounds, msy_bytes(part, field ? len : 0));
+    }
+}
+
+/* The snapshot and the committed state differ only within the uncommitted writes. */
+static void bounds_include_uncommitted(const struct msy_sequence *sequence,
+                                       struct msy_bounds *bounds)
+{
+    const meshsync_basis *basis = &sequence->basis;
+    bounds_include_path(sequence, bounds, msy_bytes(basis->first, basis->first_len));
+    bounds_include_path(sequence, bounds, msy_bytes(basis->last, basis->last_len));
+}
+
+/* Gives up when a scan would have been faster. */
+static bool bounds_catch_up(const struct msy_sequence *sequence, struct msy_bounds *bounds)
+{
+    const meshsync_feed_options options = {
+        .size = sizeof options, .from = bounds->cursor, .control = 1};
+    const uint64_t deadline_ns = bounds_now_ns() + bounds->cost_ns;
+    meshsync_feed *feed = NULL;
+    meshsync_event event = {.size = sizeof event};
+    meshsync_status status = meshsync_feed_open(sequence->basis.space, &options, &feed, NULL);
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_feed_next(feed, 0, &event, NULL)) == MESHSYNC_OK) {
+        /* An access decision can make old values visible again. */
+        if (event.type > MESHSYNC_EVENT_CLEAR || bounds_now_ns() > deadline_ns) {
+            break;
+        }
+        if (strcmp(event.collection, sequence->collection) == 0) {
+            bounds_include_path(sequence, bounds, event.key);
+        }
+    }
+    meshsync_feed_close(feed);
+    return status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_END;
+}
+
+static size_t bounds_find(const uint8_t *id)
+{
+    const uint64_t owner = msy_get_be64(id);
+    size_t i = 0;
+    while (i < BOUNDS_LISTS_MAX && atomic_load(&bounds_owners[i]) != owner) {
+        i++;
+    }
+    return i;
+}
+
+static bool bounds_apply_to(const struct msy_sequence *sequence)
+{
+    return sequence->kind == MSY_POSITION_LIST && sequence->basis.lsn != 0;
+}
+
+static bool bounds_recall(const struct msy_sequence *sequence, struct msy_bounds *bounds)
+{
+    const uintptr_t space = (uintptr_t)sequence->basis.space;
+    crypto_generichash_state hash;
+    (void)crypto_generichash_init(&hash, NULL, 0, sizeof bounds->id);
+    (void)crypto_generichash_update(&hash, (const uint8_t *)&space, sizeof space);
+    (void)crypto_generichash_update(&hash, (const uint8_t *)sequence->collection,
+                                    strlen(sequence->collection) + 1);
+    (void)crypto_generichash_update(&hash, sequence->key.data, sequence->key.len);
+    (void)crypto_generichash_final(&hash, bounds->id, sizeof bounds->id);
+    const size_t i = bounds_find(bounds->id);
+    if (i == BOUNDS_LISTS_MAX || atomic_exchange(&bounds_busy[i], true)) {
+        return false;
+    }
+    const bool found = memcmp(bounds_cache[i].id, bounds->id, sizeof bounds->id) == 0;
+    if (found) {
+        *bounds = bounds_cache[i];
+    }
+    atomic_store(&bounds_busy[i], false);
+    return found && bounds->lsn <= sequence->basis.lsn &&
+           bounds_now_ns() - bounds->started_ns < bounds->cost_ns * BOUNDS_LIFETIME_FACTOR &&
+           bounds_catch_up(sequence, bounds);
+}
+
+void msy_bounds_get(const struct msy_sequence *sequence, struct msy_bounds *bounds)
+{
+    if (bounds_apply_to(sequence) && bounds_recall(sequence, bounds)) {
+        bounds_include_uncommitted(sequence, bounds);
+    } else {
+        bounds->low.len = 0;
+        bounds->high.len = 1;
+        bounds->high.bytes[0] = UINT8_MAX;
+        bounds->cost_ns = 0;
+        bounds->started_ns = bounds_now_ns();
+    }
+    bounds->used_ns = bounds_now_ns();
+}
+
+void msy_bounds_keep(const struct msy_sequence *sequence, struct msy_bounds *bounds)
+{
+    const uint64_t cost_ns = bounds_now_ns() - bounds->used_ns;
+    bounds->cost_ns = cost_ns > bounds->cost_ns ? cost_ns : bounds->cost_ns;
+    bounds->lsn = sequence->basis.lsn;
+    if (!bounds_apply_to(sequence) || bounds->cost_ns < BOUNDS_COST_NS_MIN ||
+        meshsync_snapshot_cursor(sequence->snapshot, &bounds->cursor, NULL) != MESHSYNC_OK) {
+        return;
+    }
+    bounds_include_uncommitted(sequence, bounds);
+    size_t i = bounds_find(bounds->id);
+    i = i < BOUNDS_LISTS_MAX ? i : atomic_fetch_add(&bounds_next, 1) % BOUNDS_LISTS_MAX;
+    if (!atomic_exchange(&bounds_busy[i], true)) {
+        bounds_cache[i] = *bounds;
+        atomic_store(&bounds_owners[i], msy_get_be64(bounds->id));
+        atomic_store(&bounds_busy[i], false);
+    }
+}

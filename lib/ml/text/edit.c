@@ -1,0 +1,335 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Places and writes runs. A run is a sequence of changed items between two unchanged ones. */
+#include "ml/text/edit.h"
+
+#include <sodium.h>
+#include <string.h>
+
+enum {
+    EDIT_REBALANCE_ITEMS = 16, /* The neighbours on each side that the first attempt moves. */
+    EDIT_REBALANCE_STEPS = 16, /* Each attempt doubles them, and must free this part of a path. */
+    EDIT_SHORT_BYTES = 1 + 2 * MSY_POSITION_SEGMENT_BYTES_MAX, /* Enough without neighbours. */
+    EDIT_WRITE_BYTES = 48 /* The encoding, context and expiry time of one write. */
+};
+
+struct run {
+    size_t start, end;
+};
+
+meshsync_status msy_edit_open(struct msy_edit *edit)
+{
+    struct msy_sequence *sequence = &edit->sequence;
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    meshsync_status status = meshsync_txn_snapshot(edit->txn, &sequence->snapshot, sequence->error);
+    if (status == MESHSYNC_OK) {
+        status = msy_sequence_open(sequence);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = meshsync_node_id(meshsync_space_node(sequence->basis.space), device);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(sequence->error, status, "the node is closed");
+    }
+    msy_position_author_init(&edit->author, sequence->kind, device);
+    return MESHSYNC_OK;
+}
+
+/* ---- Placing ---- */
+
+static void edit_move(struct msy_items *items, struct run run)
+{
+    for (size_t i = run.start; i < run.end; i++) {
+        if (items->at[i].change == MSY_ITEM_KEEP) {
+            items->at[i].change = MSY_ITEM_MOVE;
+        }
+    }
+}
+
+void msy_edit_split_fields(struct msy_items *items)
+{
+    for (struct run field = {0, 0}; field.start < items->count; field.start = field.end) {
+        const meshsync_bytes position = items->at[field.start].position;
+        bool changed = false;
+        bool splits = false;
+        field.end = field.start + 1;
+        for (size_t i = field.start; position.len > 0 && i < items->count; i++) {
+            changed |= items->at[i].change != MSY_ITEM_KEEP;
+            if (items->at[i].position.data == position.data) {
+                field.end = i + 1;
+                splits = changed;
+            } else if (items->at[i].position.len > 0) {
+                break;
+            }
+        }
+        if (splits) {
+            edit_move(items, field);
+        }
+    }
+}
+
+/* Extends a run until it has unchanged fields on both sides. */
+static void edit_extend(const struct msy_items *items, struct run *run)
+{
+    const struct msy_item *at = items->at;
+    while (run->start > 0 && (at[run->start - 1].change != MSY_ITEM_KEEP ||
+                              at[run->start - 1].position.data == at[run->start].position.data)) {
+        run->start--;
+    }
+    while (run->end < items->count &&
+           (at[run->end].change != MSY_ITEM_KEEP ||
+            at[run->end].position.data == at[run->end - 1].position.data)) {
+        run->end++;
+    }
+}
+
+/* Stores the added items in the fields of the removed ones, if there are enough. Only the device that created a position reuses it, so concurrent replacements never share a field. */
+static bool edit_place_over(struct msy_edit *edit, struct run run)
+{
+    struct msy_item *at = edit->items.at;
+    const uint8_t *taken = NULL;
+    size_t old = run.start;
+    for (size_t i = run.start; i < run.end; i++) {
+        if ((at[i].change & MSY_ITEM_ADD) == 0) {
+            continue;
+        }
+        while (old < run.end && (at[old].position.len == 0 || at[old].position.data == taken)) {
+            old++;
+        }
+        if (old == run.end || !msy_position_is_own(&edit->author, at[old].position)) {
+            return false;
+        }
+        taken = at[old].position.data;
+        at[i].target = at[old].position;
+        at[i].overwrites = at[old].overwritten = true;
+    }
+    return true;
+}
+
+/* Gives the added items new positions after `left`. Returns E_END if one exceeds bytes_max. With `unique`, they differ from those of every other transaction. */
+static meshsync_status edit_place_after(struct msy_edit *edit, struct run run, meshsync_bytes left,
+                                        size_t bytes_max, bool unique)
+{
+    struct msy_items *items = &edit->items;
+    const meshsync_bytes right =
+        run.end < items->count ? items->at[run.end].position : msy_bytes(NULL, 0);
+    const uint32_t nonce = unique ? randombytes_random() : 0;
+    meshsync_status status = MESHSYNC_OK;
+    int64_t added = 0;
+    for (size_t i = run.start; i < run.end && status == MESHSYNC_OK; i++) {
+        struct msy_item *item = &items->at[i];
+        struct msy_position position;
+        item->overwrites = item->overwritten = false;
+        if ((item->change & MSY_ITEM_ADD) == 0) {
+            continue;
+        }
+        if (!msy_position_between(&edit->author, left, right, &position)) {
+            return MESHSYNC_E_END;
+        }
+        if (unique) {
+            msy_position_add_nonce(&position, nonce, added++);
+        }
+        if (position.len > bytes_max) {
+            return MESHSYNC_E_END;
+        }
+        item->target = msy_position_bytes(&position);
+        status = msy_items_copy(items, &item->target, edit->sequence.error);
+        left = unique ? left : item->target;
+    }
+    return status;
+}
+
+static meshsync_bytes edit_left(const struct msy_items *items, struct run run)
+{
+    return run.start > 0 ? items->at[run.start - 1].position : msy_bytes(NULL, 0);
+}
+
+/* Moves neighbours to shorter positions. Wider moves must free more bytes, which makes them rare. */
+static meshsync_status edit_rebalance(struct msy_edit *edit, struct run *run)
+{
+    struct msy_items *items = &edit->items;
+    size_t bytes_max = edit->sequence.position_bytes_max;
+    const size_t step = bytes_max / EDIT_REBALANCE_STEPS;
+    meshsync_status status = MESHSYNC_E_END;
+    for (size_t more = EDIT_REBALANCE_ITEMS; status == MESHSYNC_E_END; more *= 2) {
+        run->start = run->start > more ? run->start - more : 0;
+        run->end = items->count - run->end > more ? run->end + more : items->count;
+        bytes_max = bytes_max > EDIT_SHORT_BYTES + step ? bytes_max - step : EDIT_SHORT_BYTES;
+        edit_extend(items, run);
+        edit_move(items, *run);
+        status = edit_place_after(edit, *run, edit_left(items, *run), bytes_max, true);
+    }
+    return status;
+}
+
+static meshsync_status edit_place_run(struct msy_edit *edit, struct run *run)
+{
+    const struct msy_sequence *sequence = &edit->sequence;
+    /* Threads must be able to append to a list without conflicts. A text needs the longer positions only to avoid those that this transaction has freed. */
+    const bool unique =
+        sequence->kind == MSY_POSITION_LIST || sequence->basis.first_len > 0 || edit->clears;
+    if (edit_place_over(edit, *run)) {
+        return MESHSYNC_OK;
+    }
+    /* Following the removed items keeps concurrent replacements of adjacent items in order. */
+    meshsync_bytes left = edit_left(&edit->items, *run);
+    for (size_t i = run->start; i < run->end; i++) {
+        left = edit->items.at[i].position.len > 0 ? edit->items.at[i].position : left;
+    }
+    const meshsync_status status =
+        edit_place_after(edit, *run, left, sequence->position_bytes_max, unique);
+    return status == MESHSYNC_E_END && !edit->partial ? edit_rebalance(edit, run) : status;
+}
+
+meshsync_status msy_edit_place(struct msy_edit *edit)
+{
+    meshsync_status status = MESHSYNC_OK;
+    msy_edit_split_fields(&edit->items);
+    for (struct run run = {0, 0}; run.start < edit->items.count && status == MESHSYNC_OK;
+         run.start = run.end) {
+        run.end = run.start + 1;
+        if (edit->items.at[run.start].change != MSY_ITEM_KEEP) {
+            edit_extend(&edit->items, &run);
+            status = edit_place_run(edit, &run);
+        }
+    }
+    return status;
+}
+
+/* ---- Writing ---- */
+
+/* Returns true once for each field to delete. *field holds the state between calls. */
+static bool edit_deletes(const struct msy_item *item, const uint8_t **field)
+{
+    if ((item->change & MSY_ITEM_REMOVE) == 0 || item->position.data == *field) {
+        return false;
+    }
+    *field = item->position.data;
+    return !item->overwritten;
+}
+
+struct edit_size {
+    size_t deletes, puts, bytes;
+};
+
+static struct edit_size edit_measure(const struct msy_edit *edit)
+{
+    const size_t each = EDIT_WRITE_BYTES + strlen(edit->sequence.collection) +
+                        MESHSYNC_PATH_BYTES_MAX - edit->sequence.position_bytes_max;
+    struct edit_size size = {.bytes = each};
+    const uint8_t *field = NULL;
+    for (size_t i = 0; i < edit->items.count; i++) {
+        const struct msy_item *item = &edit->items.at[i];
+        if (edit_deletes(item, &field)) {
+            size.bytes += each + item->position.len;
+            size.bytes +=
+                size.deletes++ <= MSY_EDIT_CHECKS_MAX ? each + MESHSYNC_PATH_BYTES_MAX : 0;
+        }
+        if ((item->change & MSY_ITEM_ADD) != 0) {
+            size.puts++;
+            size.bytes += each + item->target.len + item->value.bytes.len;
+        }
+    }
+    return size;
+}
+
+bool msy_edit_fits(const struct msy_edit *edit)
+{
+    const meshsync_basis *basis = &edit->sequence.basis;
+    const struct edit_size size = edit_measure(edit);
+    return basis->writes + size.deletes + size.puts + MSY_EDIT_CHECKS_MAX < MESHSYNC_TXN_OPS_MAX &&
+           basis->writes_bytes + size.bytes <= MESHSYNC_TXN_BYTES_MAX;
+}
+
+/* Makes the condition that a field is unchanged. The commit compares it with the state before the transaction, so only the first write to a field can have one. */
+static meshsync_status edit_unchanged(struct msy_edit *edit, const meshsync_path *path,
+                                      meshsync_condition *condition)
+{
+    const struct msy_sequence *sequence = &edit->sequence;
+    meshsync_entry entry;
+    meshsync_status status = MESHSYNC_OK;
+    *condition = (meshsync_condition){.kind = MESHSYNC_IF_ANY};
+    if (sequence->basis.first_len > 0) {
+        meshsync_basis basis = {.size = sizeof basis};
+        status = meshsync_snapshot_basis(sequence->snapshot, sequence->collection, path, &basis,
+                                         sequence->error);
+        if (status != MESHSYNC_OK || basis.first_len > 0) {
+            return status;
+        }
+    }
+    status = meshsync_get(sequence->snapshot, sequence->collection, path, &entry, sequence->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *condition = (meshsync_condition){.kind = MESHSYNC_IF_CONTEXT, .context = entry.context};
+    return msy_items_copy(&edit->items, &condition->context, sequence->error);
+}
+
+/* Only a delete WITH_CONTEXT is stored without a version vector. A second delete then finds nothing to store, and only contributes its condition. */
+static meshsync_status edit_delete(struct msy_edit *edit, meshsync_bytes position, bool checked)
+{
+    const struct msy_sequence *sequence = &edit->sequence;
+    const meshsync_bytes parts[] = {sequence->key, position};
+    const meshsync_path path = {parts, 2};
+    meshsync_condition condition;
+    meshsync_status status = edit_unchanged(edit, &path, &condition);
+    if (status == MESHSYNC_OK && condition.kind == MESHSYNC_IF_CONTEXT) {
+        const meshsync_condition seen = {.kind = MESHSYNC_WITH_CONTEXT,
+                                         .context = condition.context};
+        status =
+            meshsync_txn_delete(edit->txn, sequence->collection, &path, &seen, sequence->error);
+    }
+    return status == MESHSYNC_OK && (checked || condition.kind == MESHSYNC_IF_ANY)
+               ? meshsync_txn_delete(edit->txn, sequence->collection, &path, &condition,
+                                     sequence->error)
+               : status;
+}
+
+static meshsync_status edit_put(struct msy_edit *edit, const struct msy_item *item)
+{
+    const struct msy_sequence *sequence = &edit->sequence;
+    const meshsync_bytes parts[] = {sequence->key, item->target};
+    const meshsync_path path = {parts, 2};
+    meshsync_condition condition = {.kind = MESHSYNC_IF_ABSENT};
+    const meshsync_status status =
+        item->overwrites ? edit_unchanged(edit, &path, &condition) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? meshsync_txn_put(edit->txn, sequence->collection, &path,
+                                                    &item->value, &condition, sequence->error)
+                                 : status;
+}
+
+meshsync_status msy_edit_write(struct msy_edit *edit)
+{
+    const struct msy_sequence *sequence = &edit->sequence;
+    const meshsync_path key = {&sequence->key, 1};
+    const struct edit_size size = edit_measure(edit);
+    const size_t stride = (size.deletes + MSY_EDIT_CHECKS_MAX - 1) / MSY_EDIT_CHECKS_MAX;
+    const uint8_t *field = NULL;
+    size_t deleted = 0;
+    if (!msy_edit_fits(edit)) {
+        return msy_fail(sequence->error, MESHSYNC_E_LIMIT,
+                        "adding %zu and removing %zu items would exceed the %u ops or %u bytes of "
+                        "a transaction: split the edit",
+                        size.puts, size.deletes, (unsigned)MESHSYNC_TXN_OPS_MAX,
+                        MESHSYNC_TXN_BYTES_MAX);
+    }
+    meshsync_status status = edit->clears ? meshsync_txn_delete(edit->txn, sequence->collection,
+                                                                &key, NULL, sequence->error)
+                                          : MESHSYNC_OK;
+    for (size_t i = 0; i < edit->items.count && status == MESHSYNC_OK; i++) {
+        const struct msy_item *item = &edit->items.at[i];
+        if (item->change != MSY_ITEM_KEEP) {
+            meshsync_snapshot_release(sequence->snapshot);
+        }
+        if (edit_deletes(item, &field)) {
+            status =
+                edit_delete(edit, item->position,
+                            stride <= 1 || deleted % stride == 0 || deleted + 1 == size.deletes);
+            deleted++;
+        }
+        if (status == MESHSYNC_OK && (item->change & MSY_ITEM_ADD) != 0) {
+            status = edit_put(edit, item);
+        }
+    }
+    return status;
+}

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the items of a list or text into memory. */
+#ifndef MSY_ML_TEXT_ITEMS_H
+#define MSY_ML_TEXT_ITEMS_H
+
+#include <meshsync/basis.h>
+#include <meshsync/text.h>
+
+#include "ml/text/position.h"
+
+/* A list or text as one snapshot shows it. */
+struct msy_sequence {
+    meshsync_snapshot *snapshot;
+    const char *collection;
+    meshsync_bytes key;
+    uint8_t kind;
+    meshsync_error *error;
+    /* Set by msy_sequence_open(). */
+    meshsync_basis basis;
+    size_t position_bytes_max;
+};
+
+/* The planned change to an item. One that is both removed and added moves. */
+enum { MSY_ITEM_KEEP = 0, MSY_ITEM_REMOVE = 1, MSY_ITEM_ADD = 2, MSY_ITEM_MOVE = 3 };
+
+struct msy_item {
+    meshsync_bytes position; /* Empty for a new item. Items of one field share the pointer. */
+    meshsync_bytes target;   /* The position at which it will be added. */
+    meshsync_value value;
+    uint8_t change;
+    bool overwrites, overwritten; /* An added item takes over the field of a removed one. */
+};
+
+/* Initialize with zeros. */
+struct msy_items {
+    struct msy_item *at;
+    size_t count, capacity;
+    struct msy_items_block *blocks;
+};
+
+/* Selects the items to read, counting in the direction of the scan. */
+struct msy_window {
+    uint64_t start, end;
+    bool descending;
+    meshsync_bytes floor; /* Unless empty, a descending scan stops at about this position. */
+    /* Results. */
+    uint64_t seen; /* The lesser of `end` and the number of items. */
+    bool siblings; /* True if an item that was read shares its field. */
+};
+
+meshsync_status msy_sequence_open(struct msy_sequence *sequence);
+/* Copies a window into empty `items`, in list order. */
+meshsync_status msy_sequence_read(const struct msy_sequence *sequence, struct msy_window *window,
+                                  struct msy_items *items);
+
+void msy_items_fini(struct msy_items *items);
+meshsync_status msy_items_add(struct msy_items *items, const struct msy_item *item,
+                              meshsync_error *error);
+/* Returns memory that lasts as long as `items`, or NULL. */
+uint8_t *msy_items_alloc(struct msy_items *items, size_t len);
+/* Replaces *bytes with such a copy. */
+meshsync_status msy_items_copy(struct msy_items *items, meshsync_bytes *bytes,
+                               meshsync_error *error);
+
+#endif

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and generates positions. */
+#include "ml/text/position.h"
+
+#include <string.h>
+
+/* The first digit of an integer is either its value plus DIGITS_MAX, or its sign and length. */
+enum { DIGIT_BITS = 6, DIGIT_LAST = 63, DIGITS_MAX = 10, SMALL_MAX = 43, NONCE_MARK = 'z' };
+#define INTEGER_MAX ((INT64_C(1) << (DIGIT_BITS * DIGITS_MAX)) - 1)
+
+static const uint8_t position_digits[] =
+    "-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz";
+
+struct segment {
+    int64_t slot, counter;
+    const uint8_t *tag;
+    size_t end;
+};
+
+/* Returns -1 for a character that is not a digit. */
+static int position_digit(uint8_t c)
+{
+    return c >= 'a' && c <= 'z'   ? c - 'a' + 38
+           : c >= 'A' && c <= 'Z' ? c - 'A' + 11
+           : c >= '0' && c <= '9' ? c - '0' + 1
+           : c == '_'             ? 37
+           : c == '-'             ? 0
+                                  : -1;
+}
+
+static int position_lead(int64_t number)
+{
+    int digits = 1;
+    if (number >= 0 && number <= SMALL_MAX) {
+        return DIGITS_MAX + (int)number;
+    }
+    for (int64_t rest = number < 0 ? ~number : number; rest > DIGIT_LAST; rest >>= DIGIT_BITS) {
+        digits++;
+    }
+    return number < 0 ? DIGITS_MAX - digits : DIGITS_MAX + SMALL_MAX + digits;
+}
+
+/* Returns the number of digits that follow a first digit. */
+static int position_width(int lead)
+{
+    return lead < DIGITS_MAX               ? DIGITS_MAX - lead
+           : lead > DIGITS_MAX + SMALL_MAX ? lead - DIGITS_MAX - SMALL_MAX
+                                           : 0;
+}
+
+static void position_put_integer(struct msy_position *out, int64_t number)
+{
+    const int lead = position_lead(number);
+    out->bytes[out->len++] = position_digits[lead];
+    for (int i = position_width(lead) - 1; i >= 0; i--) {
+        out->bytes[out->len++] =
+            position_digits[((uint64_t)number >> (DIGIT_BITS * i)) & DIGIT_LAST];
+    }
+}
+
+static int position_next_digit(meshsync_bytes in, size_t *at)
+{
+    return *at < in.len ? position_digit(in.data[(*at)++]) : -1;
+}
+
+static bool position_get_integer(meshsync_bytes in, size_t *at, int64_t *number)
+{
+    const int lead = position_next_digit(in, at);
+    if (lead < 0) {
+        return false;
+    }
+    const int width = position_width(lead);
+    *number = width == 0 ? lead - DIGITS_MAX : lead < DIGITS_MAX ? -1 : 0;
+    for (int i = 0; i < width; i++) {
+        const int digit = position_next_digit(in, at);
+        if (digit < 0) {
+            return false;
+        }
+        *number = *number * (DIGIT_LAST + 1) + digit;
+    }
+    return position_lead(*number) == lead; /* A longer encoding would sort in the wrong place. */
+}
+
+/* Returns false at the end of the position, or if the segment is malformed. */
+static bool position_segment(meshsync_bytes in, size_t at, struct segment *segment)
+{
+    if (!position_get_integer(in, &at, &segment->slot)) {
+        return false;
+    }
+    segment->tag = in.data + at;
+    for (int i = 0; i < MSY_POSITION_TAG_BYTES; i++) {
+        if (position_next_digit(in, &at) < 0) {
+            return false;
+        }
+    }
+    segment->end = at;
+    return position_get_integer(in, &segment->end, &segment->counter);
+}
+
+static void position_put_segment(struct msy_position *out, int64_t slot, const uint8_t *tag,
+                                 int64_t counter)
+{
+    position_put_integer(out, slot);
+    memcpy(out->bytes + out->len, tag, MSY_POSITION_TAG_BYTES);
+    out->len += MSY_POSITION_TAG_BYTES;
+    position_put_integer(out, counter);
+}
+
+void msy_position_author_init(struct msy_position_author *author, uint8_t kind,
+                              const uint8_t *device)
+{
+    *author = (struct msy_position_author){.kind = kind};
+    for (int i = 0; i < MSY_POSITION_TAG_BYTES; i++) {
+        author->tag[i] = position_digits[device[i] % DIGIT_LAST]; /* Never NONCE_MARK. */
+    }
+}
+
+bool msy_position_valid(meshsync_bytes position, uint8_t kind)
+{
+    struct segment segment = {.end = 1};
+    bool valid =
+        position.len > 1 && position.len <= MESHSYNC_PATH_BYTES_MAX && position.data[0] == kind;
+    while (valid && segment.end < position.len) {
+        valid = position_segment(position, segment.end, &segment);
+    }
+    return valid;
+}
+
+bool msy_position_is_own(const struct msy_position_author *author, meshsync_bytes position)
+{
+    struct segment segment = {.end = 1};
+    bool own = false;
+    while (position_segment(position, segment.end, &segment)) {
+        if (segment.tag[0] != NONCE_MARK) {
+            own = memcmp(segment.tag, author->tag, sizeof author->tag) == 0;
+        }
+    }
+    return own;
+}
+
+/* Replaces everything from offset `at` of `left` with one segment of the author. */
+static bool position_branch(const struct msy_position_author *author, meshsync_bytes left,
+                            size_t at, int64_t slot, int64_t counter, struct msy_position *out)
+{
+    if (slot > INTEGER_MAX || slot < ~INTEGER_MAX || counter > INTEGER_MAX) {
+        return false;
+    }
+    out->bytes[0] = author->kind;
+    if (left.len > 0) {
+        memcpy(out->bytes, left.data, at);
+    }
+    out->len = at;
+    position_put_segment(out, slot, author->tag, counter);
+    return true;
+}
+
+bool msy_position_between(const struct msy_position_author *author, meshsync_bytes left,
+                          meshsync_bytes right, struct msy_position *out)
+{
+    struct segment low;
+    struct segment high;
+    /* Continuing the author's own run keeps it apart from the concurrent runs of others. */
+    for (size_t at = 1; position_segment(left, at, &low); at = low.end) {
+        if (memcmp(low.tag, author->tag, sizeof author->tag) == 0 &&
+            position_branch(author, left, at, low.slot, low.counter + 1, out) &&
+            (right.len == 0 ||
+             memcmp(out->bytes, right.data, out->len < right.len ? out->len : right.len) < 0)) {
+            return true;
+        }
+    }
+    for (size_t at = 1;; at = low.end) {
+        const bool bounded = position_segment(right, at, &high);
+        if (!position_segment(left, at, &low)) {
+            return position_branch(author, left, at,
+                                   bounded   ? high.slot - 1
+                                   : at == 1 ? author->first_slot
+                                             : 0,
+                                   0, out);
+        }
+        if (!bounded || low.slot + 1 < high.slot) {
+            return position_branch(author, left, at, low.slot + 1, 0, out);
+        }
+        if (low.end != high.end || memcmp(left.data + at, right.data + at, low.end - at) != 0) {
+            right.len = 0; /* Everything below this segment of `left` precedes `right`. */
+        }
+    }
+}
+
+void msy_position_add_nonce(struct msy_position *position, uint64_t nonce, int64_t counter)
+{
+    uint8_t tag[MSY_POSITION_TAG_BYTES] = {NONCE_MARK};
+    for (int i = 1; i < MSY_POSITION_TAG_BYTES; i++, nonce >>= DIGIT_BITS) {
+        tag[i] = position_digits[nonce & DIGIT_LAST];
+    }
+    position_put_segment(position, (int64_t)(nonce % (SMALL_MAX + 1)), tag, counter);
+}
