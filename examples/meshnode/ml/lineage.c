@@ -96,6 +96,11 @@ static int lineage_print_all(struct cli_context *ctx, meshsync_lineage_walk *wal
     return CLI_EXIT_DONE;
 }
 
+static int32_t lineage_interrupted(void *io)
+{
+    return !io_alive(io);
+}
+
 int cmd_lineage(struct cli_context *ctx, int argc, char **argv)
 {
     const bool down =
@@ -113,9 +118,11 @@ int cmd_lineage(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    meshsync_set_interrupt(lineage_interrupted, &ctx->io);
     meshsync_status status = meshsync_lineage_open(
         space, argv[1], down ? MESHSYNC_DOWNSTREAM : MESHSYNC_UPSTREAM,
         cli_text(&ctx->args, down ? CLI_OPT_SINCE_VERSION : CLI_OPT_AT), &walk, &error);
+    meshsync_set_interrupt(NULL, NULL);
     status = status == MESHSYNC_OK ? meshsync_lineage_compacted(walk, &before_ms, &error) : status;
     code = status != MESHSYNC_OK ? cli_error(ctx, status, &error)
            : ctx->json           ? lineage_json(ctx, walk, before_ms)

@@ -3,6 +3,7 @@
 #include "ml/profile.h"
 
 #include "commit.h"
+#include "http/server.h"
 #include "lookup.h"
 #include "ml/profile_output.h"
 
@@ -20,8 +21,8 @@ const char profile_details[] =
 const char drift_details[] = SOURCE_DETAILS "The exit code is 1 if a column has drifted.\n";
 
 struct source {
-    char *memory; /* Owned, or NULL. */
-    const char *space;
+    char *memory;      /* Owned, or NULL. */
+    const char *space; /* NULL for the space of an HTTP request. */
     const char *collection;
     const char *key; /* NULL for rows. */
     const char *version;
@@ -62,16 +63,19 @@ static int source_parse(struct cli_context *ctx, const char *text, struct source
     if (rest == NULL) {
         return no_memory(ctx);
     }
-    source->space = split_name(&rest, "/", &stop);
+    /* A request has its space in the path, where the token's scope is checked. */
+    const bool scoped = http_is_request(ctx);
+    source->space = scoped ? NULL : split_name(&rest, "/", &stop);
     source->collection = split_name(&rest, "/@", &stop);
     source->key = stop == '/' ? split_name(&rest, "*@", &stop) : NULL;
     source->is_prefix = stop == '*';
     const bool bad_key = source->is_prefix ? split_name(&rest, "@", &stop)[0] != '\0'
                                            : source->key != NULL && source->key[0] == '\0';
     source->version = stop == '@' ? rest : NULL;
-    if (bad_key || source->space[0] == '\0' || source->collection[0] == '\0' ||
+    if (bad_key || (!scoped && source->space[0] == '\0') || source->collection[0] == '\0' ||
         (stop == '@' && rest[0] == '\0')) {
-        return cli_usage(ctx, "expected SPACE/COLLECTION[/KEY][@VERSION], not \"%s\"", text);
+        return cli_usage(ctx, "expected %sCOLLECTION[/KEY][@VERSION], not \"%s\"",
+                         scoped ? "" : "SPACE/", text);
     }
     return CLI_EXIT_DONE;
 }
@@ -170,9 +174,9 @@ static int profiling_read_published(struct profiling *run, const struct source *
 static int profiling_read(struct profiling *run, const struct source *source,
                           meshsync_profile **profile)
 {
-    meshsync_space *space = NULL;
+    meshsync_space *space = run->ctx->space;
     meshsync_snapshot *snapshot = NULL;
-    int code = find_space(run->ctx, source->space, &space);
+    int code = source->space == NULL ? CLI_EXIT_DONE : find_space(run->ctx, source->space, &space);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
