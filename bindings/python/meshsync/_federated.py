@@ -1,0 +1,345 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Federated tasks, which sum vectors from several sites securely, and privacy budgets."""
+
+from __future__ import annotations
+
+import json
+import math
+import numbers
+import time
+import warnings
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from datetime import timedelta
+from typing import Any, NamedTuple
+
+from . import _arguments, _core
+from ._arguments import U64_MAX, flag, integer, span, text, texts, warn
+from ._errors import Invalid, NotFound, Timeout, WrongState
+from ._escape import escaped
+
+_PHASES = ("starting", "open", "closed", "finished")
+_BATCH_VALUES = 1 << 20  # Bounds the memory of a conversion to float64, and the delay of Ctrl-C.
+
+
+class Budget(NamedTuple):
+    """A limit on what all tasks together reveal about each person in a device's data set."""
+
+    name: str
+    device: str
+    epsilon: float
+    delta: float
+    spent: float
+    """The epsilon of all submissions so far."""
+    remaining: float
+    """The largest epsilon of one more task. It exceeds epsilon - spent, as costs add up slowly."""
+
+
+class TaskStatus(NamedTuple):
+    """The progress of a task, as far as this node knows."""
+
+    round: int
+    phase: str
+    """"starting", "open" for inputs, "closed", or "finished" after the last round."""
+    inputs: int
+    contributes: bool
+    """Whether this device is a contributor."""
+    submitted: bool
+    """Whether it has an input in this round."""
+    noise: float
+    """The standard deviation of the noise in each value of a sum."""
+    summary: str
+
+    def __str__(self) -> str:
+        return escaped(self.summary)
+
+
+class Submitted(NamedTuple):
+    """The exact numbers of submitted and clipped rows. Noise does not cover them."""
+
+    rows: int
+    clipped: int
+
+
+@dataclass(frozen=True, eq=False)
+class TaskResult:
+    """The outcome of a round."""
+
+    mean: Any
+    """A float64 array: the sum divided by max(count, 1). It is zero if the round is void."""
+    count: float
+    """The total weight, with noise if the task has any."""
+    inputs: int
+    """The number of contributors in the sum."""
+    included: bool
+    """Whether this device is one of them."""
+    void: str | None
+    """Why the round has no sum, or None."""
+
+    @property
+    def sum(self) -> Any:
+        """The weighted sum of the clipped rows, with noise if the task has any."""
+        return self.mean * max(self.count, 1)
+
+
+def _real(name: str, value: Any) -> float:
+    if isinstance(value, bool) or not isinstance(value, numbers.Real):
+        raise TypeError(f"{name} must be a number, not {value!r}")
+    if not math.isfinite(value):
+        raise Invalid(f"{name} must be finite, not {value!r}")
+    return float(value)
+
+
+def _notify(message: str) -> None:
+    warnings.warn(escaped(message), RuntimeWarning, stacklevel=3)
+
+
+def _poll(ready: Callable[[], object], timeout: float) -> bool:
+    """Call `ready` until it returns a true value, less often the longer that takes."""
+    start = time.monotonic()
+    while not ready():
+        waited = time.monotonic() - start
+        if waited >= timeout:
+            return False
+        time.sleep(min(0.005 + waited / 10, 0.2))
+    return True
+
+
+def _batches(rows: Any, size: int) -> Iterator[Any]:
+    """Convert a vector, a matrix, or an iterable of either to float64 matrices."""
+    import numpy as np
+
+    whole = (hasattr(rows, "__array__") or not isinstance(rows, Iterable)
+             or isinstance(rows, (str, bytes))
+             or (isinstance(rows, (list, tuple)) and len(rows) > 0 and np.ndim(rows[0]) == 0))
+    for batch in [rows] if whole else rows:
+        if hasattr(batch, "detach"):  # A PyTorch tensor, whose type NumPy may lack.
+            batch = batch.detach().cpu()
+            batch = batch.double() if batch.is_floating_point() else batch
+        array = np.asarray(batch)
+        if array.dtype.kind not in "fiub" or np.ma.is_masked(batch):
+            raise TypeError(f"rows must hold real numbers without missing values, but this "
+                            f"{type(batch).__name__} of {array.dtype} does not: convert it to "
+                            "an array of floats")
+        if array.ndim not in (1, 2) or array.shape[-1] != size:
+            raise Invalid(f"rows has the shape {array.shape}, but the task needs ({size},) or "
+                          f"(n, {size}): flatten the parameters of each row into one vector")
+        array, step = array.reshape(-1, size), max(1, _BATCH_VALUES // size)
+        for at in range(0, len(array), step):
+            yield np.require(array[at:at + step], np.float64, ["C", "A"])
+
+
+@dataclass(frozen=True)
+class TaskStep:
+    """One round in the iteration over a Task."""
+
+    round: int
+    open: bool
+    """Whether the round was waiting for this device's input when the iteration reached it."""
+    _task: Task = field(repr=False)
+    _timeout: float = field(repr=False)
+
+    def submit(self, rows: Any, *, weight: int = 1) -> Submitted | None:
+        """Like Task.submit(), but only warns, and returns None, if the round has closed."""
+        try:
+            return self._task.submit(self.round, rows, weight=weight)
+        except WrongState:
+            now = self._task.status()
+            if (now.round, now.phase) == (self.round, "open"):
+                raise
+        _notify(f"round {self.round} closed before this input was ready, so it was not submitted")
+        return None
+
+    def result(self) -> TaskResult:
+        """Wait for the round's result."""
+        return self._task.result(self.round, timeout=self._timeout)
+
+
+class Task:
+    """A federated task, from Space.create_task() or Space.task(). Iterating yields its steps()."""
+
+    id: str
+    """The hash of the definition."""
+    definition: dict[str, Any]
+    """The settings, which each site should review before it takes part."""
+
+    def __init__(self, space: _core.Space, id: str, budget: str | None) -> None:
+        self._key = (space, id, budget)
+        self.id, self.definition = id.lower(), json.loads(_core.task_definition(self._key))
+        self._size, self._rounds = int(self.definition["size"]), int(self.definition["rounds"])
+
+    def __repr__(self) -> str:
+        return f"<Task {self.definition['name']!r} {self.id}>"
+
+    def __iter__(self) -> Iterator[TaskStep]:
+        return self.steps()
+
+    def status(self) -> TaskStatus:
+        """Return the current round, and what it waits for."""
+        number, phase, inputs, contributes, submitted, noise, summary = _core.task_status(self._key)
+        return TaskStatus(number, _PHASES[phase], inputs, bool(contributes), bool(submitted), noise,
+                          summary)
+
+    def _reach(self, number: int, phase: str, timeout: float) -> None:
+        goal = (number, _PHASES.index(phase))
+        if not _poll(lambda: _core.task_status(self._key)[:2] >= goal, timeout):
+            raise Timeout(f"timed out after {timeout:g} s in {self.status()}")
+
+    def _step(self, number: int, timeout: float) -> TaskStep:
+        self._reach(number, "open", timeout)
+        now = self.status()
+        is_open = (now.round, now.phase) == (number, "open")
+        return TaskStep(number, is_open and now.contributes and not now.submitted, self, timeout)
+
+    def steps(self, start: int = 1, *, timeout: float = math.inf) -> Iterator[TaskStep]:
+        """Yield each round from `start` once it has opened, including those that have finished.
+
+        `timeout` limits each wait for a round or its result, in seconds.
+        """
+        timeout, end = _arguments.timeout("timeout", timeout), self._rounds + 1
+        return (self._step(number, timeout)
+                for number in range(integer("start", start, 1, end), end))
+
+    def submit(self, round: int, rows: Any, *, weight: int = 1) -> Submitted:
+        """Clip, mask and publish this device's input to an open round, and charge its budget.
+
+        Args:
+            round: The round, counting from 1.
+            rows: A vector, a matrix, or an iterable of such batches. Each row is clipped
+                separately. With noise, each person must have at most one row.
+            weight: How many times each row counts. It must be 1 with noise.
+
+        Raises:
+            Busy: The round is not open yet.
+            WrongState: The round is closed.
+            Exists: This device has already submitted to it.
+            Refused: This device is no contributor, or its budget is missing or spent.
+        """
+        return Submitted(*_core.task_submit(
+            self._key, integer("round", round, 1, self._rounds), _batches(rows, self._size),
+            integer("weight", weight, 1, U64_MAX)))
+
+    def result(self, round: int, *, timeout: float = math.inf) -> TaskResult:
+        """Wait up to `timeout` seconds for the result of a round. Warns if the round is void."""
+        import numpy as np
+
+        number = integer("round", round, 1, self._rounds)
+        self._reach(number, "finished", _arguments.timeout("timeout", timeout))
+        mean = np.empty(self._size)
+        count, inputs, included, reason = _core.task_result(self._key, number, mean)
+        if reason:
+            _notify(f"round {number} is void, so its mean is zero: {reason}")
+        return TaskResult(mean, count, inputs, bool(included), reason or None)
+
+    def aggregate(self, *, once: bool = False, timeout: float = math.inf) -> bool:
+        """Do this aggregator's work until the task is finished, and return whether it is.
+
+        Args:
+            once: Do only the work that is due now.
+            timeout: Raise Timeout if a round takes longer than this many seconds.
+        """
+        timeout = _arguments.timeout("timeout", timeout)
+        if flag("once", once):
+            if timeout != math.inf:
+                warn("timeout has no effect with once=True")
+            return _core.task_aggregate(self._key)
+
+        def advanced() -> bool:
+            return _core.task_aggregate(self._key) or self.status().round > number
+        while not _core.task_aggregate(self._key):
+            number = self.status().round
+            if not _poll(advanced, timeout):
+                raise Timeout(f"timed out after {timeout:g} s in {self.status()}")
+        return True
+
+
+class FederatedMixin(_core.Space):
+    """Adds federated tasks to Space."""
+
+    def create_task(self, name: str, *, size: int, clip: float, rounds: int,
+                    contributors: Iterable[str], aggregators: Iterable[str],
+                    minimum: int | None = None, wait: float | timedelta | str = 600,
+                    epsilon: float | None = None, delta: float | None = None) -> Task:
+        """Publish a task that sums the vectors of several devices, and reveals only the sums.
+
+        The same arguments give the same task, so choose a new name for a new run.
+
+        Args:
+            name: A label for people.
+            size: The number of values in a vector.
+            clip: Rows with a larger L2 norm are scaled down to it.
+            rounds: The number of sums.
+            contributors: The IDs or names of the devices that submit inputs.
+            aggregators: Those that unmask each sum. One must be honest. The first is the leader.
+            minimum: The fewest inputs in a sum. The default is all contributors.
+            wait: How long after its first input a round may close without some contributors.
+            epsilon: With `delta`, adds noise for differential privacy over all rounds together.
+            delta: It should be well below one divided by the number of people.
+        """
+        settings = {"name": text("name", name), "size": integer("size", size, 1),
+                    "clip": _real("clip", clip), "rounds": integer("rounds", rounds, 1),
+                    "contributors": texts("contributors", contributors),
+                    "aggregators": texts("aggregators", aggregators),
+                    "wait": span("wait", wait).total_seconds()}
+        if minimum is not None:
+            settings["minimum"] = integer("minimum", minimum, 2)
+        settings |= {key: _real(key, value)
+                     for key, value in (("epsilon", epsilon), ("delta", delta)) if value is not None}
+        return Task(self, _core.task_create(self, json.dumps(settings)), None)
+
+    def task(self, id: str, *, budget: str | None = None, timeout: float = 0) -> Task:
+        """Open a task. Passing an ID means trusting the definition that has this hash.
+
+        Args:
+            id: The whole ID.
+            budget: The budget that pays for submissions. A task without noise is then refused.
+            timeout: How long to wait for the definition to arrive, in seconds.
+        """
+        key = (self, text("id", id), None if budget is None else text("budget", budget))
+
+        def arrived() -> bool:
+            try:
+                return bool(_core.task_definition(key))
+            except NotFound:
+                return False
+        _poll(arrived, _arguments.timeout("timeout", timeout))
+        return Task(*key)
+
+    def tasks(self) -> list[Task]:
+        """Return the tasks that any member has published. Warns of malformed ones."""
+        found, last = [], ""
+        while last := _core.task_next(self, last) or "":
+            try:
+                found.append(Task(self, last, None))
+            except Invalid as error:
+                _notify(f"task {last} is malformed: {error}")
+        return found
+
+    def ledger(self) -> list[Budget]:
+        """Return each budget as its device signed it with its latest input to this space."""
+        found = []
+        for entry in _core.ledger(self):
+            if isinstance(entry, str):
+                _notify(entry)
+            else:
+                found.append(Budget(*entry))
+        return found
+
+
+class BudgetMixin(_core.Node):
+    """Adds privacy budgets to Node."""
+
+    def budget(self, name: str) -> Budget:
+        """Return one of this device's privacy budgets. Raises NotFound if it is not set."""
+        return Budget(*_core.budget(self, text("name", name)))
+
+    def set_budget(self, name: str, *, epsilon: float, delta: float,
+                   spent: float | None = None) -> Budget:
+        """Create a privacy budget or change its limit. This never lowers what it has spent.
+
+        A node that was restored from a backup must be in sync with its peers, unless `spent` gives
+        the epsilon that the budget is known to have used.
+        """
+        known = () if spent is None else (_real("spent", spent),)
+        return Budget(*_core.budget(self, text("name", name), _real("epsilon", epsilon),
+                                    _real("delta", delta), *known))

@@ -1,0 +1,362 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Privacy budgets. A private file decides what may be spent. The replicated ledger, which any writer
+ * can delete, can only add to what the file has counted. */
+#include <stdio.h>
+
+#include "ml/federated/task.h"
+
+enum { BUDGET_SYNC_MS = 10000 }; /* Peers confirm a state after 2 seconds without writes. */
+/* This private file exists once a restored node has been in sync. */
+static const char budget_synced[] = "meshsync.synced";
+
+struct budget {
+    meshsync_node *node;
+    const char *name;
+    char file[MSY_FED_FILE_NAME_BYTES];
+    struct msy_fed_account *account;
+    double epsilon, delta; /* The arguments of meshsync_budget_set(). */
+    const double *spent;
+    struct msy_fed_view view; /* The arguments of msy_fed_put_charged(). */
+    const struct msy_fed_draft *input;
+    meshsync_status status;
+    meshsync_error error;
+};
+
+meshsync_status msy_fed_budget_check_name(const char *name, meshsync_error *error)
+{
+    const meshsync_bytes bytes = meshsync_bytes_of(name);
+    return bytes.len > 0 && bytes.len <= MESHSYNC_NAME_BYTES_MAX && msy_utf8_valid(bytes)
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "a budget's name must be 1 to %d bytes of UTF-8",
+                          MESHSYNC_NAME_BYTES_MAX);
+}
+
+static meshsync_status budget_init(struct budget *at)
+{
+    const meshsync_status status = msy_fed_budget_check_name(at->name, &at->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    (void)snprintf(at->file, sizeof at->file, "meshsync.budget/%s", at->name);
+    return msy_fed_init(&at->error);
+}
+
+/* Merges what a device has signed into the account. An empty account also takes the limit. */
+static meshsync_status budget_merge_entry(struct budget *at, meshsync_space *space,
+                                          meshsync_snapshot *snapshot, const uint8_t *device)
+{
+    char id[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    struct msy_fed_account other;
+    meshsync_entry entry;
+    meshsync_sibling sibling;
+    uint32_t next = 0;
+    const bool takes_limit = at->account->lives_count == 0;
+    meshsync_hex_format(device, MESHSYNC_NODE_ID_BYTES, id);
+    const meshsync_bytes parts[] = {meshsync_bytes_of(id), meshsync_bytes_of(at->name)};
+    meshsync_status status =
+        meshsync_get(snapshot, MSY_FED_LEDGER, &(meshsync_path){parts, 2}, &entry, &at->error);
+    while (status == MESHSYNC_OK &&
+           (status = msy_fed_signed(space, snapshot, device, &next, &sibling, &at->error)) ==
+               MESHSYNC_OK) {
+        if (sibling.value.type != MESHSYNC_VALUE_BYTES ||
+            !msy_fed_account_parse(sibling.value.bytes, &other) ||
+            !msy_fed_account_merge(at->account, &other)) {
+            return msy_fail(&at->error, MESHSYNC_E_PROTOCOL,
+                            "device %.8s has a malformed entry for budget \"%s\" in " MSY_FED_LEDGER
+                            " of space \"%s\"; delete it",
+                            id, at->name, meshsync_space_name(space));
+        }
+        if (takes_limit) {
+            at->account->epsilon = other.epsilon;
+            at->account->delta = other.delta;
+        }
+    }
+    /* A collection of another type cannot hold an entry. */
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
+}
+
+/* Merges what this device has published in any space, under any of its keys. */
+static meshsync_status budget_merge_ledgers(struct budget *at)
+{
+    uint8_t self[MESHSYNC_NODE_ID_BYTES];
+    meshsync_space *space = NULL;
+    meshsync_status status = meshsync_node_id(at->node, self);
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && (status = meshsync_space_at(at->node, i, &space)) == MESHSYNC_OK;
+         i++) {
+        uint8_t id[sizeof self];
+        meshsync_snapshot *snapshot = NULL;
+        memcpy(id, self, sizeof id);
+        status = meshsync_snapshot_open(space, &snapshot, &at->error);
+        for (uint32_t age = 0; status == MESHSYNC_OK; age++) {
+            status = budget_merge_entry(at, space, snapshot, id);
+            status = status == MESHSYNC_OK
+                         ? meshsync_access_previous_at(space, self, age, id, &at->error)
+                         : status;
+        }
+        meshsync_snapshot_close(snapshot);
+        status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status budget_load(struct budget *at)
+{
+    uint8_t bytes[MSY_FED_ACCOUNT_BYTES_MAX];
+    size_t len = 0;
+    const meshsync_status status =
+        meshsync_private_read(at->node, at->file, bytes, sizeof bytes, &len, &at->error);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        return msy_fail(&at->error, status,
+                        "this device has no budget \"%s\"; set its epsilon and delta, which a "
+                        "backup does not restore",
+                        at->name);
+    }
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
+        return msy_fail(&at->error, status,
+                        "the file of budget \"%s\" is damaged; set the budget again, and state "
+                        "what it has spent",
+                        at->name);
+    }
+    if (status == MESHSYNC_OK && !msy_fed_account_parse(msy_bytes(bytes, len), at->account)) {
+        return msy_fail(&at->error, MESHSYNC_E_STORE_VERSION, "budget \"%s\" needs a later release",
+                        at->name);
+    }
+    return status;
+}
+
+static meshsync_status budget_save(struct budget *at)
+{
+    uint8_t bytes[MSY_FED_ACCOUNT_BYTES_MAX];
+    return meshsync_private_write(at->node, at->file, msy_fed_account_encode(at->account, bytes),
+                                  &at->error);
+}
+
+static meshsync_status budget_update(struct budget *at, meshsync_private_fn change,
+                                     meshsync_error *error)
+{
+    meshsync_status status = budget_init(at);
+    status = status == MESHSYNC_OK
+                 ? meshsync_private_locked(at->node, at->file, change, at, &at->error)
+                 : status;
+    return msy_fed_report(status == MESHSYNC_OK ? at->status : status, &at->error, error);
+}
+
+static void budget_charge_locked(void *user)
+{
+    struct budget *at = user;
+    struct msy_fed_account *account = at->account;
+    const uint64_t cost = msy_fed_cost(at->view.task->definition.sigma);
+    at->status = budget_load(at);
+    if (at->status == MESHSYNC_E_NOT_FOUND) {
+        at->status = at->error.status = MESHSYNC_E_REFUSED;
+    }
+    at->status = at->status == MESHSYNC_OK ? budget_merge_ledgers(at) : at->status;
+    if (at->status == MESHSYNC_OK && cost > msy_fed_account_left(account)) {
+        at->status = msy_fail(
+            &at->error, MESHSYNC_E_REFUSED,
+            "budget \"%s\" cannot pay for this round, which would raise its spent epsilon to %.6g "
+            "of %.6g",
+            at->name, msy_fed_epsilon(msy_fed_account_spent(account) + cost, account->delta),
+            account->epsilon);
+    } else if (at->status == MESHSYNC_OK) {
+        account->lives[0].cost += cost;
+        at->status = budget_save(at);
+    }
+    /* Under the lock, so that another task cannot replace this total by an earlier one. */
+    if (at->status == MESHSYNC_OK) {
+        uint8_t entry[MSY_FED_ACCOUNT_BYTES_MAX];
+        struct msy_fed_draft input = *at->input;
+        input.account = msy_fed_account_encode(account, entry);
+        at->status = msy_fed_put(&at->view, &input);
+    }
+}
+
+meshsync_status msy_fed_put_charged(const struct msy_fed_view *view,
+                                    const struct msy_fed_draft *input)
+{
+    struct msy_fed_account account = {0};
+    struct budget at = {.node = view->task->node,
+                        .name = view->task->budget,
+                        .account = &account,
+                        .view = *view,
+                        .input = input};
+    at.view.error = &at.error;
+    return budget_update(&at, budget_charge_locked, view->error);
+}
+
+/* A restored node learns only from its peers what it spent after the backup. */
+static meshsync_status budget_require_sync(struct budget *at)
+{
+    int32_t lost = 0;
+    uint8_t none = 0;
+    size_t len = 0;
+    meshsync_space *space = NULL;
+    meshsync_status status = meshsync_private_lost(at->node, &lost, &at->error);
+    if (status != MESHSYNC_OK || lost == 0 ||
+        meshsync_private_read(at->node, budget_synced, &none, 0, &len, NULL) == MESHSYNC_OK) {
+        return status;
+    }
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && (status = meshsync_space_at(at->node, i, &space)) == MESHSYNC_OK;
+         i++) {
+        meshsync_space_info info = {.size = sizeof info};
+        status = meshsync_space_get_info(space, &info, &at->error);
+        if (status == MESHSYNC_OK && info.left == 0) {
+            status = meshsync_wait_agreed(space, NULL, 1, BUDGET_SYNC_MS, &at->error);
+        }
+        if (status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_UNREACHABLE) {
+            return msy_fail(
+                &at->error, MESHSYNC_E_REFUSED,
+                "this node was restored from a backup, and space \"%s\" is not in sync with a "
+                "peer; run the node and try again, or state what the budget has spent",
+                info.name);
+        }
+    }
+    return status == MESHSYNC_E_END
+               ? meshsync_private_write(at->node, budget_synced, msy_bytes(NULL, 0), &at->error)
+               : status;
+}
+
+static void budget_sync_locked(void *user)
+{
+    struct budget *at = user;
+    at->status = budget_require_sync(at);
+}
+
+static void budget_set_locked(void *user)
+{
+    struct budget *at = user;
+    struct msy_fed_account *account = at->account;
+    meshsync_status status = budget_load(at);
+    if (status == MESHSYNC_E_NOT_FOUND ||
+        (status == MESHSYNC_E_STORE_CORRUPT && at->spent != NULL)) {
+        account->lives_count = 1;
+        randombytes_buf(&account->lives[0].id, sizeof account->lives[0].id);
+        status = at->spent != NULL ? MESHSYNC_OK
+                                   : meshsync_private_locked(at->node, budget_synced,
+                                                             budget_sync_locked, at, &at->error);
+        status = status == MESHSYNC_OK ? at->status : status;
+    }
+    status = status == MESHSYNC_OK ? budget_merge_ledgers(at) : status;
+    if (status == MESHSYNC_OK && at->spent != NULL && *at->spent > 0) {
+        const uint64_t known = msy_fed_account_spent(account);
+        const uint64_t stated = msy_fed_allowance(*at->spent, at->delta);
+        account->lives[0].cost += stated > known ? stated - known : 0;
+    }
+    account->epsilon = at->epsilon;
+    account->delta = at->delta;
+    at->status = status == MESHSYNC_OK ? budget_save(at) : status;
+}
+
+meshsync_status meshsync_budget_set(meshsync_node *node, const char *name, double epsilon,
+                                    double delta, const double *spent, meshsync_error *error)
+{
+    struct msy_fed_account account = {0};
+    struct budget at = {.node = node,
+                        .name = name,
+                        .account = &account,
+                        .epsilon = epsilon,
+                        .delta = delta,
+                        .spent = spent};
+    if (!msy_fed_privacy_valid(epsilon, delta)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, MSY_FED_PRIVACY_RANGE);
+    }
+    if (spent != NULL && !(*spent >= 0 && *spent <= epsilon)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "spent must be from 0 to the budget's epsilon");
+    }
+    return budget_update(&at, budget_set_locked, error);
+}
+
+static void budget_describe(const struct msy_fed_account *account, meshsync_budget *budget)
+{
+    budget->epsilon = account->epsilon;
+    budget->delta = account->delta;
+    budget->spent = msy_fed_epsilon(msy_fed_account_spent(account), account->delta);
+    budget->remaining = msy_fed_epsilon(msy_fed_account_left(account), account->delta);
+}
+
+meshsync_status meshsync_budget_get(meshsync_node *node, const char *name, meshsync_budget *budget,
+                                    meshsync_error *error)
+{
+    struct msy_fed_account account = {0};
+    struct budget at = {.node = node, .name = name, .account = &account};
+    meshsync_budget full = {.size = sizeof full};
+    meshsync_status status = msy_fed_given(budget, "budget", &at.error);
+    status = status == MESHSYNC_OK ? budget_init(&at) : status;
+    status = status == MESHSYNC_OK ? budget_load(&at) : status;
+    status = status == MESHSYNC_OK ? budget_merge_ledgers(&at) : status;
+    status = status == MESHSYNC_OK ? meshsync_node_id(node, full.device) : status;
+    if (status != MESHSYNC_OK) {
+        return msy_fed_report(status, &at.error, error);
+    }
+    (void)snprintf(full.name, sizeof full.name, "%s", name);
+    budget_describe(&account, &full);
+    return msy_check_write_sized(budget, &full, sizeof full, "budget", error);
+}
+
+/* Sets the device and name of `budget` from a path, unless it is invalid or not a later one. */
+static bool budget_advance(meshsync_bytes path, meshsync_budget *budget)
+{
+    char parts[2][MESHSYNC_PATH_BYTES_MAX + 1] = {""};
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    for (uint32_t i = 0; i < 2; i++) {
+        size_t len = 0;
+        if (meshsync_entry_part(path, i, (uint8_t *)parts[i], &len) != MESHSYNC_OK) {
+            return false;
+        }
+        parts[i][len] = '\0';
+    }
+    if (strpbrk(parts[0], "ABCDEF") != NULL ||
+        meshsync_hex_parse(parts[0], device, sizeof device, NULL) != MESHSYNC_OK ||
+        msy_fed_budget_check_name(parts[1], NULL) != MESHSYNC_OK ||
+        (memcmp(device, budget->device, sizeof device) == 0 &&
+         strncmp(parts[1], budget->name, sizeof budget->name) <= 0)) {
+        return false;
+    }
+    *budget = (meshsync_budget){.size = sizeof *budget};
+    memcpy(budget->device, device, sizeof device);
+    memcpy(budget->name, parts[1], sizeof budget->name);
+    return true;
+}
+
+meshsync_status meshsync_budget_next(meshsync_space *space, meshsync_budget *budget,
+                                     meshsync_error *error)
+{
+    char from[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    meshsync_budget full = {.size = sizeof full};
+    struct msy_fed_account account = {0};
+    struct budget at = {.name = full.name, .account = &account};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    meshsync_status status = msy_fed_given(budget, "budget", &at.error);
+    status = status == MESHSYNC_OK
+                 ? msy_check_read_sized(budget, &full, sizeof full, "budget", &at.error)
+                 : status;
+    meshsync_hex_format(full.device, sizeof full.device, from);
+    const meshsync_scan_options options = {
+        .size = sizeof options, .from = meshsync_bytes_of(from), .deep = 1};
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, &at.error) : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_scan_open(snapshot, MSY_FED_LEDGER, &options, &scan, &at.error)
+                 : status;
+    while (status == MESHSYNC_OK && account.lives_count == 0) {
+        meshsync_snapshot_release(snapshot);
+        status = meshsync_scan_next(scan, &entry, &at.error);
+        if (status == MESHSYNC_OK && budget_advance(entry.key, &full)) {
+            status = budget_merge_entry(&at, space, snapshot, full.device);
+        }
+    }
+    meshsync_snapshot_close(snapshot);
+    if (status == MESHSYNC_OK) {
+        budget_describe(&account, &full);
+    }
+    if (msy_fed_exists(status)) {
+        (void)msy_check_write_sized(budget, &full, sizeof full, "budget",
+                                    NULL); /* Checked above. */
+    }
+    return msy_fed_report(status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status, &at.error,
+                          error);
+}

@@ -1,0 +1,262 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A contributor's side of a round: it sums clipped rows, masks them, pays, and publishes. */
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "ml/federated/task.h"
+
+struct submit {
+    struct msy_fed_view view;
+    uint32_t round;
+    meshsync_status status;
+    char file[MSY_FED_FILE_NAME_BYTES];
+    uint8_t keys[MESHSYNC_TASK_AGGREGATORS_MAX][crypto_box_PUBLICKEYBYTES];
+    uint8_t boxes[MESHSYNC_TASK_AGGREGATORS_MAX][MSY_FED_BOX_BYTES];
+    struct msy_fed_pin pin;
+};
+
+void msy_fed_discard_rows(meshsync_task *task)
+{
+    if (task->sum != NULL) {
+        sodium_memzero(task->sum, msy_fed_words(&task->definition) * sizeof *task->sum);
+        free(task->sum);
+    }
+    task->sum = NULL;
+    task->weight = task->rows = task->clipped = 0;
+}
+
+static bool submit_allocate(meshsync_task *task)
+{
+    if (task->sum == NULL) {
+        task->sum = calloc(msy_fed_words(&task->definition), sizeof *task->sum);
+    }
+    return task->sum != NULL;
+}
+
+static meshsync_status submit_check_rows(const meshsync_task *task, const double *rows,
+                                         size_t count, uint64_t weight, meshsync_error *error)
+{
+    const size_t size = task->definition.size;
+    /* The sum of all contributors then fits in 62 bits. */
+    const uint64_t weight_max = (UINT64_C(1) << 32) / task->definition.contributors_count;
+    if (count % size != 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "each row must have %zu values, but %zu values were given", size, count);
+    }
+    if (weight == 0 || (task->definition.sigma != 0 && weight != 1)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "the weight must be %s",
+                        task->definition.sigma != 0
+                            ? "1 in a task with noise; submit one row per person"
+                            : "at least 1");
+    }
+    if (count / size > (weight_max - task->weight) / weight) {
+        return msy_fail(error, MESHSYNC_E_LIMIT,
+                        "a site's total weight is limited to %" PRIu64
+                        " in this task; scale the weights down at all sites",
+                        weight_max);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (!isfinite(rows[i])) {
+            return msy_fail(error, MESHSYNC_E_INVALID,
+                            "value %zu of row %" PRIu64
+                            " (counting from 0) is NaN or infinite; submit finite numbers",
+                            i % size, task->rows + i / size);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status meshsync_task_add(meshsync_task *task, const double *rows, size_t count,
+                                  uint64_t weight, meshsync_error *error)
+{
+    meshsync_status status = msy_fed_given(task, "task", error);
+    status = status == MESHSYNC_OK && count > 0 ? msy_fed_given(rows, "rows", error) : status;
+    status = status == MESHSYNC_OK ? submit_check_rows(task, rows, count, weight, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const size_t size = task->definition.size;
+    int32_t *row = submit_allocate(task) ? malloc(size * sizeof *row) : NULL;
+    if (row == NULL) {
+        return msy_ml_no_memory(error);
+    }
+    for (size_t at = 0; at < count; at += size) {
+        task->clipped += msy_fed_clip(rows + at, size, task->definition.clip, row);
+        for (size_t i = 0; i < size; i++) {
+            msy_fed_add(&task->sum[i], (uint64_t)(int64_t)row[i] * weight);
+        }
+        msy_fed_add(&task->sum[size], MSY_FED_ONE * weight);
+        task->weight += weight;
+        task->rows += 1;
+    }
+    sodium_memzero(row, size * sizeof *row);
+    free(row);
+    return MESHSYNC_OK;
+}
+
+struct msy_fed_seed msy_fed_seed_context(const struct msy_fed_view *view, uint32_t contributor)
+{
+    struct msy_fed_seed seed = {0};
+    memcpy(seed.task, view->task->hash, sizeof seed.task);
+    msy_put_be32(seed.round, view->round);
+    memcpy(seed.device, view->task->definition.contributors[contributor], sizeof seed.device);
+    return seed;
+}
+
+/* Refuses now, and not after the charge, if the commit would be refused. */
+static meshsync_status submit_check_role(const meshsync_task *task, meshsync_error *error)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_access access = {.size = sizeof access};
+    const meshsync_access_question question = {
+        .size = sizeof question, .device = id, .action = MESHSYNC_ACTION_WRITE};
+    if (task->contributor == MSY_FED_NOBODY) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, "this device is not a contributor of the task");
+    }
+    if (task->definition.sigma != 0 && task->budget[0] == '\0') {
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "the task adds noise, so name the budget that pays for this input");
+    }
+    meshsync_status status = meshsync_node_id(task->node, id);
+    status = status == MESHSYNC_OK ? meshsync_access_explain(task->space, &question, &access, error)
+                                   : status;
+    return status != MESHSYNC_OK || access.allowed != 0
+               ? status
+               : msy_fail(error, MESHSYNC_E_REFUSED,
+                          "this device may not write to the space; ask an administrator");
+}
+
+static meshsync_status submit_refuse(const struct submit *at, meshsync_status status)
+{
+    return msy_fail(
+        at->view.error, status, "round %u %s", at->round,
+        status == MESHSYNC_E_EXISTS ? "already has an input from this device"
+        : status == MESHSYNC_E_STATE
+            ? "is closed; apply its result, and submit to a later round"
+            : "is not open yet; it needs the previous result and every aggregator's key");
+}
+
+static meshsync_status submit_read_keys(struct submit *at)
+{
+    const meshsync_task *task = at->view.task;
+    struct msy_fed_record record;
+    if (at->round != at->view.round) {
+        return submit_refuse(at, at->round < at->view.round ? MESHSYNC_E_STATE : MESHSYNC_E_BUSY);
+    }
+    meshsync_status status = msy_fed_get(&at->view, MSY_FED_INPUT, task->contributor, &record);
+    if (!msy_fed_unusable(status)) {
+        return status == MESHSYNC_OK ? submit_refuse(at, MESHSYNC_E_EXISTS) : status;
+    }
+    status = msy_fed_get(&at->view, MSY_FED_LIST, 0, &record);
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return msy_fed_exists(status) ? submit_refuse(at, MESHSYNC_E_STATE) : status;
+    }
+    for (uint32_t i = 0; i < task->definition.aggregators_count; i++) {
+        status = msy_fed_get(&at->view, MSY_FED_KEY, i, &record);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND ? submit_refuse(at, MESHSYNC_E_BUSY) : status;
+        }
+        memcpy(at->keys[i], record.body.data, sizeof at->keys[i]);
+    }
+    return MESHSYNC_OK;
+}
+
+/* Deleted records must not get this device into two sums of one round. A lost input may be repeated
+ * under the same keys, because each key answers once. */
+static meshsync_status submit_check_pin(struct submit *at)
+{
+    struct msy_fed_pin last;
+    size_t len = 0;
+    at->pin.format = MSY_FED_FORMAT;
+    msy_put_be32(at->pin.round, at->round);
+    msy_fed_hash(msy_bytes(at->keys, sizeof at->keys), at->pin.keys);
+    const meshsync_status status = meshsync_private_read(
+        at->view.task->node, at->file, (uint8_t *)&last, sizeof last, &len, at->view.error);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (len != sizeof last || last.format != MSY_FED_FORMAT) {
+        return msy_fail(at->view.error, MESHSYNC_E_STORE_VERSION,
+                        "this device's state of the task needs a later release");
+    }
+    const uint32_t round = msy_get_be32(last.round);
+    if (round < at->round || memcmp(&last, &at->pin, sizeof last) == 0) {
+        return MESHSYNC_OK;
+    }
+    return submit_refuse(at, round > at->round ? MESHSYNC_E_STATE : MESHSYNC_E_EXISTS);
+}
+
+static meshsync_status submit_mask(struct submit *at)
+{
+    const meshsync_task *task = at->view.task;
+    for (uint32_t i = 0; i < task->definition.aggregators_count; i++) {
+        meshsync_access access;
+        struct msy_fed_seed seed = msy_fed_seed_context(&at->view, task->contributor);
+        randombytes_buf(seed.seed, sizeof seed.seed);
+        msy_fed_mask(task->sum, msy_fed_words(&task->definition), seed.seed);
+        const int failed =
+            crypto_box_seal(at->boxes[i], (const uint8_t *)&seed, sizeof seed, at->keys[i]);
+        sodium_memzero(&seed, sizeof seed);
+        if (failed != 0) {
+            return msy_fail(
+                at->view.error, MESHSYNC_E_PROTOCOL, "%s published an unsafe key for round %u",
+                msy_fed_name(task->space, task->definition.aggregators[i], &access), at->round);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static void submit_locked(void *user)
+{
+    struct submit *at = user;
+    const meshsync_task *task = at->view.task;
+    const struct msy_fed_draft draft = {
+        .step = MSY_FED_INPUT,
+        .index = task->contributor,
+        .body = msy_bytes(at->boxes, task->definition.aggregators_count * sizeof at->boxes[0]),
+        .vector = task->sum};
+    meshsync_status status = msy_fed_view_open(&at->view);
+    status = status == MESHSYNC_OK ? submit_read_keys(at) : status;
+    meshsync_snapshot_close(at->view.snapshot);
+    status = status == MESHSYNC_OK ? submit_check_pin(at) : status;
+    status = status == MESHSYNC_OK ? submit_mask(at) : status;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_private_write(task->node, at->file, msy_bytes(&at->pin, sizeof at->pin),
+                                        at->view.error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = task->definition.sigma != 0 ? msy_fed_put_charged(&at->view, &draft)
+                                             : msy_fed_put(&at->view, &draft);
+    }
+    at->status = status;
+}
+
+meshsync_status meshsync_task_submit(meshsync_task *task, uint32_t round,
+                                     meshsync_task_receipt *receipt, meshsync_error *error)
+{
+    meshsync_error why = {0};
+    struct submit at = {.view = {.task = task, .error = &why}, .round = round};
+    if (msy_fed_given(task, "task", error) != MESHSYNC_OK) {
+        return MESHSYNC_E_INVALID;
+    }
+    const meshsync_task_receipt full = {sizeof full, task->rows, task->clipped};
+    (void)snprintf(at.file, sizeof at.file, "meshsync.input/%s", task->id);
+    meshsync_status status = msy_check_result(receipt, "receipt", &why);
+    status = status == MESHSYNC_OK ? msy_fed_check_round(task, round, &why) : status;
+    status = status == MESHSYNC_OK ? submit_check_role(task, &why) : status;
+    if (status == MESHSYNC_OK && task->sum == NULL) {
+        status = msy_fail(&why, MESHSYNC_E_INVALID,
+                          "nothing was added; call meshsync_task_add() before each submission, "
+                          "with a count of 0 if there are no rows");
+    }
+    status = status == MESHSYNC_OK
+                 ? meshsync_private_locked(task->node, at.file, submit_locked, &at, &why)
+                 : status;
+    status = status == MESHSYNC_OK ? at.status : status;
+    msy_fed_discard_rows(task);
+    return status == MESHSYNC_OK && receipt != NULL
+               ? msy_check_write_sized(receipt, &full, sizeof full, "receipt", error)
+               : msy_fed_report(status, &why, error);
+}

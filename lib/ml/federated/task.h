@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* An open federated task, and the access to its replicated records and to its budget. */
+#ifndef MSY_ML_FEDERATED_TASK_H
+#define MSY_ML_FEDERATED_TASK_H
+
+#include <meshsync/private.h>
+
+#include "ml/federated/format.h"
+
+#define MSY_FED_TASKS "meshsync.tasks"
+#define MSY_FED_LEDGER "meshsync.budgets"
+#define MSY_FED_NOBODY UINT32_MAX
+enum { MSY_FED_FILE_NAME_BYTES = 96 };
+
+struct meshsync_task {
+    meshsync_space *space;
+    meshsync_node *node;
+    char id[MESHSYNC_TASK_ID_TEXT_BYTES];
+    uint8_t hash[MSY_FED_HASH_BYTES];
+    char budget[MESHSYNC_NAME_BYTES_MAX + 1];
+    char *text;
+    uint32_t contributor, aggregator; /* This device's indexes, or MSY_FED_NOBODY. */
+    uint64_t *sum;                    /* Of the added rows, or NULL. */
+    uint64_t weight, rows, clipped;
+    struct msy_fed_definition definition;
+};
+
+/* ---- records.c ---- */
+
+/* One round in one snapshot. */
+struct msy_fed_view {
+    meshsync_task *task;
+    meshsync_snapshot *snapshot;
+    uint32_t round;
+    meshsync_error *error;
+};
+
+/* Returns E_INVALID, naming the argument, if a pointer is NULL. */
+static inline meshsync_status msy_fed_given(const void *pointer, const char *name,
+                                            meshsync_error *error)
+{
+    if (pointer == NULL) {
+        (void)msy_fail(error, MESHSYNC_E_INVALID, "%s is NULL", name);
+        return MESHSYNC_E_INVALID;
+    }
+    return MESHSYNC_OK;
+}
+
+/* True if msy_fed_get() has found a record, even a malformed one. */
+static inline bool msy_fed_exists(meshsync_status status)
+{
+    return status == MESHSYNC_OK || status == MESHSYNC_E_PROTOCOL;
+}
+
+/* True if a record is missing or malformed, as opposed to a failure of this node. */
+static inline bool msy_fed_unusable(meshsync_status status)
+{
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_PROTOCOL;
+}
+
+meshsync_status msy_fed_init(meshsync_error *error);
+/* Passes on an error, as a public function writes the caller's struct only if it fails. */
+meshsync_status msy_fed_report(meshsync_status status, const meshsync_error *why,
+                               meshsync_error *error);
+/* Returns the name or the abbreviated id of a device, which is stored in `access`. */
+const char *msy_fed_name(meshsync_space *space, const uint8_t *device, meshsync_access *access);
+/* Finds a device, or a key that it had before a rotation, in consecutive ids. Otherwise *index is
+ * MSY_FED_NOBODY. */
+meshsync_status msy_fed_find(meshsync_space *space, const uint8_t *device, meshsync_bytes ids,
+                             uint32_t *index, meshsync_error *error);
+/* Gets the next sibling of the last entry that `device` signed. Returns E_NOT_FOUND at the end. */
+meshsync_status msy_fed_signed(meshsync_space *space, meshsync_snapshot *snapshot,
+                               const uint8_t *device, uint32_t *next, meshsync_sibling *sibling,
+                               meshsync_error *error);
+
+/* Opens the view at the current round, which is rounds + 1 at the end. The caller closes its
+ * snapshot, also after a failure. */
+meshsync_status msy_fed_view_open(struct msy_fed_view *view);
+const uint8_t *msy_fed_device(const meshsync_task *task, enum msy_fed_step step, uint32_t index);
+/* Reads the oldest record that its device signed. Returns E_PROTOCOL if it is malformed. The body
+ * is valid until the next msy_fed_combine(). */
+meshsync_status msy_fed_get(const struct msy_fed_view *view, enum msy_fed_step step, uint32_t index,
+                            struct msy_fed_record *record);
+/* Adds a record's vector to `sum`, or subtracts it if it is a share. */
+meshsync_status msy_fed_combine(const struct msy_fed_view *view, enum msy_fed_step step,
+                                uint32_t index, const struct msy_fed_record *record, uint64_t *sum);
+
+struct msy_fed_draft {
+    enum msy_fed_step step;
+    uint32_t index;
+    struct msy_fed_verdict verdict;
+    meshsync_bytes body;    /* Unused if the verdict is void. */
+    const uint64_t *vector; /* Likewise. */
+    meshsync_bytes account; /* The ledger entry to commit with the header, if any. */
+};
+meshsync_status msy_fed_put(const struct msy_fed_view *view, const struct msy_fed_draft *draft);
+/* Deletes all but the results of the rounds before the view's. */
+meshsync_status msy_fed_sweep(const struct msy_fed_view *view);
+
+/* ---- budget.c ---- */
+
+meshsync_status msy_fed_budget_check_name(const char *name, meshsync_error *error);
+/* Durably charges one round to the task's budget, and then publishes an input with the total. */
+meshsync_status msy_fed_put_charged(const struct msy_fed_view *view,
+                                    const struct msy_fed_draft *input);
+
+/* ---- progress.c ---- */
+
+meshsync_status msy_fed_check_round(const meshsync_task *task, uint32_t round,
+                                    meshsync_error *error);
+
+/* ---- submit.c ---- */
+
+void msy_fed_discard_rows(meshsync_task *task);
+/* Fills in all but the seed itself. */
+struct msy_fed_seed msy_fed_seed_context(const struct msy_fed_view *view, uint32_t contributor);
+
+#endif
