@@ -5,6 +5,7 @@
 
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "ml/federated.h"
 #include "ml/lineage.h"
 #include "ml/profile.h"
 #include "ml/rollout.h"
@@ -428,6 +429,23 @@ static const struct cli_command commands[] = {
      CLI_OPTIONS(CLI_OPT_PERCENT, CLI_OPT_DEVICES, CLI_OPT_MAX_FAILURES, CLI_OPT_ABORT,
                  CLI_OPT_BEGIN, CLI_OPT_HEALTHY, CLI_OPT_FAILED, CLI_OPT_WHY),
      CLI_WRITES, 2, 3, cmd_rollout},
+    {"task create", "SPACE FILE", "Publish a federated task, and print its id", task_create_details,
+     0, CLI_WRITES | CLI_STDIN, 2, 2, cmd_task_create},
+    {"task aggregate", "SPACE ID", "Do an aggregator's work until a task is finished", NULL,
+     CLI_OPTIONS(CLI_OPT_ONCE, CLI_OPT_TIMEOUT), CLI_WRITES | CLI_LONG_RUNNING, 2, 2,
+     cmd_task_aggregate},
+    {"task submit", "SPACE ID FILE", "Submit this device's masked input to a round",
+     task_submit_details,
+     CLI_OPTIONS(CLI_OPT_ROUND, CLI_OPT_WEIGHT, CLI_OPT_PRIVACY_BUDGET, CLI_OPT_TIMEOUT),
+     CLI_WRITES | CLI_STDIN | CLI_LONG_RUNNING, 3, 3, cmd_task_submit},
+    {"task result", "SPACE ID ROUND", "Wait for a round, and print its mean as a .npy file", NULL,
+     CLI_OPTIONS(CLI_OPT_TIMEOUT), CLI_PRINTS | CLI_LONG_RUNNING, 3, 3, cmd_task_result},
+    {"task ledger", "SPACE", "List what each device has spent of its privacy budgets", NULL, 0,
+     CLI_PRINTS, 1, 1, cmd_task_ledger},
+    {"task", "SPACE [ID]", "List the federated tasks, or show one for review", NULL, 0, CLI_PRINTS,
+     1, 2, cmd_task},
+    {"budget", "NAME", "Show or set a privacy budget of this device", budget_details,
+     CLI_OPTIONS(CLI_OPT_EPSILON, CLI_OPT_DELTA, CLI_OPT_SPENT), CLI_WRITES, 1, 1, cmd_budget},
     {"profile", "SOURCE [COLLECTION]", "Show or publish the statistics of a table's columns",
      profile_details, CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_ONLY_COLUMNS, CLI_OPT_PUBLISH),
      CLI_WRITES | CLI_LONG_RUNNING, 1, 2, cmd_profile},
@@ -641,7 +659,8 @@ bool cli_prints_result(const struct cli_context *ctx)
 {
     return (ctx->command->flags & CLI_PRINTS) != 0 || cli_prints_secret(ctx) ||
            cli_given(&ctx->args, CLI_OPT_INVITES) || cli_given(&ctx->args, CLI_OPT_DRY_RUN) ||
-           cmd_profile_reads(ctx) || cmd_rollout_reads(ctx) || cmd_text_reads(ctx) ||
-           cli_given(&ctx->args, CLI_OPT_REMOVE) || cli_given(&ctx->args, CLI_OPT_BEGIN) ||
+           cmd_profile_reads(ctx) || cmd_rollout_reads(ctx) || cmd_budget_reads(ctx) ||
+           cmd_text_reads(ctx) || cli_given(&ctx->args, CLI_OPT_REMOVE) ||
+           cli_given(&ctx->args, CLI_OPT_BEGIN) ||
            (ctx->command->handler == cmd_tag && ctx->args.argc == 1);
 }

@@ -14,6 +14,7 @@
 #include "commands.h"
 #include "commands/space_relay.h"
 #include "home_paths.h"
+#include "ml/federated.h"
 #include "streams.h"
 
 /* Returns the file descriptor that a name refers to, or -1 for an ordinary path. "-" refers to
@@ -172,6 +173,9 @@ static const char *files_text_input(const struct cli_context *ctx)
     }
     if (handler == cmd_import) {
         return ctx->args.argv[2];
+    }
+    if (handler == cmd_task_create || handler == cmd_task_submit) {
+        return ctx->args.argv[ctx->args.argc - 1];
     }
     if (handler == cmd_space_join || handler == cmd_relay_add) {
         return strcmp(ctx->args.argv[ctx->args.argc - 1], "-") == 0 ? "-" : NULL;

@@ -284,7 +284,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_PRIVACY_BUDGET] = {"budget", "NAME", "charge this privacy budget", 0},
     [CLI_OPT_ROUND] = {"round", "N", "the round (default: the current one)", 0},
     [CLI_OPT_ONCE] = {"once", NULL, "do the work that is due, and exit", 0},
-    [CLI_OPT_OUTPUT] = {"output", "FILE", "write the result to FILE", 0},
+    [CLI_OPT_SPENT] = {"spent", "X", "state that at least this epsilon is already spent", 0},
     [CLI_OPT_SYNCS_PER_DAY] = {"syncs-per-day", "N",
                                "with --metered, sync about N times a day (4 to 1440)", 0},
     [CLI_OPT_SYNC_BUDGET] = {"sync-budget", "BYTES",

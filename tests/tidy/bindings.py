@@ -44,6 +44,7 @@ PACKAGE_LAYERS = (
     ("_access", "_conflicts", "_counters_sets_maps", "_file_parts", "_frozen", "_text"),
     ("_bundles", "_compaction", "_diff", "_freeze", "_tags", "_undo"),
     ("_files",),
+    ("_federated",),
     ("_rollout",),
     ("_erasure",),
     ("_node", "_torch_files"),
@@ -67,7 +68,7 @@ CORE_LAYERS = (
     ("load",),
     ("access", "columns", "compact", "content", "diff", "erase", "folder", "history",
      "profile", "space_relay",
-     "mailbox", "rollout", "node",
+     "mailbox", "rollout", "federated", "node",
      "space", "table", "tags", "text", "undo", "watch_queue", "zero_copy"),
     ("module",),
 )

@@ -47,6 +47,7 @@ from ._errors import (
                         WrongState,
                         WrongType,
 )
+from ._federated import Budget, Submitted, Task, TaskResult, TaskStatus, TaskStep
 from ._file_paths import File
 from ._files import Files
 from ._folders import Folder, FolderItem, FolderStatus
@@ -79,17 +80,18 @@ _core.setup(_errors.of_status, _values.encode, _values.decode, _cells)
 __version__ = _core.version
 
 __all__ = [
-    "Access", "ArgumentWarning", "Availability", "BackupReport", "BundleReport", "Busy", "ByColumn",
-    "Change", "ClockWrong", "Closed", "ColumnDrift", "ColumnProfile", "Columns", "Compacted",
-    "Conflict", "Content", "ContentPeer", "ContentReport", "ContentStatus", "Contents", "Contested",
-    "Corrupt", "Counters", "Decision", "Difference", "DiskFull", "DriftReport", "Elements", "Entry",
-    "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields", "File", "FileNotFound",
-    "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten", "Forked", "Frozen", "Invalid",
-    "Invitation", "Limit", "LineageStep", "LineageSteps", "List", "Lists", "LoadResult", "Locked",
-    "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound", "Op", "Outlook",
-    "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection", "ReadOnly", "RecoveryKey",
-    "Refused", "Relay", "Revoked", "Rollout", "Rule", "SecretError", "Sets", "Snapshot", "Space",
-    "Table", "Tag", "Text", "Texts", "Ticket", "Timeout", "Trend", "Trial", "Txn", "Undone",
+    "PROMPT", "Access", "ArgumentWarning", "Availability", "BackupReport", "Budget", "BundleReport",
+    "Busy", "ByColumn", "Change", "ClockWrong", "Closed", "ColumnDrift", "ColumnProfile", "Columns",
+    "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport", "ContentStatus", "Contents",
+    "Contested", "Corrupt", "Counters", "Decision", "Difference", "DiskFull", "DriftReport",
+    "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields",
+    "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten", "Forked",
+    "Frozen", "Invalid", "Invitation", "Limit", "LineageStep", "LineageSteps", "List", "Lists",
+    "LoadResult", "Locked", "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound",
+    "Op", "Outlook", "Pin", "Policy", "Profile", "Progress", "Protection", "ReadOnly",
+    "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule", "SecretError", "Sets",
+    "Snapshot", "Space", "Submitted", "Table", "Tag", "Task", "TaskResult", "TaskStatus",
+    "TaskStep", "Text", "Texts", "Ticket", "Timeout", "Trend", "Trial", "Txn", "Undone",
     "Unsupported", "Unusual", "Watch", "Written", "WrongState", "WrongType", "clean",
     "discard_keys", "drift", "encrypt", "open", "protect", "protection", "restore", "rotate_key",
     "shrink", "unprotect",

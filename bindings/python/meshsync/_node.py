@@ -37,6 +37,7 @@ from ._errors import (
     WrongType,
 )
 from ._escape import escaped
+from ._federated import BudgetMixin, FederatedMixin
 from ._files import Files
 from ._folders import FoldersMixin
 from ._freeze import freeze
@@ -82,7 +83,7 @@ def _is_ticket_for(ticket: str, space_id: str) -> bool:
         return False
 
 
-class Node(MailboxesMixin, NodeBase):
+class Node(MailboxesMixin, BudgetMixin, NodeBase):
     """One replica, with its own identity, store and network connections.
 
     Create it with meshsync.open(). Call close() when done, or use it as a context manager.
@@ -242,7 +243,8 @@ class Node(MailboxesMixin, NodeBase):
 
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
-            BundlesMixin, FoldersMixin, ProfileMixin, RolloutMixin, LineageMixin, _access.AccessMixin):
+            BundlesMixin, FoldersMixin, ProfileMixin, RolloutMixin, FederatedMixin, LineageMixin,
+            _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node

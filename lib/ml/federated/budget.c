@@ -24,6 +24,9 @@ struct budget {
 
 meshsync_status msy_fed_budget_check_name(const char *name, meshsync_error *error)
 {
+    if (msy_fed_given(name, "name", error) != MESHSYNC_OK) {
+        return MESHSYNC_E_INVALID;
+    }
     const meshsync_bytes bytes = meshsync_bytes_of(name);
     return bytes.len > 0 && bytes.len <= MESHSYNC_NAME_BYTES_MAX && msy_utf8_valid(bytes)
                ? MESHSYNC_OK
@@ -34,7 +37,8 @@ meshsync_status msy_fed_budget_check_name(const char *name, meshsync_error *erro
 
 static meshsync_status budget_init(struct budget *at)
 {
-    const meshsync_status status = msy_fed_budget_check_name(at->name, &at->error);
+    meshsync_status status = msy_fed_given(at->node, "node", &at->error);
+    status = status == MESHSYNC_OK ? msy_fed_budget_check_name(at->name, &at->error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
