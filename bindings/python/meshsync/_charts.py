@@ -15,7 +15,7 @@ from ._escape import escaped
 # People with any common colour vision deficiency can tell these apart.
 _COLOURS = ("#3b82c4", "#e8890c")
 _HEIGHT_PX = 48
-_CELL = "text-align:left;vertical-align:middle;padding:4px 10px"
+_CELL = "text-align:left;vertical-align:middle;padding:4px 6px"
 
 
 def _safe(text: str) -> str:
@@ -61,11 +61,12 @@ def bars(bins: Sequence[tuple[Any, ...]], totals: Sequence[int]) -> str:
                   f'height:{share and max(1, share * scale):.0f}px"></div>'
                   for colour, share in zip(_COLOURS, group)) + "</div>"
         for label, group in zip(labels, shares))
-    all_fit = len(bins) <= 6 or len(bins) * max(len(label) for label, *_ in bins) <= 50
+    width_px = 120 + 140 * len(totals)
+    all_fit = len(bins) <= 6 or len(bins) * max(len(label) for label, *_ in bins) * 8 <= width_px
     ticks = ([(label, "center") for label in labels] if all_fit
              else [(labels[0], "left"), (labels[-1], "right")])
     axis = "".join(f'<div style="flex:1;overflow:hidden;text-overflow:ellipsis;text-align:{side}">'
                    f"{label}</div>" for label, side in ticks)
-    return (f'<div style="width:400px"><div style="display:flex;height:{_HEIGHT_PX}px;'
+    return (f'<div style="width:{width_px}px"><div style="display:flex;height:{_HEIGHT_PX}px;'
             f'border-bottom:1px solid #888">{groups}</div>'
             f'<div style="display:flex;font-size:10px;white-space:nowrap">{axis}</div></div>')

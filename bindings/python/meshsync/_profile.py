@@ -6,7 +6,7 @@ from __future__ import annotations
 import math
 import numbers
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta, timezone
 from typing import Any, NamedTuple
 
 from . import _charts, _core
@@ -235,20 +235,31 @@ class Profile(Mapping[str, ColumnProfile]):
             [self._caption(), *(_charts.bars(one.bins, [one.count]) for one in columns)])
 
 
+def _frame_rows(frame: Any) -> Iterator[Any] | None:
+    """Iterate over the rows of pandas, Polars or Arrow as pairs. Return None for other objects."""
+    if hasattr(frame, "itertuples"):
+        names = [str(name) for name in frame.columns]
+        return (zip(names, row) for row in frame.itertuples(index=False, name=None))
+    if hasattr(frame, "iter_rows"):
+        return (row.items() for row in frame.iter_rows(named=True))
+    if hasattr(frame, "to_batches"):
+        return (row.items() for batch in frame.to_batches(max_chunksize=4096)
+                for row in batch.to_pylist())
+    return None
+
+
 def _cells(rows: Any) -> Iterator[Iterable[tuple[str, Any]]]:
     """Yield the (name, value) pairs of each row."""
-    if hasattr(rows, "itertuples"):
-        names = [str(name) for name in rows.columns]
-        yield from (zip(names, row) for row in rows.itertuples(index=False, name=None))
-        return
-    if hasattr(rows, "iter_rows"):
-        rows = rows.iter_rows(named=True)
-    elif hasattr(rows, "to_batches"):
-        rows = (row for batch in rows.to_batches(max_chunksize=4096) for row in batch.to_pylist())
-    for row in rows:
-        if not isinstance(row, (dict, Mapping)):
+    frame = _frame_rows(rows)
+    for row in rows if frame is None else frame:
+        if frame is not None:  # As in Table.load(), a frame's times without a zone are in UTC.
+            yield [(name, value.replace(tzinfo=timezone.utc)
+                    if isinstance(value, datetime) and value.tzinfo is None else value)
+                   for name, value in row]
+        elif isinstance(row, (dict, Mapping)):
+            yield row.items()
+        else:
             raise TypeError(f"each item of rows must be a dict, not {type(row).__name__}")
-        yield row.items()
 
 
 class ColumnDrift(NamedTuple):

@@ -328,6 +328,7 @@ int cmd_drift(struct cli_context *ctx, int argc, char **argv)
         code = source_parse(ctx, argv[i], &run.sources[i]);
     }
     code = code == CLI_EXIT_DONE ? profiling_read_all(&run, 2) : code;
+    code = code == CLI_EXIT_NEGATIVE ? CLI_EXIT_USAGE : code; /* A missing source is not drift. */
     code = code == CLI_EXIT_DONE ? print_drift(ctx, run.profiles[0], run.profiles[1], threshold)
                                  : code;
     profiling_fini(&run);

@@ -137,9 +137,18 @@ size_t msy_display_strings(const struct msy_sides *sides, meshsync_profile_bin *
 
 static size_t display_categories(const struct msy_sides *sides, meshsync_profile_bin *bins)
 {
-    const size_t count = msy_display_strings(sides, bins, MESHSYNC_PROFILE_BINS_MAX - 1);
+    size_t count = msy_display_strings(sides, bins, MESHSYNC_PROFILE_BINS_MAX - 1);
+    /* Estimated counts that are smaller than their error would show differences that do not exist. */
+    while (count > 0 && sides->buckets[0].shift > 0 &&
+           bins[count - 1].counts[0] <=
+               sides->summaries[0]->count / MESHSYNC_PROFILE_FREQUENT_MAX &&
+           bins[count - 1].counts[1] <=
+               sides->summaries[sides->count - 1]->count / MESHSYNC_PROFILE_FREQUENT_MAX) {
+        count--;
+    }
     meshsync_profile_bin *rest = &bins[count];
-    *rest = (meshsync_profile_bin){.label = "(other)"};
+    *rest = count > 0 ? (meshsync_profile_bin){.label = "(other)"}
+                      : (meshsync_profile_bin){.label = "(rare values)"};
     for (size_t side = 0; side < sides->count; side++) {
         rest->counts[side] = sides->summaries[side]->count;
         for (size_t i = 0; i < count; i++) {
