@@ -41,6 +41,7 @@ SPAN = Option("30d", "12h", "long")
 GRANTED_LABEL = Option("eu", "us", "e u", shown_by="tests/e2e/test_residency.py", alone=True)
 RELAYED = "tests/e2e/test_relayed_spaces.py"
 FILES = "tests/e2e/test_files.py"
+PROFILES = "bindings/python/tests/test_profile.py"
 ON_FILES = Option(shown_by=FILES)
 PROGRESS = Option(shown_by=FILES + ' "-v"')
 ARCHIVED = Option(shown_by="tests/e2e/test_bundle_files.py")
@@ -274,6 +275,12 @@ COMMANDS = {
     "conflicts": Command("conflicts s", {"at": AT}),
     "history": Command("history s r k1", {"limit": LIMIT}),
     "diff": Command("diff s old", {"collection": Option("r", "c", "missing"), "prefix": PREFIX}),
+    "profile": Command("profile s r", {
+        "at": AT, "columns": Option("value", "other", "missing", shown_by=PROFILES),
+        "publish": Option("s/p/a", "s/p/b", "s/p", probe="scan s p")}),
+    "drift": Command("drift s/r s/r", {
+        "columns": Option("value", "other", "missing", shown_by=PROFILES),
+        "threshold": Option("0.2", "0.3", "2")}),
     "lineage": Command("lineage s r", {
         "at": AT, "since": AT, "downstream": FLAG,
         "upstream": Option(shown_by="tests/e2e/cli_history.py")}, hides=(

@@ -50,6 +50,8 @@ class World:
     Maps = cached_property(lambda self: self.Space.maps("maps"))
     Elements = cached_property(lambda self: self.Sets["k"])
     Snapshot = cached_property(lambda self: self.Space.snapshot())
+    Profile = cached_property(lambda self: self.Space.profile("t"))
+    ColumnProfile = cached_property(lambda self: self.Profile["n"])
     Frozen = cached_property(lambda self: self.Snapshot.freeze("t"))
     Watch = cached_property(lambda self: self.Table.watch(since=""))
 
@@ -232,6 +234,11 @@ CALLS = {
     "Space.recover": lambda w: dict(key=w.key, instead=w.member(), withdraw_tickets=True,
                                     label=None),
     "Space.withdraw": lambda w: dict(invitation=w.invitation()),
+    "Space.profile": lambda w: dict(table="t", columns=["n"]),
+    "Snapshot.profile": lambda w: dict(table="t", columns=["n"]),
+    "ColumnProfile.quantile": lambda w: dict(share=0.5),
+    "ColumnProfile.quantile_bounds": lambda w: dict(share=0.5),
+    "drift": lambda w: dict(before=w.Profile, after=w.Profile, threshold=0.2, columns=["n"]),
     "Snapshot.freeze": lambda w: dict(table="t", folder=w.folder / "frozen"),
     "Contested.resolve": lambda w: dict(value={"n": 2}),
     "Table.keys": lambda w: dict(RANGE, reverse=True),
