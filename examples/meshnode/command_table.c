@@ -9,6 +9,7 @@
 #include "ml/lineage.h"
 #include "ml/profile.h"
 #include "ml/rollout.h"
+#include "ml/rules.h"
 #include "ml/text.h"
 
 #define WRITE_OPTIONS                                                                              \
@@ -412,6 +413,11 @@ static const struct cli_command commands[] = {
      CLI_LONG_RUNNING | CLI_PRINTS, 1, 1, cmd_watch},
     {"conflicts", "SPACE", "List the keys and fields that have concurrent values", NULL,
      CLI_OPTIONS(CLI_OPT_AT), CLI_PRINTS, 1, 1, cmd_conflicts},
+    {"rules", "SPACE COLLECTION [FILE]", "Set or show the rules for a collection's values",
+     rules_details, CLI_OPTIONS(CLI_OPT_FORCE_RULES, CLI_OPT_ENCODING, CLI_OPT_AT),
+     CLI_WRITES | CLI_STDIN, 2, 3, cmd_rules},
+    {"quarantine", "SPACE COLLECTION", "List the values that the rules hide", quarantine_details,
+     CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_LIMIT), CLI_PRINTS, 2, 2, cmd_quarantine},
     {"history", "SPACE COLLECTION KEY [FIELD[.FIELD...]]",
      "Show who changed a key, when, how and why", history_details, CLI_OPTIONS(CLI_OPT_LIMIT),
      CLI_PRINTS, 3, 4, cmd_history},
@@ -658,9 +664,9 @@ bool cli_prints_secret(const struct cli_context *ctx)
 bool cli_prints_result(const struct cli_context *ctx)
 {
     return (ctx->command->flags & CLI_PRINTS) != 0 || cli_prints_secret(ctx) ||
-           cli_given(&ctx->args, CLI_OPT_INVITES) || cli_given(&ctx->args, CLI_OPT_DRY_RUN) ||
-           cmd_profile_reads(ctx) || cmd_rollout_reads(ctx) || cmd_budget_reads(ctx) ||
-           cmd_text_reads(ctx) || cli_given(&ctx->args, CLI_OPT_REMOVE) ||
-           cli_given(&ctx->args, CLI_OPT_BEGIN) ||
+           cmd_rules_reads(ctx) || cli_given(&ctx->args, CLI_OPT_INVITES) ||
+           cli_given(&ctx->args, CLI_OPT_DRY_RUN) || cmd_profile_reads(ctx) ||
+           cmd_rollout_reads(ctx) || cmd_budget_reads(ctx) || cmd_text_reads(ctx) ||
+           cli_given(&ctx->args, CLI_OPT_REMOVE) || cli_given(&ctx->args, CLI_OPT_BEGIN) ||
            (ctx->command->handler == cmd_tag && ctx->args.argc == 1);
 }

@@ -17,6 +17,7 @@
 #include "ml/federated.h"
 #include "ml/profile.h"
 #include "ml/rollout.h"
+#include "ml/rules.h"
 #include "ml/text.h"
 #include "secret/unlock.h"
 #include "streams.h"
@@ -102,9 +103,9 @@ static bool dispatch_reads(const struct cli_context *ctx)
     if (ctx->command->handler == cmd_wait) { /* Only the owner finds out which files are missing. */
         return !cli_given(&ctx->args, CLI_OPT_CONTENT) && !cli_given(&ctx->args, CLI_OPT_RELAY);
     }
-    return (ctx->command->flags & CLI_WRITES) == 0 || cmd_profile_reads(ctx) ||
-           cmd_rollout_reads(ctx) || cmd_budget_reads(ctx) || cmd_text_reads(ctx) ||
-           (ctx->command->handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||
+    return (ctx->command->flags & CLI_WRITES) == 0 || cmd_rules_reads(ctx) ||
+           cmd_profile_reads(ctx) || cmd_rollout_reads(ctx) || cmd_budget_reads(ctx) ||
+           cmd_text_reads(ctx) || (ctx->command->handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||
            (ctx->command->handler == cmd_space_compact && cmd_space_compact_reads(&ctx->args));
 }
 

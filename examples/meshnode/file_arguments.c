@@ -15,6 +15,7 @@
 #include "commands/space_relay.h"
 #include "home_paths.h"
 #include "ml/federated.h"
+#include "ml/rules.h"
 #include "streams.h"
 
 /* Returns the file descriptor that a name refers to, or -1 for an ordinary path. "-" refers to
@@ -171,7 +172,7 @@ static const char *files_text_input(const struct cli_context *ctx)
     if (handler == cmd_txn || handler == cmd_access_recover) {
         return "-";
     }
-    if (handler == cmd_import) {
+    if (handler == cmd_import || (handler == cmd_rules && !cmd_rules_reads(ctx))) {
         return ctx->args.argv[2];
     }
     if (handler == cmd_task_create || handler == cmd_task_submit) {

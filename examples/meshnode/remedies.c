@@ -23,6 +23,7 @@ static const struct {
     {NULL, "discard the old keys", "run 'meshnode key discard'", ""},
     {NULL, "create it as plaintext", "create it with --plaintext", ""},
     {"bundle create", "use a node that is open for writing", "pass --encrypt, or run the node", ""},
+    {"rules", "set force", "pass --force", ""},
     {"space upgrade", "upgrade anyway", "pass --anyway", ""},
     {"sync", "use wait to", "use 'meshnode wait SPACE --peers N' to", ""},
     {"sync", "no peer to sync with", NULL, " (--peer HOST:PORT, or 'meshnode peer add')"},

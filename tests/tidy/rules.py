@@ -7,7 +7,7 @@ CORE = ("base", "clock", "wire", "secure", "store", "log", "leaf", "access", "st
 TOOLS = ("base", "clock", "wire", "secure")
 # Outside a module, only its module header may be included. TOOLS are open to all.
 DATA = (*TOOLS, "store/store.h", "log/log.h")
-STATE = (*DATA, "state/state.h")
+STATE = (*DATA, "state/state.h", "state/rules_filter.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own.
 MAY_INCLUDE = {
@@ -36,7 +36,7 @@ MAY_INCLUDE = {
     "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h",
              "outlook/outlook.h"),
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
-            "node/key_rotation.h", "node/private_files.h", "node/sampler.h",
+            "state/rules_filter.h", "node/key_rotation.h", "node/private_files.h", "node/sampler.h",
             "node/protection.h", "net/net.h", "node/node.h", "node/files_hooks.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "system", "node", "api"),

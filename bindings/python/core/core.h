@@ -361,6 +361,9 @@ struct core_snapshot *core_table_source(struct core_table *self, bool brief);
  * NULL without an exception if the key is absent. */
 PyObject *core_table_find(struct core_table *table, struct core_snapshot *snapshot, PyObject *key,
                           bool value_wanted);
+/* Converts a value that was stored at a path. In a table with columns, that is a row or a cell. */
+PyObject *core_decode(struct core_table *table, struct core_snapshot *snapshot,
+                      const meshsync_path *path, const meshsync_sibling *sibling);
 /* Returns a list of the siblings of the entry read last: values, or (value, device, hlc). */
 PyObject *core_siblings(struct core_table *table, struct core_snapshot *snapshot,
                         const meshsync_path *path, uint32_t count, bool with_authors);
@@ -431,6 +434,7 @@ int core_add_diff(PyObject *module);
 int core_add_undo(PyObject *module);
 int core_add_load(PyObject *module);
 int core_add_compact(PyObject *module);
+int core_add_rules(PyObject *module);
 int core_add_erase(PyObject *module);
 int core_add_text(PyObject *module);
 int core_add_space_relay(PyObject *module);

@@ -2,6 +2,7 @@
 /* Implements _core.Node: opening and closing, network settings, and peer status. */
 #include "core.h"
 
+#include <meshsync/rules.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -87,7 +88,11 @@ static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords
     }
     self->forks = core.forks;
     PyThreadState *state = PyEval_SaveThread();
-    const meshsync_status status = meshsync_node_open(&options, &self->handle, &error);
+    meshsync_status status = meshsync_node_open(&options, &self->handle, &error);
+    if (status == MESHSYNC_OK &&
+        (status = meshsync_rules_enable(self->handle, &error)) != MESHSYNC_OK) {
+        (void)meshsync_node_close(self->handle);
+    }
     PyEval_RestoreThread(state);
     if (status != MESHSYNC_OK) {
         self->closed = true;

@@ -22,9 +22,8 @@ struct core_snapshot *core_table_source(struct core_table *self, bool brief)
     return source;
 }
 
-/* Converts a value that was stored at a path. In a table with columns, that is a row or a cell. */
-static PyObject *read_decode(struct core_table *table, struct core_snapshot *snapshot,
-                             const meshsync_path *path, const meshsync_sibling *sibling)
+PyObject *core_decode(struct core_table *table, struct core_snapshot *snapshot,
+                      const meshsync_path *path, const meshsync_sibling *sibling)
 {
     meshsync_table_row row = {.size = sizeof row};
     meshsync_error error = {.status = 0};
@@ -64,7 +63,7 @@ PyObject *core_siblings(struct core_table *table, struct core_snapshot *snapshot
                                                                       : core_raise(status, &error);
     for (uint32_t i = 0; all != NULL && i < found; i++) {
         const meshsync_sibling *sibling = &siblings[i];
-        PyObject *one = read_decode(table, snapshot, path, sibling);
+        PyObject *one = core_decode(table, snapshot, path, sibling);
         if (one != NULL && with_authors) {
             one = Py_BuildValue("NNK", one, core_hex(sibling->device, sizeof sibling->device),
                                 (unsigned long long)sibling->hlc);
@@ -231,9 +230,9 @@ PyObject *core_change(PyObject *object, meshsync_bytes encoded, const meshsync_s
     if (key != NULL && (plain || !is_put)) {
         value = core_value_to(&written->value);
     } else if (key != NULL && table->snapshot == NULL) {
-        value = read_decode(table, NULL, &path, written);
+        value = core_decode(table, NULL, &path, written);
     } else if (key != NULL && core_snapshot_lock(table->snapshot) == 0) {
-        value = read_decode(table, table->snapshot, &path, written);
+        value = core_decode(table, table->snapshot, &path, written);
         core_snapshot_unlock(table->snapshot);
     }
     PyObject *both = value == NULL ? NULL : PyTuple_Pack(2, key, value);

@@ -2,6 +2,8 @@
 /* Implements _core.Table, the mapping type on which tables, counters, sets and maps are built. */
 #include "core.h"
 
+#include <meshsync/validator.h>
+
 #include <string.h>
 
 #include <stdio.h>
@@ -99,6 +101,29 @@ static PyObject *table_get(PyObject *self, PyObject *const *args, Py_ssize_t cou
     return found == NULL && !PyErr_Occurred() ? Py_NewRef(count == 2 ? args[1] : Py_None) : found;
 }
 
+/* Switches whether a locked snapshot shows quarantined values. That cannot fail. */
+static void table_show_hidden(const struct core_snapshot *source, bool shows)
+{
+    (void)!meshsync_snapshot_use_rules(source->handle,
+                                       shows ? MESHSYNC_RULES_IGNORE : MESHSYNC_RULES_APPLY, NULL);
+}
+
+/* Like table_contains(), but a quarantined value counts. */
+static int table_stores(struct core_table *self, PyObject *key)
+{
+    PyObject *found = NULL;
+    struct core_snapshot *source = core_table_source(self, true);
+    if (source != NULL && core_snapshot_lock(source) == 0) {
+        table_show_hidden(source, true);
+        found = core_table_find(self, source, key, false);
+        table_show_hidden(source, false);
+        core_snapshot_unlock(source);
+    }
+    Py_XDECREF((PyObject *)source);
+    Py_XDECREF(found);
+    return found != NULL ? 1 : PyErr_Occurred() ? -1 : 0;
+}
+
 static PyObject *table_siblings_at(struct core_table *self, struct core_snapshot *source,
                                    const meshsync_path *path)
 {
@@ -116,19 +141,20 @@ static PyObject *table_siblings_at(struct core_table *self, struct core_snapshot
                : Py_BuildValue("NN", context, core_siblings(self, source, path, count, true));
 }
 
-/* _entry(key, value_wanted): returns (value or None, (context, siblings)), all from one state. Each
+/* _entry(key, value_wanted, with_quarantined=False): returns (value or None, (context, siblings)), all from one state. Each
  * sibling is (value, device, hlc). */
 static PyObject *table_entry(PyObject *object, PyObject *args)
 {
     struct core_table *self = (struct core_table *)object;
     PyObject *key = NULL, *found = NULL;
-    int value_wanted = 0;
+    int value_wanted = 0, hidden = 0;
     struct core_path path;
-    if (!PyArg_ParseTuple(args, "Op", &key, &value_wanted)) {
+    if (!PyArg_ParseTuple(args, "Op|p", &key, &value_wanted, &hidden)) {
         return NULL;
     }
     struct core_snapshot *source = core_table_source(self, true);
     if (source != NULL && core_snapshot_lock(source) == 0) {
+        table_show_hidden(source, hidden != 0);
         PyObject *packed = core_table_refresh(self, source) < 0 ? NULL : core_path_pack(self, key);
         if (packed != NULL && core_path_from(packed, &path) == 0) {
             PyObject *value = value_wanted ? core_table_find(self, source, key, true) : NULL;
@@ -140,6 +166,7 @@ static PyObject *table_entry(PyObject *object, PyObject *args)
             core_path_release(&path);
         }
         Py_XDECREF(packed);
+        table_show_hidden(source, false);
         core_snapshot_unlock(source);
     }
     Py_XDECREF((PyObject *)source);
@@ -153,7 +180,8 @@ static int table_assign(PyObject *object, PyObject *key, PyObject *value)
         args = PyTuple_Pack(2, key, value);
         version = args == NULL ? NULL : core_table_put(object, args);
     } else {
-        const int exists = table_contains(object, key);
+        int exists = table_contains(object, key);
+        exists = exists == 0 ? table_stores((struct core_table *)object, key) : exists;
         if (exists <= 0) {
             (void)(exists == 0 ? table_not_found(key) : NULL);
             return -1;

@@ -64,6 +64,7 @@ from ._profile import ColumnDrift, ColumnProfile, DriftReport, Profile, drift
 from ._progress import Progress
 from ._rollout import Rollout, Trial
 from ._rotation import discard_keys, rotate_key
+from ._rules import Quarantined
 from ._secrets import PROMPT
 from ._space_relay import Relay
 from ._table import Entry
@@ -80,17 +81,17 @@ _core.setup(_errors.of_status, _values.encode, _values.decode, _cells)
 __version__ = _core.version
 
 __all__ = [
-    "PROMPT", "Access", "ArgumentWarning", "Availability", "BackupReport", "Budget", "BundleReport",
-    "Busy", "ByColumn", "Change", "ClockWrong", "Closed", "ColumnDrift", "ColumnProfile", "Columns",
+    "Access", "ArgumentWarning", "Availability", "BackupReport", "Budget", "BundleReport", "Busy",
+    "ByColumn", "Change", "ClockWrong", "Closed", "ColumnDrift", "ColumnProfile", "Columns",
     "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport", "ContentStatus", "Contents",
     "Contested", "Corrupt", "Counters", "Decision", "Difference", "DiskFull", "DriftReport",
     "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields",
     "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten", "Forked",
     "Frozen", "Invalid", "Invitation", "Limit", "LineageStep", "LineageSteps", "List", "Lists",
     "LoadResult", "Locked", "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Node", "NotFound",
-    "Op", "Outlook", "Pin", "Policy", "Profile", "Progress", "Protection", "ReadOnly",
-    "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule", "SecretError", "Sets",
-    "Snapshot", "Space", "Submitted", "Table", "Tag", "Task", "TaskResult", "TaskStatus",
+    "Op", "Outlook", "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection", "Quarantined",
+    "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule", "SecretError",
+    "Sets", "Snapshot", "Space", "Submitted", "Table", "Tag", "Task", "TaskResult", "TaskStatus",
     "TaskStep", "Text", "Texts", "Ticket", "Timeout", "Trend", "Trial", "Txn", "Undone",
     "Unsupported", "Unusual", "Watch", "Written", "WrongState", "WrongType", "clean",
     "discard_keys", "drift", "encrypt", "open", "protect", "protection", "restore", "rotate_key",

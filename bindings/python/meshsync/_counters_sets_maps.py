@@ -9,8 +9,9 @@ from datetime import datetime
 from typing import Any, SupportsIndex, cast
 
 from . import _arguments
+from . import _core
 from ._history import HistoryMixin
-from ._table import _ADD, _DELETE, _KEYS, _SET_ADD, _SET_REMOVE, _TOUCH, Key, _due
+from ._table import _ADD, _DELETE, _KEYS, _SET_ADD, _SET_REMOVE, _TOUCH, Key, _due, _quarantined
 from ._txn import TxnMixin
 
 
@@ -117,8 +118,10 @@ class Fields(MutableMapping[str, Any]):
                 Fields(self._maps, path)[name] = item
 
     def __delitem__(self, field: str) -> None:
-        self[field]  # Raises KeyError if the field is absent.
-        self._maps._write(_DELETE, (*self._path, field))
+        try:
+            _core.Table.__delitem__(self._maps, (*self._path, field))
+        except KeyError:
+            raise KeyError(field) from None
 
     def __iter__(self) -> Iterator[str]:
         return self._maps._scan(_KEYS, (self._path, None, None, None, False, 0))
@@ -161,6 +164,12 @@ class MapsBase(HistoryMixin, MutableMapping[str, Fields]):
             self._write(_TOUCH, key)
             for name, item in fields:
                 Fields(self, (key,))[name] = item
+
+    def clear(self) -> None:
+        """Delete all maps, including the fields in quarantine."""
+        super().clear()
+        for path in _quarantined(self):
+            self._write(_DELETE, path)
 
     def __repr__(self) -> str:
         return f"<meshsync maps {self.name!r}>"

@@ -121,7 +121,7 @@ class ClockWrong(Error):
 
 
 class Refused(Error, ConnectionError):
-    """The operation is not permitted, or a peer is unreachable or refused the connection."""
+    """The operation is not permitted or breaks the rules, or a peer is unreachable or refuses."""
 
 
 class MergeMissing(Error, LookupError):

@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from . import _core
 from ._buffers import DTYPES, Buffers
 from ._temporary import check_destination
 from ._errors import Invalid, NotFound, Unsupported, WrongType
@@ -197,10 +198,11 @@ class _Export:
 
 
 def _live_state(snapshot: SnapshotBase, table: TableBase) -> str | None:
-    """Return what identifies a table's stored values, which only a current snapshot knows."""
+    """Return what identifies a table's values and rules, which only a current snapshot knows."""
     if snapshot.tag is None:
         with contextlib.suppress(Unsupported):  # The snapshot has expired and was resumed.
-            return snapshot._collection(table.name)
+            state, rules = snapshot._collection(table.name), _core.rules_get(snapshot, table.name)
+            return state if state is None or rules is None else f"{state} {_hash(rules)}"
     return None
 
 
@@ -224,7 +226,7 @@ def _old_digests(snapshot: SnapshotBase, table: TableBase) -> list[str]:
     """Return the digests that release 0.2 gave to these rows, live or at a tag."""
     if snapshot.tag is None:
         states = list(filter(None, [_live_state(snapshot, table)]))
-        if states and " " not in states[0]:  # No value has expired.
+        if states and " " not in states[0]:  # No value is hidden.
             states.append(snapshot.digest + snapshot._erased())
     else:
         states = [(snapshot.digest or hashlib.sha256(snapshot.cursor.encode()).hexdigest())

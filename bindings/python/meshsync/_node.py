@@ -48,6 +48,7 @@ from ._mailboxes import MailboxesMixin
 from ._messages import counted
 from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
+from ._rules import RulesMixin, SnapshotRulesMixin
 from ._profile import ProfileMixin, SnapshotProfileMixin
 from ._progress import Meter, Reporter
 from ._rollout import RolloutMixin
@@ -243,7 +244,7 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
 
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
-            BundlesMixin, FoldersMixin, ProfileMixin, RolloutMixin, FederatedMixin, LineageMixin,
+            BundlesMixin, FoldersMixin, RulesMixin, ProfileMixin, RolloutMixin, FederatedMixin, LineageMixin,
             _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
@@ -603,7 +604,7 @@ class Maps(MapsBase):
 _P = TypeVar("_P", Counters, Sets, Maps)
 
 
-class Snapshot(SnapshotProfileMixin):
+class Snapshot(SnapshotRulesMixin, SnapshotProfileMixin):
     """A consistent, read-only view of a space. `snapshot[name]` returns one of its collections."""
 
     space: Space
@@ -639,7 +640,7 @@ class Snapshot(SnapshotProfileMixin):
         tables = functools.cache(lambda name: converter(self.space, name, self))
         for name, stored in self._conflicts():
             key = tables(name)._unpack(stored)
-            _, (seen, siblings) = tables(name)._entry(key, False)
+            _, (seen, siblings) = tables(name)._entry(key, False, True)
             yield Contested(self.space, name, key,
                             [Written(value, device, from_us((hlc >> 16) * 1000))
                              for value, device, hlc in siblings], seen)

@@ -97,6 +97,14 @@ def _range(table: _core.Table, prefix: Key, start: Key, stop: Key, reverse: bool
             min(max(count, 0), _arguments.U64_MAX))
 
 
+def _quarantined(table: _core.Table) -> list[Any]:
+    """Return the stored keys of the values that the rules hide."""
+    try:
+        return [key for key, *_ in _core.quarantine(table)]
+    except NotFound:
+        return []
+
+
 def _due(table: _core.Table, key: Key) -> datetime | None:
     due_ms = table._source()._due(table.name, table._pack(key, True))
     if due_ms is None:
@@ -290,6 +298,8 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
             return
         # The library knows neither a Python merge function nor how Python stores a dict.
         row, (seen, siblings) = self._entry(key, True)
+        if not siblings:  # Correcting a quarantined row keeps its other columns.
+            row, (seen, siblings) = self._entry(key, True, True)
         if siblings and not isinstance(row, dict):
             raise WrongType(f"the value at {key!r} is not a row: replace it with put()")
         self._put(key, {**(row or {}), **columns}, _IF_SEEN, seen, _UPDATE)
@@ -411,9 +421,10 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
         return self.columns().__arrow_c_stream__()
 
     def clear(self) -> None:
-        """Delete all keys that currently exist."""
+        """Delete all keys that currently exist, including those in quarantine."""
         stored = _core.Table(self.space, self.name, self._snapshot, None, None)
-        self._bulk(lambda key: stored._write(_DELETE, key), list(stored) if self else ())
+        self._bulk(lambda key: stored._write(_DELETE, key),
+                   [*(stored if self else ()), *_quarantined(stored)])
 
     def __bool__(self) -> bool:
         return self._count((None, None, None, None, False, 1)) > 0

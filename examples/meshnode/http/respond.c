@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "http/request.h"
+#include "ml/rules.h"
 #include "ui/assets.h"
 
 enum { RESPOND_WARNING_BYTES_MAX = 1024 /* Proxies limit the size of headers. */ };
@@ -87,6 +88,7 @@ static unsigned respond_status(const struct request *request)
     case MESHSYNC_E_TYPE:
     case MESHSYNC_E_UNSUPPORTED: return 400;
     case MESHSYNC_E_REFUSED:
+        return rules_refused(MESHSYNC_E_REFUSED, request->err.data) ? 400 : 403;
     case MESHSYNC_E_READ_ONLY: return 403;
     case MESHSYNC_E_NOT_FOUND: return 404;
     case MESHSYNC_E_EXISTS:

@@ -1,0 +1,123 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Rules for the values of a table, and the quarantine of the values that break them."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping
+from contextlib import closing
+from datetime import datetime
+from typing import Any, NamedTuple, cast
+
+from . import _core
+from ._arguments import flag
+from ._errors import Invalid, Limit, WrongState
+from ._history import converter
+from ._space_base import SnapshotBase, SpaceBase
+from ._values import from_us
+
+_FILE_BYTES_MAX = 1 << 20  # More than the largest rules take in any encoding.
+
+
+class Quarantined(NamedTuple):
+    """A stored value that reads skip, because it breaks the rules of its table."""
+
+    key: Any
+    """For a map or a by-column table, a tuple of the key and the field."""
+    reason: str
+    value: Any
+    device: str
+    """The id of the device that wrote the value."""
+    at: datetime
+
+
+def _plain(value: Any) -> Any:
+    """Convert what json.dumps() rejects but programs pass, such as `df["dest"].unique()`."""
+    if hasattr(value, "tolist"):
+        return value.tolist()
+    if isinstance(value, Mapping):
+        return dict(value)
+    raise TypeError(f"rules must consist of JSON values, not {value!r}")
+
+
+def _text(rules: object) -> str:
+    if rules is None or isinstance(rules, Mapping):
+        try:
+            return json.dumps(rules or {}, ensure_ascii=False, allow_nan=False,
+                              separators=(",", ":"), default=_plain)
+        except (ValueError, RecursionError) as error:
+            raise Invalid(f"rules must be JSON, without NaN, infinity or cycles: {error}") from None
+    if isinstance(rules, os.PathLike):
+        with open(os.path.expanduser(rules), "rb") as file:
+            data = file.read(_FILE_BYTES_MAX)
+        if len(data) == _FILE_BYTES_MAX:
+            raise Limit(f"{os.fspath(rules)!r} is too large: rules are limited to 65536 bytes")
+        try:
+            return data.decode(json.detect_encoding(data))
+        except UnicodeDecodeError as error:
+            raise Invalid(f"{os.fspath(rules)!r} cannot be decoded at byte {error.start}: save it "
+                          "as UTF-8") from None
+    if isinstance(rules, str) and "{" in rules:
+        return rules
+    raise TypeError("rules must be a dict, such as Model.model_json_schema(), JSON text, a "
+                    f"pathlib.Path or None, not {rules!r}")
+
+
+def _rules(snapshot: _core.Snapshot, table: str) -> dict[str, Any] | None:
+    text = _core.rules_get(snapshot, table)
+    return None if text is None else cast("dict[str, Any]", json.loads(text))
+
+
+def _quarantine(table: _core.Table) -> list[Quarantined]:
+    return [Quarantined(table._unpack(key), reason, value, device, from_us((hlc >> 16) * 1000))
+            for key, reason, value, device, hlc in _core.quarantine(table)]
+
+
+class RulesMixin(SpaceBase):
+    """The methods of Space for rules."""
+
+    def set_rules(self, table: str, rules: Mapping[str, Any] | str | os.PathLike[str] | None, *,
+                  force: bool = False) -> None:
+        """Set the rules for a table's values, on all nodes. The table need not exist yet.
+
+        A local write that breaks them raises Refused. Such a value from another node is stored,
+        but hidden from reads; see quarantine().
+
+        Args:
+            table: The name of a table or of a collection of maps.
+            rules: A JSON Schema, as a dict, as text or as the Path of a file. None removes the
+                rules.
+            force: Set the rules even if they hide existing values.
+
+        Raises:
+            Invalid: The schema is malformed or has an unsupported keyword.
+            Refused: The rules would hide existing values, or this device may not write.
+        """
+        if self._in_txn():
+            raise WrongState("set_rules() commits by itself: call it outside `with space.txn()`")
+        _core.rules_set(self, table, _text(rules), flag("force", force))
+
+    def rules(self, table: str) -> dict[str, Any] | None:
+        """Return the rules of a table, or None if it has none."""
+        with closing(_core.Snapshot(self)) as snapshot:
+            return _rules(snapshot, table)
+
+    def quarantine(self, table: str) -> list[Quarantined]:
+        """Return the values that the table's rules hide, in key order. This reads all rows.
+
+        Of several concurrent bad values of one key, only the latest is listed.
+        """
+        return _quarantine(converter(self, table))
+
+
+class SnapshotRulesMixin(SnapshotBase):
+    """The methods of Snapshot for rules."""
+
+    def rules(self, table: str) -> dict[str, Any] | None:
+        """Return the rules that the table had in this version, or None if it had none."""
+        return _rules(self, table)
+
+    def quarantine(self, table: str) -> list[Quarantined]:
+        """Return the values that the rules of this version hide."""
+        return _quarantine(converter(self.space, table, self))
