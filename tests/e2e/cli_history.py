@@ -20,6 +20,9 @@ def looking_back(case, space):
                                     "1")), 1, "history, limited")
     words = case.node.run("history", space, "registers", "past").out
     case.checks.that("why: a reason" in words and "input: raw/a" in words, "in words", words)
+    then = f"{space}/registers@{first}"
+    count = case.one("profile", "profile", space, "registers", "--at", first)["rows"]
+    case.checks.equal(case.one("drift", "drift", then, then)["rows"], [count] * 2, "drift's rows")
     for start in (("registers", "--upstream"), ("raw/a", "--downstream")):
         steps = case.one("lineage", "lineage", space, *start)["steps"]
         case.checks.equal([step["version"] for step in steps if step.get("input") == "raw/a"],

@@ -87,9 +87,8 @@ def cases(world):
         "conflicts": [Case(SPACE)],
         "history": [Case(SPACE, name, EVIL) for name in (VALUES, COUNTERS, SETS, MAPS)],
         "lineage": [Case(SPACE, VALUES), Case(SPACE, EVIL + "?", "--downstream")],
-        "profile": [Case(SPACE, MAPS)],
-        "drift": [Case(*["/".join(re.sub(r"[/@\\]", r"\\\g<0>", name)
-                                  for name in (SPACE, MAPS))] * 2)],
+        "profile": [Case(SPACE, ROWS), Case(SPACE, VALUES)],
+        "drift": [Case(f"{SPACE}/{ROWS}", f"{SPACE}/{VALUES}")],
         "diff": [Case(SPACE, version)],
         "tag": [Case(SPACE), Case(SPACE, EVIL, "--check"), Case(SPACE, EVIL)],
         "content want": [Case(SPACE, FILES, "all", "--match", EVIL)],
