@@ -164,7 +164,8 @@ typedef struct meshsync_profile_bin {
 
 /**
  * The statistics of a column. If its values have several types, they describe the commonest type.
- * Numbers are in the unit of the type, and are NaN if they do not apply.
+ * Numbers are in the unit of the type, and are NaN if they do not apply. `frequent` includes every
+ * string that occurs over count / 65 times. Unless `exact`, its count may be that much too low.
  */
 typedef struct meshsync_profile_stats {
     size_t size;         /**< Set this to the sizeof of the struct. */
@@ -187,9 +188,7 @@ typedef struct meshsync_profile_stats {
     size_t bins_count;                             /**< Number of bins. */
     meshsync_profile_bin bins[MESHSYNC_PROFILE_BINS_MAX]; /**< The distribution, for display. */
     size_t frequent_count;                                /**< Number of frequent strings. */
-    meshsync_profile_bin
-        frequent[MESHSYNC_PROFILE_FREQUENT_MAX]; /**< Commonest first. Includes every
-        string that occurs over count / 65 times. Unless `exact`, a count may be that much too low. */
+    meshsync_profile_bin frequent[MESHSYNC_PROFILE_FREQUENT_MAX]; /**< Commonest first. */
 } meshsync_profile_stats;
 
 /**

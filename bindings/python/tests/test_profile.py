@@ -85,8 +85,10 @@ def test_values_counters_and_keys(space):
     assert space.profile("seen")["value"].min == START
     space.counters("hits").add("k", 7)
     assert space.profile("hits")["value"].max == 7
-    space.maps("maps")["k"] = {"f": 3}
-    assert space.profile("maps")["f"].max == 3
+    maps = [{"f": 3}, {"f": 4, "nested": {"g": 1}, "s": "x", "t": START}, {"f": 5}]
+    for i, fields in enumerate(maps):
+        space.maps("maps")[str(i)] = fields
+    assert space.profile("maps") == ms.Profile.from_rows(maps)
     space.table("keyed", {"v": "list[i8]"}, key={"site": str, "n": int})["oslo", 4] = {"v": [1]}
     assert [(c.type, c.count, c.distinct) for c in space.profile("keyed").values()] == [
         ("other", 1, None)]

@@ -138,7 +138,7 @@ size_t msy_display_strings(const struct msy_sides *sides, meshsync_profile_bin *
 static size_t display_categories(const struct msy_sides *sides, meshsync_profile_bin *bins)
 {
     size_t count = msy_display_strings(sides, bins, MESHSYNC_PROFILE_BINS_MAX - 1);
-    /* Estimated counts that are smaller than their error would show differences that do not exist. */
+    /* Estimated counts below their error would show differences that do not exist. */
     while (count > 0 && sides->buckets[0].shift > 0 &&
            bins[count - 1].counts[0] <=
                sides->summaries[0]->count / MESHSYNC_PROFILE_FREQUENT_MAX &&

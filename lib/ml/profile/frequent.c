@@ -22,7 +22,7 @@ static char *frequent_append(struct msy_frequent *frequent, uint64_t hash, uint6
     return frequent->labels[at];
 }
 
-/* Lowers all counts of a full summary, and `count`, by the least of them. Returns the new `count`. */
+/* Lowers all counts of a full summary, and `count`, by the least of them. Returns `count`. */
 static uint64_t frequent_decrement(struct msy_frequent *frequent, uint64_t count)
 {
     uint64_t least = count;

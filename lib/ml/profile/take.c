@@ -20,7 +20,8 @@ struct take {
     bool after_row;
     const char *key_names[MESHSYNC_KEY_COLUMNS_MAX]; /* NULL unless the key column is selected. */
     bool with_key;
-    meshsync_cell *cells; /* A row together with its key. */
+    bool may_nest;        /* The collection holds maps, and has no declared columns. */
+    meshsync_cell *cells; /* A row together with its key, or a map's fields. */
     size_t cells_capacity;
 };
 
@@ -30,6 +31,7 @@ static meshsync_status take_columns(struct take *take, meshsync_error *error)
     meshsync_profile *profile = take->profile;
     meshsync_table_info info = {.size = sizeof info};
     meshsync_status status = meshsync_table_get_info(take->table, take->snapshot, &info, error);
+    take->may_nest = take->may_nest && info.columns_count == 0;
     for (size_t i = 0; status == MESHSYNC_OK && i < info.columns_count; i++) {
         int32_t at = 0;
         status = msy_profile_ensure(profile, info.columns[i].name, &at, error);
@@ -66,28 +68,89 @@ static meshsync_status take_decode(struct take *take, const meshsync_value *valu
                : msy_fail(error, status, "%s", inner.message);
 }
 
+static meshsync_status take_cell(struct take *take, const meshsync_value *value,
+                                 meshsync_cell *cell, meshsync_error *error)
+{
+    *cell =
+        (meshsync_cell){.name = take_value_name, .integer = value->integer, .real = value->real};
+    cell->bytes = value->bytes;
+    cell->type.kind = MESHSYNC_KIND_BYTES;
+    switch (value->type) {
+    case MESHSYNC_VALUE_NIL: cell->type.kind = MESHSYNC_KIND_NULL; break;
+    case MESHSYNC_VALUE_BOOL: cell->type.kind = MESHSYNC_KIND_BOOL; break;
+    case MESHSYNC_VALUE_INT: cell->type.kind = MESHSYNC_KIND_I8; break;
+    case MESHSYNC_VALUE_FLOAT: cell->type.kind = MESHSYNC_KIND_F8; break;
+    case MESHSYNC_VALUE_STRING: cell->type.kind = MESHSYNC_KIND_STR; break;
+    case MESHSYNC_VALUE_JSON:
+    case MESHSYNC_VALUE_MSGPACK: return take_decode(take, value, cell, error);
+    default: break;
+    }
+    return MESHSYNC_OK;
+}
+
 static meshsync_status take_value(struct take *take, const meshsync_value *value,
                                   meshsync_error *error)
 {
-    meshsync_cell cell = {.name = take_value_name,
-                          .type.kind = MESHSYNC_KIND_BYTES,
-                          .integer = value->integer,
-                          .real = value->real,
-                          .bytes = value->bytes};
-    meshsync_status status = MESHSYNC_OK;
-    switch (value->type) {
-    case MESHSYNC_VALUE_NIL: cell.type.kind = MESHSYNC_KIND_NULL; break;
-    case MESHSYNC_VALUE_BOOL: cell.type.kind = MESHSYNC_KIND_BOOL; break;
-    case MESHSYNC_VALUE_INT: cell.type.kind = MESHSYNC_KIND_I8; break;
-    case MESHSYNC_VALUE_FLOAT: cell.type.kind = MESHSYNC_KIND_F8; break;
-    case MESHSYNC_VALUE_STRING: cell.type.kind = MESHSYNC_KIND_STR; break;
-    case MESHSYNC_VALUE_JSON:
-    case MESHSYNC_VALUE_MSGPACK: status = take_decode(take, value, &cell, error); break;
-    default: break;
-    }
+    meshsync_cell cell;
+    const meshsync_status status = take_cell(take, value, &cell, error);
     take->after_row = false;
     return status == MESHSYNC_OK ? meshsync_profile_add_row(take->profile, &cell, 1, error)
                                  : status;
+}
+
+/* Appends a field to take->cells. The cell's name owns one block with the name and the bytes. */
+static meshsync_status take_field(struct take *take, const meshsync_entry *field, size_t *count,
+                                  meshsync_error *error)
+{
+    const meshsync_bytes name = field->key;
+    meshsync_cell cell = {.type.kind = MESHSYNC_KIND_JSON}; /* For a nested map or set. */
+    if (!msy_utf8_valid(name) || (name.len > 0 && memchr(name.data, 0, name.len) != NULL)) {
+        return msy_fail(error, MESHSYNC_E_TYPE,
+                        "%s cannot be profiled, because the name of a field is not text",
+                        take->collection);
+    }
+    meshsync_status status =
+        msy_ml_reserve(&take->cells, &take->cells_capacity, *count + 1, sizeof cell, error);
+    if (status != MESHSYNC_OK ||
+        (field->kind <= 1 &&
+         (status = take_cell(take, &field->value, &cell, error)) != MESHSYNC_OK)) {
+        return status;
+    }
+    char *block = calloc(1, name.len + 1 + cell.bytes.len);
+    if (block == NULL) {
+        return msy_ml_no_memory(error);
+    }
+    cell.name = name.len > 0 ? memcpy(block, name.data, name.len) : block;
+    if (cell.bytes.len > 0) {
+        cell.bytes.data = memcpy(block + name.len + 1, cell.bytes.data, cell.bytes.len);
+    }
+    take->cells[(*count)++] = cell;
+    return MESHSYNC_OK;
+}
+
+/* Reads a map that the row reader refuses because it has nested fields. */
+static meshsync_status take_nested(struct take *take, meshsync_bytes key, meshsync_error *error)
+{
+    const meshsync_scan_options options = {.size = sizeof options, .below = {&key, 1}};
+    meshsync_scan *scan = NULL;
+    size_t count = 0;
+    meshsync_status status =
+        meshsync_scan_open(take->snapshot, take->collection, &options, &scan, error);
+    while (status == MESHSYNC_OK) {
+        meshsync_entry field;
+        size_t taken = 0;
+        status = meshsync_scan_take(scan, &field, 1, &taken, error);
+        status = status == MESHSYNC_OK ? take_field(take, &field, &count, error) : status;
+    }
+    meshsync_scan_close(scan);
+    take->after_row = false;
+    if (status == MESHSYNC_E_END) {
+        status = meshsync_profile_add_row(take->profile, take->cells, count, error);
+    }
+    while (count > 0) {
+        free((void *)(uintptr_t)take->cells[--count].name);
+    }
+    return status;
 }
 
 static meshsync_status take_keyed_row(struct take *take, const meshsync_table_row *row,
@@ -119,6 +182,9 @@ static meshsync_status take_row(struct take *take, meshsync_error *error)
 {
     meshsync_table_row row = {.size = sizeof row};
     const meshsync_status status = meshsync_table_next(take->table, take->scan, &row, error);
+    if (status == MESHSYNC_E_TYPE && take->may_nest) {
+        return take_nested(take, row.key, error);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -158,6 +224,7 @@ static meshsync_status take_open(struct take *take, meshsync_space *space, meshs
     if (status != MESHSYNC_OK || info.type == MESHSYNC_COUNTER) {
         return status;
     }
+    take->may_nest = info.type == MESHSYNC_MAP;
     status = meshsync_table_open(space, take->collection, &options, &take->table, error);
     return status == MESHSYNC_OK ? take_columns(take, error) : status;
 }
