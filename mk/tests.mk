@@ -181,6 +181,7 @@ TESTS := \
     tests/unit/mesh/test_mesh.c \
     tests/unit/mesh/test_message.c \
     tests/unit/ml/test_lineage.c \
+    tests/unit/ml/test_text.c \
     tests/unit/ml/test_profile.c \
     tests/unit/net/test_address.c \
     tests/unit/net/test_address_file.c \

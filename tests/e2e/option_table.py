@@ -227,6 +227,16 @@ COMMANDS = {
                                alone=True, shown_by=FILES),
                    update=Option(base="put s t k '{{\"a\":2}}'", probe="get s t k")),
     "mset": storing("mset", "s m k f", "mget"),
+    "list": Command("list s m list --insert 0 5", probe="list s m list", options=writing(
+        "s m list", insert=Option("0", "end", "top", base="list s m list 5"),
+        remove=Option("0", "1", "top", base="list s m list", alone=True),
+        mass=Option(base="list s gl k --remove 0", alone=True),
+        at=replace(AT, base="list s m list", alone=True), **{"json-value": FLAG})),
+    "text": Command("text s m text --file -", probe="text s m text", data="\u00e9", options=writing(
+        "s m text", file=Option("five", "rows.csv", "missing", base="text s m text", alone=True),
+        base=AT, encoding=Option("latin1", "cp1250", "runes"),
+        mass=Option(base="text s gt k --file -", alone=True),
+        at=replace(AT, base="text s m text", alone=True))),
     "get": Command("get s r a", {**SAVING, "at": replace(AT, base="get s r k1")}),
     "del": Command("del s r k1", probe="get s r k1", options=writing("s r k1", **{
         "context": CONTEXT, "if-context": CONTEXT, "mass": Option(base="del s gs k")})),

@@ -295,6 +295,25 @@ def counters_and_sets(case, space):
     case.checks.equal(case.done("scan", "scan", space, "sets"), [{"key": "k"}], "a scan of sets")
 
 
+def lists_and_texts(case, space):
+    items, text = ("list", space, "edited", "l"), ("text", space, "edited", "t")
+    case.one("write", *items, "--insert", "end", "a", "b")
+    case.one("write", *items, "--insert", "-1", "5", "--json-value")
+    case.checks.equal(case.one("list", *items, "--remove", "0").get("value"), "a", "list --remove")
+    case.one("list", *items, "--remove", "-1", "--insert", "-1", "c")
+    case.fails(1, "MESHSYNC_E_NOT_FOUND", *items, "--remove", "2", says="out of range")
+    case.fails(2, "MESHSYNC_E_INVALID", *items, "--insert", "3", "x", says="out of range")
+    case.fails(2, "MESHSYNC_E_INVALID", *items, "x", says="--insert")
+    case.checks.equal([line["value"] for line in case.done("list", *items)], [5, "c"], "list")
+    case.fails(1, "MESHSYNC_E_NOT_FOUND", *text, says="--file")
+    case.one("write", *text, "--file", "-", data="a b\r\n".encode("utf-16"))
+    edit = (*text, "--file", "-", "--base", case.one("text", *text)["version"])
+    case.one("write", *edit, data="a b\r\nc\r\n")
+    case.fails(2, "MESHSYNC_E_INVALID", *edit, data=b"\x80 b\r\n", says="--encoding")
+    case.one("write", *edit, "--encoding", "cp1252", data=b"\x80 b\r\n")
+    case.checks.equal(case.node.run(*text).raw, "\u20ac b\r\nc\r\n".encode(), "a merged text")
+
+
 def maps(case, space):
     mset = ("mset", space, "maps", "m")
     case.one("write", *mset, "name", "Ada")
@@ -675,6 +694,7 @@ def every_command(case):
     scans(case, space)
     counters_and_sets(case, space)
     maps(case, space)
+    lists_and_texts(case, space)
     transactions(case, space)
     imports(case, space)
     exports(case, space)

@@ -78,6 +78,12 @@ def fixture(place):
     facts["eu_key"] = do(node, "space create eu --require-label eu")["recovery_key"]
     for device in (facts["guest"], "ab" * 32):
         do(node, f"access grant eu {device} writer --label eu")
+    do(node, "collection s gt --type map --guard 1")
+    do(node, "text s gt k --file -", data="a b c d e")
+    do(node, "collection s gl --type map --guard 1")
+    do(node, "list s gl k --insert end a b")
+    do(node, "list s gl k --remove 0")
+    do(node, "text s m text --file -", data="one")
     facts["guarded"] = write(*[("add", "gs", "k", element) for element in "xyz"],
                              *[("mset", "gm", "k", 1, ["f", part]) for part in "xyz"])
     facts["version"] = write(*[("put", "r", key, 0.5) for key in ("a", "k1", "k2", "k3", "z")],
@@ -86,6 +92,8 @@ def fixture(place):
     do(node, "collection s t --columns a:i4,b:date")
     facts["load"] = do(node, "import s t - --format csv", data="key,a,b\nk,1,2024-01-01\n")["load"]
     do(node, "tag s old")
+    do(node, "text s m text --file -", data="one two")
+    do(node, "list s m list --insert end a b")
     carry(node, guest)
     do(second, "space join " + do(guest, "space invite s")["ticket"])
     carry(second, guest)

@@ -56,6 +56,7 @@ class World:
         place.write("rows", "".join(json.dumps({"key": f"k{i}", "value": "v" * 999}) + "\n"
                                     for i in range(100)))
         place.write("text", LARGE[:100_000])
+        place.write("prose", LARGE[:50_000].hex())
         os.mkfifo(place.path("fifo"))
         os.mkdir(place.path("folder"))
         self.writers = {("backup", None): ["backup", FILE],
@@ -66,6 +67,7 @@ class World:
                         ("bundle request", None): ["bundle", "request", "s", FILE]}
         self.readers = {
             ("put", "--file"): ("text", self.put), ("mset", "--file"): ("text", self.mset),
+            ("text", "--file"): ("prose", self.text),
             ("import", None): ("rows", self.load), ("restore", None): ("backup", self.restore),
             ("audit verify", None): ("export", self.verify),
             ("audit export", "--since"): ("export", lambda: self.since(("audit", "export"))),
@@ -82,6 +84,11 @@ class World:
         key = self.fresh()
         return self.node, ["put", "s", "r", key, "--file", FILE], lambda _: self.node.run(
             "get", "s", "r", key).raw == LARGE[:100_000]
+
+    def text(self):
+        key = self.fresh()
+        return self.node, ["text", "s", "m", key, "--file", FILE], lambda _: self.node.run(
+            "text", "s", "m", key).out == LARGE[:50_000].hex()
 
     def mset(self):
         key = self.fresh()

@@ -81,6 +81,8 @@ def cases(world):
         "scan": [Case(SPACE, name) for name in (VALUES, COUNTERS, SETS, MAPS)],
         "members": [Case(SPACE, SETS, EVIL), Case(SPACE, SETS, EVIL, EVIL), Case(SPACE, MAPS, "k")],
         "mget": [Case(SPACE, MAPS, EVIL), Case(SPACE, MAPS, EVIL, EVIL, raw=True)],
+        "list": [Case(SPACE, MAPS, "list")],
+        "text": [Case(SPACE, MAPS, "text", raw=True), Case(SPACE, MAPS, EVIL)],
         "export": [Case(SPACE, VALUES), Case(SPACE, VALUES, "--format", "csv", raw=True),
                    Case(SPACE, MAPS, "--format", "csv", "--spreadsheet", raw=True)],
         "watch": [Case(SPACE, "--from", "start", "--limit", "20", "--timeout", "0.05")],
@@ -213,6 +215,8 @@ def fill(node):
                   ("add", SPACE, SETS, EVIL, EVIL, RAW),
                   ("mset", SPACE, MAPS, EVIL, EVIL, EVIL),
                   ("mset", SPACE, MAPS, EVIL, RAW, RAW),
+                  ("list", SPACE, MAPS, "list", "--insert", "end", EVIL, RAW),
+                  ("mset", SPACE, MAPS, "text", ",9AAAAA9", EVIL),
                   ("tag", SPACE, EVIL, "--note", EVIL),
                   ("tag", SPACE, EVIL + "a", "--as", EVIL)):
         must(node.run(*words))

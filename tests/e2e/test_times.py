@@ -19,6 +19,7 @@ LINES = {
     "put": "s r k2 v", "get": "s r k", "del": "s r k2", "scan": "s r", "incr": "s n k",
     "add": "s e k2 x", "remove": "s e k2 x", "members": "s e k", "mset": "s m k2 f v",
     "mget": "s m k", "mdel": "s m k2 f", "txn": "s", "import": "s r -", "export": "s r",
+    "list": "s m list", "text": "s m text",
     "watch": "s --from start --limit 1", "conflicts": "s", "wait": "s", "sync": "", "run": "",
     "diff": "s", "tag": "s new", "undo": "s --dry-run", "collection": "s policy --type register",
     "lineage": "s r", "profile": "s r",
@@ -30,6 +31,8 @@ DURATIONS = ("1h30min", "PT1H30M", "PT1,5H")
 
 
 def ask(node, name, option, text, *more):
+    if (name, option) == ("text", "--base"):  # Against the right base, this changes nothing.
+        return node.json(name, *LINES[name].split(), "--file", "-", option, text, data="old")
     answer = node.json(*name.split(), *LINES[name].split(), *more, *filter(None, [option, text]),
                        data=INPUT.get(name))
     if name == "tag" and answer.code == 0:
@@ -143,6 +146,8 @@ def test(checks):
             node.run("put", "s", "r", "k", value)
             node.run("add", "s", "e", "k", value)
             node.run("mset", "s", "m", "k", "f", value)
+            node.run("list", "s", "m", "list", "--insert", "end", value)
+            node.run("text", "s", "m", "text", "--file", "-", data=value)
             if value == "old":  # Some forms have no fraction, so a second has to begin.
                 seconds = int(time.time() + 0.01) + 1
                 time.sleep(max(0, seconds + 0.01 - time.time()))

@@ -150,7 +150,7 @@ class List(MutableSequence[Any]):
         else:
             self._lists._edit(lambda: self._assign(index, None))
 
-    def index(self, value: Any, start: int = 0, stop: int = sys.maxsize) -> int:
+    def index(self, value: Any, start: SupportsIndex = 0, stop: SupportsIndex = sys.maxsize) -> int:
         """Return the index of the first item that equals `value`, or raise ValueError."""
         return self._read().index(value, start, stop)
 

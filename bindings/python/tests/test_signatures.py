@@ -29,6 +29,7 @@ REASON = {"why": "w", "job": "j", "run": "r", "inputs": ["i"], "notes": {"n": "v
 CONSTRUCTED = ("Frozen", "Batches", "MeshFileSystem", "TorchFiles")
 # Parameters for which every object is valid, or which the function only returns.
 ANYTHING = {"Sets.get": "default", "Maps.get": "default", "Batches": "seed",
+            "Lists.get": "default", "Lists.pop": "default", "Texts.get": "default",
             "Batches.set_epoch": "epoch"}
 
 
@@ -48,6 +49,9 @@ class World:
     Counters = cached_property(lambda self: self.Space.counters("hits"))
     Sets = cached_property(lambda self: self.Space.sets("sets"))
     Maps = cached_property(lambda self: self.Space.maps("maps"))
+    Lists = cached_property(lambda self: self.Space.lists("lists"))
+    List = cached_property(lambda self: self.Lists.setdefault("k", [2, 1]))
+    Texts = cached_property(lambda self: self.Space.texts("texts"))
     Elements = cached_property(lambda self: self.Sets["k"])
     Snapshot = cached_property(lambda self: self.Space.snapshot())
     Profile = cached_property(lambda self: self.Space.profile("t"))
@@ -261,6 +265,23 @@ CALLS = {
     "Counters.add": lambda w: dict(key="k", number=2),
     "Sets.get": lambda w: dict(key="k", default=None),
     "Maps.get": lambda w: dict(key="k", default=None),
+    "Space.lists": lambda w: dict(name="new"),
+    "Space.texts": lambda w: dict(name="new"),
+    "Snapshot.lists": lambda w: dict(name=w.Lists.name),
+    "Snapshot.texts": lambda w: dict(name=w.Texts.name),
+    "Lists.get": lambda w: dict(key="k", default=None),
+    "Lists.pop": lambda w: dict(key="k", default=None),
+    "Lists.setdefault": lambda w: dict(key="k", default=[1]),
+    "List.append": lambda w: dict(value=1),
+    "List.extend": lambda w: dict(values=[1]),
+    "List.index": lambda w: dict(value=1, start=0, stop=2),
+    "List.insert": lambda w: dict(index=0, value=1),
+    "List.pop": lambda w: dict(index=0),
+    "List.remove": lambda w: dict(value=1),
+    "List.sort": lambda w: dict(key=abs, reverse=False),
+    "Texts.get": lambda w: dict(key="k", default=None),
+    "Texts.read": lambda w: dict(key="k"),
+    "Texts.write": lambda w: dict(key="k", text="t", base="v1"),
     "Elements.add": lambda w: dict(value="e"),
     "Elements.discard": lambda w: dict(value="e"),
     "Fields.due": lambda w: dict(field="f"),

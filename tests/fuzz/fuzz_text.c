@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fuzzes positions, the word diff, and edits of fields that a peer wrote. The input is two strings with '|' between them, which serve both as positions and as texts. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "ml/text/diff.h"
+#include "ml/text/items.h"
+#include "node_fixture.h"
+
+enum { ORACLE_WORDS_MAX = 200 };
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void must(bool good)
+{
+    if (!good) {
+        abort();
+    }
+}
+
+static void check_positions(meshsync_bytes left, meshsync_bytes right, uint8_t kind)
+{
+    static const uint8_t device[MESHSYNC_NODE_ID_BYTES] = {11, 11, 11, 11, 11}; /* AAAAA */
+    struct msy_position_author author;
+    struct msy_position made;
+    msy_position_author_init(&author, kind, device);
+    left.len = msy_position_valid(left, kind) ? left.len : 0;
+    right.len =
+        msy_position_valid(right, kind) && msy_bytes_compare(left, right) < 0 ? right.len : 0;
+    if (msy_position_between(&author, left, right, &made)) {
+        must(msy_bytes_compare(left, msy_position_bytes(&made)) < 0);
+        msy_position_add_nonce(&made, UINT32_MAX, 65535);
+        const meshsync_bytes position = msy_position_bytes(&made);
+        must(right.len == 0 || msy_bytes_compare(position, right) < 0);
+        must(position.len > MESHSYNC_PATH_BYTES_MAX || msy_position_valid(position, kind));
+        must(msy_position_is_own(&author, position));
+    }
+}
+
+static size_t longest_common(const struct msy_words *a, const struct msy_words *b)
+{
+    size_t row[ORACLE_WORDS_MAX + 1] = {0};
+    for (size_t x = 0; x < a->count; x++) {
+        for (size_t y = 0, diagonal = 0; y < b->count; y++) {
+            const size_t above = row[y + 1];
+            row[y + 1] = msy_bytes_equal(a->at[x].bytes, b->at[y].bytes) ? diagonal + 1
+                         : above > row[y]                                ? above
+                                                                         : row[y];
+            diagonal = above;
+        }
+    }
+    return row[b->count];
+}
+
+static size_t keep_common(struct msy_words *words)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < words->count; i++) {
+        if (words->at[i].common) {
+            words->at[count++] = words->at[i];
+        }
+    }
+    return count;
+}
+
+static void check_diff(meshsync_bytes before, meshsync_bytes after)
+{
+    struct msy_words a = {0};
+    struct msy_words b = {0};
+    must(msy_words_add(&a, before, 0, NULL) == MESHSYNC_OK);
+    must(msy_words_add(&b, after, 0, NULL) == MESHSYNC_OK);
+    must(msy_words_diff(&a, &b, NULL) == MESHSYNC_OK);
+    const size_t least = a.count + b.count <= ORACLE_WORDS_MAX ? longest_common(&a, &b) : 0;
+    const size_t common = keep_common(&a);
+    must(keep_common(&b) == common && common >= least);
+    for (size_t i = 0; i < common; i++) {
+        must(msy_bytes_equal(a.at[i].bytes, b.at[i].bytes));
+    }
+    free(a.at);
+    free(b.at);
+}
+
+static void check_write(meshsync_txn *txn, meshsync_bytes key, meshsync_bytes wanted)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_text *text = NULL;
+    const meshsync_status status = meshsync_txn_text_write(txn, "texts", key, wanted, NULL, NULL);
+    if (status != MESHSYNC_E_TYPE && msy_utf8_valid(wanted)) {
+        must(status == MESHSYNC_OK && meshsync_txn_snapshot(txn, &snapshot, NULL) == MESHSYNC_OK);
+        must(meshsync_text_read(snapshot, "texts", key, &text, NULL) == MESHSYNC_OK);
+        must(msy_bytes_equal(msy_bytes(text->text, text->len), wanted));
+        meshsync_text_free(text);
+    }
+}
+
+static void check_edits(const meshsync_bytes halves[2])
+{
+    meshsync_space *space = place_get()->space;
+    meshsync_txn *txn = NULL;
+    const meshsync_bytes key = meshsync_bytes_of("k");
+    must(meshsync_collection_ensure(space, "texts", MESHSYNC_MAP, MESHSYNC_VIEW_LWW, NULL, 0,
+                                    NULL) == MESHSYNC_OK);
+    must(meshsync_txn_begin(space, &txn, NULL) == MESHSYNC_OK);
+    for (int i = 0; i < 2; i++) {
+        const meshsync_bytes parts[] = {key, halves[i]};
+        const meshsync_value value = meshsync_value_string(i == 0 ? " a b" : " c");
+        const meshsync_status status =
+            meshsync_txn_put(txn, "texts", &(meshsync_path){parts, 2}, &value, NULL, NULL);
+        must(status == MESHSYNC_OK || status == MESHSYNC_E_LIMIT || status == MESHSYNC_E_INVALID);
+    }
+    check_write(txn, key, meshsync_bytes_of("1 a b 2 c 3"));
+    check_write(txn, meshsync_bytes_of("new"), halves[0]);
+    check_write(txn, meshsync_bytes_of("new"), halves[1]);
+    meshsync_txn_abort(txn);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    const uint8_t *bar = size > 0 ? memchr(data, '|', size) : NULL;
+    if (bar != NULL) {
+        const size_t len = (size_t)(bar - data);
+        const meshsync_bytes halves[] = {{data, len}, {bar + 1, size - len - 1}};
+        check_positions(halves[0], halves[1], MSY_POSITION_TEXT);
+        check_diff(halves[0], halves[1]);
+        check_edits(halves);
+    }
+    return 0;
+}
