@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "commands.h"
+#include "ml/branch.h"
 #include "ml/profile.h"
 #include "ml/rollout.h"
 #include "ml/text.h"
@@ -27,8 +28,8 @@ void warn_if_write_stays_local(struct cli_context *ctx)
                        strncmp(ctx->command->name, "content ", strlen("content ")) == 0;
     const bool reads = (ctx->command->flags & CLI_WRITES) == 0 ||
                        cli_given(args, CLI_OPT_DRY_RUN) || cli_given(args, CLI_OPT_INVITES) ||
-                       cmd_profile_reads(ctx) || cmd_rollout_reads(ctx) || cmd_text_reads(ctx) ||
-                       (handler == cmd_tag && cmd_tag_reads(args)) ||
+                       cmd_profile_reads(ctx) || cmd_branch_reads(ctx) || cmd_rollout_reads(ctx) ||
+                       cmd_text_reads(ctx) || (handler == cmd_tag && cmd_tag_reads(args)) ||
                        (handler == cmd_erase && args->argc == 1);
     if (ctx->space != NULL && !local && !reads) {
         warn_if_not_admitted(ctx, ctx->space);

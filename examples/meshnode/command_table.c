@@ -5,6 +5,7 @@
 
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "ml/branch.h"
 #include "ml/federated.h"
 #include "ml/lineage.h"
 #include "ml/profile.h"
@@ -430,6 +431,13 @@ static const struct cli_command commands[] = {
     {"tag", "SPACE [NAME]", "Tag the current version for all nodes, or list the tags", tag_details,
      CLI_OPTIONS(CLI_OPT_ALIAS_OF, CLI_OPT_NOTE, CLI_OPT_AT, CLI_OPT_DELETE, CLI_OPT_CHECK),
      CLI_WRITES, 1, 2, cmd_tag},
+    {"branch", "SPACE [[COLLECTION] NAME]",
+     "Copy a collection for a later merge, or list the branches", branch_details,
+     CLI_OPTIONS(CLI_OPT_FROM_VERSION, CLI_OPT_DELETE), CLI_WRITES | CLI_LONG_RUNNING, 1, 3,
+     cmd_branch},
+    {"merge", "SPACE BRANCH", "Apply a branch's changes to the collection that it was copied from",
+     merge_details, CLI_OPTIONS(CLI_OPT_PREFER, CLI_OPT_DRY_RUN, CLI_OPT_MASS, CLI_OPT_WHY),
+     CLI_WRITES | CLI_LONG_RUNNING, 2, 2, cmd_merge},
     {"rollout", "SPACE ALIAS [TAG]", "Give a new tag to some devices, or show how they fare",
      rollout_details,
      CLI_OPTIONS(CLI_OPT_PERCENT, CLI_OPT_DEVICES, CLI_OPT_MAX_FAILURES, CLI_OPT_ABORT,
@@ -666,7 +674,8 @@ bool cli_prints_result(const struct cli_context *ctx)
     return (ctx->command->flags & CLI_PRINTS) != 0 || cli_prints_secret(ctx) ||
            cmd_rules_reads(ctx) || cli_given(&ctx->args, CLI_OPT_INVITES) ||
            cli_given(&ctx->args, CLI_OPT_DRY_RUN) || cmd_profile_reads(ctx) ||
-           cmd_rollout_reads(ctx) || cmd_budget_reads(ctx) || cmd_text_reads(ctx) ||
-           cli_given(&ctx->args, CLI_OPT_REMOVE) || cli_given(&ctx->args, CLI_OPT_BEGIN) ||
+           cmd_branch_reads(ctx) || cmd_rollout_reads(ctx) || cmd_budget_reads(ctx) ||
+           cmd_text_reads(ctx) || cli_given(&ctx->args, CLI_OPT_REMOVE) ||
+           cli_given(&ctx->args, CLI_OPT_BEGIN) ||
            (ctx->command->handler == cmd_tag && ctx->args.argc == 1);
 }

@@ -14,6 +14,7 @@
 #include "daemon/control.h"
 #include "home_paths.h"
 #include "init_rollback.h"
+#include "ml/branch.h"
 #include "ml/federated.h"
 #include "ml/profile.h"
 #include "ml/rollout.h"
@@ -104,8 +105,9 @@ static bool dispatch_reads(const struct cli_context *ctx)
         return !cli_given(&ctx->args, CLI_OPT_CONTENT) && !cli_given(&ctx->args, CLI_OPT_RELAY);
     }
     return (ctx->command->flags & CLI_WRITES) == 0 || cmd_rules_reads(ctx) ||
-           cmd_profile_reads(ctx) || cmd_rollout_reads(ctx) || cmd_budget_reads(ctx) ||
-           cmd_text_reads(ctx) || (ctx->command->handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||
+           cmd_profile_reads(ctx) || cmd_branch_reads(ctx) || cmd_rollout_reads(ctx) ||
+           cmd_budget_reads(ctx) || cmd_text_reads(ctx) ||
+           (ctx->command->handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||
            (ctx->command->handler == cmd_space_compact && cmd_space_compact_reads(&ctx->args));
 }
 

@@ -30,6 +30,10 @@ static const struct {
     const char *help;
 } parse_variants[] = {
     {CLI_OPT_FILE, ",text,", "FILE", "read the edited text from FILE, or from standard input if -"},
+    {CLI_OPT_DELETE, ",branch,", NULL, "delete the branch with its data"},
+    {CLI_OPT_DRY_RUN, ",merge,", NULL,
+     "count the changes and list the conflicts, but write nothing"},
+    {CLI_OPT_WHY, ",rollout,", "TEXT", "the reason for --failed or --healthy"},
     {CLI_OPT_ENCRYPT, ",bundle create,", NULL, "encrypt the bundle for the current members"},
     {CLI_OPT_LABEL, ",audit export,", "LABEL",
      "state that the recipient qualifies for the space's label"},

@@ -46,6 +46,7 @@ PACKAGE_LAYERS = (
     ("_files",),
     ("_federated",),
     ("_rollout",),
+    ("_branch",),
     ("_erasure",),
     ("_node", "_torch_files"),
     ("_file_batch", "_open"),
@@ -68,7 +69,7 @@ CORE_LAYERS = (
     ("load",),
     ("access", "columns", "compact", "content", "diff", "erase", "folder", "history",
      "profile", "rules", "space_relay",
-     "mailbox", "rollout", "federated", "node",
+     "mailbox", "branch", "rollout", "federated", "node",
      "space", "table", "tags", "text", "undo", "watch_queue", "zero_copy"),
     ("module",),
 )

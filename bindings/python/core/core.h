@@ -429,6 +429,7 @@ int core_add_history(PyObject *module);
 int core_add_access(PyObject *module);
 int core_add_rollout(PyObject *module);
 int core_add_federated(PyObject *module);
+int core_add_branch(PyObject *module);
 int core_add_tags(PyObject *module);
 int core_add_diff(PyObject *module);
 int core_add_undo(PyObject *module);

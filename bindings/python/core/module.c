@@ -149,8 +149,8 @@ PyMODINIT_FUNC PyInit__core(void)
         core_add_columns(module) != 0 || core_add_view(module) != 0 ||
         core_add_history(module) != 0 || core_add_access(module) != 0 ||
         core_add_rollout(module) != 0 || core_add_federated(module) != 0 ||
-        core_add_tags(module) != 0 || core_add_diff(module) != 0 || core_add_undo(module) != 0 ||
-        core_add_load(module) != 0 || core_add_compact(module) != 0 ||
+        core_add_branch(module) != 0 || core_add_tags(module) != 0 || core_add_diff(module) != 0 ||
+        core_add_undo(module) != 0 || core_add_load(module) != 0 || core_add_compact(module) != 0 ||
         core_add_rules(module) != 0 || core_add_profile(module) != 0 ||
         core_add_erase(module) != 0 || core_add_text(module) != 0 ||
         core_add_space_relay(module) != 0 || core_add_content(module) != 0 ||

@@ -70,4 +70,8 @@ class ErasureMixin(_core.Space):
             keys = tuple(of._pack(key, True) for key in _file_keys(self, table, keys))
         _core.sweep()  # An open snapshot would keep the erased pages.
         values, version, held_by, device, name = _core.erase(self, table, keys, why)
+        related = _core.branches(self, table) if table else []
+        if copies := sorted({one for branch in related for one in branch[:2]} - {table}):
+            warn("an erasure does not reach the copies that branching made: erase the keys also in "
+                 + ", ".join(map(repr, copies)))
         return Erased(values, version, device if held_by else None, name)

@@ -20,6 +20,7 @@ from typing import Any, TypeVar
 
 from . import _access, _archives, _arguments, _core, _diff, _schema, _tags
 from ._arguments import DEFAULT, flag, integer, warn
+from ._branch import BranchMixin
 from ._bundles import BundlesMixin
 from ._compaction import CompactionMixin
 from ._conflicts import Contested, Written
@@ -48,10 +49,10 @@ from ._mailboxes import MailboxesMixin
 from ._messages import counted
 from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
-from ._rules import RulesMixin, SnapshotRulesMixin
 from ._profile import ProfileMixin, SnapshotProfileMixin
 from ._progress import Meter, Reporter
 from ._rollout import RolloutMixin
+from ._rules import RulesMixin, SnapshotRulesMixin
 from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase, TableBase
 from ._text import Lists, Texts
 from ._txn import TxnMixin
@@ -244,8 +245,8 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
 
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
-            BundlesMixin, FoldersMixin, RulesMixin, ProfileMixin, RolloutMixin, FederatedMixin, LineageMixin,
-            _access.AccessMixin):
+            BundlesMixin, FoldersMixin, BranchMixin, RulesMixin, ProfileMixin, RolloutMixin,
+            FederatedMixin, LineageMixin, _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node

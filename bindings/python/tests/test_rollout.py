@@ -112,13 +112,13 @@ def test_a_crash_loop_ends_after_one_crash(tmp_path, run):
 
 def test_interruptions_and_readers_are_not_failures(space, tmp_path, run):
     publish(space).rollout("prod", "v8", percent=100)
-    fail(space, KeyboardInterrupt()), fail(space, SystemExit(0))
+    fail(space, KeyboardInterrupt("\0")), fail(space, SystemExit(0))
     with space.trial("prod"):
         assert run("""
             import sys, meshsync as ms
             with ms.open(sys.argv[1], read_only=True).space("lab").trial("prod") as at:
                 print(at.tag)""", tmp_path / "node") == "v8\n"
-    assert space.report("prod", False, why="\0\udc80" + "é" * 900)
+    assert space.report("prod", False, why="\udc80" + "é" * 900)
     assert not space.report("prod", True)
     assert space.rollout("prod").devices[0].why.endswith("é...") and load(space) == "v7"
 

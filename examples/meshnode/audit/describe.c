@@ -50,10 +50,9 @@ static enum audit_kind describe_kind(const struct cli_context *ctx, int code)
         (describe_is(ctx, "erase,content want,") && ctx->args.argc == 1)) {
         return AUDIT_READ;
     }
-    return describe_is(
-               ctx,
-               "profile,put,del,incr,add,remove,mset,mdel,list,text,txn,import,undo,sync,bundle "
-               "apply,folder sync,folder get,folder release,folder restore,")
+    return describe_is(ctx, "profile,put,del,incr,add,remove,mset,mdel,list,text,txn,import,undo,"
+                            "branch,merge,sync,bundle "
+                            "apply,folder sync,folder get,folder release,folder restore,")
                ? AUDIT_WRITE
                : AUDIT_ADMIN;
 }

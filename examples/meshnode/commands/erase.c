@@ -5,6 +5,7 @@
 
 #include "commands.h"
 #include "lookup.h"
+#include "ml/branch.h"
 #include "print.h"
 #include "tables/tables.h"
 
@@ -56,6 +57,9 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     meshsync_status status = meshsync_erase(space, erasure, &report, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
+    }
+    if (erasure != NULL) {
+        branch_warn_of_copies(ctx, erasure->collection);
     }
     if (!ctx->json) {
         erase_print(ctx, &report);

@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file branch.h
+ * @brief Branches: copies of a collection whose changes can be merged back.
+ *
+ * A branch is an ordinary collection, and the tag "NAME.base" records its first state. Work that
+ * exceeds one transaction takes several commits; repeat an interrupted call to complete it. These
+ * functions are in libmeshsync-ml. See docs/guides/branches.md.
+ *
+ * Threads: the functions in this header may be called from any thread except the network thread.
+ */
+#ifndef MESHSYNC_BRANCH_H
+#define MESHSYNC_BRANCH_H
+
+#include <meshsync/interrupt.h>
+#include <meshsync/write.h>
+
+MESHSYNC_BEGIN_DECLS
+
+/** Maximum length of a branch's name in bytes, which leaves room for the suffix of its tag. */
+#define MESHSYNC_BRANCH_NAME_BYTES_MAX 59
+
+/** Options for meshsync_branch_create(). */
+typedef struct meshsync_branch_options {
+    size_t size;         /**< Set this to the sizeof of the struct. */
+    const char *version; /**< The tag, token or time to copy, or NULL for the current state. */
+    meshsync_interrupt_fn interrupt; /**< Can cancel the call, or NULL. */
+    void *user;                      /**< Passed to `interrupt`. */
+} meshsync_branch_options;
+
+/**
+ * Copy a collection with its expiry times, columns, rules, quarantined values and policy. Of
+ * concurrent values, the branch gets the one that reads return. Do not write to the branch before
+ * the call has returned.
+ *
+ * @param[in] options  The options, or NULL.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The source or the version does not exist.
+ * @retval MESHSYNC_E_EXISTS     The branch exists, or a collection of its name has other data.
+ * @retval MESHSYNC_E_TYPE       The source has counters.
+ * @retval MESHSYNC_E_STATE      Concurrent values need a merge function that is not registered.
+ * @retval MESHSYNC_E_REFUSED    This device may not write and tag.
+ * @threads Any. Blocks on the disk, for a time that grows with the size of the source.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_branch_create(meshsync_space *space, const char *source, const char *name,
+                       const meshsync_branch_options *options, meshsync_error *error);
+
+/** Which side wins where a branch and its target have changed a path differently. */
+typedef enum meshsync_prefer {
+    MESHSYNC_PREFER_NONE = 0,   /**< Neither: the merge fails. */
+    MESHSYNC_PREFER_BRANCH = 1, /**< The branch. */
+    MESHSYNC_PREFER_TARGET = 2  /**< The collection that the branch was copied from. */
+} meshsync_prefer;
+
+/** Receives the path of a conflict. Returns 0 to continue, or else cancels the merge. */
+typedef int32_t (*meshsync_branch_conflict_fn)(void *user, const meshsync_path *path);
+
+/** Options for meshsync_branch_merge(). */
+typedef struct meshsync_branch_merge_options {
+    size_t size;                          /**< Set this to the sizeof of the struct. */
+    int32_t prefer;                       /**< enum meshsync_prefer. */
+    int32_t dry_run;                      /**< 1 to write nothing. */
+    uint64_t mass;                        /**< 1 to override the target's delete guard. */
+    const char *why;                      /**< The reason that the commits record, or NULL. */
+    meshsync_branch_conflict_fn conflict; /**< Receives each conflict before any write, or NULL. */
+    meshsync_interrupt_fn interrupt;      /**< Can cancel the call, or NULL. */
+    void *user;                           /**< Passed to both functions. */
+} meshsync_branch_merge_options;
+
+/** The result of a merge. It counts keys, map fields and set elements. */
+typedef struct meshsync_branch_report {
+    size_t size;            /**< Set this to the sizeof of the struct. */
+    uint64_t changes;       /**< Changes to apply, apart from conflicts. */
+    uint64_t skipped;       /**< Changes that the target already has, or that have no effect. */
+    uint64_t conflicts;     /**< Paths that both sides changed differently. */
+    meshsync_token version; /**< The last commit of values, or an empty token if there was none. */
+} meshsync_branch_report;
+
+/**
+ * Apply the changes of a branch to its target, with its new and widened columns. The target keeps
+ * its rules and policy. Conflicts, types and rules are checked before the first write. The base
+ * never moves, so create a new branch for further work.
+ *
+ * @param[in]  options  The options, or NULL.
+ * @param[out] report   Also written if the merge fails.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_CONFLICT   There are conflicts and no preference. Nothing was written.
+ * @retval MESHSYNC_E_BUSY       A value in the target changed during the merge. Merge again.
+ * @retval MESHSYNC_E_NOT_FOUND  The branch or its target does not exist.
+ * @retval MESHSYNC_E_TYPE       The columns or keys do not agree, or the branch has counters.
+ * @retval MESHSYNC_E_REFUSED    A value breaks the target's rules, this device lacks a right, or the
+ *                               delete guard refused a commit.
+ * @threads Any. Blocks on the disk, for a time that grows with the writes since the copy.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_branch_merge(
+    meshsync_space *space, const char *name, const meshsync_branch_merge_options *options,
+    meshsync_branch_report *report, meshsync_error *error);
+
+/**
+ * Delete a branch with its rules and its tag, whether or not it is complete or merged.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  There is no branch of this name.
+ * @retval MESHSYNC_E_STATE      The branch has a branch of its own.
+ * @retval MESHSYNC_E_REFUSED    This device may not delete and tag.
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_branch_delete(meshsync_space *space,
+                                                                       const char *name,
+                                                                       meshsync_error *error);
+
+/** A branch. */
+typedef struct meshsync_branch {
+    size_t size;      /**< Set this to the sizeof of the struct. */
+    int32_t complete; /**< 0 while it is being created or deleted, or if that was interrupted. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];   /**< Its collection. */
+    char source[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The collection that it was copied from. */
+    uint8_t reserved[2];                      /**< Always 0. */
+} meshsync_branch;
+
+/**
+ * Iterate over the branches of a space. Start with a zeroed @p branch that has its size set, and
+ * pass each result to the next call. Returns MESHSYNC_E_END after the last branch.
+ *
+ * @param[in] related  A collection, to list only the branches with the same origin, or NULL.
+ *     meshsync_erase() does not reach copies, so repeat an erasure in these and their sources.
+ *
+ * @threads Any. Reads the store.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_branch_next(meshsync_space *space,
+                                                                     const char *related,
+                                                                     meshsync_branch *branch,
+                                                                     meshsync_error *error);
+
+MESHSYNC_END_DECLS
+
+#endif

@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Splits the writes of a copy or a merge into commits. See batch.h. */
+#include "ml/branch/batch.h"
+
+#include <stdio.h>
+
+/* A commit ends at the next key after the soft limits, and inside a key only at the hard ones.
+ * Those leave room for the references to superseded values. */
+enum {
+    BATCH_OPS_SOFT = MESHSYNC_TXN_OPS_MAX / 2,
+    BATCH_OPS_HARD = MESHSYNC_TXN_OPS_MAX / 4 * 3,
+    BATCH_BYTES_SOFT = MESHSYNC_TXN_BYTES_MAX / 2,
+    BATCH_BYTES_HARD = MESHSYNC_TXN_BYTES_MAX / 8 * 7,
+    BATCH_BYTES_PER_OP = 128
+};
+
+void msy_branch_batch_abort(struct msy_branch_batch *batch)
+{
+    meshsync_txn_abort(batch->txn);
+    batch->txn = NULL;
+    batch->ops = batch->bytes = 0;
+}
+
+meshsync_status msy_branch_batch_flush(struct msy_branch_batch *batch)
+{
+    const meshsync_commit_options options = {.size = sizeof options, .mass = batch->mass};
+    meshsync_token version = {.len = 0};
+    meshsync_status status = MESHSYNC_OK;
+    if (batch->rehearses) {
+        batch->discarded = true;
+    } else if (batch->txn != NULL) {
+        status = meshsync_txn_commit(batch->txn, &options, &version, batch->call->error);
+        batch->txn = NULL;
+        batch->version = version.len > 0 ? version : batch->version;
+    }
+    msy_branch_batch_abort(batch);
+    return status == MESHSYNC_E_CONFLICT
+               ? msy_fail(batch->call->error, MESHSYNC_E_BUSY,
+                          "\"%s\" was written at the same time: repeat the %s", batch->name,
+                          batch->job)
+               : status;
+}
+
+meshsync_status msy_branch_batch_between(struct msy_branch_batch *batch)
+{
+    return batch->ops >= BATCH_OPS_SOFT || batch->bytes >= BATCH_BYTES_SOFT
+               ? msy_branch_batch_flush(batch)
+               : MESHSYNC_OK;
+}
+
+static meshsync_status batch_begin(struct msy_branch_batch *batch)
+{
+    meshsync_error *error = batch->call->error;
+    meshsync_space_info space = {.size = sizeof space};
+    char id[2 * MESHSYNC_SPACE_ID_BYTES + 1];
+    char input[4 * MESHSYNC_TOKEN_BYTES_MAX];
+    const char *inputs[] = {input};
+    const char *version = batch->source_version;
+    const meshsync_lineage lineage = {.size = sizeof lineage,
+                                      .why = batch->why,
+                                      .job = batch->job,
+                                      .inputs = inputs,
+                                      .inputs_count = 1};
+    meshsync_status status = meshsync_space_get_info(batch->call->space, &space, error);
+    meshsync_hex_format(space.id, sizeof space.id, id);
+    (void)snprintf(input, sizeof input, "%s/%s%s%s", id, batch->source, version != NULL ? "@" : "",
+                   version != NULL ? version : "");
+    status =
+        status == MESHSYNC_OK ? meshsync_txn_begin(batch->call->space, &batch->txn, error) : status;
+    status =
+        status == MESHSYNC_OK ? meshsync_txn_use_rules(batch->txn, batch->rules, error) : status;
+    return status == MESHSYNC_OK ? meshsync_txn_explain(batch->txn, &lineage, error) : status;
+}
+
+meshsync_status msy_branch_batch_prepare(struct msy_branch_batch *batch,
+                                         const struct msy_side_item *item)
+{
+    meshsync_error *error = batch->call->error;
+    meshsync_status status = MESHSYNC_OK;
+    size_t bytes = BATCH_BYTES_PER_OP + item->entry.value.bytes.len;
+    for (size_t i = 0; i < item->path->parts_count; i++) {
+        bytes += 2 * item->path->parts[i].len + 2;
+    }
+    if (batch->ops >= BATCH_OPS_HARD || batch->bytes + bytes > BATCH_BYTES_HARD) {
+        status = msy_branch_batch_flush(batch);
+    }
+    status = status == MESHSYNC_OK && batch->txn == NULL ? batch_begin(batch) : status;
+    if (status == MESHSYNC_OK && (batch->ops == 0 || batch->due_ms != item->due_ms)) {
+        status = item->due_ms != 0 || batch->default_ttl
+                     ? meshsync_txn_set_due(batch->txn, item->due_ms, error)
+                     : meshsync_txn_set_ttl(batch->txn, MESHSYNC_TTL_NONE, error);
+    }
+    batch->due_ms = item->due_ms;
+    batch->ops += 1;
+    batch->bytes += bytes;
+    return status;
+}
+
+meshsync_status msy_branch_batch_put(struct msy_branch_batch *batch,
+                                     const struct msy_side_item *item,
+                                     const meshsync_condition *condition)
+{
+    const meshsync_path *path = item->path;
+    meshsync_error *error = batch->call->error;
+    meshsync_value value = item->entry.value;
+    const meshsync_status status = msy_branch_batch_prepare(batch, item);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    value.reserved = 0;
+    switch (item->entry.kind) {
+    case MSY_SIDE_CONTAINER: return meshsync_txn_touch(batch->txn, batch->name, path, error);
+    case MSY_SIDE_ELEMENT:
+        return meshsync_txn_set_add(batch->txn, batch->name, path->parts[0], path->parts[1], error);
+    default: return meshsync_txn_put(batch->txn, batch->name, path, &value, condition, error);
+    }
+}
+
+meshsync_status msy_branch_batch_delete(struct msy_branch_batch *batch,
+                                        const struct msy_side_item *item,
+                                        meshsync_condition_kind kind)
+{
+    const meshsync_path *path = item->path;
+    const meshsync_condition condition = {.context = item->entry.context, .kind = (int32_t)kind};
+    meshsync_error *error = batch->call->error;
+    const meshsync_status status =
+        msy_branch_batch_prepare(batch, &(struct msy_side_item){.path = path});
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return item->entry.kind == MSY_SIDE_ELEMENT
+               ? meshsync_txn_set_remove(batch->txn, batch->name, path->parts[0], path->parts[1],
+                                         error)
+               : meshsync_txn_delete(batch->txn, batch->name, path,
+                                     item->entry.kind == MSY_SIDE_COUNTER ? NULL : &condition,
+                                     error);
+}

@@ -1,0 +1,332 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and compares the items of a collection. See side.h. */
+#include "ml/branch/side.h"
+
+#include <sodium.h>
+#include <string.h>
+#include <time.h>
+
+/* A few milliseconds of work. */
+enum { POLL_STEPS = 4096 };
+
+meshsync_status msy_branch_step(struct msy_branch_call *call)
+{
+    return call->steps++ % POLL_STEPS == 0 && call->interrupt != NULL &&
+                   call->interrupt(call->user) != 0
+               ? msy_fail(call->error, MESHSYNC_E_CANCELLED,
+                          "cancelled: repeat the call to complete it")
+               : MESHSYNC_OK;
+}
+
+void msy_side_path_decode(struct msy_side_path *path, meshsync_bytes encoded)
+{
+    uint32_t count = 0;
+    size_t len = 0;
+    for (uint8_t *at = path->bytes; count < MESHSYNC_PATH_PARTS_MAX &&
+                                    meshsync_entry_part(encoded, count, at, &len) == MESHSYNC_OK;
+         at += len) {
+        path->parts[count++] = msy_bytes(at, len);
+    }
+    path->path = (meshsync_path){path->parts, count};
+}
+
+bool msy_side_path_starts(const meshsync_path *path, const meshsync_path *start)
+{
+    bool starts = path->parts_count >= start->parts_count;
+    for (size_t i = 0; starts && i < start->parts_count; i++) {
+        starts = msy_bytes_equal(path->parts[i], start->parts[i]);
+    }
+    return starts;
+}
+
+/* ---- Opening ---- */
+
+/* Finds the type that the collection had at the version. It may have been dropped since. */
+static meshsync_status side_open_table(struct msy_side *side, const char *version)
+{
+    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
+    meshsync_error *error = side->call->error;
+    meshsync_collection_info now = {.size = sizeof now};
+    meshsync_table_info info = {.size = sizeof info};
+    meshsync_scan *scan = NULL;
+    meshsync_status status = meshsync_collection_find(side->call->space, side->name, &now, error);
+    if (version != NULL && (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND)) {
+        status = meshsync_scan_open(side->snapshot, side->name, NULL, &scan, error);
+        meshsync_scan_close(scan);
+    }
+    side->type = now.type;
+    if (status != MESHSYNC_OK || now.type == MESHSYNC_SET || now.type == MESHSYNC_COUNTER) {
+        return status;
+    }
+    status = meshsync_table_open(side->call->space, side->name, &options, &side->table, error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_table_get_info(side->table, side->snapshot, &info, error)
+                 : status;
+    side->type = info.by_column != 0 ? MESHSYNC_MAP : MESHSYNC_REGISTER;
+    side->has_columns = info.columns_count + info.key_count > 0;
+    return status;
+}
+
+meshsync_status msy_side_open(struct msy_side *side, struct msy_branch_call *call, const char *name,
+                              const char *version)
+{
+    meshsync_error *error = call->error;
+    struct timespec now = {.tv_sec = 0};
+    *side = (struct msy_side){.call = call, .name = name};
+    meshsync_status status =
+        version != NULL ? meshsync_snapshot_open_at(call->space, version, &side->snapshot, error)
+                        : meshsync_snapshot_open(call->space, &side->snapshot, error);
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    side->now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    status = status == MESHSYNC_OK ? meshsync_snapshot_hold(side->snapshot, error) : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_snapshot_use_rules(side->snapshot, MESHSYNC_RULES_IGNORE, error)
+                 : status;
+    return status == MESHSYNC_OK ? side_open_table(side, version) : status;
+}
+
+void msy_side_close(struct msy_side *side)
+{
+    meshsync_table_close(side->table);
+    meshsync_snapshot_close(side->snapshot);
+    *side = (struct msy_side){.call = NULL};
+}
+
+/* ---- Digests ---- */
+
+static void digest_number(crypto_generichash_state *state, uint64_t number)
+{
+    (void)crypto_generichash_update(state, (const uint8_t *)&number, sizeof number);
+}
+
+static void digest_bytes(crypto_generichash_state *state, meshsync_bytes bytes)
+{
+    digest_number(state, bytes.len);
+    if (bytes.len > 0) {
+        (void)crypto_generichash_update(state, bytes.data, bytes.len);
+    }
+}
+
+/* The recursion is limited by MESHSYNC_LISTS_MAX. */
+static void digest_cell(crypto_generichash_state *state, const meshsync_cell *cell)
+{
+    const int32_t kind = cell->type.kind;
+    digest_bytes(state, msy_bytes(&cell->type, sizeof cell->type));
+    if (cell->type.lists > 0) {
+        digest_number(state, cell->items_count);
+        for (size_t i = 0; i < cell->items_count; i++) {
+            digest_cell(state, &cell->items[i]);
+        }
+    } else if (cell->type.dims_count > 0 || kind == MESHSYNC_KIND_DECIMAL ||
+               (kind >= MESHSYNC_KIND_STR && kind <= MESHSYNC_KIND_JSON)) {
+        digest_bytes(state, cell->bytes);
+    } else if (kind >= MESHSYNC_KIND_F2 && kind <= MESHSYNC_KIND_F8) {
+        digest_bytes(state, msy_bytes(&cell->real, sizeof cell->real));
+    } else if (kind != MESHSYNC_KIND_NULL) {
+        digest_number(state, (uint64_t)cell->integer);
+    }
+}
+
+static void digest_add(struct msy_side_digest *digest, const struct msy_side_item *item,
+                       const meshsync_table_row *row)
+{
+    const meshsync_value *value = &item->entry.value;
+    crypto_generichash_state state;
+    (void)crypto_generichash_init(&state, NULL, 0, sizeof digest->bytes);
+    digest_bytes(&state, msy_bytes(digest->bytes, sizeof digest->bytes));
+    digest_number(&state, item->path->parts_count);
+    for (size_t i = 0; i < item->path->parts_count; i++) {
+        digest_bytes(&state, item->path->parts[i]);
+    }
+    digest_number(&state, row->is_row != 0 ? UINT64_MAX : (uint64_t)item->entry.kind);
+    if (row->is_row == 0) {
+        digest_number(&state, (uint64_t)value->type);
+        digest_number(&state, (uint64_t)value->integer);
+        digest_bytes(&state, msy_bytes(&value->real, sizeof value->real));
+        digest_bytes(&state, value->bytes);
+    }
+    for (size_t i = 0; i < row->cells_count; i++) {
+        const meshsync_cell *cell = &row->cells[i];
+        if (cell->type.kind != MESHSYNC_KIND_NULL || cell->type.lists > 0) {
+            digest_bytes(&state, meshsync_bytes_of(cell->name));
+            digest_cell(&state, cell);
+        }
+    }
+    (void)crypto_generichash_final(&state, digest->bytes, sizeof digest->bytes);
+}
+
+bool msy_side_same(const struct msy_side_digest *a, const struct msy_side_digest *b)
+{
+    return memcmp(a->bytes, b->bytes, sizeof a->bytes) == 0;
+}
+
+meshsync_status msy_side_row(struct msy_side *side, const struct msy_side_item *item, bool own,
+                             meshsync_table_row *row)
+{
+    meshsync_sibling written = {.value = item->entry.value};
+    meshsync_error *error = side->call->error;
+    *row = (meshsync_table_row){.size = sizeof *row};
+    if (!side->has_columns || item->entry.kind != MSY_SIDE_VALUE || item->path->parts_count > 2) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        meshsync_table_decode(side->table, side->snapshot, item->path, &written, row, error);
+    /* The columns of a row of release 0.2 may depend on its author. */
+    if (status == MESHSYNC_E_TYPE && own && item->entry.siblings_count == 1 &&
+        meshsync_sibling_at(side->snapshot, 0, &written, NULL) == MESHSYNC_OK) {
+        status =
+            meshsync_table_decode(side->table, side->snapshot, item->path, &written, row, error);
+    }
+    if (status != MESHSYNC_OK) {
+        *row = (meshsync_table_row){.size = sizeof *row};
+    }
+    return status;
+}
+
+meshsync_status msy_side_digest(struct msy_side *side, const struct msy_side_item *item, bool own,
+                                struct msy_side_digest *digest)
+{
+    meshsync_table_row row;
+    const meshsync_status status = msy_side_row(side, item, own, &row);
+    if (item->entry.kind != MSY_SIDE_ABSENT) {
+        digest_add(digest, item, &row);
+    }
+    return status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status; /* Its bytes were added instead. */
+}
+
+/* ---- Reading ---- */
+
+static meshsync_status side_lookup(struct msy_side *side, struct msy_side_item *item)
+{
+    return meshsync_get(side->snapshot, side->name, item->path, &item->entry, side->call->error);
+}
+
+/* The max and min views order rows by their cells, which only the table does. */
+static meshsync_status side_lookup_row(struct msy_side *side, struct msy_side_item *item)
+{
+    meshsync_table_row row = {.size = sizeof row};
+    struct msy_side_digest shown = {{0}};
+    meshsync_status status = meshsync_table_get(side->table, side->snapshot, item->path->parts[0],
+                                                &row, side->call->error);
+    if (status == MESHSYNC_OK && row.is_row != 0) {
+        digest_add(&shown, item, &row);
+    }
+    status = status == MESHSYNC_OK || status == MESHSYNC_E_TYPE ? side_lookup(side, item) : status;
+    struct msy_side_item other = *item;
+    for (uint32_t i = 0;
+         i < item->entry.siblings_count && status == MESHSYNC_OK && item->entry.value.reserved == 0;
+         i++) {
+        struct msy_side_digest digest = {{0}};
+        meshsync_sibling sibling = {.hlc = 0};
+        status = meshsync_sibling_at(side->snapshot, i, &sibling, side->call->error);
+        other.entry.value = sibling.value;
+        status = status == MESHSYNC_OK ? msy_side_digest(side, &other, false, &digest) : status;
+        item->entry.value = msy_side_same(&digest, &shown) ? sibling.value : item->entry.value;
+    }
+    return status;
+}
+
+/* Chooses among concurrent values as an ordinary read does, unless all are in quarantine. */
+static meshsync_status side_choose(struct msy_side *side, struct msy_side_item *item)
+{
+    meshsync_status status =
+        meshsync_snapshot_use_rules(side->snapshot, MESHSYNC_RULES_APPLY, side->call->error);
+    if (status == MESHSYNC_OK) {
+        status = side->has_columns && item->path->parts_count == 1 ? side_lookup_row(side, item)
+                                                                   : side_lookup(side, item);
+    }
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    const bool hidden = status == MESHSYNC_E_NOT_FOUND;
+    status = meshsync_snapshot_use_rules(side->snapshot, MESHSYNC_RULES_IGNORE, side->call->error);
+    return status == MESHSYNC_OK && hidden ? side_lookup(side, item) : status;
+}
+
+/* Completes an item whose entry was just read. */
+static meshsync_status side_complete(struct msy_side *side, struct msy_side_item *item)
+{
+    meshsync_status status = item->entry.siblings_count > 1 ? side_choose(side, item) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && item->entry.kind == MSY_SIDE_VALUE) {
+        status = meshsync_entry_due(side->snapshot, &item->due_ms, side->call->error);
+    }
+    if (item->due_ms != 0 && item->due_ms <= side->now_ms) {
+        item->entry.kind = MSY_SIDE_ABSENT;
+        item->due_ms = 0;
+    }
+    return status;
+}
+
+meshsync_status msy_side_get(struct msy_side *side, const meshsync_path *path,
+                             struct msy_side_item *item)
+{
+    *item = (struct msy_side_item){.path = path};
+    meshsync_snapshot_release(side->snapshot);
+    const meshsync_status status = side_lookup(side, item);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        item->entry.kind = MSY_SIDE_ABSENT;
+        return MESHSYNC_OK;
+    }
+    return status == MESHSYNC_OK ? side_complete(side, item) : status;
+}
+
+meshsync_status msy_side_walk(struct msy_side *side, const meshsync_path *path,
+                              msy_side_visit_fn visit, void *user)
+{
+    meshsync_scan_options range = {.size = sizeof range, .deep = 1};
+    meshsync_scan *scan = NULL;
+    struct msy_side_path found;
+    if (path != NULL) {
+        range.below = (meshsync_path){path->parts, path->parts_count - 1};
+        range.prefix = path->parts[path->parts_count - 1];
+    }
+    meshsync_status status =
+        meshsync_scan_open(side->snapshot, side->name, &range, &scan, side->call->error);
+    while (status == MESHSYNC_OK && (status = msy_branch_step(side->call)) == MESHSYNC_OK) {
+        struct msy_side_item item = {.path = &found.path};
+        meshsync_snapshot_release(side->snapshot);
+        status = meshsync_scan_next(scan, &item.entry, side->call->error);
+        if (status != MESHSYNC_OK) {
+            break;
+        }
+        msy_side_path_decode(&found, item.entry.key);
+        if (path != NULL && found.path.parts_count < path->parts_count) {
+            continue;
+        }
+        status = path == NULL || msy_side_path_starts(item.path, path) ? side_complete(side, &item)
+                                                                       : MESHSYNC_E_END;
+        if (status == MESHSYNC_OK && item.entry.kind != MSY_SIDE_ABSENT) {
+            status = visit(user, &item);
+        }
+    }
+    meshsync_scan_close(scan);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_side_check(const struct msy_side *side, const struct msy_side_item *item)
+{
+    const meshsync_entry *entry = &item->entry;
+    const int32_t type = entry->kind == MSY_SIDE_ELEMENT ? MESHSYNC_SET
+                         : item->path->parts_count > 1   ? MESHSYNC_MAP
+                                                         : MESHSYNC_REGISTER;
+    meshsync_error *error = side->call->error;
+    if (entry->kind == MSY_SIDE_COUNTER) {
+        return msy_fail(error, MESHSYNC_E_TYPE,
+                        "\"%s\" has counters, which cannot be branched or merged: keep them in "
+                        "another collection",
+                        side->name);
+    }
+    if (entry->siblings_count > 1 && entry->value.reserved == MESHSYNC_MERGE_MISSING) {
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "\"%s\" has conflicts that only its merge function can resolve: write the "
+                        "merged values first",
+                        side->name);
+    }
+    if (entry->kind == MSY_SIDE_CONTAINER ? side->type == MESHSYNC_REGISTER : side->type != type) {
+        return msy_fail(error, MESHSYNC_E_TYPE,
+                        "\"%s\" has keys that were written under another collection type: write "
+                        "them again first",
+                        side->name);
+    }
+    return MESHSYNC_OK;
+}

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads one collection at one version, including its quarantine, for a copy or a merge. */
+#ifndef MSY_ML_BRANCH_SIDE_H
+#define MSY_ML_BRANCH_SIDE_H
+
+#include <meshsync/validator.h>
+
+#include "ml/common/common.h"
+
+/* What the parts of one call share. */
+struct msy_branch_call {
+    meshsync_space *space;
+    meshsync_error *error;
+    meshsync_interrupt_fn interrupt; /* May be NULL. */
+    void *user;
+    uint64_t steps;
+};
+/* Counts a step, and now and then asks whether to cancel. */
+meshsync_status msy_branch_step(struct msy_branch_call *call);
+
+/* A decoded path. It points into itself, so it cannot be copied. */
+struct msy_side_path {
+    meshsync_path path;
+    meshsync_bytes parts[MESHSYNC_PATH_PARTS_MAX];
+    uint8_t bytes[2 * MESHSYNC_PATH_BYTES_MAX];
+};
+void msy_side_path_decode(struct msy_side_path *path, meshsync_bytes encoded);
+bool msy_side_path_starts(const meshsync_path *path, const meshsync_path *start);
+
+/* The values of meshsync_entry.kind. */
+enum {
+    MSY_SIDE_ABSENT = -1,
+    MSY_SIDE_VALUE,
+    MSY_SIDE_COUNTER,
+    MSY_SIDE_ELEMENT,
+    MSY_SIDE_CONTAINER
+};
+
+/* The data at one path. It is valid until the next read of its side. */
+struct msy_side_item {
+    const meshsync_path *path;
+    meshsync_entry entry;
+    uint64_t due_ms;
+};
+
+struct msy_side {
+    struct msy_branch_call *call;
+    const char *name;
+    int32_t type; /* enum meshsync_collection_type. */
+    meshsync_snapshot *snapshot;
+    meshsync_table *table; /* NULL for a set. */
+    bool has_columns;
+    uint64_t now_ms; /* Values that have expired by then are absent, even at an earlier version. */
+};
+
+/* `version` is NULL for the current state. Close the side even if this fails. */
+meshsync_status msy_side_open(struct msy_side *side, struct msy_branch_call *call, const char *name,
+                              const char *version);
+void msy_side_close(struct msy_side *side);
+/* Succeeds for an absent path too. */
+meshsync_status msy_side_get(struct msy_side *side, const meshsync_path *path,
+                             struct msy_side_item *item);
+/* Returns E_END to end the walk without an error. */
+typedef meshsync_status (*msy_side_visit_fn)(void *user, const struct msy_side_item *item);
+/* Visits the items at and below a path in order, or all items if `path` is NULL. */
+meshsync_status msy_side_walk(struct msy_side *side, const meshsync_path *path,
+                              msy_side_visit_fn visit, void *user);
+/* Fails for an item that another collection cannot take over. */
+meshsync_status msy_side_check(const struct msy_side *side, const struct msy_side_item *item);
+
+/* Identifies data. It is all zeros for none. */
+struct msy_side_digest {
+    uint8_t bytes[16];
+};
+bool msy_side_same(const struct msy_side_digest *a, const struct msy_side_digest *b);
+/* Adds an item of any side to a digest. A row is read with this side's columns, so the layout
+ * that it was written with does not matter. `own` tells that the item is this side's last read. */
+meshsync_status msy_side_digest(struct msy_side *side, const struct msy_side_item *item, bool own,
+                                struct msy_side_digest *digest);
+/* Reads an item as a row, like msy_side_digest(). Returns E_TYPE if it does not fit the columns. */
+meshsync_status msy_side_row(struct msy_side *side, const struct msy_side_item *item, bool own,
+                             meshsync_table_row *row);
+
+#endif
