@@ -181,6 +181,7 @@ TESTS := \
     tests/unit/mesh/test_mesh.c \
     tests/unit/mesh/test_message.c \
     tests/unit/ml/test_lineage.c \
+    tests/unit/ml/test_rules.c \
     tests/unit/ml/test_text.c \
     tests/unit/ml/test_profile.c \
     tests/unit/net/test_address.c \
@@ -266,6 +267,7 @@ TEST_SUPPORT := \
     tests/fault/api_cases_history.c \
     tests/fault/api_cases_mailbox.c \
     tests/fault/api_cases_keys.c \
+    tests/fault/api_cases_rules.c \
     tests/fault/api_cases_space.c \
     tests/fault/api_cases_values.c \
     tests/fault/api_fixture.c \

@@ -400,7 +400,8 @@ def undo_with_releases(context):
     return [compat("files_with_release", "0.2")] + [
         compat(script, release)
         for script in ("undo_with_release", "snapshots_with_release", "keys_with_release",
-                       "local_with_release", "relay_with_release", "labels_with_release")
+                       "local_with_release", "relay_with_release", "labels_with_release",
+                       "rules_with_release")
         for release in RELEASES]
 
 

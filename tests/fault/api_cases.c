@@ -930,6 +930,9 @@ const struct api_case api_cases[] = {
      "meshsync_queue_close",
      case_queue},
     {"meshsync_merge_register meshsync_merge_self_test", case_merges},
+    {"meshsync_validator_register meshsync_snapshot_use_rules meshsync_txn_use_rules "
+     "meshsync_quarantine_open meshsync_scan_reason",
+     case_rules},
     {"meshsync_bundle_create meshsync_bundle_request meshsync_bundle_apply "
      "meshsync_bundle_apply_trusted",
      case_bundle},

@@ -24,6 +24,9 @@ meshsync_status case_folder(struct api_world *world);
 meshsync_status case_mailbox(struct api_world *world);
 meshsync_status case_space_relay(struct api_world *world);
 
+/* api_cases_rules.c */
+meshsync_status case_rules(struct api_world *world);
+
 /* api_cases_space.c */
 meshsync_status case_space(struct api_world *world);
 void case_unlink(struct api_world *world, const char *path);

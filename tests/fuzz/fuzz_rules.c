@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fuzzes schemas and the values checked against them. The input is a schema, a newline and a value.
+ * A stored schema must always compile, and must agree with the strict form if that compiles too. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "ml/rules/check.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void must(bool good)
+{
+    if (!good) {
+        abort();
+    }
+}
+
+static void check_all(struct msy_ruleset *stored, struct msy_ruleset *strict, meshsync_bytes value)
+{
+    static const uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    const meshsync_bytes fields[] = {meshsync_bytes_of("a"), meshsync_bytes_of("b"), value};
+    uint8_t raw[16] = {0};
+    double real = 0;
+    memcpy(raw, value.data, value.len < sizeof raw ? value.len : sizeof raw);
+    memcpy(&real, raw, sizeof real);
+    const meshsync_cell cells[] = {
+        {.name = "a", .type.kind = MESHSYNC_KIND_JSON, .bytes = value},
+        {.name = "b", .type.kind = MESHSYNC_KIND_BYTES, .bytes = value},
+        {.name = "c", .type.kind = MESHSYNC_KIND_TIME, .integer = (int64_t)msy_get_be64(raw)},
+        meshsync_cell_float("d", real),
+        meshsync_cell_vector("e", (meshsync_kind)(MESHSYNC_KIND_I1 + raw[0] % 11), raw, 2)};
+    const meshsync_candidate forms[] = {
+        {.cells = cells, .cells_count = 5, .device = device, .form = MESHSYNC_CANDIDATE_ROW},
+        {.cells = cells + 1,
+         .cells_count = 2,
+         .device = device,
+         .form = MESHSYNC_CANDIDATE_COLUMNS},
+        {.cells = cells, .cells_count = 1, .device = device},
+        {.cells = cells, .cells_count = 1, .device = device, .fields = {fields, 1 + raw[1] % 3U}}};
+    for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
+        meshsync_error reason = {.status = MESHSYNC_OK};
+        const meshsync_status verdict = msy_ruleset_check(stored, &forms[i], &reason);
+        must(verdict == reason.status && (verdict == MESHSYNC_OK || verdict == MESHSYNC_E_REFUSED));
+        must(msy_utf8_valid(meshsync_bytes_of(reason.message)) &&
+             strchr(reason.message, 0x1b) == NULL);
+        must(msy_ruleset_check(strict != NULL ? strict : stored, &forms[i], NULL) == verdict);
+        must((msy_ruleset_compare(stored, &forms[0], &forms[i]) > 0) ==
+             (msy_ruleset_compare(stored, &forms[i], &forms[0]) < 0));
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    const uint8_t *end = size > 0 ? memchr(data, '\n', size) : NULL;
+    const meshsync_bytes text = {data, end != NULL ? (size_t)(end - data) : size};
+    struct msy_ruleset *stored = NULL;
+    struct msy_ruleset *strict = NULL;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    must(msy_ruleset_new(text, MSY_RULESET_STORED, &stored, NULL) == MESHSYNC_OK);
+    const meshsync_status status = msy_ruleset_new(
+        text, size % 4 == 0 ? MSY_RULESET_MAP : MSY_RULESET_REGISTER, &strict, &error);
+    must(status == error.status && (strict == NULL || stored != NULL));
+    if (stored != NULL && end != NULL) {
+        check_all(stored, strict, msy_bytes(end + 1, size - text.len - 1));
+    }
+    msy_ruleset_free(stored);
+    msy_ruleset_free(strict);
+    return 0;
+}
