@@ -44,6 +44,16 @@ def stop(node):
     assert node.stop() == 0
 
 
+def quarantined(checks, place):
+    node, tap = started(place, "quarantined")
+    stop(node)
+    txn(node, [put("k", -1)])
+    node.must("rules", "s", "c", "-", "--force", data='{"minimum": 0}')
+    tap.start()
+    checks.equal([event["data"]["current"] for event in tap.drain()], [{"value": -1}],
+                 "a sink gets a quarantined value, and not the rules")
+
+
 def values(checks, place):
     node, tap = started(place, "values")
     deep = "[" * 100 + "]" * 100
@@ -520,7 +530,7 @@ def test(checks):
                               three_writers, stalled, revocation, installed_snapshot, values,
                               large_values, window, start_now, filters, interrupted_reset, gaps,
                               expiry_undo_erasure, loops, rejects, node_events, saved_cursors,
-                              revocation_ahead, timestamps], place, workers=6)
+                              revocation_ahead, timestamps, quarantined], place, workers=6)
 
 
 main(test)

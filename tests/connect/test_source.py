@@ -421,6 +421,21 @@ def edited_position(checks, place):
     checks.equal(source.accept(), 9, "a writer of the records can make a source skip messages")
 
 
+def rules(checks, place):
+    source = Source(place, "rules")
+    source.commit(declare("t", a="i8"),
+                  *(put(key, {"a": -1}, name) for key in "12" for name in "ct"))
+    for name in "ct":
+        source.node.must("rules", "s", name, "-", "--force",
+                         data='{"properties": {"a": {"minimum": 0}}}')
+        source.commit(put("3", {"a": -3}, name), put("4", {"a": 4}, name),
+                      patch("1", {"a": 1}, name))
+        checks.equal(source.node.values(name), {"1": {"a": 1}, "4": {"a": 4}}, "valid rows arrive")
+        checks.that("minimum" in str(source.letters()[f"{name}/3"]), "a bad row is a dead letter")
+        source.commit({"snapshot": [name]}, put("4", {"a": 4}, name))
+        checks.equal(source.node.run("quarantine", "s", name).code, 0, "a snapshot sweeps all rows")
+
+
 def example(checks, place):
     path = Path(place.path("events.jsonl"))
     path.write_bytes(b'{"n":1}\noops\n\xff\n{"n":')
@@ -441,7 +456,7 @@ def test(checks):
         concurrently(checks, [partial_commits,
                               operations, random_stream, dead_letters, malformed, oversize,
                               snapshots, full_store, schedule, example, many_letters,
-                              retry_after_delete, edited_position], place)
+                              retry_after_delete, edited_position, rules], place)
 
 
 if __name__ == "__main__":

@@ -102,6 +102,7 @@ def new_secret(kind, *values):
 LAN = "tests/e2e/test_lan.py"
 PORTS = "tests/e2e/test_port_mapping.py"
 CLI = "tests/e2e/test_cli.py"
+RULES = "tests/e2e/cli_rules.py"
 AUDIT = "tests/e2e/test_audit.py"
 EXPORT = "tests/e2e/test_audit_export.py"
 PUT_LINE = '{"op":"put","collection":"r","key":"k1","value":"x"}\n'
@@ -283,6 +284,12 @@ COMMANDS = {
         "limit": replace(LIMIT, base="watch s --from start --timeout 0"),
         "collection": Option("c", "e", ""), "timeout": replace(SECONDS, shown_by=CLI)}),
     "conflicts": Command("conflicts s", {"at": AT}),
+    "rules": Command("rules s r -", probe="rules s r", data='{"title": "\u00e9"}', options={
+        "force": Option(data='{"maximum": 0}', alone=True),
+        "encoding": Option("latin1", "cp1250", "runes"),
+        "at": replace(AT, base="rules s r", shown_by=RULES, alone=True)}),
+    "quarantine": Command("quarantine s r", {"at": replace(AT, shown_by=RULES),
+                                             "limit": replace(LIMIT, shown_by=RULES)}),
     "history": Command("history s r k1", {"limit": LIMIT}),
     "diff": Command("diff s old", {"collection": Option("r", "c", "missing"), "prefix": PREFIX}),
     "profile": Command("profile s r", {

@@ -11,6 +11,7 @@ import subprocess
 import time
 
 from cli_access import access
+from cli_rules import rules
 from support import MESHNODE, Place, Shapes, command, main, until
 from cli_history import comparing, guards, looking_back, tags, undoing
 
@@ -702,6 +703,7 @@ def every_command(case):
     looking_back(case, space)
     comparing(case, space)
     guards(case, space)
+    rules(case, space)
     tags(case, space)
     undoing(case, space)
     compacting(case)

@@ -57,6 +57,7 @@ class World:
                                     for i in range(100)))
         place.write("text", LARGE[:100_000])
         place.write("prose", LARGE[:50_000].hex())
+        place.write("schema", '{"title": "any"}')
         os.mkfifo(place.path("fifo"))
         os.mkdir(place.path("folder"))
         self.writers = {("backup", None): ["backup", FILE],
@@ -69,6 +70,7 @@ class World:
             ("put", "--file"): ("text", self.put), ("mset", "--file"): ("text", self.mset),
             ("text", "--file"): ("prose", self.text),
             ("import", None): ("rows", self.load), ("restore", None): ("backup", self.restore),
+            ("rules", None): ("schema", self.rules),
             ("audit verify", None): ("export", self.verify),
             ("audit export", "--since"): ("export", lambda: self.since(("audit", "export"))),
             ("bundle apply", None): ("bundle", self.apply),
@@ -98,6 +100,10 @@ class World:
     def load(self):
         return self.node, ["import", "s", "r", FILE, "--format", "jsonl"], lambda answer: (
             answer.one()["rows"] == 100)
+
+    def rules(self):
+        return self.node, ["rules", "s", "unused", FILE], lambda answer: (
+            answer.one()["rules"] == {"title": "any"})
 
     def restore(self):
         node = self.place.node(self.fresh())

@@ -87,6 +87,10 @@ def cases(world):
                    Case(SPACE, MAPS, "--format", "csv", "--spreadsheet", raw=True)],
         "watch": [Case(SPACE, "--from", "start", "--limit", "20", "--timeout", "0.05")],
         "conflicts": [Case(SPACE)],
+        "rules": [quiet(SPACE, MAPS, "-", "--force", data=json.dumps(
+                      {"properties": {EVIL: {"pattern": "^x" + NAME}}}).encode()),
+                  Case(SPACE, MAPS), Case(SPACE, MAPS, "-", data=json.dumps({EVIL: 1}).encode())],
+        "quarantine": [Case(SPACE, MAPS)],
         "history": [Case(SPACE, name, EVIL) for name in (VALUES, COUNTERS, SETS, MAPS)],
         "lineage": [Case(SPACE, VALUES), Case(SPACE, EVIL + "?", "--downstream")],
         "profile": [Case(SPACE, ROWS), Case(SPACE, VALUES)],

@@ -23,6 +23,7 @@ LINES = {
     "watch": "s --from start --limit 1", "conflicts": "s", "wait": "s", "sync": "", "run": "",
     "diff": "s", "tag": "s new", "undo": "s --dry-run", "collection": "s policy --type register",
     "lineage": "s r", "profile": "s r",
+    "rules": "s r", "quarantine": "s r",
     "space compact": "s --dry-run", "space invite": "s", "content info": "s files k",
     "content pin": "s p files", "folder sync": "f", "folder get": "f", "folder restore": "f"}
 INPUT = {"txn": '{"op":"put","collection":"r","key":"k2","value":1}\n',

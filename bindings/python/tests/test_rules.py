@@ -1,0 +1,302 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Rules refuse local writes and hide bad values on every route, while replicas converge."""
+
+import json
+import re
+import tarfile
+from contextlib import ExitStack
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+
+import meshsync as ms
+
+ROOT = Path(__file__).parents[3]
+COLUMNS = {"carrier": str, "distance": int}
+RULES = {"properties": {"distance": {"minimum": 0}}}
+GOOD, BAD = {"carrier": "UA", "distance": 4}, {"carrier": "UA", "distance": -4}
+STORAGES = pytest.mark.parametrize("options", [
+    {}, {"schema": COLUMNS}, {"schema": COLUMNS, "by_column": True}],
+    ids=["dicts", "rows", "fields"])
+
+
+@pytest.fixture
+def trio(tmp_path, exchange):
+    """One space on three nodes that only exchange() connects."""
+    with ExitStack() as stack:
+        nodes = [stack.enter_context(ms.open(tmp_path / name, network=False)) for name in "abc"]
+        hub = nodes[0].space("lab")
+        spaces = [hub, *(node.join(hub.invite(), wait=None) for node in nodes[1:])]
+        exchange(*spaces)
+        yield spaces
+
+
+def hidden(source, table="rows"):
+    return [bad.key for bad in source.quarantine(table)]
+
+
+def test_the_guide(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    [block] = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/rules.md").read_text(), re.S)
+    exec(block, {})
+    assert capsys.readouterr().out.splitlines() == re.findall("  # (.*)", block)
+
+
+@STORAGES
+def test_every_write_is_checked(space, options):
+    rows, other = space.table("rows", **options), space.table("other")
+    rows["1"] = GOOD
+    space.set_rules("rows", RULES)
+    digest = space.digest
+    for write in (lambda: rows.put("7", BAD), lambda: rows.put("7", BAD, ttl=60),
+                  lambda: rows.update({"6": GOOD, "7": BAD}),
+                  lambda: rows.patch("7", {"distance": -4}),
+                  lambda: rows.load([{"id": "6", **GOOD}, {"id": "7", **BAD}], key="id")):
+        with pytest.raises(ms.Refused, match='key "7".*distance -4 < minimum 0'):
+            write()
+    assert space.digest == digest
+    with space.txn():
+        rows["2"] = GOOD
+        with pytest.raises(ms.Refused):
+            rows["2"] = BAD
+        other["k"] = BAD
+        with pytest.raises(ms.Refused):
+            rows["3"] = BAD
+        assert list(rows) == ["1", "2"]
+    space.set_rules("rows", None)
+    rows["7"] = BAD
+    assert space.rules("rows") is None and dict(rows) == {"1": GOOD, "2": GOOD, "7": BAD}
+
+
+def test_a_load_fails_before_its_first_commit(space):
+    space.set_rules("rows", {**RULES, "required": ["id", "carrier"]})
+    rows = space.table("rows", COLUMNS, key={"id": int})
+    with pytest.raises(ms.Refused, match=r"row 17000.*carrier is required; nothing was written"):
+        rows.load({"id": list(range(17001)), "carrier": ["UA"] * 17000 + [None]})
+    rows[1] = GOOD
+    rows.load([{"id": 1, "distance": 5}])  # The stored row has the required column.
+    with pytest.raises(ms.Refused, match="carrier is required"):
+        rows.load([{"id": 2, "distance": 5}])
+    space.set_rules("rows", {"properties": {"id": {"minimum": 2}}}, force=True)
+    assert hidden(space) == [1]
+
+
+@STORAGES
+def test_every_read_is_filtered(space, options):
+    rows = space.table("rows", **options)
+    rows.update({"0": {"distance": -1}, "1": GOOD, "2": {"distance": -2}})
+    space.tag("before")
+    with pytest.raises(ms.Refused, match=r"hide 2 existing values.*distance -1"):
+        space.set_rules("rows", RULES)
+    space.set_rules("rows", RULES, force=True)
+    space.set_rules("rows", {**RULES, "title": "This hides nothing more"})
+    space.tag("strict")
+
+    def check(table):
+        assert dict(table.items()) == {"1": GOOD} and list(table.keys(reverse=True)) == ["1"]
+        assert len(table) == table.columns().rows == 1 and list(table.keys(limit=1)) == ["1"]
+        assert "2" not in table and table.get("2") is None
+
+    check(rows)
+    with space.txn():
+        check(rows)
+    assert len(list(rows.history("2"))) == 1 and not list(space.diff("before", "strict"))
+    space.set_rules("rows", {"properties": {"distance": {"minimum": -1}}})
+    rows["1"] = {"distance": 9}
+    for _ in range(2):
+        with space.at("strict") as strict, space.at("before") as before:
+            check(strict["rows"])
+            assert (len(before["rows"]), before.rules("rows"), hidden(before)) == (3, None, [])
+            assert (len(hidden(strict)), len(hidden(space)), len(rows)) == (2, 1, 2)
+        space.compact(keep=timedelta(0))
+
+
+def test_exports_follow_the_rules(space, tmp_path):
+    pytest.importorskip("pandas")
+    pytest.importorskip("pyarrow")
+    rows = space.table("rows", COLUMNS)
+    rows.update({"1": GOOD, "2": BAD})
+    for rules, count in ((None, 2), (RULES, 1), (None, 2)):
+        space.set_rules("rows", rules, force=True)
+        with space.snapshot() as snapshot:
+            frozen = snapshot.freeze("rows", tmp_path / "frozen")
+        assert frozen.rows == len(rows.to_pandas()) == rows.to_arrow().num_rows == count
+
+
+@STORAGES
+def test_ending_a_quarantine(space, options):
+    rows = space.table("rows", **options)
+    rows.update({"undo": GOOD, "patch": BAD, "put": BAD})
+    rows.update(dict.fromkeys(["del", "erase", "clear"], {"distance": -1}))
+    version = rows.put("undo", BAD)
+    space.set_rules("rows", RULES, force=True)
+    space.undo(version)
+    rows.patch("patch", {"distance": 4})
+    rows["put"] = {"carrier": "UA", "distance": None}
+    del rows["del"]
+    space.erase("rows", "erase")
+    assert rows["undo"] == rows["patch"] == GOOD and len(hidden(space)) == 1
+    rows.clear()
+    space.set_rules("rows", None)
+    assert not rows
+    rows["drop"] = BAD
+    space.set_rules("rows", RULES, force=True)
+    space.drop("rows")
+    assert "rows" not in space.tables()
+
+
+def test_conditions_and_replacing_loads_see_hidden_rows(space):
+    rows = space.table("rows", COLUMNS)
+    rows["7"] = BAD
+    space.set_rules("rows", RULES, force=True)
+    with pytest.raises(ms.Conflict):
+        rows.put("7", GOOD, if_absent=True)
+    with pytest.raises(ms.Invalid, match="would empty it"):
+        rows.load([{"id": "7", "distance": 1}], key="id", mode="replace")
+    rows.put("7", GOOD, if_seen=rows.entry("7"))
+    assert rows["7"] == GOOD
+
+
+def test_maps(space):
+    maps = space.maps("m")
+    maps["k"] = {"trip": BAD, "other": 1}
+    maps["only"]["trip"] = 5
+    rules = {"properties": {"trip": {"type": "object", **RULES}, "name": {"type": "string"}}}
+    with pytest.raises(ms.Invalid, match=r"/required.*checked alone"):
+        space.set_rules("m", {"required": ["a"]})
+    space.set_rules("m", rules, force=True)
+    assert list(maps) == ["k"] and maps["k"].plain() == {"trip": {"carrier": "UA"}, "other": 1}
+    assert space.quarantine("m")[0][:3] == (("k", "trip", "distance"),
+                                            "trip.distance -4 < minimum 0", -4)
+    with pytest.raises(ms.Refused, match="not of type string"):
+        maps["k"]["name"] = {"first": "A"}
+    del maps["k"]["trip"]["distance"]
+    assert hidden(space, "m") == [("only", "trip")]
+    maps.clear()
+    assert hidden(space, "m") == []
+
+
+@pytest.mark.parametrize("by_column", [False, True])
+def test_column_types(space, by_column):
+    for i, (kind, rule, good, bad) in enumerate([
+            ("f4", {"maximum": 0.1}, 0.1, 0.1001), ("f2", {"enum": [0.3]}, 0.3, 0.31),
+            ("f4", {"exclusiveMinimum": 0.1}, 0.2, 0.1), ("f8", {"minimum": 0}, float("nan"), -1),
+            ("i8", {"maximum": 2**53}, 2**53, 2**53 + 1), ("f8", {"type": "integer"}, 2, 2.5),
+            ("u8", {"exclusiveMinimum": 2**63 - 1}, 2**63, 2**63 - 1),
+            ("decimal(9,2)", {"maximum": 9.99}, Decimal("9.99"), Decimal(10)),
+            ("date", {"pattern": "^2013-"}, date(2013, 1, 1), date(2014, 1, 1)),
+            ("bytes", {"maxLength": 2}, b"\x80\x80", b"\x80" * 3),
+            ("f2[2]", {"items": {"maximum": 0.3}}, [-5, 0.3], [0, 0.31]),
+            ("i2[1,2]", {"items": {"items": {"minimum": -3}}}, [[-3, 300]], [[1, -4]]),
+            ("list[str]", {"items": {"type": "string"}}, ["a"], ["a", None]),
+            ("json", {"items": {"required": ["a"]}}, [{"a": 2**70}], [{"a": None}]),
+            ("str", {"pattern": "^(a+)+$|!"}, "aa!", "a" * 40 + "!")]):
+        table = space.table(f"t{i}", {"x": kind}, by_column=by_column)
+        table["bad"] = {"x": bad}
+        space.set_rules(table.name, {"properties": {"x": rule}}, force=True)
+        table["good"] = {"x": good}
+        assert list(table) == ["good"], kind
+        with pytest.raises(ms.Refused):
+            table["new"] = {"x": bad}
+
+
+def test_partitioned_nodes_converge_while_the_rules_change(trio, exchange):
+    tables = [space.table("rows", COLUMNS) for space in trio]
+    trio[0].set_rules("rows", {"properties": {"distance": {"maximum": 0}}})
+    trio[1].set_rules("rows", RULES)
+    tables[0]["a"] = BAD
+    tables[1].update({"b": GOOD, "both": GOOD})
+    tables[2].update({"c": BAD, "both": BAD})
+    exchange(*trio)
+    trio[0].tag("v1")
+    trio[2].set_rules("rows", None)
+    exchange(*trio)
+    for space, table in zip(trio, tables, strict=True):
+        assert space.digest == trio[0].digest and table["both"] == BAD
+        with space.at("v1") as then:
+            assert dict(then["rows"]) == {"b": GOOD, "both": GOOD}
+            assert [(bad.key, bad.value, bad.device) for bad in then.quarantine("rows")] == [
+                (key, BAD, trio[i].node.id) for key, i in (("a", 0), ("both", 2), ("c", 2))]
+            assert [one.values for one in then.conflicts()] == [[GOOD, BAD]]
+
+
+@pytest.mark.parametrize("merge", [None, "min"])
+def test_preferences(trio, exchange, merge):
+    hub, ids = trio[0], [space.node.id for space in trio]
+    noon = datetime(2025, 1, 1, 12, tzinfo=UTC)
+    columns = {"by": int, "score": float, "at": "time"}
+    hub.table("rows", columns, merge=merge)
+    exchange(*trio)
+    tables = [space.table("rows") for space in trio]
+    for i, (score, at) in enumerate([(None, noon + timedelta(0, 0.5)), (0.9, noon), (0.9, None)]):
+        tables[i]["k"] = {"by": i, "score": score, "at": at}
+    for prefer, winner in [({"column": "score"}, 1 if merge else 2), ({"column": "at"}, 0),
+                           ({"devices": [ids[1], ids[0]]}, 1)]:
+        hub.set_rules("rows", {"x-prefer": prefer})
+        exchange(*trio)
+        for table in tables:
+            assert [table["k"]["by"], *(row["by"] for row in table.values())] == [winner] * 2
+            assert len(table.entry("k").values) == len(next(hub.conflicts()).values) == 3
+    tables[2].patch("k", {"score": 0.0})  # It builds on the winner, and replaces all three.
+    exchange(*trio)
+    assert tables[1]["k"] == {"by": 1, "score": 0.0, "at": noon}
+
+
+def test_roles(tmp_path):
+    with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
+        space = hub.space("lab")
+        space.table("rows")["7"] = BAD
+        with ms.open(tmp_path / "writer") as node:
+            joined = node.join(space.invite(role="writer"), wait=20)
+            joined.set_rules("rows", RULES, force=True)
+            space.wait(joined.version, timeout=20)
+        with ms.open(tmp_path / "reader") as node:
+            joined = node.join(space.invite(role="reader"), wait=20)
+            assert hidden(joined) == ["7"]
+            with pytest.raises(ms.Refused):
+                joined.set_rules("rows", None)
+
+
+def test_a_second_process(tmp_path, run):
+    with ms.open(tmp_path / "node", share=True) as node:
+        space = node.space("lab")
+        space.table("rows")["7"] = BAD
+        assert run("""
+            import sys, meshsync as ms
+            with ms.open(sys.argv[1]) as node:
+                rows = node.space("lab").table("rows")
+                rows["8"] = {"distance": -1}
+                rows.space.set_rules("rows", sys.argv[2], force=True)
+                try:
+                    rows["8"] = {"distance": -1}
+                except ms.Refused:
+                    print(len(rows))
+            """, node.path, json.dumps(RULES)) == "0\n"
+        with pytest.raises(ms.Refused):
+            space.table("rows")["7"] = BAD
+
+
+def test_schema_files(space, tmp_path):
+    path, rules = tmp_path / "schema.json", {"enum": ["Zürich"]}
+    for encoding in ("utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32"):
+        path.write_text(json.dumps(rules, ensure_ascii=False, indent=1), encoding, newline="\r\n")
+        space.set_rules(encoding, path)
+        assert space.rules(encoding) == rules
+    path.write_text(json.dumps(rules, ensure_ascii=False), "cp1252")
+    with pytest.raises(ms.Invalid, match="save it as UTF-8"):
+        space.set_rules("rows", path)
+    with pytest.raises(TypeError, match="Path"):
+        space.set_rules("rows", "schema.json")
+
+
+def test_the_kept_store(tmp_path):
+    with tarfile.open(ROOT / "tests/vectors/rules-0.3.tar.gz") as archive:
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(tmp_path)
+    with ms.open(tmp_path / "store", network=False) as node:
+        space = node.space("lab")
+        with space.at("strict") as strict:
+            assert (strict.rules("rows"), hidden(strict)) == (RULES, ["7"])
+        assert space.rules("rows") is None and dict(space.table("rows")) == {"1": GOOD, "7": BAD}
