@@ -180,6 +180,8 @@ TESTS := \
     tests/unit/mesh/test_hostile.c \
     tests/unit/mesh/test_mesh.c \
     tests/unit/mesh/test_message.c \
+    tests/unit/ml/test_branch.c \
+    tests/unit/ml/test_rollout.c \
     tests/unit/ml/test_lineage.c \
     tests/unit/ml/test_rules.c \
     tests/unit/ml/test_text.c \

@@ -42,14 +42,14 @@ static int rollout_json(struct cli_context *ctx, const meshsync_rollout_info *in
                         const char *name, json_t *more)
 {
     const uint64_t *counts = info->counts;
-    json_t *line = json_pack(
-        "{ss ss? ss ss sf sI sI sI sI sI so}", "state", meshsync_rollout_state_name(info->state),
-        "tag", info->tag[0] != '\0' ? info->tag : NULL, "stable", info->stable, "current",
-        info->current, "percent", info->percent, "max_failures", (json_int_t)info->max_failures,
-        "waiting", (json_int_t)counts[MESHSYNC_TRIAL_WAITING], "started",
-        (json_int_t)counts[MESHSYNC_TRIAL_STARTED], "healthy",
-        (json_int_t)counts[MESHSYNC_TRIAL_HEALTHY], "failed",
-        (json_int_t)counts[MESHSYNC_TRIAL_FAILED], name, more);
+    json_t *line = json_pack("{ss ss ss ss sf sI sI sI sI sI so}", "state",
+                             meshsync_rollout_state_name(info->state), "tag", info->tag, "stable",
+                             info->stable, "current", info->current, "percent", info->percent,
+                             "max_failures", (json_int_t)info->max_failures, "waiting",
+                             (json_int_t)counts[MESHSYNC_TRIAL_WAITING], "started",
+                             (json_int_t)counts[MESHSYNC_TRIAL_STARTED], "healthy",
+                             (json_int_t)counts[MESHSYNC_TRIAL_HEALTHY], "failed",
+                             (json_int_t)counts[MESHSYNC_TRIAL_FAILED], name, more);
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 

@@ -1,0 +1,140 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tests the C interface of roll-outs, their stored format, and malformed records. */
+#include "unit/api/api_kit.h"
+
+#include <string.h>
+
+#include "ml/rollout/evaluate.h"
+
+static char folder[API_PATH_BYTES_MAX];
+static meshsync_node *node;
+static meshsync_space *space;
+static meshsync_error error;
+static meshsync_rollout_info info = {.size = sizeof info};
+static const char *const everyone[] = {"*"};
+static const meshsync_rollout_plan plan = {
+    .size = sizeof plan, .tag = "v8", .devices = everyone, .devices_count = 1};
+
+static int rollout_open(void **state)
+{
+    (void)state;
+    api_folder(folder);
+    node = api_open(folder);
+    space = api_space(node);
+    API_OK(meshsync_tag_create(space, "v7", NULL, NULL, NULL, &error));
+    API_OK(meshsync_tag_create(space, "v8", NULL, NULL, NULL, &error));
+    API_OK(meshsync_tag_alias(space, "prod", "v7", NULL, &error));
+    API_OK(meshsync_rollout_set(space, "prod", &plan, &error));
+    return 0;
+}
+
+static int rollout_close(void **state)
+{
+    (void)state;
+    assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
+    api_remove(folder);
+    return 0;
+}
+
+static void expect_begin(const char *tag, const char *state)
+{
+    API_OK(meshsync_rollout_begin(space, "prod", &info, &error));
+    assert_string_equal(info.current, tag);
+    assert_string_equal(meshsync_rollout_state_name(info.state), state);
+}
+
+static int32_t cancel_at_reason(void *user, const meshsync_rollout_device *device)
+{
+    (void)user;
+    return strcmp(device->why, "caf?") == 0;
+}
+
+static void test_trials(void **state)
+{
+    (void)state;
+    expect_begin("v8", "active");
+    API_OK(
+        meshsync_rollout_report(space, "prod", MESHSYNC_TRIAL_HEALTHY, "caf\xe9", &info, &error));
+    assert_int_equal(info.counts[MESHSYNC_TRIAL_HEALTHY], 1);
+    API_FAILS(MESHSYNC_E_CANCELLED,
+              meshsync_rollout_status(space, "prod", cancel_at_reason, NULL, &info, &error));
+    expect_begin("v8", "active");
+    expect_begin("v7", "rolled back");
+    API_FAILS(MESHSYNC_E_STATE, meshsync_rollout_set(space, "prod", &plan, &error));
+    API_OK(meshsync_rollout_abort(space, "prod", &error));
+    expect_begin("v7", "aborted");
+}
+
+static void test_malformed_records(void **state)
+{
+    const meshsync_value values[] = {meshsync_value_int(1), meshsync_value_string(""),
+                                     meshsync_value_string("{"), meshsync_value_json("[]"),
+                                     meshsync_value_json("{\"format\":1,\"state\":\"failed\"}")};
+    const meshsync_bytes key = meshsync_bytes_of("prod");
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    char field[2 * sizeof id + 1];
+    (void)state;
+    API_OK(meshsync_node_id(node, id));
+    meshsync_hex_format(id, sizeof id, field);
+    for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
+        API_OK(meshsync_put_field(space, MSY_ROLLOUTS, key, meshsync_bytes_of("plan"), &values[i],
+                                  NULL, &error));
+        expect_begin("v7", "invalid");
+        API_OK(meshsync_rollout_set(space, "prod", &plan, &error));
+        API_OK(meshsync_put_field(space, MSY_ROLLOUTS, key, meshsync_bytes_of(field), &values[i],
+                                  NULL, &error));
+        expect_begin("v8", "active");
+    }
+}
+
+static void test_bad_arguments(void **state)
+{
+    meshsync_rollout_plan bad[] = {plan, plan, plan, plan, plan};
+    (void)state;
+    bad[0].size = 0;
+    bad[1].tag = NULL;
+    bad[2].devices = NULL;
+    bad[3].percent = -1;
+    bad[4].max_failures = UINT64_MAX;
+    for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
+        API_FAILS(MESHSYNC_E_INVALID, meshsync_rollout_set(space, "prod", &bad[i], &error));
+    }
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_rollout_abort(NULL, "prod", &error));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_rollout_begin(space, "", &info, &error));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_rollout_begin(space, "prod", NULL, &error));
+    API_FAILS(MESHSYNC_E_INVALID,
+              meshsync_rollout_report(space, "prod", MESHSYNC_TRIAL_STARTED, NULL, &info, &error));
+    expect_begin("v8", "active");
+}
+
+/* These samples of format 1 must stay readable. */
+static void test_kept_records(void **state)
+{
+    const meshsync_value kept_plan = meshsync_value_json(
+        "{\"format\":1,\"id\":\"000102030405060708090a0b0c0d0e0f\",\"tag\":\"v8\","
+        "\"tag_hlc\":\"019f000000020000\",\"alias_hlc\":\"019f000000010000\",\"share\":1000,"
+        "\"devices\":[],\"max_failures\":2,\"aborted\":false}");
+    const meshsync_value kept_report = meshsync_value_json(
+        "{\"format\":1,\"plan\":\"000102030405060708090a0b0c0d0e0f\",\"state\":\"failed\","
+        "\"why\":\"low accuracy\"}");
+    struct msy_plan read;
+    struct msy_report report;
+    (void)state;
+    assert_int_equal(msy_plan_read(&kept_plan, &read), MESHSYNC_OK);
+    assert_int_equal(msy_report_read(&kept_report, &report), MESHSYNC_OK);
+    assert_true(read.share == 1000 && read.max_failures == 2 &&
+                read.alias_hlc == UINT64_C(0x019f000000010000));
+    assert_memory_equal(read.id, report.plan, sizeof read.id);
+    assert_int_equal(report.state, MESHSYNC_TRIAL_FAILED);
+    msy_plan_fini(&read);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_trials, rollout_open, rollout_close),
+        cmocka_unit_test_setup_teardown(test_malformed_records, rollout_open, rollout_close),
+        cmocka_unit_test_setup_teardown(test_bad_arguments, rollout_open, rollout_close),
+        cmocka_unit_test(test_kept_records)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
