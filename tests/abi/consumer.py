@@ -68,6 +68,22 @@ def check_staged(make, scratch):
         raise Failed(f"uninstall left {files_below(stage)}")
 
 
+def check_core_alone(make, scratch):
+    """The core installs without libmeshsync-ml and its dependencies, and CMake says so."""
+    prefix = os.path.join(scratch, "core")
+    run([*make, f"PREFIX={prefix}", "install-lib"])
+    found = run(["readelf", "-d", f"{prefix}/lib/libmeshsync.so"]) + " ".join(files_below(prefix))
+    if extra := re.findall(r"jansson|pcre|meshsync-ml|rules\.h", found):
+        raise Failed(f"the core alone has {extra}")
+    try:
+        check_cmake("core-only", scratch, f"-DCMAKE_PREFIX_PATH={prefix}")
+    except Failed as problem:
+        if "libmeshsync-ml is not installed" in str(problem):
+            return
+        raise
+    raise Failed("CMake finds the component ml, which is not installed")
+
+
 def check_manual(prefix):
     """The manual page has every command, and nothing in it is left to be understood as Markdown."""
     with open(f"{prefix}/share/man/man1/meshnode.1", encoding="utf-8") as file:
@@ -96,8 +112,8 @@ def check_consumers(make, scratch):
     source = shutil.copy(os.path.join(HERE, "consumer", "main.c"), scratch)
     strict = "-Wall -Wextra -Wpedantic -Werror".split()
 
-    def flags(*options):
-        return run(["pkg-config", *options, "meshsync"], **env).split()
+    def flags(*options, package="meshsync"):
+        return run(["pkg-config", *options, package], **env).split()
 
     shared = flags("--cflags", "--libs")
     if any(flag in shared for flag in ("-luv", "-llmdb", "-lsodium")):
@@ -108,13 +124,18 @@ def check_consumers(make, scratch):
     if "libmeshsync.so.0" not in run(["readelf", "-d", program]):
         raise Failed("the program does not ask for libmeshsync.so.0")
     build_and_run("shared-cxx", cxx + shared, scratch, LD_LIBRARY_PATH=lib, **env)
+    ml = ["cc", "-std=c11", *strict, shutil.copy(os.path.join(HERE, "consumer", "ml.c"), scratch)]
+    build_and_run("shared-ml", ml + flags("--cflags", "--libs", package="meshsync-ml"), scratch,
+                  LD_LIBRARY_PATH=lib)
     check_cmake("installed", scratch, f"-DCMAKE_PREFIX_PATH={prefix}")
 
     # Without the shared library there, -lmeshsync is the static one.
-    for path in glob.glob(os.path.join(lib, "libmeshsync.so*")):
+    for path in glob.glob(os.path.join(lib, "libmeshsync*.so*")):
         os.unlink(path)
     static = flags("--static", "--cflags", "--libs")
     build_and_run("static-c", c + static, scratch, **env)
+    build_and_run("static-ml", ml + flags("--static", "--cflags", "--libs", package="meshsync-ml"),
+                  scratch)
     notes = ["c++", "-std=c++17", *strict, "examples/notes.cpp"]
     build_and_run("static-cxx-header", notes + static, scratch, **env)
     # The C library warns that looking up names still takes shared parts of it: no -Werror here.
@@ -128,7 +149,7 @@ def check_cmake(name, scratch, where, prepare=None):
     if prepare:
         prepare(folder)
     run(["cmake", "--build", folder])
-    for program in ("shared", "static"):
+    for program in ("shared", "static", "ml", "ml_static"):
         run([f"{folder}/{program}", f"{folder}/{program}-data"])
         print(f"cmake, {name}, {program}: runs")
 
@@ -156,13 +177,13 @@ def check_fetched(scratch):
 
 def check_missing_named(make, scratch):
     """All that is missing is named at once, before anything is built, and only what is needed."""
-    for goal, jansson in (("install-lib", False), ("all", True)):
+    for goal, ml in (("install-lib", False), ("install-ml", True), ("all", True)):
         ask = [*make, f"O={scratch}/nothing", "-n", goal]
         done = subprocess.run(ask, env={**os.environ, "PKG_CONFIG_LIBDIR": scratch}, text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
         wanted = ["liblmdb-dev", "libmsgpack-dev", "libsodium-dev", "libuv1-dev", "libzstd-dev"]
         if (done.returncode == 0 or any(name not in done.stdout for name in wanted)
-                or ("libjansson-dev" in done.stdout) != jansson):
+                or any((name in done.stdout) != ml for name in ("libjansson-dev", "libpcre2-dev"))):
             raise Failed(f"make {goal} without packages:\n{done.stdout}")
 
 
@@ -207,6 +228,7 @@ def main():
         check_own_flags(make, scratch)
         check_missing_named(make, scratch)
         check_staged(make, scratch)
+        check_core_alone(make, scratch)
         check_consumers(make, scratch)
         check_fetched(scratch)
     except Failed as problem:

@@ -7,10 +7,12 @@ propagate past the callback that threw it."""
 
 import ctypes
 import glob
+import json
 import os
 import re
 import shutil
 import signal
+import struct
 import subprocess
 import sys
 import tempfile
@@ -22,6 +24,8 @@ INVALID, CANCELLED = -1, -12
 KIND_NULL, KIND_I8, KIND_F4 = 0, 5, 11
 HANDLES = ("node", "space", "txn", "snapshot", "scan", "feed", "watch", "queue",
            "history", "diff", "table", "content", "content_writer")
+TASK = json.dumps({"name": "t", "size": 1, "clip": 1, "rounds": 1, "aggregators": ["a" * 64],
+                   "contributors": ["a" * 64, "b" * 64]}).encode()
 
 # What may be NULL, as the headers say.
 MAY_BE_NULL = """
@@ -55,6 +59,11 @@ content_wait:token content_wait:options content_verify:options content_clean:opt
 mailbox_create:address mailbox_create:ticket mailbox_ticket:address space_relay_add:label
 folder_add:options folder_get:pattern folder_get:count folder_release:pattern folder_release:count
 folder_restore:pattern folder_restore:count folder_approve:pattern folder_approve:count
+profile_new:options profile_take:options profile_free:profile lineage_open:version
+lineage_close:walk rollout_status:each rollout_report:why list_free:list text_free:text
+txn_text_write:base task_open:budget task_close:task budget_set:spent task_submit:receipt
+quarantine_open:proposed profile_rows:profile branch_create:options branch_merge:options
+branch_next:related
 """.split()
 
 
@@ -176,6 +185,12 @@ class Guest:
         for at, name in enumerate((b"register", b"counter", b"set", b"map")):
             self.done("collection_create", self.space, name, at + 1, 1, None, 0,
                       ctypes.byref(self.error))
+        for byte in (b"\xaa", b"\xbb"):  # The task's devices must be writers.
+            device = ctypes.create_string_buffer(byte * 32)
+            grant = struct.pack("NPQ", 24, ctypes.addressof(device), 7)
+            self.done("access_grant", self.space, grant, ctypes.byref(self.error))
+        self.task_id = ctypes.create_string_buffer(65)
+        self.done("task_create", self.space, TASK, self.task_id, ctypes.byref(self.error))
         self.stream = EmptyStream()
         key, column = (ctypes.pointer(Column(name, Type(kind=KIND_I8))) for name in (b"id", b"n"))
         rows = TableOptions(TableOptions.create.offset + 4, column, 1, key, 1, 1)
@@ -230,6 +245,16 @@ class Guest:
         """An argument that the function takes, as far as it goes."""
         if handle_of(kind) is not None:
             return self.handle(handle_of(kind))
+        if kind.endswith("meshsync_profile *"):
+            return self.make("profile_new", None)
+        if kind.endswith("meshsync_lineage_walk *"):
+            return self.make("lineage_open", self.space, b"register", 1, None)
+        if kind.endswith("meshsync_task *"):
+            return self.make("task_open", self.space, self.task_id, None)
+        if (function, name) == ("task_open", "id"):
+            return self.task_id
+        if kind in ("meshsync_list_range", "meshsync_list"):
+            return Bytes(None, 0)  # Structs of the same form.
         if name == "error":
             return ctypes.byref(self.error)
         if kind == "meshsync_bytes":
@@ -247,7 +272,9 @@ class Guest:
         if kind == "const meshsync_sibling *":
             return ctypes.create_string_buffer(8192)
         if kind == "double":
-            return ctypes.c_double(1)
+            return ctypes.c_double(1e-6 if name == "delta" else 1)
+        if kind == "meshsync_trial_state":
+            return ctypes.c_int(0)
         if kind == "const char *":
             types = {"txn_add": b"counter", "txn_touch": b"map", "txn_set_add": b"set",
                      "txn_set_remove": b"set", "add": b"counter", "put_field": b"map",
@@ -269,6 +296,8 @@ class Guest:
             function.restype = None
         elif result.startswith("const char"):
             function.restype = ctypes.c_char_p
+        elif is_pointer(result):
+            function.restype = ctypes.c_void_p
         elif result in STRUCT_RESULTS:
             function.restype = STRUCT_RESULTS[result]
         else:
@@ -458,7 +487,8 @@ def try_throwing(checks, folder):
 
 def program():
     checks = support.Checks()
-    lib = ctypes.CDLL(os.path.join(BUILD, "libmeshsync.so"))
+    ctypes.CDLL(os.path.join(BUILD, "libmeshsync.so"))
+    lib = ctypes.CDLL(os.path.join(BUILD, "libmeshsync-ml.so"))  # It also finds the core's names.
     listed = list(functions())
     checks.that(len(listed) > 70, "the headers list the functions", len(listed))
     with tempfile.TemporaryDirectory() as folder:

@@ -16,6 +16,30 @@ static inline meshsync_status msy_ml_no_memory(meshsync_error *error)
     return MESHSYNC_E_NO_MEMORY;
 }
 
+/* Returns E_INVALID, naming the argument, if a pointer is NULL. */
+static inline meshsync_status msy_ml_given(const void *pointer, const char *name,
+                                           meshsync_error *error)
+{
+    if (pointer == NULL) {
+        (void)msy_fail(error, MESHSYNC_E_INVALID, "%s is NULL", name);
+        return MESHSYNC_E_INVALID;
+    }
+    return MESHSYNC_OK;
+}
+
+/* Returns E_INVALID, naming the argument, if it has a length but no data. */
+meshsync_status msy_ml_check_bytes(meshsync_bytes bytes, const char *name, meshsync_error *error);
+/* Checks the name of a tag, a collection or a budget. `what` names the argument. */
+meshsync_status msy_ml_check_name(const char *name, const char *what, meshsync_error *error);
+
+/* Memory that is freed all at once. A zeroed struct is empty. */
+struct msy_ml_arena {
+    struct msy_ml_block *blocks;
+};
+/* Returns zeroed memory that is aligned to 8 bytes, or NULL if out of memory. */
+void *msy_ml_arena_alloc(struct msy_ml_arena *arena, size_t len);
+void msy_ml_arena_fini(struct msy_ml_arena *arena);
+
 /* Makes room for `count` items in an array from malloc(). `array` is the address of its pointer.
  * On failure the array is unchanged. */
 meshsync_status msy_ml_reserve(void *array, size_t *capacity, size_t count, size_t item_bytes,

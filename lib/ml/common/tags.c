@@ -7,19 +7,6 @@
 /* The core follows no longer chain. Concurrent moves can form a cycle. */
 enum { ALIASES_MAX = 8 };
 
-meshsync_status msy_ml_check_name(const char *name, const char *what, meshsync_error *error)
-{
-    if (name == NULL) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "%s is NULL", what);
-    }
-    const meshsync_bytes bytes = meshsync_bytes_of(name);
-    return bytes.len > 0 && bytes.len <= MESHSYNC_NAME_BYTES_MAX && msy_utf8_valid(bytes)
-               ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_INVALID,
-                          "the %s must have a name of 1 to %d bytes of UTF-8", what,
-                          MESHSYNC_NAME_BYTES_MAX);
-}
-
 meshsync_status msy_ml_tag_find(meshsync_space *space, const char *name, meshsync_tag *tag,
                                 meshsync_error *error)
 {

@@ -5,8 +5,6 @@
 
 #include "ml/common/common.h"
 
-/* Checks the name of a tag or a collection. `what` names the argument. */
-meshsync_status msy_ml_check_name(const char *name, const char *what, meshsync_error *error);
 /* Gets a tag or an alias, or returns E_NOT_FOUND. The name must be valid. */
 meshsync_status msy_ml_tag_find(meshsync_space *space, const char *name, meshsync_tag *tag,
                                 meshsync_error *error);

@@ -322,8 +322,8 @@ meshsync_status meshsync_task_aggregate(meshsync_task *task, int32_t *finished,
                                         meshsync_error *error)
 {
     meshsync_error why = {0};
-    if (msy_fed_given(task, "task", error) != MESHSYNC_OK ||
-        msy_fed_given(finished, "finished", error) != MESHSYNC_OK) {
+    if (msy_ml_given(task, "task", error) != MESHSYNC_OK ||
+        msy_ml_given(finished, "finished", error) != MESHSYNC_OK) {
         return MESHSYNC_E_INVALID;
     }
     *finished = 0;

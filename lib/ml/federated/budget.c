@@ -22,23 +22,10 @@ struct budget {
     meshsync_error error;
 };
 
-meshsync_status msy_fed_budget_check_name(const char *name, meshsync_error *error)
-{
-    if (msy_fed_given(name, "name", error) != MESHSYNC_OK) {
-        return MESHSYNC_E_INVALID;
-    }
-    const meshsync_bytes bytes = meshsync_bytes_of(name);
-    return bytes.len > 0 && bytes.len <= MESHSYNC_NAME_BYTES_MAX && msy_utf8_valid(bytes)
-               ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_INVALID,
-                          "a budget's name must be 1 to %d bytes of UTF-8",
-                          MESHSYNC_NAME_BYTES_MAX);
-}
-
 static meshsync_status budget_init(struct budget *at)
 {
-    meshsync_status status = msy_fed_given(at->node, "node", &at->error);
-    status = status == MESHSYNC_OK ? msy_fed_budget_check_name(at->name, &at->error) : status;
+    meshsync_status status = msy_ml_given(at->node, "node", &at->error);
+    status = status == MESHSYNC_OK ? msy_ml_check_name(at->name, "budget", &at->error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -287,7 +274,7 @@ meshsync_status meshsync_budget_get(meshsync_node *node, const char *name, meshs
     struct msy_fed_account account = {0};
     struct budget at = {.node = node, .name = name, .account = &account};
     meshsync_budget full = {.size = sizeof full};
-    meshsync_status status = msy_fed_given(budget, "budget", &at.error);
+    meshsync_status status = msy_ml_given(budget, "budget", &at.error);
     status = status == MESHSYNC_OK ? budget_init(&at) : status;
     status = status == MESHSYNC_OK ? budget_load(&at) : status;
     status = status == MESHSYNC_OK ? budget_merge_ledgers(&at) : status;
@@ -335,7 +322,7 @@ meshsync_status meshsync_budget_next(meshsync_space *space, meshsync_budget *bud
     meshsync_snapshot *snapshot = NULL;
     meshsync_scan *scan = NULL;
     meshsync_entry entry;
-    meshsync_status status = msy_fed_given(budget, "budget", &at.error);
+    meshsync_status status = msy_ml_given(budget, "budget", &at.error);
     status = status == MESHSYNC_OK
                  ? msy_check_read_sized(budget, &full, sizeof full, "budget", &at.error)
                  : status;

@@ -86,8 +86,8 @@ meshsync_status meshsync_task_status(meshsync_task *task, meshsync_task_progress
 {
     meshsync_error why = {0};
     struct msy_fed_view view = {.task = task, .error = &why};
-    if (msy_fed_given(task, "task", error) != MESHSYNC_OK ||
-        msy_fed_given(progress, "progress", error) != MESHSYNC_OK) {
+    if (msy_ml_given(task, "task", error) != MESHSYNC_OK ||
+        msy_ml_given(progress, "progress", error) != MESHSYNC_OK) {
         return MESHSYNC_E_INVALID;
     }
     const struct msy_fed_definition *definition = &task->definition;
@@ -185,9 +185,9 @@ meshsync_status meshsync_task_result(meshsync_task *task, uint32_t round, double
     meshsync_task_outcome full = {.size = sizeof full};
     struct msy_fed_view view = {.task = task, .error = &why};
     struct msy_fed_record record = {0};
-    meshsync_status status = msy_fed_given(task, "task", &why);
-    status = status == MESHSYNC_OK ? msy_fed_given(mean, "mean", &why) : status;
-    status = status == MESHSYNC_OK ? msy_fed_given(outcome, "outcome", &why) : status;
+    meshsync_status status = msy_ml_given(task, "task", &why);
+    status = status == MESHSYNC_OK ? msy_ml_given(mean, "mean", &why) : status;
+    status = status == MESHSYNC_OK ? msy_ml_given(outcome, "outcome", &why) : status;
     if (status == MESHSYNC_OK && count != task->definition.size) {
         return msy_fail(error, MESHSYNC_E_INVALID, "count must be the task's size, %u",
                         task->definition.size);

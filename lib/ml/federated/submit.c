@@ -71,8 +71,8 @@ static meshsync_status submit_check_rows(const meshsync_task *task, const double
 meshsync_status meshsync_task_add(meshsync_task *task, const double *rows, size_t count,
                                   uint64_t weight, meshsync_error *error)
 {
-    meshsync_status status = msy_fed_given(task, "task", error);
-    status = status == MESHSYNC_OK && count > 0 ? msy_fed_given(rows, "rows", error) : status;
+    meshsync_status status = msy_ml_given(task, "task", error);
+    status = status == MESHSYNC_OK && count > 0 ? msy_ml_given(rows, "rows", error) : status;
     status = status == MESHSYNC_OK ? submit_check_rows(task, rows, count, weight, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
@@ -238,7 +238,7 @@ meshsync_status meshsync_task_submit(meshsync_task *task, uint32_t round,
 {
     meshsync_error why = {0};
     struct submit at = {.view = {.task = task, .error = &why}, .round = round};
-    if (msy_fed_given(task, "task", error) != MESHSYNC_OK) {
+    if (msy_ml_given(task, "task", error) != MESHSYNC_OK) {
         return MESHSYNC_E_INVALID;
     }
     const meshsync_task_receipt full = {sizeof full, task->rows, task->clipped};

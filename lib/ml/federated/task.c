@@ -68,8 +68,8 @@ meshsync_status meshsync_task_create(meshsync_space *space, const char *json, ch
     meshsync_error why = {0};
     uint8_t hash[MSY_FED_HASH_BYTES];
     char *text = NULL;
-    meshsync_status status = msy_fed_given(json, "json", &why);
-    status = status == MESHSYNC_OK ? msy_fed_given(id, "id", &why) : status;
+    meshsync_status status = msy_ml_given(json, "json", &why);
+    status = status == MESHSYNC_OK ? msy_ml_given(id, "id", &why) : status;
     status = status == MESHSYNC_OK ? msy_fed_init(&why) : status;
     status = status == MESHSYNC_OK ? task_define(space, json, &text, &why) : status;
     /* Contributors may lack the right to create the ledger. */
@@ -120,7 +120,7 @@ meshsync_status meshsync_task_next(meshsync_space *space, char *id, meshsync_err
 {
     meshsync_error why = {0};
     meshsync_snapshot *snapshot = NULL;
-    meshsync_status status = msy_fed_given(id, "id", &why);
+    meshsync_status status = msy_ml_given(id, "id", &why);
     status = status == MESHSYNC_OK ? msy_fed_init(&why) : status;
     status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, &why) : status;
     status = status == MESHSYNC_OK ? task_scan(snapshot, id, &why) : status;
@@ -181,7 +181,7 @@ meshsync_status meshsync_task_open(meshsync_space *space, const char *id, const 
                                    meshsync_task **task, meshsync_error *error)
 {
     meshsync_error why = {0};
-    if (msy_fed_given(task, "task", error) != MESHSYNC_OK) {
+    if (msy_ml_given(task, "task", error) != MESHSYNC_OK) {
         return MESHSYNC_E_INVALID;
     }
     *task = calloc(1, sizeof **task);
@@ -189,14 +189,14 @@ meshsync_status meshsync_task_open(meshsync_space *space, const char *id, const 
         return msy_ml_no_memory(error);
     }
     (*task)->space = space;
-    meshsync_status status = msy_fed_given(id, "id", &why);
+    meshsync_status status = msy_ml_given(id, "id", &why);
     status = status == MESHSYNC_OK ? msy_fed_init(&why) : status;
     status = status == MESHSYNC_OK ? task_load(*task, id, &why) : status;
     status = status == MESHSYNC_OK ? task_find_roles(*task, &why) : status;
     if (status == MESHSYNC_OK && budget != NULL) {
         (void)snprintf((*task)->budget, sizeof(*task)->budget, "%s", budget);
         status = (*task)->definition.sigma != 0
-                     ? msy_fed_budget_check_name(budget, &why)
+                     ? msy_ml_check_name(budget, "budget", &why)
                      : msy_fail(&why, MESHSYNC_E_REFUSED,
                                 "the task adds no noise, so no budget can cover it; ask for a task "
                                 "with epsilon and delta");

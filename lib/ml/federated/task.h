@@ -35,17 +35,6 @@ struct msy_fed_view {
     meshsync_error *error;
 };
 
-/* Returns E_INVALID, naming the argument, if a pointer is NULL. */
-static inline meshsync_status msy_fed_given(const void *pointer, const char *name,
-                                            meshsync_error *error)
-{
-    if (pointer == NULL) {
-        (void)msy_fail(error, MESHSYNC_E_INVALID, "%s is NULL", name);
-        return MESHSYNC_E_INVALID;
-    }
-    return MESHSYNC_OK;
-}
-
 /* True if msy_fed_get() has found a record, even a malformed one. */
 static inline bool msy_fed_exists(meshsync_status status)
 {
@@ -99,7 +88,6 @@ meshsync_status msy_fed_sweep(const struct msy_fed_view *view);
 
 /* ---- budget.c ---- */
 
-meshsync_status msy_fed_budget_check_name(const char *name, meshsync_error *error);
 /* Durably charges one round to the task's budget, and then publishes an input with the total. */
 meshsync_status msy_fed_put_charged(const struct msy_fed_view *view,
                                     const struct msy_fed_draft *input);

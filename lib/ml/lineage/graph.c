@@ -9,25 +9,9 @@
 
 /* ---- Memory and indexes ---- */
 
-struct msy_graph_block {
-    struct msy_graph_block *next;
-    uint64_t data[];
-};
-
-static void *graph_new(struct msy_graph *graph, size_t bytes)
-{
-    struct msy_graph_block *block = calloc(1, sizeof *block + bytes);
-    if (block == NULL) {
-        return NULL;
-    }
-    block->next = graph->blocks;
-    graph->blocks = block;
-    return block->data;
-}
-
 static bool graph_copy(struct msy_graph *graph, const char *text, const char **copy)
 {
-    char *made = text != NULL ? graph_new(graph, strlen(text) + 1) : NULL;
+    char *made = text != NULL ? msy_ml_arena_alloc(&graph->arena, strlen(text) + 1) : NULL;
     *copy = made != NULL ? memcpy(made, text, strlen(text) + 1) : NULL;
     return text == NULL || made != NULL;
 }
@@ -76,11 +60,7 @@ void msy_graph_fini(struct msy_graph *graph)
     graph_free_index(&graph->devices, false);
     graph_free_index(&graph->runs, false);
     graph_free_index(&graph->versions, false);
-    while (graph->blocks != NULL) {
-        struct msy_graph_block *block = graph->blocks;
-        graph->blocks = block->next;
-        free(block);
-    }
+    msy_ml_arena_fini(&graph->arena);
     free(graph->key);
 }
 
@@ -157,8 +137,8 @@ static bool graph_key(struct msy_graph *graph, const meshsync_history_change *ch
 static bool graph_copy_lineage(struct msy_graph *graph, const meshsync_lineage *from,
                                meshsync_lineage *to)
 {
-    const char **inputs = graph_new(graph, from->inputs_count * sizeof *inputs);
-    meshsync_note *notes = graph_new(graph, from->notes_count * sizeof *notes);
+    const char **inputs = msy_ml_arena_alloc(&graph->arena, from->inputs_count * sizeof *inputs);
+    meshsync_note *notes = msy_ml_arena_alloc(&graph->arena, from->notes_count * sizeof *notes);
     *to = (meshsync_lineage){.size = sizeof *to,
                              .inputs = inputs,
                              .inputs_count = from->inputs_count,
@@ -205,8 +185,10 @@ static const struct msy_graph_run *graph_run(struct msy_graph *graph,
     }
     run->number = graph->runs.count - 1;
     run->device = graph_device(graph, change, hex);
-    run->inputs = graph_new(graph, change->lineage->inputs_count * sizeof *run->inputs);
-    run->outputs = graph_new(graph, change->collections_count * sizeof(struct msy_graph_node *));
+    run->inputs =
+        msy_ml_arena_alloc(&graph->arena, change->lineage->inputs_count * sizeof *run->inputs);
+    run->outputs = msy_ml_arena_alloc(&graph->arena,
+                                      change->collections_count * sizeof(struct msy_graph_node *));
     bool good = run->device != NULL && run->inputs != NULL && run->outputs != NULL &&
                 graph_copy_lineage(graph, change->lineage, &run->lineage);
     for (size_t i = 0; i < change->collections_count && good; i++) {
@@ -222,7 +204,8 @@ static bool graph_commit(struct msy_graph *graph, const meshsync_history_change 
 {
     const struct msy_graph_run *run = graph_run(graph, change);
     struct msy_graph_commit *commit =
-        run != NULL ? graph_new(graph, sizeof *commit + change->version.len) : NULL;
+        run != NULL ? msy_ml_arena_alloc(&graph->arena, sizeof *commit + change->version.len)
+                    : NULL;
     if (commit == NULL) {
         return false;
     }
@@ -273,7 +256,7 @@ meshsync_status msy_graph_locate(struct msy_graph *graph, const char *text,
     meshsync_status status =
         meshsync_version_locate(graph->space, text, bounds, count, &version->at, error);
     if (status == MESHSYNC_OK && version->at.named != 0) {
-        version->bounds = graph_new(graph, count * sizeof *version->bounds);
+        version->bounds = msy_ml_arena_alloc(&graph->arena, count * sizeof *version->bounds);
         status = version->bounds != NULL ? status : msy_ml_no_memory(error);
         for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
             version->bounds[i] = bounds[i].lsn;

@@ -73,8 +73,8 @@ struct msy_graph {
     meshsync_space_info info;
     struct msy_graph_index devices, collections, externals, runs, versions;
     const struct msy_graph_commit *oldest;
-    struct msy_graph_block *blocks; /* Memory that lasts as long as the graph. */
-    char *key;                      /* Scratch space for the key of a run. */
+    struct msy_ml_arena arena; /* Memory that lasts as long as the graph. */
+    char *key;                 /* Scratch space for the key of a run. */
     size_t key_len, key_capacity;
 };
 

@@ -267,7 +267,10 @@ static meshsync_status unpack_profile(meshsync_bytes bytes, meshsync_profile *pr
 meshsync_status meshsync_profile_unpack(meshsync_bytes bytes, meshsync_profile **profile,
                                         meshsync_error *error)
 {
-    if (profile == NULL || (bytes.data == NULL && bytes.len > 0)) {
+    if (msy_ml_check_bytes(bytes, "bytes", error) != MESHSYNC_OK) {
+        return MESHSYNC_E_INVALID;
+    }
+    if (profile == NULL) {
         return msy_profile_null(__func__, error);
     }
     meshsync_status status = meshsync_profile_new(NULL, profile, error);

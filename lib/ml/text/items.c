@@ -7,21 +7,11 @@
 
 #include "ml/text/bounds.h"
 
-enum { ITEMS_BLOCK_BYTES = 32 << 10, ITEMS_BATCH = 64 };
-
-struct msy_items_block {
-    struct msy_items_block *next;
-    size_t left;
-    uint8_t bytes[];
-};
+enum { ITEMS_BATCH = 64 };
 
 void msy_items_fini(struct msy_items *items)
 {
-    while (items->blocks != NULL) {
-        struct msy_items_block *block = items->blocks;
-        items->blocks = block->next;
-        free(block);
-    }
+    msy_ml_arena_fini(&items->arena);
     free(items->at);
     *items = (struct msy_items){0};
 }
@@ -37,27 +27,10 @@ meshsync_status msy_items_add(struct msy_items *items, const struct msy_item *it
     return status;
 }
 
-uint8_t *msy_items_alloc(struct msy_items *items, size_t len)
-{
-    len = (len + 7) & ~(size_t)7; /* Keeps the elements of arrays aligned. */
-    if (items->blocks == NULL || items->blocks->left < len) {
-        const size_t size = len > ITEMS_BLOCK_BYTES ? len : ITEMS_BLOCK_BYTES;
-        struct msy_items_block *block = malloc(sizeof *block + size);
-        if (block == NULL) {
-            return NULL;
-        }
-        block->next = items->blocks;
-        block->left = size;
-        items->blocks = block;
-    }
-    items->blocks->left -= len;
-    return items->blocks->bytes + items->blocks->left;
-}
-
 meshsync_status msy_items_copy(struct msy_items *items, meshsync_bytes *bytes,
                                meshsync_error *error)
 {
-    uint8_t *copy = msy_items_alloc(items, bytes->len);
+    uint8_t *copy = msy_ml_arena_alloc(&items->arena, bytes->len);
     if (copy == NULL) {
         return msy_ml_no_memory(error);
     }

@@ -35,7 +35,7 @@ struct msy_item {
 struct msy_items {
     struct msy_item *at;
     size_t count, capacity;
-    struct msy_items_block *blocks;
+    struct msy_ml_arena arena;
 };
 
 /* Selects the items to read, counting in the direction of the scan. */
@@ -56,8 +56,6 @@ meshsync_status msy_sequence_read(const struct msy_sequence *sequence, struct ms
 void msy_items_fini(struct msy_items *items);
 meshsync_status msy_items_add(struct msy_items *items, const struct msy_item *item,
                               meshsync_error *error);
-/* Returns memory that lasts as long as `items`, or NULL. */
-uint8_t *msy_items_alloc(struct msy_items *items, size_t len);
 /* Replaces *bytes with such a copy. */
 meshsync_status msy_items_copy(struct msy_items *items, meshsync_bytes *bytes,
                                meshsync_error *error);

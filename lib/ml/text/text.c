@@ -67,10 +67,13 @@ static meshsync_status text_split(struct text_state *wanted, meshsync_bytes text
                         "a text is limited to %u bytes: split it, or store it as a file",
                         MESHSYNC_TEXT_BYTES_MAX);
     }
-    if ((text.data == NULL && text.len > 0) || !msy_utf8_valid(text)) {
+    if (msy_ml_check_bytes(text, "text", error) != MESHSYNC_OK) {
+        return MESHSYNC_E_INVALID;
+    }
+    if (!msy_utf8_valid(text)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the text is not valid UTF-8: convert it first");
     }
-    uint8_t *copy = msy_items_alloc(&wanted->fields, text.len + 1);
+    uint8_t *copy = msy_ml_arena_alloc(&wanted->fields.arena, text.len + 1);
     if (copy == NULL) {
         return msy_ml_no_memory(error);
     }
@@ -182,7 +185,7 @@ static meshsync_status text_group(struct text_write *write, size_t group)
         len += write->merged.at[i].value.bytes.len;
     }
     msy_items_fini(out);
-    uint8_t *end = msy_items_alloc(out, len);
+    uint8_t *end = msy_ml_arena_alloc(&out->arena, len);
     meshsync_status status = end != NULL ? MESHSYNC_OK : msy_ml_no_memory(edit->sequence.error);
     for (size_t i = 0; i < write->merged.count && status == MESHSYNC_OK; i++) {
         struct msy_item item = write->merged.at[i];

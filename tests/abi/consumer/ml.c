@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A third-party program that uses the installed libmeshsync-ml, and through it Jansson and PCRE2. */
+#include <stdio.h>
+
+#include <meshsync/meshsync.h>
+#include <meshsync/rules.h>
+
+int main(int argc, char **argv)
+{
+    if (argc != 2) {
+        return 2;
+    }
+    const meshsync_bytes key = meshsync_bytes_of("home");
+    const meshsync_value good = meshsync_value_string("OSL");
+    const meshsync_value bad = meshsync_value_string("Oslo");
+    meshsync_error error = {.message = "the rules were not applied"};
+    meshsync_node *node = NULL;
+    meshsync_space *space = NULL;
+    meshsync_options options;
+    meshsync_options_init(&options, sizeof options);
+    options.path = argv[1];
+    const int failed =
+        meshsync_node_open(&options, &node, &error) || meshsync_rules_enable(node, &error) ||
+        meshsync_space_create(node, "lab", &space, &error) ||
+        meshsync_collection_create(space, "airports", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL, 0,
+                                   &error) ||
+        meshsync_rules_set(space, "airports", "{\"pattern\": \"^[A-Z]{3}$\"}", 0, &error) ||
+        meshsync_put(space, "airports", key, &good, NULL, &error) ||
+        meshsync_put(space, "airports", key, &bad, NULL, &error) != MESHSYNC_E_REFUSED;
+    puts(error.message);
+    return meshsync_node_close(node) != MESHSYNC_OK || failed;
+}
