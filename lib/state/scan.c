@@ -108,7 +108,8 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
             low_len = found.len;
             low[low_len++] = 0;
             status = msy_view_leaf(view, found, value, &leaf);
-            status = status == MESHSYNC_OK ? msy_filter_leaf(view, found, &leaf) : status;
+            status = status == MESHSYNC_OK ? msy_filter_leaf(view, msy_bytes(low, found.len), &leaf)
+                                           : status;
             *lives = status == MESHSYNC_OK && scan_leaf_is_live(&leaf);
         }
     }

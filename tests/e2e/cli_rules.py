@@ -36,6 +36,8 @@ def rules(case, space):
                           "a tag has its own rules")
         case.one("rules", "rules", *at, "-", data="{}")
         case.one("get", "get", *at, "7")
+    answer = case.node.run("rules", *at, "-", data='{"properties": {"m": {"minimum": 0}}}')
+    case.checks.that(answer.code == 0 and "no column 'm'" in answer.err, "a misspelling", answer)
     case.fails(2, "MESHSYNC_E_INVALID", "rules", *at, "-", data='{"a":\n1,}', says="line 2")
     case.fails(2, "MESHSYNC_E_INVALID", "rules", *at, "-", data="", says="is empty")
     for command in ("rules", "quarantine"):

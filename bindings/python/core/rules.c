@@ -62,6 +62,11 @@ static PyObject *quarantine_item(struct core_table *table, struct core_snapshot 
         PyErr_Clear(); /* The value does not even fit the columns, so return it as stored. */
         value = core_value_to(&bad.value);
     }
+    if (value == NULL && status == MESHSYNC_OK && PyErr_ExceptionMatches(PyExc_ValueError)) {
+        PyErr_Clear();
+        value = PyBytes_FromStringAndSize((const char *)bad.value.bytes.data,
+                                          (Py_ssize_t)bad.value.bytes.len);
+    }
     core_path_release(&path);
     PyObject *item =
         value == NULL

@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any, NamedTuple, cast
 
 from . import _core
-from ._arguments import flag
+from ._arguments import flag, warn
 from ._errors import Invalid, Limit, WrongState
 from ._history import converter
 from ._space_base import SnapshotBase, SpaceBase
@@ -27,6 +27,7 @@ class Quarantined(NamedTuple):
     """For a map or a by-column table, a tuple of the key and the field."""
     reason: str
     value: Any
+    """A value that cannot be decoded is given as its stored bytes."""
     device: str
     """The id of the device that wrote the value."""
     at: datetime
@@ -64,6 +65,16 @@ def _text(rules: object) -> str:
                     f"pathlib.Path or None, not {rules!r}")
 
 
+def _warn_of_unknown_columns(table: _core.Table, rules: dict[str, Any]) -> None:
+    """A rule for a misspelt column would silently accept everything."""
+    named = {*rules.get("properties", ()), *rules.get("required", ()),
+             rules.get("x-prefer", {}).get("column")} - {None}
+    if named and (described := table._describe()[0]).names:
+        if unknown := named - {*described.names, *(name for name, _ in described.key)}:
+            warn(f"table {table.name!r} has no column {', '.join(map(repr, sorted(unknown)))}: "
+                 "check the spelling in the rules")
+
+
 def _rules(snapshot: _core.Snapshot, table: str) -> dict[str, Any] | None:
     text = _core.rules_get(snapshot, table)
     return None if text is None else cast("dict[str, Any]", json.loads(text))
@@ -96,7 +107,9 @@ class RulesMixin(SpaceBase):
         """
         if self._in_txn():
             raise WrongState("set_rules() commits by itself: call it outside `with space.txn()`")
-        _core.rules_set(self, table, _text(rules), flag("force", force))
+        text = _text(rules)
+        _core.rules_set(self, table, text, flag("force", force))
+        _warn_of_unknown_columns(converter(self, table), json.loads(text.removeprefix("\ufeff")))
 
     def rules(self, table: str) -> dict[str, Any] | None:
         """Return the rules of a table, or None if it has none."""

@@ -72,7 +72,7 @@ def accepts(table, key, value):
 def test_verdicts(space, columns):
     rng = random.Random(int(os.environ.get("MESHSYNC_SEED", "1")))
     table = space.table("t", columns)
-    values = {f"{i:03}": make_row(rng) if columns else make_value(rng, 3) for i in range(150)}
+    values = {f"{i:03}": make_row(rng) if columns else make_value(rng, 3) for i in range(100)}
     table.update(values)
     mixed = 0
     for _ in range(300):

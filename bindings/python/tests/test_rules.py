@@ -244,6 +244,25 @@ def test_preferences(trio, exchange, merge):
     assert tables[1]["k"] == {"by": 1, "score": 0.0, "at": noon}
 
 
+def test_rules_outlast_the_history_of_their_table(space):
+    rows = space.table("rows")
+    space.set_policy("rows", history="all")
+    space.set_rules("rows", {"type": "object"})
+    loose = rows.put("7", BAD)
+    space.set_rules("rows", RULES, force=True)
+    strict = rows.put("1", GOOD)
+    space.set_rules("rows", None)
+    rows["2"] = GOOD
+    space.compact(keep=timedelta(0))
+    assert [list(space.at(version)["rows"]) for version in (loose, strict)] == [["7"], ["1"]]
+
+
+def test_a_misspelt_column(space):
+    space.table("rows", COLUMNS)
+    with pytest.warns(ms.ArgumentWarning, match="no column 'distanse'"):
+        space.set_rules("rows", {"properties": {"distanse": {"minimum": 0}}})
+
+
 def test_roles(tmp_path):
     with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
         space = hub.space("lab")
@@ -265,7 +284,7 @@ def test_a_second_process(tmp_path, run):
         space.table("rows")["7"] = BAD
         assert run("""
             import sys, meshsync as ms
-            with ms.open(sys.argv[1]) as node:
+            with ms.open(sys.argv[1], client=True) as node:
                 rows = node.space("lab").table("rows")
                 rows["8"] = {"distance": -1}
                 rows.space.set_rules("rows", sys.argv[2], force=True)

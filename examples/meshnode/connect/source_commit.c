@@ -45,7 +45,11 @@ bool source_recover(struct source *source, const struct row_error *error)
     case MESHSYNC_E_DISK_FULL:
     case MESHSYNC_E_RESOURCE:
     case MESHSYNC_E_CLOCK: break;
-    case MESHSYNC_E_REFUSED: /* A guard forgets, so retries would get past it bit by bit. */
+    case MESHSYNC_E_REFUSED:
+        if (source_is_refusal(error)) { /* The rules changed. The retry makes a dead letter. */
+            return connector_retry(connector, "%s", error->message);
+        }
+        /* A guard forgets, so retries would get past it bit by bit. */
         return connector_fail(connector,
                               "%s; lift the guard or grant the right, and restart the connector",
                               error->message);

@@ -309,24 +309,35 @@ static json_t *read_object(struct source_writer *writer, const meshsync_value *v
     return json;
 }
 
+static meshsync_status patch_read(struct source_writer *writer, meshsync_snapshot *view,
+                                  meshsync_rules_use use, meshsync_table_row *row,
+                                  meshsync_entry *entry)
+{
+    struct source_target *target = writer->target;
+    meshsync_error *error = &target->tables.error;
+    const meshsync_path path = {&writer->from.bytes, 1};
+    const meshsync_status status = meshsync_snapshot_use_rules(view, use, error);
+    meshsync_snapshot_release(view);
+    return status != MESHSYNC_OK ? status
+           : target->table->typed
+               ? meshsync_table_get(target->table->handle, view, path.parts[0], row, error)
+               : meshsync_get(view, target->name, &path, entry, error);
+}
+
 /* Returns the value that a patch starts from, as the transaction sees it. */
 static json_t *patch_base(struct source_writer *writer, meshsync_txn *txn)
 {
     struct source_target *target = writer->target;
     meshsync_error *error = &target->tables.error;
-    const meshsync_path path = {&writer->from.bytes, 1};
     meshsync_snapshot *view = NULL;
     meshsync_table_row row = {.size = sizeof row};
     meshsync_entry entry = {.kind = 0};
     meshsync_status status = meshsync_txn_snapshot(txn, &view, error);
-    if (status == MESHSYNC_OK) { /* A patch may correct a quarantined row. */
-        status = meshsync_snapshot_use_rules(view, MESHSYNC_RULES_IGNORE, error);
-    }
     if (status == MESHSYNC_OK) {
-        meshsync_snapshot_release(view);
-        status = target->table->typed
-                     ? meshsync_table_get(target->table->handle, view, path.parts[0], &row, error)
-                     : meshsync_get(view, target->name, &path, &entry, error);
+        status = patch_read(writer, view, MESHSYNC_RULES_APPLY, &row, &entry);
+    }
+    if (status == MESHSYNC_E_NOT_FOUND && view != NULL) { /* It may correct a quarantined row. */
+        status = patch_read(writer, view, MESHSYNC_RULES_IGNORE, &row, &entry);
     }
     writer->no_base = status == MESHSYNC_E_NOT_FOUND;
     if (!row_check(&writer->error, status, error)) {

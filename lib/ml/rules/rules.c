@@ -79,6 +79,23 @@ static meshsync_status rules_try(meshsync_space *space, const char *collection, 
                           count, count == 1 ? "" : "s", count == 1 ? "" : "the first: ", first);
 }
 
+/* An earlier version is read with its own rules, so they must outlast the collection's history. A
+ * device that may not set policies leaves that to an administrator. */
+static meshsync_status rules_retain(meshsync_space *space, const char *collection,
+                                    meshsync_error *error)
+{
+    meshsync_policy policy = {.size = sizeof policy};
+    meshsync_error inner;
+    meshsync_status status = meshsync_collection_get_policy(space, collection, &policy, &inner);
+    if (status == MESHSYNC_OK && policy.history_ms > MESHSYNC_HISTORY_LIVE) {
+        policy = (meshsync_policy){.size = sizeof policy, .history_ms = MESHSYNC_HISTORY_ALL};
+        status = meshsync_collection_set_policy(space, MESHSYNC_RULES_COLLECTION, &policy, &inner);
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_REFUSED
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "%s", inner.message);
+}
+
 static meshsync_status rules_store(meshsync_space *space, const char *collection, const char *json,
                                    meshsync_error *error)
 {
@@ -87,6 +104,7 @@ static meshsync_status rules_store(meshsync_space *space, const char *collection
     meshsync_txn *txn = NULL;
     meshsync_status status = meshsync_collection_ensure(
         space, MESHSYNC_RULES_COLLECTION, MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL, 0, error);
+    status = status == MESHSYNC_OK ? rules_retain(space, collection, error) : status;
     status = status == MESHSYNC_OK ? meshsync_txn_begin(space, &txn, error) : status;
     status = status == MESHSYNC_OK ? meshsync_txn_set_ttl(txn, MESHSYNC_TTL_NONE, error) : status;
     if (status == MESHSYNC_OK) {
