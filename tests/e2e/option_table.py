@@ -39,6 +39,7 @@ CONTEXT = Option("{context}", "AA", "!")
 SECONDS = Option("5", "6", "soon")
 SPAN = Option("30d", "12h", "long")
 GRANTED_LABEL = Option("eu", "us", "e u", shown_by="tests/e2e/test_residency.py", alone=True)
+VERSIONS = "tests/e2e/cli_branches.py"
 RELAYED = "tests/e2e/test_relayed_spaces.py"
 FILES = "tests/e2e/test_files.py"
 PROFILES = "bindings/python/tests/test_profile.py"
@@ -302,6 +303,19 @@ COMMANDS = {
         "at": AT, "since": AT, "downstream": FLAG,
         "upstream": Option(shown_by="tests/e2e/cli_history.py")}, hides=(
             ("since", "downstream"), ("downstream", "since"))),
+    "branch": Command("branch s r copy", probe="export s copy", options={
+        "from": AT, "delete": Option(shown_by=VERSIONS, alone=True)}),
+    "merge": Command("merge versions b", {
+        "prefer": Option("branch", "target", "both", shown_by=VERSIONS), "dry-run": FLAG,
+        "why": Option("a", "b", "\udcff", probe="history versions r k"),
+        "mass": Option(shown_by=VERSIONS)}),
+    "rollout": Command("rollout versions prod new", {
+        "percent": Option("10", "20", "101"), "max-failures": Option("2", "3", "0"),
+        "devices": Option("*", "{self}", "nobody", shown_by=VERSIONS),
+        **{name: Option(base="rollout versions prod")
+           for name in ("abort", "begin", "healthy", "failed")},
+        "why": Option("a", "b", base="rollout versions prod", needs="--failed",
+                      probe="rollout versions prod")}),
     "tag": Command("tag s new", probe="tag s", options={
         "as": Option("old", "older", "missing"), "note": Option("a", "b", "\udcff"),
         "at": replace(AT, probe="get s r k1 --at new"),

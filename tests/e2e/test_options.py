@@ -65,6 +65,10 @@ def fixture(place):
     facts = {"key": do(node, "space create s")["recovery_key"], "self": do(node, "id")["id"]}
     do(node, "space create v1 --version 1")
     facts["mailbox"] = do(node, "relay create m --address unix:a")["ticket"]
+    for line in ("space create {}", "collection {} r --type register", "branch {} r b",
+                 "put {} b k v", "tag {} new", "tag {} prod --as b.base",
+                 "rollout {} prod new --devices *", "rollout {} prod --begin"):
+        do(node, line.format("versions"))
     do(node, "space create relayed")
     do(node, "relay add relayed " + do(node, "relay create used --address unix:a")["ticket"])
     for words in ("s r --type register", "s c --type counter", "s e --type set", "s m --type map",

@@ -96,6 +96,10 @@ def cases(world):
         "profile": [Case(SPACE, ROWS), Case(SPACE, VALUES)],
         "drift": [Case(f"{SPACE}/{ROWS}", f"{SPACE}/{VALUES}")],
         "diff": [Case(SPACE, version)],
+        "branch": [quiet(SPACE, SETS, EVIL + "b"), Case(SPACE), Case(SPACE, EVIL, "--delete")],
+        "merge": [quiet(SPACE, EVIL + "b"), Case(SPACE, EVIL)],
+        "rollout": [Case(SPACE, EVIL + "a", *more) for more in (
+            (EVIL + "b.base", "--percent", "100"), ("--begin",), ("--failed", "--why", EVIL), ())],
         "tag": [Case(SPACE), Case(SPACE, EVIL, "--check"), Case(SPACE, EVIL)],
         "content want": [Case(SPACE, FILES, "all", "--match", EVIL)],
         "content pin": [quiet(SPACE, EVIL, FILES), Case(SPACE, EVIL, VALUES)],

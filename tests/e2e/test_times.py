@@ -24,6 +24,7 @@ LINES = {
     "diff": "s", "tag": "s new", "undo": "s --dry-run", "collection": "s policy --type register",
     "lineage": "s r", "profile": "s r",
     "rules": "s r", "quarantine": "s r",
+    "branch": "s r copy",
     "space compact": "s --dry-run", "space invite": "s", "content info": "s files k",
     "content pin": "s p files", "folder sync": "f", "folder get": "f", "folder restore": "f"}
 INPUT = {"txn": '{"op":"put","collection":"r","key":"k2","value":1}\n',
@@ -36,6 +37,9 @@ def ask(node, name, option, text, *more):
         return node.json(name, *LINES[name].split(), "--file", "-", option, text, data="old")
     answer = node.json(*name.split(), *LINES[name].split(), *more, *filter(None, [option, text]),
                        data=INPUT.get(name))
+    if name == "branch" and answer.code == 0:
+        answer = node.json("export", "s", "copy")
+        node.run("branch", "s", "copy", "--delete")
     if name == "tag" and answer.code == 0:
         answer = node.json("export", "s", "r", "--at", "new")
         node.run("tag", "s", "new", "--delete")

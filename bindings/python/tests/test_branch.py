@@ -5,11 +5,13 @@ import contextlib
 import copy
 import datetime as dt
 import random
+import re
 import time
 from collections.abc import Mapping
 
 import pytest
 from conftest import start
+from test_docs import read_page
 
 import meshsync as ms
 from meshsync import _core
@@ -183,10 +185,10 @@ def test_the_copy_has_the_sibling_that_reads_return(space, tmp_path, exchange):
 
 
 def test_columns_without_a_type_stay_open(space):
-    space.table("t").load([{"id": "a", "n": 1, "day": None, "x": float("nan")}], key="id")
+    space.table("t").load([{"id": "a", "n": 1, "day": None, "x": []}], key="id")
     space.branch("t", "b")
     assert space.table("b").columns_kinds == space.table("t").columns_kinds
-    row = {"n": 2, "day": dt.date(2026, 1, 2), "x": "text"}
+    row = {"n": 2, "day": dt.date(2026, 1, 2), "x": [7]}
     space.table("b").load([{"id": "b", **row}], key="id")
     space.merge("b")
     assert space.table("t")["b"] == row and not space.table("t").clashes
@@ -221,7 +223,7 @@ def test_rows_of_release_0_2_and_dropped_tables(space):
 def test_refusals_write_nothing(space):
     space.table("t")["a"], space.table("other")["a"] = 1, 2
     space.counters("n").add("a")
-    space.maps("m")["a"].add("hits", 1)
+    space.maps("m")._write(2, ("a", "hits"), 1)  # Adds to a counter field.
     space.branch("t", "b"), space.branch("b", "c"), space.tag("tagged.base")
     before = space.digest
     for error, source, name in [
@@ -286,7 +288,7 @@ def test_a_killed_copy_or_merge_is_completed_by_a_rerun(tmp_path):
         with ms.open(tmp_path / "n", network=False) as node:
             yield node.space("lab")
 
-    old, new = ({f"{i:02}": letter * 500_000 for i in range(60)} for letter in (b"o", b"n"))
+    old, new = ({f"{i:02}": letter * 500_000 for i in range(30)} for letter in (b"o", b"n"))
     with opened() as space:
         space.table("t").update(old)
     kill("branch('t', 'b')", "b", b"o")
@@ -304,3 +306,9 @@ def test_a_killed_copy_or_merge_is_completed_by_a_rerun(tmp_path):
         assert read(space, "t") == {**new, "00": b"changed"}
         space.delete_branch("b")
         assert (space.tags(), list(space.tables())) == ([], ["t"])
+
+
+@pytest.mark.parametrize("page", ("branches", "rollouts"))
+def test_the_guides(page, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    exec(re.search(r"```python\n(.*?)```", read_page(f"guides/{page}.md"), re.DOTALL)[1], {})

@@ -60,6 +60,17 @@ class World:
     Watch = cached_property(lambda self: self.Table.watch(since=""))
 
     @cached_property
+    def branch(self):
+        self.Space.branch("t", "b")
+        return "b"
+
+    @cached_property
+    def alias(self):
+        self.Space.tag("stable")
+        self.Space.alias("prod", "stable")
+        return "prod"
+
+    @cached_property
     def Contested(self):
         return ms.Contested(self.Space, "t", "k", [], self.Table.entry("k").seen)
 
@@ -213,6 +224,14 @@ CALLS = {
     "Space.diff": lambda w: dict(before="v1", after=None, table="t", prefix="k"),
     "Space.upstream": lambda w: dict(table=w.Table.name, at=w.version),
     "Space.downstream": lambda w: dict(table=w.Table.name, since=w.version),
+    "Space.branch": lambda w: dict(source="t", name="b", at="v1"),
+    "Space.merge": lambda w: dict(name=w.branch, prefer="branch", dry_run=False, mass=False,
+                                  why="w"),
+    "Space.delete_branch": lambda w: dict(name=w.branch),
+    "Space.rollout": lambda w: dict(alias=w.alias, tag="v1", percent=10, devices=["*"],
+                                    max_failures=2, abort=False),
+    "Space.trial": lambda w: dict(alias=w.alias),
+    "Space.report": lambda w: dict(alias=w.alias, healthy=True, why="w"),
     "Space.undo": lambda w: dict(commit=w.version, to=None, device=None, since=None, until=None,
                                  table="t", prefix="k", why="w", dry_run=False, mass=False,
                                  load=None),
