@@ -301,7 +301,7 @@ static bool budget_advance(meshsync_bytes path, meshsync_budget *budget)
     }
     if (strpbrk(parts[0], "ABCDEF") != NULL ||
         meshsync_hex_parse(parts[0], device, sizeof device, NULL) != MESHSYNC_OK ||
-        msy_fed_budget_check_name(parts[1], NULL) != MESHSYNC_OK ||
+        msy_ml_check_name(parts[1], "budget", NULL) != MESHSYNC_OK ||
         (memcmp(device, budget->device, sizeof device) == 0 &&
          strncmp(parts[1], budget->name, sizeof budget->name) <= 0)) {
         return false;
