@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fuzzes all that federated tasks read: definitions, records, local files, .npy files and rows. */
+#include <math.h>
+#include <stdlib.h>
+
+#include "ml/federated/format.h"
+#include "ml/npy.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void must(bool good)
+{
+    if (!good) {
+        abort();
+    }
+}
+
+/* Whatever can be created can be opened. */
+static void take_definition(meshsync_bytes bytes)
+{
+    static const meshsync_access members[] = {
+        {.device = {1}, .name = "a"}, {.device = {2}, .name = "b"}, {.device = {3}, .name = "c"}};
+    static struct msy_fed_definition definition;
+    meshsync_error error = {0};
+    char *text = NULL;
+    if (msy_fed_definition_parse(bytes, &definition, &error) == MESHSYNC_OK) {
+        must(definition.minimum >= 2 && definition.minimum <= definition.contributors_count);
+    }
+    error.message[0] = '\0';
+    if (msy_fed_definition_make(bytes, members[0].device, members, 3, &text, &error) ==
+        MESHSYNC_OK) {
+        must(msy_fed_definition_parse(msy_key_name(text), &definition, &error) == MESHSYNC_OK);
+    } else {
+        must(error.message[0] != '\0');
+    }
+    free(text);
+}
+
+static void take_records(meshsync_bytes bytes)
+{
+    static const struct msy_fed_definition definition = {
+        .size = 2, .minimum = 2, .contributors_count = 3, .aggregators_count = 2};
+    struct msy_fed_record record;
+    for (int step = MSY_FED_KEY; step <= MSY_FED_RESULT; step++) {
+        if (!msy_fed_record_parse(&definition, (enum msy_fed_step)step, bytes, &record)) {
+            continue;
+        }
+        unsigned listed = 0;
+        must(record.body.len < bytes.len && msy_get_be16(record.verdict.blame) < 3);
+        for (size_t at = 0; step == MSY_FED_LIST && at < record.body.len; at += 34) {
+            const unsigned index = msy_get_be16(record.body.data + at);
+            must(index < 3 && (listed >> index & 1) == 0);
+            listed |= 1u << index;
+        }
+        must(step != MSY_FED_LIST || __builtin_popcount(listed) >= 2);
+    }
+    must(!msy_fed_vault_valid(&definition, bytes) || bytes.len == 112 || bytes.len == 136);
+}
+
+/* Merging never frees any budget. */
+static void take_account(meshsync_bytes bytes)
+{
+    struct msy_fed_account account;
+    struct msy_fed_account own = {.epsilon = 1, .delta = 0.1, .lives_count = 1, .lives = {{0, 99}}};
+    uint8_t again[MSY_FED_ACCOUNT_BYTES_MAX];
+    if (msy_fed_account_parse(bytes, &account)) {
+        must(msy_bytes_equal(msy_fed_account_encode(&account, again), bytes));
+        must(msy_fed_account_left(&account) < MSY_FED_COST_MAX);
+        must(!msy_fed_account_merge(&own, &account) ||
+             (msy_fed_account_spent(&own) >= 99 &&
+              msy_fed_account_spent(&own) >= account.lives[0].cost));
+    }
+}
+
+static void take_rows(meshsync_bytes bytes)
+{
+    struct npy npy;
+    double row[256];
+    int32_t clipped[256];
+    if (npy_parse(bytes, &npy) != NULL || npy.columns == 0 || npy.columns > 256) {
+        return;
+    }
+    for (size_t at = 0; at < npy.rows; at++) {
+        uint64_t squares = 0;
+        npy_get_row(&npy, at, row);
+        for (size_t i = 0; i < npy.columns; i++) {
+            row[i] = isfinite(row[i]) ? row[i] : 1;
+        }
+        (void)msy_fed_clip(row, npy.columns, 1, clipped);
+        for (size_t i = 0; i < npy.columns; i++) {
+            squares += (uint64_t)((int64_t)clipped[i] * clipped[i]);
+            must(squares <= UINT64_C(1) << 60);
+        }
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    const meshsync_bytes bytes = {data, size};
+    take_definition(bytes);
+    take_records(bytes);
+    take_account(bytes);
+    take_rows(bytes);
+    return 0;
+}
