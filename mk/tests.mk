@@ -182,6 +182,8 @@ TESTS := \
     tests/unit/mesh/test_message.c \
     tests/unit/ml/test_branch.c \
     tests/unit/ml/test_rollout.c \
+    tests/unit/ml/test_federated.c \
+    tests/unit/ml/test_federated_mechanism.c \
     tests/unit/ml/test_lineage.c \
     tests/unit/ml/test_rules.c \
     tests/unit/ml/test_text.c \

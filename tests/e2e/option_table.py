@@ -43,6 +43,7 @@ VERSIONS = "tests/e2e/cli_branches.py"
 RELAYED = "tests/e2e/test_relayed_spaces.py"
 FILES = "tests/e2e/test_files.py"
 PROFILES = "bindings/python/tests/test_profile.py"
+TASKS = "tests/e2e/test_federated.py"
 ON_FILES = Option(shown_by=FILES)
 PROGRESS = Option(shown_by=FILES + ' "-v"')
 ARCHIVED = Option(shown_by="tests/e2e/test_bundle_files.py")
@@ -299,6 +300,20 @@ COMMANDS = {
     "drift": Command("drift s/r s/r", {
         "columns": Option("value", "other", "missing", shown_by=PROFILES),
         "threshold": Option("0.2", "0.3", "2")}),
+    "task": Command("task s"),
+    "task ledger": Command("task ledger s"),
+    "task create": Command("task create s task.json"),
+    "task aggregate": Command("task aggregate s {task}", {
+        "once": Option(shown_by=TASKS), "timeout": replace(SECONDS, shown_by=TASKS)}),
+    "task submit": Command("task submit s {task} row.npy", {
+        "round": Option("1", "2", "0", shown_by=TASKS), "timeout": replace(SECONDS, shown_by=TASKS),
+        "weight": Option("1", "2", "0.5", shown_by=TASKS),
+        "budget": Option("a", "b", "", shown_by=TASKS)}),
+    "task result": Command("task result s {task} 1", {"timeout": replace(SECONDS, shown_by=TASKS)}),
+    "budget": Command("budget a", {
+        "epsilon": Option("1", "2", "0", needs="--delta 1e-6"),
+        "delta": Option("1e-6", "1e-7", "1", needs="--epsilon 3"),
+        "spent": Option("1", "2", "-1", needs="--epsilon 3 --delta 1e-6")}),
     "lineage": Command("lineage s r", {
         "at": AT, "since": AT, "downstream": FLAG,
         "upstream": Option(shown_by="tests/e2e/cli_history.py")}, hides=(

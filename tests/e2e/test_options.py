@@ -115,6 +115,11 @@ def fixture(place):
     do(guest, "space create other")
     facts["ticket"] = do(guest, "space invite other")["ticket"]
     do(guest, "bundle request s " + place.path("fixture/request"))
+    place.write("fixture/row.npy", b"\x93NUMPY\1\0\x32\0"
+                b"{'descr':'|u1','fortran_order':False,'shape':(1,)}\1")
+    facts["task"] = do(node, "task create s " + place.write("fixture/task.json", json.dumps({
+        "name": "t", "size": 1, "clip": 1, "rounds": 1, "aggregators": [facts["self"]],
+        "contributors": [facts["self"], facts["guest"]]})))["id"]
     place.write("fixture/conf", "[node]")
     place.write("fixture/five", "5")
     place.write("fixture/secret", os.urandom(16).hex())

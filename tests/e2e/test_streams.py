@@ -210,6 +210,7 @@ def test(checks):
     with Place("streams") as place:
         world = World(checks, place)
         elsewhere = (("run", "--config"), ("config check", None))  # In test_config.py.
+        elsewhere += (("task create", None), ("task submit", None))  # In test_federated.py.
         checks.equal({use for use in placeholders.taking(placeholders.uses(), "FILE", "BUNDLE")
                       if "secret-file" not in str(use[1])},  # Those are in test_encryption.py.
                      {*world.writers, *world.readers, *elsewhere}, "every file in --help is tested")

@@ -25,6 +25,7 @@ LINES = {
     "lineage": "s r", "profile": "s r",
     "rules": "s r", "quarantine": "s r",
     "branch": "s r copy",
+    "task aggregate": f"s {0:064}", "task submit": f"s {0:064} -", "task result": f"s {0:064} 1",
     "space compact": "s --dry-run", "space invite": "s", "content info": "s files k",
     "content pin": "s p files", "folder sync": "f", "folder get": "f", "folder restore": "f"}
 INPUT = {"txn": '{"op":"put","collection":"r","key":"k2","value":1}\n',
@@ -95,7 +96,8 @@ def durations(checks, node, uses):
             for text in DURATIONS if name == "collection" else [DURATIONS[index % len(DURATIONS)]]:
                 answer = ask(node, name, option, text)
                 shown = name != "collection" or re.search("5400000|90min", answer.out)
-                code = 1 if name == "doctor" else 0  # It finds that the node is not running.
+                # These find that the node is not running, or that there is no such task.
+                code = 1 if name.startswith(("doctor", "task")) else 0
                 checks.that(answer.code == code and shown, f"{name} {option} {text}", answer)
             if name == "collection":
                 ask(node, name, option, "off")

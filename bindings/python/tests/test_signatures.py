@@ -71,6 +71,22 @@ class World:
         return "prod"
 
     @cached_property
+    def task_settings(self):
+        self.Space.grant(OTHER, "writer")
+        self.Node.set_budget("b", epsilon=1, delta=1e-6)
+        return dict(name="t", size=1, clip=1.0, rounds=1, contributors=[self.Node.id, OTHER],
+                    aggregators=[self.Node.id], minimum=2, wait=1, epsilon=1.0, delta=1e-6)
+
+    @cached_property
+    def Task(self):
+        pytest.importorskip("numpy")
+        task = self.Space.task(self.Space.create_task(**self.task_settings).id, budget="b")
+        task.aggregate(once=True)
+        return task
+
+    TaskStep = cached_property(lambda self: next(iter(self.Task)))
+
+    @cached_property
     def Contested(self):
         return ms.Contested(self.Space, "t", "k", [], self.Table.entry("k").seen)
 
@@ -174,6 +190,15 @@ class Client(list):
 
 # Valid arguments, with a value for every parameter.
 CALLS = {
+    "Node.budget": lambda w: w.task_settings and dict(name="b"),
+    "Node.set_budget": lambda w: dict(name="b", epsilon=1.0, delta=1e-6, spent=0.5),
+    "Space.create_task": lambda w: w.task_settings,
+    "Space.task": lambda w: dict(id=w.Task.id, budget="b", timeout=1),
+    "Task.aggregate": lambda w: dict(once=True, timeout=math.inf),
+    "Task.result": lambda w: dict(round=1, timeout=0),
+    "Task.steps": lambda w: dict(start=2, timeout=1),
+    "Task.submit": lambda w: dict(round=1, rows=[1], weight=1),
+    "TaskStep.submit": lambda w: dict(rows=[1], weight=1),
     "open": lambda w: dict(path=w.folder / "new", listen="127.0.0.1:0", peers=[], lan=False,
                            read_only=False, network=True, client=False, share=True,
                            options={"store_bytes_max": "1GiB"}, **NO_SECRET),
@@ -410,7 +435,7 @@ CALLS = {
                            state="START", run=None, client=Client()),
 }
 # Calls that raise on the World fixture although their arguments are valid.
-RAISES = {"Space.wait_relay": ms.NotFound,
+RAISES = {"Space.wait_relay": ms.NotFound, "Task.result": ms.Timeout,
           "Space.catch_up": ms.Timeout, "Table.view": ms.NotFound}
 
 
