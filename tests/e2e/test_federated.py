@@ -58,7 +58,7 @@ def test(checks):
         paris.run("space", "create", "lab")
         checks.that(paris.start(), "paris runs")
         oslo.run("space", "join", paris.json("space", "invite", "lab").one()["ticket"])
-        checks.that(oslo.start(peers=[paris.address]) and converged(nodes, "lab"), "oslo runs")
+        checks.that(oslo.start(peers=[paris.address()]) and converged(nodes, "lab"), "oslo runs")
         for node in nodes:
             node.run("access", "name", "lab", os.path.basename(node.folder))
         checks.that(converged(nodes, "lab"), "the names arrive")
