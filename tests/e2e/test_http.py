@@ -273,6 +273,37 @@ def refusals(checks, api):
     checks.equal(api.changes(), before, "refused requests change nothing")
 
 
+def workflows(checks, api):
+    api.node.run("space", "create", "apart")
+    for space, shift in (("apart", 0), ("s", 0), ("s", 100)):
+        rows = "key,x\n" + "".join(f"k{n},{n + shift}\n" for n in range(200))
+        api.node.run("collection", space, "rows", "--columns", "x:i4")
+        api.node.run("import", space, "rows", "-", "--format", "csv", "--input", f"in/{shift}",
+                     data=rows)
+        version = api.node.json("tag", space, f"v{shift}").one()["version"]
+    api.node.run("rules", "s", "rows", "-", "--force", data='{"properties":{"x":{"maximum":297}}}')
+    for line in ("tag s prod --as v0", "rollout s prod v100 --percent 100",
+                 "profile s/rows@v0 --publish s/sites/oslo"):
+        checks.equal(api.node.run(*line.split()).code, 0, line)
+    before = api.changes()
+    for path, command, sign in (
+            ("/collections/rows/quarantine", "quarantine s rows", b"k199"),
+            ("/collections/rows/lineage?at=v0", "lineage s rows --at v0", b"in/0"),
+            ("/collections/in%2F100/lineage?downstream", "lineage s in/100 --downstream", b"rows"),
+            (f"/profile?source=rows&columns=x&after={version}", "profile s rows", b'"rows":198'),
+            ("/drift?to=rows&from=sites/*&threshold=0.2", "drift s/sites/* s/rows --threshold 0.2",
+             b'"drifted":true'),
+            ("/rollouts/prod", "rollout s prod", b"active")):
+        reply = api.get(S + path)
+        checks.that(sign in reply.body and reply.lines() == api.node.json(*command.split()).lines(),
+                    command, reply)
+    for path in ("/profile", "/profile?source=", "/drift?to=rows", "/drift?from=rows",
+                 "/profile?source=rows&publish=s/sites/x", "/rollouts/prod?abort"):
+        api.expect(400, "GET", S + path)
+    api.expect(404, "GET", S + "/profile?source=apart/rows")  # A source cannot leave the space.
+    checks.equal(api.changes(), before, "these routes write nothing")
+
+
 def tokens(checks, api):
     api.node.run("space", "create", "hidden")
     given = {role: api.token(role, role, "--space", "s") for role in ("read", "write")}
@@ -287,8 +318,10 @@ def tokens(checks, api):
         for method, operation in methods.items():
             method, role = method.upper(), operation["x-role"]
             checks.that(f"| `{method} {pattern}` | {role} |" in manual, f"{pattern} is documented")
-            path = pattern.format(space="s", collection="r", key="k", name="k", connector="k")
+            path = pattern.format(space="s", collection="r", key="k", connector="k",
+                                  name="prod" if "rollouts" in pattern else "k")
             path += {"diff": "?from=k", "events": "?from=start&limit=1",
+                     "profile": "?source=t", "drift": "?from=t&to=t",
                      "survey": "?timeout=1"}.get(operation["operationId"], "")
             for token in ("", "wrong", expired):
                 api.expect(401, method, path, token=token)
@@ -375,8 +408,8 @@ def test(checks):
     with Place("http") as place:
         api = Api(checks, place)
         api.fill()
-        for part in (keys, values, conditions, wider_conditions, habits, files, refusals, tokens,
-                     sites, events):
+        for part in (keys, values, conditions, wider_conditions, habits, files, refusals,
+                     workflows, tokens, sites, events):
             part(checks, api)
 
 

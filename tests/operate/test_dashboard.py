@@ -140,7 +140,7 @@ def empty_states(scene):
     scene.shows("This is the only node")
     for view, text in (("Topology", "This node"), ("Lag", "No other nodes"),
                        ("Conflicts", "No conflicts"), ("Files", "No files"),
-                       ("Data", "No collections")):
+                       ("Drift", "Choose two sides"), ("Data", "No collections")):
         scene.press(view)
         scene.shows(text)
     scene.inspect("empty")
@@ -488,6 +488,47 @@ def outlook(scene):
     node.stop()
 
 
+def drift(scene):
+    amber, rng = scene.amber, random.Random(1)
+
+    def choose(side, name, option):
+        scene.page.get_by_role("group", name=side).get_by_label(name).select_option(label=option)
+
+    do(amber, "space", "create", "ml")
+    do(amber, "collection", "ml", "trips/eu", "--columns", "km:f8,minutes:f8,kind:str")
+    for tag, site, minutes, every in (("v1", "oslo", 40, 4), ("v2", r"paris\@\*", 55, 2)):
+        do(amber, "import", "ml", "trips/eu", "-", "--format", "csv", data="key,km,minutes,kind\n"
+           + "".join(f"{n},{rng.gauss(20, 4)},{rng.gauss(minutes, 9)},"
+                     f"{'van' if n % every else HTML}\n" for n in range(4000)))
+        do(amber, "tag", "ml", tag)
+        do(amber, "profile", "ml", "trips/eu", "--publish", f"ml/sites/{site}")
+    kinds = "table[aria-label='Distribution of kind'] "
+    scene.go("drift?space=ml")
+    choose("Baseline", "Collection", "trips/eu")
+    choose("Baseline", "Version", "v1")
+    choose("Compared", "Version", "v2")
+    scene.shows("Drift in 2 of 3 columns", "4,000 and 4,000 rows")
+    scene.lists(".distributions .badge", ["Drift", "Drift", "Stable"])
+    scene.lists(kinds + "td", ["van", "75.0%", "50.0%", HTML, "25.0%", "50.0%"])
+    scene.inspect("drift")
+    widths = [bar.bounding_box()["width"] for bar in scene.page.locator(kinds + "rect").all()]
+    scene.checks.equal([round(3 * width / widths[0], 1) for width in widths], [3, 2, 1, 2],
+                       "the bars of both sides have one scale")
+
+    scene.go("drift?space=ml")
+    choose("Baseline", "Collection", "sites")
+    scene.lists("#site2 option", ["All, merged", "oslo", "paris@*"])
+    scene.lists(kinds + ".share", ["75.0%", "50.0%", "25.0%", "50.0%"])
+    choose("Baseline", "Profile", "All, merged")
+    scene.page.reload()
+    scene.shows("8,000 and 4,000 rows")
+    choose("Baseline", "Profile", "oslo")
+    do(amber, "profile", "ml", "trips/eu", "--publish", "ml/sites/oslo")
+    scene.shows("Drift in 0 of 3 columns")
+    scene.go("drift?space=ml&collection1=sites&at1=deleted")
+    scene.shows("could not be loaded", "no tag")
+
+
 def link_with_tls(scene):
     node, cert, key = scene.place.node("tls"), scene.place.path("cert"), scene.place.path("key")
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj",
@@ -500,7 +541,8 @@ def link_with_tls(scene):
 
 STEPS = (empty_states, healthy_mesh, only_a_click_writes, lag_has_a_direction, cut_off, values,
          message_pack, collection_kinds, paging, updates_keep_the_place, partition_and_healing,
-         file_transfer, keyboard_and_theme, connectors, outlook, revoked, node_down, tokens,
+         file_transfer, keyboard_and_theme, drift,
+         connectors, outlook, revoked, node_down, tokens,
          link_with_tls)
 
 

@@ -60,6 +60,12 @@ def schemathesis(checks, place, api):
         include-operation-id = ["get", "download", "history", "holders"]
         parameters = { "path.key" = "k" }
         [[operations]]
+        include-operation-id = "profile"
+        parameters = { "query.source" = "t" }
+        [[operations]]
+        include-operation-id = "drift"
+        parameters = { "query.from" = "t", "query.to" = "t@k" }
+        [[operations]]
         include-operation-id = "diff"
         parameters = { "query.from" = "k" }""")
     done = run(place, venv / "bin/st", "run", api.url + "/openapi.json", "--seed=1", "--no-color",

@@ -74,8 +74,9 @@ static bool parameter_apply(struct request *request, const struct http_parameter
         char **text;
     } named[] = {{"after", ROUTE_AFTER, &request->after},
                  {"field", ROUTE_FIELD, &request->field},
-                 {"from", ROUTE_VERSIONS, &positions->from},
-                 {"to", ROUTE_VERSIONS, &positions->to}};
+                 {"source", ROUTE_SOURCE, &positions->from},
+                 {"from", ROUTE_VERSIONS | ROUTE_SOURCES, &positions->from},
+                 {"to", ROUTE_VERSIONS | ROUTE_SOURCES, &positions->to}};
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
         if ((request->flags & named[i].flag) != 0 && http_text_is(name, named[i].name)) {
             *named[i].text = parameter->value.data;
@@ -135,6 +136,14 @@ static bool arguments_of_url(struct request *request)
     add_argument(request, request->field);
     add_argument(request, positions.from);
     add_argument(request, positions.to);
+    if ((request->flags & (ROUTE_SOURCE | ROUTE_SOURCES)) != 0) {
+        const bool two = (request->flags & ROUTE_SOURCES) != 0;
+        return (positions.from != NULL && (!two || positions.to != NULL)) ||
+               request_refuse(request, 400, "%s is missing; give COLLECTION[/KEY][@VERSION]",
+                              !two                     ? "source"
+                              : positions.from == NULL ? "from"
+                                                       : "to");
+    }
     return (request->flags & ROUTE_VERSIONS) == 0 || positions.from != NULL ||
            request_refuse(request, 400, "from is missing; give a tag, a version or a time");
 }

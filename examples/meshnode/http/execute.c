@@ -211,7 +211,7 @@ bool request_await_version(struct request *request)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
     meshsync_token token;
-    if (!request_check(request, find_space(ctx, request->argv[0], &space))) {
+    if (!request_check(request, find_space(ctx, request->target.segments[2].data, &space))) {
         return false;
     }
     meshsync_status status = meshsync_token_parse(request->after, &token, &error);

@@ -11,7 +11,11 @@
 #define WRITE_OPTIONS                                                                              \
     CLI_OPT_ACK, CLI_OPT_TIMEOUT, CLI_OPT_WHY, CLI_OPT_JOB, CLI_OPT_RUN, CLI_OPT_INPUT
 
-enum { ROUTE_ENTRY = ROUTE_FIELD | ROUTE_CONDITION, ROUTE_READS = ROUTE_LIST | ROUTE_AFTER };
+enum {
+    ROUTE_ENTRY = ROUTE_FIELD | ROUTE_CONDITION,
+    ROUTE_READS = ROUTE_LIST | ROUTE_AFTER,
+    ROUTE_PROFILES = ROUTE_SCOPED | ROUTE_AFTER | ROUTE_WAITS
+};
 
 const struct http_route http_routes[] = {
     {ROUTE("GET", COLLECTION "/keys/{key}"), "get", "Read a register, row, counter, map or set",
@@ -56,6 +60,19 @@ const struct http_route http_routes[] = {
     {ROUTE("GET", SPACE "/diff"), "diff", "List the differences between two versions", "diff",
      "diff", TOKEN_READ, ROUTE_READS | ROUTE_VERSIONS,
      CLI_OPTIONS(CLI_OPT_COLLECTION, CLI_OPT_PREFIX)},
+    {ROUTE("GET", COLLECTION "/lineage"), "lineage",
+     "Show a collection's sources, or what was made from it", "lineage", "lineage", TOKEN_READ,
+     ROUTE_AFTER | ROUTE_WAITS,
+     CLI_OPTIONS(CLI_OPT_UPSTREAM, CLI_OPT_AT, CLI_OPT_DOWNSTREAM, CLI_OPT_SINCE_VERSION)},
+    {ROUTE("GET", COLLECTION "/quarantine"), "quarantine", "List the values that break the rules",
+     "quarantine", "quarantine", TOKEN_READ, ROUTE_READS, CLI_OPTIONS(CLI_OPT_AT)},
+    {ROUTE("GET", SPACE "/profile"), "profile", "Get the statistics of each column", "profile",
+     "profile", TOKEN_READ, ROUTE_PROFILES | ROUTE_SOURCE, CLI_OPTIONS(CLI_OPT_ONLY_COLUMNS)},
+    {ROUTE("GET", SPACE "/drift"), "drift", "Compare the distributions of two sources", "drift",
+     "drift", TOKEN_READ, ROUTE_PROFILES | ROUTE_SOURCES,
+     CLI_OPTIONS(CLI_OPT_ONLY_COLUMNS, CLI_OPT_THRESHOLD)},
+    {ROUTE("GET", SPACE "/rollouts/{name}"), "rollout", "Show the roll-out of an alias", "rollout",
+     "rollout", TOKEN_READ, ROUTE_AFTER, NULL},
     {ROUTE("GET", SPACE "/digest"), "digest", "Get a digest of the data", "digest", "digest",
      TOKEN_READ, ROUTE_AFTER, NULL},
     {ROUTE("GET", SPACE "/tags"), "tags", "List the tags", "tag", "tag", TOKEN_READ, ROUTE_READS,

@@ -19,7 +19,9 @@ enum route_flag {
     ROUTE_CONDITION = 128, /* Takes If-Match and If-None-Match. */
     ROUTE_WAITS = 256,     /* May block for long, so it counts as a stream. */
     ROUTE_CACHED = 512,    /* The command gets --cached. */
-    ROUTE_SCOPED = 1024    /* The command gets {space} as ctx->space, not as an argument. */
+    ROUTE_SCOPED = 1024,   /* The command gets {space} as ctx->space, not as an argument. */
+    ROUTE_SOURCE = 2048,   /* Takes ?source: rows or published profiles within the space. */
+    ROUTE_SOURCES = 4096   /* Takes two such sources, as ?from and ?to. */
 };
 
 struct http_route {

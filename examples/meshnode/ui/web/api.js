@@ -49,6 +49,7 @@ export async function request(path, options = {}) {
  * @property {number} [lines]
  * @property {number} [characters] Applies after three lines, so that paging always advances.
  * @property {number} [skip] The number of lines to discard first.
+ * @property {number} [waitMs] How long the node may stay silent.
  */
 /** @template T @typedef {{lines: T[], more: boolean}} Lines */
 
@@ -60,7 +61,7 @@ export async function request(path, options = {}) {
  */
 export async function read(path, options = {}, control = new AbortController()) {
   const { lines: linesMax = Infinity, characters = Infinity, method } = options;
-  const watch = () => setTimeout(() => control.abort(), SILENCE_MS_MAX);
+  const watch = () => setTimeout(() => control.abort(), options.waitMs ?? SILENCE_MS_MAX);
   let timer = watch();
   try {
     const { body } = await request(path, { method, signal: control.signal });

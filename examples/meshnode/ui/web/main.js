@@ -4,12 +4,13 @@ import { POLL_MS, session, sweep, use } from "./api.js";
 import { conflicts } from "./conflicts.js";
 import { data } from "./data.js";
 import { h, patch } from "./dom.js";
+import { drift } from "./drift.js";
 import { files } from "./files.js";
 import { encode, label, query, span, time, unencode } from "./format.js";
 import { lag } from "./lag.js";
 import { overview } from "./overview.js";
 import { topology } from "./topology.js";
-import { badge, command, empty, icon, loaded, notice, sentence } from "./widgets.js";
+import { badge, command, empty, icon, loaded, notice, select, sentence } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
 /** @import {Content} from "./dom.js" */
 /** @import {Page, Space, Status, Survey} from "./shapes.js" */
@@ -29,6 +30,8 @@ const VIEWS = [
     about: "Keys that were written concurrently. To resolve one, write it again." },
   { name: "files", title: "Files", show: files, about: "File transfers and synced folders." },
   { name: "data", title: "Data", show: data, about: "This node's copy of the data, with history." },
+  { name: "drift", title: "Drift", show: drift,
+    about: "The distributions of two versions or two sites, side by side." },
 ];
 
 /** Reads a setting, after storing `value` if it is given.
@@ -119,17 +122,6 @@ function signInPage() {
       autocomplete: "off" }),
     h("button.button.primary", {}, "Sign in")))];
 }
-
-/** @param {string} name @param {string[]} options @param {unknown} current
- * @param {(value: string) => void} choose */
-const select = (name, options, current, choose) => h("div.field", { key: name },
-  h("label", { for: name }, name),
-  h("select", { id: name,
-    onchange: (event) => choose(/** @type {HTMLSelectElement} */ (event.target).value) },
-  !options.some((value) => value === current)
-    && h("option", { selected: true, disabled: true }, "Choose…"),
-  options.map((value) =>
-    h("option", { key: value, value, selected: value === current }, label(value)))));
 
 /** @param {Space[]} spaces @param {Page | undefined} page */
 function sidebar(spaces, page) {

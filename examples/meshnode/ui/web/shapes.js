@@ -18,6 +18,11 @@
  * @typedef {{name: string, type: string, entries: number, digest: string, key?: Column[],
  *   columns?: Column[], clash?: string, clashes?: string[], ttl_ms?: number}} Collection
  * @typedef {{name: string, changes: number, entries: number, left: boolean}} Space
+ * @typedef {{name: string, hlc: string}} Tag
+ * @typedef {{name: string, types: (string | null)[], drifted: boolean, note: string,
+ *   distance: number | null, margin: number | null, null_shares: number[], counts: number[],
+ *   bins: {label: string, counts: number[]}[]}} DriftColumn
+ * @typedef {{threshold: number, rows: number[], columns: DriftColumn[]}} Drift
  *
  * @typedef {{count: number, stored_bytes: number, bytes_max: number, missing: number,
  *   missing_bytes: number, received_bytes: number, sent_bytes: number, bytes_per_s: number,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The building blocks that the views share.
 import { h } from "./dom.js";
-import { visible } from "./format.js";
+import { label, visible } from "./format.js";
 /** @import {Content, Tree} from "./dom.js" */
 /** @import {Resource} from "./api.js" */
 /** @typedef {"good" | "busy" | "warn" | "bad" | "plain"} Tone */
@@ -14,6 +14,7 @@ const ICONS = {
   conflicts: "M12 21v-8L5 5M12 13l7-8M5 10V5h5M19 10V5h-5",
   files: "M3 5h6l2 3h10v11H3z",
   data: "M4 6a8 3 0 1 0 16 0A8 3 0 1 0 4 6v12a8 3 0 0 0 16 0V6M4 12a8 3 0 0 0 16 0",
+  drift: "M3 20h18M6 20v-6M10 20V5M14 20V9M18 20v-4",
   good: `${RING}M8 12l3 3 5-6`,
   busy: "M4 11a8 8 0 0 1 15-3M20 4v4h-4M20 13a8 8 0 0 1-15 3M4 20v-4h4",
   warn: "M12 3 2 20h20zM12 10v4M12 17v.1",
@@ -66,6 +67,19 @@ export const figures = (items) => h("dl.figures", {}, items.map(([name, value, r
 /** @param {[string, Content][]} items Items without content are left out. */
 export const facts = (items) => h("dl.facts", {}, items.map(([name, value]) =>
   value && h("div", { key: name }, h("dt", {}, name), h("dd", {}, value))));
+
+/** A labelled list. `blank` is the text of the option "".
+ * @param {string} name @param {string[]} options @param {unknown} current
+ * @param {(value: string) => void} choose */
+export const select = (name, options, current, choose, { id = name, blank = "" } = {}) =>
+  h("div.field", { key: name },
+    h("label", { for: id }, name),
+    h("select", { id,
+      onchange: (event) => choose(/** @type {HTMLSelectElement} */ (event.target).value) },
+    !options.some((value) => value === current)
+      && h("option", { selected: true, disabled: true }, "Choose…"),
+    options.map((value) => h("option", { key: value, value, selected: value === current },
+      value ? label(value) : blank))));
 
 /** A box that the keyboard can scroll. @param {string} name @param {Content} content */
 export const scroller = (name, content) =>
