@@ -44,7 +44,7 @@ FAST_SOURCES := $(wildcard lib/clock/*.c) \
     $(addprefix lib/replica/,access_check.c apply.c commit.c common.c intent.c step.c \
         supersede.c writeset.c) \
     $(addprefix lib/secure/,blake2b_avx2.c crypto.c lthash.c lthash_avx2.c) \
-    $(addprefix lib/state/,merge_rules.c point_read.c scan.c ttl_read_filter.c) \
+    $(addprefix lib/state/,merge_rules.c point_read.c rules_filter.c scan.c ttl_read_filter.c) \
     $(addprefix lib/store/,adjacent_rows.c lmdb_assert_recovery.c lmdb_checked_btree.c \
         lmdb_page_check.c lmdb_scan.c lmdb_small_tables.c memtable.c store.c store_lmdb.c \
         store_journaled.c store_memory.c treap.c encrypted_node.c encrypted_pages.c \

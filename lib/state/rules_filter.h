@@ -8,10 +8,13 @@
 
 #include "state/state.h"
 
+struct msy_row_reader;
+
 /* One version of one collection's rules, compiled, for use by one thread. */
 struct msy_checker {
     struct msy_rules_port *port;
-    meshsync_error reason; /* Why the last value of a quarantine scan is bad. */
+    const struct msy_row_reader *row; /* For lib/table: the row that was checked last. */
+    meshsync_error reason;            /* Why the last value of a quarantine scan is bad. */
 };
 
 /* The node's validator. lib/table implements it, because values are checked as rows. */

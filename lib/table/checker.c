@@ -76,6 +76,7 @@ static meshsync_status checker_new(struct checker_port *port, const struct msy_v
         return MESHSYNC_E_NO_MEMORY;
     }
     checker->base.port = &port->base;
+    checker->base.row = &checker->slots[0].reader;
     checker->validator = &port->validator;
     checker->space = view->space;
     memcpy(checker->name, view->schema.name, sizeof checker->name);

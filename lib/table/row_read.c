@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/path_encoding.h"
 #include "state/merge_rules.h"
+#include "state/rules_filter.h"
 #include "table/cell_convert.h"
 #include "table/key_encoding.h"
 #include "table/row_encoding.h"
@@ -217,6 +218,23 @@ static void read_map_layout(const struct msy_catalog *catalog, struct msy_cached
     cached->mapped = catalog->builds;
 }
 
+/* Copies the cells that were decoded to check the rules, which saves decoding the row twice. Lists
+ * and converted cells cannot be copied, because they point into the other reader's arena. */
+static bool read_checked(struct msy_row_reader *reader, const struct msy_cached_layout *cached,
+                         meshsync_bytes body)
+{
+    const struct msy_row_reader *checked = reader->checked;
+    bool same = checked != NULL && checked->layout != NULL && checked->body == body.data &&
+                !checked->last->converts;
+    for (uint32_t i = 0; same && i < cached->layout->columns_count; i++) {
+        meshsync_cell *cell = &reader->cells[cached->places[i]];
+        *cell = checked->cells[checked->last->places[i]];
+        cell->name = cached->layout->columns[i].name;
+        same = cell->items == NULL;
+    }
+    return same;
+}
+
 static meshsync_status read_stored(struct msy_row_reader *reader, struct msy_table_view at,
                                    const uint8_t *id, meshsync_bytes body, meshsync_error *error)
 {
@@ -239,15 +257,17 @@ static meshsync_status read_stored(struct msy_row_reader *reader, struct msy_tab
         read_map_layout(reader->catalog, cached);
     }
     status =
-        read_reserve(reader, reader->count + cached->extras)
-            ? msy_row_decode(cached->layout, body, cached->places, &reader->arena, reader->cells)
-            : MESHSYNC_E_NO_MEMORY;
+        !read_reserve(reader, reader->count + cached->extras) ? MESHSYNC_E_NO_MEMORY
+        : read_checked(reader, cached, body)
+            ? MESHSYNC_OK
+            : msy_row_decode(cached->layout, body, cached->places, &reader->arena, reader->cells);
     if (status != MESHSYNC_OK) {
         return msy_row_fail(reader, NULL, status, "the row is malformed: overwrite or delete it",
                             error);
     }
     reader->count += cached->extras;
     reader->layout = cached->layout;
+    reader->body = body.data;
     for (uint32_t i = 0;
          cached->converts && i < cached->layout->columns_count && status == MESHSYNC_OK; i++) {
         status = read_as_declared(reader, cached->places[i], error);
@@ -577,7 +597,13 @@ static meshsync_status read_value_entry(struct msy_row_reader *reader, struct ms
 {
     struct msy_view *view = at.view;
     if (view->leaf.entries_count == 1) {
-        return msy_row_from_value(reader, at, &entry->value, view->leaf.entries[0].lsn, error);
+        const uint64_t written = view->leaf.entries[0].lsn;
+        const bool checked = view->checker != NULL && view->checker_known && !view->unfiltered &&
+                             written != UINT64_MAX;
+        reader->checked = checked ? view->checker->row : NULL;
+        const meshsync_status read = msy_row_from_value(reader, at, &entry->value, written, error);
+        reader->checked = NULL;
+        return read;
     }
     uint64_t lsn = 0;
     meshsync_status status = MESHSYNC_OK;

@@ -20,6 +20,9 @@ struct msy_row_reader {
     meshsync_bytes key;              /* For error messages. */
     struct msy_cached_layout *last;  /* The layout of the last stored row, or NULL. */
     const struct msy_layout *layout; /* The layout of this row, or NULL if it has none. */
+    const uint8_t *body;             /* The bytes that were decoded with `layout`. */
+    const struct msy_row_reader
+        *checked; /* May already hold the row that is being read, or NULL. */
     bool is_row;
     bool from_fields;
     bool expires; /* True if a field has an expiry time. */

@@ -113,6 +113,16 @@ def test_every_read_is_filtered(space, options):
         space.compact(keep=timedelta(0))
 
 
+def test_rules_do_not_change_the_rows_that_pass(space):
+    space.table("rows", {"a": "i4", "b": str})["1"] = {"a": 1, "b": "x"}
+    space.table("rows", {"c": "list[str]", "b": str}).update({"2": (["y"], "z"), "3": ([], None)})
+    rows = space.table("rows", {"b": str, "a": "f8"}, widen=True)
+    rows["4"] = {"a": 0.5}
+    before = repr(dict(rows.items()))
+    space.set_rules("rows", {"type": "object"})
+    assert repr(dict(rows.items())) == repr(dict(rows)) == before
+
+
 def test_exports_follow_the_rules(space, tmp_path):
     pytest.importorskip("pandas")
     pytest.importorskip("pyarrow")
