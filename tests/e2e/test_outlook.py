@@ -16,6 +16,7 @@ from support import ENCRYPTED, ROOT, main, until
 from test_relayed_spaces import admit, begin, sync, value
 
 GUIDE = Path(ROOT, "docs/guides/forecasts.md").read_text()
+SECRET = os.urandom(32).hex()
 TIMED = ["--metered", "notes", "--syncs-per-day", "24", "--sync-budget", "2MB"]
 
 
@@ -45,8 +46,9 @@ def forecasts(scene, checks):
         checks.that(abs(found[name] - found["free_bytes"] / rate * 60000) <= 1, name, found)
     assert a.start(extra=["--metrics", "0"])
     for line in (r"store  full in \d+ \w+ \(\d+ \w+ at the last hour's rate\), from 7 d of samples",
-                 r"unusual at \S+: changes_in 9100/min, weekly range 0 to 2300"):
-        checks.that(re.search(line, GUIDE) and re.search(line, a.run("status").out), line)
+                 r"unusual since .+: changes_in 9100/min, weekly range 0 to 2300"):
+        checks.that(all(re.search(f"\n{line}\n", text) for text in (GUIDE, a.run("status").out)),
+                    line)
     metrics = samples(a)
     checks.that(math.isnan(metrics["caught_up_seconds"]) and metrics['unusual{series="changes_in"}']
                 and abs(metrics['store_full_seconds{window="week"}']
@@ -66,12 +68,15 @@ def maintenance(scene, checks):
     do(copy, "restore", scene.place.path("backup"))
     checks.equal(outlook(copy)["sampled_ms"], 0, "a backup has no samples")
     do(a, "shrink")
-    secret = ["--secret-file", scene.place.write("secret", "a long enough secret")]
+    file_of(copy).write_bytes(kept)
+    Path(copy.folder, "data.mdb").write_bytes(b"damaged" * 9000)
+    checks.that("aside" in copy.json("repair").one() and outlook(copy)["sampled_ms"], "repair")
+    secret = ["--secret-file", scene.place.write("secret", SECRET)]
     os.chmod(secret[1], 0o600)
     Path(a.folder, "outlook.new").write_bytes(kept)
     for step, options in ("encrypting", ["--cost", "minimal"]), ("a new store key", []):
         do(a, "encrypt", *secret, *options)
-        key = key_file.read(Path(a.folder, "identity.key").read_bytes(), b"a long enough secret")
+        key = key_file.read(Path(a.folder, "identity.key").read_bytes(), SECRET.encode())
         label = b"meshsync outlook"
         checks.that(key_file.decrypt(key_file.derive(key.store_key, label),
                                      file_of(a).read_bytes(), label) == kept, step)

@@ -2,8 +2,12 @@
 """Node.outlook() and timed syncs."""
 
 import math
+import os
 import re
 import runpy
+import subprocess
+import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -12,6 +16,11 @@ import meshsync as ms
 
 ROOT = Path(__file__).resolve().parents[3]
 FILE = runpy.run_path(str(ROOT / "tests/e2e/outlook_file.py"))
+
+
+@pytest.fixture(autouse=True)
+def own_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
 
 
 def prepare(data):
@@ -47,6 +56,28 @@ def test_a_metered_node_syncs_by_itself():
         with ms.open("van", metered="notes", syncs_per_day=4) as van:
             assert van.join(space.invite(), wait=60).table("notes")["a"] == 1
             assert van.outlook().timed_syncs == 1
+
+
+def test_closing_ends_a_round_and_keeps_its_token_spent():
+    with ms.open("hub", listen="127.0.0.1:0", send_bytes_per_s="16KiB") as hub:
+        space = hub.space("lab")
+        for key in range(50):
+            space.table("notes")[str(key)] = os.urandom(100_000)
+        with ms.open("van", metered="notes", syncs_per_day=4) as van:
+            van.join(space.invite())
+            deadline = time.monotonic() + 60
+            while van.stats()["changes_in"] == 0:
+                assert time.monotonic() < deadline
+                time.sleep(0.1)
+    with ms.open("van", metered="notes", syncs_per_day=4) as van:
+        assert van.outlook().syncs_available == 0
+
+
+def test_a_client_asks_the_owner():
+    prepare(FILE["encode"](tokens=7))
+    code = "from meshsync import *; exit(open('van', client=True).outlook().syncs_available - 7)"
+    with ms.open("van", metered="notes", syncs_per_day=24):
+        subprocess.run([sys.executable, "-c", code], check=True, timeout=60)
 
 
 @pytest.mark.parametrize("options", [{"syncs_per_day": 3}, {"syncs_per_day": 1441},

@@ -67,7 +67,8 @@ static void outlook_span(struct cli_context *ctx, const char *before, uint64_t m
     while (i + 1 < sizeof units / sizeof units[0] && ms < 2 * units[i].ms) {
         i++;
     }
-    io_printf(&ctx->io, "%s%" PRIu64 " %s%s", before, ms / units[i].ms, units[i].name, after);
+    io_printf(&ctx->io, "%s%" PRIu64 " %s", before, ms / units[i].ms, units[i].name);
+    io_text(&ctx->io, after);
 }
 
 static void outlook_print_store(struct cli_context *ctx, const meshsync_outlook *outlook)
@@ -113,7 +114,8 @@ static void outlook_print_sync(struct cli_context *ctx, const meshsync_outlook *
 
 static void outlook_number(struct cli_context *ctx, double value, const char *after)
 {
-    io_printf(&ctx->io, " %.*f%s", value > 0 && value < 10 ? 2 : 0, value, after);
+    io_printf(&ctx->io, " %.*f", value > 0 && value < 10 ? 2 : 0, value);
+    io_text(&ctx->io, after);
 }
 
 bool outlook_report(struct cli_context *ctx, json_t *line)
@@ -132,7 +134,7 @@ bool outlook_report(struct cli_context *ctx, json_t *line)
     for (int32_t i = 0; i < MESHSYNC_SERIES_COUNT; i++) {
         const meshsync_trend *trend = &outlook.trends[i];
         if (trend->unusual_since_ms != 0) {
-            io_text(&ctx->io, "unusual at ");
+            io_text(&ctx->io, "unusual since ");
             print_timestamp(ctx, trend->unusual_since_ms << 16);
             io_printf(&ctx->io, ": %s", meshsync_series_name(i));
             outlook_number(ctx, trend->unusual_value,

@@ -84,6 +84,7 @@ static void test_options_that_a_reader_ignores(void **state)
                                              {"send_day_bytes", "1MiB"},
                                              {"send_hours", "1"},
                                              {"metered", "1"},
+                                             {"syncs_per_day", "24"},
                                              {"exchange", "2"},
                                              {"remember", "0"},
                                              {"history_ms", "5000"}};

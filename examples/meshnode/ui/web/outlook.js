@@ -55,7 +55,9 @@ export function outlookCard(outlook) {
       : "Forecasts begin after 5 minutes"),
     facts(items),
     sampled && table("Activity", ["Activity", "Last hour", "Last week", "Last 6 hours"],
-      SERIES.map(([name, title, show, unit]) => {
+      SERIES.map(([name, title, format, unit]) => {
+        /** The parser wraps floats to keep their text. @param {number} value */
+        const show = (value) => format(Number(value));
         const { hour, week, unusual } = outlook.trends[name];
         return [name, title,
           ...[hour, week].map((mean) => (mean === null ? "–" : show(mean) + unit)),
