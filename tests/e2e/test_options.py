@@ -23,7 +23,7 @@ from support import ROOT, Answer, Place, command, main, until
 # Members that differ from run to run; only whether they are set is compared.
 VOLATILE = {"version", "hlc", "id", "ticket", "recovery_key", "ms", "actor", "context", "digest",
             "made_ms", "due_ms", "held_ms", "readable_ms", "file", "path", "bytes", "cursor",
-            "load", "meshsync.load"}
+            "load", "meshsync.load", "outlook"}
 WITHOUT_NODE = ("demo", "version", "config check", "completion")
 START = time.time()
 
