@@ -105,14 +105,17 @@ class RolloutMixin(SpaceBase):
         reason = why.replace("\0", "\\0").encode(errors="backslashreplace")
         return _core.rollout_trial(self, text("alias", alias), state, reason)
 
-    @contextlib.contextmanager
-    def trial(self, alias: str) -> Iterator[Any]:
+    def trial(self, alias: str) -> contextlib.AbstractContextManager[Any]:
         """Open a snapshot of this device's tag for a `with` block, and report how the block ends.
 
         If a roll-out gives this device the new tag, a normal end reports it as healthy. An
         exception reports a failure and propagates, and the next trial gets the stable tag. So does
         the trial after a crash, which is why only one process per device should call this.
         """
+        return self._trial(text("alias", alias))
+
+    @contextlib.contextmanager
+    def _trial(self, alias: str) -> Iterator[Any]:
         tag, recorded = self._record_trial(alias, _STARTED)
         try:
             with cast(Any, self).at(tag) as snapshot:
