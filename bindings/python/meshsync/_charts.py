@@ -31,7 +31,7 @@ def text_table(rows: Sequence[Sequence[str]], caption: str) -> str:
 
 def html_table(rows: Sequence[Sequence[str]], charts: Sequence[str]) -> str:
     """Return a table whose last column holds `charts`, which are HTML."""
-    lines = []
+    lines: list[str] = []
     for row, chart in zip(rows, charts):
         tag = "td" if lines else "th"
         lines.append("<tr>" + "".join(f'<{tag} style="{_CELL}">{cell}</{tag}>'

@@ -6,7 +6,7 @@ from __future__ import annotations
 import math
 import numbers
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from typing import Any, NamedTuple
 
 from . import _charts, _core
@@ -253,7 +253,7 @@ def _cells(rows: Any) -> Iterator[Iterable[tuple[str, Any]]]:
     frame = _frame_rows(rows)
     for row in rows if frame is None else frame:
         if frame is not None:  # As in Table.load(), a frame's times without a zone are in UTC.
-            yield [(name, value.replace(tzinfo=timezone.utc)
+            yield [(name, value.replace(tzinfo=UTC)
                     if isinstance(value, datetime) and value.tzinfo is None else value)
                    for name, value in row]
         elif isinstance(row, (dict, Mapping)):

@@ -112,6 +112,14 @@ def test_tags_on_an_encrypted_compacted_node(tmp_path):
         assert ms.drift(before, space.profile("t"))["x"].verdict == "type"
 
 
+def test_a_reader_can_profile(space, tmp_path, exchange):
+    space.table("t", {"x": int})["k"] = {"x": 1}
+    with ms.open(tmp_path / "reader", network=False) as node:
+        copy = node.join(space.invite(role="reader"))
+        exchange(space, copy)
+        assert copy.profile("t") == of([1])
+
+
 def test_quarantined_rows_are_omitted(space):
     space.table("t", {"x": int}).update({"good": {"x": 1}, "bad": {"x": -1}})
     space.set_rules("t", {"properties": {"x": {"minimum": 0}}}, force=True)
@@ -226,7 +234,8 @@ def test_meshnode_agrees_and_publishes_to_a_peer(pair):
     assert ms.Profile(two.table("sites")["eu/x@y"]) == profile
     assert meshnode(two, "drift", rows, f"{sites}/eu/z", code=1) == (
         f"{ms.drift(profile, of([1]))}\n")
-    found = json.loads(meshnode(two, "drift", rows, f"{sites}/eu/*", "--json", r"--columns=n,a\,b"))
+    found = json.loads(meshnode(two, "drift", rows, f"{sites}/eu/*", "--json",
+                                "--columns", r"n,a\,b"))
     assert found["rows"] == [1500, 1501]
     assert {c["name"]: [(b["label"], b["counts"][1]) for b in c["bins"]]
             for c in found["columns"]} == {name: profile[name].bins for name in ("n", "a,b")}

@@ -257,7 +257,7 @@ static size_t display_ranges(const struct msy_sides *sides, meshsync_profile_bin
         last = i + 1 == MESHSYNC_PROFILE_BINS_MAX ||
                (i > 0 && (first + i - 1) * width.units / width.divisor > high);
         *bin = (meshsync_profile_bin){.label = ""};
-        for (size_t side = 0; side < sides->count; side++) {
+        for (size_t side = 0; side < 2 && side < sides->count; side++) {
             const struct msy_summary *summary = sides->summaries[side];
             bin->counts[side] =
                 (last ? summary->count : msy_summary_below(summary, &sides->buckets[side], edge)) -

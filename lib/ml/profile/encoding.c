@@ -185,7 +185,7 @@ static bool unpack_summary(struct msy_cursor *cursor, struct msy_summary *summar
         const uint64_t count = unpack_varint(cursor, 1, left);
         first = i == 0 ? key : first;
         left -= count;
-        msy_histogram_add(&summary->histogram, key << shift, count);
+        (void)msy_histogram_add(&summary->histogram, key << shift, count);
         msy_summary_observe(summary, key); /* An exact summary does not store its registers. */
     }
     (void)unpack_require(cursor, left == 0);

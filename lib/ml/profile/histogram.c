@@ -65,12 +65,17 @@ static void histogram_coarsen(struct msy_histogram *histogram, uint32_t bits)
     }
 }
 
-void msy_histogram_add(struct msy_histogram *histogram, uint64_t key, uint64_t count)
+bool msy_histogram_add(struct msy_histogram *histogram, uint64_t key, uint64_t count)
 {
+    const uint32_t used = histogram->used;
     histogram_put(histogram, key >> histogram->shift, count);
+    if (histogram->used == used) {
+        return histogram->shift == 0;
+    }
     while (histogram->used > MESHSYNC_PROFILE_BUCKETS_MAX) {
         histogram_coarsen(histogram, 1);
     }
+    return false;
 }
 
 void msy_histogram_merge(struct msy_histogram *histogram, const struct msy_histogram *other)
@@ -80,8 +85,8 @@ void msy_histogram_merge(struct msy_histogram *histogram, const struct msy_histo
     }
     for (uint32_t i = 0; i < other->slots_count; i++) {
         if (other->slots[i].count != 0) {
-            msy_histogram_add(histogram, other->slots[i].key << other->shift,
-                              other->slots[i].count);
+            (void)msy_histogram_add(histogram, other->slots[i].key << other->shift,
+                                    other->slots[i].count);
         }
     }
 }

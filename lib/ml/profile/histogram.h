@@ -30,8 +30,8 @@ struct msy_buckets {
 
 /* Makes room for `more` new keys. Returns false if out of memory. */
 bool msy_histogram_reserve(struct msy_histogram *histogram, uint32_t more);
-/* Adding and merging need reserved room. */
-void msy_histogram_add(struct msy_histogram *histogram, uint64_t key, uint64_t count);
+/* Adding and merging need reserved room. Adding returns true if the key is certainly a repeat. */
+bool msy_histogram_add(struct msy_histogram *histogram, uint64_t key, uint64_t count);
 void msy_histogram_merge(struct msy_histogram *histogram, const struct msy_histogram *other);
 /* Returns the count of the key's bucket. The histogram must not be empty. */
 uint64_t msy_histogram_count(const struct msy_histogram *histogram, uint64_t key);

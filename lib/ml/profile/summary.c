@@ -111,17 +111,19 @@ static void summary_add_number(struct msy_summary *summary, struct msy_extreme n
         summary->flags |= MSY_SUMMARY_ROUNDED;
         lost = summary_mix(lost);
     }
+    if (isfinite(number.value)) {
+        summary_add_moments(summary, 1, number.value, 0);
+    }
+    if (msy_histogram_add(&summary->histogram, key, 1) && msy_summary_is_exact(summary)) {
+        return;
+    }
     if (summary_less(number, summary->min)) {
         summary->min = number;
     }
     if (summary_less(summary->max, number)) {
         summary->max = number;
     }
-    if (isfinite(number.value)) {
-        summary_add_moments(summary, 1, number.value, 0);
-    }
     msy_summary_observe(summary, key ^ lost);
-    msy_histogram_add(&summary->histogram, key, 1);
 }
 
 /* Adds digits / 10^scale. Equal values give equal keys, whatever their scales. */
@@ -152,8 +154,9 @@ static void summary_add_string(struct msy_summary *summary, meshsync_bytes text)
     uint8_t bytes[crypto_shorthash_siphash24_BYTES];
     (void)crypto_shorthash_siphash24(bytes, text.len > 0 ? text.data : key, text.len, key);
     const uint64_t hash = msy_get_be64(bytes);
-    msy_summary_observe(summary, hash);
-    msy_histogram_add(&summary->histogram, hash, 1);
+    if (!msy_histogram_add(&summary->histogram, hash, 1)) {
+        msy_summary_observe(summary, hash);
+    }
     msy_frequent_add(summary->frequent, hash, text, 1);
 }
 
