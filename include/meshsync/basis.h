@@ -16,6 +16,8 @@ MESHSYNC_BEGIN_DECLS
 /** The basis of a snapshot. For a snapshot of an earlier version, only `space` is set. */
 typedef struct meshsync_basis {
     size_t size;            /**< Set this to the sizeof of the struct. */
+    uint64_t since;         /**< Input: 0, or an earlier `writes_bytes` of the same transaction.
+                                 `first` and `last` then cover only the paths of later writes. */
     meshsync_space *space;  /**< The snapshot's space. */
     uint64_t lsn;           /**< The last position in this node's log that the snapshot includes. */
     uint64_t writes;        /**< Number of uncommitted writes, at any path. */

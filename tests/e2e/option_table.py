@@ -234,7 +234,10 @@ COMMANDS = {
         "s m list", insert=Option("0", "end", "top", base="list s m list 5"),
         remove=Option("0", "1", "top", base="list s m list", alone=True),
         mass=Option(base="list s gl k --remove 0", alone=True),
-        at=replace(AT, base="list s m list", alone=True), **{"json-value": FLAG})),
+        at=replace(AT, base="list s m list", alone=True), **{"json-value": FLAG},
+        # The history of an insert shows a random position, and that of a removal does not.
+        **{name: replace(writing("s m list")[name], base="list s m list --remove 0", alone=True)
+           for name in ("why", "job", "run", "input")})),
     "text": Command("text s m text --file -", probe="text s m text", data="\u00e9", options=writing(
         "s m text", file=Option("five", "rows.csv", "missing", base="text s m text", alone=True),
         base=AT, encoding=Option("latin1", "cp1250", "runes"),

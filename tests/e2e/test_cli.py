@@ -12,7 +12,7 @@ import time
 
 from cli_access import access
 from cli_rules import rules
-from support import MESHNODE, Place, Shapes, command, main, until
+from support import MESHNODE, ROOT, Place, Shapes, command, main, until
 from cli_history import comparing, guards, looking_back, tags, undoing
 
 
@@ -313,6 +313,13 @@ def lists_and_texts(case, space):
     case.fails(2, "MESHSYNC_E_INVALID", *edit, data=b"\x80 b\r\n", says="--encoding")
     case.one("write", *edit, "--encoding", "cp1252", data=b"\x80 b\r\n")
     case.checks.equal(case.node.run(*text).raw, "\u20ac b\r\nc\r\n".encode(), "a merged text")
+    with open(os.path.join(ROOT, "docs", "guides", "text.md")) as page:
+        script = page.read().split("```sh\n")[1].split("```")[0]
+    prelude = 'd=$1 s=$2; meshnode() { "$0" -d "$d" "$1" "$s" "${@:3}"; }\n'
+    lines = subprocess.check_output(["bash", "-ec", prelude + script, MESHNODE, case.node.folder,
+                                     space], cwd=case.place.folder, text=True).splitlines()
+    case.checks.equal((lines[0], lines[-1]), ("img-7", "Answer in a warm tone."), "the guide")
+    case.node.run("tag", space, "draft", "--delete")
 
 
 def maps(case, space):

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes positions, the word diff, and edits of fields that a peer wrote. The input is two strings with '|' between them, which serve both as positions and as texts. */
+/* Fuzzes positions, the word diff, and edits of fields that a peer wrote. The input is two strings
+ * with '|' between them, which serve both as positions and as texts. */
 #include <stdlib.h>
 #include <string.h>
 

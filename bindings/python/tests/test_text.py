@@ -37,6 +37,8 @@ def outcome(target, method, *args):
 
 def test_a_list_behaves_like_pythons(space):
     rng, model, stored = random.Random(1), [], space.lists("l")["k"]
+    stored.extend(range(3000))  # Removed items make the library cache the bounds of the list.
+    stored.clear()
     for _ in range(150):
         with space.txn():
             for _ in range(10):
@@ -122,7 +124,7 @@ def test_a_list_that_exceeds_a_transaction(space):
 
 
 def test_an_old_queue_finds_items_before_its_head(space, join, exchange):
-    """So many removed items make the library remember where the list begins."""
+    """Thousands of removed items make the library remember where the list begins."""
     queue, (other,) = space.lists("l")["k"], join(1)
     queue.append("first")
     exchange(space, other)
@@ -135,6 +137,9 @@ def test_an_old_queue_finds_items_before_its_head(space, join, exchange):
         assert (queue[0], earlier.lists("l")["k"][0], queue[0]) == (7998, 0, 7998)
     with contextlib.suppress(ZeroDivisionError), space.txn():
         assert (queue.pop(0), queue.pop(0), len(queue)) == (7998, 7999, 0)
+        space.maps("l")["k"]["+9AAAAA9"] = "field"
+        queue.append("last")
+        assert queue == ["field", "last"]
         raise ZeroDivisionError
     assert queue == [7998, 7999]
     space.undo(removal.version)
@@ -257,7 +262,8 @@ def test_random_texts_read_back_exactly(space):
         with space.txn():
             for _ in range(rng.randint(1, 4)):
                 at = rng.randint(0, len(text))
-                added = rng.choices([*"ab  \n\t\0é語🙂\ufeff", "\r\n", "é" * 600], k=rng.randrange(6))
+                added = rng.choices([*"ab  \n\t\0é語🙂\ufeff", "\r\n", "é" * 600],
+                                    k=rng.randrange(6))
                 text = text[:at] + "".join(added) + text[at + rng.choice([0, 3, 900]):]
                 texts.write("k", text, base=texts.read("k").version)
         assert texts["k"] == text

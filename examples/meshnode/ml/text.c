@@ -320,6 +320,10 @@ int cmd_text(struct cli_context *ctx, int argc, char **argv)
                         "the file is not UTF-8: name its encoding, as in --encoding windows-1252");
     }
     code = code == CLI_EXIT_DONE ? edit_run(&edit, argv) : code;
+    if (code == CLI_EXIT_DONE && edit.text.len == 0) {
+        cli_warn(ctx,
+                 "the file is empty, so all words were removed; 'meshnode undo' restores them");
+    }
     free(text);
     return code;
 }

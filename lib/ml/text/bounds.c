@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A process-wide cache of bounds. An entry describes a committed state, and the change feed brings it up to date. The cache affects only speed, so any failure just discards the entry. */
+/* A process-wide cache of bounds. An entry describes a committed state, and the change feed brings
+ * it up to date. The cache affects only speed, so any failure just discards the entry. */
 #include "ml/text/bounds.h"
 
 #include <sodium.h>
@@ -10,11 +11,14 @@
 enum {
     BOUNDS_LISTS_MAX = 128,
     BOUNDS_COST_NS_MIN = 100000, /* Below this, reading the feed would save little. */
-    /* An entry lasts this many times as long as its scan took, which spends 1% of the time on scans. They find values that appeared without an event, as after a repair. */
+    /* An entry lasts this many times as long as its scan took, which spends 1% of the time on
+     * scans. They find values that appeared without an event, as after a repair. */
     BOUNDS_LIFETIME_FACTOR = 100
 };
 
 static struct msy_bounds bounds_cache[BOUNDS_LISTS_MAX];
+/* The narrower range that the last transaction saw, without the items that it had removed. */
+static struct msy_position bounds_seen[BOUNDS_LISTS_MAX][2];
 /* No thread waits for an entry, so a fork() cannot cause a deadlock. */
 static atomic_bool bounds_busy[BOUNDS_LISTS_MAX];
 static _Atomic uint64_t bounds_owners[BOUNDS_LISTS_MAX]; /* The start of each entry's id. */
@@ -60,11 +64,22 @@ static void bounds_include_path(const struct msy_sequence *sequence, struct msy_
 
 /* The snapshot and the committed state differ only within the uncommitted writes. */
 static void bounds_include_uncommitted(const struct msy_sequence *sequence,
-                                       struct msy_bounds *bounds)
+                                       const meshsync_basis *basis, struct msy_bounds *bounds)
 {
-    const meshsync_basis *basis = &sequence->basis;
     bounds_include_path(sequence, bounds, msy_bytes(basis->first, basis->first_len));
     bounds_include_path(sequence, bounds, msy_bytes(basis->last, basis->last_len));
+}
+
+static bool bounds_follow_txn(const struct msy_sequence *sequence, struct msy_bounds *bounds)
+{
+    const meshsync_path path = {&sequence->key, 1};
+    meshsync_basis later = {.size = sizeof later, .since = bounds->writes_bytes};
+    if (meshsync_snapshot_basis(sequence->snapshot, sequence->collection, &path, &later, NULL) !=
+        MESHSYNC_OK) {
+        return false;
+    }
+    bounds_include_uncommitted(sequence, &later, bounds);
+    return true;
 }
 
 /* Gives up when a scan would have been faster. */
@@ -120,20 +135,29 @@ static bool bounds_recall(const struct msy_sequence *sequence, struct msy_bounds
         return false;
     }
     const bool found = memcmp(bounds_cache[i].id, bounds->id, sizeof bounds->id) == 0;
+    const bool same = found && sequence->basis.writes > 0 &&
+                      bounds_cache[i].snapshot == (uintptr_t)sequence->snapshot &&
+                      bounds_cache[i].lsn == sequence->basis.lsn;
     if (found) {
         *bounds = bounds_cache[i];
     }
+    if (same) {
+        bounds->low = bounds_seen[i][0];
+        bounds->high = bounds_seen[i][1];
+    }
     atomic_store(&bounds_busy[i], false);
-    return found && bounds->lsn <= sequence->basis.lsn &&
+    if (same || !found) {
+        return same && bounds_follow_txn(sequence, bounds);
+    }
+    bounds_include_uncommitted(sequence, &sequence->basis, bounds);
+    return bounds->lsn <= sequence->basis.lsn &&
            bounds_now_ns() - bounds->started_ns < bounds->cost_ns * BOUNDS_LIFETIME_FACTOR &&
            bounds_catch_up(sequence, bounds);
 }
 
 void msy_bounds_get(const struct msy_sequence *sequence, struct msy_bounds *bounds)
 {
-    if (bounds_apply_to(sequence) && bounds_recall(sequence, bounds)) {
-        bounds_include_uncommitted(sequence, bounds);
-    } else {
+    if (!bounds_apply_to(sequence) || !bounds_recall(sequence, bounds)) {
         bounds->low.len = 0;
         bounds->high.len = 1;
         bounds->high.bytes[0] = UINT8_MAX;
@@ -152,10 +176,14 @@ void msy_bounds_keep(const struct msy_sequence *sequence, struct msy_bounds *bou
         meshsync_snapshot_cursor(sequence->snapshot, &bounds->cursor, NULL) != MESHSYNC_OK) {
         return;
     }
-    bounds_include_uncommitted(sequence, bounds);
+    bounds->snapshot = (uintptr_t)sequence->snapshot;
+    bounds->writes_bytes = sequence->basis.writes_bytes;
     size_t i = bounds_find(bounds->id);
     i = i < BOUNDS_LISTS_MAX ? i : atomic_fetch_add(&bounds_next, 1) % BOUNDS_LISTS_MAX;
     if (!atomic_exchange(&bounds_busy[i], true)) {
+        bounds_seen[i][0] = bounds->low;
+        bounds_seen[i][1] = bounds->high;
+        bounds_include_uncommitted(sequence, &sequence->basis, bounds);
         bounds_cache[i] = *bounds;
         atomic_store(&bounds_owners[i], msy_get_be64(bounds->id));
         atomic_store(&bounds_busy[i], false);

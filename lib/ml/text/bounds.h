@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Remembers the range of positions in which a list has items. The store keeps a record of each deleted field for its history, so a scan of a queue would otherwise pass over every item that was ever removed. */
+/* Remembers the range of positions in which a list has items. The store keeps a record of each
+ * deleted field for its history, so a scan of a queue would otherwise pass over every item that was
+ * ever removed. */
 #ifndef MSY_ML_TEXT_BOUNDS_H
 #define MSY_ML_TEXT_BOUNDS_H
 
@@ -10,6 +12,8 @@ struct msy_bounds {
     struct msy_position low, high;
     uint8_t id[16];
     uint64_t lsn;
+    uintptr_t snapshot;    /* Identifies the transaction that scanned last. */
+    uint64_t writes_bytes; /* The size of its writes at that time. */
     meshsync_cursor cursor;
     uint64_t started_ns; /* When the last scan without bounds began. */
     uint64_t used_ns;    /* When the current scan began. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Myers' diff with a bound on its cost. Texts that differ more are first cut at phrases that they share, as in patience diff. */
+/* Myers' diff with a bound on its cost. Texts that differ more are first cut at phrases that they
+ * share, as in patience diff. */
 #include "ml/text/diff.h"
 
 #include <stdlib.h>
@@ -73,7 +74,7 @@ static void diff_trim(struct diff *diff)
     }
 }
 
-/* Entry i of a row is the furthest x that so many edits reach if i of them are deletions. */
+/* Entry i of a row is the furthest x that `edits` edits reach if i of them are deletions. */
 static int32_t *diff_row(const struct diff *diff, int32_t edits)
 {
     return diff->trace + edits * (edits + 1) / 2;
@@ -151,7 +152,8 @@ static size_t diff_phrases(const struct msy_word *words, int32_t count, int32_t 
     return (size_t)i;
 }
 
-/* Sets partner[x] to y, or to -1. A phrase that is equally frequent in both texts is paired in order. A hash collision only makes the diff longer. */
+/* Sets partner[x] to y, or to -1. A phrase that is equally frequent in both texts is paired in
+ * order. A hash collision only makes the diff longer. */
 static void diff_pair(const struct diff *diff, struct phrase *phrases, int32_t *partner)
 {
     size_t count = diff_phrases(diff->a, diff->n, 0, phrases);

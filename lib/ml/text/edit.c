@@ -83,7 +83,8 @@ static void edit_extend(const struct msy_items *items, struct run *run)
     }
 }
 
-/* Stores the added items in the fields of the removed ones, if there are enough. Only the device that created a position reuses it, so concurrent replacements never share a field. */
+/* Stores the added items in the fields of the removed ones, if there are enough. Only the device
+ * that created a position reuses it, so concurrent replacements never share a field. */
 static bool edit_place_over(struct msy_edit *edit, struct run run)
 {
     struct msy_item *at = edit->items.at;
@@ -106,7 +107,8 @@ static bool edit_place_over(struct msy_edit *edit, struct run run)
     return true;
 }
 
-/* Gives the added items new positions after `left`. Returns E_END if one exceeds bytes_max. With `unique`, they differ from those of every other transaction. */
+/* Gives the added items new positions after `left`. Returns E_END if one exceeds bytes_max. With
+ * `unique`, they differ from those of every other transaction. */
 static meshsync_status edit_place_after(struct msy_edit *edit, struct run run, meshsync_bytes left,
                                         size_t bytes_max, bool unique)
 {
@@ -144,7 +146,8 @@ static meshsync_bytes edit_left(const struct msy_items *items, struct run run)
     return run.start > 0 ? items->at[run.start - 1].position : msy_bytes(NULL, 0);
 }
 
-/* Moves neighbours to shorter positions. Wider moves must free more bytes, which makes them rare. */
+/* Moves neighbours to shorter positions. Wider moves must free more bytes, which makes them
+ * rare. */
 static meshsync_status edit_rebalance(struct msy_edit *edit, struct run *run)
 {
     struct msy_items *items = &edit->items;
@@ -165,7 +168,8 @@ static meshsync_status edit_rebalance(struct msy_edit *edit, struct run *run)
 static meshsync_status edit_place_run(struct msy_edit *edit, struct run *run)
 {
     const struct msy_sequence *sequence = &edit->sequence;
-    /* Threads must be able to append to a list without conflicts. A text needs the longer positions only to avoid those that this transaction has freed. */
+    /* Threads must be able to append to a list without conflicts. A text needs the longer positions
+     * only to avoid those that this transaction has freed. */
     const bool unique =
         sequence->kind == MSY_POSITION_LIST || sequence->basis.first_len > 0 || edit->clears;
     if (edit_place_over(edit, *run)) {
@@ -241,7 +245,8 @@ bool msy_edit_fits(const struct msy_edit *edit)
            basis->writes_bytes + size.bytes <= MESHSYNC_TXN_BYTES_MAX;
 }
 
-/* Makes the condition that a field is unchanged. The commit compares it with the state before the transaction, so only the first write to a field can have one. */
+/* Makes the condition that a field is unchanged. The commit compares it with the state before the
+ * transaction, so only the first write to a field can have one. */
 static meshsync_status edit_unchanged(struct msy_edit *edit, const meshsync_path *path,
                                       meshsync_condition *condition)
 {
@@ -265,7 +270,8 @@ static meshsync_status edit_unchanged(struct msy_edit *edit, const meshsync_path
     return msy_items_copy(&edit->items, &condition->context, sequence->error);
 }
 
-/* Only a delete WITH_CONTEXT is stored without a version vector. A second delete then finds nothing to store, and only contributes its condition. */
+/* Only a delete WITH_CONTEXT is stored without a version vector. A second delete then finds nothing
+ * to store, and only contributes its condition. */
 static meshsync_status edit_delete(struct msy_edit *edit, meshsync_bytes position, bool checked)
 {
     const struct msy_sequence *sequence = &edit->sequence;

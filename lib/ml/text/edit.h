@@ -5,7 +5,8 @@
 
 #include "ml/text/items.h"
 
-/* Maximum number of removals per edit that the commit checks for a local race. Each check costs a write, so larger edits check evenly spaced items, including the first and last. */
+/* Maximum number of removals per edit that the commit checks for a local race. Each check costs a
+ * write, so larger edits check evenly spaced items, including the first and last. */
 enum { MSY_EDIT_CHECKS_MAX = 256 };
 
 struct msy_edit {

@@ -121,7 +121,8 @@ static bool items_same(const meshsync_value *a, const meshsync_value *b)
            a->real >= b->real && msy_bytes_equal(a->bytes, b->bytes);
 }
 
-/* Each concurrent value of a field is an item. Equal ones count once, because they result from two devices that undo the same deletion. */
+/* Each concurrent value of a field is an item. Equal ones count once, because they result from two
+ * devices that undo the same deletion. */
 static meshsync_status items_visit_siblings(struct items_scan *scan, meshsync_bytes position)
 {
     const struct msy_sequence *sequence = scan->sequence;

@@ -7,7 +7,8 @@
 
 #include "ml/text/edit.h"
 
-/* An append looks for the last item only among the slots of the last minute and above. Without one, it starts a run at the current time. It therefore never scans the older part of a queue. */
+/* An append looks for the last item only among the slots of the last minute and above. Without one,
+ * it starts a run at the current time. It therefore never scans the older part of a queue. */
 enum { LIST_RUN_SECONDS = 60, LIST_SLOTS_PER_SECOND = 1 << 16 };
 
 struct list_copy {

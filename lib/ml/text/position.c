@@ -6,6 +6,8 @@
 
 /* The first digit of an integer is either its value plus DIGITS_MAX, or its sign and length. */
 enum { DIGIT_BITS = 6, DIGIT_LAST = 63, DIGITS_MAX = 10, SMALL_MAX = 43, NONCE_MARK = 'z' };
+/* Stands for the tag of the previous segment. It sorts above all digits. */
+enum { SAME_TAG = '~' };
 #define INTEGER_MAX ((INT64_C(1) << (DIGIT_BITS * DIGITS_MAX)) - 1)
 
 static const uint8_t position_digits[] =
@@ -13,8 +15,8 @@ static const uint8_t position_digits[] =
 
 struct segment {
     int64_t slot, counter;
-    const uint8_t *tag;
-    size_t end;
+    const uint8_t *tag, *previous_tag; /* NULL before the first segment. */
+    size_t start, end;
 };
 
 /* Returns -1 for a character that is not a digit. */
@@ -81,28 +83,44 @@ static bool position_get_integer(meshsync_bytes in, size_t *at, int64_t *number)
     return position_lead(*number) == lead; /* A longer encoding would sort in the wrong place. */
 }
 
-/* Returns false at the end of the position, or if the segment is malformed. */
-static bool position_segment(meshsync_bytes in, size_t at, struct segment *segment)
+/* Advances to the next segment. Returns false if there is none or it is malformed, but still sets
+ * `start` and `previous_tag`. */
+static bool position_segment(meshsync_bytes in, struct segment *segment)
 {
-    if (!position_get_integer(in, &at, &segment->slot)) {
+    size_t *at = &segment->end;
+    segment->start = *at;
+    segment->previous_tag = segment->tag;
+    if (!position_get_integer(in, at, &segment->slot)) {
         return false;
     }
-    segment->tag = in.data + at;
-    for (int i = 0; i < MSY_POSITION_TAG_BYTES; i++) {
-        if (position_next_digit(in, &at) < 0) {
-            return false;
+    if (segment->tag != NULL && *at < in.len && in.data[*at] == SAME_TAG) {
+        *at += 1;
+    } else {
+        segment->tag = in.data + *at;
+        for (int i = 0; i < MSY_POSITION_TAG_BYTES; i++) {
+            if (position_next_digit(in, at) < 0) {
+                return false;
+            }
         }
     }
-    segment->end = at;
-    return position_get_integer(in, &segment->end, &segment->counter);
+    return position_get_integer(in, at, &segment->counter);
+}
+
+static bool position_same_tag(const uint8_t *a, const uint8_t *b)
+{
+    return a != NULL && memcmp(a, b, MSY_POSITION_TAG_BYTES) == 0;
 }
 
 static void position_put_segment(struct msy_position *out, int64_t slot, const uint8_t *tag,
-                                 int64_t counter)
+                                 const uint8_t *previous_tag, int64_t counter)
 {
     position_put_integer(out, slot);
-    memcpy(out->bytes + out->len, tag, MSY_POSITION_TAG_BYTES);
-    out->len += MSY_POSITION_TAG_BYTES;
+    if (position_same_tag(previous_tag, tag)) {
+        out->bytes[out->len++] = SAME_TAG;
+    } else {
+        memcpy(out->bytes + out->len, tag, MSY_POSITION_TAG_BYTES);
+        out->len += MSY_POSITION_TAG_BYTES;
+    }
     position_put_integer(out, counter);
 }
 
@@ -121,7 +139,7 @@ bool msy_position_valid(meshsync_bytes position, uint8_t kind)
     bool valid =
         position.len > 1 && position.len <= MESHSYNC_PATH_BYTES_MAX && position.data[0] == kind;
     while (valid && segment.end < position.len) {
-        valid = position_segment(position, segment.end, &segment);
+        valid = position_segment(position, &segment);
     }
     return valid;
 }
@@ -130,57 +148,56 @@ bool msy_position_is_own(const struct msy_position_author *author, meshsync_byte
 {
     struct segment segment = {.end = 1};
     bool own = false;
-    while (position_segment(position, segment.end, &segment)) {
+    while (position_segment(position, &segment)) {
         if (segment.tag[0] != NONCE_MARK) {
-            own = memcmp(segment.tag, author->tag, sizeof author->tag) == 0;
+            own = position_same_tag(segment.tag, author->tag);
         }
     }
     return own;
 }
 
-/* Replaces everything from offset `at` of `left` with one segment of the author. */
+/* Replaces everything from segment `at` of `left` with one segment of the author. */
 static bool position_branch(const struct msy_position_author *author, meshsync_bytes left,
-                            size_t at, int64_t slot, int64_t counter, struct msy_position *out)
+                            const struct segment *at, int64_t slot, int64_t counter,
+                            struct msy_position *out)
 {
     if (slot > INTEGER_MAX || slot < ~INTEGER_MAX || counter > INTEGER_MAX) {
         return false;
     }
     out->bytes[0] = author->kind;
     if (left.len > 0) {
-        memcpy(out->bytes, left.data, at);
+        memcpy(out->bytes, left.data, at->start);
     }
-    out->len = at;
-    position_put_segment(out, slot, author->tag, counter);
+    out->len = at->start;
+    position_put_segment(out, slot, author->tag, at->previous_tag, counter);
     return true;
 }
 
 bool msy_position_between(const struct msy_position_author *author, meshsync_bytes left,
                           meshsync_bytes right, struct msy_position *out)
 {
-    struct segment low;
-    struct segment high;
     /* Continuing the author's own run keeps it apart from the concurrent runs of others. */
-    for (size_t at = 1; position_segment(left, at, &low); at = low.end) {
-        if (memcmp(low.tag, author->tag, sizeof author->tag) == 0 &&
-            position_branch(author, left, at, low.slot, low.counter + 1, out) &&
+    for (struct segment low = {.end = 1}; position_segment(left, &low);) {
+        if (position_same_tag(low.tag, author->tag) &&
+            position_branch(author, left, &low, low.slot, low.counter + 1, out) &&
             (right.len == 0 ||
              memcmp(out->bytes, right.data, out->len < right.len ? out->len : right.len) < 0)) {
             return true;
         }
     }
-    for (size_t at = 1;; at = low.end) {
-        const bool bounded = position_segment(right, at, &high);
-        if (!position_segment(left, at, &low)) {
-            return position_branch(author, left, at,
-                                   bounded   ? high.slot - 1
-                                   : at == 1 ? author->first_slot
-                                             : 0,
+    for (struct segment low = {.end = 1}, high = {.end = 1};;) {
+        const bool bounded = position_segment(right, &high);
+        if (!position_segment(left, &low)) {
+            return position_branch(author, left, &low,
+                                   bounded          ? high.slot - 1
+                                   : low.start == 1 ? author->first_slot
+                                                    : 0,
                                    0, out);
         }
         if (!bounded || low.slot + 1 < high.slot) {
-            return position_branch(author, left, at, low.slot + 1, 0, out);
+            return position_branch(author, left, &low, low.slot + 1, 0, out);
         }
-        if (low.end != high.end || memcmp(left.data + at, right.data + at, low.end - at) != 0) {
+        if (low.end != high.end || memcmp(left.data, right.data, low.end) != 0) {
             right.len = 0; /* Everything below this segment of `left` precedes `right`. */
         }
     }
@@ -192,5 +209,5 @@ void msy_position_add_nonce(struct msy_position *position, uint64_t nonce, int64
     for (int i = 1; i < MSY_POSITION_TAG_BYTES; i++, nonce >>= DIGIT_BITS) {
         tag[i] = position_digits[nonce & DIGIT_LAST];
     }
-    position_put_segment(position, (int64_t)(nonce % (SMALL_MAX + 1)), tag, counter);
+    position_put_segment(position, (int64_t)(nonce % (SMALL_MAX + 1)), tag, NULL, counter);
 }

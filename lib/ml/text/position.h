@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Positions: field names whose byte order is the order of a list. docs/internals/text-format.md specifies them. */
+/* Positions: field names whose byte order is the order of a list. docs/internals/text-format.md
+ * specifies them. */
 #ifndef MSY_ML_TEXT_POSITION_H
 #define MSY_ML_TEXT_POSITION_H
 
@@ -31,7 +32,8 @@ void msy_position_author_init(struct msy_position_author *author, uint8_t kind,
 bool msy_position_valid(meshsync_bytes position, uint8_t kind);
 /* Returns true if the author created this valid position. */
 bool msy_position_is_own(const struct msy_position_author *author, meshsync_bytes position);
-/* Makes a position above `left` and below `right`, of which it is no prefix. Each neighbour is valid or empty. Returns false if the integers are exhausted. */
+/* Makes a position above `left` and below `right`, of which it is no prefix. Each neighbour is
+ * valid or empty. Returns false if the integers are exhausted. */
 bool msy_position_between(const struct msy_position_author *author, meshsync_bytes left,
                           meshsync_bytes right, struct msy_position *out);
 /* Appends a segment that tells apart the transactions of one device. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the texts of meshsync/text.h. A write compares the new text with its base, and applies the differences to the current words, which it matches by position. */
+/* Implements the texts of meshsync/text.h. A write compares the new text with its base, and applies
+ * the differences to the current words, which it matches by position. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -129,7 +130,9 @@ static bool text_is_next(const struct text_write *write, size_t word)
                            write->base->words.at[word].bytes);
 }
 
-/* A merge can leave words that a split would divide differently. Returns true if that is the only difference from words x and y up to the next common word. Two devices that both rewrote such words would duplicate them. */
+/* A merge can leave words that a split would divide differently. Returns true if that is the only
+ * difference from words x and y up to the next common word. Two devices that both rewrote such
+ * words would duplicate them. */
 static bool text_same_bytes(const struct msy_words *base, size_t x, const struct msy_words *wanted,
                             size_t y)
 {
@@ -259,7 +262,8 @@ static meshsync_status text_apply(struct text_write *write, const char *base)
     if (status == MESHSYNC_OK) {
         status = text_plan(write);
     }
-    /* Deleting the key takes one write, but merges worse. A smaller transaction is the better remedy if other writes have filled this one. */
+    /* Deleting the key takes one write, but merges worse. A smaller transaction is the better
+     * remedy if other writes have filled this one. */
     if (status == MESHSYNC_E_END && edit->sequence.basis.writes < MESHSYNC_TXN_OPS_MAX / 2) {
         edit->clears = true;
         status = text_plan(write);

@@ -159,9 +159,9 @@ static void test_splices_match_an_array(void **state)
     int64_t model[400];
     size_t count = 0;
     (void)state;
-    for (int64_t n = 0; n < 400; n++) { /* The first 200 exhaust the positions in the middle. */
-        const size_t at = n < 200 ? count / 2 : below(count - 2);
-        const size_t remove = n < 200 ? 0 : below(3);
+    for (int64_t n = 0; n < 400; n++) { /* The first 340 exhaust the positions in the middle. */
+        const size_t at = n < 340 ? count / 2 : below(count - 2);
+        const size_t remove = n < 340 ? 0 : below(3);
         API_OK(edit_list((int64_t)at - (n % 3 == 1 ? (int64_t)count : 0), remove, n));
         memmove(model + at + 1, model + at + remove, (count - at - remove) * sizeof *model);
         model[at] = n;
@@ -193,7 +193,7 @@ static void test_a_stored_text(void **state)
     (void)state;
     put_field("k", ",8zBBBBB9", meshsync_value_string(" Always"));
     put_field("k", ",9AAAAA9", meshsync_value_string(" be"));
-    put_field("k", ",9AAAAA99BBBBB9", meshsync_value_string(" very"));
+    put_field("k", ",9AAAAA99BBBBB99~9", meshsync_value_string(" very"));
     put_field("k", ",9AAAAAr0-", meshsync_value_string(" brief and polite"));
     commit();
     expect_text("Always be very brief and polite");
@@ -223,8 +223,7 @@ static void test_a_stored_list_with_extreme_positions(void **state)
 
 static void test_malformed_fields(void **state)
 {
-    static const char *const fields[] = {",",        ",9AAAAA", ",q0AAAAA9",
-                                         ",9AA AA9", "name",    ",9AAAAA9"};
+    static const char *const fields[] = {",", ",9AAAAA", ",q0AAAAA9", ",9~9", "name", ",9AAAAA9"};
     meshsync_text *text = NULL;
     (void)state;
     for (size_t i = 0; i < 6; i++) {
