@@ -74,8 +74,7 @@ CIRCLE_FILES_MAX = 3
 FOREIGN = {
     "uv.h": ("net", "node"), "uv": ("net", "node"),
     "lmdb.h": "store",
-    "msgpack.h": ("wire", "ml"), "msgpack": ("wire", "ml"),
-    "zstd.h": "wire", "zstd_errors.h": "wire",
+    "msgpack.h": "wire", "msgpack": "wire", "zstd.h": "wire", "zstd_errors.h": "wire",
     "sodium.h": ("secure", "ml"), "sodium": ("secure", "ml"),
     "jansson.h": "ml", "pcre2.h": "ml",
     # Both are loaded, not linked: see net/port_mapping_protocols.h.

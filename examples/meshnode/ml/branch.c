@@ -7,6 +7,7 @@
 #include <meshsync/branch.h>
 
 #include "lookup.h"
+#include "ml/interrupt.h"
 #include "print.h"
 #include "tables/tables.h"
 
@@ -73,17 +74,12 @@ static int branch_list(struct cli_context *ctx)
     return code;
 }
 
-static int32_t branch_is_abandoned(void *io)
-{
-    return !io_alive(io);
-}
-
 int cmd_branch(struct cli_context *ctx, int argc, char **argv)
 {
     const bool deletes = cli_given(&ctx->args, CLI_OPT_DELETE);
     const meshsync_branch_options options = {.size = sizeof options,
                                              .version = cli_text(&ctx->args, CLI_OPT_FROM_VERSION),
-                                             .interrupt = branch_is_abandoned,
+                                             .interrupt = io_interrupted,
                                              .user = &ctx->io};
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;

@@ -6,6 +6,7 @@
 
 #include "commands/op_format.h"
 #include "lookup.h"
+#include "ml/interrupt.h"
 #include "print.h"
 #include "values/values.h"
 
@@ -96,11 +97,6 @@ static int lineage_print_all(struct cli_context *ctx, meshsync_lineage_walk *wal
     return CLI_EXIT_DONE;
 }
 
-static int32_t lineage_interrupted(void *io)
-{
-    return !io_alive(io);
-}
-
 int cmd_lineage(struct cli_context *ctx, int argc, char **argv)
 {
     const bool down =
@@ -118,7 +114,7 @@ int cmd_lineage(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    meshsync_set_interrupt(lineage_interrupted, &ctx->io);
+    meshsync_set_interrupt(io_interrupted, &ctx->io);
     meshsync_status status = meshsync_lineage_open(
         space, argv[1], down ? MESHSYNC_DOWNSTREAM : MESHSYNC_UPSTREAM,
         cli_text(&ctx->args, down ? CLI_OPT_SINCE_VERSION : CLI_OPT_AT), &walk, &error);

@@ -5,6 +5,7 @@
 #include "commit.h"
 #include "http/server.h"
 #include "lookup.h"
+#include "ml/interrupt.h"
 #include "ml/profile_output.h"
 
 #include <stdlib.h>
@@ -80,11 +81,6 @@ static int source_parse(struct cli_context *ctx, const char *text, struct source
     return CLI_EXIT_DONE;
 }
 
-static int32_t profiling_interrupted(void *io)
-{
-    return !io_alive(io);
-}
-
 static int profiling_init(struct profiling *run, struct cli_context *ctx)
 {
     const char *list = cli_text(&ctx->args, CLI_OPT_ONLY_COLUMNS);
@@ -92,7 +88,7 @@ static int profiling_init(struct profiling *run, struct cli_context *ctx)
     run->options = (meshsync_profile_options){.size = sizeof run->options,
                                               .columns = run->columns,
                                               .missing_ok = 1,
-                                              .interrupt = profiling_interrupted,
+                                              .interrupt = io_interrupted,
                                               .user = &ctx->io};
     if (list != NULL && (run->names = strdup(list)) == NULL) {
         return no_memory(ctx);
