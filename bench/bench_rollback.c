@@ -10,11 +10,12 @@
 #include <meshsync/rollout.h>
 #include <meshsync/sim.h>
 
-enum { NODES = 200, ROUNDS = 5, WAIT_MS_MAX = 120000 };
+enum { NODES = 200, ROUNDS = 3, WAIT_MS_MAX = 120000 };
 
 static meshsync_error error;
 static meshsync_sim *sim;
 static meshsync_space *spaces[NODES];
+static uint64_t changes_before;
 
 static void must(meshsync_status status)
 {
@@ -24,6 +25,13 @@ static void must(meshsync_status status)
     }
 }
 
+static uint64_t changes_of(uint32_t node)
+{
+    meshsync_digest digest = {.size = sizeof digest};
+    must(meshsync_space_digest(spaces[node], &digest, &error));
+    return digest.changes;
+}
+
 static bool has_key(uint32_t node, const char *key)
 {
     const meshsync_bytes part = meshsync_bytes_of(key);
@@ -31,11 +39,15 @@ static bool has_key(uint32_t node, const char *key)
     return meshsync_sim_get(sim, node, "models", &(meshsync_path){&part, 1}, &entry) == MESHSYNC_OK;
 }
 
-static bool uses_tag(uint32_t node, const char *tag)
+/* Asks a node only after it has received a change, because asking reads all devices. */
+static bool has_rolled_back(uint32_t node, const char *tag)
 {
     meshsync_rollout_info info = {.size = sizeof info};
+    if (changes_of(node) == changes_before) {
+        return false;
+    }
     must(meshsync_rollout_status(spaces[node], "prod", NULL, NULL, &info, &error));
-    return strcmp(info.current, tag) == 0;
+    return strcmp(info.tag, tag) == 0 && strcmp(info.current, "stable") == 0;
 }
 
 static int wait_for_all(bool (*holds)(uint32_t node, const char *name), const char *name)
@@ -56,15 +68,15 @@ static void measure(meshsync_space *device, const char *tag)
     meshsync_rollout_info info = {.size = sizeof info};
     must(meshsync_tag_create(spaces[0], tag, NULL, NULL, NULL, &error));
     must(meshsync_rollout_set(spaces[0], "prod", &plan, &error));
-    must(meshsync_sim_settle(sim, WAIT_MS_MAX, &error));
-    (void)wait_for_all(uses_tag, tag);
+    must(meshsync_sim_run_for(sim, 3000));
     must(meshsync_rollout_begin(device, "prod", &info, &error));
     must(meshsync_sim_run_for(sim, 1000));
     must(meshsync_put(device, "models", meshsync_bytes_of(tag), &value, NULL, &error));
     const int put_ms = wait_for_all(has_key, tag);
     must(meshsync_sim_run_for(sim, 1000));
+    changes_before = changes_of(0);
     must(meshsync_rollout_report(device, "prod", MESHSYNC_TRIAL_FAILED, "test", &info, &error));
-    printf("%d %d\n", put_ms, wait_for_all(uses_tag, "stable"));
+    printf("%d %d\n", put_ms, wait_for_all(has_rolled_back, tag));
 }
 
 int main(void)
