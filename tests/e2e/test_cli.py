@@ -12,6 +12,7 @@ import time
 
 from cli_access import access
 from cli_rules import rules
+from cli_branches import branches_and_rollouts
 from support import MESHNODE, ROOT, Place, Shapes, command, main, until
 from cli_history import comparing, guards, looking_back, tags, undoing
 
@@ -708,6 +709,7 @@ def every_command(case):
     exports(case, space)
     watches(case, space)
     looking_back(case, space)
+    branches_and_rollouts(case, space)
     comparing(case, space)
     guards(case, space)
     rules(case, space)
