@@ -91,7 +91,9 @@ def test(checks):
         oslo.run("bundle", "create", "lab", place.path("bundle"))
         paris.run("bundle", "apply", place.path("bundle"))
         ask(paris, "task-aggregate", "task", "aggregate", *task, "--once")
-        checks.equal(ask(paris, "task-result", "task", "result", *task, "1")["mean"], [3, 6], "mean")
+        result = ask(paris, "task-result", "task", "result", *task, "1")
+        checks.equal(result["mean"], [3, 6], "the weighted mean")
+        fails(2, "without quotes", "task", "create", "lab", "-", data='{"clip": "1"}')
 
         paris.run("backup", place.path("backup"))
         paris = place.node("restored")

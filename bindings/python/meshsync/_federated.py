@@ -283,8 +283,9 @@ class FederatedMixin(_core.Space):
                     "wait": span("wait", wait).total_seconds()}
         if minimum is not None:
             settings["minimum"] = integer("minimum", minimum, 2)
-        settings |= {key: _real(key, value)
-                     for key, value in (("epsilon", epsilon), ("delta", delta)) if value is not None}
+        for key, value in (("epsilon", epsilon), ("delta", delta)):
+            if value is not None:
+                settings[key] = _real(key, value)
         return Task(self, _core.task_create(self, json.dumps(settings)), None)
 
     def task(self, id: str, *, budget: str | None = None, timeout: float = 0) -> Task:

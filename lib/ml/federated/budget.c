@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Privacy budgets. A private file decides what may be spent. The replicated ledger, which any writer
- * can delete, can only add to what the file has counted. */
+/* Privacy budgets. A private file decides what may be spent. The replicated ledger, which any
+ * writer can delete, can only add to what the file has counted. */
 #include <stdio.h>
 
 #include "ml/federated/task.h"

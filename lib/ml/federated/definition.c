@@ -119,6 +119,14 @@ static meshsync_status definition_read(const json_t *root, struct msy_fed_defini
     const double wait = definition_number(root, "wait");
     memset(out, 0, sizeof *out);
     out->clip = definition_number(root, "clip");
+    for (size_t i = 1; i < DEFINITION_USER_KEYS; i++) {
+        if (json_is_string(json_object_get(root, definition_keys[i]))) {
+            return msy_fail(error, MESHSYNC_E_INVALID,
+                            "\"%s\" is a string; write numbers without quotes or units, and "
+                            "devices in a list",
+                            definition_keys[i]);
+        }
+    }
     if (name_len == 0 || name_len > MESHSYNC_NAME_BYTES_MAX) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "the task needs \"name\", a string of 1 to %d bytes",
