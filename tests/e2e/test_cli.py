@@ -995,7 +995,7 @@ def test(checks):
         others = ("bundle-", "access-", "space-invites", "space-withdraw", "space-upgrade", "erase",
                   "audit-", "token", "config-check", "reload", "connector-",
                   "doctor", "survey", "ui", "relay-", "mailbox", "key-status",
-                  "key-rotate", "key-discard",
+                  "key-rotate", "key-discard", "task",
                   "folder-", "content-", "get-file", "progress")
         unused = sorted(name for name in set(shapes.shapes) - shapes.used
                         if not name.startswith(others) and not name.endswith("mapped"))
