@@ -66,7 +66,7 @@ def fixture(place):
     do(node, "space create v1 --version 1")
     facts["mailbox"] = do(node, "relay create m --address unix:a")["ticket"]
     for line in ("space create {}", "collection {} r --type register", "branch {} r b",
-                 "put {} b k v", "tag {} new", "tag {} prod --as b.base",
+                 "put {} b k v", "tag {} new", "tag {} old", "tag {} prod --as old",
                  "rollout {} prod new --devices *", "rollout {} prod --begin"):
         do(node, line.format("versions"))
     do(node, "space create relayed")
