@@ -54,6 +54,7 @@ meshsync_status msy_activity_measure(meshsync_node *node, struct msy_activity *a
                               .metered = stats.metered != MESHSYNC_METERED_NOT};
     for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
         meshsync_space *space = NULL;
+        activity->spaces = i;
         status = msy_spaces_at(node, i, &space, NULL);
         known = (status == MESHSYNC_OK && activity_add_space(space, &stats, activity)) || known;
     }

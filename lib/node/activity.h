@@ -14,6 +14,7 @@ struct msy_activity {
     uint64_t movable; /* The part of the backlog that a sync round could transfer now. */
     bool uncounted;   /* A relay, or the peer of a joining device, may have more. */
     bool metered;
+    uint32_t spaces;
 };
 
 meshsync_status msy_activity_measure(meshsync_node *node, struct msy_activity *activity);

@@ -15,6 +15,8 @@ enum {
     SAMPLER_IDLE_MS = 10000,
     /* The same while a backlog is changing, and while the first sessions are being opened. */
     SAMPLER_BUSY_MS = 1000,
+    /* A measurement visits every space, so both intervals grow with each this many spaces. */
+    SAMPLER_SPACES = 32,
     /* Longest timed round. The round delays the next sample. */
     SAMPLER_ROUND_MS = 10 * 60 * 1000,
     /* The same for a joining device. If it is refused, the round lasts until its timeout. */
@@ -174,6 +176,18 @@ static void sampler_run_round(meshsync_node *node)
 
 /* ---- The thread ---- */
 
+static uint64_t sampler_next_ms(const meshsync_node *node, const struct msy_activity *now,
+                                bool busy)
+{
+    const uint64_t per_day = node->options.syncs_per_day;
+    const uint64_t sample_ms = node->sampler->sampled.at_ms + MSY_SAMPLE_MS;
+    const uint64_t most_ms = per_day != 0 ? MSY_TOKEN / per_day / SAMPLER_RETRIES : MSY_SAMPLE_MS;
+    const uint64_t pause_ms =
+        (uint64_t)(busy ? SAMPLER_BUSY_MS : SAMPLER_IDLE_MS) * (1 + now->spaces / SAMPLER_SPACES);
+    const uint64_t next_ms = now->at_ms + (pause_ms < most_ms ? pause_ms : most_ms);
+    return next_ms < sample_ms ? next_ms : sample_ms;
+}
+
 bool msy_sampler_step(meshsync_node *node)
 {
     struct msy_sampler *sampler = node->sampler;
@@ -204,10 +218,8 @@ bool msy_sampler_step(meshsync_node *node)
     (void)pthread_mutex_unlock(&sampler->lock);
     const bool drains =
         backlog != 0 && backlog != MESHSYNC_OUTLOOK_UNKNOWN && left_ms != MESHSYNC_OUTLOOK_NEVER;
-    if (!syncs &&
-        (now.metered ? timed && now_ms - sampler->started_ms < SAMPLER_IDLE_MS : drains)) {
-        sampler->due_ms = now_ms + SAMPLER_BUSY_MS;
-    }
+    const bool opens = timed && now_ms - sampler->started_ms < SAMPLER_IDLE_MS;
+    sampler->due_ms = sampler_next_ms(node, &now, !syncs && (now.metered ? opens : drains));
     sampler->last = now;
     if (saves || syncs) {
         sampler_save(node); /* Before the round, so that a crash cannot restore its token. */

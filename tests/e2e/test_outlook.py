@@ -70,7 +70,9 @@ def maintenance(scene, checks):
     do(a, "shrink")
     file_of(copy).write_bytes(kept)
     Path(copy.folder, "data.mdb").write_bytes(b"damaged" * 9000)
-    checks.that("aside" in copy.json("repair").one() and outlook(copy)["sampled_ms"], "repair")
+    checks.that("aside" in copy.json("repair").one(), "repair")
+    do(copy, "init")
+    checks.that(outlook(copy)["sampled_ms"], "the samples survive it")
     secret = ["--secret-file", scene.place.write("secret", SECRET)]
     os.chmod(secret[1], 0o600)
     Path(a.folder, "outlook.new").write_bytes(kept)
@@ -118,10 +120,11 @@ def with_a_peer(scene, checks):
 
 def backlog_of(scene, count):
     a = scene.founder()
-    b = scene.member(a, "b")
+    assert a.start()
+    b = scene.join(a, "b")
+    sync(b)
     for key in range(count):
         do(b, "put", "s", "c", str(key), os.urandom(20000).hex())
-    assert a.start()
     return a, b
 
 
