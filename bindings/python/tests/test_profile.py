@@ -243,6 +243,8 @@ def test_meshnode_agrees_and_publishes_to_a_peer(pair):
     assert "no key" in meshnode(two, "profile", f"{sites}/eu", code=1)
     assert "no key" in meshnode(two, "drift", rows, f"{sites}/eu", code=2)
     assert "own source" in meshnode(two, "profile", rows, "--publish", f"{rows}/k", code=2)
+    one.table("typed", {"x": int})
+    assert "has columns" in meshnode(one, "profile", rows, f"--publish={one.name}/typed/k", code=2)
     for bad in ("lab", "/t", "lab/t@", "lab/t/", "lab/t/*x", "\\"):
         assert "expected SPACE" in meshnode(two, "profile", bad, code=2)
 

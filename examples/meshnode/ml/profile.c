@@ -7,6 +7,7 @@
 #include "lookup.h"
 #include "ml/interrupt.h"
 #include "ml/profile_output.h"
+#include "tables/tables.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +20,9 @@
 const char profile_details[] =
     SOURCE_DETAILS "With COLLECTION, the first argument is the name of a space.\n"
                    "A profile is not anonymous: it contains extremes and some of the values.\n";
-const char drift_details[] = SOURCE_DETAILS "The exit code is 1 if a column has drifted.\n";
+const char drift_details[] = SOURCE_DETAILS
+    "The exit code is 1 if a column has drifted. \"too few rows\" means that only a\n"
+    "distance above the margin can be detected: use more rows, or raise --threshold.\n";
 
 struct source {
     char *memory;      /* Owned, or NULL. */
@@ -245,6 +248,21 @@ static int profiling_store(struct profiling *run, meshsync_space *space, meshsyn
     return commit_only(run->ctx, txn, &ack, &version);
 }
 
+/* A profile among the rows of a table would break the programs that read them. */
+static int profiling_check_target(struct profiling *run, meshsync_space *space)
+{
+    struct tables tables = {.space = space};
+    const struct open_table *table = tables_find(&tables, run->sources[1].collection);
+    int code =
+        table == NULL ? cli_error(run->ctx, tables.error.status, &tables.error) : CLI_EXIT_DONE;
+    if (table != NULL && (table->has_columns || table->typed)) {
+        code = cli_usage(run->ctx, "%s has columns; --publish needs a collection without them",
+                         table->name);
+    }
+    tables_close(&tables);
+    return code;
+}
+
 static int profiling_publish(struct profiling *run)
 {
     meshsync_space *space = NULL;
@@ -252,6 +270,7 @@ static int profiling_publish(struct profiling *run)
     uint8_t *bytes = malloc(len);
     int code =
         bytes == NULL ? no_memory(run->ctx) : find_space(run->ctx, run->sources[1].space, &space);
+    code = code == CLI_EXIT_DONE ? profiling_check_target(run, space) : code;
     if (code == CLI_EXIT_DONE &&
         meshsync_profile_pack(run->profiles[0], bytes, &len, NULL) != MESHSYNC_OK) {
         code = cli_fail(run->ctx, MESHSYNC_E_LIMIT,
