@@ -6,6 +6,7 @@
 #include "base/path_encoding.h"
 #include "state/point_read.h"
 #include "table/key_encoding.h"
+#include "table/row_encoding.h"
 #include "table/row_read.h"
 #include "table/value_cells.h"
 
@@ -16,6 +17,7 @@ enum { CHECKERS_IDLE_MAX = 256 };
 /* A decoded value. */
 struct checker_slot {
     struct msy_row_reader reader;
+    struct msy_arena nearest; /* Holds the JSON of a value that has no exact cells. */
     meshsync_candidate candidate;
     meshsync_cell cell;
     meshsync_cell key[MESHSYNC_KEY_COLUMNS_MAX];
@@ -53,8 +55,10 @@ static void checker_free(struct checker *checker)
     if (checker->compiled != NULL) {
         msy_call_close(checker->validator->close, checker->compiled);
     }
-    msy_row_reader_fini(&checker->slots[0].reader);
-    msy_row_reader_fini(&checker->slots[1].reader);
+    for (int i = 0; i < 2; i++) {
+        msy_row_reader_fini(&checker->slots[i].reader);
+        msy_arena_fini(&checker->slots[i].nearest);
+    }
     msy_catalog_fini(&checker->catalog);
     msy_free(alloc, checker, sizeof *checker + checker->rules_len);
 }
@@ -88,6 +92,7 @@ static meshsync_status checker_new(struct checker_port *port, const struct msy_v
     for (int i = 0; i < 2; i++) {
         msy_row_reader_init(&checker->slots[i].reader, &checker->catalog);
         checker->slots[i].reader.as_written = true;
+        msy_arena_init(&checker->slots[i].nearest, port->alloc);
     }
     const meshsync_status status = msy_call_rules_open(&port->validator, rules, &compiled);
     if (status != MESHSYNC_OK) {
@@ -153,6 +158,10 @@ static meshsync_status checker_acquire(const struct msy_view *view, meshsync_byt
 static size_t checker_split(struct checker_slot *slot, meshsync_bytes path)
 {
     size_t count = 0;
+    if (path.len >= 2 && memchr(path.data, 0, path.len - 2) == NULL) { /* One part, no escapes. */
+        slot->parts[0] = msy_bytes(path.data, path.len - 2);
+        return 1;
+    }
     for (uint8_t *at = slot->parts_bytes;
          count < MESHSYNC_PATH_PARTS_MAX && msy_path_next(&path, at, &slot->parts[count]);
          count++) {
@@ -202,9 +211,9 @@ static meshsync_status checker_decode_cell(struct checker_slot *slot, const mesh
 }
 
 /* Fills slot->candidate. Returns E_REFUSED if the value has no form that rules can describe. */
-static meshsync_status checker_decode(struct checker_slot *slot, struct msy_table_view at,
-                                      meshsync_bytes path, const meshsync_sibling *value,
-                                      meshsync_error *reason)
+static meshsync_status checker_decode_exact(struct checker_slot *slot, struct msy_table_view at,
+                                            meshsync_bytes path, const meshsync_sibling *value,
+                                            meshsync_error *reason)
 {
     struct msy_row_reader *reader = &slot->reader;
     meshsync_status status = msy_catalog_refresh(reader->catalog, at, reason);
@@ -228,6 +237,27 @@ static meshsync_status checker_decode(struct checker_slot *slot, struct msy_tabl
     }
     checker_set_key(slot, key, slot->parts[0]);
     return status == MESHSYNC_E_TYPE || status == MESHSYNC_E_LIMIT ? MESHSYNC_E_REFUSED : status;
+}
+
+/* A nested dict with a NaN or a time has no exact cell, but need not break any rule. */
+static meshsync_status checker_decode(struct checker_slot *slot, struct msy_table_view at,
+                                      meshsync_bytes path, const meshsync_sibling *value,
+                                      meshsync_error *reason)
+{
+    meshsync_status status = checker_decode_exact(slot, at, path, value, reason);
+    if (status != MESHSYNC_E_REFUSED || value->value.type != MESHSYNC_VALUE_MSGPACK) {
+        return status;
+    }
+    meshsync_sibling nearest = {.value.type = MESHSYNC_VALUE_JSON};
+    uint8_t id[MSY_LAYOUT_ID_BYTES];
+    if (msy_row_open(&value->value, id, &nearest.value.bytes)) {
+        return status;
+    }
+    msy_arena_reset(&slot->nearest);
+    status = msy_msgpack_nearest_json(value->value.bytes, &slot->nearest, &nearest.value.bytes);
+    return status == MESHSYNC_OK            ? checker_decode_exact(slot, at, path, &nearest, reason)
+           : status == MESHSYNC_E_NO_MEMORY ? status
+                                            : MESHSYNC_E_REFUSED;
 }
 
 /* ---- Stored values ---- */

@@ -2,6 +2,9 @@
 /* Reads plain values, JSON and msgpack as cells. */
 #include "table/value_cells.h"
 
+#include <float.h>
+#include <math.h>
+
 #include "base/error.h"
 #include "table/cell_convert.h"
 #include "table/cell_items.h"
@@ -189,8 +192,16 @@ static meshsync_status value_leaf(const struct msy_msgpack_head *head, struct ms
     return MESHSYNC_OK;
 }
 
-static meshsync_status value_write_json(struct msy_cursor *cursor, struct msy_arena *arena,
-                                        struct msy_buf *out)
+static meshsync_status value_write_nearest(meshsync_cell *leaf, struct msy_buf *out)
+{
+    if (isinf(leaf->real)) {
+        *leaf = meshsync_cell_float(NULL, leaf->real > 0 ? DBL_MAX : -DBL_MAX);
+    }
+    return isnan(leaf->real) ? msy_buf_append(out, "null", 4) : msy_cell_json(leaf, out);
+}
+
+static meshsync_status value_write_json(struct msy_cursor *cursor, bool exact,
+                                        struct msy_arena *arena, struct msy_buf *out)
 {
     struct msy_msgpack_head head;
     (void)msy_mp_read(cursor, &head);
@@ -198,14 +209,34 @@ static meshsync_status value_write_json(struct msy_cursor *cursor, struct msy_ar
     if (!map && head.type != MSY_MP_ARRAY) {
         meshsync_cell leaf;
         meshsync_status status = value_leaf(&head, arena, &leaf);
-        return status == MESHSYNC_OK ? msy_cell_json_exact(&leaf, out) : status;
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_TYPE && !exact ? msy_buf_append(out, "{}", 2) : status;
+        }
+        return exact ? msy_cell_json_exact(&leaf, out) : value_write_nearest(&leaf, out);
     }
     meshsync_status status = msy_buf_append_u8(out, map ? '{' : '[');
     for (uint64_t i = 0; status == MESHSYNC_OK && i < head.number << map; i++) {
         status = msy_buf_append(out, map && i % 2 == 1 ? ":" : ",", i > 0);
-        status = status == MESHSYNC_OK ? value_write_json(cursor, arena, out) : status;
+        status = status == MESHSYNC_OK ? value_write_json(cursor, exact, arena, out) : status;
     }
     return status == MESHSYNC_OK ? msy_buf_append_u8(out, map ? '}' : ']') : status;
+}
+
+static meshsync_status value_as_json(struct msy_cursor *cursor, bool exact, struct msy_arena *arena,
+                                     meshsync_cell *cell)
+{
+    struct msy_buf json;
+    msy_buf_init(&json, arena->alloc, 8 * (size_t)MESHSYNC_VALUE_BYTES_MAX);
+    meshsync_status status = value_write_json(cursor, exact, arena, &json);
+    if (status == MESHSYNC_OK) {
+        cell->type.kind = MESHSYNC_KIND_JSON;
+        cell->bytes = msy_bytes(msy_arena_text(arena, msy_buf_bytes(&json)), json.len);
+        status = cell->bytes.data == NULL       ? MESHSYNC_E_NO_MEMORY
+                 : msy_cell_check(cell) == NULL ? MESHSYNC_OK
+                                                : MESHSYNC_E_TYPE;
+    }
+    msy_buf_fini(&json);
+    return status;
 }
 
 /* Reads a value that is nested in `depth` arrays. Only the outermost one falls back to "json". */
@@ -233,25 +264,26 @@ static meshsync_status value_msgpack(struct msy_cursor *cursor, int depth, struc
     if (status != MESHSYNC_E_TYPE || depth > 0) {
         return status;
     }
-    struct msy_buf json;
-    msy_buf_init(&json, arena->alloc, 8 * (size_t)MESHSYNC_VALUE_BYTES_MAX);
     *cursor = start;
-    status = value_write_json(cursor, arena, &json);
-    if (status == MESHSYNC_OK) {
-        cell->type.kind = MESHSYNC_KIND_JSON;
-        cell->bytes = msy_bytes(msy_arena_text(arena, msy_buf_bytes(&json)), json.len);
-        status = cell->bytes.data == NULL       ? MESHSYNC_E_NO_MEMORY
-                 : msy_cell_check(cell) == NULL ? MESHSYNC_OK
-                                                : MESHSYNC_E_TYPE;
-    }
-    msy_buf_fini(&json);
-    return status;
+    return value_as_json(cursor, true, arena, cell);
 }
 
 static bool value_open_msgpack(meshsync_bytes bytes, struct msy_cursor *cursor)
 {
     msy_cursor_init(cursor, bytes);
     return bytes.len > 0 && msy_msgpack_check(bytes) == bytes.len;
+}
+
+meshsync_status msy_msgpack_nearest_json(meshsync_bytes msgpack, struct msy_arena *arena,
+                                         meshsync_bytes *json)
+{
+    struct msy_cursor cursor;
+    meshsync_cell cell = {0};
+    const meshsync_status status = value_open_msgpack(msgpack, &cursor)
+                                       ? value_as_json(&cursor, false, arena, &cell)
+                                       : MESHSYNC_E_TYPE;
+    *json = cell.bytes;
+    return status;
 }
 
 meshsync_status msy_cell_from_value(const meshsync_value *value, struct msy_arena *arena,

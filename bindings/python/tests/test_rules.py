@@ -4,6 +4,7 @@
 import json
 import re
 import tarfile
+import time
 from contextlib import ExitStack
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
@@ -35,6 +36,11 @@ def trio(tmp_path, exchange):
 
 def hidden(source, table="rows"):
     return [bad.key for bad in source.quarantine(table)]
+
+
+def later():
+    """Give the next write, on any node, a greater timestamp than the writes so far."""
+    time.sleep(0.003)
 
 
 def test_the_guide(tmp_path, monkeypatch, capsys):
@@ -212,12 +218,25 @@ def test_column_types(space, by_column):
             table["new"] = {"x": bad}
 
 
+def test_nested_values_that_json_lacks(space):
+    rows = space.table("rows")
+    space.set_rules("rows", {"properties": {"run": {"properties": {"loss": {"maximum": 9}}}}})
+    rest = {"at": datetime.now(UTC), "hash": b"\xff", "own": ms.Extension(42, b"x")}
+    rows.update({str(loss): {"run": {"loss": loss, **rest}} for loss in (1.5, float("nan"))})
+    assert list(rows) == ["1.5", "nan"]
+    for loss in (10, float("inf")):
+        with pytest.raises(ms.Refused, match=r"run\.loss .* > maximum 9"):
+            rows["bad"] = {"run": {"loss": loss, **rest}}
+
+
 def test_partitioned_nodes_converge_while_the_rules_change(trio, exchange):
     tables = [space.table("rows", COLUMNS) for space in trio]
     trio[0].set_rules("rows", {"properties": {"distance": {"maximum": 0}}})
+    later()
     trio[1].set_rules("rows", RULES)
     tables[0]["a"] = BAD
     tables[1].update({"b": GOOD, "both": GOOD})
+    later()
     tables[2].update({"c": BAD, "both": BAD})
     exchange(*trio)
     trio[0].tag("v1")
@@ -241,6 +260,7 @@ def test_preferences(trio, exchange, merge):
     exchange(*trio)
     tables = [space.table("rows") for space in trio]
     for i, (score, at) in enumerate([(None, noon + timedelta(0, 0.5)), (0.9, noon), (0.9, None)]):
+        later()
         tables[i]["k"] = {"by": i, "score": score, "at": at}
     for prefer, winner in [({"column": "score"}, 1 if merge else 2), ({"column": "at"}, 0),
                            ({"devices": [ids[1], ids[0]]}, 1)]:

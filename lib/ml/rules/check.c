@@ -425,6 +425,18 @@ static meshsync_status check_datum(struct check *at, const struct msy_value_rule
                : status;
 }
 
+/* A shortcut for the commonest cells. False means that the full check decides. */
+static inline bool check_is_in_range(const struct msy_value_rule *rule, const meshsync_cell *cell)
+{
+    const bool is_integer =
+        cell->type.kind >= MESHSYNC_KIND_I1 && cell->type.kind <= MESHSYNC_KIND_U4;
+    const double real = is_integer ? (double)cell->integer : cell->real;
+    return (is_integer || cell->type.kind == MESHSYNC_KIND_F8) && cell->type.lists == 0 &&
+           cell->type.dims_count == 0 && rule != NULL &&
+           (rule->types & (is_integer ? MSY_JSON_INTEGER : MSY_JSON_NUMBER)) != 0 &&
+           real > rule->above && real < rule->below;
+}
+
 /* Checks a row, or the map at the current depth of a field's path. */
 static meshsync_status check_object(struct check *at, const struct msy_value_rule *rule,
                                     const meshsync_candidate *value)
@@ -437,6 +449,9 @@ static meshsync_status check_object(struct check *at, const struct msy_value_rul
         struct msy_member_rule *member = &rule->members[i];
         const meshsync_cell *cell =
             depth == 0 ? cell_find(value, member->name, &member->place) : NULL;
+        if (cell != NULL && check_is_in_range(member->rule, cell)) {
+            continue;
+        }
         at->path[depth].name = member->name;
         if (cell != NULL || value->form == MESHSYNC_CANDIDATE_ROW) {
             status = check_cell(at, member, cell != NULL ? cell : &missing);

@@ -377,6 +377,22 @@ static meshsync_status schema_prefer(struct compiler *at, json_t *json, struct m
     return devices != NULL ? schema_devices(at, devices) : MESHSYNC_OK;
 }
 
+static void schema_set_range(struct msy_value_rule *rule)
+{
+    if (rule->choices != NULL || rule->constant.type != 0 || rule->referenced != NULL ||
+        rule->optional != NULL) {
+        return; /* The range stays empty. */
+    }
+    rule->above = -HUGE_VAL;
+    rule->below = HUGE_VAL;
+    for (int i = 0; i < MSY_RULESET_BOUNDS; i++) {
+        if ((rule->bounds_set >> i & 1) != 0) {
+            rule->above = i < 2 ? fmax(rule->above, rule->bounds[i].real) : rule->above;
+            rule->below = i < 2 ? rule->below : fmin(rule->below, rule->bounds[i].real);
+        }
+    }
+}
+
 static meshsync_status schema_keyword(struct compiler *at, const char *name, json_t *json,
                                       struct msy_value_rule *rule)
 {
@@ -450,6 +466,7 @@ static meshsync_status schema_compile(struct compiler *at, json_t *json,
         status = schema_leave(at, len, schema_keyword(at, name, json_object_iter_value(it), rule));
     }
     at->nesting -= 1;
+    schema_set_range(rule);
     return status;
 }
 

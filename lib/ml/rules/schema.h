@@ -56,6 +56,8 @@ struct msy_value_rule {
     uint32_t types;      /* Mask of enum msy_json_type. */
     uint32_t bounds_set; /* Bit i is set if bounds[i] applies. */
     struct msy_datum bounds[MSY_RULESET_BOUNDS];
+    double above,
+        below; /* A number of an allowed type strictly between them needs no other check. */
     uint64_t length_min, length_max;
     struct msy_datum *choices; /* Sorted. NULL if there is no enum. */
     size_t choices_count;
