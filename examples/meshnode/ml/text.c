@@ -50,6 +50,7 @@ static int edit_check_options(struct cli_context *ctx, const char *edit_options)
         CLI_OPTIONS(CLI_OPT_ACK, CLI_OPT_WHY, CLI_OPT_JOB, CLI_OPT_RUN, CLI_OPT_INPUT, CLI_OPT_MASS,
                     CLI_OPT_BASE_VERSION, CLI_OPT_ENCODING);
     const bool reads = cmd_text_reads(ctx);
+    uint64_t timeout_ms = 0;
     for (cli_options option = writing; reads && *option != CLI_OPT_COUNT; option++) {
         if (cli_given(&ctx->args, *option)) {
             return cli_usage(ctx, "--%s needs %s", cli_option_name(*option), edit_options);
@@ -58,7 +59,7 @@ static int edit_check_options(struct cli_context *ctx, const char *edit_options)
     return !reads && cli_given(&ctx->args, CLI_OPT_AT)
                ? cli_usage(ctx, "--at cannot be combined with %s: an earlier version is read-only",
                            edit_options)
-               : CLI_EXIT_DONE;
+               : read_timeout(ctx, 0, &timeout_ms);
 }
 
 static meshsync_status edit_commit(struct edit *edit, meshsync_space *space,
@@ -273,10 +274,8 @@ static int text_show(struct cli_context *ctx, const meshsync_text *text, char **
                         "there is no text '%s' in '%s'; write one with --file", argv[2], argv[1]);
     }
     if (ctx->json) {
-        const char *version =
-            text->version != NULL ? text->version : cli_text(&ctx->args, CLI_OPT_AT);
-        return json_line(
-                   ctx, json_pack("{s:s%,s:s?}", "text", text->text, text->len, "version", version))
+        return json_line(ctx, json_pack("{s:s%,s:s*}", "text", text->text, text->len, "version",
+                                        text->version))
                    ? CLI_EXIT_DONE
                    : no_memory(ctx);
     }
