@@ -525,6 +525,9 @@ def drift(scene):
     choose("Baseline", "Profile", "oslo")
     do(amber, "profile", "ml", "trips/eu", "--publish", "ml/sites/oslo")
     scene.shows("Drift in 0 of 3 columns")
+    do(amber, "collection", "ml", "empty", "--columns", "km:str")
+    choose("Compared", "Collection", "empty")
+    scene.shows("4,000 and 0 rows", "number and absent")
     scene.go("drift?space=ml&collection1=sites&at1=deleted")
     scene.shows("could not be loaded", "no tag")
 

@@ -119,6 +119,15 @@ def test_equal_commits_share_a_step_and_other_spaces_stay_out(space, node):
     assert (step.commits, step.first, step.version) == (3, versions[0], versions[2])
 
 
+def test_branches_are_followed(space):
+    write(space, "rows", "load")
+    space.branch("rows", "draft")
+    write(space, "draft", "edit", "fixes.csv")
+    space.merge("draft")
+    assert "load" in runs(space.upstream("draft"))
+    assert [step.table for step in space.downstream("fixes.csv")] == ["draft", "rows"]
+
+
 def test_times_and_mistakes(space):
     write(space, "out", "early", "lab/raw")
     write(space, "raw", "raw")

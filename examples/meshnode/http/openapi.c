@@ -81,6 +81,9 @@ static json_t *schema_of(const struct http_shape *shape, const char *name, json_
     if (json_is_array(sample)) {
         return with(of_type("array"), "items", schema_of(shape, name, json_array_get(sample, 0)));
     }
+    if (listed("types null_shares", name)) { /* In 'drift', one side may lack a column. */
+        return json_pack("{s:[s,s]}", "type", json_is_string(sample) ? "string" : "number", "null");
+    }
     if (json_is_string(sample)) {
         const bool letter = strcmp(shape->name, "connector-dead-letters") == 0;
         return listed(letter ? "key message" : "key field element path", name)

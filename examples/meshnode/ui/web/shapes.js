@@ -20,8 +20,8 @@
  * @typedef {{name: string, changes: number, entries: number, left: boolean}} Space
  * @typedef {{name: string, hlc: string}} Tag
  * @typedef {{name: string, types: (string | null)[], drifted: boolean, note: string,
- *   distance: number | null, margin: number | null, null_shares: number[], counts: number[],
- *   bins: {label: string, counts: number[]}[]}} DriftColumn
+ *   distance: number | null, margin: number | null, null_shares: (number | null)[],
+ *   counts: number[], bins: {label: string, counts: number[]}[]}} DriftColumn
  * @typedef {{threshold: number, rows: number[], columns: DriftColumn[]}} Drift
  *
  * @typedef {{count: number, stored_bytes: number, bytes_max: number, missing: number,
