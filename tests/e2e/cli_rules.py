@@ -36,6 +36,7 @@ def rules(case, space):
                           "a tag has its own rules")
         case.one("rules", "rules", *at, "-", data="{}")
         case.one("get", "get", *at, "7")
+        case.node.run("tag", space, "before-" + name, "--delete")
     answer = case.node.run("rules", *at, "-", data='{"properties": {"m": {"minimum": 0}}}')
     case.checks.that(answer.code == 0 and "no column 'm'" in answer.err, "a misspelling", answer)
     case.fails(2, "MESHSYNC_E_INVALID", "rules", *at, "-", data='{"a":\n1,}', says="line 2")
