@@ -120,7 +120,7 @@ class List(MutableSequence[Any]):
         return iter(self._read())
 
     def __reversed__(self) -> Iterator[Any]:
-        return reversed(self._read())
+        return iter(self._read()[::-1])
 
     def __eq__(self, other: object) -> bool:
         return self._read() == other[:] if isinstance(other, (list, List)) else NotImplemented
