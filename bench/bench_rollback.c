@@ -68,7 +68,7 @@ static void measure(meshsync_space *device, const char *tag)
     meshsync_rollout_info info = {.size = sizeof info};
     must(meshsync_tag_create(spaces[0], tag, NULL, NULL, NULL, &error));
     must(meshsync_rollout_set(spaces[0], "prod", &plan, &error));
-    must(meshsync_sim_run_for(sim, 3000));
+    must(meshsync_sim_settle(sim, WAIT_MS_MAX, &error));
     must(meshsync_rollout_begin(device, "prod", &info, &error));
     must(meshsync_sim_run_for(sim, 1000));
     must(meshsync_put(device, "models", meshsync_bytes_of(tag), &value, NULL, &error));
@@ -76,6 +76,7 @@ static void measure(meshsync_space *device, const char *tag)
     must(meshsync_sim_run_for(sim, 1000));
     changes_before = changes_of(0);
     must(meshsync_rollout_report(device, "prod", MESHSYNC_TRIAL_FAILED, "test", &info, &error));
+    must(info.recorded != 0 ? MESHSYNC_OK : MESHSYNC_E_STATE);
     printf("%d %d\n", put_ms, wait_for_all(has_rolled_back, tag));
 }
 
@@ -102,6 +103,7 @@ int main(void)
     }
     must(meshsync_tag_create(spaces[0], "stable", NULL, NULL, NULL, &error));
     must(meshsync_tag_alias(spaces[0], "prod", "stable", NULL, &error));
+    must(meshsync_sim_run_for(sim, 20000)); /* The nodes choose their neighbours. */
     for (int round = 0; round < ROUNDS; round++) {
         const char tag[] = {'v', (char)('1' + round), '\0'};
         measure(spaces[meshsync_sim_draw(sim, NODES)], tag);
