@@ -92,8 +92,8 @@ typedef struct meshsync_branch_report {
  * @retval MESHSYNC_E_BUSY       A value in the target changed during the merge. Merge again.
  * @retval MESHSYNC_E_NOT_FOUND  The branch or its target does not exist.
  * @retval MESHSYNC_E_TYPE       The columns or keys do not agree, or the branch has counters.
- * @retval MESHSYNC_E_REFUSED    A value breaks the target's rules, this device lacks a right, or the
- *                               delete guard refused a commit.
+ * @retval MESHSYNC_E_REFUSED    A value breaks the target's rules, this device lacks a right, or
+ *                               the delete guard refused a commit.
  * @threads Any. Blocks on the disk, for a time that grows with the writes since the copy.
  * @since 0.3
  */
