@@ -93,7 +93,7 @@ function columnCard(column) {
     distance !== null && `distance ${Number(distance).toFixed(3)}`,
     margin !== null && `margin ${Number(margin).toFixed(3)}`,
     nulls.some((share) => Number(share) > 0)
-      && `null in ${nulls.map((share) => (share === null ? "n/a" : percent(share))).join(" and ")}`];
+      && `null in ${nulls.map((share) => (share === null ? "–" : percent(share))).join(" and ")}`];
   const verdict = (note || "stable").toLowerCase().replace(/^./, (first) => first.toUpperCase());
   return card(label(name), badge(drifted ? "bad" : note ? "plain" : "good", verdict),
     column.bins.length > 0 && histogram(column),

@@ -8,7 +8,8 @@ import { badge, card, facts, muted, table } from "./widgets.js";
 const YEAR_MS = 365.25 * 86400e3;
 
 /** @param {number} value */
-const amount = (value) => number(value < 100 ? Number(value.toPrecision(2)) : Math.round(value));
+const amount = (value) =>
+  number(value < 100 ? Number(Number(value).toPrecision(2)) : Math.round(value));
 /** @param {number} value */
 const bytes = (value) => (value < 0 ? "-" : "") + size(Math.abs(value));
 
