@@ -10,8 +10,8 @@
 #include "base/interrupt.h"
 #include "node/common.h"
 #include "node/files_conversion.h"
-#include "node/private_files.h"
 #include "node/outlook_file.h"
+#include "node/private_files.h"
 #include "system/clock.h"
 
 enum {

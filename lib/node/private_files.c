@@ -132,8 +132,9 @@ static meshsync_status private_load(struct private_folder *at, const char *id)
     if (status == MESHSYNC_OK &&
         (!fits || !msy_aead_open(at->data + MSY_AEAD_NONCE_BYTES, msy_bytes(at->data, at->size),
                                  msy_bytes(NULL, 0), key))) {
-        status = msy_fail(at->error, MESHSYNC_E_STORE_CORRUPT,
-                          "the file private/%s in the node's folder is damaged", id);
+        status = MESHSYNC_E_STORE_CORRUPT;
+        (void)msy_fail(at->error, status, "the file private/%s in the node's folder is damaged",
+                       id);
     }
     msy_wipe(key, sizeof key);
     return status;

@@ -117,7 +117,8 @@ def _batches(rows: Any, size: int) -> Iterator[Any]:
             batch = batch.detach().cpu()
             batch = batch.double() if batch.is_floating_point() else batch
         array = np.asarray(batch)
-        if array.dtype.kind not in "fiub" or np.ma.is_masked(batch):
+        has_gaps = isinstance(batch, np.ma.MaskedArray) and batch.mask.any()
+        if array.dtype.kind not in "fiub" or has_gaps:
             raise TypeError(f"rows must hold real numbers without missing values, but this "
                             f"{type(batch).__name__} of {array.dtype} does not: convert it to "
                             "an array of floats")
