@@ -453,6 +453,7 @@ static meshsync_status check_object(struct check *at, const struct msy_value_rul
             continue;
         }
         at->path[depth].name = member->name;
+        at->path[depth].index = i;
         if (cell != NULL || value->form == MESHSYNC_CANDIDATE_ROW) {
             status = check_cell(at, member, cell != NULL ? cell : &missing);
         } else if (depth < value->fields.parts_count && member->rule != NULL &&
