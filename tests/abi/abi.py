@@ -125,7 +125,7 @@ def compare_symbols(library, path, golden, accept):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--lib", required=True, help="the core library; libmeshsync-ml is beside it")
+    parser.add_argument("--lib", required=True, help="the core library, beside libmeshsync-ml")
     parser.add_argument("--accept", action="store_true")
     args = parser.parse_args()
     os.chdir(os.path.join(HERE, "..", ".."))
