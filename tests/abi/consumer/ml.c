@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A third-party program that uses the installed libmeshsync-ml, and through it Jansson and PCRE2. */
+/* A third-party program that uses the installed libmeshsync-ml, with Jansson and PCRE2. */
 #include <stdio.h>
 
 #include <meshsync/meshsync.h>
