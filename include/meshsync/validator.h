@@ -32,7 +32,7 @@ typedef enum meshsync_candidate_form {
     MESHSYNC_CANDIDATE_COLUMNS = 2 /**< Some cells of a row. The others are not known yet. */
 } meshsync_candidate_form;
 
-/** A value to check. Its pointers are valid only during the call. It will never get more members. */
+/** A value to check, valid only during the call. This struct will never get more members. */
 typedef struct meshsync_candidate {
     const meshsync_cell *cells; /**< The value. */
     size_t cells_count;         /**< Number of cells. */
@@ -45,25 +45,38 @@ typedef struct meshsync_candidate {
 } meshsync_candidate;
 
 /**
+ * Compiles rules, which any writer may have stored. Sets *checker to NULL if they demand nothing. A
+ * failure makes the read or write fail.
+ */
+typedef meshsync_status (*meshsync_checker_open_fn)(void *user, meshsync_bytes rules,
+                                                    void **checker);
+
+/**
+ * Returns MESHSYNC_OK, or MESHSYNC_E_REFUSED with a message in `reason` unless that is NULL. Any
+ * other status makes the read or write fail.
+ */
+typedef meshsync_status (*meshsync_checker_check_fn)(void *checker, const meshsync_candidate *value,
+                                                     meshsync_error *reason);
+
+/**
+ * Ranks two valid siblings. Returns a positive number to prefer `a`, a negative one to prefer `b`,
+ * or 0 to let the collection's view decide.
+ */
+typedef int32_t (*meshsync_checker_compare_fn)(void *checker, const meshsync_candidate *a,
+                                               const meshsync_candidate *b);
+
+/**
  * The functions of a validator. They run on the threads that read and write, must be deterministic,
  * and must not call functions that take a handle. A node reuses a checker for as long as the rules
  * stay the same, on one thread at a time.
  */
 typedef struct meshsync_validator {
-    size_t size; /**< Set this to the sizeof of the struct. */
-    void *user;  /**< Passed to `open`. */
-    /** Compiles rules, which any writer may have stored. Sets *checker to NULL if they demand
-     * nothing. A failure makes the read or write fail. */
-    meshsync_status (*open)(void *user, meshsync_bytes rules, void **checker);
-    /** Returns MESHSYNC_OK, or MESHSYNC_E_REFUSED with a message in `reason` unless that is NULL.
-     * Any other status makes the read or write fail. */
-    meshsync_status (*check)(void *checker, const meshsync_candidate *value,
-                             meshsync_error *reason);
-    /** Ranks two valid siblings. Returns a positive number to prefer `a`, a negative one to prefer
-     * `b`, or 0 to let the collection's view decide. May be NULL. */
-    int32_t (*compare)(void *checker, const meshsync_candidate *a, const meshsync_candidate *b);
-    /** Frees a checker. */
-    void (*close)(void *checker);
+    size_t size;                         /**< Set this to the sizeof of the struct. */
+    void *user;                          /**< Passed to `open`. */
+    meshsync_checker_open_fn open;       /**< Compiles rules. */
+    meshsync_checker_check_fn check;     /**< Checks a value. */
+    meshsync_checker_compare_fn compare; /**< Ranks siblings. May be NULL. */
+    void (*close)(void *checker);        /**< Frees a checker. */
 } meshsync_validator;
 
 /**

@@ -14,7 +14,7 @@ uint32_t msy_merge_kind(const struct msy_leaf *leaf, int32_t type);
 meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_value *value);
 /* Sorts the entries of one kind for msy_merge_sibling(). */
 meshsync_status msy_merge_sort(struct msy_view *view, uint32_t kind);
-/* Reduces the sorted values to those that the collection's rules rank highest. Afterwards the caller
+/* Reduces the sorted values to those that the collection's rules rank highest. The caller then
  * restores view->siblings_count, and clears view->ordered if it has changed. */
 meshsync_status msy_merge_prefer(struct msy_view *view);
 /* Gets the sibling at this position in the sort order, with its author and timestamp. */

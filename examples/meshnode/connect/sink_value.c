@@ -144,7 +144,7 @@ meshsync_status sink_values_renew(struct sink_values *values)
     reading->tables.snapshot = reading->snapshot;
     reading->convert = value_of_field;
     values->fresh = false;
-    /* A sink follows the feed, which has no event when a change of the rules shows or hides a row. */
+    /* A sink follows the feed, which has no event when new rules show or hide a row. */
     return status == MESHSYNC_OK ? meshsync_snapshot_use_rules(
                                        reading->snapshot, MESHSYNC_RULES_IGNORE, &reading->error)
                                  : status;
