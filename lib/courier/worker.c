@@ -131,7 +131,7 @@ static meshsync_space_relay_state shift_state(const struct shift *shift, meshsyn
     }
 }
 
-/* Stores a refusal, so that a stopped node can report it. A newcomer's is stored with its reason. */
+/* Stores a refusal, for a stopped node to report. A newcomer's is stored with its reason. */
 static void shift_note_refusal(struct msy_courier *courier, meshsync_status status)
 {
     if (!courier->has_read || courier->client == NULL || courier->entering || courier->staying) {
