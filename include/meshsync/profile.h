@@ -84,7 +84,7 @@ MESHSYNC_API void meshsync_profile_free(meshsync_profile *profile);
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The collection or a selected column does not exist.
- * @retval MESHSYNC_E_TYPE       The collection holds sets, or a row cannot be read.
+ * @retval MESHSYNC_E_TYPE       The collection holds sets or profiles, or a row cannot be read.
  * @retval MESHSYNC_E_LIMIT      There are too many columns.
  * @retval MESHSYNC_E_CANCELLED  The interrupt handler cancelled the call.
  * @threads One at a time per snapshot. Reads the whole collection.

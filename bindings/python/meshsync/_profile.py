@@ -5,9 +5,10 @@ from __future__ import annotations
 
 import math
 import numbers
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from datetime import UTC, date, datetime, timedelta
 from typing import Any, NamedTuple
+from uuid import UUID
 
 from . import _charts, _core
 from ._arguments import text, texts
@@ -22,6 +23,7 @@ _FROM_UNITS: dict[str, Callable[[int], Any]] = {
     "time_of_day": lambda us: from_us(us).time(),
     "duration": lambda us: timedelta(microseconds=us),
 }
+_UNFIT = (TypeError, ValueError, OverflowError)
 _HEADER = ("column", "type", "count", "nulls", "distinct", "min", "median", "mean", "max", "")
 
 
@@ -182,18 +184,15 @@ class Profile(Mapping[str, ColumnProfile]):
         """Profile rows without storing them.
 
         Args:
-            rows: An iterable of dicts, a pandas or Polars DataFrame, or an Arrow table.
+            rows: An iterable of dicts, a dict of columns, a pandas or Polars DataFrame, or an
+                Arrow table.
             columns: The only columns to include.
         """
         names = _selection(columns)
         handle = _core.profile_new(())
         for number, cells in enumerate(_cells(rows)):
-            try:
-                _core.profile_add(handle, tuple((cell for cell in cells if cell[0] in names)
-                                                if names else cells))
-            except (TypeError, ValueError, OverflowError) as error:
-                error.args = (f"row {number}: {error}",)
-                raise
+            _add(handle, number,
+                 tuple((cell for cell in cells if cell[0] in names) if names else cells))
         if (profile := cls._of(handle)).rows:
             _require(names, profile)
         return profile
@@ -235,13 +234,44 @@ class Profile(Mapping[str, ColumnProfile]):
             [self._caption(), *(_charts.bars(one.bins, [one.count]) for one in columns)])
 
 
+def _zoned(value: Any) -> Any:
+    """As in Table.load(), a frame's times without a zone are in UTC."""
+    naive = isinstance(value, datetime) and value.tzinfo is None
+    return value.replace(tzinfo=UTC) if naive else value
+
+
+def _add(handle: object, number: int, cells: tuple[tuple[str, Any], ...]) -> None:
+    try:
+        return _core.profile_add(handle, cells)
+    except _UNFIT:  # Few rows need a conversion, and the failure has changed nothing.
+        cells = tuple((name, str(one) if isinstance(one, UUID) else one) for name, one in cells)
+    try:
+        return _core.profile_add(handle, cells)
+    except _UNFIT as error:
+        error.args = (f"row {number}{_unfit_column(cells)}: {error}",)
+        raise
+
+
+def _unfit_column(cells: Iterable[tuple[str, Any]]) -> str:
+    for cell in cells:
+        try:
+            _core.profile_add(_core.profile_new(()), (cell,))
+        except _UNFIT:
+            return f", column {cell[0]!r}"
+    return ""
+
+
+def _is_column(values: Any) -> bool:
+    return isinstance(values, Collection) and not isinstance(values, (str, bytes, Mapping))
+
+
 def _frame_rows(frame: Any) -> Iterator[Any] | None:
     """Iterate over the rows of pandas, Polars or Arrow as pairs. Return None for other objects."""
     if hasattr(frame, "itertuples"):
         names = [str(name) for name in frame.columns]
         return (zip(names, row) for row in frame.itertuples(index=False, name=None))
-    if hasattr(frame, "iter_rows"):
-        return (row.items() for row in frame.iter_rows(named=True))
+    if hasattr(frame, "lazy"):
+        return (row.items() for row in frame.lazy().collect().iter_rows(named=True))
     if hasattr(frame, "to_batches"):
         return (row.items() for batch in frame.to_batches(max_chunksize=4096)
                 for row in batch.to_pylist())
@@ -250,16 +280,21 @@ def _frame_rows(frame: Any) -> Iterator[Any] | None:
 
 def _cells(rows: Any) -> Iterator[Iterable[tuple[str, Any]]]:
     """Yield the (name, value) pairs of each row."""
-    frame = _frame_rows(rows)
-    for row in rows if frame is None else frame:
-        if frame is not None:  # As in Table.load(), a frame's times without a zone are in UTC.
-            yield [(name, value.replace(tzinfo=UTC)
-                    if isinstance(value, datetime) and value.tzinfo is None else value)
-                   for name, value in row]
-        elif isinstance(row, (dict, Mapping)):
+    if (frame := _frame_rows(rows)) is not None:
+        yield from ([(name, _zoned(value)) for name, value in row] for row in frame)
+    elif isinstance(rows, dict) and all(map(_is_column, rows.values())):
+        if len(lengths := {len(values) for values in rows.values()}) > 1:
+            raise Invalid(f"the columns of rows must have one length, not {sorted(lengths)}")
+        columns = [map(_zoned, one) if hasattr(one, "dtype") else one for one in rows.values()]
+        yield from (zip(rows, row) for row in zip(*columns))
+    else:
+        for row in rows:
+            if not isinstance(row, (dict, Mapping)):
+                raise TypeError(
+                    f"rows must be dicts, a dict of columns or a data frame, but this "
+                    f"{type(rows).__name__} yields {type(row).__name__}: use {{name: values}} for "
+                    "one column, and space.profile(name) for a table")
             yield row.items()
-        else:
-            raise TypeError(f"each item of rows must be a dict, not {type(row).__name__}")
 
 
 class ColumnDrift(NamedTuple):

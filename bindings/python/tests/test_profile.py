@@ -12,6 +12,7 @@ import sys
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import Path
+from uuid import UUID
 
 import pytest
 
@@ -134,6 +135,7 @@ def test_quarantined_rows_are_omitted(space):
     ([{"x": None}] * 100, "nulls", True),
     ([{"x": i if i % 4 else "n/a"} for i in range(2000)], "type", True),
     ([{"x": "1"}], "type", True),
+    ([], "too_few_rows", False),
     ([{"y": 1}], "missing", True),
 ])
 def test_verdicts(after, verdict, drifted):
@@ -141,6 +143,25 @@ def test_verdicts(after, verdict, drifted):
     report = ms.drift(*sides, columns="x")
     assert (list(report), report["x"].verdict, bool(report)) == (["x"], verdict, drifted)
     assert ms.drift(*reversed(sides))["x"].verdict == verdict.replace("missing", "added")
+
+
+@pytest.mark.parametrize("distinct", [3, 30])
+def test_storing_as_f4_is_not_drift(space, distinct):
+    values = [(i % distinct - 7) / 10 for i in range(1500)]
+    space.table("t", {"x": "f4"}).update({str(i): {"x": x} for i, x in enumerate(values)})
+    narrow, wide = space.profile("t"), of(values)
+    x = ms.drift(narrow, wide)["x"]
+    assert x.distance == x.psi == 0
+    assert ms.drift(wide, ms.Profile.merge([narrow, wide]))["x"].distance == 0
+    assert ms.drift(narrow, of(x + 1e-6 for x in values))["x"].distance > 0
+    for pair in ((0.1, 0.1 + 1e-12), (2**30, 2**30 + 1)):
+        assert ms.drift(*(of([x]) for x in pair))["x"].distance == 1
+
+
+def test_rows_are_converted_as_in_a_load(space):
+    rows = [{"id": "k", "at": START, "request": UUID(int=7)}]
+    space.table("t").load(rows, key="id")
+    assert ms.Profile.from_rows(rows, columns=["at", "request"]) == space.profile("t")
 
 
 def test_rare_fields_and_evenly_mixed_types_are_not_drift():
@@ -180,7 +201,8 @@ def test_frames():
     frame = pandas.DataFrame({"n": pandas.array([1, None], dtype="Int64"), "s": ["a", None],
                               "t": [pandas.Timestamp("2026-07-01"), pandas.NaT]})
     expected = ms.Profile.from_rows([{"n": 1, "s": "a", "t": START}, dict.fromkeys("nst")])
-    for rows in (frame, arrow.table(frame), polars.from_pandas(frame)):
+    for rows in (frame, arrow.table(frame), polars.from_pandas(frame),
+                 polars.from_pandas(frame).lazy(), dict(frame.items())):
         assert ms.Profile.from_rows(rows) == expected
 
 
@@ -194,6 +216,7 @@ def test_the_kept_sample_matches_its_rows():
 
 def test_errors(space):
     data = bytes(of("a"))
+    space.table("sites")["oslo"] = data
     space.sets("sets")
     space.table("wide")["k"] = {f"c{i}": i for i in range(1025)}
     assert list(space.profile("wide", columns="c7")) == ["c7"]
@@ -209,7 +232,10 @@ def test_errors(space):
         (ms.Invalid, "truncated", lambda: ms.Profile(data[:-1])),
         (ms.Unsupported, "upgrade", lambda: ms.Profile(data[:4] + b"\2" + data[5:])),
         (TypeError, "must be a Profile", lambda: ms.Profile.merge([data])),
-        (TypeError, "row 1", lambda: of([1, object()])),
+        (TypeError, "row 1, column 'x'", lambda: of([1, object()])),
+        (TypeError, "space.profile", lambda: ms.Profile.from_rows(space.table("wide"))),
+        (ms.Invalid, "one length", lambda: ms.Profile.from_rows({"a": [1], "b": []})),
+        (ms.WrongType, "published profiles", lambda: space.profile("sites")),
     ]:
         with pytest.raises(error, match=message):
             call()

@@ -2,6 +2,7 @@
 /* Chooses bins that two distributions share, and labels them. */
 #include "ml/profile/display.h"
 
+#include <float.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +12,30 @@
 #define DISPLAY_DAY_US 86400e6
 /* Rounding the ends adds up to two ranges, and the tails two more. */
 enum { DISPLAY_RANGES = MESHSYNC_PROFILE_BINS_MAX - 4 };
+
+/* Counts a double as its nearest float, if that is a fraction that either side has. Otherwise 0.1 in
+ * an f8 column would differ from 0.1 in an f4 column. The order of the buckets does not change. */
+static void sides_match_floats(const struct msy_sides *sides, struct msy_buckets *buckets)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < buckets->count; i++) {
+        struct msy_bucket bucket = buckets->items[i];
+        const double number = msy_histogram_number(bucket.key);
+        const double single = fabs(number) < (double)FLT_MAX ? (double)(float)number : number;
+        const uint64_t key = msy_histogram_key(single);
+        if (floor(single) < single &&
+            (msy_histogram_count(&sides->summaries[0]->histogram, key) > 0 ||
+             msy_histogram_count(&sides->summaries[1]->histogram, key) > 0)) {
+            bucket.key = key;
+        }
+        if (kept > 0 && buckets->items[kept - 1].key == bucket.key) {
+            buckets->items[kept - 1].count += bucket.count;
+        } else {
+            buckets->items[kept++] = bucket;
+        }
+    }
+    buckets->count = kept;
+}
 
 void msy_sides_init(struct msy_sides *sides, const struct msy_summary *first,
                     const struct msy_summary *second)
@@ -23,6 +48,10 @@ void msy_sides_init(struct msy_sides *sides, const struct msy_summary *first,
                        &sides->buckets[0]);
     if (second != NULL) {
         msy_histogram_sort(&second->histogram, first->histogram.shift, &sides->buckets[1]);
+    }
+    if (second != NULL && first->type == MESHSYNC_PROFILE_NUMBER && sides->buckets[0].shift == 0) {
+        sides_match_floats(sides, &sides->buckets[0]);
+        sides_match_floats(sides, &sides->buckets[1]);
     }
 }
 

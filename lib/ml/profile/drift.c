@@ -127,7 +127,7 @@ static void drift_decide(const struct drift *drift, const struct drift_pair *pai
     /* A field that only some rows have can be absent from a sample by chance. */
     for (size_t side = 0; side < 2; side++) {
         const struct msy_profile_column *column = pair->columns[side];
-        if (column != NULL && pair->columns[1 - side] == NULL &&
+        if (column != NULL && pair->columns[1 - side] == NULL && rows[1 - side] > 0 &&
             (nulls || column->cells == rows[side])) {
             drift_conclude(result, true, side == 0 ? "missing" : "added",
                            side == 0 ? "DRIFT: column is missing" : "DRIFT: column is new");

@@ -290,7 +290,7 @@ uint64_t msy_summary_below(const struct msy_summary *summary, const struct msy_b
     for (; at < buckets->count && buckets->items[at].key < key; at++) {
         below += buckets->items[at].count;
     }
-    if (at == buckets->count) {
+    if (at == buckets->count || buckets->shift == 0) {
         return below;
     }
     const meshsync_quantile bounds = summary_bounds(summary, buckets, at);

@@ -178,6 +178,15 @@ static meshsync_status take_keyed_row(struct take *take, const meshsync_table_ro
     return msy_profile_add(take->profile, take->cells, count, false, error);
 }
 
+static bool take_is_profile(const meshsync_value *value)
+{
+    meshsync_profile *profile = NULL;
+    const bool is_profile = value->type == MESHSYNC_VALUE_BYTES &&
+                            meshsync_profile_unpack(value->bytes, &profile, NULL) == MESHSYNC_OK;
+    meshsync_profile_free(profile);
+    return is_profile;
+}
+
 static meshsync_status take_row(struct take *take, meshsync_error *error)
 {
     meshsync_table_row row = {.size = sizeof row};
@@ -187,6 +196,12 @@ static meshsync_status take_row(struct take *take, meshsync_error *error)
     }
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    /* Profiles would only be counted, so a report on them could never show drift. */
+    if (row.is_row == 0 && take->profile->rows == 0 && take_is_profile(&row.other)) {
+        return msy_fail(error, MESHSYNC_E_TYPE,
+                        "%s holds published profiles, not rows; read one by its key, or merge them",
+                        take->collection);
     }
     if (row.is_row == 0) {
         return take_value(take, &row.other, error);
