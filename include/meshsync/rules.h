@@ -19,6 +19,8 @@ MESHSYNC_BEGIN_DECLS
 #define MESHSYNC_RULES_BYTES_MAX 65536
 /** Maximum number of levels of members and items that rules can describe. */
 #define MESHSYNC_RULES_DEPTH_MAX 8
+/** Size of a buffer for the warnings about a collection's rules, including the terminating zero. */
+#define MESHSYNC_RULES_REVIEW_BYTES_MAX 2048
 
 /**
  * Make a node apply the rules of all its spaces. Call this directly after meshsync_node_open().
@@ -68,6 +70,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_get(meshsync_snap
                                                                    const char *collection,
                                                                    meshsync_bytes *json,
                                                                    meshsync_error *error);
+
+/**
+ * Look for likely mistakes in a collection's current rules: an unknown column or device, or a
+ * keyword that does not suit its column's type.
+ *
+ * @param[out] out  A buffer of MESHSYNC_RULES_REVIEW_BYTES_MAX bytes. Receives zero-terminated text
+ *                  with one line for each warning that fits, or "" if there are none.
+ *
+ * @threads Any. Reads the store.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_review(meshsync_space *space,
+                                                                      const char *collection,
+                                                                      char *out,
+                                                                      meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

@@ -41,5 +41,5 @@ def rules(case, space):
     case.checks.that(answer.code == 0 and "no column 'm'" in answer.err, "a misspelling", answer)
     case.fails(2, "MESHSYNC_E_INVALID", "rules", *at, "-", data='{"a":\n1,}', says="line 2")
     case.fails(2, "MESHSYNC_E_INVALID", "rules", *at, "-", data="", says="is empty")
-    for command in ("rules", "quarantine"):
-        case.fails(1, "MESHSYNC_E_NOT_FOUND", command, space, "nothing", says="nothing")
+    for command, code in (("rules", 1), ("quarantine", 2)):
+        case.fails(code, "MESHSYNC_E_NOT_FOUND", command, space, "nothing", says="nothing")

@@ -4,11 +4,12 @@
 
 #include <meshsync/rules.h>
 
-/* rules_set(space, table, json, force) */
+/* rules_set(space, table, json, force) -> the warnings, one on each line */
 static PyObject *rules_set(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     const char *table = NULL, *json = NULL;
+    char warnings[MESHSYNC_RULES_REVIEW_BYTES_MAX] = "";
     int force = 0;
     meshsync_error error = {.status = 0};
     (void)module;
@@ -18,8 +19,14 @@ static PyObject *rules_set(PyObject *module, PyObject *args)
     }
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_rules_set(space->handle, table, json, force, &error);
+    if (status == MESHSYNC_OK &&
+        meshsync_rules_review(space->handle, table, warnings, &error) != MESHSYNC_OK) {
+        PyOS_snprintf(warnings, sizeof warnings,
+                      "the rules are set, but were not checked for mistakes: %s", error.message);
+    }
     core_acquire_gil(space->node, state);
-    return status == MESHSYNC_OK ? Py_NewRef(Py_None) : core_raise(status, &error);
+    return status == MESHSYNC_OK ? core_text(meshsync_bytes_of(warnings))
+                                 : core_raise(status, &error);
 }
 
 /* rules_get(snapshot, table) -> the JSON text, or None */

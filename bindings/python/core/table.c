@@ -68,21 +68,18 @@ static PyObject *table_find(struct core_table *self, PyObject *key, bool value_w
     return found;
 }
 
-static PyObject *table_not_found(PyObject *key)
+static PyObject *table_not_found(PyObject *key, bool hidden)
 {
-    PyObject *text = PyObject_Repr(key);
+    PyObject *text =
+        hidden ? PyUnicode_FromFormat(
+                     "%R is hidden by the rules of its table: see space.quarantine()", key)
+               : PyObject_Repr(key);
     const char *message = text == NULL ? NULL : PyUnicode_AsUTF8AndSize(text, NULL);
     if (message != NULL) {
         (void)core_raise_message(MESHSYNC_E_NOT_FOUND, message);
     }
     Py_XDECREF(text);
     return NULL;
-}
-
-static PyObject *table_subscript(PyObject *self, PyObject *key)
-{
-    PyObject *found = table_find((struct core_table *)self, key, true);
-    return found == NULL && !PyErr_Occurred() ? table_not_found(key) : found;
 }
 
 static int table_contains(PyObject *self, PyObject *key)
@@ -122,6 +119,18 @@ static int table_stores(struct core_table *self, PyObject *key)
     Py_XDECREF((PyObject *)source);
     Py_XDECREF(found);
     return found != NULL ? 1 : PyErr_Occurred() ? -1 : 0;
+}
+
+static PyObject *table_subscript(PyObject *object, PyObject *key)
+{
+    struct core_table *self = (struct core_table *)object;
+    PyObject *found = table_find(self, key, true);
+    if (found != NULL || PyErr_Occurred()) {
+        return found;
+    }
+    const bool stored = table_stores(self, key) > 0;
+    found = stored ? table_find(self, key, true) : NULL; /* It may have just been written. */
+    return found == NULL && !PyErr_Occurred() ? table_not_found(key, stored) : found;
 }
 
 static PyObject *table_siblings_at(struct core_table *self, struct core_snapshot *source,
@@ -183,7 +192,7 @@ static int table_assign(PyObject *object, PyObject *key, PyObject *value)
         int exists = table_contains(object, key);
         exists = exists == 0 ? table_stores((struct core_table *)object, key) : exists;
         if (exists <= 0) {
-            (void)(exists == 0 ? table_not_found(key) : NULL);
+            (void)(exists == 0 ? table_not_found(key, false) : NULL);
             return -1;
         }
         args = Py_BuildValue("iO", (int)CORE_DELETE, key);

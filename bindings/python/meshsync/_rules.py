@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import difflib
 import json
 import os
 from collections.abc import Mapping
@@ -11,7 +12,7 @@ from datetime import datetime
 from typing import Any, NamedTuple, cast
 
 from . import _core
-from ._arguments import flag, warn
+from ._arguments import flag, text, warn
 from ._errors import Invalid, Limit, WrongState
 from ._history import converter
 from ._space_base import SnapshotBase, SpaceBase
@@ -39,6 +40,8 @@ def _plain(value: Any) -> Any:
         return value.tolist()
     if isinstance(value, Mapping):
         return dict(value)
+    if isinstance(value, (set, frozenset)):
+        return sorted(value, key=repr)
     raise TypeError(f"rules must consist of JSON values, not {value!r}")
 
 
@@ -65,19 +68,9 @@ def _text(rules: object) -> str:
                     f"pathlib.Path or None, not {rules!r}")
 
 
-def _warn_of_unknown_columns(table: _core.Table, rules: dict[str, Any]) -> None:
-    """A rule for a misspelt column would silently accept everything."""
-    named = {*rules.get("properties", ()), *rules.get("required", ()),
-             rules.get("x-prefer", {}).get("column")} - {None}
-    if named and (described := table._describe()[0]).names:
-        if unknown := named - {*described.names, *(name for name, _ in described.key)}:
-            warn(f"table {table.name!r} has no column {', '.join(map(repr, sorted(unknown)))}: "
-                 "check the spelling in the rules")
-
-
 def _rules(snapshot: _core.Snapshot, table: str) -> dict[str, Any] | None:
-    text = _core.rules_get(snapshot, table)
-    return None if text is None else cast("dict[str, Any]", json.loads(text))
+    stored = _core.rules_get(snapshot, text("table", table))
+    return None if stored is None else cast("dict[str, Any]", json.loads(stored))
 
 
 def _quarantine(table: _core.Table) -> list[Quarantined]:
@@ -107,9 +100,13 @@ class RulesMixin(SpaceBase):
         """
         if self._in_txn():
             raise WrongState("set_rules() commits by itself: call it outside `with space.txn()`")
-        text = _text(rules)
-        _core.rules_set(self, table, text, flag("force", force))
-        _warn_of_unknown_columns(converter(self, table), json.loads(text.removeprefix("\ufeff")))
+        warnings = _core.rules_set(self, text("table", table), _text(rules), flag("force", force))
+        for line in warnings.splitlines():
+            warn(line)
+        # Rules may precede their table, so only a near miss is suspect.
+        if table not in (names := [one["name"] for one in self._collections()]):
+            for meant in difflib.get_close_matches(table, names, 1, 0.75):
+                warn(f"there is no table {table!r} for the rules yet; did you mean {meant!r}?")
 
     def rules(self, table: str) -> dict[str, Any] | None:
         """Return the rules of a table, or None if it has none."""

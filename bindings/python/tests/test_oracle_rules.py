@@ -26,7 +26,8 @@ def make_schema(rng, depth, refers=True):
               "enum": lambda: rng.sample(SCALARS, 12), "const": lambda: rng.choice(SCALARS),
               "pattern": lambda: rng.choice(PATTERNS), "title": lambda: "t",
               "required": lambda: rng.sample("abc", rng.randrange(3)),
-              **dict.fromkeys(["minLength", "maxLength"], lambda: rng.randrange(4)),
+              **dict.fromkeys(["minLength", "maxLength", "minItems", "maxItems"],
+                              lambda: rng.randrange(4)),
               **dict.fromkeys(["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum"],
                               lambda: rng.choice(NUMBERS))}
     if refers:
@@ -68,6 +69,7 @@ def accepts(table, key, value):
     return True
 
 
+@pytest.mark.filterwarnings("ignore::meshsync.ArgumentWarning")  # Random rules suit no column.
 @pytest.mark.parametrize("columns", [None, COLUMNS])
 def test_verdicts(space, columns):
     rng = random.Random(int(os.environ.get("MESHSYNC_SEED", "1")))

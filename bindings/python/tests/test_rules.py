@@ -104,6 +104,9 @@ def test_every_read_is_filtered(space, options):
         assert dict(table.items()) == {"1": GOOD} and list(table.keys(reverse=True)) == ["1"]
         assert len(table) == table.columns().rows == 1 and list(table.keys(limit=1)) == ["1"]
         assert "2" not in table and table.get("2") is None
+        for key, message in (("2", "'2' is hidden by the rules"), ("3", "^'3'$")):
+            with pytest.raises(KeyError, match=message):
+                table[key]
 
     check(rows)
     with space.txn():
@@ -195,6 +198,7 @@ def test_maps(space):
 
 
 @pytest.mark.parametrize("by_column", [False, True])
+@pytest.mark.filterwarnings("error::meshsync.ArgumentWarning")
 def test_column_types(space, by_column):
     for i, (kind, rule, good, bad) in enumerate([
             ("f4", {"maximum": 0.1}, 0.1, 0.1001), ("f2", {"enum": [0.3]}, 0.3, 0.31),
@@ -207,6 +211,8 @@ def test_column_types(space, by_column):
             ("f2[2]", {"items": {"maximum": 0.3}}, [-5, 0.3], [0, 0.31]),
             ("i2[1,2]", {"items": {"items": {"minimum": -3}}}, [[-3, 300]], [[1, -4]]),
             ("list[str]", {"items": {"type": "string"}}, ["a"], ["a", None]),
+            ("list[f4]", {"minItems": 2}, [1, 2], [1]), ("list[i8]", {"maxItems": 0}, [], [1]),
+            ("str", {"enum": {"a", "b"}}, "a", "c"),
             ("json", {"items": {"required": ["a"]}}, [{"a": 2**70}], [{"a": None}]),
             ("str", {"pattern": "^(a+)+$|!"}, "aa!", "a" * 40 + "!")]):
         table = space.table(f"t{i}", {"x": kind}, by_column=by_column)
@@ -252,6 +258,7 @@ def test_partitioned_nodes_converge_while_the_rules_change(trio, exchange):
 
 
 @pytest.mark.parametrize("merge", [None, "min"])
+@pytest.mark.filterwarnings("error::meshsync.ArgumentWarning")
 def test_preferences(trio, exchange, merge):
     hub, ids = trio[0], [space.node.id for space in trio]
     noon = datetime(2025, 1, 1, 12, tzinfo=UTC)
@@ -287,10 +294,24 @@ def test_rules_outlast_the_history_of_their_table(space):
     assert [list(space.at(version)["rows"]) for version in (loose, strict)] == [["7"], ["1"]]
 
 
-def test_a_misspelt_column(space):
-    space.table("rows", COLUMNS)
-    with pytest.warns(ms.ArgumentWarning, match="no column 'distanse'"):
-        space.set_rules("rows", {"properties": {"distanse": {"minimum": 0}}})
+def test_likely_mistakes_cause_warnings(space):
+    space.table("rows", {**COLUMNS, "at": "time", "v": "f4[2]"}, key={"id": int})
+    for rules, message in [
+            ({"properties": {"distanse": {"minimum": 0}}}, "no column 'distanse'"),
+            ({"$ref": "#/$defs/a", "$defs": {"a": {"required": ["b"]}}}, "no column 'b'"),
+            ({"required": [f"c{i}" for i in range(99)]}, r"no column 'c\d+'.*rules$"),
+            ({"x-prefer": {"column": "score"}}, "no column 'score'"),
+            ({"x-prefer": {"devices": [space.node.id, "ab" * 32]}}, "no device 'abab"),
+            ({"minimum": 0}, '"properties"'),
+            *(({"properties": {name: {"maximum": 1}}}, f"'{name}'.*only to numbers")
+              for name in ("carrier", "at", "v")),
+            ({"properties": {"v": {"items": {"pattern": "a"}}}}, "only to strings"),
+            ({"properties": {"carrier": {"minItems": 1}}}, "only to lists"),
+            ({"properties": {"id": {"enum": ["1"]}}}, "'id' has the type i8.*every value")]:
+        with pytest.warns(ms.ArgumentWarning, match=message):
+            space.set_rules("rows", rules)
+    with pytest.warns(ms.ArgumentWarning, match="did you mean 'rows'"):
+        space.set_rules("Rows", RULES)
 
 
 def test_roles(tmp_path):

@@ -82,45 +82,16 @@ static int rules_show(struct reading *reading, const char *collection)
                                  : code;
 }
 
-/* `name` may be NULL. */
-static void rules_warn_of_column(struct cli_context *ctx, const meshsync_table_info *info,
-                                 const char *name)
+static void rules_warn(struct cli_context *ctx, const char *collection)
 {
-    bool known = name == NULL;
-    for (size_t i = 0; i < info->key_count + info->columns_count && !known; i++) {
-        known = strcmp(name, i < info->key_count ? info->key[i].name
-                                                 : info->columns[i - info->key_count].name) == 0;
+    char lines[MESHSYNC_RULES_REVIEW_BYTES_MAX];
+    meshsync_error error;
+    if (meshsync_rules_review(ctx->space, collection, lines, &error) != MESHSYNC_OK) {
+        cli_warn(ctx, "the rules are set, but were not checked for mistakes: %s", error.message);
     }
-    if (!known) {
-        cli_warn(ctx, "the table has no column '%s'; check the spelling in the rules", name);
+    for (const char *line = lines, *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
+        cli_warn(ctx, "%.*s", (int)(end - line), line);
     }
-}
-
-/* A rule for a misspelt column would silently accept everything. */
-static void rules_warn_of_columns(struct cli_context *ctx, const char *collection, const char *text)
-{
-    struct tables tables = {.space = ctx->space};
-    meshsync_table_info info = {.size = sizeof info};
-    json_t *rules = json_loads(text, 0, NULL);
-    json_t *properties = json_object_get(rules, "properties");
-    const json_t *required = json_object_get(rules, "required");
-    const struct open_table *table = tables_find(&tables, collection);
-    if (table != NULL && table->has_columns && tables_info(&tables, table, &info) == MESHSYNC_OK) {
-        for (void *it = json_object_iter(properties); it != NULL;
-             it = json_object_iter_next(properties, it)) {
-            rules_warn_of_column(ctx, &info, json_object_iter_key(it));
-        }
-        for (size_t i = 0; i < json_array_size(required); i++) {
-            const char *name = json_string_value(json_array_get(required, i));
-            rules_warn_of_column(ctx, &info,
-                                 json_object_get(properties, name) == NULL ? name : NULL);
-        }
-        rules_warn_of_column(
-            ctx, &info,
-            json_string_value(json_object_get(json_object_get(rules, "x-prefer"), "column")));
-    }
-    tables_close(&tables);
-    json_decref(rules);
 }
 
 static int rules_store(struct cli_context *ctx, const char *collection, const char *text,
@@ -142,7 +113,7 @@ static int rules_store(struct cli_context *ctx, const char *collection, const ch
         cli_warn(ctx, "there is no collection '%s' yet; the rules apply once it exists",
                  collection);
     }
-    rules_warn_of_columns(ctx, collection, text);
+    rules_warn(ctx, collection);
     return ctx->json ? rules_print(ctx, collection, meshsync_bytes_of(text)) : CLI_EXIT_DONE;
 }
 
@@ -238,6 +209,7 @@ int cmd_quarantine(struct cli_context *ctx, int argc, char **argv)
     }
     int code = reading_open(&reading, ctx, argv[0]);
     code = code == CLI_EXIT_DONE ? reading_collection(&reading, argv[1], &info) : code;
+    code = code == CLI_EXIT_NEGATIVE ? CLI_EXIT_USAGE : code; /* A wrong name is not bad data. */
     code = code == CLI_EXIT_DONE ? quarantine_list(&reading, argv[1], limit) : code;
     reading_close(&reading);
     return code;

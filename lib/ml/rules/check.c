@@ -100,6 +100,18 @@ check_refuse_type(const struct check *at, const struct msy_datum *datum, uint32_
     return check_refuse(at, datum, types != 0 ? problem : "is not allowed", NULL);
 }
 
+__attribute__((cold)) static meshsync_status
+check_refuse_items(const struct check *at, const struct msy_value_rule *rule, size_t items)
+{
+    const bool few = items < rule->items_min;
+    const struct msy_datum limit = {.type = MSY_JSON_INTEGER,
+                                    .integer = (int64_t)(few ? rule->items_min : rule->items_max)};
+    char problem[CHECK_TEXT_BYTES];
+    (void)snprintf(problem, sizeof problem, "has length %zu %s", items,
+                   few ? "< minItems" : "> maxItems");
+    return check_refuse(at, NULL, problem, &limit);
+}
+
 /* ---- Scalars ---- */
 
 static meshsync_status check_number(const struct check *at, const struct msy_value_rule *rule,
@@ -382,11 +394,13 @@ static meshsync_status check_children(struct check *at, const struct msy_value_r
 {
     const meshsync_cell *list = datum->list;
     const bool is_object = datum->type == MSY_JSON_OBJECT;
-    const size_t count = is_object              ? rule->members_count
-                         : rule->items == NULL  ? 0
-                         : list == NULL         ? json_array_size(datum->json)
+    const size_t items = list == NULL           ? json_array_size(datum->json)
                          : list->type.lists > 0 ? list->items_count
                                                 : list->type.shape[0];
+    const size_t count = is_object ? rule->members_count : rule->items != NULL ? items : 0;
+    if (!is_object && (items < rule->items_min || items > rule->items_max)) {
+        return check_refuse_items(at, rule, items);
+    }
     const uint32_t depth = at->depth++;
     meshsync_status status = MESHSYNC_OK;
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {

@@ -421,6 +421,9 @@ static meshsync_status schema_keyword(struct compiler *at, const char *name, jso
     if (strcmp(name, "minLength") == 0 || strcmp(name, "maxLength") == 0) {
         return schema_length(at, json, name[1] == 'i' ? &rule->length_min : &rule->length_max);
     }
+    if (strcmp(name, "minItems") == 0 || strcmp(name, "maxItems") == 0) {
+        return schema_length(at, json, name[1] == 'i' ? &rule->items_min : &rule->items_max);
+    }
     if (schema_find(schema_annotations, annotations, name) < annotations ||
         (strcmp(name, "additionalProperties") == 0 && json_is_true(json))) {
         return MESHSYNC_OK;
@@ -454,7 +457,7 @@ static meshsync_status schema_compile(struct compiler *at, json_t *json,
         return msy_ml_no_memory(at->error);
     }
     rule->types = json_is_false(json) ? 0 : MSY_JSON_ANY;
-    rule->length_max = UINT64_MAX;
+    rule->length_max = rule->items_max = UINT64_MAX;
     rule->next = at->set->all;
     *out = at->set->all = rule;
     meshsync_status status = MESHSYNC_OK;

@@ -59,6 +59,7 @@ struct msy_value_rule {
     double above,
         below; /* A number of an allowed type strictly between them needs no other check. */
     uint64_t length_min, length_max;
+    uint64_t items_min, items_max;
     struct msy_datum *choices; /* Sorted. NULL if there is no enum. */
     size_t choices_count;
     struct msy_datum constant; /* Its type is 0 if there is no const. */

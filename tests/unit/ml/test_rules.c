@@ -151,6 +151,27 @@ static void test_filter(void **state)
     /* Closing the node frees the snapshot, the scans and their rules. */
 }
 
+static void test_review(void **state)
+{
+    char out[MESHSYNC_RULES_REVIEW_BYTES_MAX] = "stale";
+    const meshsync_column column = {.name = "n", .type.kind = MESHSYNC_KIND_STR};
+    const meshsync_table_options options = {
+        .size = sizeof options, .columns = &column, .columns_count = 1, .create = 1};
+    meshsync_table *table = NULL;
+    (void)state;
+    API_OK(meshsync_rules_review(space, "typed", out, &error));
+    assert_string_equal(out, "");
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_rules_review(NULL, "typed", out, &error));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_rules_review(space, NULL, out, &error));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_rules_review(space, "typed", NULL, &error));
+    API_OK(meshsync_rules_set(space, "typed", POSITIVE, 0, &error));
+    API_OK(meshsync_table_open(space, "typed", &options, &table, &error));
+    meshsync_table_close(table);
+    API_OK(meshsync_rules_review(space, "typed", out, &error));
+    assert_string_equal(
+        out, "column 'n' has the type str, but minimum and maximum apply only to numbers\n");
+}
+
 /* A validator that counts its checkers, and fails for the rules "0". */
 static meshsync_status counting_open(void *user, meshsync_bytes rules, void **checker)
 {
@@ -205,6 +226,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_mistakes, rules_open, rules_close),
         cmocka_unit_test_setup_teardown(test_arguments_and_limits, rules_open, rules_close),
         cmocka_unit_test_setup_teardown(test_filter, rules_open, rules_close),
+        cmocka_unit_test_setup_teardown(test_review, rules_open, rules_close),
         cmocka_unit_test(test_each_version_is_compiled_once)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
