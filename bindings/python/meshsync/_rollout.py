@@ -5,13 +5,15 @@ from __future__ import annotations
 
 import contextlib
 import numbers
+import threading
+import weakref
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple, cast
 
 from . import _core
 from ._arguments import flag, integer, text, texts, warn
-from ._errors import Invalid, WrongState
+from ._errors import Invalid, Timeout, WrongState
 from ._space_base import SpaceBase
 
 _WAITING, _STARTED, _HEALTHY, _FAILED = range(4)
@@ -53,11 +55,45 @@ def _percent(value: Any) -> float:
     return float(value)
 
 
+class _Trials:
+    """What an open node remembers about the trials of one alias, beyond the stored report."""
+
+    def __init__(self) -> None:
+        self.lock = threading.RLock()
+        self.blocks = 0  # The open `with` blocks that share the stored trial.
+        self.started = ""  # The tag of that trial.
+        self.loaded = ""  # The tag that the latest block got.
+        self.postponed = ""  # A tag whose files did not arrive. The next block skips it.
+        self.rejected = ""  # A tag whose failure could not be stored.
+
+    def reject(self, tag: str) -> None:
+        # A failure of the stable tag must not bring back the tag that it replaced.
+        self.rejected = self.rejected or tag
+
+    def usable(self, stable: str, current: str) -> str:
+        if current != self.rejected or current == stable:
+            self.rejected = ""
+        return stable if self.rejected else current
+
+
+_TRIALS: weakref.WeakKeyDictionary[object, dict[tuple[str, str], _Trials]] = (
+    weakref.WeakKeyDictionary())
+
+
+def _timed_out(error: BaseException | None) -> bool:
+    """Look through the causes too, because model loaders wrap the errors of a file."""
+    seen = set()
+    while error is not None and not isinstance(error, Timeout) and id(error) not in seen:
+        seen.add(id(error))
+        error = error.__cause__
+    return isinstance(error, Timeout)
+
+
 def _result_of(error: BaseException) -> int:
-    """Ctrl-C, a cancelled task and a clean exit say nothing about the version."""
+    """Ctrl-C, a cancelled task, a clean exit and a slow peer say nothing about the version."""
     if isinstance(error, SystemExit):
         return _FAILED if error.code else _WAITING
-    return _FAILED if isinstance(error, Exception) else _WAITING
+    return _FAILED if isinstance(error, Exception) and not _timed_out(error) else _WAITING
 
 
 class RolloutMixin(SpaceBase):
@@ -66,6 +102,9 @@ class RolloutMixin(SpaceBase):
     def _outside_txn(self) -> None:
         if self._in_txn():
             raise WrongState("a roll-out commits by itself: use it outside `with space.txn()`")
+
+    def _trials(self, alias: str) -> _Trials:
+        return _TRIALS.setdefault(self.node, {}).setdefault((self.id, alias), _Trials())
 
     def rollout(self, alias: str, tag: str | None = None, *, percent: float | None = None,
                 devices: str | Iterable[str] = (), max_failures: int | None = None,
@@ -98,7 +137,8 @@ class RolloutMixin(SpaceBase):
             warn("percent selects none of the present devices: raise it, or pass devices")
         trials = [Trial(*one) for one in found]
         counts = Counter(one.state for one in trials)
-        return Rollout(*plan, counts["healthy"], counts["failed"], trials)
+        result = Rollout(*plan, counts["healthy"], counts["failed"], trials)
+        return result._replace(current=self._trials(alias).usable(result.stable, result.current))
 
     def _record_trial(self, alias: str, state: int, why: str = "") -> tuple[str, bool]:
         self._outside_txn()
@@ -111,27 +151,58 @@ class RolloutMixin(SpaceBase):
         If a roll-out gives this device the new tag, a normal end reports it as healthy. An
         exception reports a failure and propagates, and the next trial gets the stable tag. So does
         the trial after a crash, which is why only one process per device should call this.
+
+        A meshsync.Timeout, as for a file that has not arrived, is not a failure. The next trial
+        gets the stable tag, and the one after it tries the new tag again.
         """
         return self._trial(text("alias", alias))
 
+    def _begin_block(self, alias: str, trials: _Trials) -> tuple[str, bool]:
+        """Return the tag to load, and whether the block is part of a stored trial."""
+        self._outside_txn()
+        if trials.blocks or trials.postponed or trials.rejected:
+            plan = self.rollout(alias)
+            postponed, trials.postponed = trials.postponed, ""
+            if trials.rejected or plan.current == postponed:
+                return plan.stable, False
+            if trials.blocks:  # Beginning again would count the open trial as a crash.
+                return (plan.current, True) if plan.current == trials.started else (
+                    plan.stable, False)
+        trials.started, recorded = self._record_trial(alias, _STARTED)
+        return trials.started, recorded
+
     @contextlib.contextmanager
     def _trial(self, alias: str) -> Iterator[Any]:
-        tag, recorded = self._record_trial(alias, _STARTED)
+        trials, result, why = self._trials(alias), _HEALTHY, ""
+        with trials.lock:
+            tag, recorded = self._begin_block(alias, trials)
+            trials.loaded = tag
+            trials.blocks += recorded
         try:
             with cast(Any, self).at(tag) as snapshot:
                 yield snapshot
         except BaseException as error:
-            if recorded:
-                why = f"{type(error).__name__}: {error}".removesuffix(": ")
-                self._record_trial(alias, _result_of(error), why)
+            result = _result_of(error)
+            why = f"{type(error).__name__}: {error}".removesuffix(": ")
+            if _timed_out(error):
+                trials.postponed = tag
             raise
-        if recorded:
-            self._record_trial(alias, _HEALTHY)
+        finally:
+            with trials.lock:
+                trials.blocks -= recorded
+                if recorded and (result == _FAILED or not trials.blocks):
+                    self._record_trial(alias, result, why)
+                elif result == _FAILED:
+                    trials.reject(tag)
 
     def report(self, alias: str, healthy: bool, *, why: str = "") -> bool:
         """Report on the new tag after trial(), for example when its error rate rises.
 
-        Returns False, and writes nothing, if this device is not trying a new tag.
+        Returns False, and writes nothing, if this device is not trying a new tag or is read-only.
         """
         state = _HEALTHY if flag("healthy", healthy) else _FAILED
-        return self._record_trial(alias, state, text("why", why))[1]
+        recorded = self._record_trial(alias, state, text("why", why))[1]
+        if state == _FAILED and not recorded:
+            trials = self._trials(alias)
+            trials.reject(trials.loaded)
+        return recorded

@@ -4,6 +4,7 @@
 import contextlib
 import hashlib
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -77,7 +78,7 @@ def test_failures_in_a_partition_roll_back_when_it_heals(fleet, exchange):
     office.rollout("prod", "v8", devices="van-*", max_failures=2)
     exchange(*spaces)
     fail(a), fail(b), fail(reader)
-    assert [load(one) for one in spaces] == ["v7", "v7", "v7", "v8", "v8"]
+    assert [load(one) for one in spaces] == ["v7", "v7", "v7", "v8", "v7"]
     assert c.at("prod")["models"]["m"] == "v7"
     exchange(office, a, c)
     assert office.rollout("prod", "v8", percent=100)[:4] == ("active", "v8", "v7", "v8")
@@ -121,6 +122,63 @@ def test_interruptions_and_readers_are_not_failures(space, tmp_path, run):
     assert space.report("prod", False, why="\udc80" + "é" * 900)
     assert not space.report("prod", True)
     assert space.rollout("prod").devices[0].why.endswith("é...") and load(space) == "v7"
+
+
+def test_a_file_that_has_not_arrived_is_not_a_failure(tmp_path):
+    def read(space, timeout):
+        with space.trial("prod") as snapshot:
+            return snapshot.files("weights").read("w", timeout=timeout)[:2]
+
+    with ms.open(tmp_path / "a", listen="127.0.0.1:0") as a, ms.open(tmp_path / "b") as b:
+        office = a.space("lab")
+        van = b.join(office.invite(), wait=20)
+        van.contents.want("ask")
+        for tag in ("v7", "v8"):
+            office.files("weights").write("w", tag.encode() * 200_000)
+            office.tag(tag)
+        van.wait(office.alias("prod", "v7"))
+        assert read(van, 20) == b"v7"
+        office.rollout("prod", "v8", devices=b.id)
+        van.wait(office.version)
+        a.close()
+        with pytest.raises(ms.Timeout) as late:
+            read(van, 0.05)
+        plan = van.rollout("prod")
+        assert (plan.state, plan.current, plan.devices[0].state) == ("active", "v8", "waiting")
+        assert read(van, 20) == b"v7"
+        with pytest.raises(RuntimeError), van.trial("prod"):
+            raise RuntimeError("cannot load the model") from late.value
+        assert read(van, 20) == b"v7"
+        with ms.open(tmp_path / "a", listen="127.0.0.1:0") as again:
+            b.join(again.space("lab").invite(), wait=20)
+            assert read(van, 20) == b"v8" and van.rollout("prod").healthy == 1
+        fail(van, TimeoutError("inference is too slow"))
+        assert van.rollout("prod").state == "rolled back"
+
+
+def test_overlapping_blocks_share_a_trial(space):
+    publish(space).rollout("prod", "v8", percent=100)
+    with space.trial("prod"), ThreadPoolExecutor(4) as pool:
+        assert set(pool.map(load, [space] * 8)) == {"v8"}
+        assert space.rollout("prod").devices[0].state == "started"
+    assert space.rollout("prod").healthy == 1
+    with space.trial("prod"):
+        fail(space)
+        assert load(space) == "v7"
+    assert space.rollout("prod").state == "rolled back"
+
+
+def test_a_reader_falls_back_without_a_report(fleet, exchange):
+    office, reader = fleet("reader")
+    for tag, reject in (("v8", fail), ("v9", lambda one: one.report("prod", False))):
+        office.rollout("prod", tag, percent=100)
+        exchange(office, reader)
+        assert load(reader) == tag
+        reject(reader), fail(reader)
+        assert reader.rollout("prod")[:4] == ("active", tag, "v7", "v7") and load(reader) == "v7"
+    office.alias("prod", "v9")
+    exchange(office, reader)
+    assert load(reader) == "v9"
 
 
 def test_a_result_counts_only_for_the_plan_that_began(space):

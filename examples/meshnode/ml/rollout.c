@@ -53,15 +53,17 @@ static int rollout_json(struct cli_context *ctx, const meshsync_rollout_info *in
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-static void rollout_print_failure(struct cli_context *ctx, const json_t *device)
+/* Shows a device that failed, or that gave a reason for waiting. */
+static void rollout_print_problem(struct cli_context *ctx, const json_t *device)
 {
     const char *name = json_string_value(json_object_get(device, "name"));
     const char *why = json_string_value(json_object_get(device, "why"));
-    if (strcmp(json_string_value(json_object_get(device, "state")), "failed") == 0) {
+    const char *state = json_string_value(json_object_get(device, "state"));
+    if (strcmp(state, "failed") == 0 || (strcmp(state, "waiting") == 0 && why[0] != '\0')) {
         io_printf(&ctx->io, "  %.8s%s", json_string_value(json_object_get(device, "device")),
                   name[0] != '\0' ? " " : "");
         print_bytes(ctx, meshsync_bytes_of(name));
-        io_text(&ctx->io, why[0] != '\0' ? " failed: " : " failed");
+        io_printf(&ctx->io, " %s%s", state, why[0] != '\0' ? ": " : "");
         print_bytes(ctx, meshsync_bytes_of(why));
         io_text(&ctx->io, "\n");
     }
@@ -83,7 +85,7 @@ static void rollout_print(struct cli_context *ctx, const meshsync_rollout_info *
                   counts[MESHSYNC_TRIAL_STARTED], counts[MESHSYNC_TRIAL_WAITING]);
     }
     for (size_t i = 0; i < json_array_size(devices); i++) {
-        rollout_print_failure(ctx, json_array_get(devices, i));
+        rollout_print_problem(ctx, json_array_get(devices, i));
     }
     io_printf(&ctx->io, "%s; this device uses ",
               info->state == MESHSYNC_ROLLOUT_NONE ? "no roll-out"
