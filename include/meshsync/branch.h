@@ -81,8 +81,8 @@ typedef struct meshsync_branch_report {
 
 /**
  * Apply the changes of a branch to its target, with its new and widened columns. The target keeps
- * its rules and policy. Conflicts, types and rules are checked before the first write. The base
- * never moves, so create a new branch for further work.
+ * its rules and policy. Conflicts, types and rules are checked before the first write. A later
+ * merge can correct or revert what the previous one wrote, until compaction discards that version.
  *
  * @param[in]  options  The options, or NULL.
  * @param[out] report   Also written if the merge fails.

@@ -95,6 +95,45 @@ def test_against_a_three_way_dict_merge(space, kind, seed):
     assert space.merge("b", prefer=prefer).changes == 0 and space.digest == before
 
 
+@pytest.mark.parametrize("kind", ("values", "columns", "maps", "sets"))
+def test_further_merges_correct_and_revert(space, kind):
+    rng = random.Random(1)
+
+    def edit(name):
+        table = (space.table(name) if kind == "values" else getattr(space, kind)(name)
+                 if kind != "columns" else space.table(name, {"n": int, "m": int}, by_column=True))
+        for key in map(str, rng.sample(range(30), 20)):
+            if kind == "sets":
+                rng.choice([table[key].add, table[key].discard])(rng.choice("ab"))
+            elif key in table and rng.random() < 0.3:
+                del table[key]
+            else:
+                table[key] = tree(rng) if kind == "maps" else {c: rng.randrange(2) for c in "nm"}
+
+    edit("t")
+    space.branch("t", "b")
+    for _ in range(5):
+        edit("b")
+        space.merge("b")
+        assert read(space, "t") == read(space, "b")
+        assert space.merge("b").changes == 0
+
+
+def test_a_further_merge_keeps_the_edits_of_the_target(pair):
+    here, there = pair
+    here.table("t").update(dict.fromkeys("abcd", 0))
+    here.branch("t", "b")
+    here.table("b").update(dict.fromkeys("abcd", 1))
+    there.wait(here.merge("b").version)
+    there.table("t").update({"a": 7, "b": 7})
+    there.table("b").update({"a": 0, "b": 2, "c": 0, "d": 2})
+    here.wait(there.version)
+    here.compact(force=True)
+    assert here.merge("b", dry_run=True).conflicts == ["b", "d"]
+    assert there.merge("b", prefer="target").conflicts == ["b"]
+    assert read(there, "t") == {"a": 7, "b": 7, "c": 0, "d": 2}
+
+
 def test_sets_merge_without_conflicts(space):
     sets = space.sets("t")
     for key, element in ("a1", "a2", "b1", "c1"):

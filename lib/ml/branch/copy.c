@@ -93,8 +93,8 @@ static meshsync_status copy_check_branch(struct copy *copy, const char *name)
     if (status == MESHSYNC_E_EXISTS || status == MESHSYNC_E_TYPE) {
         return msy_fail(
             copy->call.error, MESHSYNC_E_EXISTS,
-            "\"%s\" exists with other data or types than \"%s\": delete it, or choose another name",
-            name, copy->source.name);
+            "\"%s\" exists with other data or types than \"%s\": %s, or choose another name", name,
+            copy->source.name, copy->tags.has_part ? "delete the branch" : "drop that collection");
     }
     return missing ? MESHSYNC_OK : status;
 }

@@ -6,6 +6,9 @@
  * shortest part of a changed path that is not a map on both sides, with all that lies below it. A
  * row that one side deleted and the other edited is therefore one conflict.
  *
+ * The branch's state at its previous merge is a second base. Without it, a merged edit could be
+ * neither corrected nor reverted.
+ *
  * A rehearsal finds conflicts and refusals. If its writes fit in one transaction, that transaction
  * is committed. Otherwise a second pass over the same snapshots writes.
  */
@@ -22,6 +25,8 @@ struct merge {
     meshsync_branch_report report;
     struct msy_branch_tags tags;
     struct msy_side base, branch, target;
+    struct msy_side previous; /* The branch at its previous merge. Not open if there is none. */
+    char previous_version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     struct msy_branch_batch batch;
     struct msy_side_path unit; /* The unit that was merged last. */
     bool unit_is_whole;        /* True if it covers the paths below it. */
@@ -61,16 +66,17 @@ static meshsync_status merge_visit(struct merge *merge, struct msy_side *side,
                                                                        : status;
 }
 
+/* `difference` is NULL if it is not relative to the base. */
 static meshsync_status merge_read_base(struct merge *merge, const meshsync_difference *difference,
                                        struct summary *base)
 {
+    if (difference == NULL || merge->base.type == MESHSYNC_MAP) {
+        return merge_visit(merge, &merge->base, summary_add, base);
+    }
     const struct msy_side_item item = {
         .path = &merge->unit.path,
         .entry = {.value = difference->before, .kind = difference->before_kind},
         .due_ms = difference->before_due_ms};
-    if (merge->base.type == MESHSYNC_MAP) {
-        return merge_visit(merge, &merge->base, summary_add, base);
-    }
     /* A copy that expired is not a deletion: the target may have renewed the value. */
     const bool absent = difference->type == MESHSYNC_DIFFERENCE_ADDED ||
                         (item.due_ms != 0 && item.due_ms <= merge->base.now_ms);
@@ -142,6 +148,14 @@ static meshsync_status merge_unit(struct merge *merge, const meshsync_difference
         status == MESHSYNC_OK ? merge_visit(merge, &merge->branch, summary_add, &ours) : status;
     status =
         status == MESHSYNC_OK ? merge_visit(merge, &merge->target, summary_add, &theirs) : status;
+    if (status == MESHSYNC_OK && merge->previous.snapshot != NULL) {
+        struct summary previous = {.reader = &merge->target};
+        status = merge_visit(merge, &merge->previous, summary_add, &previous);
+        if (msy_side_same(&previous.digest, &theirs.digest) &&
+            !msy_side_same(&base.digest, &theirs.digest)) {
+            base = previous;
+        }
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -204,7 +218,8 @@ static meshsync_status merge_find_unit(struct merge *merge)
     return status;
 }
 
-static meshsync_status merge_difference(struct merge *merge, const meshsync_difference *difference)
+static meshsync_status merge_difference(struct merge *merge, const meshsync_difference *difference,
+                                        bool from_base)
 {
     struct msy_side_path changed;
     meshsync_status status = msy_branch_step(&merge->call);
@@ -221,27 +236,74 @@ static meshsync_status merge_difference(struct merge *merge, const meshsync_diff
     if (status != MESHSYNC_OK) {
         return status;
     }
-    return merge->unit_is_whole ? merge_unit(merge, difference) : merge_marker(merge, difference);
+    return merge->unit_is_whole ? merge_unit(merge, from_base ? difference : NULL)
+                                : merge_marker(merge, difference);
+}
+
+/* The branch's differences from one version. `diff` is NULL after the last. */
+struct changes {
+    meshsync_diff *diff;
+    meshsync_difference next;
+};
+
+static meshsync_status changes_advance(struct merge *merge, struct changes *changes)
+{
+    changes->next.size = sizeof changes->next;
+    const meshsync_status status =
+        meshsync_diff_next(changes->diff, &changes->next, merge->call.error);
+    if (status != MESHSYNC_E_END) {
+        return status;
+    }
+    meshsync_diff_close(changes->diff);
+    changes->diff = NULL;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status changes_open(struct merge *merge, const char *since, struct changes *changes)
+{
+    const meshsync_diff_options options = {
+        .size = sizeof options, .collection = merge->branch.name, .expiry = 1};
+    const meshsync_status status = meshsync_diff_open(merge->call.space, since, NULL, &options,
+                                                      &changes->diff, merge->call.error);
+    return status == MESHSYNC_OK ? changes_advance(merge, changes) : status;
+}
+
+static int changes_order(const struct changes *a, const struct changes *b)
+{
+    if (a->diff == NULL || b->diff == NULL) {
+        return a->diff == NULL ? 1 : -1;
+    }
+    const meshsync_bytes x = a->next.key, y = b->next.key;
+    const int order = memcmp(x.data, y.data, x.len < y.len ? x.len : y.len);
+    return order != 0 ? order : (x.len > y.len) - (x.len < y.len);
+}
+
+/* Merges, in key order, each path that differs from either base. */
+static meshsync_status merge_changes(struct merge *merge)
+{
+    struct changes all = {.diff = NULL}, recent = {.diff = NULL};
+    meshsync_status status = changes_open(merge, merge->tags.base, &all);
+    if (status == MESHSYNC_OK && merge->previous.snapshot != NULL) {
+        status = changes_open(merge, merge->previous_version, &recent);
+    }
+    while (status == MESHSYNC_OK && (all.diff != NULL || recent.diff != NULL)) {
+        const int order = changes_order(&all, &recent);
+        status = merge_difference(merge, order <= 0 ? &all.next : &recent.next, order <= 0);
+        status = status == MESHSYNC_OK && order <= 0 ? changes_advance(merge, &all) : status;
+        status = status == MESHSYNC_OK && order >= 0 ? changes_advance(merge, &recent) : status;
+    }
+    meshsync_diff_close(recent.diff);
+    meshsync_diff_close(all.diff);
+    return status;
 }
 
 static meshsync_status merge_pass(struct merge *merge)
 {
-    const meshsync_diff_options options = {
-        .size = sizeof options, .collection = merge->branch.name, .expiry = 1};
-    meshsync_diff *diff = NULL;
-    meshsync_status status = meshsync_diff_open(merge->call.space, merge->tags.base, NULL, &options,
-                                                &diff, merge->call.error);
     merge->report = (meshsync_branch_report){.size = sizeof merge->report};
     merge->unit_is_whole = false;
-    while (status == MESHSYNC_OK) {
-        meshsync_difference difference = {.size = sizeof difference};
-        status = meshsync_diff_next(diff, &difference, merge->call.error);
-        status = status == MESHSYNC_OK ? merge_difference(merge, &difference) : status;
-    }
-    meshsync_diff_close(diff);
+    const meshsync_status status = merge_changes(merge);
     const uint64_t conflicts = merge->report.conflicts;
-    if (status == MESHSYNC_E_END && conflicts > 0 &&
-        merge->options.prefer == MESHSYNC_PREFER_NONE) {
+    if (status == MESHSYNC_OK && conflicts > 0 && merge->options.prefer == MESHSYNC_PREFER_NONE) {
         return merge->batch.rehearses
                    ? msy_fail(merge->call.error, MESHSYNC_E_CONFLICT,
                               "\"%s\" has %" PRIu64
@@ -253,10 +315,27 @@ static meshsync_status merge_pass(struct merge *merge)
                               "\"%s\" was written at the same time: repeat the merge",
                               merge->branch.name);
     }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    return status;
 }
 
 /* ---- The call ---- */
+
+static meshsync_status merge_open_previous(struct merge *merge, const char *name)
+{
+    meshsync_token version;
+    meshsync_status status = msy_branch_last_merge(&merge->call, name, &merge->tags, &version);
+    if (status != MESHSYNC_OK || version.len == 0) {
+        return status;
+    }
+    meshsync_token_format(&version, merge->previous_version);
+    status = msy_side_open(&merge->previous, &merge->call, name, merge->previous_version);
+    merge->previous.now_ms = merge->base.now_ms;
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        msy_side_close(&merge->previous);
+        return MESHSYNC_OK;
+    }
+    return status;
+}
 
 static meshsync_status merge_open(struct merge *merge, const char *name)
 {
@@ -307,6 +386,7 @@ static meshsync_status merge_run(struct merge *merge, const char *name)
             "options: prefer must be an enum meshsync_prefer, and dry_run and mass 0 or 1");
     }
     meshsync_status status = merge_open(merge, name);
+    status = status == MESHSYNC_OK ? merge_open_previous(merge, name) : status;
     status = status == MESHSYNC_OK ? merge_pass(merge) : status;
     if (status != MESHSYNC_OK || options->dry_run != 0) {
         return status;
@@ -340,6 +420,7 @@ meshsync_status meshsync_branch_merge(meshsync_space *space, const char *name,
                                           .user = merge.options.user};
     status = merge_run(&merge, name);
     msy_branch_batch_abort(&merge.batch);
+    msy_side_close(&merge.previous);
     msy_side_close(&merge.base);
     msy_side_close(&merge.target);
     msy_side_close(&merge.branch);

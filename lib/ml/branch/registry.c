@@ -70,6 +70,53 @@ meshsync_status msy_branch_may_tag(const struct msy_branch_call *call, uint64_t 
                : status;
 }
 
+/* ---- Earlier merges ---- */
+
+static bool registry_wrote(const meshsync_history_change *change, const char *name)
+{
+    for (size_t i = 0; i < change->collections_count && change->excluded == 0; i++) {
+        if (strcmp(change->collections[i], name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool registry_is_merge_of(const meshsync_lineage *lineage, const char *name)
+{
+    const char *slash = lineage->inputs_count == 1 ? strchr(lineage->inputs[0], '/') : NULL;
+    return slash != NULL && strcmp(slash + 1, name) == 0 && lineage->job != NULL &&
+           strcmp(lineage->job, "merge") == 0;
+}
+
+meshsync_status msy_branch_last_merge(const struct msy_branch_call *call, const char *name,
+                                      const struct msy_branch_tags *tags, meshsync_token *version)
+{
+    meshsync_version_position base = {.size = sizeof base};
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    bool written = false;
+    version->len = 0;
+    meshsync_status status =
+        meshsync_version_locate(call->space, tags->base, NULL, 0, &base, call->error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_history_open(call->space, NULL, NULL, &history, call->error)
+                 : status;
+    while (status == MESHSYNC_OK && version->len == 0) {
+        status = meshsync_history_next(history, &change, call->error);
+        if (status != MESHSYNC_OK || change.lsn <= base.named) {
+            break;
+        }
+        if (written && registry_wrote(&change, tags->source) &&
+            registry_is_merge_of(change.lineage, name)) {
+            *version = change.version;
+        }
+        written = written || registry_wrote(&change, name);
+    }
+    meshsync_history_close(history);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 /* ---- Listing ---- */
 
 /* Gets the collection at the start of a chain of branches. */

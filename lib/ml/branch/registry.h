@@ -27,6 +27,10 @@ meshsync_status msy_branch_tags_find(const struct msy_branch_call *call, const c
                                      struct msy_branch_tags *tags);
 meshsync_status msy_branch_tag_create(const struct msy_branch_call *call, const char *tag,
                                       const char *source);
+/* Gets the version of the last merge after which the branch was written, or an empty token.
+ * Later merges do not count, so that repeating an interrupted one gives the same result. */
+meshsync_status msy_branch_last_merge(const struct msy_branch_call *call, const char *name,
+                                      const struct msy_branch_tags *tags, meshsync_token *version);
 /* Fails unless this device may tag and has the given rights. */
 meshsync_status msy_branch_may_tag(const struct msy_branch_call *call, uint64_t rights);
 
