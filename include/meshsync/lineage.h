@@ -5,8 +5,8 @@
  *
  * A query follows the inputs that commits declared with meshsync_txn_explain(). An input of the
  * form "space/collection[/key][@version]" is followed if it names this space, by its id or its
- * local name. Any other input is external. A missing or unknown version stands for the state just
- * before the commit.
+ * local name. So is "collection[@version]", if a stored commit wrote that collection. Any other
+ * input is external. A missing or unknown version stands for the state just before the commit.
  *
  * Threads: only one thread at a time may use a meshsync_lineage_walk.
  */

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from threading import Event
 from typing import Any, NamedTuple, Protocol, TypedDict, cast
@@ -26,13 +27,20 @@ class Input(Protocol):
     def _as_input(self) -> str: ...
 
 
+def _input_name(one: Any) -> str:
+    name = one._as_input() if hasattr(one, "_as_input") else one
+    if not isinstance(name, (str, os.PathLike)):
+        raise TypeError(f"each item of inputs must be a str, a path or a table, not "
+                        f'{type(one).__name__}: name the source, as in snapshot["rows"]')
+    return os.fsdecode(name)
+
+
 def _input_names(inputs: Any) -> tuple[str, ...]:
-    # A single table is iterable too, but its keys are not inputs.
-    if isinstance(inputs, (str, bytes)) or not isinstance(inputs, Iterable) or hasattr(
-            inputs, "_as_input"):
+    # A single table or data frame is iterable too, but its keys are not inputs.
+    if (isinstance(inputs, (str, bytes)) or not isinstance(inputs, Iterable)
+            or hasattr(inputs, "_as_input") or hasattr(inputs, "columns")):
         inputs = [inputs]
-    return _arguments.texts("inputs", [one._as_input() if hasattr(one, "_as_input") else one
-                                       for one in inputs])
+    return _arguments.texts("inputs", map(_input_name, inputs))
 
 
 class LineageArgs(TypedDict, total=False):
@@ -41,7 +49,7 @@ class LineageArgs(TypedDict, total=False):
     why: str | None
     job: str | None
     run: str | None
-    inputs: Sequence[str | Input]
+    inputs: Sequence[str | os.PathLike[str] | Input]
     notes: Mapping[str, str] | None
 
 
@@ -270,7 +278,8 @@ class TxnMixin(WaitMixin):
     """Adds txn() to Space."""
 
     def txn(self, *, peers: int = 0, timeout: float = _TXN_TIMEOUT_S, why: str | None = None,
-            job: str | None = None, run: str | None = None, inputs: Sequence[str | Input] = (),
+            job: str | None = None, run: str | None = None,
+            inputs: Sequence[str | os.PathLike[str] | Input] = (),
             notes: Mapping[str, str] | None = None, ttl: _policy.Span | None = None,
             mass: bool = False) -> Txn:
         """Return a transaction. All writes in `with space.txn():` appear atomically on every node.

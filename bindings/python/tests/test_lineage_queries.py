@@ -5,6 +5,7 @@ import pickle
 import re
 import time
 from datetime import UTC, datetime
+from pathlib import Path
 
 import pytest
 from test_docs import read_page
@@ -84,7 +85,8 @@ def test_forms_of_inputs(space):
         write(space, name, name)
     space.tag("v1")
     sources = {"lab/a/b": "a/b", "lab/a/bc": "a", "lab/a@b@v1": "a@b", "lab/a/x@y.org@v1": "a",
-               f"{space.id}/a": "a", "lab/none/k": "none", "a": None, "lab/": None, "lab/@": None,
+               f"{space.id}/a": "a", "lab/none/k": "none", "a": "a", "lab/": None, "lab/@": None,
+               "a@v1": "a", "a/b@v1": "a/b", "a/x.csv": None, "none": None, Path("x.csv"): None,
                "other/a": None, "lab/" + "é" * 50: None}
     write(space, "out", "\x1b[2J", *sources)
     steps = space.upstream("out")
@@ -140,6 +142,15 @@ def test_times_and_mistakes(space):
     for query in (space.upstream, space.downstream, lambda at: space.upstream("out", at=at)):
         with pytest.raises(ms.NotFound, match="typo"):
             query("typo")
+    for query, name in ((space.upstream, "out@v1"), (space.downstream, "lab/raw")):
+        with pytest.raises(ms.NotFound, match="version separately"):
+            query(name)
+
+
+def test_a_data_frame_is_not_a_list_of_inputs(space):
+    frame = pytest.importorskip("pandas").DataFrame({"x": [1]})
+    with pytest.raises(TypeError, match="not DataFrame"):
+        space.txn(inputs=frame)
 
 
 def test_excluded_commits_do_not_count(space, remote, tmp_path):

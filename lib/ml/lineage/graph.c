@@ -313,6 +313,16 @@ static size_t graph_collection(const struct msy_graph *graph, const char *text,
     return len;
 }
 
+/* True for "collection[@version]", as results show it. With a key, it could be a file path. */
+static bool graph_is_short_input(const struct msy_graph *graph, const char *text)
+{
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    const size_t len = graph_collection(graph, text, name);
+    const struct msy_graph_node *node =
+        len > 0 && text[len] != '/' ? msy_graph_find(&graph->collections, name) : NULL;
+    return node != NULL && node->writes.count > 0;
+}
+
 static meshsync_status graph_input(struct msy_graph *graph, const char *text,
                                    struct msy_graph_input *input, meshsync_error *error)
 {
@@ -321,6 +331,7 @@ static meshsync_status graph_input(struct msy_graph *graph, const char *text,
     meshsync_hex_format(graph->info.id, sizeof graph->info.id, id);
     const char *rest = graph_after(text, id);
     rest = rest != NULL ? rest : graph_after(text, graph->info.name);
+    rest = rest == NULL && graph_is_short_input(graph, text) ? text : rest;
     const size_t len = rest != NULL ? graph_collection(graph, rest, name) : 0;
     input->text = len > 0 ? rest : text;
     input->node = graph_node(graph, len > 0 ? name : text, len == 0);

@@ -235,12 +235,17 @@ static meshsync_status walk_query(meshsync_lineage_walk *walk, const char *name,
         return walk_search(walk, node, text, &version) ? MESHSYNC_OK : msy_ml_no_memory(error);
     }
     status = meshsync_collection_find(graph->space, name, &info, error);
-    if (!walk->upstream && name[0] != '\0' &&
-        (status == MESHSYNC_E_NOT_FOUND || strlen(name) > MESHSYNC_NAME_BYTES_MAX)) {
-        return msy_fail(error, MESHSYNC_E_NOT_FOUND,
-                        "no collection, and no input of a stored commit, is named \"%s\"", name);
+    if (status != MESHSYNC_E_NOT_FOUND && strlen(name) <= MESHSYNC_NAME_BYTES_MAX) {
+        return status;
     }
-    return status;
+    const char *remedy = strpbrk(name, "/@") != NULL && strstr(name, "://") == NULL
+                             ? ": give a collection without its space, and the version separately"
+                             : "";
+    if (walk->upstream && remedy[0] == '\0') {
+        return status;
+    }
+    return msy_fail(error, MESHSYNC_E_NOT_FOUND, "no collection%s is named \"%s\"%s",
+                    walk->upstream ? "" : ", and no input of a stored commit,", name, remedy);
 }
 
 meshsync_status meshsync_lineage_open(meshsync_space *space, const char *collection,
