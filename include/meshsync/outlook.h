@@ -20,7 +20,7 @@ MESHSYNC_BEGIN_DECLS
 /** A forecast that is not reached within 100 years at the measured rate. */
 #define MESHSYNC_OUTLOOK_NEVER (UINT64_MAX - 1)
 /** Number of values of enum meshsync_series. */
-#define MESHSYNC_SERIES_COUNT 6
+#define MESHSYNC_SERIES_COUNT 7
 
 /** The sampled quantities. All but the backlog are rates per minute. */
 typedef enum meshsync_series {
@@ -29,7 +29,9 @@ typedef enum meshsync_series {
     MESHSYNC_SERIES_BYTES_IN = 2,      /**< Bytes received from peers and relays. */
     MESHSYNC_SERIES_BYTES_OUT = 3,     /**< Bytes sent to peers and relays. */
     MESHSYNC_SERIES_STORE_GROWTH = 4,  /**< Bytes by which the store grew. May be negative. */
-    MESHSYNC_SERIES_BACKLOG = 5        /**< Changes that wait to be sent or received. */
+    MESHSYNC_SERIES_BACKLOG = 5,       /**< Changes that wait to be sent or received. */
+    MESHSYNC_SERIES_FILE_GROWTH = 6    /**< Bytes by which the stored files grew, without cache and
+                                            replaced versions. May be negative. */
 } meshsync_series;
 
 /** The summary of one series. */
@@ -48,8 +50,9 @@ typedef struct meshsync_outlook {
     size_t size;              /**< Set this to the sizeof of the struct. */
     uint64_t sampled_ms;      /**< How much of the last week the samples cover. */
     uint64_t free_bytes;      /**< Free disk space, or what the store's limit leaves if less. */
-    uint64_t full_ms;         /**< Time until the store has used that, at the last week's rate. */
-    uint64_t full_recent_ms;  /**< The same at the last hour's rate. */
+    uint64_t file_free_bytes; /**< Room for files in the fullest space. Unknown without files. */
+    uint64_t full_ms;         /**< Time until either is used up, at the last week's rates. */
+    uint64_t full_recent_ms;  /**< The same at the last hour's rates. */
     uint64_t backlog_changes; /**< Changes to send and to receive. Unknown if the node has neither
                                    a connected peer nor a relay. */
     uint64_t caught_up_ms;    /**< Time until the backlog is empty, at its current decrease. */

@@ -403,8 +403,8 @@ typedef struct meshsync_sync_report {
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_STATE        The node is not started, or it is not metered and therefore syncs
  *     continuously.
- * @retval MESHSYNC_E_BUSY         Another sync round is in progress.
- * @retval MESHSYNC_E_REFUSED      No peer was reached, and a relay refuses this device or its ticket.
+ * @retval MESHSYNC_E_BUSY         Another call is running a round. A timed round gives way.
+ * @retval MESHSYNC_E_REFUSED      No peer was reached, and a relay refuses the device or ticket.
  * @retval MESHSYNC_E_TIMEOUT      No peer that supports sync rounds (protocol feature bit 8) was
  *     reached.
  * @retval MESHSYNC_E_UNREACHABLE  Networking restarted during the round, or a peer's changes could

@@ -59,6 +59,7 @@ meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_to
         .garbage_bytes = meta->garbage_bytes,
         .bytes_max = store->options.bytes_max,
         .free_bytes = budget_attainable(store),
+        .kept_bytes = meta->used_bytes - meta->evictable_bytes,
         .spare_bytes = spare > 0 ? (uint64_t)spare : 0,
         .refused_bytes = store->refused_bytes,
         .queue_changes = meta->queue_changes,

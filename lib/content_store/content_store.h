@@ -86,6 +86,7 @@ struct msy_cstore_totals {
     uint64_t unread_bytes;                   /* The part of the cache that was never read. */
     uint64_t disk_bytes, garbage_bytes;      /* All files, and the unused parts of packs. */
     uint64_t bytes_max, free_bytes;          /* The budget, and what fits after eviction. */
+    uint64_t kept_bytes;                     /* The part of disk_bytes that cannot be evicted. */
     uint64_t spare_bytes;                    /* What fits on the disk, whatever the budget. */
     uint64_t refused_bytes; /* The largest write refused since space was last freed. */
     uint64_t queue_changes; /* Increases whenever a content enters the queue or moves in it. */

@@ -259,6 +259,24 @@ static bool files_remain(meshsync_node *node, uint64_t in_bytes, uint64_t out_by
     return remain;
 }
 
+static meshsync_status files_add_usage(meshsync_space *space, struct msy_files_usage *usage)
+{
+    struct msy_files_space *own = NULL;
+    struct msy_cstore_totals totals;
+    meshsync_status status = msy_files_acquire(space, false, &own, NULL);
+    if (own == NULL) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    status = msy_cstore_totals(own->store, &totals);
+    msy_files_release(own);
+    if (status == MESHSYNC_OK) {
+        usage->kept_bytes += totals.kept_bytes;
+        usage->evictable_bytes += totals.disk_bytes - totals.kept_bytes;
+        usage->free_bytes = msy_files_min(usage->free_bytes, totals.free_bytes);
+    }
+    return status;
+}
+
 /* ---- Erasing a space ---- */
 
 static void files_leaving(meshsync_space *space)
@@ -365,6 +383,7 @@ const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .committed = msy_worker_committed,
                                                 .link = msy_worker_post,
                                                 .remain = files_remain,
+                                                .add_usage = files_add_usage,
                                                 .leaving = files_leaving,
                                                 .left = files_left,
                                                 .erase = files_erase,

@@ -7,7 +7,9 @@
 #include <sys/statvfs.h>
 
 #include "node/courier_hooks.h"
+#include "node/files_hooks.h"
 #include "node/node_stats.h"
+#include "outlook/outlook.h"
 
 /* Peers mostly lack the same changes, so each direction counts the largest backlog, not the sum.
  * Returns false if the space has nobody to compare with. */
@@ -64,15 +66,39 @@ meshsync_status msy_activity_measure(meshsync_node *node, struct msy_activity *a
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+/* Unreadable files, for example on an unmounted disk, must not prevent the other forecasts. */
+static struct msy_files_usage activity_files(meshsync_node *node)
+{
+    struct msy_files_usage usage = {.free_bytes = MESHSYNC_OUTLOOK_UNKNOWN};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
+        meshsync_space *space = NULL;
+        status = msy_spaces_at(node, i, &space, NULL);
+        status = status == MESHSYNC_OK ? msy_files_hooks.add_usage(space, &usage) : status;
+    }
+    if (status != MESHSYNC_E_END) {
+        usage.kept_bytes = usage.free_bytes = MESHSYNC_OUTLOOK_UNKNOWN;
+    }
+    return usage;
+}
+
+void msy_activity_measure_files(meshsync_node *node, struct msy_activity *activity)
+{
+    activity->totals[MESHSYNC_SERIES_FILE_GROWTH] = activity_files(node).kept_bytes;
+}
+
 void msy_activity_sample(const struct msy_activity *before, const struct msy_activity *now,
                          float values[MESHSYNC_SERIES_COUNT])
 {
     const double minutes = (double)(now->at_ms - before->at_ms) / 60000;
     const uint64_t backlog = now->totals[MESHSYNC_SERIES_BACKLOG];
-    for (int i = 0; i < MESHSYNC_SERIES_BACKLOG; i++) {
+    for (int i = 0; i < MESHSYNC_SERIES_COUNT; i++) {
+        const bool known = now->totals[i] != MESHSYNC_OUTLOOK_UNKNOWN &&
+                           before->totals[i] != MESHSYNC_OUTLOOK_UNKNOWN;
+        const bool is_size = i == MESHSYNC_SERIES_STORE_GROWTH || i == MESHSYNC_SERIES_FILE_GROWTH;
         const double rate = ((double)now->totals[i] - (double)before->totals[i]) / minutes;
         /* A counter decreases only if it was restarted. */
-        values[i] = rate >= 0 || i == MESHSYNC_SERIES_STORE_GROWTH ? (float)rate : NAN;
+        values[i] = known && (rate >= 0 || is_size) ? (float)rate : NAN;
     }
     values[MESHSYNC_SERIES_BACKLOG] = backlog != MESHSYNC_OUTLOOK_UNKNOWN ? (float)backlog : NAN;
 }
@@ -83,13 +109,15 @@ static uint64_t activity_left(uint64_t total, uint64_t used)
 }
 
 /* Writes fail at 95% of the limit. The data file's unused pages count as free disk space. Blocks
- * that are preallocated beyond its end do not, because they may be reserved for a flush. */
-meshsync_status msy_activity_free_bytes(meshsync_node *node, uint64_t *bytes)
+ * that are preallocated beyond its end do not, because they may be reserved for a flush.
+ * If the files are on the same disk, `shared` receives its free space. */
+static meshsync_status activity_free_bytes(meshsync_node *node, uint64_t *bytes, uint64_t *shared)
 {
     enum { RESERVE_BYTES = 1 << 20 };
     struct msy_store_stats store = {0};
     struct statvfs disk;
     struct stat file;
+    struct stat content;
     const meshsync_status status = msy_store_get_usage(node->store, &store);
     *bytes = store.bytes_max != 0
                  ? activity_left(store.bytes_max - store.bytes_max / 20, store.used_bytes)
@@ -106,5 +134,37 @@ meshsync_status msy_activity_free_bytes(meshsync_node *node, uint64_t *bytes)
         activity_left((uint64_t)disk.f_bavail * disk.f_frsize + unused, RESERVE_BYTES);
     /* Some file systems do not report their size. */
     *bytes = disk.f_blocks > 0 && on_disk < *bytes ? on_disk : *bytes;
+    if (disk.f_blocks > 0 && fstatat(node->folder_fd, "content", &content, 0) == 0 &&
+        fstat(node->folder_fd, &file) == 0 && content.st_dev == file.st_dev) {
+        *shared = on_disk;
+    }
     return MESHSYNC_OK;
+}
+
+/* Returns the earliest of three forecasts. An unknown one sorts last. */
+static uint64_t activity_full_ms(const meshsync_outlook *outlook, uint64_t shared,
+                                 double store_rate, double file_rate)
+{
+    uint64_t ms = msy_forecast_ms(outlook->free_bytes, store_rate);
+    if (file_rate > 0) {
+        const uint64_t files_ms = msy_forecast_ms(outlook->file_free_bytes, file_rate);
+        const uint64_t both_ms = msy_forecast_ms(shared, store_rate + file_rate);
+        ms = files_ms < ms ? files_ms : ms;
+        ms = both_ms < ms ? both_ms : ms;
+    }
+    return ms;
+}
+
+meshsync_status msy_activity_forecast(meshsync_node *node, meshsync_outlook *outlook)
+{
+    const meshsync_trend *store = &outlook->trends[MESHSYNC_SERIES_STORE_GROWTH];
+    const meshsync_trend *files = &outlook->trends[MESHSYNC_SERIES_FILE_GROWTH];
+    const struct msy_files_usage usage = activity_files(node);
+    uint64_t shared = MESHSYNC_OUTLOOK_UNKNOWN;
+    const meshsync_status status = activity_free_bytes(node, &outlook->free_bytes, &shared);
+    shared += shared != MESHSYNC_OUTLOOK_UNKNOWN ? usage.evictable_bytes : 0;
+    outlook->file_free_bytes = usage.free_bytes;
+    outlook->full_ms = activity_full_ms(outlook, shared, store->week_mean, files->week_mean);
+    outlook->full_recent_ms = activity_full_ms(outlook, shared, store->hour_mean, files->hour_mean);
+    return status;
 }

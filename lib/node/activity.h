@@ -18,10 +18,12 @@ struct msy_activity {
 };
 
 meshsync_status msy_activity_measure(meshsync_node *node, struct msy_activity *activity);
+/* Adds the size of the files, which only a sample needs. */
+void msy_activity_measure_files(meshsync_node *node, struct msy_activity *activity);
 /* Computes one sample of each series from two measurements. */
 void msy_activity_sample(const struct msy_activity *before, const struct msy_activity *now,
                          float values[MESHSYNC_SERIES_COUNT]);
-/* Gets the number of bytes by which the store can still grow. */
-meshsync_status msy_activity_free_bytes(meshsync_node *node, uint64_t *bytes);
+/* Sets the free space and, from the trends, the times until it is used up. */
+meshsync_status msy_activity_forecast(meshsync_node *node, meshsync_outlook *outlook);
 
 #endif

@@ -89,7 +89,7 @@ struct meshsync_node {
                                  only then. */
     bool in_callback;          /* True while the network thread is running an application
                                  callback. */
-    _Atomic bool syncing;      /* True while a caller is waiting for a sync round. */
+    _Atomic int syncing;       /* enum msy_round_owner. */
     _Atomic uint64_t rounds;   /* Number of sync rounds requested so far. */
     _Atomic uint64_t schema_generation; /* Incremented when schemas or members may have changed. */
     _Atomic uint64_t snapshots_held;

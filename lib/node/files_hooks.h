@@ -6,6 +6,11 @@
 #include "node/share_protocol.h"
 #include "wire/content_link.h"
 
+struct msy_files_usage {
+    uint64_t kept_bytes, evictable_bytes; /* Sums over the spaces. */
+    uint64_t free_bytes;                  /* The least that fits in any space after eviction. */
+};
+
 struct msy_files_hooks {
     /* Sets node->files, before any thread of the node runs. */
     meshsync_status (*init)(meshsync_node *node, meshsync_error *error);
@@ -20,6 +25,8 @@ struct msy_files_hooks {
     meshsync_status (*link)(meshsync_node *node, const struct msy_content_link *event);
     /* True if a sync round that ended with these budgets has left contents for the next one. */
     bool (*remain)(meshsync_node *node, uint64_t in_bytes, uint64_t out_bytes);
+    /* Adds a space to `usage`, if it has contents. */
+    meshsync_status (*add_usage)(meshsync_space *space, struct msy_files_usage *usage);
     /* Called before an attempt to erase a space, and after it has succeeded. */
     void (*leaving)(meshsync_space *space);
     meshsync_status (*left)(meshsync_space *space, meshsync_error *error);

@@ -133,7 +133,7 @@ static bool sampler_time(meshsync_node *node, const struct msy_activity *now)
         *timing = (struct msy_timing){.credit = timing->credit};
     }
     if (!msy_timing_advance(timing, &sampler->state.samples, &input) || !connected ||
-        now->at_ms < sampler->retry_ms || atomic_load(&node->syncing)) {
+        now->at_ms < sampler->retry_ms || atomic_load(&node->syncing) != MSY_ROUND_NOBODY) {
         return false;
     }
     sampler->unspent = *timing;
@@ -149,8 +149,7 @@ static void sampler_run_round(meshsync_node *node)
     meshsync_sync_report report = {.size = sizeof report};
     meshsync_error error = {0};
     const meshsync_status status =
-        msy_sync_round_run(node, node->options.sync_bytes,
-                           joins ? SAMPLER_JOIN_MS : SAMPLER_ROUND_MS, &report, &error);
+        msy_sync_round_run_timed(node, joins ? SAMPLER_JOIN_MS : SAMPLER_ROUND_MS, &report, &error);
     const bool failed = status != MESHSYNC_OK && !msy_progress_closing(&node->progress);
     sampler->rounds = atomic_load(&node->rounds);
     (void)pthread_mutex_lock(&sampler->lock);
@@ -167,11 +166,13 @@ static void sampler_run_round(meshsync_node *node)
                       "timed sync: received %llu bytes, sent %llu%s",
                       (unsigned long long)report.in_bytes, (unsigned long long)report.out_bytes,
                       report.more != 0 ? "; more remains" : "");
+    } else if (status == MESHSYNC_E_BUSY) {
+        msy_log_write(&node->log, MSY_LOG_INFO, "node", "timed sync: replaced by a manual sync");
     } else if (failed && !sampler->round_failed) {
         msy_log_write(&node->log, MSY_LOG_WARN, "node", "timed sync failed, will retry: %s",
                       error.message);
     }
-    sampler->round_failed = failed;
+    sampler->round_failed = failed && status != MESHSYNC_E_BUSY;
 }
 
 /* ---- The thread ---- */
@@ -201,13 +202,16 @@ bool msy_sampler_step(meshsync_node *node)
     if (msy_activity_measure(node, &now) != MESHSYNC_OK) {
         return false; /* The next step covers this interval too. */
     }
+    const bool samples = sampler->measured && now.at_ms - sampler->sampled.at_ms >= MSY_SAMPLE_MS;
+    if (samples || !sampler->measured) {
+        msy_activity_measure_files(node, &now);
+    }
     if (!sampler->measured) {
         sampler->last = sampler->sampled = now;
         sampler->started_ms = now_ms;
         sampler->measured = true;
     }
-    const bool saves =
-        now.at_ms - sampler->sampled.at_ms >= MSY_SAMPLE_MS && sampler_sample(node, &now);
+    const bool saves = samples && sampler_sample(node, &now);
     const uint64_t backlog = now.totals[MESHSYNC_SERIES_BACKLOG];
     if (timed && now.metered && backlog == 0 && !now.uncounted) { /* A pin is not a change. */
         now.uncounted = msy_files_hooks.remain(node, 0, UINT64_MAX);
@@ -359,12 +363,9 @@ meshsync_status msy_node_outlook(meshsync_node *node, meshsync_outlook *outlook,
     }
     meshsync_status status = node->sampler != NULL ? sampler_describe(node, outlook)
                                                    : sampler_describe_saved(node, outlook);
-    status = status == MESHSYNC_OK ? msy_activity_free_bytes(node, &outlook->free_bytes) : status;
+    status = status == MESHSYNC_OK ? msy_activity_forecast(node, outlook) : status;
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "cannot compute the outlook: %s", meshsync_strerror(status));
     }
-    const meshsync_trend *growth = &outlook->trends[MESHSYNC_SERIES_STORE_GROWTH];
-    outlook->full_ms = msy_forecast_ms(outlook->free_bytes, growth->week_mean);
-    outlook->full_recent_ms = msy_forecast_ms(outlook->free_bytes, growth->hour_mean);
     return MESHSYNC_OK;
 }

@@ -27,12 +27,18 @@ static meshsync_status round_storage_full(meshsync_status full, meshsync_error *
             : "the store is at its size limit; reopen it with a larger store_bytes_max");
 }
 
+static bool round_yields(meshsync_node *node)
+{
+    return atomic_load(&node->syncing) == MSY_ROUND_YIELDING;
+}
+
 static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_event *event,
                                   struct msy_pace_round *round, meshsync_error *error)
 {
     /* Once the round has begun, the mesh state machine enforces its timeout. The deadline here is
      * needed in case the round never begins. */
     uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), event->lsn_last + ROUND_RETRY_MS);
+    uint64_t end_at_ms = 0;
     bool begun = false;
     atomic_store(&node->writer.receive_refused, MESHSYNC_OK);
     for (;;) {
@@ -53,7 +59,11 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
         if (now_ms >= deadline_ms) {
             return msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", round_no_peer);
         }
-        if (!begun) {
+        if (round_yields(node) && now_ms >= end_at_ms) {
+            const struct msy_mesh_event end = {.type = MSY_MESH_ROUND, .id = event->id};
+            msy_network_post(node->network, &end);
+            end_at_ms = now_ms + ROUND_RETRY_MS;
+        } else if (!begun) {
             msy_network_post(node->network, event);
         }
         uint64_t again_ms = now_ms + ROUND_RETRY_MS;
@@ -93,7 +103,7 @@ static bool round_await_relays(meshsync_node *node, uint64_t deadline_ms, bool p
         if (best == MESHSYNC_PEER_SYNCING || relays.relays == 0) {
             return peers;
         }
-        if ((relays.busy == 0 && (!peers || now_ms >= begin_ms + dial_ms)) ||
+        if (round_yields(node) || (relays.busy == 0 && (!peers || now_ms >= begin_ms + dial_ms)) ||
             msy_wait_progress(node, MSY_PROGRESS_PEERS, version, now_ms + ROUND_LOOK_MS) ==
                 MESHSYNC_E_CANCELLED) {
             break;
@@ -176,16 +186,37 @@ static uint64_t round_unspent(const struct msy_pace_round *round, uint64_t spent
     return spent < round->bytes_max ? round->bytes_max - spent : 0;
 }
 
-meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint64_t timeout_ms,
-                                   meshsync_sync_report *report, meshsync_error *error)
+/* A caller does not wait out a timed round, whose budget and timeout are not the caller's. */
+static bool round_acquire(meshsync_node *node, enum msy_round_owner owner)
 {
-    if (node->client != NULL) {
-        struct msy_client_call call = {
-            .request = {.code = MSY_SHARE_ROUND, .a = bytes_max, .b = timeout_ms},
-            .result = report,
-            .result_size = sizeof *report};
-        return msy_client_call(node, &call, error);
+    int found = MSY_ROUND_NOBODY;
+    while (!atomic_compare_exchange_strong(
+        &node->syncing, &found, found == MSY_ROUND_NOBODY ? (int)owner : MSY_ROUND_YIELDING)) {
+        if (found != MSY_ROUND_NOBODY && found != MSY_ROUND_TIMER) {
+            return false;
+        }
     }
+    while (owner == MSY_ROUND_CALLER && round_yields(node)) {
+        (void)msy_progress_sleep(&node->progress, ROUND_LOOK_MS); /* Closing ends that round too. */
+    }
+    return true;
+}
+
+/* Returns true if a waiting caller takes over. */
+static bool round_release(meshsync_node *node, enum msy_round_owner owner)
+{
+    int expected = (int)owner;
+    if (atomic_compare_exchange_strong(&node->syncing, &expected, MSY_ROUND_NOBODY)) {
+        return false;
+    }
+    atomic_store(&node->syncing, MSY_ROUND_CALLER);
+    return true;
+}
+
+static meshsync_status round_run(meshsync_node *node, enum msy_round_owner owner,
+                                 uint64_t bytes_max, uint64_t timeout_ms,
+                                 meshsync_sync_report *report, meshsync_error *error)
+{
     struct msy_network *net = node->network;
     const struct msy_mesh_event event = {.type = MSY_MESH_ROUND,
                                          .id = atomic_fetch_add(&node->rounds, 1) + 1,
@@ -200,20 +231,21 @@ meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint
                                   "learn when peers have its changes"
                                 : "the node is not started");
     }
-    if (atomic_exchange(&node->syncing, true)) {
-        return msy_fail(error, MESHSYNC_E_BUSY, "a sync is already running");
-    }
     meshsync_status status = msy_progress_enter(&node->progress);
-    if (status == MESHSYNC_OK) {
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "the node is closing");
+    }
+    const bool runs = round_acquire(node, owner);
+    if (runs) {
         status = round_all(node, event, &round, error);
         round.more =
             round.more || msy_files_hooks.remain(node, round_unspent(&round, round.in_bytes),
                                                  round_unspent(&round, round.out_bytes));
-        msy_progress_leave(&node->progress);
-    } else {
-        (void)msy_fail(error, status, "the node is closing");
     }
-    atomic_store(&node->syncing, false);
+    if (!runs || round_release(node, owner)) {
+        status = msy_fail(error, MESHSYNC_E_BUSY, "a sync is already running");
+    }
+    msy_progress_leave(&node->progress);
     if (status == MESHSYNC_OK && round.peers == 0) {
         status = msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", round_no_peer);
     }
@@ -225,4 +257,23 @@ meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint
     report->peers = round.peers;
     report->more = round.more ? 1 : 0;
     return status;
+}
+
+meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint64_t timeout_ms,
+                                   meshsync_sync_report *report, meshsync_error *error)
+{
+    if (node->client != NULL) {
+        struct msy_client_call call = {
+            .request = {.code = MSY_SHARE_ROUND, .a = bytes_max, .b = timeout_ms},
+            .result = report,
+            .result_size = sizeof *report};
+        return msy_client_call(node, &call, error);
+    }
+    return round_run(node, MSY_ROUND_CALLER, bytes_max, timeout_ms, report, error);
+}
+
+meshsync_status msy_sync_round_run_timed(meshsync_node *node, uint64_t timeout_ms,
+                                         meshsync_sync_report *report, meshsync_error *error)
+{
+    return round_run(node, MSY_ROUND_TIMER, node->options.sync_bytes, timeout_ms, report, error);
 }

@@ -13,7 +13,8 @@ enum { SAMPLES_QUIET_MS = 6 * 3600 * 1000 };
 const char *meshsync_series_name(int32_t series)
 {
     static const char *const names[MESHSYNC_SERIES_COUNT] = {
-        "changes_local", "changes_in", "bytes_in", "bytes_out", "store_growth", "backlog"};
+        "changes_local", "changes_in", "bytes_in",   "bytes_out",
+        "store_growth",  "backlog",    "file_growth"};
     return series >= 0 && series < MESHSYNC_SERIES_COUNT ? names[series] : "unknown";
 }
 

@@ -153,7 +153,8 @@ enum msy_mesh_event_type {
     MSY_MESH_METER = 30,    /* Set the metering mode to `id` (enum meshsync_metered). */
     MSY_MESH_ROUND = 31 /* Start a sync round on metered links. `out_bytes` holds the byte budget
                             for each direction, and `lsn_last` the time limit in ms. `id` must be
-                            nonzero and unique. Ignored while another round is running. */
+                            nonzero and unique. Ignored while another round is running. Repeating
+                            an id with a time limit of 0 ends that round. */
 };
 
 /* The replica's answer to a certificate; see enum msy_offer_result. */

@@ -157,6 +157,9 @@ static struct msy_mesh_link *round_next(struct msy_mesh *mesh, uint64_t *soon_ms
 void msy_pace_round_start(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 {
     struct msy_pace_round *round = &mesh->pace->round;
+    if (event->id == round->id && event->lsn_last == 0) {
+        round->ends_ms = mesh->now_ms;
+    }
     if (event->id == round->id || (round->id != 0 && !round->done)) {
         return; /* Ignore a duplicate. If another round is running, the caller will retry. */
     }
@@ -185,6 +188,7 @@ static bool round_try_end_turn(struct msy_mesh *mesh, bool late)
     if (!late && (round->idle_ms == 0 || mesh->now_ms < round->idle_ms + round_idle_ms(mesh))) {
         return false;
     }
+    round->more = round->more || !complete; /* The time ran out, for example while sending. */
     round_leave(mesh, link);
     return true;
 }

@@ -28,7 +28,7 @@ class Samples:
 
     def add(self, ms, value):
         """Returns whether the sample raises an event."""
-        values = (ctypes.c_float * 6)(value, *[math.nan] * 5)
+        values = (ctypes.c_float * 7)(value, *[math.nan] * 6)
         return LIB.msy_samples_add(self.memory, c_uint64(ms), values) != 0
 
     def mean(self, ms, count):

@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Writes a node's file `outlook` from its description in docs/internals/outlook.md."""
 
+import glob
 import math
+import os
 import struct
 import time
 
-SERIES = ("changes_local", "changes_in", "bytes_in", "bytes_out", "store_growth", "backlog")
+SERIES = ("changes_local", "changes_in", "bytes_in", "bytes_out", "store_growth", "backlog",
+          "file_growth")
 WEEK, TOKEN = 2016, 86_400_000
 
 
@@ -38,3 +41,10 @@ def busy_week():
     """The store grew by 2 MB a minute in the last week, and by 169 MB in the last hour."""
     return encode(unusual={"changes_in": (9100, 0, 2300)}, changes_in=[9100, 2300, 0],
                   store_growth=[169e6] * 12 + [1e6] * (WEEK - 12))
+
+
+def fast_clock():
+    """The environment in which a process takes a sample every 3 seconds."""
+    library = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0]
+    return {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library}", "FAKETIME": "+0 x100",
+            "NO_FAKE_STAT": "1"}

@@ -134,6 +134,25 @@ def budget(scene, checks):
     checks.that(logs(b, "more remains") and arrives(a, "0") and not value(a, "5"), "the budget")
 
 
+def manual_during_timed(scene, checks):
+    a, b = backlog_of(scene, 40)
+    assert b.start(peers=[a.address()], extra=[*TIMED, "--rate", "20kB", "-v"]) and arrives(a, "0")
+    report = do(b, "sync", "--timeout", "5")
+    checks.that(report["peers"] == 1 and report["more"], "a manual sync runs at once", report)
+    checks.that(logs(b, "replaced by a manual sync"), "and ends the timed one")
+
+
+def unusual(scene, checks):
+    a = scene.founder()
+    file_of(a).write_bytes(outlook_file.encode(changes_in=[50, 60] * 150))
+    a.within = ["env", *map("=".join, outlook_file.fast_clock().items())]
+    assert a.start()
+    a.within = []
+    checks.that(logs(a, "changes_in 0/min, weekly range 50 to 60"), "a silent source is logged")
+    a.stop()
+    checks.equal(outlook(a)["trends"]["changes_in"]["unusual"]["low"], 50, "and remembered")
+
+
 def catching_up(scene, checks):
     a, b = backlog_of(scene, 20)
     assert b.start(peers=[a.address()], extra=["--rate", "20kB"])
@@ -155,8 +174,8 @@ def with_a_relay(scene, checks):
 
 
 def test(checks):
-    run_scenes(checks, with_a_peer, budget, catching_up, with_a_relay, damage,
-               *(() if ENCRYPTED else (forecasts, maintenance)))
+    run_scenes(checks, with_a_peer, budget, catching_up, with_a_relay, damage, manual_during_timed,
+               *(() if ENCRYPTED else (forecasts, maintenance, unusual)))
 
 
 if __name__ == "__main__":

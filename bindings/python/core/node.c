@@ -297,9 +297,41 @@ static PyObject *node_outlook(struct core_node *self, PyObject *args)
         }
         Py_XDECREF(trend);
     }
-    return Py_BuildValue("kkkkkkkkN", all.sampled_ms, all.free_bytes, all.full_ms,
-                         all.full_recent_ms, all.backlog_changes, all.caught_up_ms, all.timed_syncs,
-                         all.syncs_available, trends);
+    return Py_BuildValue("kkkkkkkkkN", all.sampled_ms, all.free_bytes, all.file_free_bytes,
+                         all.full_ms, all.full_recent_ms, all.backlog_changes, all.caught_up_ms,
+                         all.timed_syncs, all.syncs_available, trends);
+}
+
+static PyObject *node_meter(struct core_node *self, PyObject *args)
+{
+    meshsync_error error;
+    int mode = 0;
+    if (!PyArg_ParseTuple(args, "i", &mode) || core_check(self) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(self);
+    const meshsync_status status =
+        meshsync_node_meter(self->handle, (meshsync_metered)mode, &error);
+    core_acquire_gil(self, state);
+    return status == MESHSYNC_OK ? Py_NewRef(Py_None) : core_raise(status, &error);
+}
+
+static PyObject *node_sync(struct core_node *self, PyObject *args)
+{
+    meshsync_sync_report report = {.size = sizeof report};
+    meshsync_error error;
+    unsigned long long budget = 0;
+    unsigned long long timeout_ms = 0;
+    if (!PyArg_ParseTuple(args, "KK", &budget, &timeout_ms) || core_check(self) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(self);
+    const meshsync_status status =
+        meshsync_node_sync(self->handle, budget, timeout_ms, &report, &error);
+    core_acquire_gil(self, state);
+    return status == MESHSYNC_OK ? Py_BuildValue("kkkN", report.in_bytes, report.out_bytes,
+                                                 report.peers, PyBool_FromLong(report.more))
+                                 : core_raise(status, &error);
 }
 
 static PyObject *peer_refusals(meshsync_node *node, const meshsync_peer_info *info)
@@ -414,6 +446,8 @@ static PyMethodDef node_methods[] = {
     {"_lan", (PyCFunction)node_lan, METH_VARARGS, NULL},
     {"_id", (PyCFunction)node_id, METH_NOARGS, NULL},
     {"stats", (PyCFunction)node_stats, METH_NOARGS, NULL},
+    {"_meter", (PyCFunction)node_meter, METH_VARARGS, NULL},
+    {"_sync", (PyCFunction)node_sync, METH_VARARGS, NULL},
     {"_outlook", (PyCFunction)node_outlook, METH_NOARGS, NULL},
     {"_others", (PyCFunction)node_others, METH_VARARGS, NULL},
     {"_spaces", (PyCFunction)node_spaces, METH_NOARGS, NULL},

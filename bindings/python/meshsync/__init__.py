@@ -59,7 +59,7 @@ from ._lineage import LineageStep, LineageSteps
 from ._mailboxes import Mailbox, MailboxTicket
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket
 from ._open import open, restore, shrink
-from ._outlook import Outlook, Trend, Unusual
+from ._outlook import Outlook, SyncReport, Trend, Unusual
 from ._policy import Policy
 from ._profile import ColumnDrift, ColumnProfile, DriftReport, Profile, drift
 from ._progress import Progress
@@ -92,9 +92,9 @@ __all__ = [
     "LoadResult", "Locked", "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Merged", "Node",
     "NotFound", "Op", "Outlook", "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection",
     "Quarantined", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule",
-    "SecretError", "Sets", "Snapshot", "Space", "Submitted", "Table", "Tag", "Task", "TaskResult",
-    "TaskStatus", "TaskStep", "Text", "Texts", "Ticket", "Timeout", "Trend", "Trial", "Txn",
-    "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState", "WrongType", "clean",
-    "discard_keys", "drift", "encrypt", "open", "protect", "protection", "restore", "rotate_key",
-    "shrink", "unprotect",
+    "SecretError", "Sets", "Snapshot", "Space", "Submitted", "SyncReport", "Table", "Tag", "Task",
+    "TaskResult", "TaskStatus", "TaskStep", "Text", "Texts", "Ticket", "Timeout", "Trend", "Trial",
+    "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState", "WrongType",
+    "clean", "discard_keys", "drift", "encrypt", "open", "protect", "protection", "restore",
+    "rotate_key", "shrink", "unprotect",
 ]

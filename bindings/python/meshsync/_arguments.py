@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 import numbers
 import operator
+import re
 import sys
 import time
 import warnings
@@ -77,6 +78,16 @@ def integer(name: str, value: Any, low: float, high: float = math.inf) -> int:
     if converted:
         warn(f"{name}={value!r} is treated as {number}: pass an integer")
     return number
+
+
+def size(name: str, value: Any, low: int, high: int) -> int:
+    """Validate a number of bytes, or a string such as "2MB"."""
+    if isinstance(value, str):
+        found = re.fullmatch(r"(\d+) ?(?:([KMGT])(I?)B|B?)", value.upper())
+        if found is None:
+            raise Invalid(f"{name} must be a size such as '50GiB', not {value!r}")
+        value = int(found[1]) * (1024 if found[3] else 1000) ** " KMGT".index(found[2] or " ")
+    return integer(name, value, low, high)
 
 
 def timeout(name: str, value: Any) -> float:

@@ -3,13 +3,11 @@
 
 from __future__ import annotations
 
-import re
 from datetime import datetime
 from typing import NamedTuple
 
 from . import _core
-from ._arguments import integer, text
-from ._errors import Invalid
+from ._arguments import size, text
 from ._node_base import NodeBase
 from ._values import from_us
 
@@ -45,12 +43,7 @@ class Mailbox(NamedTuple):
 
 
 def _quota(quota: int | str) -> int:
-    if isinstance(quota, str):
-        size = re.fullmatch(r"(\d+) ?(?:([KMGT])(I?)B|B?)", quota.upper())
-        if size is None:
-            raise Invalid(f"quota must be a size such as '50GiB', not {quota!r}")
-        quota = int(size[1]) * (1024 if size[3] else 1000) ** " KMGT".index(size[2] or " ")
-    return integer("quota", quota, 1 << 16, 1 << 50)
+    return size("quota", quota, 1 << 16, 1 << 50)
 
 
 def _address(address: str | None) -> str | None:

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 from . import _archives, _arguments, _core, _options
 from ._arguments import U32_MAX, integer, warn
 from ._errors import Invalid, WrongState
-from ._outlook import Outlook, outlook_of
+from ._outlook import Outlook, SyncReport, outlook_of
 from ._progress import Meter, Reporter
 from ._secrets import Location
 
@@ -173,6 +173,28 @@ class NodeBase(_core.Node):
     def remove_peer(self, address: str) -> None:
         """Stop dialing a peer."""
         self._peer(_expanded(address), False)
+
+    def meter(self, mode: str) -> None:
+        """Change the option `metered` of the open node to "off", "critical" or "notes"."""
+        number = _options.named("metered", _arguments.text("mode", mode))
+        if self.read_only:
+            raise WrongState("a read-only node does not sync: open it without read_only=True")
+        self._meter(number)
+        if not self.client:
+            (self._inner or self)._options["metered"] = str(number)
+
+    def sync(self, *, budget: int | str | None = None, timeout: float = 30) -> SyncReport:
+        """Sync a metered node once with its peers and relays. The call cannot be interrupted.
+
+        Args:
+            budget: The limit for each direction, at least 1 kB, in bytes or such as "2MB".
+            timeout: When to stop, in seconds. This raises Timeout only if nobody was reached.
+        """
+        limit = 0 if budget is None else _arguments.size("budget", budget, 1000, 1 << 40)
+        seconds = _arguments.timeout("timeout", timeout)
+        if seconds > 86400:
+            raise Invalid(f"timeout={timeout!r} is too long: a sync takes at most one day")
+        return SyncReport(*self._sync(limit, int(max(seconds, 0) * 1000)))
 
     def outlook(self) -> Outlook:
         """Forecast when the store is full and the backlog is empty, and report unusual activity."""

@@ -42,6 +42,14 @@ def exists(name: str) -> bool:
     return True
 
 
+def named(name: str, value: str) -> int:
+    """Return the number for a named value of an option."""
+    names = _NAMED_VALUES[name]
+    if value not in names:
+        raise Invalid(f"invalid {name}={value!r}: expected one of {', '.join(names)}")
+    return names[value]
+
+
 def _text(name: str, value: object) -> str:
     if name == "content_path":
         if not isinstance(value, (str, os.PathLike)) or not os.fspath(value):
@@ -52,10 +60,7 @@ def _text(name: str, value: object) -> str:
             raise Invalid(f"{name}={value!r} is negative: pass a positive duration")
         return str(math.ceil(value / timedelta(milliseconds=1)))
     if isinstance(value, str) and name in _NAMED_VALUES and not value.isdigit():
-        names = _NAMED_VALUES[name]
-        if value not in names:
-            raise Invalid(f"invalid {name}={value!r}: expected one of {', '.join(names)}")
-        return str(names[value])
+        return str(named(name, value))
     if isinstance(value, bool) and name not in _SWITCHES:
         # Accept a bool only where its number does what the caller expects: compression=True (1)
         # compresses, and False (0) turns any other option off, except for exchange.

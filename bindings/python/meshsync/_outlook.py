@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The result of Node.outlook()."""
+"""The results of Node.outlook() and Node.sync()."""
 
 from __future__ import annotations
 
@@ -11,6 +11,15 @@ from ._values import from_us
 
 _UNKNOWN = 2**64 - 1
 _NEVER = _UNKNOWN - 1
+
+
+class SyncReport(NamedTuple):
+    """What one sync transferred, with how many peers and relays, and whether more remains."""
+
+    in_bytes: int
+    out_bytes: int
+    peers: int
+    more: bool
 
 
 class Unusual(NamedTuple):
@@ -36,17 +45,19 @@ class Outlook(NamedTuple):
     Attributes:
         sampled: How much of the last week the samples cover.
         free_bytes: How much the store can still grow.
-        full_in: Time until the store is full, at the last week's rate.
+        file_free_bytes: The room for files in the fullest space.
+        full_in: Time until either is used up, at the last week's rate.
         full_in_recent: The same at the last hour's rate.
         backlog: Number of changes to send and to receive.
         caught_up_in: Time until the backlog is empty.
         timed_syncs: Rounds that `syncs_per_day` has started since the node was opened.
         syncs_available: Rounds saved up for bursts.
-        trends: changes_local, changes_in, bytes_in, bytes_out, store_growth and backlog.
+        trends: changes_local, changes_in, bytes_in, bytes_out, store_growth, backlog, file_growth.
     """
 
     sampled: float
     free_bytes: int
+    file_free_bytes: int | None
     full_in: float | None
     full_in_recent: float | None
     backlog: int | None
@@ -67,8 +78,9 @@ def _trend(week: float, hour: float, since_ms: int, *numbers: float) -> Trend:
 
 def outlook_of(fields: tuple[Any, ...]) -> Outlook:
     """Convert the members of a meshsync_outlook."""
-    sampled, free, full, recent, backlog, caught_up, syncs, available, trends = fields
-    return Outlook(sampled / 1000, free, _seconds(full), _seconds(recent),
+    sampled, free, files, full, recent, backlog, caught_up, syncs, available, trends = fields
+    return Outlook(sampled / 1000, free, None if files == _UNKNOWN else files,
+                   _seconds(full), _seconds(recent),
                    None if backlog == _UNKNOWN else backlog, _seconds(caught_up), syncs,
                    None if available == _UNKNOWN else available,
                    {name: _trend(*rest) for name, *rest in trends})

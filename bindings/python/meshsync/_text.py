@@ -14,6 +14,7 @@ from ._errors import Conflict, Limit
 from ._history import HistoryMixin
 from ._space_base import SnapshotBase
 from ._txn import TxnMixin
+from ._watch import Watch
 
 _END, _ALL = 2**63 - 1, 2**64 - 1
 _ATTEMPTS_MAX = 1000  # An attempt fails only if another writer has succeeded.
@@ -33,6 +34,10 @@ class _Sequences(HistoryMixin):
         opened = cls(space, name, snapshot, None, None)
         opened.space, opened._snapshot = space, snapshot
         return opened
+
+    def watch(self, *, prefix: str | bytes | None = None, since: str | None = None) -> Watch:
+        """Watch edits, as Table.watch() does. Each changed word or item is one event."""
+        return Watch(self.space, self, prefix, since, False)
 
     def _edit(self, edit: Callable[[], _T]) -> tuple[_T, str | None]:
         """Run an edit in a transaction, and return its result and the version.
@@ -149,6 +154,13 @@ class List(MutableSequence[Any]):
             self.clear()
         else:
             self._lists._edit(lambda: self._assign(index, None))
+
+    def __add__(self, other: list[Any] | List) -> list[Any]:
+        return self._read() + other[:] if isinstance(other, (list, List)) else NotImplemented
+
+    def copy(self) -> list[Any]:
+        """Return the items as a plain list."""
+        return self._read()
 
     def index(self, value: Any, start: SupportsIndex = 0, stop: SupportsIndex = sys.maxsize) -> int:
         """Return the index of the first item that equals `value`, or raise ValueError."""

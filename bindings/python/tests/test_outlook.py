@@ -5,6 +5,7 @@ import math
 import os
 import re
 import runpy
+import shutil
 import subprocess
 import sys
 import time
@@ -71,6 +72,58 @@ def test_closing_ends_a_round_and_keeps_its_token_spent():
                 time.sleep(0.1)
     with ms.open("van", metered="notes", syncs_per_day=4) as van:
         assert van.outlook().syncs_available == 0
+
+
+def test_manual_syncs():
+    with ms.open("hub", listen="127.0.0.1:0") as hub, ms.open("van", metered="notes") as van:
+        space = hub.space("lab")
+        for key in range(10):
+            space.table("notes")[str(key)] = os.urandom(20_000)
+        joined = van.join(space.invite())
+        assert van.sync(budget="30kB").more
+        assert van.sync().in_bytes > 100_000 and len(joined.table("notes")) == 10
+        van.meter("off")
+        joined.wait(space.table("notes").put("late", 1), timeout=30)
+        assert ms.open("van", metered="off") is van
+        with pytest.raises(ms.WrongState, match="not metered"):
+            van.sync()
+
+
+WRITER = """
+import os, meshsync as ms
+with ms.open("van", content_bytes_max="64MiB") as node:
+    space = node.space("lab")
+    with space.watch(node_events=True) as events:
+        for number in range(600):
+            space.files("models").write(str(number), os.urandom(100_000))
+            while (event := events.next(30)) is not None:
+                if event.kind == "unusual":
+                    print(event.value)
+                    raise SystemExit
+"""
+
+
+def test_growing_files_raise_an_event_and_fill_their_budget():
+    prepare(FILE["encode"](file_growth=[0] * 300))
+    clock = FILE["fast_clock"]()
+    said = subprocess.check_output([sys.executable, "-c", WRITER], text=True, timeout=120,
+                                   env={**os.environ, **clock})
+    assert re.fullmatch(r"file_growth \d+/min, weekly range 0 to 0\n", said)
+    with ms.open("van", read_only=True) as node:
+        found, stored = node.outlook(), 100_000 * len(node.space("lab").files("models"))
+    growth = found.trends["file_growth"]
+    assert 0 < growth.unusual.value * 5 < 1.1 * stored
+    assert 64 * 2**20 - found.file_free_bytes == pytest.approx(stored, rel=0.1)
+    assert found.full_in == pytest.approx(found.file_free_bytes / growth.week * 60, rel=0.001)
+
+
+def test_the_store_and_the_files_share_a_disk():
+    prepare(FILE["encode"](store_growth=[1e6], file_growth=[1e6]))
+    with ms.open("van", content_bytes_max=2**50) as node:
+        node.space("lab").files("models").write("m", os.urandom(100_000))
+        found = node.outlook()
+    room = min(shutil.disk_usage("van").free / 2, found.free_bytes, found.file_free_bytes)
+    assert found.full_in == pytest.approx(room / 1e6 * 60, rel=0.2)
 
 
 def test_a_client_asks_the_owner():

@@ -213,6 +213,8 @@ CALLS = {
     "unprotect": lambda w: dict(NO_SECRET, folder=w.Node.path),
     "encrypt": lambda w: dict(NO_SECRET, folder=w.closed_node(), secret=OTHER, cost="minimal"),
     "clean": lambda w: dict(folder=os.path.dirname(w.Frozen.path), keep=0),
+    "Node.meter": lambda w: dict(mode="notes"),
+    "Node.sync": lambda w: w.Node.meter("notes") or dict(budget="2MB", timeout=0.01),
     "Node.listen": lambda w: dict(address="127.0.0.1:0"),
     "Node.add_peer": lambda w: dict(address=w.Node.addresses[0]),
     "Node.remove_peer": lambda w: dict(address=w.dialled()),
@@ -319,6 +321,7 @@ CALLS = {
     "Snapshot.lists": lambda w: dict(name=w.Lists.name),
     "Snapshot.texts": lambda w: dict(name=w.Texts.name),
     "Lists.get": lambda w: dict(key="k", default=None),
+    "Lists.watch": lambda w: dict(prefix="k", since=""),
     "Lists.pop": lambda w: dict(key="k", default=None),
     "Lists.setdefault": lambda w: dict(key="k", default=[1]),
     "List.append": lambda w: dict(value=1),
@@ -435,7 +438,7 @@ CALLS = {
                            state="START", run=None, client=Client()),
 }
 # Calls that raise on the World fixture although their arguments are valid.
-RAISES = {"Space.wait_relay": ms.NotFound, "Task.result": ms.Timeout,
+RAISES = {"Space.wait_relay": ms.NotFound, "Task.result": ms.Timeout, "Node.sync": ms.Timeout,
           "Space.catch_up": ms.Timeout, "Table.view": ms.NotFound}
 
 

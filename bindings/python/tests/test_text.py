@@ -345,3 +345,17 @@ def test_the_guide(space, capsys):
     program = "".join(re.findall(r"```python\n(.*?)```", read_page("guides/text.md"), re.DOTALL))
     exec(program, {"space": space})
     assert capsys.readouterr().out.splitlines() == re.findall(r"print.*# (.*)", program) != []
+
+
+def test_copies_are_plain_lists(space):
+    stored = space.lists("l").setdefault("k", [1])
+    copies = [stored.copy(), stored + stored[:], stored + stored]
+    stored.clear()
+    assert copies == [[1], [1, 1], [1, 1]]
+
+
+def test_edits_can_be_watched(space):
+    for opened, value in (space.texts("t"), "word"), (space.lists("l"), [1]):
+        with opened.watch(prefix="sys") as edits:
+            opened["other"] = opened["system"] = value
+            assert edits.next(30).key[0] == "system"

@@ -37,6 +37,7 @@ static bool outlook_json(const meshsync_outlook *outlook, json_t *line)
     bool good = json_put(line, "outlook", all) &&
                 json_put(all, "sampled_ms", outlook_integer(outlook->sampled_ms)) &&
                 json_put(all, "free_bytes", outlook_integer(outlook->free_bytes)) &&
+                json_put(all, "file_free_bytes", outlook_integer(outlook->file_free_bytes)) &&
                 json_put(all, "full_ms", outlook_integer(outlook->full_ms)) &&
                 json_put(all, "full_recent_ms", outlook_integer(outlook->full_recent_ms)) &&
                 json_put(all, "backlog", outlook_integer(outlook->backlog_changes)) &&
@@ -91,6 +92,11 @@ static void outlook_print_store(struct cli_context *ctx, const meshsync_outlook 
                      outlook->full_recent_ms, " at the last hour's rate)");
     }
     outlook_span(ctx, ", from ", outlook->sampled_ms, " of samples\n");
+    const double growth = outlook->trends[MESHSYNC_SERIES_FILE_GROWTH].week_mean;
+    if (growth > 0 && outlook->file_free_bytes != MESHSYNC_OUTLOOK_UNKNOWN) {
+        io_printf(&ctx->io, "files  growing by %.1f MB a day, with room for %.1f MB\n",
+                  growth * 24 * 60 / 1e6, (double)outlook->file_free_bytes / 1e6);
+    }
 }
 
 static void outlook_print_sync(struct cli_context *ctx, const meshsync_outlook *outlook)

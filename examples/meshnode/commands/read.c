@@ -162,7 +162,8 @@ static int get_key(struct reading *reading, const char *collection, const char *
     if ((entry.kind == ENTRY_CONTAINER || entry.kind == ENTRY_ELEMENT) && shown.row == NULL &&
         shown.error.status == MESHSYNC_OK) {
         return cli_fail(ctx, MESHSYNC_E_TYPE,
-                        "'%s' contains sets or maps; use 'meshnode members' or 'meshnode mget'",
+                        "'%s' contains sets or maps; use 'meshnode members' or 'meshnode mget', "
+                        "or 'meshnode list' or 'meshnode text' if those wrote it",
                         collection);
     }
     json_t *line = json_object();

@@ -20,6 +20,7 @@ const SERIES = [
   ["bytes_in", "Received", bytes, "/min"],
   ["bytes_out", "Sent", bytes, "/min"],
   ["store_growth", "Store growth", bytes, "/min"],
+  ["file_growth", "File growth", bytes, "/min"],
   ["backlog", "Backlog", amount, ""],
 ];
 
@@ -28,9 +29,10 @@ const when = (ms) => (ms === null ? "unknown" : ms === "never" ? "never" : ms ==
   : `in ${ms >= 2 * YEAR_MS ? `${Math.floor(ms / YEAR_MS)} years` : span(ms + 999)}`);
 
 /** @param {Outlook} outlook */
-function storeText({ full_ms, full_recent_ms, free_bytes }) {
+function storeText({ full_ms, full_recent_ms, free_bytes, file_free_bytes }) {
+  const files = file_free_bytes === null ? "" : ` (${size(file_free_bytes)} for files)`;
   const recent = full_recent_ms ? ` (${when(full_recent_ms)} at the last hour's rate)` : "";
-  return `${size(free_bytes)} free` + (full_ms === null ? ""
+  return `${size(free_bytes)} free${files}` + (full_ms === null ? ""
     : full_ms === "never" && typeof full_recent_ms !== "number" ? ", not filling up"
       : `, full ${when(full_ms)}${recent}`);
 }

@@ -43,8 +43,8 @@
  * @typedef {{week: number | null, hour: number | null,
  *   unusual: {since_ms: number, value: number, low: number, high: number} | null}} Trend
  * @typedef {{sampled_ms: number, free_bytes: number, full_ms: Forecast, full_recent_ms: Forecast,
- *   backlog: number | null, caught_up_ms: Forecast, timed_syncs: number,
- *   syncs_available: number | null, trends: Record<string, Trend>}} Outlook
+ *   file_free_bytes: number | null, backlog: number | null, caught_up_ms: Forecast,
+ *   timed_syncs: number, syncs_available: number | null, trends: Record<string, Trend>}} Outlook
  *
  * @typedef {{code: string, severity: string, node: string | null, peer: string | null,
  *   summary: string, evidence: string[], next: string, runbook: string}} Finding
