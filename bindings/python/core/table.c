@@ -150,8 +150,8 @@ static PyObject *table_siblings_at(struct core_table *self, struct core_snapshot
                : Py_BuildValue("NN", context, core_siblings(self, source, path, count, true));
 }
 
-/* _entry(key, value_wanted, with_quarantined=False): returns (value or None, (context, siblings)), all from one state. Each
- * sibling is (value, device, hlc). */
+/* _entry(key, value_wanted, with_quarantined=False): returns (value or None, (context, siblings)),
+ * all from one state. Each sibling is (value, device, hlc). */
 static PyObject *table_entry(PyObject *object, PyObject *args)
 {
     struct core_table *self = (struct core_table *)object;

@@ -13,8 +13,9 @@
 /* Rounding the ends adds up to two ranges, and the tails two more. */
 enum { DISPLAY_RANGES = MESHSYNC_PROFILE_BINS_MAX - 4 };
 
-/* Counts a double as its nearest float, if that is a fraction that either side has. Otherwise 0.1 in
- * an f8 column would differ from 0.1 in an f4 column. The order of the buckets does not change. */
+/* Counts a double as its nearest float, if that is a fraction that either side has. Otherwise 0.1
+ * in an f8 column would differ from 0.1 in an f4 column. The order of the buckets does not
+ * change. */
 static void sides_match_floats(const struct msy_sides *sides, struct msy_buckets *buckets)
 {
     uint32_t kept = 0;

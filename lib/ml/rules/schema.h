@@ -85,7 +85,7 @@ struct msy_ruleset {
 };
 
 enum msy_ruleset_mode {
-    MSY_RULESET_STORED, /* Ignore the parts that cannot be used, and fail only for lack of memory. */
+    MSY_RULESET_STORED, /* Ignore unusable parts, and fail only for lack of memory. */
     MSY_RULESET_REGISTER,
     MSY_RULESET_MAP
 };
