@@ -86,8 +86,7 @@ int main(int argc, char **argv)
         .name = "models", .type = MESHSYNC_REGISTER, .view = MESHSYNC_VIEW_LWW};
     meshsync_sim_options options;
     meshsync_sim_options_init(&options, sizeof options);
-    /* With seed 1, node 2 stops receiving changes of any kind. The cause is not known. */
-    options.seed = argc > 1 ? strtoull(argv[1], NULL, 10) : 2;
+    options.seed = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
     options.nodes_count = NODES;
     must(meshsync_sim_new(&options, &sim, &error));
     must(meshsync_sim_space_create(sim, 0, &error));

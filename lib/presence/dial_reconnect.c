@@ -131,7 +131,9 @@ static uint64_t address_dial_at(const struct msy_mesh *mesh, const struct msy_me
                                 bool few)
 {
     bool large_mesh = msy_neighbour_large_mesh(mesh);
-    bool needed = address->seed ? !large_mesh || !address->near : few && !large_mesh;
+    bool needed = address->seed ? !large_mesh || !address->near ||
+                                      msy_neighbour_links_seeds(mesh, address->device)
+                                : few && !large_mesh;
     needed = needed && (!address_is_dormant(address) || msy_session_count(mesh) == 0);
     needed = needed || address->sought ||
              (address->has_device && msy_neighbour_has_queued(mesh, address->device));

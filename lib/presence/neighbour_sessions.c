@@ -234,6 +234,15 @@ static meshsync_status neighbour_read(struct msy_mesh *mesh, const struct msy_me
     return status;
 }
 
+/* True for the messages that a node sends only to its configured peers: a JOIN, and the first hop
+ * of a normal-priority random walk. */
+static bool neighbour_is_for_seed(const struct msy_neighbours_message *message)
+{
+    return message->type == MSY_NEIGHBOURS_JOIN ||
+           (message->type == MSY_NEIGHBOURS_WALK && message->word == MSY_NEIGHBOURS_PLEASE &&
+            message->hops == MSY_NEIGHBOURS_HOPS_MAX);
+}
+
 meshsync_status msy_neighbour_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  meshsync_bytes content)
 {
@@ -252,6 +261,10 @@ meshsync_status msy_neighbour_on(struct msy_mesh *mesh, struct msy_mesh_link *li
                                              .word = (enum msy_neighbours_word)wire.word,
                                              .hops = (uint32_t)wire.hops};
     msy_neighbour_met(mesh, link);
+    if (!mesh->presence->neighbours.is_seed && neighbour_is_for_seed(&message)) {
+        mesh->presence->neighbours.is_seed = true;
+        msy_mesh_address_wake(mesh);
+    }
     meshsync_status status = neighbour_read(mesh, link, &wire.addresses, &message, &good);
     if (status == MESHSYNC_OK && good) {
         neighbour_step(mesh, MSY_NEIGHBOURS_HEARD, link->device, &message);

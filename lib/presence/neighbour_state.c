@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "peer/peer.h"
+#include "presence/address_book.h"
 #include "presence/neighbour_selection.h"
 #include "presence/state.h"
 
@@ -27,6 +28,17 @@ bool msy_neighbour_has_queued(const struct msy_mesh *mesh, const uint8_t device[
     for (uint32_t i = 0; i < mesh->presence->neighbours.posts_count; i++) {
         if (memcmp(mesh->presence->neighbours.posts[i].device, device, MSY_DEVICE_BYTES) == 0) {
             return true;
+        }
+    }
+    return false;
+}
+
+bool msy_neighbour_links_seeds(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
+{
+    const struct msy_neighbour_sessions *neighbours = &mesh->presence->neighbours;
+    for (uint32_t i = 0; neighbours->is_seed && i < neighbours->views.contacts_count; i++) {
+        if (memcmp(neighbours->views.contacts[i].key, device, MSY_DEVICE_BYTES) == 0) {
+            return msy_mesh_address_is_seed(mesh, device); /* The user may have removed it. */
         }
     }
     return false;

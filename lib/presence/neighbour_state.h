@@ -29,6 +29,7 @@ struct msy_neighbour_sessions {
     uint64_t seek_at_ms;  /* Earliest time to search again for members to dial. */
     bool joining;         /* True if this node is still joining a space, in which case any peer
                              might admit it. */
+    bool is_seed;         /* True if another node has used this node as its configured peer. */
 };
 
 /* Neighbour state of one session, and whether each side needs the session. */
@@ -53,6 +54,10 @@ bool msy_neighbour_large_mesh(const struct msy_mesh *mesh);
 /* True if the mesh is large and this node has enough neighbours. Sessions with non-neighbours may
  * then be closed. */
 bool msy_neighbour_enough(const struct msy_mesh *mesh);
+/* True if this node is a seed for other nodes and `device` is one of its own seeds. Nodes choose
+ * neighbours mostly among the nodes around their seed, so the session between two seeds may be the
+ * only link between two groups. Holds for at most MSY_NEIGHBOURS_CONTACTS_MAX devices. */
+bool msy_neighbour_links_seeds(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
 /* Makes the peer a candidate for neighbour selection. Called when a space is open in both
  * directions in the session. */
 void msy_neighbour_met(struct msy_mesh *mesh, struct msy_mesh_link *link);

@@ -6,7 +6,7 @@
  * A node needs the sessions with its neighbours. It needs all sessions while it has few neighbours.
  * It also needs a session if one of the session's spaces has few other sessions. Hubs, spokes,
  * relays and pairs of nodes therefore keep their sessions. In contrast, a seed node that every
- * other node dials loses most of its sessions.
+ * other node dials loses most of its sessions, but keeps those with its own seeds.
  */
 #include "presence/unneeded_sessions.h"
 
@@ -75,7 +75,7 @@ static bool need_always(struct msy_mesh *mesh, const struct msy_mesh_link *link)
     memcpy(device.key, link->device, sizeof device.key);
     return !link->presence->need.met || !msy_neighbour_enough(mesh) || !msy_channels_open(link) ||
            msy_neighbours_is_active(&mesh->presence->neighbours.views, &device) ||
-           need_for_transfer(link);
+           need_for_transfer(link) || msy_neighbour_links_seeds(mesh, link->device);
 }
 
 static void need_report(struct msy_mesh *mesh, struct msy_mesh_link *link, bool spare)

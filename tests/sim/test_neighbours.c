@@ -483,6 +483,37 @@ static void a_relay_joins_two_sides(void **state)
     meshsync_sim_free(sim);
 }
 
+/* Two sites have one seed each, and only the seeds reach each other. They meet when both already
+ * have enough neighbours, so neither chooses the other. */
+static void seeds_keep_their_sites_connected(void **state)
+{
+    enum { SITE = 12, CLOSED_MS = 30000, SPREAD_MS_MAX = 2000 };
+    meshsync_error error = {0};
+    (void)state;
+    begin(2 * SITE);
+    for (uint32_t i = 0; i < SITE; i++) {
+        for (uint32_t k = i == 0 ? 1 : 0; k < SITE; k++) {
+            cut(i, SITE + k);
+        }
+    }
+    join_all();
+    for (uint32_t i = 1; i < SITE; i++) {
+        dial(i, 0);
+        dial(SITE + i, SITE);
+    }
+    run(CLOSED_MS);
+    dial(SITE, 0);
+    for (uint32_t round = 0; round < 3; round++) {
+        run(CLOSED_MS);
+        put(1);
+        put(SITE + 1);
+        run(SPREAD_MS_MAX);
+        must(meshsync_sim_converged(sim, &error), &error);
+        assert_int_equal(msy_sim_net_break(sim, 0, SITE, true), 1); /* It must be dialled again. */
+    }
+    meshsync_sim_free(sim);
+}
+
 /* Five of many hold a second space: they find each other, though neighbours are chosen of all. */
 static void a_space_that_few_hold_is_served(void **state)
 {
@@ -524,6 +555,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(halves_whose_seeds_are_gone_meet_again),
         cmocka_unit_test(a_hub_keeps_its_spokes),
         cmocka_unit_test(a_relay_joins_two_sides),
+        cmocka_unit_test(seeds_keep_their_sites_connected),
         cmocka_unit_test(a_space_that_few_hold_is_served),
     };
     const char *text = getenv("MESHSYNC_NODES");
