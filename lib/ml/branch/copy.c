@@ -7,8 +7,6 @@
 #include "ml/branch/registry.h"
 #include "ml/common/tags.h"
 
-#define SYSTEM_PREFIX "meshsync."
-
 struct copy {
     struct msy_branch_call call;
     struct msy_branch_tags tags;
@@ -28,10 +26,10 @@ static meshsync_status copy_check_names(struct copy *copy, const char *source, c
                         "a branch needs a name of its own, of at most %d bytes",
                         MESHSYNC_BRANCH_NAME_BYTES_MAX);
     }
-    if (strstr(source, SYSTEM_PREFIX) == source || strstr(name, SYSTEM_PREFIX) == name) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "names that begin with \"" SYSTEM_PREFIX
-                        "\" belong to the library: choose another");
+    if (msy_branch_is_reserved(source) || msy_branch_is_reserved(name)) {
+        return msy_fail(
+            error, MESHSYNC_E_INVALID,
+            "names that begin with \"meshsync.\" belong to the library: choose another");
     }
     if (tags->taken) {
         return msy_fail(

@@ -12,6 +12,11 @@
 /* Tags can be made by hand, so a chain of sources may be a cycle. */
 enum { SUFFIX_BYTES = 5, ANCESTORS_MAX = 1000 };
 
+bool msy_branch_is_reserved(const char *name)
+{
+    return strncmp(name, "meshsync.", strlen("meshsync.")) == 0;
+}
+
 static meshsync_status registry_read(const struct msy_branch_call *call, const char *name,
                                      struct msy_branch_tags *tags, bool *has)
 {
@@ -19,7 +24,8 @@ static meshsync_status registry_read(const struct msy_branch_call *call, const c
     const meshsync_status status = msy_ml_tag_find(call->space, name, &tag, call->error);
     const char *source = tag.note + strlen(NOTE);
     *has = status == MESHSYNC_OK && strncmp(tag.note, NOTE, strlen(NOTE)) == 0 &&
-           msy_ml_check_name(source, "source", NULL) == MESHSYNC_OK;
+           msy_ml_check_name(source, "source", NULL) == MESHSYNC_OK &&
+           !msy_branch_is_reserved(source);
     if (*has) {
         memcpy(tags->source, source, strlen(source) + 1);
     }
@@ -32,7 +38,8 @@ meshsync_status msy_branch_tags_read(const struct msy_branch_call *call, const c
 {
     meshsync_status status = msy_ml_check_name(name, "branch", call->error);
     *tags = (struct msy_branch_tags){.has_base = false};
-    if (status != MESHSYNC_OK || strlen(name) > MESHSYNC_BRANCH_NAME_BYTES_MAX) {
+    if (status != MESHSYNC_OK || strlen(name) > MESHSYNC_BRANCH_NAME_BYTES_MAX ||
+        msy_branch_is_reserved(name)) {
         return status;
     }
     (void)snprintf(tags->base, sizeof tags->base, "%.59s.base", name);
