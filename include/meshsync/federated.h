@@ -102,6 +102,19 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_task_add(meshsync_task 
                                                                   uint64_t weight,
                                                                   meshsync_error *error);
 
+/**
+ * Check that the task's budget, if it has one, can pay for all remaining rounds. This reserves
+ * nothing.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_REFUSED    It cannot. @p error says how many rounds it can pay for.
+ * @retval MESHSYNC_E_NOT_FOUND  The budget is not set.
+ * @threads One at a time per task. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_task_check_budget(meshsync_task *task,
+                                                                           meshsync_error *error);
+
 /** What a submission contained. These numbers are exact, so they must not be published. */
 typedef struct meshsync_task_receipt {
     size_t size;      /**< Set this to the sizeof of the struct. */

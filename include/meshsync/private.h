@@ -69,7 +69,7 @@ meshsync_private_locked(meshsync_node *node, const char *name, meshsync_private_
 /**
  * Find out whether a node may have lost private files, because it was restored from a backup.
  *
- * @param[out] lost  Receives 1 or 0.
+ * @param[out] lost  Receives 0 if not, 1 if so, or 2 if the restored store was later set aside.
  * @threads Any. Reads the store.
  * @since 0.3
  */

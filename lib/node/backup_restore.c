@@ -440,10 +440,22 @@ static meshsync_status restore_new_id(struct restore *restore)
                                             meshsync_strerror(status));
 }
 
+static meshsync_status restore_mark(const struct restore *restore)
+{
+    const int fd = openat(restore->folder_fd, MSY_RESTORED_FILE,
+                          O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return msy_file_fail(&restore->file, errno, "cannot mark the folder as restored",
+                             restore->error);
+    }
+    (void)close(fd); /* The file is empty, so the later sync of the folder covers it. */
+    return MESHSYNC_OK;
+}
+
 static void restore_undo(const struct restore *restore)
 {
-    static const char *const names[] = {"data.mdb", "lock.mdb", "writer.lock", "identity.key",
-                                        MSY_ADDRFILE_NAME};
+    static const char *const names[] = {"data.mdb",     "lock.mdb",        "writer.lock",
+                                        "identity.key", MSY_ADDRFILE_NAME, MSY_RESTORED_FILE};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)unlinkat(restore->folder_fd, names[i], 0); /* Some of these files may not exist. */
     }
@@ -473,6 +485,7 @@ static meshsync_status restore_fill(struct restore *restore)
     if (status == MESHSYNC_OK) {
         status = restore_new_id(restore);
     }
+    status = status == MESHSYNC_OK ? restore_mark(restore) : status;
     status = status == MESHSYNC_OK ? restore_files(restore) : status;
     if (status == MESHSYNC_OK) {
         status = msy_addrfile_import(restore->alloc, restore->folder,

@@ -295,6 +295,14 @@ meshsync_status msy_private_lost(meshsync_node *node, int32_t *lost, meshsync_er
     status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_RESTORED), &value);
     msy_node_end_read(txn);
     *lost = status != MESHSYNC_E_NOT_FOUND;
+    if (*lost == 0) {
+        struct stat found;
+        if (fstatat(node->folder_fd, MSY_RESTORED_FILE, &found, AT_SYMLINK_NOFOLLOW) == 0) {
+            *lost = 2;
+        } else if (errno != ENOENT) {
+            return msy_fail_errno(error, MESHSYNC_E_IO, errno, "cannot read the node's folder");
+        }
+    }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? MESHSYNC_OK
                : msy_fail(error, status, "cannot read the store: %s", meshsync_strerror(status));

@@ -5,8 +5,9 @@
 
 #include <meshsync/private.h>
 
-/* A key of the META table that a restore adds. */
+/* A restore adds a key to the META table, and an empty file that outlasts the store. */
 #define MSY_META_RESTORED "restored"
+#define MSY_RESTORED_FILE "restored"
 
 enum { MSY_PRIVATE_NAME_BYTES_MAX = 128 };
 

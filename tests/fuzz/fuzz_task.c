@@ -19,7 +19,9 @@ static void must(bool good)
 static void take_definition(meshsync_bytes bytes)
 {
     static const meshsync_access members[] = {
-        {.device = {1}, .name = "a"}, {.device = {2}, .name = "b"}, {.device = {3}, .name = "c"}};
+        {.device = {1}, .name = "a", .rights = MESHSYNC_ROLE_WRITER},
+        {.device = {2}, .name = "b", .rights = MESHSYNC_ROLE_WRITER},
+        {.device = {3}, .name = "c", .rights = MESHSYNC_ROLE_WRITER}};
     static struct msy_fed_definition definition;
     meshsync_error error = {0};
     char *text = NULL;

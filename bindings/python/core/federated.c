@@ -122,6 +122,19 @@ static PyObject *task_aggregate(PyObject *module, PyObject *task)
     return task_end(&call, state) ? PyBool_FromLong(finished) : NULL;
 }
 
+/* task_check_budget(task) -> None */
+static PyObject *task_check_budget(PyObject *module, PyObject *task)
+{
+    struct task_call call = {0};
+    (void)module;
+    if (task_open(task, &call) == 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(call.space->node);
+    call.status = meshsync_task_check_budget(call.task, &call.error);
+    return task_end(&call, state) ? Py_NewRef(Py_None) : NULL;
+}
+
 /* Leaves a library error in call->status, and returns false for a Python exception. */
 static bool task_add(struct task_call *call, PyObject *batches, uint64_t weight)
 {
@@ -254,6 +267,7 @@ static PyMethodDef federated_methods[] = {
     {"task_definition", task_definition, METH_O, NULL},
     {"task_status", task_status, METH_O, NULL},
     {"task_aggregate", task_aggregate, METH_O, NULL},
+    {"task_check_budget", task_check_budget, METH_O, NULL},
     {"task_submit", task_submit, METH_VARARGS, NULL},
     {"task_result", task_result, METH_VARARGS, NULL},
     {"budget", budget_use, METH_VARARGS, NULL},

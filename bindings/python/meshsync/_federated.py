@@ -8,14 +8,14 @@ import math
 import numbers
 import time
 import warnings
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, NamedTuple
 
 from . import _arguments, _core
 from ._arguments import U64_MAX, flag, integer, span, text, texts, warn
-from ._errors import Invalid, NotFound, Timeout, WrongState
+from ._errors import Invalid, NotFound, Refused, Timeout, WrongState
 from ._escape import escaped
 
 _PHASES = ("starting", "open", "closed", "finished")
@@ -110,13 +110,22 @@ def _batches(rows: Any, size: int) -> Iterator[Any]:
     import numpy as np
 
     whole = (hasattr(rows, "__array__") or not isinstance(rows, Iterable)
-             or isinstance(rows, (str, bytes))
+             or isinstance(rows, (str, bytes, Mapping)) or hasattr(rows, "tocsr")
              or (isinstance(rows, (list, tuple)) and len(rows) > 0 and np.ndim(rows[0]) == 0))
+    step = max(1, _BATCH_VALUES // size)
     for batch in [rows] if whole else rows:
+        if batch is None or isinstance(batch, (str, bytes, Mapping)):
+            raise TypeError(f"rows must be a vector or a matrix, not {type(batch).__name__}: "
+                            "flatten the parameters of each row into one vector")
         if hasattr(batch, "detach"):  # A PyTorch tensor, whose type NumPy may lack.
             batch = batch.detach().cpu()
             batch = batch.double() if batch.is_floating_point() else batch
-        array = np.asarray(batch)
+        elif hasattr(batch, "iloc"):  # NumPy turns mixed or nullable pandas columns into objects.
+            types = batch.dtypes if batch.ndim == 2 else [batch.dtype]
+            if all(one.kind in "fiub" for one in types):
+                batch = batch.astype(np.float64)
+        is_sparse = hasattr(batch, "tocsr")
+        array = batch if is_sparse else np.asarray(batch)
         has_gaps = isinstance(batch, np.ma.MaskedArray) and batch.mask.any()
         if array.dtype.kind not in "fiub" or has_gaps:
             raise TypeError(f"rows must hold real numbers without missing values, but this "
@@ -125,9 +134,11 @@ def _batches(rows: Any, size: int) -> Iterator[Any]:
         if array.ndim not in (1, 2) or array.shape[-1] != size:
             raise Invalid(f"rows has the shape {array.shape}, but the task needs ({size},) or "
                           f"(n, {size}): flatten the parameters of each row into one vector")
-        array, step = array.reshape(-1, size), max(1, _BATCH_VALUES // size)
-        for at in range(0, len(array), step):
-            yield np.require(array[at:at + step], np.float64, ["C", "A"])
+        matrix: Any = array.reshape(-1, size)
+        matrix = matrix.tocsr() if is_sparse else matrix
+        for at in range(0, matrix.shape[0], step):
+            part = matrix[at:at + step]
+            yield np.require(part.toarray() if is_sparse else part, np.float64, ["C", "A"])
 
 
 @dataclass(frozen=True)
@@ -195,9 +206,14 @@ class Task:
     def steps(self, start: int = 1, *, timeout: float = math.inf) -> Iterator[TaskStep]:
         """Yield each round from `start` once it has opened, including those that have finished.
 
-        `timeout` limits each wait for a round or its result, in seconds.
+        `timeout` limits each wait for a round or its result, in seconds. Warns at once if the
+        budget cannot pay for all remaining rounds.
         """
         timeout, end = _arguments.timeout("timeout", timeout), self._rounds + 1
+        try:
+            _core.task_check_budget(self._key)
+        except (NotFound, Refused) as error:
+            _notify(str(error))
         return (self._step(number, timeout)
                 for number in range(integer("start", start, 1, end), end))
 

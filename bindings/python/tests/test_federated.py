@@ -254,6 +254,9 @@ def test_writers_take_part_in_a_compacted_space_and_readers_are_not_charged(site
     assert sites.nodes[2].budget("people") == before
     assert sites.run(2, {0: [1, 1], 1: [1, 1]}).inputs == 2
     assert list(sites.task(0).result(1).mean) == list(first.mean)
+    for roles in ({}, {"contributors": ["a", "b"], "aggregators": ["c"]}):
+        with pytest.raises(ms.Invalid, match='"c" may not write'):
+            sites.create(**roles)
 
 
 def test_refused_inputs_cost_nothing(sites):
@@ -337,6 +340,73 @@ def test_a_restored_node_continues_from_the_published_total(sites):
     assert spend(sites, ids[2]) and not spend(sites, ids[3])
 
 
+@pytest.mark.parametrize("had_synced", [False, True])
+def test_a_repair_does_not_hide_a_restore(sites, had_synced):
+    def damage_and_repair(folder):
+        (folder / "data.mdb").write_bytes(b"x" * 65536)
+        subprocess.run(["meshnode", "-d", folder, "repair"], check=True, timeout=60)
+
+    sites.nodes[2].backup(sites.folder / "backup")
+    assert spend(sites, sites.create(**NOISE))
+    sites.sync()
+    sites.restore(2)
+    sites.reopen(0, network=True, listen="127.0.0.1:0", lan=False)
+    online = {"network": True, "peers": sites.nodes[0].addresses, "lan": False}
+    if had_synced:
+        sites.reopen(2, **online)
+        sites.nodes[2].set_budget("other", **NOISE)
+    sites.reopen(2, damage_and_repair)
+    with pytest.raises(ms.Refused, match="has no space"):
+        sites.nodes[2].set_budget("people", **NOISE)
+    sites.nodes[2].join(sites.ticket)
+    with pytest.raises(ms.Refused, match="not in sync"):
+        sites.nodes[2].set_budget("people", **NOISE)
+    sites.reopen(2, **online)
+    assert sites.nodes[2].set_budget("people", **NOISE) == sites[0].ledger()[0]
+
+
+@pytest.mark.filterwarnings("error")
+def test_a_budget_that_will_run_out_is_reported_before_it_is_charged(sites):
+    sites.create(**NOISE)
+    sites.task(2).steps()
+    sites.task(2).submit(1, [1, 1])
+    sites.task(2).steps()
+    sites.create("second", **NOISE)
+    with pytest.warns(RuntimeWarning, match="only 2 of the task's 3 remaining"):
+        sites.task(2).steps()
+    with pytest.warns(RuntimeWarning, match="no budget"):
+        sites[2].task(sites.id, budget="unset").steps()
+
+
+@pytest.mark.parametrize("name", ["meshsync.tasks", "meshsync.budgets"])
+def test_undo_and_branches_leave_the_records_alone(sites, name):
+    def records():
+        return repr({key: value.plain() for key, value in space.maps(name).items()})
+
+    sites.create(**NOISE)
+    space, start = sites[0], sites[0].version
+    space.tag("start")
+    submit_all(sites)
+    with space.txn() as deletion:
+        del space.maps(name)[next(iter(space.maps(name)))]
+    before = records()
+    for selection in ({"to": start}, {"to": "start"}, {"device": sites.ids[2]}):
+        assert space.undo(**selection).commits == 0
+        with pytest.raises(ms.Refused):
+            space.undo(**selection, table=name)
+    assert space.undo(deletion.version).commits == 0
+    copy = space.maps("copy")
+    for source, branch in ((name, "copy"), ("copy", name)):
+        with pytest.raises(ms.Invalid, match="belong to the library"):
+            space.branch(source, branch)
+        space.tag(f"{branch}.base", note=f"branch of {source}")
+        copy["key"] = {"field": branch}
+        for call in (space.merge, space.delete_branch):
+            with pytest.raises(ms.NotFound, match="not a branch"):
+                call(branch)
+    assert records() == before
+
+
 def test_costs_from_before_a_restore_and_rotation_are_added_when_they_arrive(sites):
     ids = open_tasks(sites, 4)
     sites.nodes[2].backup(sites.folder / "backup")
@@ -409,6 +479,7 @@ def test_meshnode_reads_and_writes_what_numpy_does(sites):
     kinds = ["<f8", ">f4", "<f2", "i1", ">i8", "<u2", "?"]
     sites.create(rounds=len(kinds))
     sites.reopen(2, share=True)
+    assert b"timed out" in meshnode("result", "lab", sites.id, "1", "--timeout", "0.1").stderr
     good = saved([1.0, 2.0])
     for data, problem in [(b"1,2\n", "not a .npy"), (good[:-1], "truncated"), (good * 2, "after"),
                           (saved([1j, 2]), "real"), (saved([None, 1]), "real"),

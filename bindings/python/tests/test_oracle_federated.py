@@ -12,7 +12,7 @@ import dp_accounting
 import numpy as np
 import pytest
 from federated_kit import NOISE, ROOT, Sites
-from scipy import stats
+from scipy import sparse, stats
 
 EXAMPLE = ROOT / "examples" / "federated_digits.py"
 
@@ -55,6 +55,21 @@ def test_the_noise_of_a_result_is_normal(tmp_path):
         sites.create(size=50000, **NOISE)
         noise = sites.run(1, {0: [], 1: []}).sum / sites.task(0).status().noise
         assert stats.kstest(noise, "norm").pvalue > 1e-9
+
+
+def test_sparse_matrices_and_mixed_data_frames(tmp_path):
+    pd = pytest.importorskip("pandas")
+    frame = pd.DataFrame({"smokes": [True, False], "age": [30, 40]})
+    dense = frame.to_numpy(float)
+    forms = [frame, frame.convert_dtypes(), sparse.coo_matrix(dense),
+             [sparse.csc_array(dense), sparse.csr_matrix((0, 2))]]
+    with Sites(tmp_path) as sites:
+        sites.create(rounds=len(forms))
+        for bad in (frame.astype(str), frame.convert_dtypes().shift(), sparse.eye(4)):
+            with pytest.raises((TypeError, ValueError)):
+                sites.task(0).submit(1, bad)
+        for number, rows in enumerate(forms, 1):
+            assert list(sites.run(number, {0: rows, 1: []}).sum) == [1, 70]
 
 
 def test_federated_averaging_matches_float64(tmp_path):

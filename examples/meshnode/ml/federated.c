@@ -296,6 +296,9 @@ static int task_submit(struct task_call *call)
             ctx, MESHSYNC_E_REFUSED,
             "the task adds noise, so name the budget that pays for this input with --budget");
     }
+    if (meshsync_task_check_budget(call->task, &call->error) == MESHSYNC_E_REFUSED) {
+        cli_warn(ctx, "%s", call->error.message); /* The submission reports other failures. */
+    }
     int code = read_input(ctx, TASK_FILE_BYTES_MAX, &file, &len);
     code = code == CLI_EXIT_DONE ? task_add_file(call, (meshsync_bytes){file, len}, weight) : code;
     free(file);

@@ -181,12 +181,15 @@ meshsync_status msy_fed_put_charged(const struct msy_fed_view *view,
 static meshsync_status budget_require_sync(struct budget *at)
 {
     int32_t lost = 0;
+    bool has_space = false;
     uint8_t none = 0;
     size_t len = 0;
     meshsync_space *space = NULL;
     meshsync_status status = meshsync_private_lost(at->node, &lost, &at->error);
+    /* An earlier sync does not count after a repair, which discards the ledgers. */
     if (status != MESHSYNC_OK || lost == 0 ||
-        meshsync_private_read(at->node, budget_synced, &none, 0, &len, NULL) == MESHSYNC_OK) {
+        (lost == 1 &&
+         meshsync_private_read(at->node, budget_synced, &none, 0, &len, NULL) == MESHSYNC_OK)) {
         return status;
     }
     for (uint32_t i = 0;
@@ -195,6 +198,7 @@ static meshsync_status budget_require_sync(struct budget *at)
         meshsync_space_info info = {.size = sizeof info};
         status = meshsync_space_get_info(space, &info, &at->error);
         if (status == MESHSYNC_OK && info.left == 0) {
+            has_space = true;
             status = meshsync_wait_agreed(space, NULL, 1, BUDGET_SYNC_MS, &at->error);
         }
         if (status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_UNREACHABLE) {
@@ -204,6 +208,11 @@ static meshsync_status budget_require_sync(struct budget *at)
                 "peer; run the node and try again, or state what the budget has spent",
                 info.name);
         }
+    }
+    if (status == MESHSYNC_E_END && !has_space) {
+        return msy_fail(&at->error, MESHSYNC_E_REFUSED,
+                        "this node was restored from a backup, and has no space; join all its "
+                        "spaces again, or state what the budget has spent");
     }
     return status == MESHSYNC_E_END
                ? meshsync_private_write(at->node, budget_synced, msy_bytes(NULL, 0), &at->error)
@@ -285,6 +294,34 @@ meshsync_status meshsync_budget_get(meshsync_node *node, const char *name, meshs
     (void)snprintf(full.name, sizeof full.name, "%s", name);
     budget_describe(&account, &full);
     return msy_check_write_sized(budget, &full, sizeof full, "budget", error);
+}
+
+meshsync_status meshsync_task_check_budget(meshsync_task *task, meshsync_error *error)
+{
+    meshsync_task_progress progress = {.size = sizeof progress};
+    meshsync_status status = meshsync_task_status(task, &progress, error);
+    if (status != MESHSYNC_OK || task->budget[0] == '\0' || progress.contributes == 0) {
+        return status;
+    }
+    const bool is_due = progress.phase <= MESHSYNC_TASK_OPEN && progress.submitted == 0;
+    const uint32_t needed = progress.rounds - progress.round + (is_due ? 1 : 0);
+    if (needed == 0) {
+        return MESHSYNC_OK;
+    }
+    struct msy_fed_account account = {0};
+    struct budget at = {.node = task->node, .name = task->budget, .account = &account};
+    status = budget_init(&at);
+    status = status == MESHSYNC_OK ? budget_load(&at) : status;
+    status = status == MESHSYNC_OK ? budget_merge_ledgers(&at) : status;
+    if (status != MESHSYNC_OK) {
+        return msy_fed_report(status, &at.error, error);
+    }
+    const uint64_t covered = msy_fed_account_left(&account) / msy_fed_cost(task->definition.sigma);
+    return covered >= needed ? MESHSYNC_OK
+                             : msy_fail(error, MESHSYNC_E_REFUSED,
+                                        "budget \"%s\" can pay for only %u of the task's %u "
+                                        "remaining rounds; ask for a task with a lower epsilon",
+                                        at.name, (unsigned)covered, needed);
 }
 
 /* Sets the device and name of `budget` from a path, unless it is invalid or not a later one. */

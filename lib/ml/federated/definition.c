@@ -200,6 +200,7 @@ static meshsync_status definition_resolve(json_t *item, const meshsync_access *m
     const char *text = json_string_value(item);
     const size_t len = json_string_length(item);
     size_t matches = 0;
+    uint64_t rights = 0;
     if (len == 0) {
         return MESHSYNC_OK; /* definition_devices() reports it. */
     }
@@ -209,6 +210,7 @@ static meshsync_status definition_resolve(json_t *item, const meshsync_access *m
         if ((len >= DEFINITION_PREFIX_CHARS && strncasecmp(id, text, len) == 0) ||
             (len < sizeof id - 1 && strcmp(members[i].name, text) == 0)) {
             memcpy(found, id, sizeof id);
+            rights = members[i].rights;
             matches++;
         }
     }
@@ -217,6 +219,12 @@ static meshsync_status definition_resolve(json_t *item, const meshsync_access *m
                         matches == 0 ? "no member of the space; give the id or name of a device "
                                        "that has joined and synced"
                                      : "several members of the space; give the whole device id");
+    }
+    if ((rights & MESHSYNC_ACTION_WRITE) == 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "\"%.64s\" may not write to the space, so it cannot take part; grant it "
+                        "the role \"writer\"",
+                        text);
     }
     return json_string_set(item, found) == 0 ? MESHSYNC_OK : msy_ml_no_memory(error);
 }

@@ -324,6 +324,7 @@ static void bad_arguments_change_nothing(void **state)
     API_FAILS(MESHSYNC_E_INVALID, meshsync_task_submit(tasks[2], 1, NULL, &error));
     API_OK(meshsync_task_add(tasks[2], rows, 2, 1, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_task_submit(tasks[2], 1, &unsized, &error));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_task_check_budget(NULL, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_task_add(tasks[2], rows, 4, 1, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_task_add(tasks[2], rows, 3, 1, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_task_add(tasks[2], rows, 2, 0, &error));
