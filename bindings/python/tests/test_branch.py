@@ -212,6 +212,7 @@ def test_the_copy_has_the_sibling_that_reads_return(space, tmp_path, exchange):
         space.set_rules("ruled", {"properties": {"n": {"minimum": 0}}})
         for name in ("max", "ruled"):
             space.table(name).update({"j": {"n": 1}, "k": {"n": 1}})
+            time.sleep(0.005)  # Within one millisecond, either write may win.
             other.table(name).update({"j": {"n": -9}, "k": {"n": 2}})
         exchange(space, other)
     for name in ("max", "ruled"):
