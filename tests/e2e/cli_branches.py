@@ -55,9 +55,12 @@ def rollouts(case, space):
     plan = rollout("v8", "--percent", "0.5", "--devices", "van-?", "--max-failures", "2")
     checks.equal((plan["percent"], plan["max_failures"], plan["waiting"]), (0.5, 2, 1), "a plan")
     rollout("v8", "--max-failures", "1")
+    case.fails(5, "MESHSYNC_E_STATE", "rollout", space, "prod", "--failed", says="--begin")
+    checks.equal(rollout("--healthy")["recorded"], False, "a plan that arrived after --begin")
     checks.equal(run("rollout", space, "prod", "--begin").out, "v8\n", "the device's tag")
     checks.equal(rollout("--healthy")["healthy"], 1, "a healthy device")
     checks.equal(rollout("--failed", "--why", "slow\x1b")["current"], "v7", "a later failure")
+    checks.equal(rollout("--failed")["recorded"], False, "a failure of the stable tag")
     answer = run("rollout", space, "prod")
     checks.that(answer.code == 1 and "van-3 failed" in answer.out and "slow" in answer.out and
                 "\x1b" not in answer.out, "a roll-back", answer)

@@ -164,6 +164,14 @@ static int rollout_trial(struct cli_context *ctx, const char *alias)
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
+    /* Other unrecorded reports are normal: devices on the stable tag run the same script. */
+    if (result == MESHSYNC_TRIAL_FAILED && info.recorded == 0 &&
+        strcmp(info.current, info.stable) != 0) {
+        return cli_fail(
+            ctx, MESHSYNC_E_STATE,
+            "the failure was not recorded, so this device still gets the new tag: run --begin "
+            "first, or load the stable tag yourself if the device is read-only");
+    }
     if (ctx->json) {
         return rollout_json(ctx, &info, "recorded", json_boolean(info.recorded));
     }
