@@ -352,3 +352,42 @@ def test_a_killed_copy_or_merge_is_completed_by_a_rerun(tmp_path):
 def test_the_guides(page, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     exec(re.search(r"```python\n(.*?)```", read_page(f"guides/{page}.md"), re.DOTALL)[1], {})
+
+
+@pytest.mark.parametrize("prefer", ["branch", "target"])
+@pytest.mark.parametrize("top", ["d", "/".join(["long" * 50] * 3)], ids=["short", "long"])
+@pytest.mark.parametrize("in_base", [False, True])
+@pytest.mark.parametrize("file_in_branch", [False, True])
+def test_a_file_conflicts_with_a_directory(space, prefer, top, in_base, file_in_branch):
+    file, directory = [top], [f"{top}/e/y", f"{top}/x"]
+    ours, theirs = (file, directory) if file_in_branch else (directory, file)
+    old = theirs if in_base else []
+    target = space.files("t")
+    for path in old:
+        target.write(path, b"old")
+    space.branch("t", "b")
+    branch = space.files("b")
+    for path in old:
+        branch.delete(path)
+    for path in ours:
+        branch.write(path, b"ours")
+    target.write(f"{top}2/x", b"unrelated")
+    assert space.merge("b", dry_run=True).conflicts == []
+    for path in theirs:
+        target.write(path, b"theirs")
+    assert len(space.merge("b", dry_run=True).conflicts) == len(ours + old)
+    with pytest.raises(ms.Conflict):
+        space.merge("b")
+    for _ in range(2):
+        space.merge("b", prefer=prefer)
+        assert set(target) == {f"{top}2/x", *(ours if prefer == "branch" else theirs)}
+
+
+def test_plain_keys_with_slashes_conflict_only_with_files(space):
+    space.table("t")
+    space.branch("t", "b")
+    space.table("t").update({"a": b"1", "d": b"1", "n": 1})
+    space.table("b")["a/x"] = b"2"
+    for path in ("d/x", "n/x"):
+        space.files("b").write(path, b"2")
+    assert space.merge("b", dry_run=True).conflicts == ["d/x"]

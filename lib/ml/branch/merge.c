@@ -31,6 +31,9 @@ struct merge {
     struct msy_side_path unit; /* The unit that was merged last. */
     bool unit_is_whole;        /* True if it covers the paths below it. */
     bool replaces;             /* True if the transaction has deleted the target's unit. */
+
+    uint8_t cleared[2 * MESHSYNC_PATH_BYTES_MAX]; /* The key that clash_at() deleted last. */
+    size_t cleared_len;
 };
 
 /* What one side has at a unit. */
@@ -53,28 +56,28 @@ static meshsync_status summary_add(void *user, const struct msy_side_item *item)
     return status;
 }
 
-/* Visits the items that a side has in the unit. */
-static meshsync_status merge_visit(struct merge *merge, struct msy_side *side,
+/* Visits the items that a side has in a unit. */
+static meshsync_status merge_visit(struct msy_side *side, const meshsync_path *path,
                                    msy_side_visit_fn visit, void *user)
 {
     struct msy_side_item item;
     if (side->type == MESHSYNC_MAP) {
-        return msy_side_walk(side, &merge->unit.path, visit, user);
+        return msy_side_walk(side, path, visit, user);
     }
-    const meshsync_status status = msy_side_get(side, &merge->unit.path, &item);
+    const meshsync_status status = msy_side_get(side, path, &item);
     return status == MESHSYNC_OK && item.entry.kind != MSY_SIDE_ABSENT ? visit(user, &item)
                                                                        : status;
 }
 
 /* `difference` is NULL if it is not relative to the base. */
-static meshsync_status merge_read_base(struct merge *merge, const meshsync_difference *difference,
-                                       struct summary *base)
+static meshsync_status merge_read_base(struct merge *merge, const meshsync_path *path,
+                                       const meshsync_difference *difference, struct summary *base)
 {
     if (difference == NULL || merge->base.type == MESHSYNC_MAP) {
-        return merge_visit(merge, &merge->base, summary_add, base);
+        return merge_visit(&merge->base, path, summary_add, base);
     }
     const struct msy_side_item item = {
-        .path = &merge->unit.path,
+        .path = path,
         .entry = {.value = difference->before, .kind = difference->before_kind},
         .due_ms = difference->before_due_ms};
     /* A copy that expired is not a deletion: the target may have renewed the value. */
@@ -121,9 +124,10 @@ static meshsync_status merge_write(struct merge *merge)
     meshsync_status status = merge_get_both(merge, &ours, &theirs);
     merge->replaces = theirs.entry.kind != MSY_SIDE_ABSENT && theirs.entry.kind != ours.entry.kind;
     if (status == MESHSYNC_OK && merge->replaces) {
-        status = merge_visit(merge, &merge->target, merge_delete, merge);
+        status = merge_visit(&merge->target, &merge->unit.path, merge_delete, merge);
     }
-    return status == MESHSYNC_OK ? merge_visit(merge, &merge->branch, merge_put, merge) : status;
+    return status == MESHSYNC_OK ? merge_visit(&merge->branch, &merge->unit.path, merge_put, merge)
+                                 : status;
 }
 
 /* ---- Deciding ---- */
@@ -139,18 +143,20 @@ static meshsync_status merge_conflict(struct merge *merge)
     return options->prefer == MESHSYNC_PREFER_BRANCH ? merge_write(merge) : MESHSYNC_OK;
 }
 
-static meshsync_status merge_unit(struct merge *merge, const meshsync_difference *difference)
+enum verdict { VERDICT_SKIP, VERDICT_WRITE, VERDICT_CONFLICT };
+
+static meshsync_status merge_judge(struct merge *merge, const meshsync_path *path,
+                                   const meshsync_difference *difference, enum verdict *verdict)
 {
     struct summary base = {.reader = &merge->target}, ours = base, theirs = base;
     theirs.own = true;
-    meshsync_status status = merge_read_base(merge, difference, &base);
+    meshsync_status status = merge_read_base(merge, path, difference, &base);
+    status = status == MESHSYNC_OK ? merge_visit(&merge->branch, path, summary_add, &ours) : status;
     status =
-        status == MESHSYNC_OK ? merge_visit(merge, &merge->branch, summary_add, &ours) : status;
-    status =
-        status == MESHSYNC_OK ? merge_visit(merge, &merge->target, summary_add, &theirs) : status;
+        status == MESHSYNC_OK ? merge_visit(&merge->target, path, summary_add, &theirs) : status;
     if (status == MESHSYNC_OK && merge->previous.snapshot != NULL) {
         struct summary previous = {.reader = &merge->target};
-        status = merge_visit(merge, &merge->previous, summary_add, &previous);
+        status = merge_visit(&merge->previous, path, summary_add, &previous);
         if (msy_side_same(&previous.digest, &theirs.digest) &&
             !msy_side_same(&base.digest, &theirs.digest)) {
             base = previous;
@@ -162,14 +168,167 @@ static meshsync_status merge_unit(struct merge *merge, const meshsync_difference
     const bool agree = msy_side_same(&ours.digest, &theirs.digest);
     const bool renews = ours.due_ms != base.due_ms && theirs.due_ms == base.due_ms;
     if (msy_side_same(&base.digest, &theirs.digest) && (!agree || renews)) {
-        merge->report.changes += 1;
-        return merge_write(merge);
+        *verdict = VERDICT_WRITE;
+    } else {
+        *verdict =
+            agree || msy_side_same(&base.digest, &ours.digest) ? VERDICT_SKIP : VERDICT_CONFLICT;
     }
-    if (agree || msy_side_same(&base.digest, &ours.digest)) {
+    return MESHSYNC_OK;
+}
+
+/* ---- Paths that would be both a file and a directory ---- */
+
+/* The part of a long path that meshsync_file_key() keeps. */
+enum { FILE_PREFIX_BYTES = 440 };
+
+struct file {
+    char path[MESHSYNC_FILE_PATH_BYTES_MAX];
+    size_t len; /* 0 if the value is no file. */
+    bool is_content, is_directory;
+};
+
+static meshsync_status file_read(struct msy_side *side, const meshsync_path *key, struct file *file)
+{
+    struct msy_side_item item;
+    meshsync_content_description about = {.size = sizeof about};
+    const meshsync_value *value = &item.entry.value;
+    const meshsync_status status = msy_side_get(side, key, &item);
+    file->len = 0;
+    if (status != MESHSYNC_OK || item.entry.kind != MSY_SIDE_VALUE) {
+        return status;
+    }
+    file->is_content = value->type == MESHSYNC_VALUE_CONTENT &&
+                       meshsync_content_describe(value, &about, NULL) == MESHSYNC_OK;
+    file->is_directory = about.kind == MESHSYNC_CONTENT_DIRECTORY;
+    const meshsync_bytes path =
+        about.path.len > 0 && key->parts[0].len > FILE_PREFIX_BYTES ? about.path : key->parts[0];
+    if ((file->is_content || value->type == MESHSYNC_VALUE_BYTES ||
+         value->type == MESHSYNC_VALUE_STRING) &&
+        path.len > 0 && path.len < sizeof file->path && memchr(path.data, 0, path.len) == NULL) {
+        memcpy(file->path, path.data, path.len);
+        file->len = path.len;
+    }
+    return MESHSYNC_OK;
+}
+
+/* Two plain values never clash, because ordinary keys have slashes too. */
+static bool files_clash(const struct file *a, const struct file *b)
+{
+    const struct file *upper = a->len < b->len ? a : b, *lower = upper == a ? b : a;
+    return upper->len > 0 && upper->len < lower->len && !upper->is_directory &&
+           (a->is_content || b->is_content) && lower->path[upper->len] == '/' &&
+           memcmp(upper->path, lower->path, upper->len) == 0;
+}
+
+/* Sets `found` if the target's file at `key` is in the way, and deletes it if the branch wins. */
+static meshsync_status clash_at(struct merge *merge, const struct file *ours, meshsync_bytes key,
+                                bool *found)
+{
+    const meshsync_path path = {&key, 1};
+    struct file other;
+    struct msy_side_item item;
+    enum verdict verdict = VERDICT_WRITE;
+    meshsync_status status = file_read(&merge->target, &path, &other);
+    if (status != MESHSYNC_OK || !files_clash(ours, &other)) {
+        return status;
+    }
+    /* A branch that has both paths is merged as it is. */
+    status = file_read(&merge->branch, &path, &other);
+    if (status == MESHSYNC_OK && !files_clash(ours, &other)) {
+        status = merge_judge(merge, &path, NULL, &verdict);
+    }
+    *found = *found || verdict != VERDICT_WRITE;
+    /* With another verdict, the file is replaced as a unit of its own. */
+    if (verdict != VERDICT_SKIP || merge->options.prefer != MESHSYNC_PREFER_BRANCH ||
+        msy_bytes_equal(key, msy_bytes(merge->cleared, merge->cleared_len))) {
+        return status;
+    }
+    memcpy(merge->cleared, key.data, key.len);
+    merge->cleared_len = key.len;
+    status = msy_branch_batch_between(&merge->batch);
+    status = status == MESHSYNC_OK ? msy_side_get(&merge->target, &path, &item) : status;
+    return status == MESHSYNC_OK
+               ? msy_branch_batch_delete(&merge->batch, &item, MESHSYNC_WITH_CONTEXT)
+               : status;
+}
+
+static meshsync_status clash_above(struct merge *merge, struct file *ours, bool *found)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 1; i < ours->len && status == MESHSYNC_OK; i++) {
+        if (ours->path[i] == '/') {
+            uint8_t key[MESHSYNC_FILE_KEY_BYTES_MAX];
+            size_t len = 0;
+            ours->path[i] = '\0';
+            const bool valid = meshsync_file_key(ours->path, key, &len, NULL) == MESHSYNC_OK;
+            ours->path[i] = '/';
+            status = valid ? clash_at(merge, ours, msy_bytes(key, len), found) : MESHSYNC_OK;
+        }
+    }
+    return status;
+}
+
+static meshsync_status clash_below(struct merge *merge, struct file *ours, bool *found)
+{
+    const size_t len = ours->len < FILE_PREFIX_BYTES ? ours->len + 1 : FILE_PREFIX_BYTES;
+    ours->path[ours->len] = '/';
+    const meshsync_scan_options range = {
+        .size = sizeof range, .prefix = msy_bytes(ours->path, len), .deep = 1};
+    meshsync_scan *scan = NULL;
+    meshsync_status status = meshsync_scan_open(merge->target.snapshot, merge->target.name, &range,
+                                                &scan, merge->call.error);
+    while (status == MESHSYNC_OK && (status = msy_branch_step(&merge->call)) == MESHSYNC_OK) {
+        meshsync_entry entry;
+        struct msy_side_path key;
+        status = meshsync_scan_next(scan, &entry, merge->call.error);
+        if (status == MESHSYNC_OK) {
+            msy_side_path_decode(&key, entry.key);
+            status = clash_at(merge, ours, key.parts[0], found);
+        }
+    }
+    meshsync_scan_close(scan);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* If the unit is a new file, applies clash_at() to the paths above and below it. */
+static meshsync_status merge_clashes(struct merge *merge, bool *found)
+{
+    struct file ours, theirs;
+    if (merge->target.type != MESHSYNC_REGISTER || merge->target.has_columns) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = file_read(&merge->target, &merge->unit.path, &theirs);
+    if (status != MESHSYNC_OK || (theirs.len > 0 && !theirs.is_directory)) {
+        return status;
+    }
+    status = file_read(&merge->branch, &merge->unit.path, &ours);
+    if (status != MESHSYNC_OK || ours.len == 0) {
+        return status;
+    }
+    status = clash_above(merge, &ours, found);
+    return status == MESHSYNC_OK && !ours.is_directory ? clash_below(merge, &ours, found) : status;
+}
+
+/* ---- Following the differences ---- */
+
+static meshsync_status merge_unit(struct merge *merge, const meshsync_difference *difference)
+{
+    enum verdict verdict = VERDICT_SKIP;
+    bool clashes = false;
+    meshsync_status status = merge_judge(merge, &merge->unit.path, difference, &verdict);
+    if (status == MESHSYNC_OK && verdict == VERDICT_SKIP) {
         merge->report.skipped += 1;
         return MESHSYNC_OK;
     }
-    return merge_conflict(merge);
+    status = status == MESHSYNC_OK ? merge_clashes(merge, &clashes) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (clashes || verdict == VERDICT_CONFLICT) {
+        return merge_conflict(merge);
+    }
+    merge->report.changes += 1;
+    return merge_write(merge);
 }
 
 static meshsync_status merge_first_depth(void *depth, const struct msy_side_item *item)
@@ -301,6 +460,7 @@ static meshsync_status merge_pass(struct merge *merge)
 {
     merge->report = (meshsync_branch_report){.size = sizeof merge->report};
     merge->unit_is_whole = false;
+    merge->cleared_len = 0;
     const meshsync_status status = merge_changes(merge);
     const uint64_t conflicts = merge->report.conflicts;
     if (status == MESHSYNC_OK && conflicts > 0 && merge->options.prefer == MESHSYNC_PREFER_NONE) {
