@@ -87,7 +87,7 @@ def fragments_exist(checks):
     """meshnode recognizes library errors by their text, so a reworded error loses its remedy."""
     def source(path):
         return re.sub(r'"\s+"', "", path.read_text(encoding="utf-8"))
-    library = "".join(source(path) for path in pathlib.Path(ROOT, "lib").glob("*/*.[ch]"))
+    library = "".join(source(path) for path in pathlib.Path(ROOT, "lib").rglob("*.[ch]"))
     table = source(pathlib.Path(ROOT, "examples", "meshnode", "remedies.c"))
     fragments = re.findall(r'\{(?:NULL|"[a-z ]+"),\s+"([^"]+)"', table)
     checks.that(len(fragments) > 5, "the table was found", fragments)
