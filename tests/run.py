@@ -42,6 +42,7 @@ class Report:
         self.failed = []
         self.lock = threading.Lock()
         self.groups = []
+        self.stopping = threading.Event()  # Set to skip the jobs that have not started.
 
     def log_path(self, name):
         return os.path.join(self.log_dir, re.sub(r"[^A-Za-z0-9_.+-]", "-", name) + ".log")
@@ -144,6 +145,8 @@ def wait_for(process, seconds):
 
 def run_job(job, report, scratch, deadline):
     """Runs a job in its own process group and temporary directory, and reports the result."""
+    if report.stopping.is_set():
+        return
     begun = time.monotonic()
     seconds_left = min(job.timeout_s, deadline - begun)
     if seconds_left <= 1:

@@ -12,7 +12,6 @@ import shutil
 import signal
 import sys
 import tempfile
-import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -38,7 +37,6 @@ class SoakReport(run.Report):
     def __init__(self, log_dir):
         super().__init__(log_dir)
         self.round = 0
-        self.stopping = threading.Event()
         self.kept = []
 
     def add(self, job, problem, seconds, cpu_seconds=0.0):
