@@ -810,7 +810,9 @@ static bool let_signers_merge(struct lab *lab)
 
 const char *compaction_check_residue(struct lab *lab)
 {
+    enum { SIGN_RETRY_MS = 5000 }; /* A signer pauses this long after a failed attempt. */
     const char *wrong = NULL;
+    lab->now_ms += SIGN_RETRY_MS;
     for (uint32_t round = 0; round < 2 && wrong == NULL; round++) { /* Ask, then sign. */
         compaction_run_all(lab, 0);
         compaction_work(lab, 0, UINT32_MAX);

@@ -462,6 +462,13 @@ static void test_a_reinstated_erasure_is_not_final(void **state)
     play(1798431850280);
 }
 
+/* A restored administrator fails to sign just after it has installed a snapshot. */
+static void test_a_signer_tries_again(void **state)
+{
+    (void)state;
+    play(1798510801242);
+}
+
 /* Two named signers answer one checkpoint with concurrent snapshots. */
 static void test_named_signers_merge(void **state)
 {
@@ -557,10 +564,12 @@ int main(void)
         cmocka_unit_test(test_a_reinstated_erasure_is_not_final),
         cmocka_unit_test(test_administrators_merge)};
     const struct CMUnitTest named[] = {cmocka_unit_test(test_named_signers_merge)};
+    const struct CMUnitTest second[] = {cmocka_unit_test(test_a_signer_tries_again)};
     const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
     int failed = cmocka_run_group_tests(tests, setup_third, teardown);
     failed += cmocka_run_group_tests(named, setup_third, teardown);
     failed += cmocka_run_group_tests(tests, setup_second, teardown);
+    failed += cmocka_run_group_tests(second, setup_second, teardown);
     failed += cmocka_run_group_tests(upgraded, setup_upgraded, teardown);
     return failed + cmocka_run_group_tests(starved, setup_starved, teardown);
 }
