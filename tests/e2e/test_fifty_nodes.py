@@ -16,7 +16,7 @@ COUNT = int(os.environ.get("MESHSYNC_PROCESSES", "50"))
 SEED = int(os.environ.get("MESHSYNC_SEED", "1"))
 WRITERS, WRITES, KILLED = 10, 4, COUNT // 5
 SECONDS = 90
-MEAN_MAX = 8  # Sessions.
+MEAN_MAX = 8  # Sessions, besides those that a seed keeps with its own seeds.
 
 
 def agreed(nodes, writes):
@@ -32,14 +32,14 @@ def agreed(nodes, writes):
     return round(time.monotonic() - begin, 1) if until(same, SECONDS, 0.5) else None
 
 
-def sessions(checks, nodes):
+def sessions(checks, nodes, seed_links):
     """Few are enough, however many processes there are."""
     def count(node):
         found = node.json("peers").lines()
         return sum(1 for peer in found if peer.get("state") in ("live", "syncing"))
 
     def few():
-        return sum(count(node) for node in nodes) <= MEAN_MAX * len(nodes)
+        return sum(count(node) for node in nodes) <= MEAN_MAX * len(nodes) + 2 * seed_links
     checks.that(until(few, SECONDS, 2), "few sessions each", [count(node) for node in nodes])
     counts = [count(node) for node in nodes]
     print(f"{min(counts)} to {max(counts)} sessions for each of {len(nodes)} processes, "
@@ -61,8 +61,10 @@ def write(checks, nodes):
 
 
 def begin(checks, nodes):
-    """The first founds the space; each other knows the address of two that run before it."""
+    """The first founds the space; each other knows the address of two that run before it.
+    Returns the number of configured links between two nodes that are both seeds."""
     first = nodes[0]
+    seeds = set()
     checks.equal(first.run("space", "create", "many").code, 0, "the space is founded")
     first.run("collection", "many", "keys", "--type", "register")
     first.run("collection", "many", "sums", "--type", "counter")
@@ -74,6 +76,8 @@ def begin(checks, nodes):
             checks.equal(joined.code, 0, f"node {i} joins")
         known = random.sample(nodes[:i], min(2, i))
         checks.that(node.start(peers=[other.address() for other in known]), f"node {i} runs")
+        seeds.update(map(nodes.index, known))
+    return sum(min(2, i) for i in seeds)
 
 
 def test(checks):
@@ -82,14 +86,14 @@ def test(checks):
     with Place("fifty") as place:
         nodes = [place.node(f"n{i}") for i in range(COUNT)]
         start = time.monotonic()
-        begin(checks, nodes)
+        seed_links = begin(checks, nodes)
         print(f"all run after {time.monotonic() - start:.1f} s")
         checks.that(converged(nodes, "many", SECONDS), "all know the collections")
         total = write(checks, random.sample(nodes, WRITERS))
         took = agreed(nodes, total)
         checks.that(took is not None, "all agree", len(set(digests(nodes, "many"))))
         print(f"{total} adds of {WRITERS} writers are everywhere, seen after {took} s")
-        sessions(checks, nodes)
+        sessions(checks, nodes, seed_links)
         killed = random.sample(nodes, KILLED)
         for node in killed:
             node.kill()
