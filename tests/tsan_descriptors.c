@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Linked into tests under TSan, which must see each descriptor being opened and closed. Otherwise
- * it reports a race when another thread reuses the descriptor number. TSan misses those of
- * openat(), opendir() and the syscall() that libuv uses to close, so this file routes these calls
- * through open() and close().
+ * it reports a race when another thread reuses the descriptor number. TSan intercepts neither
+ * openat() nor the syscall() that libuv uses to close, so this file routes them through open() and
+ * close().
  */
-#include <dirent.h>
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -58,14 +57,4 @@ __attribute__((weak)) int openat(int folder, const char *name, int flags, ...)
         return (int)syscall(SYS_openat, folder, name, flags, mode);
     }
     return open(path, flags, mode);
-}
-
-DIR *opendir(const char *name)
-{
-    const int fd = open(name, O_RDONLY | O_DIRECTORY | O_NONBLOCK | O_CLOEXEC);
-    DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
-    if (fd >= 0 && directory == NULL) {
-        (void)close(fd);
-    }
-    return directory;
 }
