@@ -87,7 +87,6 @@ static meshsync_status references_scan_collection(struct msy_reference_scan *sca
     for (uint64_t count = 0; status == MESHSYNC_OK &&
                              (status = msy_scanner_next(&scanner, &entry, NULL)) == MESHSYNC_OK;
          count++) {
-        msy_store_release(view->txn, mark);
         if (scan->is_sample && count == REFERENCES_SAMPLE_VALUES) {
             status = MESHSYNC_E_END;
             break;
@@ -101,6 +100,7 @@ static meshsync_status references_scan_collection(struct msy_reference_scan *sca
             place.path = entry.key;
             status = visit(user, view, &place, &entry);
         }
+        msy_store_release(view->txn, mark); /* Only now, because the entry points into pages. */
     }
     msy_scanner_close(&scanner);
     return status;
