@@ -522,7 +522,7 @@ static meshsync_status open_reader(struct opening *opening)
     if (!store->shows || msy_lmdb_announce_opening(store, opening->dir_fd)) {
         return MESHSYNC_OK;
     }
-    return errno == EAGAIN
+    return errno == EAGAIN || errno == ESTALE
                ? msy_fail(opening->error, MESHSYNC_E_STORE_LOCKED,
                           "store %.120s: it is being shrunk; try again later",
                           opening->options->path)
