@@ -441,8 +441,10 @@ def python(goal, timeout_s, **env):
 
 def bench_small(context):
     """Runs the benchmarks with their smallest parameters, to check that they work."""
-    return [Job("bench " + os.path.basename(path), [path], 300,
-                environment_of("plain", MESHSYNC_BENCH_SMALL=1))
+    with_store = [sys.executable, "-B", "tests/small_rules_bench.py"]
+    return [Job("bench " + os.path.basename(path),
+                [*with_store, path] if path.endswith("/bench_rules") else [path], 300,
+                environment_of("plain", MESHSYNC_BENCH_SMALL=1, PYTHONPATH=f"{BUILD}/python"))
             for path in context.lines_of("plain", "bench-list")]
 
 
