@@ -47,6 +47,7 @@ FAST_SOURCES := $(wildcard lib/clock/*.c) \
     $(addprefix lib/state/,merge_rules.c point_read.c rules_filter.c scan.c ttl_read_filter.c) \
     $(addprefix lib/store/,adjacent_rows.c lmdb_assert_recovery.c lmdb_checked_btree.c \
         lmdb_page_check.c lmdb_scan.c lmdb_small_tables.c memtable.c store.c store_lmdb.c \
+        journaled_flush.c journaled_open.c journaled_read.c journaled_write.c \
         store_journaled.c store_memory.c treap.c encrypted_node.c encrypted_pages.c \
         encrypted_read.c page_cache.c) \
     $(addprefix lib/wire/,change_build.c change_hash.c change_parse.c msgpack_check.c \

@@ -18,6 +18,11 @@
 #include "store/memtable.h"
 #include "store/store_ops.h"
 
+/* Maximum size of the memtable. */
+enum { JOURNALED_BYTES_MAX = 16 << 20 };
+/* Larger transactions go directly to the B-tree, where their pages are close together. */
+enum { JOURNALED_LARGE_BYTES = MSY_JOURNAL_RECORD_BYTES_MAX / 2 };
+
 struct journaled_store;
 
 /* The next entry from one of a cursor's two sources, the B-tree or the memtable. */
@@ -80,6 +85,44 @@ struct journaled_store {
     uint32_t readers_count;
     bool writing;
 };
+
+static inline struct journaled_store *journaled_store(struct msy_store *store)
+{
+    return (struct journaled_store *)store;
+}
+
+static inline struct journaled_txn *journaled_txn(struct msy_store_txn *txn)
+{
+    return (struct journaled_txn *)txn;
+}
+
+/* store_journaled.c */
+meshsync_status msy_journaled_last_commit(struct journaled_store *store, uint64_t *commit);
+void msy_journaled_free(struct journaled_store *store);
+extern const struct msy_store_ops msy_journaled_ops;
+
+/* journaled_flush.c */
+meshsync_status msy_journaled_flush_begin(struct journaled_store *store,
+                                          struct msy_store_txn **out);
+meshsync_status msy_journaled_flush_end(struct journaled_store *store, uint64_t bytes);
+meshsync_status msy_journaled_flush(struct journaled_store *store);
+
+/* journaled_read.c */
+meshsync_status msy_journaled_begin_read(struct journaled_store *store, struct msy_store_txn **out);
+void msy_journaled_end_read(struct journaled_txn *txn);
+meshsync_status msy_journaled_get(struct msy_store_txn *base, enum msy_table table,
+                                  meshsync_bytes key, meshsync_bytes *value);
+
+/* journaled_write.c */
+meshsync_status msy_journaled_begin_write(struct journaled_store *store,
+                                          struct msy_store_txn **out);
+meshsync_status msy_journaled_commit(struct msy_store_txn *base);
+void msy_journaled_abort(struct msy_store_txn *base);
+meshsync_status msy_journaled_reserve(struct msy_store_txn *base, enum msy_table table,
+                                      meshsync_bytes key, size_t value_len, enum msy_put_mode mode,
+                                      uint8_t **value);
+meshsync_status msy_journaled_del(struct msy_store_txn *base, enum msy_table table,
+                                  meshsync_bytes key);
 
 /* journaled_iter.c */
 meshsync_status msy_journaled_iter_open(struct msy_store_txn *txn, enum msy_table table,

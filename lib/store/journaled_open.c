@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Opens the journaled store and recovers it after a crash. */
+#include "store/journaled.h"
+
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/error.h"
+#include "store/encrypted.h"
+#include "store/lmdb_store.h"
+
+/* Maximum number of times to double the memory map during recovery. This makes room for any
+ * journal, even if the map starts at its minimum size. */
+enum { OPEN_WIDENS_MAX = 16 };
+
+static meshsync_status open_row(void *user, const struct msy_memtable_row *row)
+{
+    struct msy_memtable *memtable = (struct msy_memtable *)user;
+    uint8_t *value = msy_memtable_put(memtable, row);
+    if (value == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    if (row->value.len > 0) {
+        memcpy(value, row->value.data, row->value.len);
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status open_init(struct journaled_store *store, struct msy_alloc *alloc,
+                                 struct msy_store *tree, int folder_fd)
+{
+    store->head.ops = &msy_journaled_ops;
+    store->head.read_only = tree->read_only;
+    store->head.suspect = tree->suspect;
+    store->head.checksummed = tree->checksummed;
+    store->alloc = alloc;
+    store->tree = tree;
+    msy_journal_init(&store->journal, alloc, folder_fd);
+    if (pthread_mutex_init(&store->lock, NULL) != 0) {
+        return MESHSYNC_E_RESOURCE;
+    }
+    if (pthread_mutex_init(&store->turn, NULL) != 0) {
+        (void)pthread_mutex_destroy(&store->lock);
+        return MESHSYNC_E_RESOURCE;
+    }
+    return MESHSYNC_OK;
+}
+
+/* Replays the journal records written since the last B-tree commit into the memtable. */
+static meshsync_status open_read(struct journaled_store *store, meshsync_error *error)
+{
+    uint64_t count = 0;
+    uint64_t now = 0;
+    meshsync_status status = msy_journaled_last_commit(store, &store->base);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "%s", meshsync_strerror(status));
+    }
+    uint64_t mark = msy_lmdb_commit_id(store->tree, store->base);
+    status = mark == 0 ? msy_fail(error, MESHSYNC_E_IO, "cannot read the last commit's page")
+                       : msy_journal_read(&store->journal, mark, open_row, store->memtable, &count,
+                                          error);
+    if (status == MESHSYNC_OK && count > 0) {
+        msy_memtable_commit(store->memtable);
+    }
+    /* If the B-tree has committed during the read, ignore the error. The writer may have
+     * overwritten the journal, but the B-tree now contains the journal's commits. */
+    if (status != MESHSYNC_OK && store->head.read_only &&
+        msy_journaled_last_commit(store, &now) == MESHSYNC_OK && now != store->base) {
+        msy_memtable_abort(store->memtable);
+        return MESHSYNC_OK;
+    }
+    return status;
+}
+
+static meshsync_status open_journal(struct journaled_store *store, meshsync_error *error)
+{
+    store->memtable = msy_memtable_new(store->alloc);
+    if (store->memtable == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the journal");
+    }
+    meshsync_status status = open_read(store, error);
+    if (status != MESHSYNC_OK || store->head.read_only) {
+        return status;
+    }
+    status = msy_journaled_flush(store);
+    /* The replayed commits were acknowledged and must not be lost. If LMDB's memory map is too
+     * small for them, grow the map until they fit. */
+    for (int i = 0;
+         i < OPEN_WIDENS_MAX && status == MESHSYNC_E_STORE_FULL && msy_lmdb_widen(store->tree);
+         i++) {
+        status = msy_journaled_flush(store);
+    }
+    /* If the disk is full, acknowledged commits stay readable from the memtable. They are flushed
+     * before any other data once there is space. */
+    return status == MESHSYNC_OK || status == MESHSYNC_E_DISK_FULL
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "applying the journal: %s", meshsync_strerror(status));
+}
+
+meshsync_status msy_store_open_journaled(struct msy_store *tree,
+                                         const struct msy_store_options *options, int folder_fd,
+                                         struct msy_store **out, meshsync_error *error)
+{
+    struct msy_alloc *alloc = options->alloc;
+    struct journaled_store *store = (struct journaled_store *)msy_new(alloc, sizeof *store);
+    meshsync_status status =
+        store == NULL ? MESHSYNC_E_NO_MEMORY : open_init(store, alloc, tree, folder_fd);
+    if (status != MESHSYNC_OK) {
+        msy_free(alloc, store, sizeof *store);
+        (void)close(folder_fd); /* Nothing was written, so a close error is harmless. */
+        msy_store_close(tree);
+        return msy_fail(error, status, "%s", meshsync_strerror(status));
+    }
+    store->memtable_bytes_max = JOURNALED_BYTES_MAX;
+    store->direct_count = options->direct_count;
+    const bool has_journal =
+        options->key != NULL && faccessat(folder_fd, MSY_JOURNAL_NAME, F_OK, 0) == 0;
+    status = msy_encrypted_open(tree, options, has_journal, &store->rows, error);
+    store->head.encrypted = store->rows != tree;
+    if (store->head.encrypted) {
+        store->journal.key = ((struct msy_encrypted_store *)store->rows)->keys->journal;
+        /* Encrypted records under the plain name are still replayed. */
+        store->journal.name = has_journal ? MSY_JOURNAL_NAME : MSY_JOURNAL_ENCRYPTED_NAME;
+    }
+    status = status == MESHSYNC_OK ? open_journal(store, error) : status;
+    if (status != MESHSYNC_OK) {
+        msy_journaled_free(store);
+        return status;
+    }
+    *out = &store->head;
+    return MESHSYNC_OK;
+}
