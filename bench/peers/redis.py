@@ -41,7 +41,7 @@ class Server(kit.Process):
         os.makedirs(folder)
         super().__init__([kit.find(PROGRAM), "--port", str(self.port), "--bind", "127.0.0.1",
                           "--dir", folder, "--save", "", "--appendonly", "yes", "--appendfsync",
-                          "always", *options])
+                          "always", "--repl-diskless-sync-delay", "0", *options])
 
 
 class Redis:
@@ -59,6 +59,13 @@ class Redis:
             reader = self.reader()
             kit.until(lambda: b"master_link_status:up" in reader.ask(b"INFO", b"replication"),
                       "the replica")
+            # A new replica syncs nothing until it has rewritten its log.
+            kit.until(lambda: all(state in reader.ask(b"INFO", b"persistence") for state in (
+                b"aof_enabled:1", b"aof_rewrite_in_progress:0", b"aof_rewrite_scheduled:0")),
+                "the replica's log")
+        # The primary may hold back writes for a second after the replica has connected.
+        writer, reader = self.writer(), self.reader()
+        kit.until(lambda: writer.ask(b"SET", b"ready", b"") and reader.has(b"ready"), "a first put")
 
     def writer(self):
         return Client(self.servers[0].port)
