@@ -242,7 +242,7 @@ meshsync_status msy_cs_synced_write(struct msy_cstore *store, struct msy_store_t
     for (uint32_t count = 0;
          status == MESHSYNC_OK && msy_memtable_next_written(store->batch, &written);) {
         if (clusters_has_stem(written.key) &&
-            msy_memtable_get_near(store->batch, MSY_CS_TABLE, written.key, &row) &&
+            msy_memtable_get(store->batch, MSY_MEMTABLE_NEWEST, MSY_CS_TABLE, written.key, &row) &&
             row.entry == written.entry) {
             store->meta.counter += is_large && count++ % CLUSTERS_ROWS == 0;
             /* Any contents may share a cluster, so its number can wrap. */

@@ -204,7 +204,7 @@ bool msy_cs_get(struct msy_cstore *store, meshsync_bytes key, meshsync_bytes *va
     if (!index_can_read(store)) {
         return false;
     }
-    if (!msy_memtable_get_near(store->batch, MSY_CS_TABLE, key, &row)) {
+    if (!msy_memtable_get(store->batch, MSY_MEMTABLE_NEWEST, MSY_CS_TABLE, key, &row)) {
         const meshsync_status status = msy_cs_synced_get(store, key, &row.value);
         row.del = status == MESHSYNC_E_NOT_FOUND || !msy_cs_check(store, status);
     }

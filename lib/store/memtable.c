@@ -1,29 +1,63 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the memtable as a multi-version skip list with one writer and lock-free readers.
- * Entries are allocated from chunks that are freed or recycled together. */
+/*
+ * Implements the memtable as one insert-only B+tree per table, with one writer and wait-free
+ * readers. A leaf points to the newest version of each key, which links to the older versions.
+ *
+ * A node holds eight bytes of each key, so a search rarely touches a row. Keys never move within a
+ * node: the writer fills a free slot, and then publishes a word that lists the slots in key order.
+ * A full node is replaced by two new ones. It stays intact for the readers that have reached it,
+ * and has every row of their snapshots. All memory comes from chunks that are recycled together.
+ */
 #include "store/memtable.h"
 
 #include <string.h>
 
 #include "base/buf.h"
 
-/* One entry in four is promoted to the next level, so 12 levels suit about ten million entries. */
-enum { MEMTABLE_HEIGHT_MAX = 12 };
 /* Memory is allocated in chunks of this size. A longer entry gets its own chunk. */
 enum { MEMTABLE_CHUNK_BYTES = 64 << 10 };
+/* A leaf with this many keys fills four cache lines. */
+enum { NODE_KEYS_MAX = 14, NODE_LINE_BYTES = 64, NODE_COUNT_SHIFT = 60 };
+/* Inner nodes are at least half full, so this height suffices for 2^32 entries. */
+enum { MEMTABLE_HEIGHT_MAX = 14 };
 
-/* Entries are ordered by table, then key, then version, newest first. */
+/* One version of a row. The key and the value follow. */
 struct msy_memtable_entry {
-    uint64_t version;
     struct msy_memtable_entry *after; /* The entry written after this one. */
+    uint32_t version;
     uint32_t value_len;
     uint16_t key_len;
     uint8_t table;
-    uint8_t height;
+    uint8_t reach; /* 0 if there is no older version. Otherwise see struct memtable_history. */
     bool del;
     bool append;
-    bool dead;                         /* Atomic. True if the entry's transaction was aborted. */
-    struct msy_memtable_entry *next[]; /* Atomic; one for each level. Key and value follow. */
+    bool dead; /* Atomic. True if the entry's transaction was aborted. */
+};
+
+/* Precedes an entry that has older versions. The links form a skew-binary list, in which a snapshot
+ * finds its version in logarithmic time. */
+struct memtable_history {
+    const struct msy_memtable_entry *older;
+    const struct msy_memtable_entry *jump; /* 2^reach - 1 versions back. */
+};
+
+/* A node covers the keys from its first key up to its bound. Slots count from 1. Slot 0 holds the
+ * bound (NULL if there is none) and the greatest possible digit. */
+struct msy_memtable_node {
+    uint64_t order;  /* Atomic. Four bits per rank give its slot, and the top four the count. */
+    uint16_t shared; /* All keys that the node covers agree in this many leading bytes. */
+    bool is_leaf;
+    bool replaced;                      /* Atomic. */
+    uint64_t digits[NODE_KEYS_MAX + 1]; /* The eight bytes that follow the shared ones. */
+    const struct msy_memtable_entry *entries[NODE_KEYS_MAX + 1]; /* Atomic. */
+    struct msy_memtable_node *children[];                        /* Atomic. Absent in a leaf. */
+};
+
+/* The contents of a slot. */
+struct memtable_item {
+    uint64_t digit;
+    const struct msy_memtable_entry *entry;
+    struct msy_memtable_node *child;
 };
 
 struct memtable_chunk {
@@ -33,117 +67,145 @@ struct memtable_chunk {
 };
 
 struct msy_memtable {
-    struct msy_alloc *alloc; /* Borrowed. */
-    uint32_t refs;           /* Atomic. */
-    uint32_t height;         /* Height of the tallest entry. Writer only. */
-    uint64_t random;
-    uint64_t version;                          /* Version of the last entry written. */
-    uint64_t committed;                        /* Atomic. */
-    _Atomic uint64_t bytes;                    /* Of all chunks in use. Any thread may read it. */
-    struct memtable_chunk *chunks;             /* Owned: chunks in use, the newest first. */
-    struct memtable_chunk *spare;              /* Owned: free chunks of the standard size. */
-    size_t used;                               /* Used bytes of the newest chunk. */
-    struct msy_memtable_entry *last_committed; /* The last entry before the current transaction. */
+    struct msy_memtable_node *roots[MSY_TABLE_COUNT]; /* Atomic. NULL if the table is empty. */
+    struct msy_alloc *alloc;                          /* Borrowed. */
+    uint32_t refs;                                    /* Atomic. */
+    uint64_t committed;                               /* Atomic. */
+    _Atomic uint64_t bytes;        /* Of all chunks in use. Any thread may read it. */
+    struct memtable_chunk *chunks; /* Owned: chunks in use. */
+    struct memtable_chunk *spare;  /* Owned: free chunks of the standard size. */
+    uint8_t *free_from;            /* Entries fill the current chunk from its start, */
+    uint8_t *free_to;              /* and nodes from its end. */
+    uint64_t sealed;
+    struct msy_memtable_entry *last_ended; /* The last entry before the current transaction. */
     struct msy_memtable_entry *last;
-    struct msy_memtable_entry *head; /* Sentinel before all entries, with the maximum height. */
-    /* For each level, the last entry that is not after the last key used. Writer only. */
-    struct msy_memtable_entry *path[MEMTABLE_HEIGHT_MAX];
+    struct msy_memtable_place recent; /* Where `last` is, unless the node is NULL. */
+    bool ascending;                   /* True if `last` directly follows the key put before it. */
+    struct msy_memtable_entry head;   /* A dead entry with an empty key, first in every table. */
 };
 
-/* A search target: the newest version of a key that is visible in a snapshot. */
-struct memtable_target {
-    enum msy_table table;
-    meshsync_bytes key;
-    uint64_t snapshot;
-};
+/* ---- Entries ---- */
 
-static struct msy_memtable_entry *entry_next(const struct msy_memtable_entry *entry, uint32_t level)
+static inline meshsync_bytes entry_key(const struct msy_memtable_entry *entry)
 {
-    return __atomic_load_n(&entry->next[level], __ATOMIC_ACQUIRE);
+    return (meshsync_bytes){(const uint8_t *)(entry + 1), entry->key_len};
 }
 
-static const uint8_t *entry_key(const struct msy_memtable_entry *entry)
+static inline const struct memtable_history *entry_history(const struct msy_memtable_entry *entry)
 {
-    return (const uint8_t *)(entry->next + entry->height);
+    return (const struct memtable_history *)(const void *)entry - 1;
 }
 
-static bool entry_is_dead(const struct msy_memtable_entry *entry)
+static inline bool entry_is_hidden(const struct msy_memtable_entry *entry, uint64_t snapshot)
 {
-    return __atomic_load_n(&entry->dead, __ATOMIC_ACQUIRE);
+    return entry->version > snapshot || __atomic_load_n(&entry->dead, __ATOMIC_RELAXED);
 }
 
-static void entry_row(const struct msy_memtable_entry *entry, struct msy_memtable_row *row)
+/* Returns the version that a snapshot sees, or NULL. A new version never links to a dead one, so
+ * all hidden versions precede the others. */
+static inline const struct msy_memtable_entry *entry_as_of(const struct msy_memtable_entry *entry,
+                                                           uint64_t snapshot)
 {
-    const uint8_t *key = entry_key(entry);
-    *row = (struct msy_memtable_row){.table = (enum msy_table)entry->table,
-                                     .del = entry->del,
-                                     .append = entry->append,
-                                     .key = {key, entry->key_len},
-                                     .value = {key + entry->key_len, entry->value_len},
-                                     .entry = entry};
-}
-
-/* Compares keys eight bytes at a time, because most keys differ within the first 16 bytes. */
-static int entry_compare_key(const struct msy_memtable_entry *entry, enum msy_table table,
-                             meshsync_bytes key)
-{
-    if (entry->table != (uint8_t)table) {
-        return entry->table < (uint8_t)table ? -1 : 1;
-    }
-    meshsync_bytes own = {entry_key(entry), entry->key_len};
-    while (own.len >= sizeof(uint64_t) && key.len >= sizeof(uint64_t)) {
-        uint64_t a = msy_get_be64(own.data);
-        uint64_t b = msy_get_be64(key.data);
-        if (a != b) {
-            return a < b ? -1 : 1;
+    while (entry_is_hidden(entry, snapshot)) {
+        if (entry->reach == 0) {
+            return NULL;
         }
-        own = (meshsync_bytes){own.data + sizeof a, own.len - sizeof a};
-        key = (meshsync_bytes){key.data + sizeof b, key.len - sizeof b};
+        const struct memtable_history *history = entry_history(entry);
+        entry = entry_is_hidden(history->jump, snapshot) ? history->jump : history->older;
     }
-    return msy_bytes_compare(own, key);
+    return entry;
 }
 
-static bool entry_is_before(const struct msy_memtable_entry *entry,
-                            const struct memtable_target *target)
+static inline void entry_row(const struct msy_memtable_entry *entry, struct msy_memtable_row *row)
 {
-    int order = entry_compare_key(entry, target->table, target->key);
-    return order < 0 || (order == 0 && entry->version > target->snapshot);
+    row->table = (enum msy_table)entry->table;
+    row->del = entry->del;
+    row->append = entry->append;
+    row->key = entry_key(entry);
+    row->value = (meshsync_bytes){row->key.data + entry->key_len, entry->value_len};
+    row->entry = entry;
+    row->place.node = NULL;
+}
+
+/* Returns the eight bytes at an offset as a number. Zeros pad the key. */
+static inline uint64_t key_digit(meshsync_bytes key, size_t at)
+{
+    uint64_t digit = 0;
+    if (at + sizeof digit <= key.len) {
+        return msy_get_be64(key.data + at);
+    }
+    if (at < key.len && key.len >= sizeof digit) {
+        return msy_get_be64(key.data + key.len - sizeof digit) << 8 * (at + sizeof digit - key.len);
+    }
+    for (size_t i = at; i < key.len; i++) {
+        digit |= (uint64_t)key.data[i] << (56 - 8 * (i - at));
+    }
+    return digit;
+}
+
+/* Compares two keys whose digits are equal before the offset `at`. */
+static inline int key_compare(meshsync_bytes a, meshsync_bytes b, size_t at)
+{
+    for (; at < a.len && at < b.len; at += sizeof(uint64_t)) {
+        const uint64_t in_a = key_digit(a, at);
+        const uint64_t in_b = key_digit(b, at);
+        if (in_a != in_b) {
+            return in_a < in_b ? -1 : 1;
+        }
+    }
+    return (a.len > b.len) - (a.len < b.len);
 }
 
 /* ---- Memory ---- */
 
-static struct memtable_chunk *chunk_new(struct msy_memtable *memtable, size_t size)
+static uint8_t *chunk_add(struct msy_memtable *memtable, size_t size)
 {
     struct memtable_chunk *chunk = memtable->spare;
     if (size == MEMTABLE_CHUNK_BYTES && chunk != NULL) {
         memtable->spare = chunk->next;
-        return chunk;
+    } else {
+        chunk = (struct memtable_chunk *)msy_resize(memtable->alloc, NULL, 0, size);
     }
-    chunk = (struct memtable_chunk *)msy_resize(memtable->alloc, NULL, 0, size);
-    if (chunk != NULL) {
-        chunk->size = size;
+    if (chunk == NULL) {
+        return NULL;
     }
-    return chunk;
+    chunk->size = size;
+    chunk->next = memtable->chunks;
+    memtable->chunks = chunk;
+    memtable->bytes += size;
+    return chunk->bytes;
 }
 
-static void *memtable_take(struct msy_memtable *memtable, size_t size)
+/* The usable part of a chunk. It ends on a cache line, but its size does not depend on the chunk's
+ * address, so equal writes always use equal amounts of memory. */
+enum { MEMTABLE_USABLE_BYTES = MEMTABLE_CHUNK_BYTES - 2 * NODE_LINE_BYTES };
+
+static bool memtable_grow(struct msy_memtable *memtable)
+{
+    uint8_t *bytes = chunk_add(memtable, MEMTABLE_CHUNK_BYTES);
+    if (bytes != NULL) {
+        memtable->free_from = bytes + NODE_LINE_BYTES - (uintptr_t)bytes % NODE_LINE_BYTES;
+        memtable->free_to = memtable->free_from + MEMTABLE_USABLE_BYTES;
+    }
+    return bytes != NULL;
+}
+
+static inline bool memtable_ensure(struct msy_memtable *memtable, size_t size)
+{
+    return size <= (size_t)(memtable->free_to - memtable->free_from) || memtable_grow(memtable);
+}
+
+static inline void *memtable_take(struct msy_memtable *memtable, size_t size)
 {
     size = (size + 7) & ~(size_t)7;
-    struct memtable_chunk *chunk = memtable->chunks;
-    if (chunk == NULL || size > chunk->size - sizeof *chunk - memtable->used) {
-        size_t need = size + sizeof *chunk;
-        chunk = chunk_new(memtable, need > MEMTABLE_CHUNK_BYTES ? need : MEMTABLE_CHUNK_BYTES);
-        if (chunk == NULL) {
-            return NULL;
-        }
-        chunk->next = memtable->chunks;
-        memtable->chunks = chunk;
-        memtable->used = 0;
-        memtable->bytes += chunk->size;
+    if (size > MEMTABLE_USABLE_BYTES) {
+        return chunk_add(memtable, sizeof(struct memtable_chunk) + size);
     }
-    void *taken = chunk->bytes + memtable->used;
-    memtable->used += size;
-    return taken;
+    if (!memtable_ensure(memtable, size)) {
+        return NULL;
+    }
+    memtable->free_from += size;
+    return memtable->free_from - size;
 }
 
 static void chunks_free(struct msy_alloc *alloc, struct memtable_chunk **list)
@@ -155,45 +217,18 @@ static void chunks_free(struct msy_alloc *alloc, struct memtable_chunk **list)
     }
 }
 
-static struct msy_memtable_entry *entry_new(struct msy_memtable *memtable, uint32_t height,
-                                            const struct msy_memtable_row *row)
-{
-    size_t links = height * sizeof(struct msy_memtable_entry *);
-    size_t size = sizeof(struct msy_memtable_entry) + links + row->key.len + row->value.len;
-    struct msy_memtable_entry *entry = (struct msy_memtable_entry *)memtable_take(memtable, size);
-    if (entry == NULL) {
-        return NULL;
-    }
-    memset(entry, 0, sizeof *entry + links);
-    entry->value_len = (uint32_t)row->value.len;
-    entry->key_len = (uint16_t)row->key.len;
-    entry->table = (uint8_t)row->table;
-    entry->height = (uint8_t)height;
-    entry->del = row->del;
-    entry->append = row->append;
-    if (row->key.len > 0) {
-        memcpy(entry->next + height, row->key.data, row->key.len);
-    }
-    return entry;
-}
-
-/* Initializes an empty table by placing the sentinel in the first chunk. */
 static bool memtable_begin(struct msy_memtable *memtable)
 {
-    const struct msy_memtable_row none = {.table = MSY_TABLE_META};
-    memtable->used = 0;
+    memset(memtable->roots, 0, sizeof memtable->roots);
     memtable->bytes = 0;
-    memtable->version = 0;
+    memtable->sealed = 0;
     memtable->committed = 0;
-    memtable->height = 1;
-    memtable->random = 1;
-    memtable->head = entry_new(memtable, MEMTABLE_HEIGHT_MAX, &none);
-    memtable->last = memtable->head;
-    memtable->last_committed = memtable->head;
-    for (uint32_t level = 0; level < MEMTABLE_HEIGHT_MAX; level++) {
-        memtable->path[level] = memtable->head;
-    }
-    return memtable->head != NULL;
+    memtable->head = (struct msy_memtable_entry){.dead = true};
+    memtable->last = &memtable->head;
+    memtable->last_ended = &memtable->head;
+    memtable->recent.node = NULL;
+    memtable->ascending = false;
+    return memtable_grow(memtable);
 }
 
 struct msy_memtable *msy_memtable_new(struct msy_alloc *alloc)
@@ -237,7 +272,7 @@ bool msy_memtable_reset(struct msy_memtable *memtable, struct msy_memtable *succ
         struct memtable_chunk *chunk = memtable->chunks;
         memtable->chunks = chunk->next;
         if (kept == NULL && chunk->size == MEMTABLE_CHUNK_BYTES) {
-            kept = chunk; /* Keep one chunk for the new sentinel. */
+            kept = chunk; /* With this chunk, starting again cannot fail. */
         } else if (chunk->size == MEMTABLE_CHUNK_BYTES) {
             chunk->next = successor->spare;
             successor->spare = chunk;
@@ -267,112 +302,379 @@ uint64_t msy_memtable_committed(const struct msy_memtable *memtable)
     return __atomic_load_n(&memtable->committed, __ATOMIC_ACQUIRE);
 }
 
-/* ---- The writer ---- */
+/* ---- Searching ---- */
 
-static uint32_t memtable_random_height(struct msy_memtable *memtable)
+static inline uint32_t order_count(uint64_t order)
 {
-    uint32_t height = 1;
-    memtable->random ^= memtable->random << 13;
-    memtable->random ^= memtable->random >> 7;
-    memtable->random ^= memtable->random << 17;
-    for (uint64_t bits = memtable->random; (bits & 3) == 0 && height < MEMTABLE_HEIGHT_MAX;
-         bits >>= 2) {
-        height++;
-    }
-    return height;
+    return (uint32_t)(order >> NODE_COUNT_SHIFT);
 }
 
-/* Moves memtable->path to the entries before `target`. A commit writes its rows in key order, so
- * the search usually climbs only a few levels from the previous row instead of starting at the
- * top. */
-static inline void memtable_move_path(struct msy_memtable *memtable,
-                                      const struct memtable_target *target)
+/* The rank after the last key has slot 0. */
+static inline uint32_t order_slot(uint64_t order, uint32_t rank)
 {
-    struct msy_memtable_entry **path = memtable->path;
-    struct msy_memtable_entry *at = memtable->head;
-    const struct msy_memtable_entry *bound = NULL; /* Known to sort after the search key. */
-    uint32_t level = memtable->height;
-    if (entry_is_before(path[0], target)) {
-        for (level = 0; level < memtable->height; level++) {
-            const struct msy_memtable_entry *next = entry_next(path[level], level);
-            if (next == NULL || !entry_is_before(next, target)) {
-                bound = next;
-                break;
-            }
-            at = path[level];
+    return (uint32_t)(order >> 4 * rank) & 15;
+}
+
+static inline uint64_t node_order(const struct msy_memtable_node *node)
+{
+    return __atomic_load_n(&node->order, __ATOMIC_ACQUIRE);
+}
+
+static inline const struct msy_memtable_entry *node_entry(const struct msy_memtable_node *node,
+                                                          uint64_t order, uint32_t rank)
+{
+    return __atomic_load_n(&node->entries[order_slot(order, rank)], __ATOMIC_ACQUIRE);
+}
+
+/* Counts the smaller digits by a binary search without branches. */
+static inline uint32_t node_count_below(const struct msy_memtable_node *node, uint64_t order,
+                                        uint64_t digit)
+{
+    uint32_t bits = (uint32_t)(node->digits[order_slot(order, 7)] < digit) * 32;
+    bits += (uint32_t)(node->digits[order_slot(order >> bits, 3)] < digit) * 16;
+    bits += (uint32_t)(node->digits[order_slot(order >> bits, 1)] < digit) * 8;
+    return bits / 4 + (node->digits[order_slot(order >> bits, 0)] < digit);
+}
+
+/* Returns the rank of the last key that is at most `key`, which the node must cover. */
+static inline uint32_t node_floor(const struct msy_memtable_node *node, uint64_t order,
+                                  meshsync_bytes key, bool *equal)
+{
+    const uint64_t digit = key_digit(key, node->shared);
+    uint32_t from = node_count_below(node, order, digit);
+    *equal = false;
+    if (node->digits[order_slot(order, from)] != digit) {
+        return from - 1;
+    }
+    uint32_t to =
+        digit == UINT64_MAX ? order_count(order) : node_count_below(node, order, digit + 1);
+    while (from < to) {
+        const uint32_t middle = (from + to) / 2;
+        const int sign = key_compare(entry_key(node_entry(node, order, middle)), key,
+                                     node->shared + sizeof digit);
+        if (sign == 0) {
+            *equal = true;
+            return middle;
+        }
+        from = sign < 0 ? middle + 1 : from;
+        to = sign < 0 ? to : middle;
+    }
+    return from - 1;
+}
+
+enum memtable_goal { GOAL_AT_MOST, GOAL_BELOW, GOAL_LAST };
+
+/* The nodes that a search has visited, from the root to a leaf. */
+struct memtable_path {
+    struct msy_memtable_place places[MEMTABLE_HEIGHT_MAX];
+    bool equal; /* True if the leaf has the key. */
+};
+
+/* Finds the last key that meets the goal, and returns its place, which is the end of the path.
+ * GOAL_BELOW needs a key that is not empty. */
+static struct msy_memtable_place *memtable_search(struct msy_memtable_node *node,
+                                                  enum memtable_goal goal, meshsync_bytes key,
+                                                  struct memtable_path *path)
+{
+    for (struct msy_memtable_place *place = path->places;;) {
+        bool equal = false;
+        const uint64_t order = node_order(node);
+        uint32_t rank =
+            goal == GOAL_LAST ? order_count(order) - 1 : node_floor(node, order, key, &equal);
+        rank -= equal && goal == GOAL_BELOW;
+        *place = (struct msy_memtable_place){node, order, rank};
+        if (node->is_leaf) {
+            path->equal = equal;
+            return place;
+        }
+        struct msy_memtable_node *child =
+            __atomic_load_n(&node->children[order_slot(order, rank)], __ATOMIC_ACQUIRE);
+        __builtin_prefetch((const uint8_t *)child + NODE_LINE_BYTES);
+        __builtin_prefetch((const uint8_t *)child + (size_t)2 * NODE_LINE_BYTES);
+        __builtin_prefetch((const uint8_t *)child + (size_t)3 * NODE_LINE_BYTES);
+        /* After a split, the child may be the wrong half. A node changes fewer than NODE_KEYS_MAX
+         * times, which limits the retries. */
+        if (node_order(node) == order) {
+            node = child;
+            place++;
         }
     }
-    while (level-- > 0) {
-        struct msy_memtable_entry *next = entry_next(at, level);
-        while (next != bound && entry_is_before(next, target)) {
-            at = next;
-            next = entry_next(at, level);
-        }
-        bound = next;
-        path[level] = at;
+}
+
+/* ---- The writer ---- */
+
+/* Takes the digits from further into the keys, if the node's range allows it. */
+static void node_refine(struct msy_memtable_node *node)
+{
+    const meshsync_bytes first = entry_key(node->entries[1]);
+    const meshsync_bytes bound = entry_key(node->entries[0]);
+    uint16_t shared = node->shared;
+    while (shared < first.len && shared < bound.len && first.data[shared] == bound.data[shared]) {
+        shared++;
     }
+    for (uint32_t slot = 1; shared != node->shared && slot <= order_count(node->order); slot++) {
+        node->digits[slot] = key_digit(entry_key(node->entries[slot]), shared);
+    }
+    node->shared = shared;
+}
+
+/* Creates a node from sorted items. items[count] supplies the bound. */
+static struct msy_memtable_node *node_new(struct msy_memtable *memtable,
+                                          const struct memtable_item *items, uint32_t count,
+                                          uint16_t shared)
+{
+    const bool is_leaf = items[0].child == NULL;
+    const size_t size = sizeof(struct msy_memtable_node) + (is_leaf ? 0 : 2 * NODE_LINE_BYTES);
+    if (!memtable_ensure(memtable, size)) {
+        return NULL;
+    }
+    memtable->free_to -= size;
+    struct msy_memtable_node *node = (struct msy_memtable_node *)(void *)memtable->free_to;
+    node->order = (uint64_t)count << NODE_COUNT_SHIFT |
+                  (UINT64_C(0xedcba987654321) & ((UINT64_C(1) << 4 * count) - 1));
+    node->shared = shared;
+    node->is_leaf = is_leaf;
+    node->replaced = false;
+    node->digits[0] = UINT64_MAX;
+    node->entries[0] = items[count].entry;
+    bool has_ties = false;
+    for (uint32_t i = 0; i < count; i++) {
+        has_ties |= node->digits[i] == items[i].digit;
+        node->digits[i + 1] = items[i].digit;
+        node->entries[i + 1] = items[i].entry;
+        if (!is_leaf) {
+            node->children[i + 1] = items[i].child;
+        }
+    }
+    if (has_ties && node->entries[0] != NULL) {
+        node_refine(node);
+    }
+    return node;
+}
+
+/* Inserts a key after a place in a node that is not full, and moves the place to it. */
+static inline void node_insert(struct msy_memtable_place *place, struct memtable_item item)
+{
+    struct msy_memtable_node *node = place->node;
+    const uint64_t slot = order_count(place->order) + 1;
+    const uint32_t bits = 4 * ++place->rank;
+    const uint64_t below = place->order & ((UINT64_C(1) << bits) - 1);
+    node->digits[slot] = item.digit;
+    node->entries[slot] = item.entry;
+    if (item.child != NULL) {
+        node->children[slot] = item.child;
+    }
+    place->order = slot << NODE_COUNT_SHIFT | (place->order - below) << 4 | slot << bits | below;
+    __atomic_store_n(&node->order, place->order, __ATOMIC_RELEASE);
+}
+
+/* Copies a full node into two halves, with *left as the child at the place and *right inserted
+ * after it. The two then describe the halves. Returns false if out of memory. */
+static bool node_split(struct msy_memtable *memtable, const struct msy_memtable_place *place,
+                       struct msy_memtable_node **left, struct memtable_item *right)
+{
+    const struct msy_memtable_node *node = place->node;
+    struct memtable_item items[NODE_KEYS_MAX + 2];
+    for (uint32_t rank = 0; rank <= NODE_KEYS_MAX; rank++) {
+        const uint32_t slot = order_slot(place->order, rank);
+        items[rank + (rank > place->rank)] =
+            (struct memtable_item){node->digits[slot], node->entries[slot],
+                                   node->is_leaf || slot == 0 ? NULL : node->children[slot]};
+    }
+    items[place->rank].child = *left;
+    items[place->rank + 1] = *right;
+    uint32_t count = (NODE_KEYS_MAX + 1) / 2;
+    if (node->is_leaf && memtable->ascending && place->rank >= count) {
+        /* Ascending keys would leave every leaf half empty. */
+        count = place->rank + 2 < NODE_KEYS_MAX ? place->rank + 2 : NODE_KEYS_MAX;
+    }
+    *left = node_new(memtable, items, count, node->shared);
+    right->entry = items[count].entry;
+    right->child = node_new(memtable, items + count, NODE_KEYS_MAX + 1 - count, node->shared);
+    return *left != NULL && right->child != NULL;
+}
+
+/* Inserts a key into the full leaf at the end of a path. The tree changes only after the last
+ * allocation has succeeded. */
+static bool memtable_split(struct msy_memtable *memtable, struct memtable_path *path,
+                           struct msy_memtable_place *place, struct memtable_item item)
+{
+    struct msy_memtable_node **link = &memtable->roots[item.entry->table];
+    struct msy_memtable_node *leaf = place->node;
+    struct msy_memtable_node *left = NULL;
+    for (;;) {
+        if (!node_split(memtable, place, &left, &item)) {
+            return false;
+        }
+        if (place == path->places) {
+            item.digit = key_digit(entry_key(item.entry), 0);
+            const struct memtable_item items[3] = {{0, &memtable->head, left}, item};
+            left = node_new(memtable, items, 2, 0);
+            break;
+        }
+        place--;
+        item.digit = key_digit(entry_key(item.entry), place->node->shared);
+        if (order_count(place->order) < NODE_KEYS_MAX) {
+            link = &place->node->children[order_slot(place->order, place->rank)];
+            node_insert(place, item);
+            break;
+        }
+    }
+    if (left != NULL) {
+        __atomic_store_n(link, left, __ATOMIC_RELEASE);
+        __atomic_store_n(&leaf->replaced, true, __ATOMIC_RELAXED);
+    }
+    return left != NULL;
+}
+
+static inline struct msy_memtable_entry *entry_new(struct msy_memtable *memtable,
+                                                   const struct msy_memtable_row *row,
+                                                   const struct msy_memtable_entry *older)
+{
+    const size_t size = (older != NULL ? sizeof(struct memtable_history) : 0) +
+                        sizeof(struct msy_memtable_entry) + row->key.len + row->value.len;
+    void *bytes = memtable->last->version < UINT32_MAX ? memtable_take(memtable, size) : NULL;
+    uint8_t reach = 0;
+    if (bytes == NULL) {
+        return NULL;
+    }
+    if (older != NULL) {
+        struct memtable_history *history = (struct memtable_history *)bytes;
+        const bool joins = older->reach > 0 && entry_history(older)->jump->reach == older->reach;
+        history->older = older;
+        history->jump = joins ? entry_history(entry_history(older)->jump)->jump : older;
+        reach = (uint8_t)(joins ? older->reach + 1 : 1);
+        bytes = history + 1;
+    }
+    struct msy_memtable_entry *entry = (struct msy_memtable_entry *)bytes;
+    *entry = (struct msy_memtable_entry){.version = memtable->last->version + 1,
+                                         .value_len = (uint32_t)row->value.len,
+                                         .key_len = (uint16_t)row->key.len,
+                                         .table = (uint8_t)row->table,
+                                         .reach = reach,
+                                         .del = row->del,
+                                         .append = row->append};
+    if (row->key.len > 0) {
+        memcpy(entry + 1, row->key.data, row->key.len);
+    }
+    return entry;
+}
+
+/* True if the row is new, and fits directly after the previous row in its leaf. */
+static inline bool memtable_continues(const struct msy_memtable *memtable,
+                                      const struct msy_memtable_row *row)
+{
+    const struct msy_memtable_place *place = &memtable->recent;
+    if (!memtable->ascending || place->node == NULL || memtable->last->table != row->table ||
+        order_count(place->order) == NODE_KEYS_MAX) {
+        return false;
+    }
+    const struct msy_memtable_entry *next = node_entry(place->node, place->order, place->rank + 1);
+    return key_compare(entry_key(memtable->last), row->key, 0) < 0 &&
+           (next == NULL || key_compare(row->key, entry_key(next), 0) < 0);
+}
+
+/* Finds the last key that is at most the row's key. Returns NULL if out of memory. */
+static inline struct msy_memtable_place *memtable_locate(struct msy_memtable *memtable,
+                                                         const struct msy_memtable_row *row,
+                                                         struct memtable_path *path)
+{
+    struct msy_memtable_node *root = memtable->roots[row->table];
+    if (memtable_continues(memtable, row)) {
+        path->equal = false;
+        return &memtable->recent;
+    }
+    if (root == NULL) {
+        const struct memtable_item items[2] = {{0, &memtable->head, NULL}};
+        root = node_new(memtable, items, 1, 0);
+        if (root == NULL) {
+            return NULL;
+        }
+        __atomic_store_n(&memtable->roots[row->table], root, __ATOMIC_RELEASE);
+    }
+    struct msy_memtable_place *place = memtable_search(root, GOAL_AT_MOST, row->key, path);
+    memtable->ascending = node_entry(place->node, place->order, place->rank) == memtable->last;
+    return place;
 }
 
 uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtable_row *row)
 {
-    struct msy_memtable_entry **before = memtable->path;
-    uint32_t height = memtable_random_height(memtable);
-    struct msy_memtable_entry *entry = entry_new(memtable, height, row);
+    struct memtable_path path;
+    struct msy_memtable_place *place = memtable_locate(memtable, row, &path);
+    if (place == NULL) {
+        return NULL;
+    }
+    const struct msy_memtable_entry **slot =
+        &place->node->entries[order_slot(place->order, place->rank)];
+    struct msy_memtable_entry *entry =
+        entry_new(memtable, row, path.equal ? entry_as_of(*slot, MSY_MEMTABLE_NEWEST) : NULL);
     if (entry == NULL) {
         return NULL;
     }
-    const struct memtable_target target = {row->table, row->key, MSY_MEMTABLE_NEWEST};
-    memtable->height = height > memtable->height ? height : memtable->height;
-    memtable_move_path(memtable, &target);
-    entry->version = ++memtable->version;
-    for (uint32_t level = 0; level < height; level++) {
-        entry->next[level] = entry_next(before[level], level);
+    const struct memtable_item item = {key_digit(row->key, place->node->shared), entry, NULL};
+    if (path.equal) {
+        __atomic_store_n(slot, entry, __ATOMIC_RELEASE);
+    } else if (order_count(place->order) < NODE_KEYS_MAX) {
+        node_insert(place, item);
+    } else if (memtable_split(memtable, &path, place, item)) {
+        place->node = NULL;
+    } else {
+        return NULL;
     }
-    /* The new entry's own links are set, so other threads may find it from now on. */
-    for (uint32_t level = 0; level < height; level++) {
-        __atomic_store_n(&before[level]->next[level], entry, __ATOMIC_RELEASE);
-        before[level] = entry;
-    }
+    memtable->recent = *place;
     memtable->last->after = entry;
     memtable->last = entry;
-    return (uint8_t *)(entry->next + height) + row->key.len;
+    return (uint8_t *)(entry + 1) + row->key.len;
 }
 
-bool msy_memtable_get_near(struct msy_memtable *memtable, enum msy_table table, meshsync_bytes key,
-                           struct msy_memtable_row *row)
+uint64_t msy_memtable_seal(struct msy_memtable *memtable)
 {
-    const struct memtable_target target = {table, key, MSY_MEMTABLE_NEWEST};
-    memtable_move_path(memtable, &target);
-    for (const struct msy_memtable_entry *entry = entry_next(memtable->path[0], 0);
-         entry != NULL && entry_compare_key(entry, table, key) == 0; entry = entry_next(entry, 0)) {
-        if (!entry_is_dead(entry)) {
-            entry_row(entry, row);
-            return true;
-        }
-    }
-    return false;
+    memtable->last_ended = memtable->last;
+    memtable->sealed = memtable->last->version;
+    return memtable->sealed;
+}
+
+uint64_t msy_memtable_sealed(const struct msy_memtable *memtable)
+{
+    return memtable->sealed;
+}
+
+void msy_memtable_publish(struct msy_memtable *memtable, uint64_t version)
+{
+    __atomic_store_n(&memtable->committed, version, __ATOMIC_RELEASE);
 }
 
 void msy_memtable_commit(struct msy_memtable *memtable)
 {
-    memtable->last_committed = memtable->last;
-    __atomic_store_n(&memtable->committed, memtable->version, __ATOMIC_RELEASE);
+    msy_memtable_publish(memtable, msy_memtable_seal(memtable));
 }
 
 void msy_memtable_abort(struct msy_memtable *memtable)
 {
-    struct msy_memtable_entry *entry = memtable->last_committed->after;
+    struct msy_memtable_entry *entry = memtable->last_ended->after;
     for (; entry != NULL; entry = entry->after) {
-        __atomic_store_n(&entry->dead, true, __ATOMIC_RELEASE);
+        __atomic_store_n(&entry->dead, true, __ATOMIC_RELAXED);
     }
-    memtable->last_committed = memtable->last;
+    memtable->last_ended = memtable->last;
+}
+
+void msy_memtable_abort_sealed(struct msy_memtable *memtable)
+{
+    if (memtable->sealed != msy_memtable_committed(memtable)) {
+        memtable->sealed = msy_memtable_committed(memtable);
+        memtable->last_ended = &memtable->head;
+        while (memtable->last_ended->version < memtable->sealed) {
+            memtable->last_ended = memtable->last_ended->after;
+        }
+    }
+    msy_memtable_abort(memtable);
 }
 
 const struct msy_memtable_entry *msy_memtable_written(const struct msy_memtable *memtable,
                                                       const struct msy_memtable_entry *entry,
                                                       struct msy_memtable_row *row)
 {
-    entry = entry == NULL ? memtable->last_committed->after : entry->after;
+    entry = entry == NULL ? memtable->last_ended->after : entry->after;
     if (entry != NULL) {
         entry_row(entry, row);
     }
@@ -381,154 +683,109 @@ const struct msy_memtable_entry *msy_memtable_written(const struct msy_memtable 
 
 bool msy_memtable_next_written(const struct msy_memtable *memtable, struct msy_memtable_row *row)
 {
-    return msy_memtable_written(memtable, row->entry != NULL ? row->entry : memtable->head, row) !=
+    return msy_memtable_written(memtable, row->entry != NULL ? row->entry : &memtable->head, row) !=
            NULL;
 }
 
 /* ---- Readers ---- */
 
-/* Returns the last entry that sorts before `target`, or the sentinel. *next receives the following
- * entry, or NULL. Callers must use *next instead of following the link again, because the writer
- * may since have inserted an entry there. */
-static const struct msy_memtable_entry *memtable_split(const struct msy_memtable *memtable,
-                                                       const struct memtable_target *target,
-                                                       const struct msy_memtable_entry **next)
+static struct msy_memtable_node *memtable_root(const struct msy_memtable *memtable,
+                                               enum msy_table table)
 {
-    const struct msy_memtable_entry *at = memtable->head;
-    const struct msy_memtable_entry *bound = NULL; /* Known to sort after the search key. */
-    for (uint32_t level = MEMTABLE_HEIGHT_MAX; level-- > 0;) {
-        *next = entry_next(at, level);
-        while (*next != bound && entry_is_before(*next, target)) {
-            at = *next;
-            *next = entry_next(at, level);
-        }
-        bound = *next;
+    return __atomic_load_n(&memtable->roots[table], __ATOMIC_ACQUIRE);
+}
+
+/* Gets the row at a place. Returns false if the snapshot has no version of it. */
+static inline bool place_row(struct msy_memtable_place place, uint64_t snapshot,
+                             struct msy_memtable_row *row)
+{
+    const struct msy_memtable_entry *entry =
+        entry_as_of(node_entry(place.node, place.order, place.rank), snapshot);
+    if (entry != NULL) {
+        entry_row(entry, row);
+        row->place = place;
     }
-    return at;
-}
-
-static const struct msy_memtable_entry *memtable_before(const struct msy_memtable *memtable,
-                                                        const struct memtable_target *target)
-{
-    const struct msy_memtable_entry *next = NULL;
-    return memtable_split(memtable, target, &next);
-}
-
-static const struct msy_memtable_entry *memtable_after(const struct msy_memtable *memtable,
-                                                       const struct memtable_target *target)
-{
-    const struct msy_memtable_entry *next = NULL;
-    (void)memtable_split(memtable, target, &next);
-    return next;
-}
-
-/* Returns the entry for a key in a snapshot, or NULL if there is none. */
-static const struct msy_memtable_entry *memtable_look(const struct msy_memtable *memtable,
-                                                      const struct memtable_target *target)
-{
-    const struct msy_memtable_entry *entry = memtable_after(memtable, target);
-    while (entry != NULL && entry_compare_key(entry, target->table, target->key) == 0) {
-        if (!entry_is_dead(entry)) {
-            return entry;
-        }
-        entry = entry_next(entry, 0);
-    }
-    return NULL;
+    return entry != NULL;
 }
 
 bool msy_memtable_get(const struct msy_memtable *memtable, uint64_t snapshot, enum msy_table table,
                       meshsync_bytes key, struct msy_memtable_row *row)
 {
-    const struct memtable_target target = {table, key, snapshot};
-    const struct msy_memtable_entry *entry = memtable_look(memtable, &target);
-    if (entry == NULL) {
+    struct msy_memtable_node *root = memtable_root(memtable, table);
+    struct memtable_path path;
+    if (root == NULL) {
         return false;
     }
-    entry_row(entry, row);
-    return true;
+    const struct msy_memtable_place *place = memtable_search(root, GOAL_AT_MOST, key, &path);
+    return path.equal && place_row(*place, snapshot, row);
 }
 
-/* Starting at `entry`, finds the first key that has a version in the snapshot. */
-static const struct msy_memtable_entry *memtable_forward(const struct msy_memtable *memtable,
-                                                         const struct msy_memtable_entry *entry,
-                                                         enum msy_table table, uint64_t snapshot)
+/* Finds the first row of the snapshot at or after a place, which may be the end of its leaf. */
+static inline bool memtable_forward(const struct msy_memtable *memtable, uint64_t snapshot,
+                                    struct msy_memtable_place place, struct msy_memtable_row *row)
 {
-    while (entry != NULL && entry->table == (uint8_t)table) {
-        if (entry->version <= snapshot && !entry_is_dead(entry)) {
-            return entry;
+    for (;; place.rank++) {
+        if (place.rank == order_count(place.order)) {
+            const struct msy_memtable_entry *bound = place.node->entries[0];
+            struct memtable_path path;
+            if (bound == NULL) {
+                return false;
+            }
+            place = *memtable_search(memtable_root(memtable, (enum msy_table)bound->table),
+                                     GOAL_AT_MOST, entry_key(bound), &path);
         }
-        struct memtable_target target = {table, {entry_key(entry), entry->key_len}, snapshot};
-        const struct msy_memtable_entry *seen = memtable_look(memtable, &target);
-        if (seen != NULL) {
-            return seen;
+        if (place_row(place, snapshot, row)) {
+            return true;
         }
-        target.snapshot = 0; /* Sorts after all versions of the key. */
-        entry = memtable_after(memtable, &target);
     }
-    return NULL;
 }
 
-/* Like memtable_forward(), but backward. The search stops at the sentinel. */
-static const struct msy_memtable_entry *memtable_backward(const struct msy_memtable *memtable,
-                                                          const struct msy_memtable_entry *entry,
-                                                          enum msy_table table, uint64_t snapshot)
+static bool memtable_backward(struct msy_memtable_node *root, uint64_t snapshot,
+                              enum memtable_goal goal, meshsync_bytes key,
+                              struct msy_memtable_row *row)
 {
-    while (entry != memtable->head && entry->table == (uint8_t)table) {
-        struct memtable_target target = {table, {entry_key(entry), entry->key_len}, snapshot};
-        const struct msy_memtable_entry *seen = memtable_look(memtable, &target);
-        if (seen != NULL) {
-            return seen;
-        }
-        target.snapshot = MSY_MEMTABLE_NEWEST; /* Sorts before all versions of the key. */
-        entry = memtable_before(memtable, &target);
+    for (; goal == GOAL_LAST || key.len > 0; goal = GOAL_BELOW) {
+        struct memtable_path path;
+        struct msy_memtable_place place = *memtable_search(root, goal, key, &path);
+        do {
+            if (place_row(place, snapshot, row)) {
+                return true;
+            }
+        } while (place.rank-- > 0);
+        key = entry_key(node_entry(place.node, place.order, 0));
     }
-    return NULL;
+    return false;
 }
 
 bool msy_memtable_find(const struct msy_memtable *memtable, uint64_t snapshot, enum msy_table table,
                        enum msy_store_move move, meshsync_bytes key, struct msy_memtable_row *row)
 {
-    const meshsync_bytes none = {NULL, 0};
-    struct memtable_target target = {table, key, MSY_MEMTABLE_NEWEST};
-    bool back = move == MSY_MOVE_LAST || move == MSY_MOVE_BEFORE || move == MSY_MOVE_PREV;
-    if (move == MSY_MOVE_FIRST) {
-        target.key = none;
-    } else if (move == MSY_MOVE_LAST) { /* Search backward from the start of the next table. */
-        target =
-            (struct memtable_target){(enum msy_table)((int)table + 1), none, MSY_MEMTABLE_NEWEST};
-    } else if (move == MSY_MOVE_NEXT) {
-        target.snapshot = 0;
-    }
-    const struct msy_memtable_entry *next = NULL;
-    const struct msy_memtable_entry *entry = memtable_split(memtable, &target, &next);
-    entry = back ? memtable_backward(memtable, entry, table, snapshot)
-                 : memtable_forward(memtable, next, table, snapshot);
-    if (entry == NULL) {
+    struct msy_memtable_node *root = memtable_root(memtable, table);
+    struct memtable_path path;
+    if (root == NULL) {
         return false;
     }
-    entry_row(entry, row);
-    return true;
+    if (move == MSY_MOVE_LAST || move == MSY_MOVE_BEFORE || move == MSY_MOVE_PREV) {
+        return memtable_backward(root, snapshot, move == MSY_MOVE_LAST ? GOAL_LAST : GOAL_BELOW,
+                                 key, row);
+    }
+    key.len = move == MSY_MOVE_FIRST ? 0 : key.len;
+    struct msy_memtable_place place = *memtable_search(root, GOAL_AT_MOST, key, &path);
+    place.rank += !path.equal || move == MSY_MOVE_NEXT;
+    return memtable_forward(memtable, snapshot, place, row);
 }
 
 bool msy_memtable_next(const struct msy_memtable *memtable, uint64_t snapshot,
                        struct msy_memtable_row *row)
 {
-    const struct msy_memtable_entry *entry = row->entry;
-    uint32_t versions = 0;
-    /* Step over older versions of the row, up to a limit. If there are more, a new search of the
-     * skip list is faster. */
-    do {
-        entry = entry_next(entry, 0);
-        versions++;
-    } while (entry != NULL && versions < MEMTABLE_HEIGHT_MAX &&
-             entry_compare_key(entry, row->table, row->key) == 0);
-    if (versions == MEMTABLE_HEIGHT_MAX) {
+    struct msy_memtable_place place = row->place;
+    /* The writer's cursors must see the rows that it has put since their last step. */
+    if (place.node == NULL || node_order(place.node) != place.order ||
+        __atomic_load_n(&place.node->replaced, __ATOMIC_RELAXED)) {
         return msy_memtable_find(memtable, snapshot, row->table, MSY_MOVE_NEXT, row->key, row);
     }
-    entry = memtable_forward(memtable, entry, row->table, snapshot);
-    if (entry == NULL) {
-        return false;
+    if (++place.rank < order_count(place.order)) {
+        __builtin_prefetch(node_entry(place.node, place.order, place.rank + 1));
     }
-    entry_row(entry, row);
-    return true;
+    return memtable_forward(memtable, snapshot, place, row);
 }

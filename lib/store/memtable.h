@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The memtable holds a store's newest rows in memory, in a skip list that keeps every version of
+/* The memtable holds a store's newest rows in memory, in a sorted index that keeps every version of
  * each row. One thread writes. Any number of threads read concurrently without blocking. This is
  * safe because a committed entry never changes until the whole memtable is freed. */
 #ifndef MSY_STORE_MEMTABLE_H
@@ -14,6 +14,14 @@
 
 struct msy_memtable;       /* Opaque. */
 struct msy_memtable_entry; /* Opaque. */
+struct msy_memtable_node;  /* Opaque. */
+
+/* A position in the index. Private to memtable.c. */
+struct msy_memtable_place {
+    struct msy_memtable_node *node;
+    uint64_t order; /* The node's order when the position was found. */
+    uint32_t rank;
+};
 
 /* The writer's snapshot, which includes uncommitted rows. */
 #define MSY_MEMTABLE_NEWEST UINT64_MAX
@@ -24,7 +32,8 @@ struct msy_memtable_row {
     bool append; /* True if the row was put with MSY_PUT_APPEND. */
     meshsync_bytes key;
     meshsync_bytes value;
-    const struct msy_memtable_entry *entry; /* The skip list entry that holds the row. */
+    const struct msy_memtable_entry *entry; /* Identifies this version of the row. */
+    struct msy_memtable_place place;        /* Saves the next step a search. */
 };
 
 /* Creates an empty table with one reference. Returns NULL if out of memory. */
@@ -38,7 +47,7 @@ bool msy_memtable_reset(struct msy_memtable *memtable, struct msy_memtable *succ
 /* Frees the spare chunks, which are needed only for writing. */
 void msy_memtable_trim(struct msy_memtable *memtable);
 
-/* Returns the memory used by the table's entries. */
+/* Returns the memory used by the table's entries and their index. */
 uint64_t msy_memtable_bytes(const struct msy_memtable *memtable);
 /* Returns the version number for a snapshot of the committed rows, or 0 if there are none. Safe on
  * any thread. */
@@ -49,15 +58,20 @@ uint64_t msy_memtable_committed(const struct msy_memtable *memtable);
 /* Adds a row, or a deletion if row->del is set, and returns the buffer for its value. Returns NULL,
  * and changes nothing, if out of memory. */
 uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtable_row *row);
-/* Gets the newest version of a row. It searches from the last row that was put or looked for, and
- * so does the next put. */
-bool msy_memtable_get_near(struct msy_memtable *memtable, enum msy_table table, meshsync_bytes key,
-                           struct msy_memtable_row *row);
-/* msy_memtable_commit() makes all rows since the last commit visible. msy_memtable_abort() discards
- * them. */
+/* Ends the current transaction and returns its version. Only the writer sees the rows until that
+ * version is published. */
+uint64_t msy_memtable_seal(struct msy_memtable *memtable);
+/* Returns the last sealed version, published or not, or 0 if there is none. */
+uint64_t msy_memtable_sealed(const struct msy_memtable *memtable);
+/* Shows readers all rows up to a sealed version. Any thread may publish, in ascending order. */
+void msy_memtable_publish(struct msy_memtable *memtable, uint64_t version);
+/* Seals and publishes. */
 void msy_memtable_commit(struct msy_memtable *memtable);
+/* Discards the rows of the current transaction. */
 void msy_memtable_abort(struct msy_memtable *memtable);
-/* Iterates over the rows written since the last commit. Pass NULL as `entry` to start. Returns NULL
+/* Discards all rows that are not published. No thread may publish meanwhile. */
+void msy_memtable_abort_sealed(struct msy_memtable *memtable);
+/* Iterates over the rows of the current transaction. Pass NULL as `entry` to start. Returns NULL
  * after the last row. */
 const struct msy_memtable_entry *msy_memtable_written(const struct msy_memtable *memtable,
                                                       const struct msy_memtable_entry *entry,

@@ -18,7 +18,13 @@
 #include "base/entropy.h"
 #include "store/memtable.h"
 
-enum { TABLES_COUNT = 3, KEYS_COUNT = 40, SNAPSHOTS_COUNT = 4, ROUNDS_COUNT = 3000 };
+enum {
+    TABLES_COUNT = 3,
+    KEYS_COUNT = 1024,
+    KEY_BYTES = 32,
+    SNAPSHOTS_COUNT = 4,
+    ROUNDS_COUNT = 3000
+};
 
 /* Neighbours, of which the middle one has rows of both others around its own. */
 static const enum msy_table tables[TABLES_COUNT] = {MSY_TABLE_LOG, MSY_TABLE_BY_ACTOR,
@@ -42,22 +48,36 @@ struct world {
     struct msy_memtable *memtable;
     struct msy_prng prng;
     struct state committed;
+    struct state sealed;
     struct state working;
     struct state kept[SNAPSHOTS_COUNT];
 };
 
-/* In order of their numbers; each odd one begins with the one before it. */
-static meshsync_bytes key_of(uint32_t number, uint8_t room[2])
+/* Keys ascend with their numbers. They have common prefixes of several lengths, made of the lowest
+ * or the highest byte, and each odd key extends the one before it by a zero. */
+static meshsync_bytes key_of(uint32_t number, uint8_t room[KEY_BYTES])
 {
-    room[0] = (uint8_t)(number / 2);
-    room[1] = 0;
-    return (meshsync_bytes){room, 1 + number % 2};
+    const uint32_t group = number / 128;
+    const size_t prefix = 1 + 3 * group;
+    memset(room, group % 2 == 0 ? 0 : 0xff, prefix);
+    room[0] = (uint8_t)(0xf8 + group);
+    room[prefix] = (uint8_t)(number % 128 / 32);
+    room[prefix + 1] = (uint8_t)(number % 32 / 2);
+    room[prefix + 2] = 0;
+    return (meshsync_bytes){room, prefix + 2 + number % 2};
+}
+
+/* A few keys get many versions. */
+static uint32_t random_key(struct world *world)
+{
+    const bool is_hot = msy_prng_below(&world->prng, 4) == 0;
+    return (uint32_t)msy_prng_below(&world->prng, is_hot ? 3 : KEYS_COUNT);
 }
 
 static void check_row(const struct msy_memtable_row *row, const struct state *state, uint32_t table,
                       uint32_t key)
 {
-    uint8_t room[2];
+    uint8_t room[KEY_BYTES];
     const struct cell *cell = &state->cells[table][key];
     assert_int_equal(row->table, tables[table]);
     assert_true(msy_bytes_equal(row->key, key_of(key, room)));
@@ -93,10 +113,10 @@ static int32_t model_find(const struct state *state, uint32_t table, enum msy_st
 static void check_state(struct world *world, const struct state *state)
 {
     for (uint32_t i = 0; i < 12; i++) {
-        uint8_t room[2];
+        uint8_t room[KEY_BYTES];
         struct msy_memtable_row row;
         uint32_t table = (uint32_t)msy_prng_below(&world->prng, TABLES_COUNT);
-        uint32_t key = (uint32_t)msy_prng_below(&world->prng, KEYS_COUNT);
+        uint32_t key = random_key(world);
         enum msy_store_move move = (enum msy_store_move)(i % 6);
         int32_t found = model_find(state, table, move, key);
         assert_int_equal(msy_memtable_find(world->memtable, state->snapshot, tables[table], move,
@@ -119,9 +139,23 @@ static void check_state(struct world *world, const struct state *state)
     }
 }
 
+/* Checks the writer's step from a key, with a cursor that is already there or with a new one. */
+static void check_next(struct world *world, uint32_t table, uint32_t key,
+                       struct msy_memtable_row *cursor)
+{
+    uint8_t room[KEY_BYTES];
+    struct msy_memtable_row fresh = {.table = tables[table], .key = key_of(key, room)};
+    struct msy_memtable_row *row = cursor != NULL ? cursor : &fresh;
+    const int32_t next = model_find(&world->working, table, MSY_MOVE_NEXT, key);
+    assert_int_equal(msy_memtable_next(world->memtable, MSY_MEMTABLE_NEWEST, row), next >= 0);
+    if (next >= 0) {
+        check_row(row, &world->working, table, (uint32_t)next);
+    }
+}
+
 static void write_one(struct world *world, uint32_t table, uint32_t key)
 {
-    uint8_t room[2];
+    uint8_t room[KEY_BYTES];
     bool del = msy_prng_below(&world->prng, 4) == 0;
     struct cell cell = {.there = true,
                         .del = del,
@@ -136,7 +170,15 @@ static void write_one(struct world *world, uint32_t table, uint32_t key)
                                          .append = cell.append,
                                          .key = key_of(key, room),
                                          .value = {NULL, cell.len}};
+    msy_memtable_trim(world->memtable);
+    world->alloc.fail_at = 1;
     uint8_t *value = msy_memtable_put(world->memtable, &row);
+    world->alloc.fail_at = 0;
+    if (value == NULL) {
+        check_next(world, table, key > 0 ? key - 1 : 0, NULL);
+        check_state(world, &world->working);
+        value = msy_memtable_put(world->memtable, &row);
+    }
     assert_non_null(value);
     for (size_t i = 0; i < cell.len; i++) {
         value[i] = (uint8_t)(cell.seed + i);
@@ -151,14 +193,24 @@ static void write_some(struct world *world)
         uint32_t key;
     } wrote[8];
     uint32_t count = (uint32_t)msy_prng_below(&world->prng, 8);
+    const bool ascends = msy_prng_below(&world->prng, 2) == 0;
+    struct msy_memtable_row row;
+    uint8_t room[KEY_BYTES];
     for (uint32_t i = 0; i < count; i++) {
         wrote[i].table = (uint32_t)msy_prng_below(&world->prng, TABLES_COUNT);
-        wrote[i].key = (uint32_t)msy_prng_below(&world->prng, KEYS_COUNT);
+        wrote[i].key = random_key(world);
+        if (ascends && i > 0) {
+            wrote[i].table = wrote[i - 1].table;
+            wrote[i].key = (wrote[i - 1].key + 1) % KEYS_COUNT;
+        }
         write_one(world, wrote[i].table, wrote[i].key);
+        if (i > 0) {
+            check_next(world, wrote[i - 1].table, wrote[i - 1].key, &row);
+        }
+        assert_true(msy_memtable_get(world->memtable, MSY_MEMTABLE_NEWEST, tables[wrote[i].table],
+                                     key_of(wrote[i].key, room), &row));
     }
     const struct msy_memtable_entry *entry = NULL;
-    struct msy_memtable_row row;
-    uint8_t room[2];
     uint32_t told = 0;
     while ((entry = msy_memtable_written(world->memtable, entry, &row)) != NULL) {
         assert_true(told < count);
@@ -173,6 +225,7 @@ static void begin_anew(struct world *world)
 {
     memset(&world->committed, 0, sizeof world->committed);
     memset(&world->working, 0, sizeof world->working);
+    memset(&world->sealed, 0, sizeof world->sealed);
     memset(&world->kept, 0, sizeof world->kept);
     world->working.snapshot = MSY_MEMTABLE_NEWEST;
     assert_true(msy_memtable_reset(world->memtable, world->memtable));
@@ -184,14 +237,23 @@ static void one_round(struct world *world, uint32_t round)
     write_some(world);
     check_state(world, &world->working);
     check_state(world, &world->committed); /* What is not committed is seen by nobody else. */
-    if (msy_prng_below(&world->prng, 3) == 0) {
-        msy_memtable_abort(world->memtable);
-        world->working = world->committed;
-    } else {
-        msy_memtable_commit(world->memtable);
-        world->committed = world->working;
-        world->committed.snapshot = msy_memtable_committed(world->memtable);
+    if (msy_prng_below(&world->prng, 2) == 0) {
+        msy_memtable_publish(world->memtable, world->sealed.snapshot);
+        world->committed = world->sealed;
     }
+    const uint64_t outcome = msy_prng_below(&world->prng, 6);
+    if (outcome == 0) {
+        msy_memtable_abort(world->memtable);
+        world->working = world->sealed;
+    } else if (outcome == 1) {
+        msy_memtable_abort_sealed(world->memtable);
+        world->working = world->sealed = world->committed;
+    } else {
+        world->sealed = world->working;
+        world->sealed.snapshot = msy_memtable_seal(world->memtable);
+    }
+    assert_int_equal(msy_memtable_sealed(world->memtable), world->sealed.snapshot);
+    assert_int_equal(msy_memtable_committed(world->memtable), world->committed.snapshot);
     world->working.snapshot = MSY_MEMTABLE_NEWEST;
     struct state *kept = &world->kept[round % SNAPSHOTS_COUNT];
     check_state(world, kept);
@@ -275,7 +337,7 @@ struct reader {
 
 static bool put_number(struct msy_memtable *memtable, uint32_t key, uint64_t number, bool del)
 {
-    uint8_t room[2];
+    uint8_t room[KEY_BYTES];
     const struct msy_memtable_row row = {
         .table = MSY_TABLE_LOG, .del = del, .key = key_of(key, room), .value = {NULL, del ? 0 : 8}};
     uint8_t *value = msy_memtable_put(memtable, &row);
@@ -360,12 +422,56 @@ static void readers_see_whole_transactions(void **state)
     assert_int_equal(alloc.bytes_used, 0);
 }
 
+enum { SPLIT_KEYS_COUNT = 200000 };
+
+/* Alternates between two ascending series, so that the newest keys are in nodes that split. */
+static meshsync_bytes split_key(uint64_t version, uint8_t room[KEY_BYTES])
+{
+    msy_put_be64(room, version % 2);
+    msy_put_be64(room + 8, version);
+    return (meshsync_bytes){room, 16};
+}
+
+static void *split_reader_run(void *user)
+{
+    struct reader *reader = (struct reader *)user;
+    while (reader->last < SPLIT_KEYS_COUNT && !reader->wrong) {
+        uint8_t room[KEY_BYTES];
+        struct msy_memtable_row row;
+        reader->last = msy_memtable_committed(reader->memtable);
+        reader->wrong =
+            reader->last > 0 && !msy_memtable_get(reader->memtable, reader->last, MSY_TABLE_LOG,
+                                                  split_key(reader->last, room), &row);
+    }
+    return NULL;
+}
+
+static void splits_hide_no_row_from_readers(void **state)
+{
+    (void)state;
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    struct reader reader = {.memtable = msy_memtable_new(&alloc)};
+    assert_int_equal(pthread_create(&reader.thread, NULL, split_reader_run, &reader), 0);
+    for (uint64_t version = 1; version <= SPLIT_KEYS_COUNT; version++) {
+        uint8_t room[KEY_BYTES];
+        const struct msy_memtable_row row = {.table = MSY_TABLE_LOG,
+                                             .key = split_key(version, room)};
+        assert_non_null(msy_memtable_put(reader.memtable, &row));
+        msy_memtable_commit(reader.memtable);
+    }
+    assert_int_equal(pthread_join(reader.thread, NULL), 0);
+    assert_false(reader.wrong);
+    msy_memtable_release(reader.memtable);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(snapshots_are_what_was_there),
         cmocka_unit_test(memory_is_kept_given_back_and_missed),
         cmocka_unit_test(readers_see_whole_transactions),
+        cmocka_unit_test(splits_hide_no_row_from_readers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
