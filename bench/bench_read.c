@@ -2,6 +2,7 @@
 /* Reads and footprints: random gets and ordered scans against bare LMDB that computes the same
  * checksum; the disk, the memory and the start of a node that holds as many keys. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -19,6 +20,7 @@ struct reading {
     struct bare_store bare;
     struct own_store own;
     uint64_t keys;
+    char (*wanted)[KIT_KEY_BYTES + 1]; /* The key of each get. */
 };
 
 static void read_fill(struct reading *reading)
@@ -51,12 +53,10 @@ static uint64_t read_gets(const struct reading *reading)
 static double bare_gets(struct reading *reading)
 {
     MDB_txn *txn = NULL;
-    char key[KIT_KEY_BYTES + 1];
     double start_s = kit_now_s();
     bare_begin_read(&reading->bare, &txn);
     for (uint64_t i = 0; i < read_gets(reading); i++) {
-        kit_key_sorted(reading->options.sorted, kit_pick(i, reading->keys), key);
-        bare_get_checked(&reading->bare, txn, key);
+        bare_get_checked(&reading->bare, txn, reading->wanted[i]);
     }
     mdb_txn_abort(txn);
     return (double)read_gets(reading) / (kit_now_s() - start_s);
@@ -67,11 +67,9 @@ static void own_gets_run(void *user)
     struct reading *reading = user;
     meshsync_error error = {0};
     meshsync_snapshot *snapshot = NULL;
-    char key[KIT_KEY_BYTES + 1];
     kit_ok(meshsync_snapshot_open(reading->own.space, &snapshot, &error), &error, "snapshot");
     for (uint64_t i = 0; i < read_gets(reading); i++) {
-        kit_key_sorted(reading->options.sorted, kit_pick(i, reading->keys), key);
-        own_get(snapshot, key);
+        own_get(snapshot, reading->wanted[i]);
     }
     meshsync_snapshot_close(snapshot);
 }
@@ -117,6 +115,13 @@ static void read_report(const struct reading *reading, const char *what, const c
 static void read_rates(struct reading *reading)
 {
     static struct kit_figures gets[2], scaled[2], scans[2];
+    reading->wanted = calloc(read_gets(reading), sizeof *reading->wanted);
+    if (reading->wanted == NULL) {
+        kit_fail("the keys", "out of memory");
+    }
+    for (uint64_t i = 0; i < read_gets(reading); i++) {
+        kit_key_sorted(reading->options.sorted, kit_pick(i, reading->keys), reading->wanted[i]);
+    }
     for (uint64_t i = 0; i < reading->options.rounds; i++) {
         kit_add(&gets[0], bare_gets(reading));
         double rate = own_gets(reading, 1);
@@ -128,6 +133,7 @@ static void read_rates(struct reading *reading)
         start_s = kit_now_s();
         kit_add(&scans[1], scan_rate(reading, own_scan(&reading->own), start_s));
     }
+    free(reading->wanted);
     read_report(reading, "random get", "reads/s", "LMDB that computes the same checksum", gets);
     read_report(reading, "random get, 2 threads", "reads/s", "this library with one", scaled);
     read_report(reading, "ordered scan", "reads/s", "LMDB that computes the same checksum", scans);

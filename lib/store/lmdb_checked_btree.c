@@ -5,6 +5,7 @@
  * beyond the snapshot's last page. It also validates the pages that the writer is about to access
  * through LMDB.
  */
+#include <endian.h>
 #include <string.h>
 
 #include "base/buf.h"
@@ -12,8 +13,22 @@
 
 enum tree_side { TREE_FIRST, TREE_LAST, TREE_KEY };
 enum { TREE_MAP_TRIES = 16 };
-/* The offsets of a leaf page's entries usually take this many cache lines. */
-enum { TREE_OFFSET_LINES = 3, TREE_LINE_BYTES = 64 };
+/* The offsets of a page's entries usually take this many cache lines, and so does a leaf's entry. */
+enum { TREE_LINES = 4, TREE_LINE_BYTES = 64 };
+/* About as many cache lines as a processor fetches at once. */
+enum { TREE_PREFETCHES_MAX = 24 };
+/* A tree with fewer leaf pages fits in the second-level cache, so hints would gain nothing. */
+enum { TREE_HINT_PAGES_MIN = 128 };
+/* A hint prefetches the keys that divide a leaf page into this many parts: four probes' worth. */
+enum { TREE_HINT_PARTS = 16 };
+
+static inline void tree_prefetch_after(const uint8_t *first)
+{
+#pragma GCC unroll 4
+    for (size_t line = 1; line < TREE_LINES; line++) {
+        __builtin_prefetch(first + line * TREE_LINE_BYTES);
+    }
+}
 
 static const uint8_t *tree_page(const struct msy_lmdb_txn *txn, uint64_t number, bool leaf)
 {
@@ -21,41 +36,63 @@ static const uint8_t *tree_page(const struct msy_lmdb_txn *txn, uint64_t number,
         return NULL;
     }
     const uint8_t *page = txn->store->map + number * txn->store->page_bytes;
-    for (size_t line = 1; leaf && line < TREE_OFFSET_LINES; line++) {
-        __builtin_prefetch(page + line * TREE_LINE_BYTES);
-    }
+    tree_prefetch_after(page);
     return msy_page_is(page, number, leaf) ? page : NULL;
 }
 
-/* Returns the address of an entry for prefetching. It is always within the page. */
-static inline const uint8_t *tree_entry_address(const uint8_t *page, size_t page_bytes,
-                                                uint32_t index)
+/* Like msy_bytes_compare(), which is too slow to call for each probe. */
+static inline __attribute__((always_inline)) bool tree_less(meshsync_bytes a, meshsync_bytes b)
 {
-    uint16_t at;
-    memcpy(&at, page + MSY_PAGE_HEAD_BYTES + index * sizeof at, sizeof at);
-    return page + (at & (page_bytes - 1));
+    const size_t word = sizeof(uint64_t);
+    const size_t len = a.len < b.len ? a.len : b.len;
+    if (len < word) {
+        return msy_bytes_compare(a, b) < 0;
+    }
+    uint64_t x = 0;
+    uint64_t y = 0;
+    for (size_t at = 0; at < len - word; at += word) {
+        x = msy_page_u64(a.data + at);
+        y = msy_page_u64(b.data + at);
+        if (x != y) {
+            return be64toh(x) < be64toh(y);
+        }
+    }
+    x = msy_page_u64(a.data + len - word);
+    y = msy_page_u64(b.data + len - word);
+    return x != y ? be64toh(x) < be64toh(y) : a.len < b.len;
+}
+
+/* Prefetches the keys of a range of entries, so that a search waits for memory only once. */
+static inline void tree_prefetch_keys(const uint8_t *page, uint32_t from, uint32_t to)
+{
+    for (uint32_t i = from; i < to; i++) {
+        __builtin_prefetch(page + msy_page_key_at(page, i)); /* A wrong address is harmless. */
+    }
 }
 
 /* Finds the index for a key in a page. In a leaf page, this is the first entry with a key >= `key`.
  * If there is none, the index is the entry count. In a branch page, it is the last entry with a key
  * <= `key`. The first entry of a branch page has no key. */
-static bool tree_find(const uint8_t *page, size_t page_bytes, bool leaf, meshsync_bytes key,
-                      uint32_t *index)
+static inline __attribute__((always_inline)) bool
+tree_search(const uint8_t *page, size_t page_bytes, bool leaf, meshsync_bytes key, uint32_t *index)
 {
     uint32_t from = leaf ? 0 : 1;
     uint32_t to = msy_page_count_within(page, page_bytes);
+    bool cached = !leaf;
     while (from < to) {
-        uint32_t middle = from + (to - from) / 2;
+        const uint32_t middle = (from + to) / 2;
         meshsync_bytes found;
-        if (leaf && to - from > 2) { /* Leaves are rarely cached, so fetch both next probes now. */
-            __builtin_prefetch(tree_entry_address(page, page_bytes, (from + middle) / 2));
-            __builtin_prefetch(tree_entry_address(page, page_bytes, (middle + 1 + to) / 2));
+        if (!cached && to - from <= TREE_PREFETCHES_MAX) {
+            tree_prefetch_keys(page, from, to);
+            cached = true;
+        } else if (!cached) {
+            __builtin_prefetch(page + msy_page_key_at(page, (from + middle) / 2));
+            __builtin_prefetch(page + msy_page_key_at(page, (middle + 1 + to) / 2));
         }
         if (!msy_page_key(page, page_bytes, middle, &found)) {
             return false;
         }
-        int order = msy_bytes_compare(found, key);
-        if (order < 0 || (order == 0 && !leaf)) {
+        if (leaf ? tree_less(found, key) : !tree_less(key, found)) {
             from = middle + 1;
         } else {
             to = middle;
@@ -63,6 +100,13 @@ static bool tree_find(const uint8_t *page, size_t page_bytes, bool leaf, meshsyn
     }
     *index = leaf ? from : from - 1;
     return true;
+}
+
+static bool tree_find(const uint8_t *page, size_t page_bytes, bool leaf, meshsync_bytes key,
+                      uint32_t *index)
+{
+    return leaf ? tree_search(page, page_bytes, true, key, index)
+                : tree_search(page, page_bytes, false, key, index);
 }
 
 /* Descends from a page at this level to a leaf. */
@@ -135,6 +179,23 @@ static int tree_entry(const struct msy_lmdb_txn *txn, const uint8_t *page, uint3
                : MDB_CORRUPTED;
 }
 
+/* Gets the entry at the current position. */
+static inline int tree_row(const struct msy_lmdb_position *way, struct msy_store_row *row)
+{
+    struct msy_page_node node;
+    if (msy_page_entry(way->pages[way->depth - 1], way->txn->store->page_bytes,
+                       way->indexes[way->depth - 1], &row->key, &row->value)) {
+        return MDB_SUCCESS;
+    }
+    int result =
+        tree_entry(way->txn, way->pages[way->depth - 1], way->indexes[way->depth - 1], &node);
+    if (result == MDB_SUCCESS) {
+        row->key = node.key;
+        row->value = (meshsync_bytes){node.data, (size_t)node.data_len};
+    }
+    return result;
+}
+
 static int tree_step(struct msy_lmdb_iter *iter, bool back)
 {
     struct msy_lmdb_position *way = &iter->way;
@@ -164,7 +225,7 @@ int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_c
 {
     const meshsync_bytes none = {NULL, 0};
     struct msy_lmdb_position *way = &iter->way;
-    struct msy_page_node node;
+    struct msy_store_row row;
     int result = MDB_SUCCESS;
     if (way->root == UINT64_MAX) {
         return MDB_NOTFOUND;
@@ -180,20 +241,19 @@ int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_c
     }
     way->placed = result == MDB_SUCCESS;
     if (result == MDB_SUCCESS) {
-        result =
-            tree_entry(way->txn, way->pages[way->depth - 1], way->indexes[way->depth - 1], &node);
+        result = tree_row(way, &row);
     }
     if (result == MDB_SUCCESS && op == MDB_SET &&
-        msy_bytes_compare(node.key, (meshsync_bytes){key->mv_data, key->mv_size}) != 0) {
+        !msy_bytes_equal(row.key, (meshsync_bytes){key->mv_data, key->mv_size})) {
         result = MDB_NOTFOUND;
     }
     if (result == MDB_SUCCESS) {
         union {
             const uint8_t *read;
             void *any;
-        } found_key = {.read = node.key.data}, found_value = {.read = node.data};
-        *key = (MDB_val){node.key.len, found_key.any};
-        *value = (MDB_val){(size_t)node.data_len, found_value.any};
+        } found_key = {.read = row.key.data}, found_value = {.read = row.value.data};
+        *key = (MDB_val){row.key.len, found_key.any};
+        *value = (MDB_val){row.value.len, found_value.any};
     }
     return result;
 }
@@ -249,65 +309,146 @@ int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_pos
     return MDB_SUCCESS;
 }
 
-int msy_tree_seek(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value)
-{
-    struct msy_lmdb_iter iter; /* Only iter.way is used. */
-    MDB_val found = *key;
-    int result = msy_tree_enter(txn, table, &iter.way);
-    return result == MDB_SUCCESS ? msy_tree_get(&iter, &found, value, MDB_SET) : result;
-}
+/* ---- Point lookups ---- */
 
-/* Gets the entry at the current position. */
-static int tree_row(const struct msy_lmdb_position *way, struct msy_store_row *row)
+void msy_store_prefetch_keys(struct msy_store_txn *any, const meshsync_bytes *keys, size_t count)
 {
-    struct msy_page_node node;
-    int result =
-        tree_entry(way->txn, way->pages[way->depth - 1], way->indexes[way->depth - 1], &node);
-    if (result == MDB_SUCCESS) {
-        row->key = node.key;
-        row->value = (meshsync_bytes){node.data, (size_t)node.data_len};
+    struct msy_store_txn *base = any->failed == MESHSYNC_OK ? msy_store_on_disk(any) : NULL;
+    if (base == NULL || base->ops != &msy_lmdb_ops || count < 2) {
+        return;
     }
-    return result;
+    struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
+    const struct msy_page_tree *tree =
+        msy_lmdb_walks(txn) ? msy_tree_of(txn, MSY_TABLE_STATE) : NULL;
+    if (tree == NULL || tree->depth < 2 || tree->leaf_pages < TREE_HINT_PAGES_MIN) {
+        return;
+    }
+    const size_t page_bytes = (size_t)txn->store->page_bytes;
+    struct msy_lmdb_hints *hints = &txn->hints;
+    uint64_t numbers[MSY_STORE_PREFETCH_KEYS_MAX];
+    count = count < MSY_STORE_PREFETCH_KEYS_MAX ? count : MSY_STORE_PREFETCH_KEYS_MAX;
+    hints->next = hints->count = 0;
+    for (uint32_t level = 0; level + 1 < tree->depth; level++) {
+        for (size_t i = 0; i < count; i++) {
+            const uint8_t *page = tree_page(txn, level == 0 ? tree->root : numbers[i], false);
+            if (page == NULL || msy_page_count(page) == 0 ||
+                !tree_find(page, page_bytes, false, keys[i], &hints->indexes[i]) ||
+                !msy_page_child(page, page_bytes, hints->indexes[i], &numbers[i]) ||
+                numbers[i] > txn->root.last_page) {
+                return; /* The lookup reports the damage. */
+            }
+            hints->parents[i] = page;
+            __builtin_prefetch(txn->store->map + numbers[i] * page_bytes);
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        const uint8_t *leaf = txn->store->map + numbers[i] * page_bytes;
+        const uint32_t entries = msy_page_count_within(leaf, page_bytes);
+        for (uint32_t part = 1; part < TREE_HINT_PARTS; part++) {
+            __builtin_prefetch(leaf + msy_page_key_at(leaf, entries * part / TREE_HINT_PARTS));
+        }
+    }
+    hints->count = (uint32_t)count;
 }
 
-/* Looks up a key with a single descent. If the key is missing, its two neighbouring rows are in the
- * same leaf page or in an adjacent one. */
-static int tree_look(struct msy_lmdb_iter *iter, meshsync_bytes key, meshsync_bytes *value,
-                     struct msy_store_neighbours *beside)
+/* Finds a key's leaf page among the hints. `way` then has that page's parent as its root. That is
+ * enough for a lookup, because a hint counts only if the page has a sibling on either side. */
+static bool tree_take_hint(struct msy_lmdb_position *way, meshsync_bytes key, uint64_t *number)
 {
-    struct msy_store_row found = {{NULL, 0}, {NULL, 0}};
-    int result = iter->way.root == UINT64_MAX ? MDB_NOTFOUND : tree_seek(iter, key);
-    if (iter->way.root == UINT64_MAX || (result != MDB_SUCCESS && result != MDB_NOTFOUND)) {
+    struct msy_lmdb_hints *hints = &way->txn->hints;
+    const size_t page_bytes = (size_t)way->txn->store->page_bytes;
+    /* Keys that the memtable has leave their hints unused. */
+    for (uint32_t i = hints->next++; i < hints->count; i++) {
+        const uint8_t *page = hints->parents[i];
+        const uint32_t index = hints->indexes[i];
+        meshsync_bytes bound;
+        if (index > 0 && index + 1 < msy_page_count_within(page, page_bytes) &&
+            msy_page_key(page, page_bytes, index, &bound) && !tree_less(key, bound) &&
+            msy_page_key(page, page_bytes, index + 1, &bound) && tree_less(key, bound) &&
+            msy_page_child(page, page_bytes, index, number)) {
+            hints->next = i + 1;
+            way->depth = 2;
+            way->pages[0] = page;
+            way->indexes[0] = index;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Gets the rows around a missing key, whose place is the current position. The keys of branch pages
+ * have no checksum. If a damaged one has misled the search, these rows do not enclose the key. */
+static int tree_neighbours(struct msy_lmdb_iter *iter, meshsync_bytes key,
+                           struct msy_store_neighbours *beside)
+{
+    int result = beside->after.key.data != NULL ? MDB_NOTFOUND : tree_next_leaf(iter, false);
+    result = result == MDB_SUCCESS ? tree_row(&iter->way, &beside->after) : result;
+    if ((result == MDB_SUCCESS && msy_bytes_compare(beside->after.key, key) <= 0) ||
+        result == MDB_CORRUPTED) {
+        return MDB_CORRUPTED;
+    }
+    result = tree_step(iter, true);
+    result = result == MDB_SUCCESS ? tree_row(&iter->way, &beside->before) : result;
+    if (result != MDB_SUCCESS) {
         return result;
     }
-    if (result == MDB_SUCCESS) {
-        result = tree_row(&iter->way, &found);
+    return tree_less(beside->before.key, key) ? MDB_NOTFOUND : MDB_CORRUPTED;
+}
+
+/* Looks up a key with a single descent. `beside` may be NULL. */
+static int tree_look(struct msy_lmdb_txn *txn, unsigned table, meshsync_bytes key,
+                     meshsync_bytes *value, struct msy_store_neighbours *beside)
+{
+    struct msy_lmdb_iter iter; /* Only iter.way is used. */
+    struct msy_lmdb_position *way = &iter.way;
+    struct msy_store_row found = {{NULL, 0}, {NULL, 0}};
+    int result = msy_tree_enter(txn, table, way);
+    if (result != MDB_SUCCESS || way->root == UINT64_MAX) {
+        return result == MDB_SUCCESS ? MDB_NOTFOUND : result;
+    }
+    uint64_t number = way->root;
+    const bool hinted = txn->hints.next < txn->hints.count && table == MSY_TABLE_STATE &&
+                        tree_take_hint(way, key, &number);
+    result = tree_down(&iter, hinted ? 1 : 0, number, TREE_KEY, key);
+    if (result != MDB_SUCCESS) {
+        return result;
+    }
+    if (way->indexes[way->depth - 1] <
+        msy_page_count_within(way->pages[way->depth - 1], (size_t)txn->store->page_bytes)) {
+        result = tree_row(way, &found);
         if (result != MDB_SUCCESS) {
             return result;
         }
-        if (msy_bytes_equal(found.key, key)) {
+        if (!tree_less(key, found.key)) {
+            tree_prefetch_after(found.key.data);
             *value = found.value;
             return MDB_SUCCESS;
         }
-        beside->after = found;
+        if (beside == NULL && way->indexes[way->depth - 1] > 0) {
+            return MDB_NOTFOUND;
+        }
     }
-    result = tree_step(iter, true);
-    if (result == MDB_SUCCESS) {
-        result = tree_row(&iter->way, &beside->before);
-    }
-    return result == MDB_SUCCESS ? MDB_NOTFOUND : result;
+    struct msy_store_neighbours unwanted;
+    beside = beside != NULL ? beside : &unwanted;
+    beside->after = found;
+    return tree_neighbours(&iter, key, beside);
+}
+
+int msy_tree_seek(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key,
+                  meshsync_bytes *value)
+{
+    return tree_look(txn, table, msy_bytes(key->mv_data, key->mv_size), value, NULL);
 }
 
 meshsync_status msy_lmdb_look(struct msy_store_txn *base, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes *value, struct msy_store_neighbours *beside)
 {
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
-    struct msy_lmdb_iter iter; /* Only iter.way is used. */
     if (!msy_lmdb_walks(txn)) {
         return msy_store_look_slowly(base, table, key, value, beside);
     }
-    int result = msy_tree_enter(txn, table, &iter.way);
-    return msy_lmdb_status(result == MDB_SUCCESS ? tree_look(&iter, key, value, beside) : result);
+    const int result = tree_look(txn, table, key, value, beside);
+    return result == MDB_SUCCESS ? MESHSYNC_OK : msy_lmdb_status(result);
 }
 
 static bool tree_read_root(struct msy_lmdb_txn *txn, uint64_t commit)
@@ -315,6 +456,7 @@ static bool tree_read_root(struct msy_lmdb_txn *txn, uint64_t commit)
     const struct msy_lmdb_store *store = txn->store;
     const uint8_t *page = store->map + (commit & 1) * store->page_bytes;
     txn->trees_known = 0;
+    txn->hints.count = 0;
     return msy_page_root_read(page, commit & 1, &txn->root) == NULL && txn->root.txn_id == commit &&
            txn->root.page_bytes == store->page_bytes;
 }

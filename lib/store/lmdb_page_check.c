@@ -5,33 +5,18 @@
 #include <string.h>
 
 /* Flags of pages and of nodes in leaves. */
-enum {
-    PAGE_BRANCH = 0x01,
-    PAGE_LEAF = 0x02,
-    PAGE_OVERFLOW = 0x04,
-    PAGE_META = 0x08,
-    NODE_BIG = 0x01,
-    NODE_TREE = 0x02
-};
+enum { PAGE_OVERFLOW = 0x04, PAGE_META = 0x08, NODE_BIG = 0x01, NODE_TREE = 0x02 };
 
 enum {
     PAGE_MAGIC_VERSION = 1,
     PAGE_BYTES_MIN = 512,
     PAGE_BYTES_MAX = 32768,
-    PAGE_NODE_BYTES = 8,
     PAGE_TREE_ROOT_AT = 40,
     PAGE_FLAG_INTEGER_KEYS = 0x08,
     PAGE_FLAG_NO_FOLDER = 0x4000 /* MDB_NOSUBDIR was set when the file was created. */
 };
 #define PAGE_MAGIC UINT32_C(0xBEEFC0DE)
 #define PAGE_MAP_BYTES_MAX (UINT64_C(1) << 47)
-
-static uint16_t page_u16(const uint8_t *bytes)
-{
-    uint16_t value;
-    memcpy(&value, bytes, sizeof value);
-    return value;
-}
 
 static uint32_t page_u32(const uint8_t *bytes)
 {
@@ -40,17 +25,10 @@ static uint32_t page_u32(const uint8_t *bytes)
     return value;
 }
 
-uint64_t msy_page_u64(const uint8_t *bytes)
-{
-    uint64_t value;
-    memcpy(&value, bytes, sizeof value);
-    return value;
-}
-
 void msy_page_tree_read(const uint8_t *bytes, struct msy_page_tree *tree)
 {
-    tree->flags = page_u16(bytes + 4);
-    tree->depth = page_u16(bytes + 6);
+    tree->flags = msy_page_u16(bytes + 4);
+    tree->depth = msy_page_u16(bytes + 6);
     tree->branch_pages = msy_page_u64(bytes + 8);
     tree->leaf_pages = msy_page_u64(bytes + 16);
     tree->overflow_pages = msy_page_u64(bytes + 24);
@@ -68,7 +46,7 @@ const char *msy_page_root_read(const uint8_t *bytes, uint64_t number, struct msy
     const uint8_t *meta = bytes + MSY_PAGE_HEAD_BYTES;
     uint64_t map_bytes = msy_page_u64(meta + 16);
     memset(root, 0, sizeof *root);
-    if (msy_page_u64(bytes) != number || page_u16(bytes + 10) != PAGE_META) {
+    if (msy_page_u64(bytes) != number || msy_page_u16(bytes + 10) != PAGE_META) {
         return "not a root page";
     }
     if (page_u32(meta) != PAGE_MAGIC || page_u32(meta + 4) != PAGE_MAGIC_VERSION) {
@@ -98,96 +76,19 @@ const char *msy_page_root_read(const uint8_t *bytes, uint64_t number, struct msy
                : "it refers to a missing page";
 }
 
-uint32_t msy_page_count(const uint8_t *bytes)
-{
-    return (uint32_t)(page_u16(bytes + 12) - MSY_PAGE_HEAD_BYTES) / 2;
-}
-
-/* Offset of a node's key. */
-static size_t page_key_at(const uint8_t *bytes, uint32_t index)
-{
-    return page_u16(bytes + MSY_PAGE_HEAD_BYTES + 2 * (size_t)index) + (size_t)PAGE_NODE_BYTES;
-}
-
-uint32_t msy_page_count_within(const uint8_t *bytes, size_t page_bytes)
-{
-    uint32_t most = (uint32_t)((page_bytes - MSY_PAGE_HEAD_BYTES) / 2);
-    uint32_t count = msy_page_count(bytes);
-    return count < most ? count : most;
-}
-
-bool msy_page_is(const uint8_t *bytes, uint64_t number, bool leaf)
-{
-    return msy_page_u64(bytes) == number &&
-           page_u16(bytes + 10) == (leaf ? PAGE_LEAF : PAGE_BRANCH);
-}
-
-bool msy_page_key(const uint8_t *bytes, size_t page_bytes, uint32_t index, meshsync_bytes *key)
-{
-    size_t at = page_key_at(bytes, index);
-    if (at > page_bytes) {
-        return false;
-    }
-    *key = (meshsync_bytes){bytes + at, page_u16(bytes + at - 2)};
-    return key->len <= page_bytes - at;
-}
-
-bool msy_page_child(const uint8_t *bytes, size_t page_bytes, uint32_t index, uint64_t *child)
-{
-    size_t at = page_key_at(bytes, index);
-    if (at > page_bytes) {
-        return false;
-    }
-    const uint8_t *node = bytes + at - PAGE_NODE_BYTES;
-    *child =
-        page_u16(node) | (uint64_t)page_u16(node + 2) << 16 | (uint64_t)page_u16(node + 4) << 32;
-    return true;
-}
-
-uint32_t msy_page_find(const uint8_t *bytes, size_t page_bytes, size_t key_at)
-{
-    uint32_t count = msy_page_count_within(bytes, page_bytes);
-    uint32_t at = 0;
-    while (at < count && page_key_at(bytes, at) != key_at) {
-        at += 1;
-    }
-    return at < count ? at : UINT32_MAX;
-}
-
-bool msy_page_entry(const uint8_t *bytes, size_t page_bytes, uint32_t index, meshsync_bytes *key,
-                    meshsync_bytes *value)
-{
-    if (index >= msy_page_count_within(bytes, page_bytes)) {
-        return false;
-    }
-    size_t key_at = page_key_at(bytes, index);
-    if (key_at > page_bytes) {
-        return false;
-    }
-    const uint8_t *node = bytes + key_at - PAGE_NODE_BYTES;
-    size_t key_len = page_u16(node + 6);
-    size_t value_len = (size_t)page_u16(node + 2) << 16 | page_u16(node);
-    if (page_u16(node + 4) != 0 || key_len + value_len > page_bytes - key_at) {
-        return false;
-    }
-    *key = (meshsync_bytes){bytes + key_at, key_len};
-    *value = (meshsync_bytes){bytes + key_at + key_len, value_len};
-    return true;
-}
-
 void msy_page_node_read(const uint8_t *bytes, uint32_t index, struct msy_page_node *node)
 {
-    const uint8_t *at = bytes + page_u16(bytes + MSY_PAGE_HEAD_BYTES + 2 * (size_t)index);
-    uint64_t low = page_u16(at);
-    uint64_t high = page_u16(at + 2);
-    uint64_t flags = page_u16(at + 4);
+    const uint8_t *at = bytes + msy_page_u16(bytes + MSY_PAGE_HEAD_BYTES + 2 * (size_t)index);
+    uint64_t low = msy_page_u16(at);
+    uint64_t high = msy_page_u16(at + 2);
+    uint64_t flags = msy_page_u16(at + 4);
     memset(node, 0, sizeof *node);
-    node->key = (meshsync_bytes){at + PAGE_NODE_BYTES, page_u16(at + 6)};
-    if (page_u16(bytes + 10) == PAGE_BRANCH) {
+    node->key = (meshsync_bytes){at + MSY_PAGE_NODE_BYTES, msy_page_u16(at + 6)};
+    if (msy_page_u16(bytes + 10) == MSY_PAGE_BRANCH) {
         node->child = low | high << 16 | flags << 32;
         return;
     }
-    node->data = at + PAGE_NODE_BYTES + node->key.len;
+    node->data = at + MSY_PAGE_NODE_BYTES + node->key.len;
     node->data_len = low | high << 16;
     node->is_tree = flags == NODE_TREE;
     node->flags_wrong = flags != 0 && flags != NODE_BIG && flags != NODE_TREE;
@@ -199,14 +100,14 @@ void msy_page_node_read(const uint8_t *bytes, uint32_t index, struct msy_page_no
 
 void msy_page_set_ref(uint8_t *bytes, uint32_t index, uint64_t page)
 {
-    uint8_t *at = bytes + page_u16(bytes + MSY_PAGE_HEAD_BYTES + 2 * (size_t)index);
-    if (page_u16(bytes + 10) == PAGE_BRANCH) {
+    uint8_t *at = bytes + msy_page_u16(bytes + MSY_PAGE_HEAD_BYTES + 2 * (size_t)index);
+    if (msy_page_u16(bytes + 10) == MSY_PAGE_BRANCH) {
         const uint16_t parts[3] = {(uint16_t)page, (uint16_t)(page >> 16), (uint16_t)(page >> 32)};
         memcpy(at, parts, sizeof parts);
         return;
     }
-    bool is_tree = page_u16(at + 4) == NODE_TREE;
-    at += PAGE_NODE_BYTES + page_u16(at + 6) + (is_tree ? PAGE_TREE_ROOT_AT : 0);
+    bool is_tree = msy_page_u16(at + 4) == NODE_TREE;
+    at += MSY_PAGE_NODE_BYTES + msy_page_u16(at + 6) + (is_tree ? PAGE_TREE_ROOT_AT : 0);
     memcpy(at, &page, sizeof page);
 }
 
@@ -235,11 +136,11 @@ bool msy_page_node_within(const uint8_t *bytes, size_t page_bytes, uint32_t inde
 {
     meshsync_bytes key;
     if (index >= msy_page_count_within(bytes, page_bytes) ||
-        !msy_page_key(bytes, page_bytes, index, &key)) {
+        !msy_page_key(bytes, page_bytes, index, &key) || key.len > MSY_PAGE_KEY_MAX) {
         return false;
     }
     size_t left = page_bytes - (size_t)(key.data + key.len - bytes);
-    bool big = page_u16(key.data - 4) == NODE_BIG;
+    bool big = msy_page_u16(key.data - 4) == NODE_BIG;
     if (big && left < sizeof(uint64_t)) {
         return false;
     }
@@ -251,30 +152,30 @@ bool msy_page_node_within(const uint8_t *bytes, size_t page_bytes, uint32_t inde
  * the page. */
 static size_t page_node_bytes(const uint8_t *at, bool leaf)
 {
-    size_t bytes = PAGE_NODE_BYTES + (size_t)page_u16(at + 6);
+    size_t bytes = MSY_PAGE_NODE_BYTES + (size_t)msy_page_u16(at + 6);
     if (leaf) {
-        bool big = (page_u16(at + 4) & NODE_BIG) != 0;
-        bytes += big ? sizeof(uint64_t) : ((size_t)page_u16(at + 2) << 16 | page_u16(at));
+        bool big = (msy_page_u16(at + 4) & NODE_BIG) != 0;
+        bytes += big ? sizeof(uint64_t) : ((size_t)msy_page_u16(at + 2) << 16 | msy_page_u16(at));
     }
     return (bytes + 1) & ~(size_t)1;
 }
 
 void msy_page_scrub(uint8_t *bytes)
 {
-    const size_t lower = page_u16(bytes + 12);
-    memset(bytes + lower, 0, page_u16(bytes + 14) - lower);
+    const size_t lower = msy_page_u16(bytes + 12);
+    memset(bytes + lower, 0, msy_page_u16(bytes + 14) - lower);
 }
 
 const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t number, bool leaf,
                            uint8_t *begins)
 {
-    size_t lower = page_u16(bytes + 12);
-    size_t upper = page_u16(bytes + 14);
+    size_t lower = msy_page_u16(bytes + 12);
+    size_t upper = msy_page_u16(bytes + 14);
     size_t taken = 0;
     if (msy_page_u64(bytes) != number) {
         return "wrong page number";
     }
-    if (page_u16(bytes + 10) != (leaf ? PAGE_LEAF : PAGE_BRANCH)) {
+    if (msy_page_u16(bytes + 10) != (leaf ? MSY_PAGE_LEAF : MSY_PAGE_BRANCH)) {
         return "wrong page type";
     }
     if (lower <= MSY_PAGE_HEAD_BYTES || lower % 2 != 0 || lower > upper || upper > page_bytes) {
@@ -282,8 +183,8 @@ const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t num
     }
     memset(begins, 0, page_bytes / 2);
     for (size_t i = MSY_PAGE_HEAD_BYTES; i < lower; i += 2) {
-        size_t at = page_u16(bytes + i);
-        if (at < upper || at % 2 != 0 || at + PAGE_NODE_BYTES > page_bytes) {
+        size_t at = msy_page_u16(bytes + i);
+        if (at < upper || at % 2 != 0 || at + MSY_PAGE_NODE_BYTES > page_bytes) {
             return "invalid entry offset";
         }
         size_t node_bytes = page_node_bytes(bytes + at, leaf);
@@ -306,7 +207,7 @@ const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t num
 
 uint64_t msy_page_overflow_count(const uint8_t *head, uint64_t number)
 {
-    return msy_page_u64(head) == number && page_u16(head + 10) == PAGE_OVERFLOW
+    return msy_page_u64(head) == number && msy_page_u16(head + 10) == PAGE_OVERFLOW
                ? page_u32(head + 12)
                : 0;
 }

@@ -1,81 +1,76 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fast path for forward scans: steps through the entries of a leaf page directly, and prefetches
- * the next entry and page. */
-#include <string.h>
-
+/* Fast path for forward scans: steps through the entries of a leaf page directly, and meanwhile
+ * prefetches the next leaf page. */
 #include "store/lmdb_page_check.h"
 #include "store/lmdb_store.h"
 
-/* Size of a cache line, and the number of bytes of the next entry to prefetch. */
-enum { STEP_LINE_BYTES = 64, STEP_PREFETCH_BYTES = 256 };
+enum { STEP_LINE_BYTES = 64 };
 
-/* Finds the next entry of a scan and prefetches it while the caller uses the current one. Otherwise
- * a scan of a large store would wait for memory at each entry. */
-static void step_prefetch(struct msy_lmdb_iter *iter, size_t page_bytes)
+/* Returns the leaf page that is `distance` after the current one, if both have the same parent, and
+ * otherwise NULL. */
+static const uint8_t *step_sibling(const struct msy_lmdb_position *way, uint32_t distance)
 {
-    if (!msy_page_entry(iter->page, page_bytes, iter->index + 1, &iter->next_key,
-                        &iter->next_value)) {
-        iter->next_key.data = NULL;
-        return;
-    }
-    for (size_t line = 0; line < STEP_PREFETCH_BYTES; line += STEP_LINE_BYTES) {
-        __builtin_prefetch(iter->next_key.data + line);
+    const struct msy_lmdb_store *store = way->txn->store;
+    const uint8_t *parent = way->pages[way->depth - 2];
+    const uint32_t index = way->indexes[way->depth - 2] + distance;
+    uint64_t number = 0;
+    return index < msy_page_count_within(parent, store->page_bytes) &&
+                   msy_page_child(parent, store->page_bytes, index, &number) &&
+                   number <= way->txn->root.last_page
+               ? store->map + number * store->page_bytes
+               : NULL;
+}
+
+/* Plans the prefetching when a scan enters a leaf page. The processor cannot predict a scan,
+ * because neither the pages nor their entries lie in key order. It also fetches only a few lines at
+ * once, so the next page is spread over the steps through this one. */
+static void step_plan(struct msy_lmdb_iter *iter)
+{
+    const struct msy_lmdb_position *way = &iter->way;
+    const uint32_t page_bytes = (uint32_t)way->txn->store->page_bytes;
+    const uint32_t count = msy_page_count(way->pages[way->depth - 1]);
+    __builtin_prefetch(step_sibling(way, 2)); /* Starts the translation of its address. */
+    iter->ahead = step_sibling(way, 1);
+    if (iter->ahead != NULL && count > 1) {
+        iter->ahead_bytes = page_bytes;
+        iter->step_bytes = (page_bytes / (count - 1) / STEP_LINE_BYTES + 1) * STEP_LINE_BYTES;
     }
 }
 
-bool msy_lmdb_step(struct msy_lmdb_iter *iter, size_t page_bytes, meshsync_bytes *key,
-                   meshsync_bytes *value)
+static __attribute__((noinline)) meshsync_status
+step_slowly(struct msy_lmdb_iter *iter, enum msy_store_move move, meshsync_bytes key,
+            meshsync_bytes *found_key, meshsync_bytes *value)
 {
-    if (iter->page == NULL || iter->next_key.data == NULL) {
-        return false;
+    const struct msy_lmdb_position *way = &iter->way;
+    const meshsync_status status = msy_lmdb_move_slowly(&iter->head, move, key, found_key, value);
+    iter->ahead_bytes = 0;
+    iter->steps = status == MESHSYNC_OK && way->txn != NULL &&
+                  !msy_lmdb_is_row(way->txn->store, iter->head.table);
+    if (iter->steps && move == MSY_MOVE_NEXT && way->depth > 1 &&
+        way->indexes[way->depth - 1] == 0) {
+        step_plan(iter);
     }
-    *key = iter->next_key;
-    *value = iter->next_value;
-    iter->index += 1;
-    iter->ahead = true;
-    step_prefetch(iter, page_bytes);
-    return true;
+    return status;
 }
 
-int msy_lmdb_follow(struct msy_lmdb_iter *iter, size_t page_bytes, enum msy_store_move move)
+meshsync_status msy_lmdb_move(struct msy_store_iter *base, enum msy_store_move move,
+                              meshsync_bytes key, meshsync_bytes *found_key, meshsync_bytes *value)
 {
-    meshsync_bytes key;
-    meshsync_bytes value;
-    bool follows = iter->ahead && (move == MSY_MOVE_NEXT || move == MSY_MOVE_PREV) &&
-                   msy_page_entry(iter->page, page_bytes, iter->index, &key, &value);
-    iter->page = NULL;
-    iter->ahead = false;
-    if (!follows) {
-        return MDB_SUCCESS;
+    struct msy_lmdb_iter *iter = (struct msy_lmdb_iter *)base;
+    struct msy_lmdb_position *way = &iter->way;
+    const uint32_t level = way->depth - 1;
+    if (move != MSY_MOVE_NEXT || !iter->steps ||
+        !msy_page_entry(way->pages[level], way->txn->store->page_bytes, way->indexes[level] + 1,
+                        found_key, value)) {
+        return step_slowly(iter, move, key, found_key, value);
     }
-    uint8_t bytes[MSY_PAGE_KEY_MAX]; /* Copy the key, because LMDB's key pointer is not const. */
-    if (key.len > sizeof bytes) {
-        return MDB_CORRUPTED;
+    way->indexes[level] += 1;
+    /* LMDB fills a page from its end. */
+    const size_t rest =
+        iter->ahead_bytes > iter->step_bytes ? iter->ahead_bytes - iter->step_bytes : 0;
+    for (size_t at = iter->ahead_bytes; at > rest; at -= STEP_LINE_BYTES) {
+        __builtin_prefetch(iter->ahead + at - STEP_LINE_BYTES);
     }
-    memcpy(bytes, key.data, key.len);
-    MDB_val key_val = {key.len, bytes};
-    MDB_val value_val = {0, NULL};
-    return msy_lmdb_iter_get(iter, &key_val, &value_val, MDB_SET);
-}
-
-/* Prefetches the following page of the file. If the data was written in key order, that page is
- * often the next one in the scan. The page's end is prefetched too, because LMDB fills pages from
- * the end. Prefetching an unmapped address is harmless. */
-static void step_prefetch_page(const uint8_t *page, size_t page_bytes)
-{
-    __builtin_prefetch(page + page_bytes);
-    for (size_t line = STEP_LINE_BYTES; line <= STEP_PREFETCH_BYTES; line += STEP_LINE_BYTES) {
-        __builtin_prefetch(page + 2 * page_bytes - line);
-    }
-}
-
-void msy_lmdb_settle(struct msy_lmdb_iter *iter, size_t page_bytes, const uint8_t *key)
-{
-    size_t at = (uintptr_t)key & (page_bytes - 1);
-    iter->index = msy_page_find(key - at, page_bytes, at);
-    if (iter->index != UINT32_MAX) {
-        iter->page = key - at;
-        step_prefetch(iter, page_bytes);
-        step_prefetch_page(iter->page, page_bytes);
-    }
+    iter->ahead_bytes = (uint32_t)rest;
+    return MESHSYNC_OK;
 }

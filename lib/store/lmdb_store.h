@@ -9,6 +9,7 @@
 #include <lmdb.h>
 
 #include "store/lmdb_page_check.h"
+#include "store/prefetch.h"
 #include "store/store_ops.h"
 
 #define MSY_LMDB_DATA_NAME "data.mdb"
@@ -43,14 +44,11 @@ struct msy_lmdb_iter {
                            `way` member. */
     struct msy_lmdb_position way;
     struct msy_lmdb_iter *next; /* Next in its transaction's idle or spare list. */
-    /* During a read-only scan, the current leaf page (or NULL) and the index of the current
-     * entry. */
-    const uint8_t *page;
-    uint32_t index;
-    meshsync_bytes next_key; /* Key of the next entry. Its data is NULL if the cursor must be moved
-                                to find that entry. */
-    meshsync_bytes next_value;
-    bool ahead; /* True if the scan has advanced within the page without moving the cursor. */
+    /* During a forward scan, the part of the next leaf page that is still to be prefetched, and the
+     * share of each step. */
+    const uint8_t *ahead;
+    uint32_t ahead_bytes, step_bytes;
+    bool steps; /* True if `way` is on an entry of a table that has its own tree. */
 };
 
 /* The B-tree leaf page that the writer validated last, together with its ancestors. */
@@ -59,6 +57,13 @@ struct msy_lmdb_checked {
     meshsync_bytes end;  /* The first key of the next leaf page's range, or NULL after the last. */
     uint32_t index;      /* The position of the last key in the leaf. */
     bool beside;         /* True if the adjacent leaves were validated too. */
+};
+
+/* The branch entries that lead to the leaf pages of msy_store_prefetch_keys(). */
+struct msy_lmdb_hints {
+    const uint8_t *parents[MSY_STORE_PREFETCH_KEYS_MAX];
+    uint32_t indexes[MSY_STORE_PREFETCH_KEYS_MAX];
+    uint32_t next, count; /* The range that is still unused. */
 };
 
 struct msy_lmdb_txn {
@@ -78,6 +83,7 @@ struct msy_lmdb_txn {
     struct msy_page_root root;
     struct msy_page_tree trees[MSY_TABLE_COUNT + 1];
     uint32_t trees_known;
+    struct msy_lmdb_hints hints;
     struct msy_lmdb_checked checked[MSY_TABLE_COUNT + 1]; /* Writer only. Indexed like `trees`. */
     uint32_t puts_count; /* Writer only. Number of puts in STATE. */
     bool deleted;        /* Writer only. True once a row has been deleted. */
@@ -245,7 +251,8 @@ meshsync_status msy_lmdb_copy(struct msy_store *store, int fd, meshsync_error *e
 
 /* lmdb_checked_btree.c: replacements for LMDB's read functions that do not trust the pages. */
 int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
-int msy_tree_seek(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value);
+int msy_tree_seek(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key,
+                  meshsync_bytes *value);
 /* Implements msy_store_look(). */
 meshsync_status msy_lmdb_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes *value, struct msy_store_neighbours *beside);
@@ -314,18 +321,13 @@ bool msy_lmdb_widen(struct msy_store *store);
 /* Gets the statistics of this snapshot. */
 meshsync_status msy_lmdb_snapshot_stats(struct msy_store_txn *txn, struct msy_store_stats *stats);
 
-/* lmdb_scan.c: fast forward scans. The pages that a reader sees are aligned in memory and never
- * change. A scan therefore steps through the entries of a page directly, and uses the cursor only
- * to find the next page. */
-/* Steps to the next entry of the page without moving the cursor. Returns false if the caller must
- * move the cursor instead. */
-bool msy_lmdb_step(struct msy_lmdb_iter *iter, size_t page_bytes, meshsync_bytes *key,
-                   meshsync_bytes *value);
-/* Brings the cursor up to the entry that msy_lmdb_step() has reached, if `move` is a relative move.
- * Call this before using the cursor. */
-int msy_lmdb_follow(struct msy_lmdb_iter *iter, size_t page_bytes, enum msy_store_move move);
-/* Prepares msy_lmdb_step() to continue from a key that the cursor has found. */
-void msy_lmdb_settle(struct msy_lmdb_iter *iter, size_t page_bytes, const uint8_t *key);
+/* Implements `move` for any cursor. */
+meshsync_status msy_lmdb_move_slowly(struct msy_store_iter *iter, enum msy_store_move move,
+                                     meshsync_bytes key, meshsync_bytes *found_key,
+                                     meshsync_bytes *value);
+/* lmdb_scan.c: the same, with a fast path for a reader's forward steps. */
+meshsync_status msy_lmdb_move(struct msy_store_iter *iter, enum msy_store_move move,
+                              meshsync_bytes key, meshsync_bytes *found_key, meshsync_bytes *value);
 
 extern const struct msy_store_ops msy_lmdb_ops;
 /* Closes the store and frees its resources. Also accepts a store without an environment. */

@@ -329,9 +329,9 @@ void msy_store_iter_close(struct msy_store_iter *iter)
     }
 }
 
-static meshsync_status iter_move(struct msy_store_iter *iter, enum msy_store_move move,
-                                 meshsync_bytes key, meshsync_bytes *found_key,
-                                 meshsync_bytes *value)
+static inline meshsync_status iter_move(struct msy_store_iter *iter, enum msy_store_move move,
+                                        meshsync_bytes key, meshsync_bytes *found_key,
+                                        meshsync_bytes *value)
 {
     *found_key = (meshsync_bytes){NULL, 0};
     *value = (meshsync_bytes){NULL, 0};
@@ -384,6 +384,9 @@ meshsync_status msy_store_seek_before(struct msy_store_iter *iter, meshsync_byte
 meshsync_status msy_store_next(struct msy_store_iter *iter, meshsync_bytes *key,
                                meshsync_bytes *value)
 {
+    if (iter->place == MSY_PLACE_ENTRY && iter->changes_count == iter->txn->changes_count) {
+        return iter_move(iter, MSY_MOVE_NEXT, msy_bytes(NULL, 0), key, value);
+    }
     return iter_step(iter, MSY_MOVE_NEXT, MSY_MOVE_FIRST, key, value);
 }
 

@@ -452,15 +452,13 @@ static meshsync_status lmdb_get(struct msy_store_txn *base, enum msy_table table
     MDB_val key_val;
     MDB_val value_val;
     MDB_dbi place = lmdb_place(txn->store, table, key, bytes, &key_val);
-    int result = MDB_SUCCESS;
     if (msy_lmdb_walks(txn)) {
-        result = msy_tree_seek(txn, place == MSY_LMDB_MAIN ? MSY_TABLE_COUNT : (unsigned)table,
-                               &key_val, &value_val);
-    } else {
-        result = base->mode == MSY_TXN_WRITE ? lmdb_validate(txn, table, &key_val, false) : result;
-        result =
-            result == MDB_SUCCESS ? msy_lmdb_get(txn->txn, place, &key_val, &value_val) : result;
+        return msy_lmdb_status(msy_tree_seek(
+            txn, place == MSY_LMDB_MAIN ? MSY_TABLE_COUNT : (unsigned)table, &key_val, value));
     }
+    int result =
+        base->mode == MSY_TXN_WRITE ? lmdb_validate(txn, table, &key_val, false) : MDB_SUCCESS;
+    result = result == MDB_SUCCESS ? msy_lmdb_get(txn->txn, place, &key_val, &value_val) : result;
     if (result == MDB_SUCCESS) {
         *value = lmdb_bytes(&value_val);
     }
@@ -555,9 +553,8 @@ static int lmdb_iter_begin(struct msy_lmdb_txn *txn, enum msy_table table,
 {
     bool row = msy_lmdb_is_row(txn->store, table);
     iter->way.txn = NULL;
+    iter->steps = false;
     iter->next = NULL;
-    iter->page = NULL;
-    iter->ahead = false;
     if (msy_lmdb_walks(txn)) {
         return msy_tree_enter(txn, row ? MSY_TABLE_COUNT : table, &iter->way);
     }
@@ -650,22 +647,16 @@ static int lmdb_validate_move(const struct msy_store_iter *base, enum msy_store_
     return lmdb_validate(txn, base->table, &place, true);
 }
 
-static meshsync_status lmdb_move(struct msy_store_iter *base, enum msy_store_move move,
-                                 meshsync_bytes key, meshsync_bytes *found_key,
-                                 meshsync_bytes *value)
+meshsync_status msy_lmdb_move_slowly(struct msy_store_iter *base, enum msy_store_move move,
+                                     meshsync_bytes key, meshsync_bytes *found_key,
+                                     meshsync_bytes *value)
 {
     struct msy_lmdb_iter *iter = lmdb_iter(base);
     const struct msy_lmdb_store *store = lmdb_txn(base->txn)->store;
-    if (move == MSY_MOVE_NEXT && msy_lmdb_step(iter, store->page_bytes, found_key, value)) {
-        return MESHSYNC_OK;
-    }
     MDB_val key_val = lmdb_val(key);
     MDB_val value_val = {0, NULL};
     bool row = msy_lmdb_is_row(store, base->table);
-    int result = msy_lmdb_follow(iter, store->page_bytes, move);
-    if (result == MDB_SUCCESS) {
-        result = lmdb_validate_move(base, move, key);
-    }
+    int result = lmdb_validate_move(base, move, key);
     if (result == MDB_SUCCESS) {
         result = row ? msy_row_move(iter, base->table, move, &key_val, &value_val)
                      : lmdb_cursor_move(iter, move, &key_val, &value_val);
@@ -674,9 +665,6 @@ static meshsync_status lmdb_move(struct msy_store_iter *base, enum msy_store_mov
         *found_key = lmdb_bytes(&key_val);
         *value = lmdb_bytes(&value_val);
         result = lmdb_validate_move(base, MSY_MOVE_AT_LEAST, *found_key);
-        if (!row && move == MSY_MOVE_NEXT && base->txn->mode == MSY_TXN_READ && store->aligned) {
-            msy_lmdb_settle(iter, store->page_bytes, found_key->data);
-        }
     }
     meshsync_status status = lmdb_result(lmdb_txn(base->txn), result);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
@@ -768,7 +756,7 @@ const struct msy_store_ops msy_lmdb_ops = {
     .del = lmdb_del,
     .iter_open = lmdb_iter_open,
     .iter_close = lmdb_iter_close,
-    .move = lmdb_move,
+    .move = msy_lmdb_move,
     .get_stats = lmdb_get_stats,
     .copy = msy_lmdb_copy,
     .sweep_readers = lmdb_sweep_readers,

@@ -52,14 +52,12 @@ static void every_entry_is_found(void **state)
     (void)state;
     for (uint32_t i = 0; i < ENTRIES; i++) {
         size_t at = page_entry_at(i) + NODE_HEAD_BYTES;
-        assert_int_equal(msy_page_find(page, PAGE_BYTES, at), i);
         assert_true(msy_page_entry(page, PAGE_BYTES, i, &key, &value));
         assert_ptr_equal(key.data, page + at);
         assert_int_equal(key.len, KEY_BYTES);
         assert_ptr_equal(value.data, page + at + KEY_BYTES);
         assert_int_equal(value.len, VALUE_BYTES);
     }
-    assert_int_equal(msy_page_find(page, PAGE_BYTES, 1), UINT32_MAX);
     assert_false(msy_page_entry(page, PAGE_BYTES, ENTRIES, &key, &value));
     page_put_u16(page + page_entry_at(3) + 4, 1); /* Its value lies in pages of its own. */
     assert_false(msy_page_entry(page, PAGE_BYTES, 3, &key, &value));
@@ -78,7 +76,6 @@ static void a_damaged_page_is_not_left(void **state)
         meshsync_bytes value;
         msy_prng_fill(&prng, page, PAGE_BYTES);
         page_put_u16(page + 12, i % 3 == 0 ? i % 16 : 0xffff - i % 5);
-        (void)msy_page_find(page, PAGE_BYTES, msy_prng_below(&prng, PAGE_BYTES));
         uint32_t index = (uint32_t)msy_prng_below(&prng, PAGE_BYTES);
         size_t at = msy_prng_below(&prng, PAGE_BYTES + NODE_HEAD_BYTES);
         if (index < (PAGE_BYTES - MSY_PAGE_HEAD_BYTES) / 2) {
