@@ -6,7 +6,7 @@
 #include "mesh.h"
 #include "own.h"
 
-enum { CATCHUP_ACTORS = 50, CATCHUP_ACTORS_LARGE = 1000, CATCHUP_ROUNDS = 3, CATCHUP_SIZES = 3 };
+enum { CATCHUP_ACTORS = 50, CATCHUP_ROUNDS = 3, CATCHUP_SIZES = 3 };
 /* What a catch-up may cost beside the payload and a quarter of it. */
 enum { CATCHUP_BYTES_MORE = 500 };
 /* What fits in one transaction with room to spare. */
@@ -19,7 +19,7 @@ struct catchup {
     struct kit_figures live;
 };
 
-/* Row 5: both there, batches in flight, until the last is at the other. */
+/* Both there, batches in flight, until the last is at the other. */
 static void catchup_live(struct catchup *catchup)
 {
     double start_s = kit_now_s();
@@ -49,7 +49,7 @@ static double catchup_meet(struct catchup *catchup, struct kit_figures *bytes)
     return seconds;
 }
 
-/* Row 8: so many puts, in as few transactions as they fit in, while the second is away. */
+/* So many puts, in as few transactions as they fit in, while the second is away. */
 static void catchup_puts(struct catchup *catchup, uint64_t puts, struct kit_figures *bytes,
                          struct kit_figures *rate)
 {
@@ -62,7 +62,7 @@ static void catchup_puts(struct catchup *catchup, uint64_t puts, struct kit_figu
     kit_add(rate, (double)puts / catchup_meet(catchup, bytes));
 }
 
-/* Row 17: each opening writes as an actor of its own, in changes of one op. */
+/* Each opening writes as an actor of its own, in changes of one op. */
 static void catchup_actors(struct catchup *catchup, uint64_t actors, uint64_t ops,
                            struct kit_figures *rate)
 {
@@ -131,7 +131,7 @@ static void catchup_common(struct catchup *catchup, uint64_t round, uint64_t key
     mesh_wait(&catchup->nodes[1], &catchup->nodes[0]);
 }
 
-static void catchup_normal(struct catchup *catchup)
+static void catchup_all(struct catchup *catchup)
 {
     struct kit_figures actors = {0};
     struct kit_figures nothing = {0};
@@ -159,42 +159,13 @@ static void catchup_normal(struct catchup *catchup)
                    &actors);
 }
 
-/* All that is in common is loaded once, in order. */
-static void catchup_large(struct catchup *catchup)
-{
-    catchup_common(catchup, OWN_SORTED, catchup->options.puts * catchup->options.rounds);
-    catchup->options.puts = catchup->options.batch;
-    catchup_live(catchup);
-    catchup_size(catchup, "10 M", 10);
-    catchup_size(catchup, "10 M", 1000);
-}
-
-/* In stores of their own, and once: each of the actors is an opening. */
-static void catchup_large_actors(struct catchup *catchup, uint64_t ops)
-{
-    struct kit_figures rate = {0};
-    catchup->live.count = 0;
-    catchup_live(catchup);
-    catchup_actors(catchup, CATCHUP_ACTORS_LARGE, ops, &rate);
-    catchup_report("single ops of 1000 actors", "puts/s", "live, pipelined", ops, &catchup->live,
-                   &rate);
-}
-
 int main(int argc, char **argv)
 {
     static struct catchup catchup = {
         .options = {.puts = 10000, .batch = 1000, .single = 10, .rounds = 5}};
     kit_options(argc, argv, &catchup.options);
     mesh_open_all(catchup.nodes, 2);
-    if (catchup.options.sorted == 0) {
-        catchup_normal(&catchup);
-    } else {
-        uint64_t ops = catchup.options.puts;
-        catchup_large(&catchup);
-        mesh_close_all(catchup.nodes, 2);
-        mesh_open_all(catchup.nodes, 2);
-        catchup_large_actors(&catchup, ops);
-    }
+    catchup_all(&catchup);
     mesh_close_all(catchup.nodes, 2);
     return 0;
 }

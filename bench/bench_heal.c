@@ -13,7 +13,7 @@
 
 enum { HEAL_NODES = 5, HEAL_COUNTERS = 100, HEAL_ROUNDS = 3 };
 /* In one transaction, and of these in flight at one node. */
-enum { HEAL_ADDS = 1000, HEAL_FLIGHTS = 100 };
+enum { HEAL_FLIGHTS = 100 };
 
 struct heal {
     struct kit_options options;
@@ -40,7 +40,7 @@ static uint64_t heal_conflicts(const struct mesh_node *node)
     return count;
 }
 
-/* Row 10: from when the second is there again until each shows what the other wrote. */
+/* From when the second is there again until each shows what the other wrote. */
 static double heal_cut(struct heal *heal)
 {
     uint64_t keys = heal->options.puts;
@@ -208,7 +208,7 @@ static double heal_live(struct heal *heal)
     return (double)puts / (kit_now_s() - start_s);
 }
 
-/* Row 11, beside row 5 between two nodes. */
+/* Counter increments, compared with live replication between two nodes. */
 static void heal_count(struct heal *heal, uint64_t total)
 {
     struct kit_figures live = {0};
@@ -235,14 +235,7 @@ int main(int argc, char **argv)
     static struct heal heal = {
         .options = {.puts = 10000, .batch = 1000, .single = 10, .rounds = 5}};
     kit_options(argc, argv, &heal.options);
-    if (heal.options.sorted == 0) {
-        heal_cuts(&heal);
-        heal_count(&heal, heal.options.puts * 2 * HEAL_NODES);
-    } else { /* The counters alone, with more of them beside as many puts as else. */
-        uint64_t total = heal.options.puts;
-        heal.options.puts = heal.options.batch;
-        heal.options.batch = HEAL_ADDS;
-        heal_count(&heal, total);
-    }
+    heal_cuts(&heal);
+    heal_count(&heal, heal.options.puts * 2 * HEAL_NODES);
     return 0;
 }

@@ -105,7 +105,7 @@ static void idle_settle(const struct idle *idle)
     idle_pause(idle->small ? 100 : 3000);
 }
 
-/* Row 14: each of eleven nodes has ten peers. */
+/* Each of eleven nodes has ten peers. */
 static void idle_peers(struct idle *idle)
 {
     struct kit_figures cpu = {0};
@@ -170,7 +170,7 @@ static void idle_seen_both(struct idle *idle, struct kit_figures seen[2])
     mesh_close_all(single, 2);
 }
 
-/* Row 16: the same pair with one space, and with many. */
+/* The same pair with one space, and with many. */
 static void idle_spaces(struct idle *idle)
 {
     static struct kit_figures cpu[2];

@@ -115,7 +115,7 @@ static void local_report(const struct local *local, const char *what, const char
     kit_print(&report);
 }
 
-/* Rows 1 and 2: in batches, each waiting for the one before; singly, from many threads. */
+/* In batches, each waiting for the one before; singly, from many threads. */
 static void local_waiting(struct local *local)
 {
     static struct kit_figures bare, own, threads;
@@ -136,7 +136,7 @@ static void local_waiting(struct local *local)
                  &threads);
 }
 
-/* Row 1b: a round begins with empty stores and has as many puts as the others have together, all
+/* A round begins with empty stores and has as many puts as the others have together, all
  * in flight at once, to a bound. */
 static void local_in_flight(struct local *local)
 {
@@ -161,7 +161,7 @@ static void local_in_flight(struct local *local)
     local->options.puts = puts / options->rounds;
 }
 
-/* Row 3, and plain commits of one put with as many in flight as a batch has. */
+/* Commits of one put: one at a time, and with as many in flight as a batch has. */
 static void local_single(struct local *local)
 {
     static struct kit_figures bare, batched, own, flowing;

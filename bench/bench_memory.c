@@ -88,7 +88,7 @@ static void memory_report(const char *what, const char *unit, const char *agains
 }
 
 /* A store of so many keys, made here, looked at by others. */
-static void memory_of(uint64_t keys, uint64_t sorted, const char *name, double bound)
+static void memory_of(uint64_t keys, const char *name, double bound)
 {
     static const char limit[] = "the most that it may be";
     struct own_store store;
@@ -102,7 +102,7 @@ static void memory_of(uint64_t keys, uint64_t sorted, const char *name, double b
         kit_ok(meshsync_txn_begin(store.space, &txn, &error), &error, "begin");
         for (uint64_t i = first; i < first + MEMORY_LOAD_BATCH && i < keys; i++) {
             char key[KIT_KEY_BYTES + 1];
-            kit_key_sorted(sorted, i, key);
+            kit_key(0, i, key);
             own_put_key(txn, key, i);
         }
         kit_ok(meshsync_txn_commit(txn, NULL, NULL, &error), &error, "commit");
@@ -126,11 +126,7 @@ int main(int argc, char **argv)
     }
     kit_options(argc, argv, &options);
     uint64_t keys = options.puts * options.rounds;
-    if (options.sorted == 0) {
-        memory_of(0, 0, "an idle node", 6);
-        memory_of(keys, 0, "100 k keys", 10);
-    } else {
-        memory_of(keys, options.sorted, "10 M keys", 16);
-    }
+    memory_of(0, "an idle node", 6);
+    memory_of(keys, "100 k keys", 10);
     return 0;
 }

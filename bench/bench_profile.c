@@ -207,35 +207,33 @@ static void profile_counters(uint64_t ops)
 }
 
 static const struct profile_work {
-    const char *row;
     const char *name;
     void (*run)(uint64_t ops);
     uint64_t step; /* Ops are a multiple of this. */
 } profile_works[] = {
-    {"1", "batched", profile_batched, PROFILE_BATCH},
-    {"2", "threads", profile_threads, OWN_THREADS},
-    {"3", "single", profile_single, 1},
-    {"4", "get", profile_get, 1},
-    {"4", "absent", profile_absent, 1},
-    {"4", "newest", profile_newest, 1},
-    {"4", "scan", profile_scan, PROFILE_KEYS},
-    {"4", "take", profile_take, PROFILE_KEYS},
-    {"5", "replicate", profile_replicate, PROFILE_BATCH},
-    {"7", "visible", profile_visible, 1},
-    {"8", "catchup", profile_catchup, PROFILE_BATCH},
-    {"10", "heal", profile_heal, PROFILE_BATCH * 2},
-    {"11", "counters", profile_counters, PROFILE_BATCH},
-    {"17", "chained", profile_chained, 1},
+    {"batched", profile_batched, PROFILE_BATCH},
+    {"threads", profile_threads, OWN_THREADS},
+    {"single", profile_single, 1},
+    {"get", profile_get, 1},
+    {"absent", profile_absent, 1},
+    {"newest", profile_newest, 1},
+    {"scan", profile_scan, PROFILE_KEYS},
+    {"take", profile_take, PROFILE_KEYS},
+    {"replicate", profile_replicate, PROFILE_BATCH},
+    {"visible", profile_visible, 1},
+    {"catchup", profile_catchup, PROFILE_BATCH},
+    {"heal", profile_heal, PROFILE_BATCH * 2},
+    {"counters", profile_counters, PROFILE_BATCH},
+    {"chained", profile_chained, 1},
 };
 
 enum { PROFILE_WORKS = sizeof profile_works / sizeof profile_works[0] };
 
-/* As lines of row, name and step. */
+/* As lines of name and step. */
 static void profile_list(void)
 {
     for (size_t i = 0; i < PROFILE_WORKS; i++) {
-        (void)printf("%s %s %u\n", profile_works[i].row, profile_works[i].name,
-                     (unsigned)profile_works[i].step);
+        (void)printf("%s %u\n", profile_works[i].name, (unsigned)profile_works[i].step);
     }
 }
 

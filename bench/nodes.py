@@ -33,13 +33,11 @@ def figures(values):
             "median": round(ordered[len(ordered) // 2], 6), "max": round(ordered[-1], 6)}
 
 
-def report(like, what, unit, most, found):
-    result = {key: like[key] for key in ("schema", "library", "kernel", "cpus")}
+def report(what, unit, most, found):
     own = figures(found)
-    result.update(bench="meshnode", what=what, unit=unit, n=PEERS,
-                  against="the most that it may be", bare=figures([most]), meshsync=own,
-                  ratio=round(most / own["median"], 3) if own["median"] > 0 else 1000000)
-    return result
+    return {"bench": "meshnode", "what": what, "unit": unit, "n": PEERS, "against": "budget",
+            "bare": figures([most]), "meshsync": own,
+            "ratio": round(most / own["median"], 3) if own["median"] > 0 else 1000000}
 
 
 def start(place, support):
@@ -61,8 +59,8 @@ def start(place, support):
     return first if support.until(whole, 60) else None
 
 
-def measure(build, like):
-    """Lines in the form of what the programs say; like is one of those."""
+def measure(build):
+    """Returns results in the format of kit_print() in kit.c."""
     os.environ["MESHNODE"] = os.path.join(build, "meshnode")
     sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))),
                                     "tests", "e2e"))
@@ -79,5 +77,5 @@ def measure(build, like):
             percent.append((cpu_seconds(first.process.pid) - used) /
                            (time.monotonic() - at) * 100)
         memory = private_mib(first.process.pid)
-    return [report(like, "idle processor with 10 peers", "%", CPU_PERCENT_MAX, percent),
-            report(like, "private memory with 10 peers", "MiB", MEMORY_MIB_MAX, [memory])]
+    return [report("idle processor with 10 peers", "%", CPU_PERCENT_MAX, percent),
+            report("private memory with 10 peers", "MiB", MEMORY_MIB_MAX, [memory])]

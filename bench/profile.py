@@ -17,7 +17,6 @@ import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(HERE)
-RESULT = os.path.join(HERE, "results", "profile.json")
 OPS = {True: 100, False: 4000}  # N for workloads with single operations, and with batches.
 CALLS_SHOWN = 3
 PERF_OPS = 100000
@@ -53,14 +52,14 @@ def instructions(command, folder):
     return int(re.search(r"Collected : (\d+)", text).group(1))
 
 
-def profile(program, folder, row, name, step):
+def profile(program, folder, name, step):
     few = max(OPS[step == 1], step)
     sides = [[program, name, str(few)], [program, name, str(few * 3)]]
     made = [calls(side, folder) for side in sides]
     by_name = {key: round((made[1][key] - made[0].get(key, 0)) / (few * 2), 4) for key in made[1]}
     counted = {kind.__name__: [kind(side, folder) for side in sides]
                for kind in (allocations, instructions)}
-    result = {"row": row, "name": name, "ops": few * 2, "calls": round(sum(by_name.values()), 4),
+    result = {"name": name, "ops": few * 2, "calls": round(sum(by_name.values()), 4),
               "by_name": dict(sorted(by_name.items(), key=lambda one: -one[1])[:CALLS_SHOWN])}
     for key, (less, more) in counted.items():
         result[key] = round((more - less) / (few * 2), 3)
@@ -88,19 +87,13 @@ def main():
     given = parser.parse_args()
     program = os.path.join(given.build, "bench", "bench_profile")
     listed = [line.split() for line in run([program, "--list"], given.dir).splitlines()]
-    results = []
-    for row, name, step in listed:
+    for name, step in listed:
         if given.workloads and name not in given.workloads:
             continue
         if given.perf:
             perf(program, given.dir, name)
             continue
-        results.append(profile(program, given.dir, row, name, int(step)))
-        print(json.dumps(results[-1]), flush=True)
-    if not given.perf and not given.workloads:
-        with open(RESULT, "w", encoding="utf-8") as file:
-            json.dump(results, file, indent=1)
-            file.write("\n")
+        print(json.dumps(profile(program, given.dir, name, int(step))), flush=True)
 
 
 if __name__ == "__main__":

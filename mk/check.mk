@@ -8,7 +8,7 @@ SOURCES_TO_FORMAT = $(sort $(shell find include lib examples tests bench -name '
     -o -name '*.[ch]pp' 2>/dev/null))
 
 .PHONY: deps demo check campaign soak asan ubsan tsan valgrind fuzz coverage lint tidy format \
-    bench bench-large bench-peers bench-ml abi-accept packaging
+    bench bench-large bench-page bench-features bench-ml abi-accept packaging
 deps:
 	@sh mk/deps.sh campaign
 
@@ -39,18 +39,17 @@ tidy:
 format:
 	clang-format -i $(SOURCES_TO_FORMAT)
 
-# Write bench/results and the performance page; the second loads 10 M rows, the third runs peers.
-BENCH = sh mk/deps.sh bench && $(SUBMAKE) benches lib meshnode drivers
-bench:
+# These targets update bench/results and the performance page. bench/run.py --help lists the parts.
+BENCH = sh mk/deps.sh bench && $(SUBMAKE) benches lib meshnode drivers python
+bench: PARTS = main
+bench-large: PARTS = large
+bench-page: PARTS = main large
+bench bench-large bench-page:
 	@$(BENCH)
-	@$(PYTHON) bench/run.py --build $(O)
-bench-large:
-	@$(BENCH)
-	@$(PYTHON) bench/run.py --build $(O) --large
-bench-peers:
+	@$(PYTHON) bench/run.py --build $(O) $(PARTS)
+bench-features:
 	@sh mk/deps.sh peers
-	@$(BENCH)
-	@$(PYTHON) bench/peers/run.py --build $(O)
+	@$(MAKE) bench PARTS=features
 	@$(PYTHON) bench/peers/files.py --build $(O)
 	@$(PYTHON) bench/peers/http_api.py --build $(O)
 	@$(PYTHON) bench/peers/kafka.py --build $(O)
@@ -59,10 +58,10 @@ bench-peers:
 $(O)/venv-bench/packages: bench/ml/requirements.txt
 	@$(PYTHON_TESTED) -m venv $(@D) && $(@D)/bin/pip install -q --no-compile -r $< && touch $@
 bench-ml:
-	@$(BENCH) ml python $(O)/venv-bench/packages
+	@$(BENCH) ml $(O)/venv-bench/packages
 	@for program in bench/ml/bench_*.py; do MESHSYNC_BUILD=$(abspath $(O)) \
 	    PYTHONPATH=$(abspath $(O))/python $(O)/venv-bench/bin/python $$program || exit 1; done
-	@$(PYTHON) bench/run.py --build $(O) --document
+	@$(PYTHON) bench/pages.py
 
 abi-accept:
 	@$(SUBMAKE) lib ml

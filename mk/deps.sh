@@ -11,7 +11,8 @@ build="gcc libc6-dev make pkg-config libuv1-dev liblmdb-dev libmsgpack-dev libso
     libpcre2-dev"
 drivers="libcurl4-openssl-dev libpq-dev librdkafka-dev libnats-dev libmosquitto-dev"
 servers="postgresql-15 kcat nats-server mosquitto mosquitto-clients maven python3-venv openssl"
-bench="$build $drivers python3 python3-dev python3-venv wrk libsqlite3-0 libsqlcipher0"
+bench="$build $drivers python3 python3-dev python3-venv wrk libsqlite3-0 libsqlcipher0
+    python3-pip strace valgrind"
 demo="$build iso-codes"
 check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev jq strace
     python3-dev python3-pytest python3-numpy python3-hypothesis libfaketime"

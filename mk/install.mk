@@ -25,9 +25,10 @@ pc: $(addprefix $(GENERATED)/,$(PC_FILES) meshsync-ml.pc) \
     $(addprefix $(GENERATED)/$(CMAKE_DIR)/,$(CMAKE_FILES) meshsync-ml.cmake)
 
 # Installed with the repository's layout, so that the README's links work.
-DOCUMENTS := README.md CHANGELOG.md CONTRIBUTING.md LICENSE \
+DOCUMENTS := README.md CHANGELOG.md CONTRIBUTING.md LICENSE $(wildcard bench/results/*.md) \
     $(wildcard docs/*.md docs/*/*.md docs/*/*.svg docs/*/*.png examples/*.c examples/*.cpp)
-DOCUMENT_DIRS = $(addprefix $(docdir)/,$(sort $(dir $(wildcard docs/*/*.md))) docs examples)
+DOCUMENT_DIRS = $(addprefix $(docdir)/,$(sort $(dir $(wildcard docs/*/*.md))) docs examples \
+    bench/results bench)
 
 LDCONFIG = if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" -eq 0 ]; then ldconfig 2>/dev/null || :; fi
 

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures and stores the benchmarks of libmeshsync-ml. `make bench-ml` runs every bench_*.py in
-this folder, and bench/run.py puts their results on the performance page."""
+this folder, and bench/pages.py puts their results into bench/results/ml.md."""
 
 import json
 import os
@@ -52,13 +52,13 @@ def table(results):
 def record(subject, results):
     """Replaces the stored results of a subject, and prints them."""
     if subject not in SUBJECTS:
-        raise ValueError(f"add {subject!r} to SUBJECTS and to the performance page")
+        raise ValueError(f"add {subject!r} to SUBJECTS and to bench/results/ml.md")
     stored = {"load": round(os.getloadavg()[0], 1), "results": results}
     (RESULTS / f"ml-{subject}.json").write_text(json.dumps(stored, indent=1) + "\n")
     print("\n".join(table(results)))
 
 
 def document():
-    """The tables of the performance page, by name."""
+    """The tables of bench/results/ml.md, by name."""
     return {f"ml_{subject}": table(json.loads(path.read_text())["results"])
             for subject in SUBJECTS if (path := RESULTS / f"ml-{subject}.json").exists()}

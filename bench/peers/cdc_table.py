@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Formats the results of cdc.py as a table for docs/reference/performance.md."""
+"""Formats the results of cdc.py as a table for bench/results/services.md."""
 
 from .table import lines_of, number
 

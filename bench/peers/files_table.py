@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Formats the results of files.py as tables for docs/reference/performance.md."""
+"""Formats the results of files.py as tables for bench/results/files.md."""
 
 from .table import lines_of, number
 

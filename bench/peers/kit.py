@@ -50,7 +50,7 @@ def install(wanted, services=None):
     def apt(*words):
         return run("env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-q", "-y", "-o",
                    "DPkg::Lock::Timeout=300", *words)
-    print("installing " + ", ".join(missing), flush=True)
+    print("installing " + ", ".join(missing), file=sys.stderr)
     apt("update")
     if apt("install", "--no-install-recommends", *missing) != 0:
         for package in missing:  # One that cannot be had keeps no other away.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Installs other databases and libraries by package, runs each on loopback on the same work as this
-library, and writes bench/results/peers.json. What cannot be had or fails is marked so.
+library, and prints one JSON object per system. A system that fails is marked as not run.
 
 usage: bench/peers/run.py [--build build] [--dir FOLDER] [--no-install] [--only NAME] [--small]"""
 
@@ -21,10 +21,10 @@ import nats
 import postgres
 import redis
 import servers
+import writes
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
-RESULT = os.path.join(ROOT, "bench", "results", "peers.json")
 OPTIONS = {"puts": 30000, "batch": 1000, "single": 100, "rounds": 3, "flights": 100, "pace_ms": 5,
            "heal": 10000}
 SMALL = {"puts": 2000, "single": 20, "rounds": 1, "heal": 1000}
@@ -36,10 +36,6 @@ LIBRARIES = (("Yjs", "yjs", False), ("Loro", "loro", False), ("Automerge", "auto
              ("Hyperbee on hypercore", "hyperbee", True), ("Autobase", "autobase", True))
 SERVICES = {"redis-server": "redis-server", "postgresql": "postgresql", "etcd-server": "etcd",
             "nats-server": "nats-server"}
-OWN = {"local: batched": "batched", "local: batches in flight": "in_flight",
-       "local: single": "single", "replicate: throughput, pipelined": "replicated",
-       "replicate: put to visible": "seen_p50", "replicate: put to visible, p99": "seen_p99",
-       "replicate: wire, singly": "wire", "heal: keys written on both sides of a cut": "heal"}
 
 
 def install_servers():
@@ -50,27 +46,32 @@ def install_servers():
     kit.install(wanted, SERVICES)
 
 
-def own(options, folder, build):
-    """This library and the bare loop, measured by the programs of bench/, on the same disk."""
-    found = {"meshsync": {}, "bare": {}}
-    for program in ("local", "replicate", "heal"):
-        # What is in flight or replicated is that of all rounds together.
-        puts = str(options["heal"] if program == "heal" else options["puts"] // options["rounds"])
-        text = subprocess.run(
-            [os.path.join(build, "bench", "bench_" + program), "--puts", puts, "--single",
-             str(options["single"]), "--rounds", str(options["rounds"])], check=True,
-            stdout=subprocess.PIPE, text=True, env=dict(os.environ, TMPDIR=folder)).stdout
-        for result in map(json.loads, text.splitlines()):
-            key = OWN.get(f"{result['bench']}: {result['what']}")
-            if key:
-                for side, figures in found.items():
-                    figures[key] = result[side]["median"]
-    return found
+def own_round(options, build):
+    """Writes as many puts to new stores as a server gets in all rounds, so that flushes count."""
+    bulk = kit.entries(options["puts"] * options["rounds"], "bulk")
+    few = bulk[:options["single"]]
+    found = {key: len(work) / sum(writes.native(build, workload, work))
+             for key, workload, work in (("batched", "batches", bulk), ("single", "single", few),
+                                         ("in_flight", "flight", bulk),
+                                         ("replicated", "replicated", bulk))}
+    times = writes.native(build, "latency", few)
+    return found | {f"seen_p{part}": 1000 * servers.quantile(times, part / 100)
+                    for part in (50, 99)}
+
+
+def own_figure(build, program, puts, what):
+    """One result of a program in bench/."""
+    text = subprocess.run(
+        [os.path.join(build, "bench", program), "--puts", str(puts), "--single", "1", "--rounds",
+         "1"], check=True, stdout=subprocess.PIPE, text=True,
+        env=dict(os.environ, TMPDIR=tempfile.gettempdir())).stdout
+    return next(result["meshsync"]["median"] for result in map(json.loads, text.splitlines())
+                if result["what"] == what)
 
 
 def one(name, run):
     """Whatever happens to one, the others are still measured."""
-    print(name, end=": ", flush=True)
+    print(f"measuring {name}", file=sys.stderr)
     folder = tempfile.mkdtemp(prefix="meshsync-peer-")
     os.chmod(folder, 0o755)
     try:
@@ -79,7 +80,6 @@ def one(name, run):
         result = {"not_run": " ".join(f"{type(error).__name__}: {error}".split())[:200]}
     finally:
         shutil.rmtree(folder, ignore_errors=True)
-    print(json.dumps(result), flush=True)
     return {"name": name, **result}
 
 
@@ -100,31 +100,24 @@ def library(module, options, build):
 
 
 def measure(given, options):
-    ours = []
-
-    def again(folder):
-        ours.append(own(options, folder, given.build))
-        return ours[-1]["meshsync"]
     chosen = [(make.name, server(module, make, options)) for module, make in SERVERS]
-    slowly = {**options, "puts": min(options["puts"], SLOW_PUTS)}
+    slowly = {**options, "puts": min(options["puts"], SLOW_PUTS), "rounds": 1}
     chosen += [(name, library(module, slowly if slow else options, given.build))
                for name, module, slow in LIBRARIES]
     chosen = [one for one in chosen if given.only.lower() in one[0].lower()]
     results = []
-    one("meshsync", again)
+    ours = [own_round(options, given.build)]
     for i, (name, run) in enumerate(chosen):
         results.append(one(name, run))
         if i == len(chosen) // 2:
-            one("meshsync", again)
-    one("meshsync", again)
-    sides = {side: {key: statistics.median(run[side][key] for run in ours) for key in OWN.values()}
-             for side in ("meshsync", "bare")}
+            ours.append(own_round(options, given.build))
+    ours.append(own_round(options, given.build))
     return [{"name": "meshsync", "durability": "synced at each node before it is shown",
              "synced": True, "heals": "both, as siblings", "kept": options["heal"], "nodes": 2,
-             **sides["meshsync"]},
-            {"name": "bare loop", "durability": "the same, by LMDB, TCP and msgpack alone",
-             "synced": True, "heals": "copies, and overwrites", "nodes": 2, **sides["bare"],
-             "wire": None}] + results
+             **{key: statistics.median(run[key] for run in ours) for key in ours[0]},
+             "wire": own_figure(given.build, "bench_replicate", options["batch"], "wire, singly"),
+             "heal": own_figure(given.build, "bench_heal", options["heal"],
+                                "keys written on both sides of a cut")}, *results]
 
 
 def main():
@@ -132,7 +125,7 @@ def main():
     parser.add_argument("--build", default=os.path.join(ROOT, "build"))
     parser.add_argument("--dir", default=tempfile.gettempdir(), help="where the stores are")
     parser.add_argument("--no-install", action="store_true")
-    parser.add_argument("--only", default="", help="peers with this in their name, not written")
+    parser.add_argument("--only", default="", help="peers with this in their name")
     parser.add_argument("--small", action="store_true", help="to see that it works")
     given = parser.parse_args()
     given.build = os.path.abspath(given.build)
@@ -141,13 +134,8 @@ def main():
         install_servers()
         kit.install_python(os.path.join(given.build, "peers", "python"), "grpc", etcd.GRPC)
     options = {**OPTIONS, **(SMALL if given.small else {})}
-    results = measure(given, options)
-    if given.only:
-        return
-    found = {"options": options, "load": round(os.getloadavg()[2], 1), "peers": results}
-    with open(RESULT, "w", encoding="utf-8") as file:
-        json.dump(found, file, indent=1)
-        file.write("\n")
+    for result in measure(given, options):
+        print(json.dumps(result))
 
 
 if __name__ == "__main__":

@@ -1,13 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Formats the results of run.py as tables for docs/reference/performance.md."""
-
-# Each comparison has the number of its target, a title, the key of its result, whether a larger
-# result is better, and whether it includes only systems that sync to disk before showing a write.
-COMPARISONS = (("1b", "Batches in flight", "in_flight", True, True),
-               ("5", "Replication throughput", "replicated", True, True),
-               ("7", "Replication latency, median", "seen_p50", False, True),
-               ("7", "Replication latency, p99", "seen_p99", False, True),
-               ("10", "Healing a partition", "heal", False, False))
+"""Formats the results of run.py as tables for bench/results/peers.md and the performance page."""
 
 SYNCED = "Synced on each node before it is visible"
 NOT_SYNCED = "Not synced; visible on the second node before it is stored there"
@@ -15,7 +7,6 @@ NO_QUORUM = "Not applicable: the side without a quorum rejects writes"
 # For each system: the durability of a write, and the outcome of conflicting writes.
 BEHAVIOUR = {
     "meshsync": (SYNCED, "Both values are kept as siblings"),
-    "bare loop": (SYNCED, "The copied value overwrites the other"),
     "Redis": (SYNCED + "; the primary does not wait for the replica",
               "Not applicable: a replica rejects writes"),
     "PostgreSQL, logical replication": (
@@ -43,8 +34,6 @@ def number(value):
 
 
 def title(peer):
-    if peer["name"] == "bare loop":
-        return "Baseline (LMDB and the copy loop)"
     name, comma, rest = peer["name"].partition(",")
     return name + (f" {peer['version']}" if "version" in peer else "") + comma + rest
 
@@ -58,25 +47,15 @@ def behaviour(peer):
     return BEHAVIOUR.get(peer["name"], (peer["durability"], peer["heals"]))
 
 
-def ranking(own, peers):
-    """Compares meshsync with the fastest comparable system."""
-    for target, what, key, more, synced in COMPARISONS:
-        rivals = [peer for peer in peers if key in peer and (peer["synced"] or not synced)]
-        if rivals:
-            best = (max if more else min)(rivals, key=lambda peer, name=key: peer[name])
-            met = (own[key] > best[key]) == more
-            yield [f"{what} (T{target})", title(best), "faster" if met else "slower"]
-
-
 def healing(peer):
     return [title(peer), number(peer.get("heal")), f"{peer['kept']:,}" if "kept" in peer else "",
             behaviour(peer)[1]]
 
 
-def document(found):
+def document(peers):
     """The lines of each table, by the name of its marks in the manual."""
-    run = [peer for peer in found["peers"] if "not_run" not in peer]
-    missing = [peer for peer in found["peers"] if "not_run" in peer]
+    run = [peer for peer in peers if "not_run" not in peer]
+    missing = [peer for peer in peers if "not_run" in peer]
     keys = ("batched", "in_flight", "single", "replicated", "seen_p50", "seen_p99", "wire")
     rates = lines_of(
         ["System", "Batches, puts/s", "Batches in flight, puts/s", "Single puts/s",
@@ -84,8 +63,6 @@ def document(found):
          "Durability of a write"],
         ([title(peer), *(number(peer.get(key)) for key in keys), str(peer["nodes"]),
           behaviour(peer)[0]] for peer in run))
-    rates += ["", f"The figures are medians of {found['options']['rounds']} rounds. The 15-minute "
-              f"load average was {found['load']}."]
     if missing:
         rates += ["", "These systems were not measured:", ""]
         rates += [f"- {peer['name']}: {peer['not_run']}" for peer in missing]
@@ -93,5 +70,10 @@ def document(found):
         "peers_rates": rates,
         "peers_healing": lines_of(["System", "Time, ms", "Keys with both values", "Outcome"],
                                   map(healing, run)),
-        "peers_ranking": lines_of(["Benchmark", "Fastest comparable system", "meshsync is"],
-                                  ranking(run[0], run[2:]))}
+        "summary_peers": lines_of(
+            ["System", "Syncs each write", "Batches in flight, puts/s", "Replicated, puts/s",
+             "Single puts/s", "Healing a partition, ms"],
+            ([title(peer), "yes" if peer["synced"] else "no",
+              *(number(peer.get(key)) for key in ("in_flight", "replicated", "single", "heal"))]
+             for peer in run)) + (["", "Not measured: " + "; ".join(map(title, missing)) + "."]
+                                  if missing else [])}

@@ -15,7 +15,7 @@ import tempfile
 HERE = os.path.dirname(os.path.abspath(__file__))
 EXPORTED = re.compile(r"^MESHSYNC_API\s+[^;]*?\b(meshsync_\w+)\s*\(", re.MULTILINE)
 ENUM = re.compile(r"\benum\s+\w+\s*\{(.*?)\}", re.DOTALL)
-LIB_BYTES_MAX = 9 << 18  # Without symbols. This stops growth; bench/run.py has the lower target.
+LIB_BYTES_MAX = 9 << 18  # Without symbols. This stops growth; bench/targets.py aims lower.
 STRUCT = re.compile(r"typedef\s+struct\s+(\w+)\s*\{(.*?)\n\}", re.DOTALL)
 TABLE = re.compile(r"#define (\w+_MAP)\(X\)(.*?[^\\])\n", re.DOTALL)
 

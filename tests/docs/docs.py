@@ -6,6 +6,7 @@
 - The identifiers and make targets that a page mentions exist.
 - Status codes and limits have the right values, and all of them are listed, as are all options.
 - Each link leads to an existing file, and its #anchor to a heading in that file.
+- The benchmark tables and the chart agree with the stored results.
 
 usage: tests/docs/docs.py [--limits | --accept]
 --limits prints a table row for each limit, as a starting point for docs/reference/limits.md.
@@ -21,6 +22,7 @@ import functools
 import glob
 import os
 import re
+import subprocess
 import sys
 
 MARK = re.compile(r"<!--\s*example:\s*(\S+)(?:\s+(\S+))?\s*-->")
@@ -38,6 +40,7 @@ HEADING = re.compile(r"^#{1,6} +(.*?) *$", re.MULTILINE)
 
 def documents():
     found = glob.glob("*.md") + glob.glob("docs/**/*.md", recursive=True)
+    found += glob.glob("bench/results/*.md")
     return sorted(found + glob.glob("bindings/**/*.md", recursive=True))
 
 
@@ -284,6 +287,11 @@ def check_all_options():
                 yield f"{OPTIONS_PAGE}: no row for {struct}.{name}"
 
 
+def check_figures():
+    return subprocess.run([sys.executable, "-B", "bench/pages.py", "--check"], check=True,
+                          stdout=subprocess.PIPE, text=True).stdout.splitlines()
+
+
 def main():
     os.chdir(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", ".."))
     if "--limits" in sys.argv[1:]:
@@ -300,7 +308,7 @@ def main():
         text = read(path)
         for check in checks:
             found += [f"{path}:{line}: {message}" for line, message in check(path, text)]
-    found += [*check_all_statuses(), *check_all_limits(), *check_all_options()]
+    found += [*check_all_statuses(), *check_all_limits(), *check_all_options(), *check_figures()]
     for line in found:
         print(line)
     print(f"docs: {len(paths)} documents, {len(found)} problems")

@@ -31,7 +31,7 @@ RETIRED = {
 }
 
 SCOPE = ("include/", "lib/", "examples/", "bindings/", "docs/", "mk/", "Makefile", "README.md",
-         "CHANGELOG.md", "CONTRIBUTING.md")
+         "CHANGELOG.md", "CONTRIBUTING.md", "bench/results/")
 # Log lines that monitoring scripts match, so their wording is kept.
 KEPT = ("a newcomer is not let into",)
 

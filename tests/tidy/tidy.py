@@ -437,7 +437,8 @@ def tests_listed(paths):
 
 def retired_terms_elsewhere():
     """Checks the manual and the C++ files, which the other gates do not read."""
-    patterns = ("*.md", "docs/**/*.md", "include/**/*.hpp", "examples/*.cpp", "bindings/**/*.pyi")
+    patterns = ("*.md", "docs/**/*.md", "include/**/*.hpp", "examples/*.cpp", "bindings/**/*.pyi",
+                "bench/results/*.md")
     for path in sorted(path for pattern in patterns for path in glob.glob(pattern, recursive=True)):
         with open(path, encoding="utf-8") as file:
             for number, complaint in terms.retired(path, file.read()):
