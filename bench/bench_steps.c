@@ -104,10 +104,10 @@ meshsync_status wrap_store_commit(struct msy_store_txn *txn)
     return status;
 }
 
-meshsync_status wrap_write_back(const struct journaled_store *store, struct msy_store_txn *tree)
+meshsync_status wrap_write_back(struct msy_write_back *pass, struct msy_store_txn *tree)
 {
     const uint64_t from_us = cpu_us() - step.flush_us;
-    const meshsync_status status = real_write_back(store, tree);
+    const meshsync_status status = real_write_back(pass, tree);
     step.flush_us = cpu_us() - from_us;
     return status;
 }

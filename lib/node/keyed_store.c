@@ -12,7 +12,9 @@
 #include "node/files_conversion.h"
 #include "node/outlook_file.h"
 #include "node/private_files.h"
+#include "store/background_flush.h"
 #include "system/clock.h"
+#include "system/thread.h"
 
 enum {
     /* Number of small commits that the store makes before it creates its journal file. A
@@ -123,6 +125,9 @@ static meshsync_status keyed_open_with(struct msy_keyed_store *at, const uint8_t
         (void)nanosleep(&pause, NULL); /* A signal only shortens the pause. */
         status = msy_interrupt_poll(error);
         status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &at->store, error) : status;
+    }
+    if (status == MESHSYNC_OK) {
+        msy_store_flush_in_background(at->store, 0, msy_thread_start);
     }
     return status;
 }

@@ -82,7 +82,7 @@ void msy_journal_fini(struct msy_journal *journal)
 
 /* ---- Writing ---- */
 
-/* Grows the file by writing zeros. Records then overwrite existing blocks, so a sync need not
+/* Grows the current half by writing zeros. Records then overwrite existing blocks, so a sync need not
  * update file metadata. Space from fallocate() would still need that metadata update. */
 static bool journal_grow(struct msy_journal *journal, uint64_t bytes)
 {
@@ -94,13 +94,14 @@ static bool journal_grow(struct msy_journal *journal, uint64_t bytes)
     for (int i = 0; i < JOURNAL_GROW_BLOCKS; i++) {
         blocks[i] = (struct iovec){zeros.any, sizeof msy_disk_zeros};
     }
-    while (journal->file_bytes < bytes) {
+    uint64_t *filled = &journal->filled[journal->half != 0];
+    while (journal->half + *filled < bytes) {
         ssize_t wrote =
-            pwritev(journal->fd, blocks, JOURNAL_GROW_BLOCKS, (off_t)journal->file_bytes);
+            pwritev(journal->fd, blocks, JOURNAL_GROW_BLOCKS, (off_t)(journal->half + *filled));
         if (wrote < JOURNAL_GROW_BLOCKS * MSY_JOURNAL_BLOCK_BYTES) {
             return false; /* The next attempt overwrites these zeros. */
         }
-        journal->file_bytes += (uint64_t)wrote;
+        *filled += (uint64_t)wrote;
     }
     return true;
 }
@@ -110,7 +111,7 @@ static bool journal_make(struct msy_journal *journal)
     int flags = O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW;
     journal->fd = openat(journal->folder_fd, journal->name, flags, 0600);
     msy_owner_match_folder(journal->folder_fd, journal->name);
-    journal->file_bytes = 0;
+    journal->filled[0] = journal->filled[1] = journal->half = 0;
     if (journal->fd >= 0) {
         msy_disk_disable_cow(journal->fd);
     }
@@ -140,7 +141,8 @@ meshsync_status msy_journal_start(struct msy_journal *journal, uint64_t base)
     journal->salt = salt;
     journal->base = base;
     journal->count = 0;
-    journal->next = 0;
+    journal->next = journal->half = journal->rows_count = 0;
+    journal->kept = (struct msy_journal_position){.base = base, .salt = salt};
     return MESHSYNC_OK;
 }
 
@@ -149,13 +151,16 @@ meshsync_status msy_journal_begin(struct msy_journal *journal, uint64_t rows_cou
     const size_t rows_at = journal->key != NULL ? JOURNAL_CIPHER_ROWS_AT : JOURNAL_HEAD_BYTES;
     uint64_t len = rows_at + rows_count * JOURNAL_ROW_BYTES + bytes + journal_tag_bytes(journal);
     uint64_t blocks = journal_blocks(len);
+    const uint64_t end =
+        journal->extended ? journal->half + MSY_JOURNAL_HALF_BYTES : MSY_JOURNAL_BYTES_MAX;
     msy_buf_reset(&journal->record);
-    if (blocks > MSY_JOURNAL_RECORD_BYTES_MAX || journal->next + blocks > MSY_JOURNAL_BYTES_MAX ||
+    if (blocks > MSY_JOURNAL_RECORD_BYTES_MAX || journal->next + blocks > end ||
         msy_buf_reserve(&journal->record, (size_t)blocks) != MESHSYNC_OK ||
         !journal_grow(journal, journal->next + blocks)) {
         return MESHSYNC_E_RESOURCE;
     }
     journal->record.len = rows_at;
+    journal->rows_count += rows_count;
     return MESHSYNC_OK;
 }
 
@@ -219,11 +224,41 @@ void msy_journal_trim(struct msy_journal *journal)
     msy_buf_init(&journal->record, journal->record.alloc, MSY_JOURNAL_RECORD_BYTES_MAX);
 }
 
-void msy_journal_shrink(struct msy_journal *journal, uint64_t base)
+/* Opens the file that an earlier process has left, unless this one has written its own. */
+static bool journal_adopt(struct msy_journal *journal)
 {
-    if (base != 0 && base != journal->base && journal->file_bytes > MSY_JOURNAL_BYTES_KEPT &&
-        ftruncate(journal->fd, MSY_JOURNAL_BYTES_KEPT) == 0) {
-        journal->file_bytes = MSY_JOURNAL_BYTES_KEPT;
+    if (journal->fd < 0) {
+        journal->fd = openat(journal->folder_fd, journal->name, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
+    }
+    return journal->fd >= 0;
+}
+
+bool msy_journal_extend(struct msy_journal *journal)
+{
+    struct stat file;
+    journal->extended =
+        journal->extended || (journal_adopt(journal) && fstat(journal->fd, &file) == 0 &&
+                              (file.st_size >= MSY_JOURNAL_HALF_BYTES ||
+                               ftruncate(journal->fd, MSY_JOURNAL_HALF_BYTES) == 0) &&
+                              fdatasync(journal->fd) == 0);
+    return journal->extended;
+}
+
+struct msy_journal_position msy_journal_switch(struct msy_journal *journal)
+{
+    journal->next = journal->half = MSY_JOURNAL_HALF_BYTES - journal->half;
+    journal->rows_count = 0;
+    return (struct msy_journal_position){journal->base, journal->salt, journal->count,
+                                         journal->next};
+}
+
+void msy_journal_shrink(struct msy_journal *journal, uint64_t bytes)
+{
+    bytes = bytes < journal->filled[0] ? bytes : journal->filled[0];
+    journal->extended = false;
+    if (journal_adopt(journal) && ftruncate(journal->fd, (off_t)bytes) == 0) {
+        journal->filled[0] = bytes;
+        journal->filled[1] = 0;
     }
 }
 
@@ -241,71 +276,89 @@ meshsync_status msy_journal_remove(struct msy_journal *journal)
 
 /* ---- Reading ---- */
 
-struct journal_head {
-    uint64_t salt;
-    uint64_t base;
-    uint64_t number;
-    size_t len;
+struct journal_reader {
+    int fd;
+    struct msy_buf record;
+    struct msy_journal_position after; /* The position after the last header that was read. */
+    size_t len;                        /* The length in that header. */
+    meshsync_status status;            /* The first failure to read or allocate. */
+    meshsync_error *error;
 };
 
-/* Reads and verifies the record at an offset. Returns false if there is no complete record. */
-static bool journal_read_head(const struct msy_buf *file, size_t at, struct journal_head *head)
+/* Returns false at the end of the file, which a writer may have truncated, or after an error. */
+static bool journal_load(struct journal_reader *reader, uint64_t at, size_t len)
 {
-    if (at >= file->len || file->len - at < JOURNAL_HEAD_BYTES ||
-        msy_get_be32(file->data + at) != JOURNAL_MAGIC) {
+    struct msy_buf *bytes = &reader->record;
+    msy_buf_reset(bytes);
+    if (reader->status != MESHSYNC_OK || at >= 2 * MSY_JOURNAL_HALF_BYTES) {
         return false;
     }
-    const uint8_t *bytes = file->data + at;
-    head->salt = msy_get_be64(bytes + 8);
-    head->base = msy_get_be64(bytes + 16);
-    head->number = msy_get_be64(bytes + 24);
-    head->len = msy_get_be32(bytes + 32);
-    return head->len >= JOURNAL_HEAD_BYTES && head->len <= file->len - at &&
-           msy_get_be32(bytes + 4) ==
-               msy_crc32c(0, bytes + JOURNAL_CRC_FROM, head->len - JOURNAL_CRC_FROM);
-}
-
-static meshsync_status journal_load_from(int fd, struct msy_buf *bytes, meshsync_error *error)
-{
-    struct stat file;
-    if (fstat(fd, &file) != 0) {
-        return msy_fail_errno(error, MESHSYNC_E_IO, errno, "stat the journal");
+    if (msy_buf_reserve(bytes, len) != MESHSYNC_OK) {
+        reader->status = msy_fail(reader->error, MESHSYNC_E_NO_MEMORY, "no memory for the journal");
+        return false;
     }
-    if (!S_ISREG(file.st_mode) || file.st_size > MSY_JOURNAL_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the journal is too big or not a file");
-    }
-    if (msy_buf_reserve(bytes, (size_t)file.st_size) != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the journal");
-    }
-    while (bytes->len < (size_t)file.st_size) {
-        ssize_t got = pread(fd, bytes->data + bytes->len, (size_t)file.st_size - bytes->len,
-                            (off_t)bytes->len);
+    while (bytes->len < len) {
+        ssize_t got =
+            pread(reader->fd, bytes->data + bytes->len, len - bytes->len, (off_t)(at + bytes->len));
         if (got < 0) {
-            return msy_fail_errno(error, MESHSYNC_E_IO, errno, "read the journal");
+            reader->status =
+                msy_fail_errno(reader->error, MESHSYNC_E_IO, errno, "read the journal");
         }
-        if (got == 0) {
-            break; /* A writer has just flushed the records to the B-tree and truncated the file. */
+        if (got <= 0) {
+            return false;
         }
         bytes->len += (size_t)got;
     }
-    /* Sync first, because rows that become visible must survive a power failure. */
-    return fdatasync(fd) == 0 ? MESHSYNC_OK
-                              : msy_fail_errno(error, MESHSYNC_E_IO, errno, "sync the journal");
+    return true;
 }
 
-static meshsync_status journal_load(const struct msy_journal *journal, struct msy_buf *bytes,
-                                    meshsync_error *error)
+static bool journal_read_head(struct journal_reader *reader, uint64_t at)
 {
-    /* Use O_NONBLOCK, because opening a FIFO with this name would block forever. */
-    int fd =
-        openat(journal->folder_fd, journal->name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    if (fd < 0) {
-        return errno == ENOENT ? MESHSYNC_OK
-                               : msy_fail_errno(error, MESHSYNC_E_IO, errno, "open the journal");
+    if (!journal_load(reader, at, JOURNAL_HEAD_BYTES)) {
+        return false;
     }
-    meshsync_status status = journal_load_from(fd, bytes, error);
-    (void)close(fd); /* Nothing was written, so a close error is harmless. */
-    return status;
+    const uint8_t *head = reader->record.data;
+    reader->len = msy_get_be32(head + 32);
+    reader->after = (struct msy_journal_position){.salt = msy_get_be64(head + 8),
+                                                  .base = msy_get_be64(head + 16),
+                                                  .count = msy_get_be64(head + 24),
+                                                  .next = at + journal_blocks(reader->len)};
+    return msy_get_be32(head) == JOURNAL_MAGIC && reader->len >= JOURNAL_HEAD_BYTES &&
+           reader->len <= MSY_JOURNAL_RECORD_BYTES_MAX;
+}
+
+/* Reads and verifies the record whose header was just read. A writer may have replaced it. */
+static bool journal_read_record(struct journal_reader *reader, uint64_t at)
+{
+    uint8_t head[JOURNAL_HEAD_BYTES];
+    memcpy(head, reader->record.data, sizeof head);
+    return journal_load(reader, at, reader->len) &&
+           memcmp(head, reader->record.data, sizeof head) == 0 &&
+           msy_get_be32(head + 4) == msy_crc32c(0, reader->record.data + JOURNAL_CRC_FROM,
+                                                reader->len - JOURNAL_CRC_FROM);
+}
+
+/* True if the header at an offset belongs to the series of `position`, and comes after it. */
+static bool journal_is_later(struct journal_reader *reader, uint64_t at,
+                             const struct msy_journal_position *position)
+{
+    return journal_read_head(reader, at) && reader->after.base == position->base &&
+           (position->salt == 0 || reader->after.salt == position->salt) &&
+           reader->after.count > position->count;
+}
+
+/* Reads the record at a position and advances. Returns false if there is no complete record. */
+static bool journal_step(struct journal_reader *reader, struct msy_journal_position *position)
+{
+    const uint64_t places[] = {position->next, 0, MSY_JOURNAL_HALF_BYTES};
+    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
+        if (journal_is_later(reader, places[i], position) &&
+            reader->after.count == position->count + 1 && journal_read_record(reader, places[i])) {
+            *position = reader->after;
+            return true;
+        }
+    }
+    return false;
 }
 
 /* True if `base` has a later commit number than `than`. Commit numbers wrap after 32 bits. */
@@ -315,33 +368,42 @@ static bool journal_is_newer(uint64_t base, uint64_t than)
     return ahead != 0 && ahead <= INT32_MAX;
 }
 
-/* Counts the records written since the B-tree commit `base`, and finds where they end. A crash can
- * leave only the last record incomplete. If a valid record follows an invalid one, the file is
- * therefore corrupt. */
-static meshsync_status journal_measure(const struct msy_buf *file, uint64_t base, size_t *end,
-                                       uint64_t *count, meshsync_error *error)
+/* Advances *end past the last record. A crash can leave only the last record incomplete. If a valid
+ * record follows an invalid one, the file is therefore corrupt. */
+static meshsync_status journal_measure(struct journal_reader *reader,
+                                       struct msy_journal_position *end)
 {
-    struct journal_head head;
-    uint64_t salt = 0;
-    *end = 0;
-    *count = 0;
-    if (journal_read_head(file, 0, &head) && journal_is_newer(head.base, base)) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the journal is newer than the data file");
+    struct stat file;
+    bool has_later = false;
+    if (fstat(reader->fd, &file) != 0) {
+        return msy_fail_errno(reader->error, MESHSYNC_E_IO, errno, "stat the journal");
     }
-    while (journal_read_head(file, *end, &head) && head.base == base && head.number == *count + 1 &&
-           (*count == 0 || head.salt == salt)) {
-        salt = head.salt;
-        *count += 1;
-        *end += (size_t)journal_blocks(head.len);
+    if (!S_ISREG(file.st_mode) || file.st_size > 2 * MSY_JOURNAL_HALF_BYTES) {
+        return msy_fail(reader->error, MESHSYNC_E_STORE_CORRUPT,
+                        "the journal is too big or not a file");
     }
-    for (size_t at = *end; at < file->len; at += MSY_JOURNAL_BLOCK_BYTES) {
-        if (journal_read_head(file, at, &head) && head.base == base &&
-            (*count == 0 || head.salt == salt)) {
-            return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                            "the journal is damaged at byte %zu, before its end", *end);
-        }
+    if (journal_read_head(reader, 0) && journal_is_newer(reader->after.base, end->base) &&
+        journal_read_record(reader, 0)) {
+        return msy_fail(reader->error, MESHSYNC_E_STORE_CORRUPT,
+                        "the journal is newer than the data file");
     }
-    return MESHSYNC_OK;
+    while (journal_step(reader, end)) {
+        /* The rows are read in a second pass. */
+    }
+    for (uint64_t at = 0; at < (uint64_t)file.st_size && !has_later;
+         at += MSY_JOURNAL_BLOCK_BYTES) {
+        has_later = journal_is_later(reader, at, end) && journal_read_record(reader, at);
+    }
+    /* A running writer may have added the missing record meanwhile. */
+    if (has_later && !journal_step(reader, end) && reader->status == MESHSYNC_OK) {
+        return msy_fail(reader->error, MESHSYNC_E_STORE_CORRUPT,
+                        "the journal is damaged at byte %zu, before its end", (size_t)end->next);
+    }
+    /* Rows that become visible must survive a power failure. */
+    if (reader->status == MESHSYNC_OK && fdatasync(reader->fd) != 0) {
+        return msy_fail_errno(reader->error, MESHSYNC_E_IO, errno, "sync the journal");
+    }
+    return reader->status;
 }
 
 /* Validates a row's table, kind and key length. */
@@ -396,26 +458,39 @@ static meshsync_status journal_replay(const uint8_t *key, uint8_t *head, size_t 
                                msy_get_be32(head + JOURNAL_CIPHER_AT), fn, user);
 }
 
-meshsync_status msy_journal_read(const struct msy_journal *journal, uint64_t base,
-                                 msy_journal_fn fn, void *user, uint64_t *count,
+meshsync_status msy_journal_read(const struct msy_journal *journal,
+                                 const struct msy_journal_checkpoint *checkpoint, msy_journal_fn fn,
+                                 void *user, struct msy_journal_position *end,
                                  meshsync_error *error)
 {
-    struct msy_buf file;
-    struct journal_head head;
-    size_t end = 0;
-    *count = 0;
-    msy_buf_init(&file, journal->record.alloc, MSY_JOURNAL_BYTES_MAX);
-    meshsync_status status = journal_load(journal, &file, error);
-    if (status == MESHSYNC_OK) {
-        status = journal_measure(&file, base, &end, count, error);
+    struct journal_reader reader = {.error = error};
+    struct msy_journal_position at = checkpoint->from;
+    *end = at;
+    /* Use O_NONBLOCK, because opening a FIFO with this name would block forever. */
+    reader.fd =
+        openat(journal->folder_fd, journal->name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (reader.fd < 0 && errno != ENOENT) {
+        return msy_fail_errno(error, MESHSYNC_E_IO, errno, "open the journal");
     }
-    for (size_t at = 0; at < end && journal_read_head(&file, at, &head) && status == MESHSYNC_OK;
-         at += (size_t)journal_blocks(head.len)) {
-        status = journal_replay(journal->key, file.data + at, head.len, fn, user);
+    msy_buf_init(&reader.record, journal->record.alloc, MSY_JOURNAL_RECORD_BYTES_MAX);
+    meshsync_status status = reader.fd >= 0 ? journal_measure(&reader, end) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && end->count < checkpoint->required) {
+        status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
+                          "the journal that completes the data file is missing or damaged");
+    }
+    while (status == MESHSYNC_OK && at.count < end->count) {
+        if (journal_step(&reader, &at)) {
+            status = journal_replay(journal->key, reader.record.data, reader.len, fn, user);
+        } else {
+            status = reader.status != MESHSYNC_OK ? reader.status : MESHSYNC_E_STORE_CORRUPT;
+        }
         if (status != MESHSYNC_OK) {
             status = msy_fail(error, status, "applying the journal: %s", meshsync_strerror(status));
         }
     }
-    msy_buf_fini(&file);
+    msy_buf_fini(&reader.record);
+    if (reader.fd >= 0) {
+        (void)close(reader.fd); /* Nothing was written, so a close error is harmless. */
+    }
     return status;
 }

@@ -3,10 +3,12 @@
  * The journal is the store's write-ahead log. Each commit appends one record with one write and one
  * sync.
  *
- * The records hold the changes made since one particular B-tree commit, called the base. The
- * records become obsolete when the B-tree commits again. A 64-bit number identifies the base. The
- * upper half is the commit number, and the lower half is a checksum that distinguishes different
- * stores.
+ * A series of records holds the changes made since one B-tree commit, called the base. A 64-bit
+ * number identifies the base. The upper half is the commit number, and the lower half is a checksum
+ * that distinguishes different stores. The series becomes obsolete when the B-tree commits again,
+ * unless that commit has a checkpoint.
+ *
+ * An extended journal has two halves. One takes new records while those of the other are flushed.
  */
 #ifndef MSY_STORE_JOURNAL_H
 #define MSY_STORE_JOURNAL_H
@@ -29,21 +31,40 @@ enum { MSY_JOURNAL_BLOCK_BYTES = 4096 };
 /* Maximum record size. Larger commits are written directly to the B-tree, which is faster for
  * them. */
 enum { MSY_JOURNAL_RECORD_BYTES_MAX = 8 << 20 };
-/* Maximum size of the journal file. When the file is full, its changes are written to the
- * B-tree. */
+/* Maximum size of a journal that is not extended. Releases 0.1 and 0.2 refuse a larger file, which
+ * keeps them away from a partly flushed B-tree. */
 enum { MSY_JOURNAL_BYTES_MAX = 16 << 20 };
+enum { MSY_JOURNAL_HALF_BYTES = 32 << 20 };
 /* Size to which the file is truncated when the store is idle. */
 enum { MSY_JOURNAL_BYTES_KEPT = 256 << 10 };
+
+/* A place between two records of a series. */
+struct msy_journal_position {
+    uint64_t base;
+    uint64_t salt;  /* 0 if any series with this base will do. */
+    uint64_t count; /* Number of earlier records. */
+    uint64_t next;  /* The next record is at this offset, or at the start of a half. */
+};
+
+/* What a B-tree commit needs from the journal. */
+struct msy_journal_checkpoint {
+    struct msy_journal_position from; /* The B-tree has all rows of the earlier records. */
+    uint64_t required;                /* It may have some rows of the records up to this one. */
+};
 
 struct msy_journal {
     const char *name;
     int folder_fd;         /* Owned. */
     int fd;                /* Owned; -1 until the file is created. */
     struct msy_buf record; /* The record being built: a header, then the rows. */
-    uint64_t file_bytes;   /* File length. Every block up to here has been written. */
-    uint64_t at;           /* Offset of the last record. */
-    uint64_t next;         /* Offset of the next record. */
-    uint64_t salt;         /* Random tag that distinguishes the current records from stale data. */
+    uint64_t filled[2];    /* Bytes at the start of each half that have been written. */
+    uint64_t half;         /* Offset of the half that takes new records. */
+    bool extended;
+    struct msy_journal_position kept; /* The records from here on are still needed. */
+    uint64_t rows_count;              /* Rows in this half. */
+    uint64_t at;                      /* Offset of the last record. */
+    uint64_t next;                    /* Offset of the next record. */
+    uint64_t salt; /* Random tag that distinguishes the current records from stale data. */
     uint64_t base;
     const uint8_t *key; /* Borrowed. Encrypts the records, unless it is NULL. */
     uint64_t count;     /* Number of records since the B-tree commit `base`. */
@@ -64,24 +85,28 @@ void msy_journal_add(struct msy_journal *journal, const struct msy_memtable_row 
 meshsync_status msy_journal_write(struct msy_journal *journal);
 /* Frees the record buffer, which is needed only for writing. */
 void msy_journal_trim(struct msy_journal *journal);
-/* Truncates the file to free disk space. `base` identifies the B-tree's last commit. If the records
- * were written after that commit, they are still needed and the file is left alone. */
-void msy_journal_shrink(struct msy_journal *journal, uint64_t base);
+/* Durably extends the file to two halves. Returns false if it cannot. */
+bool msy_journal_extend(struct msy_journal *journal);
+/* Continues in the other half, whose records must be obsolete. Returns the new position. */
+struct msy_journal_position msy_journal_switch(struct msy_journal *journal);
+/* Truncates the file to at most `bytes`. All its records must be obsolete. */
+void msy_journal_shrink(struct msy_journal *journal, uint64_t bytes);
 /* Deletes the journal file. All changes in the journal must already be in the B-tree on disk. */
 meshsync_status msy_journal_remove(struct msy_journal *journal);
 
 /* Receives a row of the journal. Its pointers are valid only during the call. */
 typedef meshsync_status (*msy_journal_fn)(void *user, const struct msy_memtable_row *row);
 /*
- * Calls fn, in order, for each row written since the B-tree commit `base`. Stops if fn fails.
- * *count receives the number of records. A missing file, or one written for an older B-tree commit,
- * is treated as empty. The rows are synced to disk before fn sees them.
+ * Calls fn, in order, for each row after a checkpoint. Stops if fn fails. *end receives the position
+ * after the last record. A missing file, or one written for an older base, is treated as empty. The
+ * rows are synced to disk before fn sees them.
  *
- * Returns E_STORE_CORRUPT without calling fn if a corrupt record precedes a valid one. Does the
- * same if the journal was written for a commit newer than `base`.
+ * Returns E_STORE_CORRUPT without calling fn if a corrupt record precedes a valid one, if a required
+ * record is missing, or if the journal was written for a newer base.
  */
-meshsync_status msy_journal_read(const struct msy_journal *journal, uint64_t base,
-                                 msy_journal_fn fn, void *user, uint64_t *count,
+meshsync_status msy_journal_read(const struct msy_journal *journal,
+                                 const struct msy_journal_checkpoint *checkpoint, msy_journal_fn fn,
+                                 void *user, struct msy_journal_position *end,
                                  meshsync_error *error);
 
 #endif

@@ -5,21 +5,29 @@
  * write and one sync instead of one write per changed page. If many commits change the same page,
  * the page is written only once.
  *
- * A snapshot combines a B-tree snapshot with a memtable snapshot that holds the later commits. A
- * flush moves the whole memtable into the B-tree. A B-tree snapshot taken after a flush therefore
- * needs no memtable.
+ * A full memtable is frozen, and a thread flushes it in several B-tree transactions while a new one
+ * takes the commits. A snapshot lays the active memtable over the frozen one, and both over a B-tree
+ * snapshot. It does not matter which of their rows the B-tree has already.
+ *
+ * A complete flush runs on the writer's thread. It leaves every row in the B-tree, and ends the
+ * journal's series. All other B-tree commits have a checkpoint, which says where replay starts.
  */
 #ifndef MSY_STORE_JOURNALED_H
 #define MSY_STORE_JOURNALED_H
 
 #include <pthread.h>
 
+#include "store/background_flush.h"
 #include "store/journal.h"
 #include "store/memtable.h"
 #include "store/store_ops.h"
 
-/* Maximum size of the memtable. */
+#define MSY_META_JOURNAL "journal" /* Five be64: struct msy_journal_checkpoint. */
+
+/* Maximum size of the memtable of a store that does not flush in the background. */
 enum { JOURNALED_BYTES_MAX = 16 << 20 };
+/* A complete flush commits whenever it has changed this much of the B-tree. */
+enum { JOURNALED_DIRTY_BYTES_MAX = 32 << 20 };
 /* Larger transactions go directly to the B-tree, where their pages are close together. */
 enum { JOURNALED_LARGE_BYTES = MSY_JOURNAL_RECORD_BYTES_MAX / 2 };
 
@@ -45,7 +53,8 @@ struct journaled_iter {
 struct journaled_txn {
     struct msy_store_txn head;
     struct journaled_store *store; /* Borrowed; outlives the transaction. */
-    struct msy_store_txn *tree;    /* Owned. A B-tree snapshot or write transaction. */
+    struct msy_store_txn *
+        tree; /* Owned. A B-tree transaction, or a reader of the frozen memtable that lies over one. */
     struct msy_store_txn *before;  /* Owned. If a writer has switched to writing the B-tree
                                       directly, this is the snapshot that it read until then. */
     struct msy_memtable *memtable; /* Counted reference, or NULL if the B-tree has every row. */
@@ -54,6 +63,19 @@ struct journaled_txn {
     struct journaled_iter *idle;   /* Owned. Closed cursors, kept for reuse. */
     uint32_t iters_open;
     struct journaled_txn *next; /* Next in the store's idle list. */
+};
+
+/* The flush of the frozen memtable. */
+struct journaled_flusher {
+    msy_store_thread_fn start; /* NULL if the store has only complete flushes. */
+    pthread_t thread;
+    bool running; /* True until the writer has joined the thread. */
+    struct msy_journal_checkpoint during, after;
+    uint64_t work; /* An upper bound; see msy_write_back_work(). */
+    /* The store's `lock` guards these members. */
+    pthread_cond_t progress;
+    uint64_t work_done, work_awaited; /* work_done is UINT64_MAX once `status` is set. */
+    meshsync_status status;
 };
 
 struct journaled_store {
@@ -65,22 +87,25 @@ struct journaled_store {
     pthread_mutex_t turn;        /* Held by the writing thread. */
     struct msy_memtable *spare;  /* Owned. An empty memtable for the next flush, or NULL. */
     struct journaled_txn writer; /* Reused by every write transaction. */
-    uint64_t room_bytes;         /* When the memtable reaches this size, it is flushed and free
-                                    space is measured again. */
-    uint64_t commits_count;      /* Atomic. Number of commits so far. */
-    uint64_t reserved_bytes;     /* Memtable size for which disk space is reserved. */
-    uint32_t early_flushes;      /* Atomic. How many more times to flush a small memtable. */
+    uint64_t room_bytes;     /* Limit on both memtables, given the free space at the last flush. */
+    uint64_t commits_count;  /* Atomic. Number of commits so far. */
+    uint64_t reserved_bytes; /* Memtable size for which disk space is reserved. */
+    uint32_t early_flushes;  /* Atomic. How many more times to flush a small memtable. */
     uint64_t memtable_bytes_max;
-    uint64_t direct_count; /* Number of initial small commits that bypass the journal. */
-    uint64_t skips_count;  /* Atomic. Number of deleted rows that cursors had to skip. */
-    bool large;            /* True if the last transaction was large. The next one is then
+    uint64_t dirty_bytes_max;
+    struct journaled_flusher flusher;
+    bool checkpointed; /* True if the B-tree may have a checkpoint, or the journal two halves. */
+    _Atomic uint64_t generation;  /* Counts the replacements of `memtable`. */
+    _Atomic uint64_t complete_at; /* B-tree commits from this one on supersede the memtables. */
+    uint64_t direct_count;        /* Number of initial small commits that bypass the journal. */
+    uint64_t skips_count;         /* Atomic. Number of deleted rows that cursors had to skip. */
+    bool large;                   /* True if the last transaction was large. The next one is then
                                     probably large too. */
-    bool distrusted;       /* True if an I/O error left a commit's outcome unknown. */
+    bool distrusted;              /* True if an I/O error left a commit's outcome unknown. */
 
     pthread_mutex_t lock;          /* Guards the members below. */
     struct msy_memtable *memtable; /* Owned. Changes that are not in the B-tree yet. */
-    uint64_t base;                 /* Number of the B-tree commit that the memtable's changes apply
-                                      to. */
+    struct msy_memtable *frozen;   /* Owned, or NULL. Changes before those of `memtable`. */
     struct journaled_txn *idle;    /* Owned. Finished read transactions, kept for reuse. */
     uint32_t readers_count;
     bool writing;
@@ -101,14 +126,40 @@ meshsync_status msy_journaled_last_commit(struct journaled_store *store, uint64_
 void msy_journaled_free(struct journaled_store *store);
 extern const struct msy_store_ops msy_journaled_ops;
 
-/* journaled_flush.c */
+/* The next two are for the writer. True if a complete flush would have nothing to do. */
+static inline bool journaled_is_flushed(const struct journaled_store *store)
+{
+    return !store->checkpointed && msy_memtable_committed(store->memtable) == 0;
+}
+
+static inline uint64_t journaled_bytes(const struct journaled_store *store)
+{
+    return msy_memtable_bytes(store->memtable) +
+           (store->frozen != NULL ? msy_memtable_bytes(store->frozen) : 0);
+}
+
+/* journaled_flush.c. Gets the checkpoint of a snapshot of `rows`. If it has none, from.salt is 0 and
+ * from.base identifies its commit, provided that this is still one of the last two. */
+meshsync_status msy_journaled_checkpoint(struct journaled_store *store, struct msy_store_txn *tree,
+                                         struct msy_journal_checkpoint *checkpoint);
+/* The others need `turn`. A complete flush may be done in two steps. The first returns a B-tree
+ * transaction with all rows, committed or not, to which the caller may add `bytes`. */
+meshsync_status msy_journaled_flush(struct journaled_store *store);
 meshsync_status msy_journaled_flush_begin(struct journaled_store *store,
                                           struct msy_store_txn **out);
-meshsync_status msy_journaled_flush_end(struct journaled_store *store, uint64_t bytes);
-meshsync_status msy_journaled_flush(struct journaled_store *store);
+meshsync_status msy_journaled_flush_commit(struct journaled_store *store,
+                                           struct msy_store_txn *tree, uint64_t bytes);
+/* Before a write transaction: starts a flush if one is due, or waits if one is falling behind. */
+meshsync_status msy_journaled_make_room(struct journaled_store *store);
+/* Waits for the background flush. If it has failed, the frozen memtable remains. */
+void msy_journaled_flush_wait(struct journaled_store *store);
 
 /* journaled_read.c */
 meshsync_status msy_journaled_begin_read(struct journaled_store *store, struct msy_store_txn **out);
+/* Replaces *tree by a reader that lays a memtable's committed rows over it. Takes over a reference
+ * to the memtable. On failure, ends *tree and sets it to NULL, which later calls leave as it is. */
+meshsync_status msy_journaled_overlay(struct journaled_store *store, struct msy_memtable *memtable,
+                                      struct msy_store_txn **tree);
 void msy_journaled_end_read(struct journaled_txn *txn);
 meshsync_status msy_journaled_get(struct msy_store_txn *base, enum msy_table table,
                                   meshsync_bytes key, meshsync_bytes *value);

@@ -4,6 +4,7 @@
 
 #include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/error.h"
@@ -36,6 +37,8 @@ static meshsync_status open_init(struct journaled_store *store, struct msy_alloc
     store->head.checksummed = tree->checksummed;
     store->alloc = alloc;
     store->tree = tree;
+    store->dirty_bytes_max = JOURNALED_DIRTY_BYTES_MAX;
+    store->flusher.progress = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
     msy_journal_init(&store->journal, alloc, folder_fd);
     if (pthread_mutex_init(&store->lock, NULL) != 0) {
         return MESHSYNC_E_RESOURCE;
@@ -47,26 +50,55 @@ static meshsync_status open_init(struct journaled_store *store, struct msy_alloc
     return MESHSYNC_OK;
 }
 
-/* Replays the journal records written since the last B-tree commit into the memtable. */
+static meshsync_status open_checkpoint(struct journaled_store *store, uint64_t *commit,
+                                       struct msy_journal_checkpoint *checkpoint)
+{
+    struct msy_store_txn *tree = NULL;
+    meshsync_status status = msy_store_begin(store->rows, MSY_TXN_READ, &tree);
+    if (status == MESHSYNC_OK) {
+        *commit = msy_lmdb_txn_id(msy_encrypted_below(tree));
+        status = msy_journaled_checkpoint(store, tree, checkpoint);
+        msy_store_abort(tree);
+    }
+    return status;
+}
+
+/* Replays the journal records that the B-tree needs into the memtable. */
 static meshsync_status open_read(struct journaled_store *store, meshsync_error *error)
 {
-    uint64_t count = 0;
+    struct msy_journal *journal = &store->journal;
+    struct msy_journal_checkpoint checkpoint;
+    struct msy_journal_position end;
+    struct stat file;
+    uint64_t commit = 0;
     uint64_t now = 0;
-    meshsync_status status = msy_journaled_last_commit(store, &store->base);
-    if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "%s", meshsync_strerror(status));
+    meshsync_status status = open_checkpoint(store, &commit, &checkpoint);
+    if (status == MESHSYNC_OK && store->head.read_only && checkpoint.from.salt == 0) {
+        /* A flush may have replaced the meta page that identifies the commit. */
+        struct msy_journal_checkpoint later;
+        status = open_checkpoint(store, &now, &later);
+        checkpoint = status == MESHSYNC_OK && later.from.salt != 0 ? later : checkpoint;
     }
-    uint64_t mark = msy_lmdb_commit_id(store->tree, store->base);
-    status = mark == 0 ? msy_fail(error, MESHSYNC_E_IO, "cannot read the last commit's page")
-                       : msy_journal_read(&store->journal, mark, open_row, store->memtable, &count,
-                                          error);
-    if (status == MESHSYNC_OK && count > 0) {
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "cannot read the last commit: %s",
+                        meshsync_strerror(status));
+    }
+    status = msy_journal_read(journal, &checkpoint, open_row, store->memtable, &end, error);
+    if (status == MESHSYNC_OK && end.count > checkpoint.from.count) {
         msy_memtable_commit(store->memtable);
     }
-    /* If the B-tree has committed during the read, ignore the error. The writer may have
-     * overwritten the journal, but the B-tree now contains the journal's commits. */
+    journal->kept = checkpoint.from;
+    journal->kept.salt = end.salt;
+    journal->count = end.count;
+    store->complete_at = store->head.read_only ? commit + 1 : UINT64_MAX;
+    store->checkpointed =
+        checkpoint.from.salt != 0 || (fstatat(journal->folder_fd, journal->name, &file, 0) == 0 &&
+                                      file.st_size > MSY_JOURNAL_BYTES_MAX);
+    /* Ignore the error after a complete flush during the read. The writer may have overwritten the
+     * journal, but the B-tree now contains the journal's commits. */
     if (status != MESHSYNC_OK && store->head.read_only &&
-        msy_journaled_last_commit(store, &now) == MESHSYNC_OK && now != store->base) {
+        open_checkpoint(store, &now, &checkpoint) == MESHSYNC_OK && now != commit &&
+        checkpoint.from.salt == 0) {
         msy_memtable_abort(store->memtable);
         return MESHSYNC_OK;
     }

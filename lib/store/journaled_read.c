@@ -6,21 +6,6 @@
 #include "store/encrypted.h"
 #include "store/lmdb_store.h"
 
-static struct journaled_txn *journaled_take_reader(struct journaled_store *store,
-                                                   struct msy_memtable **memtable, uint64_t *base)
-{
-    (void)pthread_mutex_lock(&store->lock);
-    struct journaled_txn *txn = store->idle;
-    if (txn != NULL) {
-        store->idle = txn->next;
-    }
-    store->readers_count++;
-    *memtable = msy_memtable_share(store->memtable);
-    *base = store->base;
-    (void)pthread_mutex_unlock(&store->lock);
-    return txn;
-}
-
 /* Ends a reader and keeps its object for reuse. txn may be NULL. */
 static void journaled_release_reader(struct journaled_store *store, struct journaled_txn *txn)
 {
@@ -33,39 +18,71 @@ static void journaled_release_reader(struct journaled_store *store, struct journ
     (void)pthread_mutex_unlock(&store->lock);
 }
 
-/* Begins a snapshot. The snapshot omits the memtable if the memtable is empty, or if its rows have
- * meanwhile been flushed to the B-tree. */
-meshsync_status msy_journaled_begin_read(struct journaled_store *store, struct msy_store_txn **out)
+meshsync_status msy_journaled_overlay(struct journaled_store *store, struct msy_memtable *memtable,
+                                      struct msy_store_txn **tree)
 {
-    struct msy_memtable *memtable = NULL;
-    struct msy_store_txn *tree = NULL;
-    uint64_t base = 0;
-    struct journaled_txn *txn = journaled_take_reader(store, &memtable, &base);
-    meshsync_status status = msy_store_begin(store->rows, MSY_TXN_READ, &tree);
-    uint64_t snapshot = msy_memtable_committed(memtable);
-    bool needs =
-        status == MESHSYNC_OK && snapshot > 0 && msy_lmdb_txn_id(msy_encrypted_below(tree)) == base;
-    if (needs && txn == NULL) {
-        txn = (struct journaled_txn *)msy_new(store->alloc, sizeof *txn);
-        status = txn == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
-    }
-    if (needs && status == MESHSYNC_OK) {
-        txn->store = store;
-        txn->tree = tree;
-        txn->head.pins = tree->pins;
-        txn->memtable = memtable;
-        txn->snapshot = snapshot;
-        *out = &txn->head;
+    const uint64_t snapshot = *tree != NULL ? msy_memtable_committed(memtable) : 0;
+    if (snapshot == 0) {
+        msy_memtable_release(memtable);
         return MESHSYNC_OK;
     }
-    msy_memtable_release(memtable);
-    journaled_release_reader(store, txn);
-    if (status != MESHSYNC_OK) {
-        msy_store_abort(tree);
-        return status;
+    (void)pthread_mutex_lock(&store->lock);
+    struct journaled_txn *txn = store->idle;
+    store->idle = txn != NULL ? txn->next : NULL;
+    store->readers_count++;
+    (void)pthread_mutex_unlock(&store->lock);
+    txn = txn != NULL ? txn : msy_new(store->alloc, sizeof *txn);
+    if (txn == NULL) {
+        journaled_release_reader(store, NULL);
+        msy_memtable_release(memtable);
+        msy_store_abort(*tree);
+        *tree = NULL;
+        return MESHSYNC_E_NO_MEMORY;
     }
-    *out = tree;
+    txn->head = **tree;
+    txn->head.ops = &msy_journaled_ops;
+    txn->store = store;
+    txn->tree = *tree;
+    txn->memtable = memtable;
+    txn->snapshot = snapshot;
+    *tree = &txn->head;
     return MESHSYNC_OK;
+}
+
+/* True if a B-tree snapshot is at least as new as the memtables. */
+static bool journaled_supersedes(const struct journaled_store *store, struct msy_store_txn *tree)
+{
+    meshsync_bytes row;
+    /* A read-only store may have opened during a flush, whose commits have checkpoints. */
+    return msy_lmdb_txn_id(msy_encrypted_below(tree)) >= store->complete_at &&
+           !(store->head.read_only && msy_memtable_committed(store->memtable) > 0 &&
+             msy_store_get(tree, MSY_TABLE_META, msy_key_name(MSY_META_JOURNAL), &row) ==
+                 MESHSYNC_OK);
+}
+
+meshsync_status msy_journaled_begin_read(struct journaled_store *store, struct msy_store_txn **out)
+{
+    for (;;) { /* Repeats only if the writer has replaced the memtable in this short time. */
+        (void)pthread_mutex_lock(&store->lock);
+        const uint64_t generation = store->generation;
+        struct msy_memtable *active = msy_memtable_share(store->memtable);
+        struct msy_memtable *frozen =
+            store->frozen != NULL ? msy_memtable_share(store->frozen) : NULL;
+        (void)pthread_mutex_unlock(&store->lock);
+        meshsync_status status = msy_store_begin(store->rows, MSY_TXN_READ, out);
+        const bool is_done = status != MESHSYNC_OK || journaled_supersedes(store, *out);
+        if (!is_done && generation == store->generation) {
+            status = frozen != NULL ? msy_journaled_overlay(store, frozen, out) : MESHSYNC_OK;
+            const meshsync_status above = msy_journaled_overlay(store, active, out);
+            return status != MESHSYNC_OK ? status : above;
+        }
+        msy_memtable_release(active);
+        msy_memtable_release(frozen);
+        if (status != MESHSYNC_OK || (is_done && generation == store->generation)) {
+            return status;
+        }
+        msy_store_abort(*out);
+    }
 }
 
 void msy_journaled_end_read(struct journaled_txn *txn)

@@ -12,13 +12,16 @@ bool msy_journaled_is_newest(struct msy_store_txn *base)
     const struct journaled_txn *txn = in_tree ? NULL : (const struct journaled_txn *)base;
     (void)pthread_mutex_lock(&store->lock);
     const struct msy_memtable *memtable = store->memtable;
+    if (store->frozen != NULL && msy_memtable_committed(memtable) == 0) {
+        memtable = store->frozen;
+    }
     bool same =
         in_tree ? msy_memtable_committed(memtable) == 0
                 : memtable == txn->memtable && msy_memtable_committed(memtable) == txn->snapshot;
     (void)pthread_mutex_unlock(&store->lock);
     /* Check the B-tree after the memtable. If a flush has emptied the memtable, the flush's B-tree
      * commit is then sure to be seen. */
-    return same && msy_lmdb_is_newest(msy_encrypted_below(in_tree ? base : txn->tree));
+    return same && msy_lmdb_is_newest(msy_encrypted_below(msy_store_on_disk(base)));
 }
 
 meshsync_status msy_journaled_look(struct msy_store_txn *base, enum msy_table table,
@@ -36,7 +39,8 @@ meshsync_status msy_journaled_look(struct msy_store_txn *base, enum msy_table ta
     meshsync_status status = newer && msy_bytes_equal(row.key, key)
                                  ? MESHSYNC_E_NOT_FOUND
                                  : msy_store_look(txn->tree, table, key, value, beside);
-    if (newer) {
+    if (newer &&
+        (beside->newer.key.data == NULL || msy_bytes_compare(row.key, beside->newer.key) <= 0)) {
         beside->newer = (struct msy_store_row){row.key, row.value};
     }
     return status;
@@ -125,16 +129,13 @@ meshsync_status msy_journaled_get_stats(struct msy_store *base, struct msy_store
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* The snapshot may be a plain B-tree snapshot. */
-    struct journaled_txn *txn =
-        snapshot->ops == base->ops ? (struct journaled_txn *)snapshot : NULL;
-    const bool counts = txn != NULL && !stats->usage_only;
-    status = msy_encrypted_stats(txn != NULL ? txn->tree : snapshot, stats);
-    for (int i = 0; i < MSY_TABLE_COUNT && counts && status == MESHSYNC_OK; i++) {
-        status = journaled_count(txn, (enum msy_table)i, &stats->entries[i]);
-    }
-    if (txn != NULL) {
-        stats->used_bytes += msy_memtable_bytes(txn->memtable);
+    struct msy_store_txn *tree = msy_store_on_disk(snapshot);
+    status = msy_encrypted_stats(tree, stats);
+    for (struct msy_store_txn *at = snapshot; at != tree; at = journaled_txn(at)->tree) {
+        for (int i = 0; i < MSY_TABLE_COUNT && !stats->usage_only && status == MESHSYNC_OK; i++) {
+            status = journaled_count(journaled_txn(at), (enum msy_table)i, &stats->entries[i]);
+        }
+        stats->used_bytes += msy_memtable_bytes(journaled_txn(at)->memtable);
     }
     msy_store_abort(snapshot);
     stats->last_txn_id +=

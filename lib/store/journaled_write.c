@@ -12,8 +12,6 @@
 /* Worst-case ratio of a small row's space in the B-tree to its space in the memtable. Each row may
  * change or split a different page, and the pages replaced by the last commit are not free yet. */
 enum { JOURNALED_ROOM_SHARE = 256 };
-/* The memtable is flushed after cursors have skipped this many of its deleted rows. */
-enum { JOURNALED_SKIPS_MAX = 1 << 16 };
 /* Commits of this size or more use the journal, regardless of direct_count. */
 enum { JOURNALED_FILE_BYTES = 16 << 10 };
 /* If the store has less room than this, writes bypass the memtable to detect a full store. */
@@ -49,14 +47,7 @@ static uint64_t writer_budget(const struct journaled_store *store, struct msy_st
 
 static meshsync_status writer_start(struct journaled_store *store, struct journaled_txn *txn)
 {
-    bool empty = msy_memtable_committed(store->memtable) == 0;
-    meshsync_status status = store->distrusted ? MESHSYNC_E_IO : MESHSYNC_OK;
-    if (status == MESHSYNC_OK && !empty &&
-        (msy_memtable_bytes(store->memtable) >= store->room_bytes || msy_flushes_early(store) ||
-         __atomic_load_n(&store->skips_count, __ATOMIC_RELAXED) >= JOURNALED_SKIPS_MAX)) {
-        status = msy_journaled_flush(store);
-        empty = true;
-    }
+    meshsync_status status = store->distrusted ? MESHSYNC_E_IO : msy_journaled_make_room(store);
     if (status == MESHSYNC_OK) {
         status = msy_store_begin(store->rows, MSY_TXN_READ, &txn->tree);
     }
@@ -65,8 +56,12 @@ static meshsync_status writer_start(struct journaled_store *store, struct journa
     if (status != MESHSYNC_OK && !no_slot) {
         return status;
     }
-    if (empty && !no_slot) {
+    if (msy_memtable_committed(store->memtable) == 0 && !no_slot) {
         store->room_bytes = writer_budget(store, txn->tree);
+    }
+    if (store->frozen != NULL && msy_journaled_overlay(store, msy_memtable_share(store->frozen),
+                                                       &txn->tree) != MESHSYNC_OK) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     txn->head.pins = no_slot ? NULL : txn->tree->pins;
     txn->memtable = store->memtable;
@@ -149,16 +144,13 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
         rows_count++;
         bytes += row.key.len + row.value.len;
     }
-    bool empty = msy_memtable_committed(store->memtable) == 0;
+    bool empty = journaled_is_flushed(store);
     if (empty && bytes < JOURNALED_FILE_BYTES && store->commits_count < store->direct_count) {
         return MESHSYNC_E_RESOURCE;
     }
     if (empty) {
         uint64_t base = msy_lmdb_txn_id(msy_encrypted_below(txn->tree));
         status = msy_journal_start(&store->journal, msy_lmdb_commit_id(store->tree, base));
-        (void)pthread_mutex_lock(&store->lock);
-        store->base = base;
-        (void)pthread_mutex_unlock(&store->lock);
     }
     if (status == MESHSYNC_OK) {
         status = msy_journal_begin(&store->journal, rows_count, bytes);
@@ -187,12 +179,13 @@ static void writer_publish(struct journaled_store *store)
 static bool writer_has_disk(struct journaled_txn *txn)
 {
     struct journaled_store *store = txn->store;
-    uint64_t bytes = msy_memtable_bytes(store->memtable);
+    uint64_t bytes = journaled_bytes(store);
     if (bytes <= store->reserved_bytes) {
         return true;
     }
     bytes += JOURNALED_RESERVE_BYTES;
-    bool fits = msy_lmdb_has_disk(msy_encrypted_below(txn->tree), JOURNALED_RESERVE_SHARE * bytes);
+    bool fits = msy_lmdb_has_disk(msy_encrypted_below(msy_store_on_disk(txn->tree)),
+                                  JOURNALED_RESERVE_SHARE * bytes);
     store->reserved_bytes = fits ? bytes : store->reserved_bytes;
     return fits;
 }
@@ -211,21 +204,17 @@ static meshsync_status writer_commit(struct journaled_txn *txn)
         return MESHSYNC_OK;
     }
     if (status == MESHSYNC_E_RESOURCE && !in_tree && !txn->head.uses_reserve &&
-        !msy_lmdb_has_disk(msy_encrypted_below(txn->tree), txn->bytes)) {
+        !msy_lmdb_has_disk(msy_encrypted_below(msy_store_on_disk(txn->tree)), txn->bytes)) {
         status = MESHSYNC_E_DISK_FULL;
     }
     if (status == MESHSYNC_E_RESOURCE) {
         status = in_tree ? MESHSYNC_OK : writer_spill(txn);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_store_commit(txn->tree);
+        status = msy_journaled_flush_commit(store, txn->tree, txn->bytes);
         txn->tree = NULL;
     }
-    if (status == MESHSYNC_OK) {
-        if (msy_journaled_flush_end(store, txn->bytes) == MESHSYNC_E_IO) {
-            store->distrusted = true;
-        }
-    } else {
+    if (status != MESHSYNC_OK) {
         writer_discard(store);
         store->distrusted = store->distrusted || status == MESHSYNC_E_IO;
     }
@@ -285,7 +274,7 @@ static meshsync_status writer_check_append(struct journaled_txn *txn, enum msy_t
 static bool writer_fits(const struct journaled_txn *txn)
 {
     return !txn->head.large && txn->bytes < JOURNALED_LARGE_BYTES &&
-           msy_memtable_bytes(txn->memtable) <= txn->store->room_bytes;
+           journaled_bytes(txn->store) <= txn->store->room_bytes;
 }
 
 /* Propagates a failure of the B-tree transaction to this transaction. Returns status. */

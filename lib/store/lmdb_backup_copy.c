@@ -10,7 +10,7 @@
 #include "store/lmdb_check_file.h"
 #include "store/lmdb_store.h"
 
-enum { COPY_BUFFER_BYTES = 1 << 20, COPY_ROOT_TRIES = 64 };
+enum { COPY_BUFFER_BYTES = 1 << 20 };
 
 struct copy {
     int from;
@@ -105,52 +105,43 @@ static meshsync_status copy_value(void *user, const struct msy_page_node *entry,
     return status;
 }
 
-/* Reads the snapshot's meta page. A later commit may be overwriting the page, so it is accepted
- * only if two reads return the same bytes. */
+/* Reads the snapshot's meta page. */
 static meshsync_status copy_find_root(struct copy *copy, uint64_t txn_id, off_t at,
                                       struct msy_page_root *root)
 {
-    uint8_t again[MSY_PAGE_ROOT_BYTES];
-    if (pread(copy->from, copy->root, sizeof copy->root, at) != (ssize_t)sizeof copy->root ||
-        pread(copy->from, again, sizeof again, at) != (ssize_t)sizeof again) {
+    if (pread(copy->from, copy->root, sizeof copy->root, at) != (ssize_t)sizeof copy->root) {
         return msy_fail_errno(copy->error, MESHSYNC_E_IO, errno, "cannot read the data");
     }
     const char *wrong = msy_page_root_read(copy->root, txn_id & 1, root);
-    if (memcmp(again, copy->root, sizeof again) != 0 || (wrong == NULL && root->txn_id > txn_id)) {
-        return MESHSYNC_E_BUSY;
-    }
     wrong = wrong == NULL && root->txn_id != txn_id ? "wrong commit number" : wrong;
     return wrong == NULL ? MESHSYNC_OK
                          : msy_fail(copy->error, MESHSYNC_E_STORE_CORRUPT, "root page %u: %s",
                                     (unsigned)(txn_id & 1), wrong);
 }
 
-static meshsync_status copy_run(struct copy *copy, struct msy_lmdb_store *store)
+static meshsync_status copy_run(struct copy *copy, struct msy_lmdb_store *store,
+                                pthread_mutex_t *turn)
 {
     const struct msy_lmdb_sink sink = {copy, copy_begin, copy_page, copy_value};
     struct msy_store_txn *txn = NULL;
     struct msy_page_root root;
-    meshsync_status status = MESHSYNC_E_BUSY;
-    for (unsigned i = 0; i < COPY_ROOT_TRIES && status == MESHSYNC_E_BUSY; i++) {
-        msy_store_abort(txn);
-        txn = NULL;
-        status = msy_store_begin(&store->head, MSY_TXN_READ, &txn);
-        if (status != MESHSYNC_OK) {
-            return msy_fail(copy->error, status, "%s", meshsync_strerror(status));
-        }
+    meshsync_status status = msy_store_begin(&store->head, MSY_TXN_READ, &txn);
+    if (status == MESHSYNC_OK) {
         uint64_t txn_id = msy_lmdb_txn_id(txn);
         status = copy_find_root(copy, txn_id, (off_t)((txn_id & 1) * store->page_bytes), &root);
+    } else {
+        (void)msy_fail(copy->error, status, "%s", meshsync_strerror(status));
     }
+    (void)pthread_mutex_unlock(turn);
     if (status == MESHSYNC_OK) {
         status = msy_lmdb_check_copy(store->alloc, copy->from, &root, &sink, copy->error);
-    } else if (status == MESHSYNC_E_BUSY) {
-        (void)msy_fail(copy->error, status, "too many concurrent commits");
     }
     msy_store_abort(txn);
     return status == MESHSYNC_OK ? copy_flush(copy) : status;
 }
 
-meshsync_status msy_lmdb_copy(struct msy_store *base, int fd, meshsync_error *error)
+meshsync_status msy_lmdb_copy(struct msy_store *base, int fd, pthread_mutex_t *turn,
+                              meshsync_error *error)
 {
     struct msy_lmdb_store *store = (struct msy_lmdb_store *)base;
     struct copy copy = {.to = fd, .page_bytes = (size_t)store->page_bytes, .error = error};
@@ -158,9 +149,10 @@ meshsync_status msy_lmdb_copy(struct msy_store *base, int fd, meshsync_error *er
     copy.buffer = (uint8_t *)msy_new(store->alloc, COPY_BUFFER_BYTES);
     if (result != MDB_SUCCESS || copy.buffer == NULL) {
         msy_free(store->alloc, copy.buffer, COPY_BUFFER_BYTES);
+        (void)pthread_mutex_unlock(turn);
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory to copy the data");
     }
-    meshsync_status status = copy_run(&copy, store);
+    meshsync_status status = copy_run(&copy, store, turn);
     msy_free(store->alloc, copy.buffer, COPY_BUFFER_BYTES);
     /* Ignore EINVAL and EROFS, because fd may be a pipe or socket, which cannot be synced. */
     if (status == MESHSYNC_OK && fsync(fd) != 0 && errno != EINVAL && errno != EROFS) {

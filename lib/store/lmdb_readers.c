@@ -29,6 +29,8 @@
 
 #define READERS_OPEN_AT (INT64_C(1) << 62)
 #define READERS_COMMITS_AT (READERS_OPEN_AT + 1)
+/* Only readers of release 0.2 lock this byte while they open the store. */
+#define READERS_OLD_AT (INT64_MAX - 1)
 
 static struct flock readers_range(short type, int64_t at, int64_t len)
 {
@@ -47,7 +49,7 @@ static bool readers_hold(int fd, int64_t at, int64_t len)
 
 bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
 {
-    struct flock lock = readers_range(F_RDLCK, READERS_OPEN_AT, 0);
+    struct flock lock = readers_range(F_RDLCK, READERS_OPEN_AT, READERS_OLD_AT - READERS_OPEN_AT);
     struct stat mapped;
     struct stat own;
     struct stat named;
@@ -232,4 +234,28 @@ bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd)
      * lock at the offset equal to the process id shows that this process is alive. */
     return store->readers_fd >= 0 && readers_take_over(store->readers_fd, 0) &&
            readers_take_over(store->readers_fd, getpid());
+}
+
+/* A reader of release 0.1 needs the byte of its process id in lock.mdb. */
+static bool readers_lock_old(const struct msy_store *base, bool locks)
+{
+    const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
+    struct flock old = readers_range(locks ? F_WRLCK : F_UNLCK, READERS_OLD_AT, 1);
+    struct flock below = readers_range(locks ? F_RDLCK : F_UNLCK, 1, getpid() - 1);
+    struct flock above = readers_range(below.l_type, getpid() + 1, 0);
+    return fcntl(store->data_fd, F_OFD_SETLK, &old) == 0 &&
+           (below.l_len == 0 || fcntl(store->readers_fd, F_OFD_SETLK, &below) == 0) &&
+           fcntl(store->readers_fd, F_OFD_SETLK, &above) == 0;
+}
+
+bool msy_lmdb_bar_old_readers(struct msy_store *store)
+{
+    uint32_t freed = 0;
+    (void)msy_store_sweep_readers(store, &freed); /* The locks make dead readers look alive. */
+    return readers_lock_old(store, true) && !msy_lmdb_has_readers(store);
+}
+
+void msy_lmdb_admit_old_readers(const struct msy_store *store)
+{
+    (void)readers_lock_old(store, false); /* Releasing a lock cannot fail. */
 }

@@ -128,10 +128,9 @@ struct msy_lmdb_store {
     bool unmapped; /* True if resizing the memory map failed. LMDB then has no map and must not be
                       used. */
 
-    struct msy_lmdb_txn writer; /* Used only by the writing thread. */
-    uint64_t reserved_end;      /* Writer only. Disk space is preallocated up to this file
-                                   offset. */
-    uint8_t *covered;           /* Owned. Scratch memory for page checks; NULL in a read-only
+    struct msy_lmdb_txn writer;    /* Used only by the writing thread. */
+    _Atomic uint64_t reserved_end; /* Disk space is preallocated up to this file offset. */
+    uint8_t *covered;              /* Owned. Scratch memory for page checks; NULL in a read-only
                                    store. */
     uint64_t validated[MSY_LMDB_VALIDATED]; /* Pages validated in the current write transaction. */
     bool distrusted;                        /* Writer only. True if a commit failed with a disk
@@ -246,8 +245,10 @@ meshsync_status msy_lmdb_used_bytes(struct msy_lmdb_txn *txn, uint64_t *used);
 /* Removes the copies that an interrupted shrink or conversion has left. */
 void msy_lmdb_remove_copies(int folder_fd);
 
-/* Copies the store and checks each page. */
-meshsync_status msy_lmdb_copy(struct msy_store *store, int fd, meshsync_error *error);
+/* Copies the store and checks each page. `turn` keeps writers out, and is unlocked as soon as the
+ * copy has its snapshot. */
+meshsync_status msy_lmdb_copy(struct msy_store *store, int fd, pthread_mutex_t *turn,
+                              meshsync_error *error);
 
 /* lmdb_checked_btree.c: replacements for LMDB's read functions that do not trust the pages. */
 int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
@@ -305,6 +306,9 @@ bool msy_lmdb_has_readers(const struct msy_store *store);
  * EAGAIN if a reader has the file open, or another errno value. Readers of earlier releases are
  * detected but cannot be locked out. */
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store);
+/* Keeps readers of earlier releases from opening the store. Returns false if one has it open. */
+bool msy_lmdb_bar_old_readers(struct msy_store *store);
+void msy_lmdb_admit_old_readers(const struct msy_store *store);
 
 /* Returns the number of the commit that a transaction reads. Used by the journaled store. */
 uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn);

@@ -13,6 +13,7 @@
 
 enum {
     WRITE_BACK_EARLY_BYTES = 1 << 20, /* About one commit of a folder. */
+    WRITE_BACK_STEP_ROWS = 256,       /* A writer that waits for the flush wakes this often. */
     WRITE_BACK_RESIDENT_ROWS = 64     /* Each row may map another 64 KiB. */
 };
 
@@ -51,50 +52,64 @@ static meshsync_status write_back_del(struct msy_store_txn *tree,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-static meshsync_status write_back_table(const struct msy_memtable *memtable, enum msy_table table,
-                                        struct msy_store_txn *tree,
-                                        struct msy_store_resident *resident)
+/* Returns a number that changes when a write reaches another page. LMDB does not report how many
+ * pages are dirty. */
+static uintptr_t write_back_page(const struct msy_store_txn *tree, enum msy_table table)
 {
+    return tree->pins != NULL ? ((const struct msy_encrypted_txn *)tree)->dirty.count
+                              : (uintptr_t)((const struct msy_lmdb_txn *)tree)->checked[table].leaf;
+}
+
+meshsync_status msy_write_back(struct msy_write_back *pass, struct msy_store_txn *tree)
+{
+    const struct msy_lmdb_store *lmdb = ((struct msy_lmdb_txn *)msy_encrypted_below(tree))->store;
+    const uint64_t page_bytes = msy_store_decrypts(tree) ? MSY_BNODE_BYTES : lmdb->page_bytes;
+    const uint64_t snapshot = msy_memtable_committed(pass->memtable);
+    const enum msy_table table = (enum msy_table)pass->table;
+    struct msy_memtable_row *row = &pass->row;
     struct msy_store_iter *iter = NULL;
-    struct msy_memtable_row row;
     meshsync_status status = MESHSYNC_OK;
-    bool found = msy_memtable_find(memtable, MSY_MEMTABLE_NEWEST, table, MSY_MOVE_FIRST,
-                                   (meshsync_bytes){NULL, 0}, &row);
-    if (found && !msy_table_is_small(table) && !msy_store_decrypts(tree)) {
+    pass->has_row =
+        pass->has_row ||
+        (snapshot > 0 && msy_memtable_find(pass->memtable, snapshot, table, MSY_MOVE_FIRST,
+                                           (meshsync_bytes){NULL, 0}, row));
+    if (pass->has_row && !msy_table_is_small(table) && !msy_store_decrypts(tree) &&
+        (pass->deleted >> table & 1) == 0) {
         status = msy_store_iter_open(tree, table, &iter);
     }
-    while (found && status == MESHSYNC_OK) {
+    for (uint32_t i = 0; i < WRITE_BACK_STEP_ROWS && pass->has_row && status == MESHSYNC_OK &&
+                         pass->dirty_bytes < pass->dirty_bytes_max;
+         i++) {
+        const uintptr_t page = write_back_page(tree, table);
+        const uint64_t bytes = row->key.len + row->value.len;
         /* A delete invalidates the cursor's position, so continue without the cursor. */
-        if (row.del && iter != NULL) {
+        if (row->del) {
+            pass->deleted |= 1u << table;
             msy_store_iter_close(iter);
             iter = NULL;
         }
-        status = row.del ? write_back_del(tree, &row) : write_back_put(tree, iter, &row);
-        if (resident != NULL && ++resident->weight % WRITE_BACK_RESIDENT_ROWS == 0) {
-            msy_lmdb_limit_resident(((struct msy_lmdb_txn *)msy_encrypted_below(tree))->store,
-                                    resident);
+        status = row->del ? write_back_del(tree, row) : write_back_put(tree, iter, row);
+        pass->dirty_bytes += bytes + (write_back_page(tree, table) != page ? page_bytes : 0);
+        pass->work += msy_write_back_work(1, bytes);
+        if (pass->limits_resident && ++pass->resident.weight % WRITE_BACK_RESIDENT_ROWS == 0) {
+            msy_lmdb_limit_resident(lmdb, &pass->resident);
         }
-        found = msy_memtable_next(memtable, MSY_MEMTABLE_NEWEST, &row);
+        pass->has_row = msy_memtable_next(pass->memtable, snapshot, row);
     }
-    if (iter != NULL) {
-        msy_store_iter_close(iter);
-    }
+    msy_store_iter_close(iter);
+    pass->table += pass->has_row ? 0 : 1;
     return status;
 }
 
-meshsync_status msy_write_back(const struct journaled_store *store, struct msy_store_txn *tree)
+meshsync_status msy_write_back_uncommitted(const struct msy_memtable *memtable,
+                                           struct msy_store_txn *tree)
 {
-    struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)msy_encrypted_below(tree);
+    const struct msy_memtable_entry *entry = NULL;
+    struct msy_memtable_row row;
     meshsync_status status = MESHSYNC_OK;
-    struct msy_store_resident resident = {0};
-    const bool is_limited = __atomic_load_n(&store->early_flushes, __ATOMIC_RELAXED) > 0;
-    /* Ignore the size limit, because there was space when these commits were accepted. */
-    txn->room_bytes = UINT64_MAX;
-    for (int i = 0; i < MSY_TABLE_COUNT && status == MESHSYNC_OK; i++) {
-        status = write_back_table(store->memtable, (enum msy_table)i, tree,
-                                  is_limited ? &resident : NULL);
+    while (status == MESHSYNC_OK && (entry = msy_memtable_written(memtable, entry, &row)) != NULL) {
+        status = row.del ? write_back_del(tree, &row) : write_back_put(tree, NULL, &row);
     }
-    txn->room_bytes = 0;
     return status;
 }
 

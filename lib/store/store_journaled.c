@@ -7,7 +7,7 @@
 
 static struct msy_store_txn *journaled_on_disk(struct msy_store_txn *base)
 {
-    return journaled_txn(base)->tree;
+    return msy_store_on_disk(journaled_txn(base)->tree);
 }
 
 static meshsync_status journaled_copy(struct msy_store *base, int fd, meshsync_error *error)
@@ -19,9 +19,11 @@ static meshsync_status journaled_copy(struct msy_store *base, int fd, meshsync_e
     }
     (void)pthread_mutex_lock(&store->turn); /* Only the B-tree is copied, so flush first. */
     meshsync_status status = msy_journaled_flush(store);
+    if (status == MESHSYNC_OK) {
+        return msy_lmdb_copy(store->tree, fd, &store->turn, error);
+    }
     (void)pthread_mutex_unlock(&store->turn);
-    return status == MESHSYNC_OK ? msy_store_copy(store->tree, fd, error)
-                                 : msy_fail(error, status, "%s", meshsync_strerror(status));
+    return msy_fail(error, status, "%s", meshsync_strerror(status));
 }
 
 static meshsync_status journaled_sweep_readers(struct msy_store *base, uint32_t *freed)
@@ -45,9 +47,12 @@ meshsync_status msy_journaled_last_commit(struct journaled_store *store, uint64_
 static void rest_journal(struct journaled_store *store)
 {
     uint64_t commit = 0;
-    if (store->journal.file_bytes > MSY_JOURNAL_BYTES_KEPT && !store->distrusted &&
+    if (store->journal.filled[0] > MSY_JOURNAL_BYTES_KEPT && !store->distrusted &&
         msy_journaled_last_commit(store, &commit) == MESHSYNC_OK) {
-        msy_journal_shrink(&store->journal, msy_lmdb_commit_id(store->tree, commit));
+        const uint64_t base = msy_lmdb_commit_id(store->tree, commit);
+        if (base != 0 && base != store->journal.base) { /* Otherwise the series continues. */
+            msy_journal_shrink(&store->journal, MSY_JOURNAL_BYTES_KEPT);
+        }
     }
 }
 
@@ -72,6 +77,7 @@ static meshsync_status journaled_rest(struct msy_store *base)
 
 void msy_journaled_free(struct journaled_store *store)
 {
+    msy_journaled_flush_wait(store);
     while (store->idle != NULL) {
         struct journaled_txn *txn = store->idle;
         store->idle = txn->next;
@@ -80,10 +86,12 @@ void msy_journaled_free(struct journaled_store *store)
     }
     msy_journaled_free_iters(&store->writer);
     msy_memtable_release(store->memtable);
+    msy_memtable_release(store->frozen);
     msy_memtable_release(store->spare);
     msy_journal_fini(&store->journal);
     msy_store_close(store->rows != store->tree ? store->rows : NULL);
     msy_store_close(store->tree);
+    (void)pthread_cond_destroy(&store->flusher.progress);
     (void)pthread_mutex_destroy(&store->lock);
     (void)pthread_mutex_destroy(&store->turn);
     msy_free(store->alloc, store, sizeof *store);

@@ -758,7 +758,6 @@ const struct msy_store_ops msy_lmdb_ops = {
     .iter_close = lmdb_iter_close,
     .move = msy_lmdb_move,
     .get_stats = lmdb_get_stats,
-    .copy = msy_lmdb_copy,
     .sweep_readers = lmdb_sweep_readers,
     .share = msy_lmdb_share,
     .look = msy_lmdb_look,

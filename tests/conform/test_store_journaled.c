@@ -18,6 +18,7 @@
 #include "log/schema.h"
 #include "store/journal.h"
 #include "store/journaled.h"
+#include "system/thread.h"
 
 /* ---- A disk that fails when it is told to ---- */
 
@@ -90,6 +91,16 @@ static int teardown(void **state)
     fixture_fini(fixture);
     free(fixture);
     return 0;
+}
+
+/* If not 0, writers flush in the background with this memory limit. */
+static uint64_t background_bytes;
+
+static void choose_flush(struct msy_store *store)
+{
+    if (background_bytes != 0) {
+        msy_store_flush_in_background(store, background_bytes, msy_thread_start);
+    }
 }
 
 /* ---- A model ---- */
@@ -348,6 +359,7 @@ static void open_anew(struct world *world)
     }
     fixture_close(world->fixture);
     fixture_open(world->fixture);
+    choose_flush(world->fixture->store);
     for (int i = 0; i < CURSORS_COUNT; i++) {
         cursor_begin(world, &world->cursors[i]);
     }
@@ -464,6 +476,7 @@ static void run_writer(const struct fixture *fixture, struct shared *shared)
     if (msy_store_open_lmdb(&fixture->options, &store, NULL) != MESHSYNC_OK) {
         _exit(3);
     }
+    choose_flush(store);
     uint64_t number = read_number(store);
     if (number < atomic_load(&shared->acknowledged) || number == UINT64_MAX) {
         _exit(4);
@@ -966,6 +979,21 @@ static void after_a_root_that_got_lost_nothing_is_promised(void **state)
     }
 }
 
+static void it_is_one_store_with_background_flushes(void **state)
+{
+    background_bytes = 768 << 10;
+    it_is_one_store(state);
+    background_bytes = 0;
+}
+
+static void other_processes_see_background_flushes_whole(void **state)
+{
+    background_bytes = 512 << 10;
+    a_killed_writer_leaves_its_commits(state);
+    other_processes_see_what_was_acknowledged(state);
+    background_bytes = 0;
+}
+
 int main(void)
 {
     static const struct {
@@ -973,6 +1001,9 @@ int main(void)
         CMUnitTestFunction run;
     } stories[] = {
         {"it is one store", it_is_one_store},
+        {"it is one store with background flushes", it_is_one_store_with_background_flushes},
+        {"other processes see background flushes whole",
+         other_processes_see_background_flushes_whole},
         {"a killed writer leaves its commits", a_killed_writer_leaves_its_commits},
         {"other processes see what was acknowledged", other_processes_see_what_was_acknowledged},
         {"what was aborted takes no memory", what_was_aborted_takes_no_memory},

@@ -89,6 +89,7 @@ NOT_IN_CORE = ("pthread.h", "threads.h", "time.h", "sys/time.h", "sys/socket.h",
 CORE_PORTS = {
     "lib/base/entropy.c": "the entropy port",
     "lib/store/lmdb_store.h": "readers of many threads share one environment",
+    "lib/store/background_flush.h": "a store on disk flushes on a thread that the node starts",
     "lib/store/journaled.h": "readers of many threads share what is in memory",
     "lib/store/page_cache.h": "readers of many threads share decrypted pages",
     "lib/store/store_memory.c": "readers of many threads share one map",

@@ -111,11 +111,22 @@ static meshsync_status tell(void *user, const struct msy_memtable_row *row)
     return told->rows_count == told->fail_at ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
 }
 
+static meshsync_status read_series(struct world *world, uint64_t base, msy_journal_fn fn,
+                                   void *user, uint64_t *count, meshsync_error *error)
+{
+    const struct msy_journal_checkpoint checkpoint = {.from.base = base};
+    struct msy_journal_position end;
+    const meshsync_status status =
+        msy_journal_read(&world->journal, &checkpoint, fn, user, &end, error);
+    *count = end.count;
+    return status;
+}
+
 static meshsync_status read_from(struct world *world, uint64_t base, uint8_t first, uint64_t *count)
 {
     struct told told = {.first = first};
     meshsync_error error = {0};
-    meshsync_status status = msy_journal_read(&world->journal, base, tell, &told, count, &error);
+    meshsync_status status = read_series(world, base, tell, &told, count, &error);
     assert_int_equal(told.rows_count, status == MESHSYNC_OK ? *count * 3 : 0);
     assert_true(status == MESHSYNC_OK || error.message[0] != '\0');
     return status;
@@ -167,7 +178,7 @@ static void what_was_written_is_read(void **state)
     assert_int_equal(world->journal.next, (1 + 1 + 1 + 2 + 4 + 1) * BLOCK);
     struct told told = {.first = 1, .fail_at = 5};
     uint64_t count = 0;
-    assert_int_equal(msy_journal_read(&world->journal, COMMIT(7), tell, &told, &count, NULL),
+    assert_int_equal(read_series(world, COMMIT(7), tell, &told, &count, NULL),
                      MESHSYNC_E_NO_MEMORY);
     assert_int_equal(told.rows_count, 5);
     world->alloc.fail_at = 1;
@@ -290,7 +301,7 @@ static void it_grows_to_its_end(void **state)
     assert_int_equal(write_record(world, (uint8_t)(n + 1), 10),
                      MESHSYNC_OK); /* A short one fits. */
     expect(world, COMMIT(7), 1, n + 1u);
-    assert_int_equal(ftruncate(world->journal.fd, MSY_JOURNAL_BYTES_MAX + 1), 0);
+    assert_int_equal(ftruncate(world->journal.fd, 2 * MSY_JOURNAL_HALF_BYTES + 1), 0);
     expect_corrupt(world, COMMIT(7));
 }
 
