@@ -30,6 +30,7 @@ TESTS := \
     tests/fault/test_mesh_fails.c \
     tests/fault/test_network_restart.c \
     tests/fault/test_pages_per_commit.c \
+    tests/fault/test_pipeline.c \
     tests/fault/test_power_loss.c \
     tests/fault/test_read_fails.c \
     tests/fault/test_repair_log.c \

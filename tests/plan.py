@@ -78,7 +78,8 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
 
 # A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
 ANALYSED_SHARE = 40  # One file in this many goes through the static analysers.
-TSAN_SAMPLE = ("conform/test_store_threads", "unit/files/", "unit/folder/test_folders",
+TSAN_SAMPLE = ("fault/test_pipeline",
+               "conform/test_store_threads", "unit/files/", "unit/folder/test_folders",
                "unit/api/", "unit/node/", "unit/relay/", "unit/content_store/")
 TSAN_E2E = ("test_relayed_files",)
 # These spend their time on bulk data, in the same threads as the others.
@@ -94,7 +95,7 @@ ENCRYPTED = ("unit/api/", "unit/table/",
                  "_sorted_runs")),
              *("fault/test_" + name for name in (
                  "alloc_api", "catch_up_crash", "damage", "journal", "kill_syscalls", "power_loss",
-                 "resource_limits", "shrink", "syscalls")))
+                 "pipeline", "resource_limits", "shrink", "syscalls")))
 ENCRYPTED_SAMPLE = (*("conform/test_store" + name for name in (
                         "", "_journaled", "_lmdb", "_lmdb_readers", "_repack")),
                     "fault/test_damage", "fault/test_journal", "fault/test_shrink",
@@ -144,7 +145,7 @@ VALGRIND_EXCLUDED = ("conform/test_store_encrypted", "unit/api/test_encrypted_me
                      "unit/api/test_encrypted_reads",
                      "unit/api/test_embedding", "conform/test_store_threads",
                      "conform/test_store_lmdb", "conform/test_store_lmdb_readers",
-                     "unit/folder/test_folder_model",  # Its children are killed.
+                     "fault/test_pipeline", "unit/folder/test_folder_model",  # Children are killed.
                      "unit/node/test_steady_state", *SIM_LONG)
 
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the writer thread: group commit, the effects of the replica state machine,
+/* Implements the writer thread: group commit, pipelining
  * and recovery from a failed batch. writer_group_commit.h has an overview. */
 #include "node/writer_group_commit.h"
 
@@ -9,6 +9,8 @@
 #include "node/common.h"
 #include "node/compact_driver.h"
 #include "node/share_client.h"
+#include "replica/step.h"
+#include "store/deferred_commit.h"
 #include "system/clock.h"
 
 /* Minimum batch size that enables group commit. After a batch of at least this size, the same
@@ -18,20 +20,12 @@
 /* Maximum delay for group commit, in microseconds. The delay is also limited to an eighth of the
  * last batch's duration. */
 #define MSY_GATHER_US_MAX 2000
+/* A sync overlaps with the next batch only if this much data is queued. Small commits gain more
+ * from waiting for the sync, because more of them then share the next one. */
+#define MSY_PIPELINE_BYTES_MIN (32u << 10)
 /* After an unclean shutdown, the node verifies its data by replaying the log. If the number of log
  * records and state entries exceeds this limit, the node checks only the store's pages instead. */
 #define MSY_CHECK_ENTRIES_MAX 20000u
-
-/* Wakes all callers whose result is ready. */
-static void writer_wake_callers(struct msy_writer *writer)
-{
-    for (uint32_t i = 0; i < MSY_WRITER_WAKEUPS; i++) {
-        if ((writer->wakeups_due & 1u << i) != 0) {
-            msy_wakeup_signal(&writer->wakeups[i]);
-        }
-    }
-    writer->wakeups_due = 0;
-}
 
 /* ---- The batch ---- */
 
@@ -42,11 +36,11 @@ static void writer_take(struct msy_writer *writer)
     uint64_t ops = 0;
     size_t bytes = 0;
     writer->batches += 1;
-    writer->count = 0;
-    while (writer->first != NULL && writer->count < MSY_BATCH_COUNT_MAX) {
+    writer->batch.count = 0;
+    while (writer->first != NULL && writer->batch.count < MSY_BATCH_COUNT_MAX) {
         struct msy_work *work = writer->first;
         ops += work->request.intents_count;
-        if (writer->count > 0 &&
+        if (writer->batch.count > 0 &&
             (ops > MSY_BATCH_OPS_MAX || bytes + work->weight > MSY_BATCH_BYTES_MAX)) {
             break;
         }
@@ -55,11 +49,13 @@ static void writer_take(struct msy_writer *writer)
         writer->inbox_count -= 1;
         writer->inbox_bytes -= work->weight;
         work->next = NULL;
-        writer->works[writer->count] = work;
-        writer->events[writer->count] = work->event;
-        writer->events[writer->count].id = writer->id_first + writer->count;
-        writer->count += 1;
+        writer->batch.works[writer->batch.count] = work;
+        writer->events[writer->batch.count] = work->event;
+        writer->events[writer->batch.count].id = writer->id_first + writer->batch.count;
+        writer->batch.count += 1;
     }
+    writer->batch.id_first = writer->id_first;
+    writer->id_first += writer->batch.count;
     if (writer->first == NULL) {
         writer->last = &writer->first;
     }
@@ -68,154 +64,47 @@ static void writer_take(struct msy_writer *writer)
     }
 }
 
-static struct msy_work *writer_work_of(struct msy_writer *writer, uint64_t id)
-{
-    return id >= writer->id_first && id - writer->id_first < writer->count
-               ? writer->works[id - writer->id_first]
-               : NULL;
-}
-
-/* Forwards an effect of the replica state machine to the mesh state machine, if the effect is
- * relevant there. `work` is the item that caused the effect, or NULL. */
-static void writer_notify_mesh(struct msy_writer *writer, const struct msy_replica_effect *effect,
-                               const struct msy_work *work)
-{
-    struct msy_mesh_event event;
-    uint64_t submit_id = work != NULL ? work->submit_id : 0;
-    if (msy_couple_to_mesh(effect, work != NULL ? &work->event : NULL, submit_id, &event)) {
-        msy_network_post(writer->node->network, &event);
-    }
-}
-
-/* Performs the effects that do not have to wait until the store transaction commits. Returns
- * results to callers that asked for MESHSYNC_ACK_QUEUED, and forwards verified changes to other
- * peers. */
-static void writer_early(void *user, const struct msy_replica_effects *early)
-{
-    struct msy_writer *writer = (struct msy_writer *)user;
-    for (uint32_t i = 0; i < early->count; i++) {
-        const struct msy_replica_effect *effect = &early->items[i];
-        struct msy_work *work = writer_work_of(writer, effect->id);
-        if (work != NULL && effect->type == MSY_REPLICA_VERIFIED) {
-            writer_notify_mesh(writer, effect, work);
-        } else if (work != NULL && work->ack == MESHSYNC_ACK_QUEUED) {
-            msy_work_answer(work, MESHSYNC_OK, &effect->tip, effect->space, NULL);
-        }
-    }
-    writer_wake_callers(writer);
-}
-
-static void writer_received(struct msy_writer *writer, const struct msy_replica_effect *effect)
-{
-    struct msy_work *work = writer_work_of(writer, effect->id);
-    if (work != NULL && work->answer != NULL) { /* If a blocked caller submitted the changes, return
-                                                   the result to that caller. Otherwise the changes
-                                                   came from a peer. */
-        msy_work_done(work, effect);
-    } else {
-        writer_notify_mesh(writer, effect, work);
-    }
-}
-
-static void writer_done(struct msy_writer *writer, const struct msy_replica_effect *effect)
-{
-    struct msy_work *work = writer_work_of(writer, effect->id);
-    if (work == NULL) {
-        return;
-    }
-    if (effect->status == MESHSYNC_OK && work->ack >= 1 && work->callback != NULL &&
-        effect->tip.seq > 0) {
-        work->tip = effect->tip;
-        work->event.space = effect->space;
-        if (msy_waits_add(writer->node, work)) {
-            writer->works[effect->id - writer->id_first] = NULL; /* The wait list now owns the
-                                                                    item. */
-            return;
-        }
-        msy_work_answer(work, MESHSYNC_E_TIMEOUT, &effect->tip, effect->space, NULL);
-        return;
-    }
-    msy_work_done(work, effect);
-}
-
-static void writer_perform_one(struct msy_writer *writer, const struct msy_replica_effect *effect)
-{
-    meshsync_node *node = writer->node;
-    switch (effect->type) {
-    case MSY_REPLICA_DONE: writer_done(writer, effect); return;
-    case MSY_REPLICA_VERIFIED:
-    case MSY_REPLICA_QUEUED: return; /* Already handled by writer_early(). */
-    case MSY_REPLICA_RECEIVED: writer_received(writer, effect); return;
-    case MSY_REPLICA_SPACES: msy_compact_recheck(node, effect->space); break;
-    case MSY_REPLICA_SNAPSHOTS:
-        msy_compact_recheck(node, effect->space);
-        msy_progress_signal(&node->progress, MSY_PROGRESS_COMMITS);
-        break;
-    case MSY_REPLICA_SWAPPED:
-    case MSY_REPLICA_STAGED:
-    case MSY_REPLICA_COMMITTED:
-    case MSY_REPLICA_MISSING: break;
-    case MSY_REPLICA_HELD:
-        if (effect->error.message[0] != '\0') {
-            msy_node_notice(node, MESHSYNC_EVENT_HELD, effect->space, NULL, effect->error.message);
-            const struct msy_log_ids ids = {.space = msy_node_space_id(node, effect->space)};
-            msy_log_about(&node->log, MSY_LOG_WARN, "replica", &ids, "%s", effect->error.message);
-        }
-        break;
-    case MSY_REPLICA_AHEAD:
-        if (msy_network_lacking(node->network, effect->space, &effect->tip)) {
-            msy_replica_recover_clock(writer->replica);
-        }
-        return;
-    case MSY_REPLICA_ALARM: msy_node_alarm(node, effect->space, &effect->error); return;
-    case MSY_REPLICA_GUARD: msy_node_report_guard(node, effect); return;
-    }
-    writer_notify_mesh(writer, effect, NULL);
-}
-
 static void writer_add_stats(struct msy_replica_stats *sum, const struct msy_replica_stats *one)
 {
     sum->changes_bytes += one->changes_bytes;
     MESHSYNC_STATS_MAP(MSY_STATS_ADD)
 }
 
-static void writer_publish_stats(struct msy_writer *writer)
+/* Returns true if enough commits or received changes are queued to fill the time of a sync. */
+static bool writer_has_backlog(struct msy_writer *writer)
 {
-    struct msy_replica_stats now;
-    msy_replica_get_stats(writer->replica, &now);
-    writer_add_stats(&now, &writer->base);
     (void)pthread_mutex_lock(&writer->lock);
-    writer->stats = now;
+    const bool has =
+        !writer->led && writer->inbox_bytes >=
+                            MSY_PIPELINE_BYTES_MIN + writer->inbox_count * sizeof(struct msy_work);
     (void)pthread_mutex_unlock(&writer->lock);
+    return has;
 }
 
-/* Performs the effects of a batch. All visible state is updated before any caller gets its result,
- * so that a caller can read its own commit. */
-static void writer_perform(struct msy_writer *writer)
-{
-    meshsync_node *node = writer->node;
-    const struct msy_replica_effects *effects = &writer->effects;
-    writer_publish_stats(writer);
-    bool changed = msy_node_publish(node, effects);
-    for (uint32_t i = 0; i < effects->count; i++) {
-        writer_perform_one(writer, &effects->items[i]);
-    }
-    writer_wake_callers(writer);
-    if (changed) {
-        msy_network_committed(node->network);
-        msy_progress_signal(&node->progress, MSY_PROGRESS_COMMITS);
-    }
-}
-
+/* Runs the events and commits. If `may_defer` is set, the commit may still be syncing on return. */
 static meshsync_status writer_step(struct msy_writer *writer,
-                                   const struct msy_replica_event *events, uint32_t count)
+                                   const struct msy_replica_event *events, uint32_t count,
+                                   bool may_defer)
 {
+    struct msy_writer_batch *batch = &writer->batch;
     uint64_t unix_ms = msy_clock_unix_ms();
     struct msy_peer_time at_peers;
     msy_network_get_peer_time(writer->node->network, &at_peers);
     msy_couple_time(writer->replica, &at_peers, unix_ms, msy_clock_mono_ms());
-    return msy_replica_step(writer->replica, events, count, unix_ms, writer_early, writer,
-                            &writer->effects);
+    meshsync_status status =
+        msy_replica_prepare(writer->replica, events, count, unix_ms, &batch->effects);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    /* Deferring also lets the previous batch be answered without waiting for this one. */
+    const bool defers = may_defer && (writer->syncing.ticket != 0 || writer_has_backlog(writer)) &&
+                        msy_writer_batch_can_wait(batch) &&
+                        msy_writer_batch_reserve(&writer->syncing);
+    status = msy_replica_finish(writer->replica, msy_writer_batch_early, batch,
+                                defers ? &batch->ticket : NULL);
+    msy_replica_get_stats(writer->replica, &batch->stats);
+    writer_add_stats(&batch->stats, &writer->base);
+    return status;
 }
 
 /* ---- When a step fails ---- */
@@ -285,14 +174,15 @@ static void writer_free_space(struct msy_writer *writer)
 {
     meshsync_error error;
     uint32_t count = 0;
-    for (uint32_t i = 0; i < writer->count; i++) {
+    for (uint32_t i = 0; i < writer->batch.count; i++) {
         if (msy_replica_frees_space(&writer->events[i], 1)) {
             writer->events[count++] = writer->events[i];
         }
     }
-    if (count > 0 && count < writer->count && writer_open_machine(writer, &error) == MESHSYNC_OK) {
-        if (writer_step(writer, writer->events, count) == MESHSYNC_OK) {
-            writer_perform(writer);
+    if (count > 0 && count < writer->batch.count &&
+        writer_open_machine(writer, &error) == MESHSYNC_OK) {
+        if (writer_step(writer, writer->events, count, false) == MESHSYNC_OK) {
+            msy_writer_batch_perform(&writer->batch);
         } else {
             writer_drop_machine(writer);
         }
@@ -306,8 +196,8 @@ static bool writer_loses_received(const struct msy_writer *writer)
     /* writer->stats was last updated before this batch. Reading it needs no lock, because only the
      * thread that runs the batch updates it. */
     bool loses = writer->stats.changes_pending > 0;
-    for (uint32_t i = 0; i < writer->count; i++) {
-        loses = loses || (writer->works[i] != NULL && writer->works[i]->submit_id != 0);
+    for (uint32_t i = 0; i < writer->batch.count; i++) {
+        loses = loses || (writer->batch.works[i] != NULL && writer->batch.works[i]->submit_id != 0);
     }
     return loses;
 }
@@ -331,7 +221,7 @@ static void writer_failed(struct msy_writer *writer, meshsync_status status, mes
     if (status == MESHSYNC_E_INTERNAL && writer->frozen == MESHSYNC_OK) {
         writer_freeze(writer, status);
     }
-    writer->refused_full = writer_is_full(status) && writer->count > 0;
+    writer->refused_full = writer_is_full(status) && writer->batch.count > 0;
     if (!writer_is_full(status)) {
         msy_network_restart(writer->node->network);
     } else if (loses_received) {
@@ -341,46 +231,65 @@ static void writer_failed(struct msy_writer *writer, meshsync_status status, mes
     if (writer_is_full(status)) {
         writer_free_space(writer);
     }
-    for (uint32_t i = 0; i < writer->count; i++) {
-        if (writer->works[i] != NULL) {
-            msy_work_answer(writer->works[i], status, NULL, 0, error);
-        }
-    }
-    writer_wake_callers(writer);
+    msy_writer_batch_fail(&writer->syncing, status, error);
+    msy_writer_batch_release(&writer->syncing);
+    msy_writer_batch_fail(&writer->batch, status, error);
 }
 
 /* ---- One batch ---- */
-
-static void writer_release(struct msy_writer *writer)
-{
-    for (uint32_t i = 0; i < writer->count; i++) {
-        if (writer->works[i] != NULL) {
-            writer->works[i]->release(writer->works[i]);
-        }
-    }
-    writer->id_first += writer->count;
-    writer->count = 0;
-}
-
-static void writer_forwarded(void *writer, const struct msy_replica_effect *effect)
-{
-    writer_done((struct msy_writer *)writer, effect);
-}
 
 /* Runs a client's batch in the folder's owner. */
 static void writer_forward(struct msy_writer *writer)
 {
     meshsync_error error;
     msy_error_clear(&error);
-    const meshsync_status status = msy_client_forward(writer->node, writer->events, writer->count,
-                                                      writer_forwarded, writer, &error);
-    for (uint32_t i = 0; i < writer->count && status != MESHSYNC_OK; i++) {
-        if (writer->works[i] != NULL) {
-            msy_work_answer(writer->works[i], status, NULL, 0, &error);
-        }
+    const meshsync_status status =
+        msy_client_forward(writer->node, writer->events, writer->batch.count, msy_writer_batch_done,
+                           &writer->batch, &error);
+    if (status != MESHSYNC_OK) {
+        msy_writer_batch_fail(&writer->batch, status, &error);
     }
-    writer_wake_callers(writer);
-    writer_release(writer);
+    msy_writer_wake_callers(writer);
+    msy_writer_batch_release(&writer->batch);
+}
+
+/* Waits for the batch that is syncing, if any, and performs its effects. */
+static meshsync_status writer_await(struct msy_writer *writer)
+{
+    struct msy_writer_batch *batch = &writer->syncing;
+    if (batch->ticket == 0) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_store_await(writer->node->store, batch->ticket);
+    if (status == MESHSYNC_OK) {
+        msy_writer_batch_perform(batch);
+        msy_writer_batch_release(batch);
+    }
+    return status;
+}
+
+/* Empties the pipeline. Call between batches. */
+static void writer_drain(struct msy_writer *writer)
+{
+    const meshsync_status status = writer_await(writer);
+    if (status != MESHSYNC_OK) {
+        meshsync_error error;
+        msy_error_clear(&error);
+        writer_failed(writer, status, &error);
+    }
+}
+
+/* Returns true if the batch may overlap with another. Other events can take long, or act outside
+ * the store's transaction. */
+static bool writer_may_overlap(const struct msy_writer *writer)
+{
+    bool may = true;
+    for (uint32_t i = 0; i < writer->batch.count && may; i++) {
+        const enum msy_replica_event_type type = writer->events[i].type;
+        may = type == MSY_REPLICA_COMMIT || type == MSY_REPLICA_CHANGES ||
+              type == MSY_REPLICA_SAVE_PEER;
+    }
+    return may;
 }
 
 static void writer_run(struct msy_writer *writer)
@@ -391,7 +300,9 @@ static void writer_run(struct msy_writer *writer)
     }
     writer->quiet = false;
     meshsync_error error;
-    meshsync_status status = MESHSYNC_OK;
+    const bool overlaps = writer_may_overlap(writer);
+    meshsync_status earlier = overlaps ? MESHSYNC_OK : writer_await(writer);
+    meshsync_status status = earlier;
     msy_error_clear(&error);
     writer_check_assertions(writer);
     if (writer->frozen != MESHSYNC_OK) {
@@ -401,15 +312,25 @@ static void writer_run(struct msy_writer *writer)
         status = writer_open_machine(writer, &error);
     }
     if (status == MESHSYNC_OK) {
-        status = writer_step(writer, writer->events, writer->count);
+        status = writer_step(writer, writer->events, writer->batch.count, overlaps);
     }
-    if (status == MESHSYNC_OK) {
-        writer_perform(writer);
+    /* This batch has read the previous one's rows, so it fails with it, even if it wrote nothing. */
+    earlier = earlier == MESHSYNC_OK ? writer_await(writer) : earlier;
+    status = earlier == MESHSYNC_OK ? status : earlier;
+    if (status == MESHSYNC_OK && writer->batch.ticket != 0) {
+        const struct msy_writer_batch empty = writer->syncing;
+        writer->syncing = writer->batch;
+        writer->batch = empty;
+        if (!writer_has_backlog(writer)) {
+            writer_drain(writer);
+        }
+    } else if (status == MESHSYNC_OK) {
+        msy_writer_batch_perform(&writer->batch);
         writer_check_assertions(writer);
     } else {
         writer_failed(writer, status, &error);
     }
-    writer_release(writer);
+    msy_writer_batch_release(&writer->batch);
 }
 
 /* Schedules the next step of background work, if there is any. Returns true if none was scheduled
@@ -526,12 +447,14 @@ static void writer_tick(struct msy_writer *writer)
     if (writer->node->client != NULL) {
         return;
     }
+    writer_drain(writer);
     if (now_ms >= writer->sweep_at_ms) {
         writer->sweep_at_ms = now_ms + MSY_WRITER_SWEEP_MS;
         (void)msy_store_sweep_readers(writer->node->store, &freed); /* If this fails, the next sweep
                                                                        tries again. */
     }
     if (writer->quiet) {
+        msy_writer_batch_trim(&writer->syncing);
         (void)msy_store_flush(writer->node->store); /* The next commit reports any error. */
     }
     writer->quiet = true;
@@ -547,10 +470,10 @@ static void writer_tick(struct msy_writer *writer)
         return; /* The state machine is reopened when there is work. */
     }
     writer->id_first += 1;
-    writer->count = 0;
-    meshsync_status status = writer_step(writer, &tick, 1);
+    writer->batch.count = 0;
+    meshsync_status status = writer_step(writer, &tick, 1, false);
     if (status == MESHSYNC_OK) {
-        writer_perform(writer);
+        msy_writer_batch_perform(&writer->batch);
     } else {
         msy_error_clear(&error);
         writer_failed(writer, status, &error);
@@ -568,17 +491,18 @@ static void writer_work(struct msy_writer *writer)
         writer->frozen != MESHSYNC_OK) {
         return;
     }
+    writer_drain(writer);
     msy_error_clear(&error);
     msy_background_pace_begin(pace);
-    writer->count = 0;
+    writer->batch.count = 0;
     writer->quiet = false;
     meshsync_status status =
         writer->replica == NULL ? writer_open_machine(writer, &error) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
-        status = writer_step(writer, &work, 1);
+        status = writer_step(writer, &work, 1, false);
     }
     if (status == MESHSYNC_OK) {
-        writer_perform(writer);
+        msy_writer_batch_perform(&writer->batch);
         writer_check_assertions(writer);
     } else {
         writer_failed(writer, status, &error);
@@ -629,7 +553,7 @@ static bool writer_wait(struct msy_writer *writer, uint64_t tick_at_ms, bool *re
         timed_out = pthread_cond_timedwait(&writer->filled, &writer->lock, &at) == ETIMEDOUT;
     }
     writer_take_turn(writer);
-    if (writer->first != NULL) {
+    if (writer->first != NULL && writer->syncing.ticket == 0) {
         writer_gather(writer);
     }
     bool keep_running = !writer->stopping;
@@ -662,7 +586,7 @@ static void writer_cancel(struct msy_writer *writer)
         work->release(work);
         work = next;
     }
-    writer_wake_callers(writer);
+    msy_writer_wake_callers(writer);
 }
 
 static void *writer_main(void *user)
@@ -675,9 +599,9 @@ static void *writer_main(void *user)
         if (resume) {
             msy_network_wake(writer->node->network);
         }
-        if (writer->count > 0) {
+        if (writer->batch.count > 0) {
             uint64_t start_us = msy_clock_mono_us();
-            writer->last_count = writer->count;
+            writer->last_count = writer->batch.count;
             writer_run(writer);
             writer->last_us = msy_clock_mono_us() - start_us;
         }
@@ -687,6 +611,7 @@ static void *writer_main(void *user)
             tick_at_ms = msy_clock_mono_ms() + MSY_WRITER_TICK_MS;
         }
     }
+    writer_drain(writer);
     writer_cancel(writer);
     if (writer->replica != NULL && writer->frozen == MESHSYNC_OK) {
         msy_replica_flush_peers(writer->replica);
@@ -706,7 +631,8 @@ meshsync_status msy_writer_init(struct msy_writer *writer, meshsync_node *node,
     writer->assertions = msy_assert_failures();
     writer->last = &writer->first;
     writer->id_first = 1;
-    msy_replica_effects_init(&writer->effects, &node->alloc);
+    msy_writer_batch_init(&writer->batch, node);
+    msy_writer_batch_init(&writer->syncing, node);
     if (pthread_mutex_init(&writer->lock, NULL) != 0) {
         writer->node = NULL;
         return msy_fail(error, MESHSYNC_E_RESOURCE, "cannot create a lock");
@@ -726,9 +652,7 @@ meshsync_status msy_writer_init(struct msy_writer *writer, meshsync_node *node,
     }
     writer->events = (struct msy_replica_event *)msy_new_array(&node->alloc, MSY_BATCH_COUNT_MAX,
                                                                sizeof *writer->events);
-    writer->works = (struct msy_work **)msy_new_array(&node->alloc, MSY_BATCH_COUNT_MAX,
-                                                      sizeof(struct msy_work *));
-    if (writer->events == NULL || writer->works == NULL) {
+    if (writer->events == NULL || !msy_writer_batch_reserve(&writer->batch)) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     status = msy_helper_init(&writer->helper, error);
@@ -764,9 +688,9 @@ void msy_writer_fini(struct msy_writer *writer)
     struct msy_alloc *alloc = &writer->node->alloc;
     msy_replica_close(writer->replica);
     msy_helper_fini(&writer->helper);
-    msy_replica_effects_fini(&writer->effects);
+    msy_writer_batch_trim(&writer->batch);
+    msy_writer_batch_trim(&writer->syncing);
     msy_free(alloc, writer->events, MSY_BATCH_COUNT_MAX * sizeof *writer->events);
-    msy_free(alloc, writer->works, MSY_BATCH_COUNT_MAX * sizeof(struct msy_work *));
     (void)pthread_cond_destroy(&writer->not_full);
     (void)pthread_cond_destroy(&writer->filled);
     (void)pthread_mutex_destroy(&writer->lock);

@@ -12,6 +12,9 @@
  * Only one thread at a time runs the state machine. That is either the writer thread, or a caller
  * that runs its own commit while the writer thread is idle. Such a caller is said to "lead".
  *
+ * With a backlog, the writer thread builds the next batch while the store syncs the previous one
+ * (store/deferred_commit.h). Results are still delivered in order, each after its sync.
+ *
  * The writer of a client has no state machine. It sends each batch to the folder's owner.
  */
 #ifndef MSY_NODE_WRITER_GROUP_COMMIT_H
@@ -26,6 +29,7 @@
 #include "node/simulation.h"
 #include "node/wakeup.h"
 #include "node/work_item.h"
+#include "node/writer_batch.h"
 #include "node/writer_inbox.h"
 #include "replica/replica.h"
 
@@ -68,13 +72,12 @@ struct msy_writer {
                                         0. */
     struct msy_helper_thread helper; /* Hashing thread for the state machine. */
     /* The fields from here to `lock` belong to the thread that runs the state machine. */
-    struct msy_replica *replica; /* NULL if the state machine must be reopened. */
-    struct msy_replica_effects effects;
-    struct msy_replica_event *events; /* The events of the batch. The writer owns this array and
-                                         `works`. */
-    struct msy_work **works;
-    uint32_t count;
-    uint64_t id_first; /* In this batch works[i] has the id id_first + i. */
+    struct msy_replica *replica;      /* NULL if the state machine must be reopened. */
+    struct msy_replica_event *events; /* The events of `batch`. Owned. */
+    struct msy_writer_batch batch;    /* The batch that is being built. */
+    struct msy_writer_batch syncing;  /* The previous batch, if it is not yet answered. The inbox is
+                                         then not empty, so the writer does not become idle. */
+    uint64_t id_first;                /* The first id of the next batch. */
     uint64_t sweep_at_ms;
     bool quiet;        /* True if no batch has run since the last tick. */
     bool refused_full; /* True if the most recent failure was a batch that failed because the store

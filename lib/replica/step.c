@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Runs one step of the replica state machine: dispatches each event to its handler, then writes the
  * batch's in-memory state to the tables and commits. */
-#include "replica/replica.h"
+#include "replica/step.h"
 
 #include "base/error.h"
 #include "replica/access_admit.h"
@@ -32,6 +32,7 @@
 #include "replica/space_create_join_leave.h"
 #include "replica/tag_pin.h"
 #include "replica/ttl_delete_expired.h"
+#include "store/deferred_commit.h"
 #include "wire/message.h"
 
 /* ---- Flushing ---- */
@@ -559,10 +560,9 @@ static void replica_name_spaces(struct msy_replica *replica, struct msy_replica_
     }
 }
 
-meshsync_status msy_replica_step(struct msy_replica *replica,
-                                 const struct msy_replica_event *events, uint32_t count,
-                                 uint64_t now_ms, msy_replica_early_fn early, void *user,
-                                 struct msy_replica_effects *effects)
+meshsync_status msy_replica_prepare(struct msy_replica *replica,
+                                    const struct msy_replica_event *events, uint32_t count,
+                                    uint64_t now_ms, struct msy_replica_effects *effects)
 {
     const uint64_t lsn_before = replica->lsn_last;
     bool wrote = false;
@@ -594,22 +594,45 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
          * effects. */
         status = MESHSYNC_E_INTERNAL;
     }
-    if (status == MESHSYNC_OK && replica->early.count > 0 && early != NULL) {
-        early(user, &replica->early);
+    if (replica->local_changes != replica->lsn_last - lsn_before) {
+        replica->local_changes = 0; /* The commit counts in the statistics. */
     }
-    if (status == MESHSYNC_OK && wrote) {
-        status = msy_store_commit(replica->txn);
-        const bool local =
-            replica->local_changes > 0 && replica->local_changes == replica->lsn_last - lsn_before;
-        replica->stats.commits += status == MESHSYNC_OK && !local ? 1 : 0;
-    } else {
+    if (status != MESHSYNC_OK || !wrote) {
         msy_store_abort(replica->txn);
+        replica->txn = NULL;
     }
-    replica->txn = NULL;
     if (status != MESHSYNC_OK) {
         effects->count = 0;
     }
     return status;
+}
+
+meshsync_status msy_replica_finish(struct msy_replica *replica, msy_replica_early_fn early,
+                                   void *user, uint64_t *ticket)
+{
+    if (replica->early.count > 0 && early != NULL) {
+        early(user, &replica->early);
+    }
+    if (replica->txn == NULL) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = ticket != NULL ? msy_store_commit_deferred(replica->txn, ticket)
+                                                  : msy_store_commit(replica->txn);
+    replica->txn = NULL;
+    replica->stats.commits += status == MESHSYNC_OK && replica->local_changes == 0 ? 1 : 0;
+    if (status != MESHSYNC_OK) {
+        replica->effects->count = 0;
+    }
+    return status;
+}
+
+meshsync_status msy_replica_step(struct msy_replica *replica,
+                                 const struct msy_replica_event *events, uint32_t count,
+                                 uint64_t now_ms, msy_replica_early_fn early, void *user,
+                                 struct msy_replica_effects *effects)
+{
+    const meshsync_status status = msy_replica_prepare(replica, events, count, now_ms, effects);
+    return status == MESHSYNC_OK ? msy_replica_finish(replica, early, user, NULL) : status;
 }
 
 void msy_replica_get_stats(const struct msy_replica *replica, struct msy_replica_stats *stats)

@@ -181,11 +181,11 @@ void msy_journal_add(struct msy_journal *journal, const struct msy_memtable_row 
 
 static bool journal_put(const struct msy_journal *journal, const uint8_t *bytes, size_t len)
 {
-    return pwrite(journal->fd, bytes, len, (off_t)journal->at) == (ssize_t)len &&
+    return pwrite(journal->fd, bytes, len, (off_t)journal->next) == (ssize_t)len &&
            fdatasync(journal->fd) == 0;
 }
 
-meshsync_status msy_journal_write(struct msy_journal *journal)
+meshsync_status msy_journal_write(const struct msy_journal *journal)
 {
     uint8_t *head = journal->record.data;
     size_t len = journal->record.len;
@@ -207,15 +207,18 @@ meshsync_status msy_journal_write(struct msy_journal *journal)
             journal_context(head), journal->key);
     }
     msy_put_be32(head + 4, msy_crc32c(0, head + JOURNAL_CRC_FROM, len - JOURNAL_CRC_FROM));
-    journal->at = journal->next;
     if (journal_put(journal, head, blocks)) {
-        journal->next += blocks;
-        journal->count++;
         return MESHSYNC_OK;
     }
     /* The write failed. Zero the record, so that it is not replayed after a crash. */
     return journal_put(journal, msy_disk_zeros, sizeof msy_disk_zeros) ? MESHSYNC_E_RESOURCE
                                                                        : MESHSYNC_E_IO;
+}
+
+void msy_journal_advance(struct msy_journal *journal)
+{
+    journal->next += journal_blocks(journal->record.len + journal_tag_bytes(journal));
+    journal->count++;
 }
 
 void msy_journal_trim(struct msy_journal *journal)

@@ -62,7 +62,6 @@ struct msy_journal {
     bool extended;
     struct msy_journal_position kept; /* The records from here on are still needed. */
     uint64_t rows_count;              /* Rows in this half. */
-    uint64_t at;                      /* Offset of the last record. */
     uint64_t next;                    /* Offset of the next record. */
     uint64_t salt; /* Random tag that distinguishes the current records from stale data. */
     uint64_t base;
@@ -82,7 +81,9 @@ meshsync_status msy_journal_begin(struct msy_journal *journal, uint64_t rows_cou
 void msy_journal_add(struct msy_journal *journal, const struct msy_memtable_row *row);
 /* Writes and syncs the record. Returns MESHSYNC_OK if the record is durable, E_RESOURCE if it was
  * not written, and E_IO if the outcome is unknown. */
-meshsync_status msy_journal_write(struct msy_journal *journal);
+meshsync_status msy_journal_write(const struct msy_journal *journal);
+/* Moves past a durable record. This is a separate step, so that another thread can do the write. */
+void msy_journal_advance(struct msy_journal *journal);
 /* Frees the record buffer, which is needed only for writing. */
 void msy_journal_trim(struct msy_journal *journal);
 /* Durably extends the file to two halves. Returns false if it cannot. */

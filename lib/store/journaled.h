@@ -61,6 +61,7 @@ struct journaled_txn {
     uint64_t snapshot;             /* Memtable version that this transaction reads. */
     uint64_t bytes;                /* Bytes that a writer has changed. */
     struct journaled_iter *idle;   /* Owned. Closed cursors, kept for reuse. */
+    uint64_t *ticket;              /* Not NULL if the commit may be deferred. */
     uint32_t iters_open;
     struct journaled_txn *next; /* Next in the store's idle list. */
 };
@@ -76,6 +77,16 @@ struct journaled_flusher {
     pthread_cond_t progress;
     uint64_t work_done, work_awaited; /* work_done is UINT64_MAX once `status` is set. */
     meshsync_status status;
+};
+
+/* The state of deferred commits (store/deferred_commit.h). Guarded by `turn`. */
+struct journaled_deferred {
+    struct journaled_syncer *syncer; /* Owned. NULL unless its thread is running. */
+    uint64_t version;                /* Memtable version of the commit that is syncing, or 0. */
+    uint64_t durable_count; /* Also the ticket of the last deferred commit that succeeded. */
+    meshsync_status failed; /* Fails every write until msy_store_await() has reported it. */
+    bool suspended; /* True from a failure until the journal works again. Meanwhile commits are not
+                       deferred, so they can fall back to the B-tree. */
 };
 
 struct journaled_store {
@@ -94,6 +105,7 @@ struct journaled_store {
     uint64_t memtable_bytes_max;
     uint64_t dirty_bytes_max;
     struct journaled_flusher flusher;
+    struct journaled_deferred deferred;
     bool checkpointed; /* True if the B-tree may have a checkpoint, or the journal two halves. */
     _Atomic uint64_t generation;  /* Counts the replacements of `memtable`. */
     _Atomic uint64_t complete_at; /* B-tree commits from this one on supersede the memtables. */
@@ -164,7 +176,19 @@ void msy_journaled_end_read(struct journaled_txn *txn);
 meshsync_status msy_journaled_get(struct msy_store_txn *base, enum msy_table table,
                                   meshsync_bytes key, meshsync_bytes *value);
 
+/* deferred_commit.c. The caller must hold `turn`. */
+/* Starts writing the record that was just built. Returns false if the caller must write it. */
+bool msy_journaled_defer(struct journaled_store *store);
+/* Waits for the commit that is syncing, if any, and publishes it. If it failed, discards its rows
+ * and those of the open transaction. Call before changing the journal or replacing the memtable. */
+meshsync_status msy_journaled_settle(struct journaled_store *store);
+void msy_journaled_stop_syncer(struct journaled_store *store);
+
 /* journaled_write.c */
+/* Makes a sealed commit visible, after msy_journal_write() has succeeded. */
+void msy_journaled_publish(struct journaled_store *store, uint64_t version);
+/* Call before acknowledging a commit, with no uncommitted rows in the memtable. */
+void msy_journaled_flush_for_readers(struct journaled_store *store);
 meshsync_status msy_journaled_begin_write(struct journaled_store *store,
                                           struct msy_store_txn **out);
 meshsync_status msy_journaled_commit(struct msy_store_txn *base);

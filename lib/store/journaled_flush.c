@@ -169,6 +169,7 @@ static bool flush_freeze(struct journaled_store *store)
 {
     struct journaled_flusher *flusher = &store->flusher;
     struct msy_journal *journal = &store->journal;
+    (void)msy_journaled_settle(store); /* msy_store_await() reports a failure. */
     if (msy_memtable_committed(store->memtable) == 0 || !flush_has_spare(store) ||
         !flush_allow_checkpoints(store)) {
         return false;
@@ -320,6 +321,7 @@ meshsync_status msy_journaled_flush_commit(struct journaled_store *store,
 meshsync_status msy_journaled_flush(struct journaled_store *store)
 {
     struct msy_store_txn *tree = NULL;
+    (void)msy_journaled_settle(store); /* msy_store_await() reports a failure. */
     if (journaled_is_flushed(store)) {
         return MESHSYNC_OK;
     }
@@ -336,7 +338,8 @@ meshsync_status msy_journaled_make_room(struct journaled_store *store)
     if (journaled_is_flushed(store)) {
         return MESHSYNC_OK;
     }
-    const uint64_t in_journal = store->journal.next - store->journal.half;
+    const uint64_t syncing = store->deferred.version != 0 ? store->journal.record.len : 0;
+    const uint64_t in_journal = store->journal.next + syncing - store->journal.half;
     const uint64_t in_memory = msy_memtable_bytes(store->memtable);
     const uint64_t bytes = in_memory > in_journal ? in_memory : in_journal;
     if (store->flusher.running) {

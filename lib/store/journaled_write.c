@@ -25,7 +25,8 @@ enum { JOURNALED_RESERVE_BYTES = 512 << 10, JOURNALED_RESERVE_SHARE = 3 };
 static meshsync_status writer_spill(struct journaled_txn *txn)
 {
     struct msy_store_txn *tree = NULL;
-    meshsync_status status = msy_journaled_flush_begin(txn->store, &tree);
+    meshsync_status status = msy_journaled_settle(txn->store);
+    status = status == MESHSYNC_OK ? msy_journaled_flush_begin(txn->store, &tree) : status;
     if (status != MESHSYNC_OK) {
         txn->head.failed = status;
         return status;
@@ -84,6 +85,14 @@ static void writer_stop(struct journaled_store *store)
     (void)pthread_mutex_unlock(&store->lock);
 }
 
+static void writer_end(struct journaled_txn *txn)
+{
+    MSY_ASSERT(txn->iters_open == 0);
+    msy_store_abort(txn->tree);
+    msy_store_abort(txn->before);
+    writer_stop(txn->store);
+}
+
 meshsync_status msy_journaled_begin_write(struct journaled_store *store, struct msy_store_txn **out)
 {
     (void)pthread_mutex_lock(&store->lock);
@@ -99,11 +108,16 @@ meshsync_status msy_journaled_begin_write(struct journaled_store *store, struct 
     txn->tree = NULL;
     txn->before = NULL;
     txn->bytes = 0;
+    txn->ticket = NULL;
     txn->head.failed = MESHSYNC_OK;
     meshsync_status status = writer_start(store, txn);
     if (status != MESHSYNC_OK) {
         writer_stop(store);
         return status;
+    }
+    if (store->deferred.failed != MESHSYNC_OK) { /* The caller relies on rows that are gone. */
+        writer_end(txn);
+        return MESHSYNC_E_IO;
     }
     *out = &txn->head;
     return MESHSYNC_OK;
@@ -121,14 +135,6 @@ static void writer_discard(struct journaled_store *store)
                                                                        tries again. */
         (void)pthread_mutex_unlock(&store->lock);
     }
-}
-
-static void writer_end(struct journaled_txn *txn)
-{
-    MSY_ASSERT(txn->iters_open == 0);
-    msy_store_abort(txn->tree);
-    msy_store_abort(txn->before);
-    writer_stop(txn->store);
 }
 
 /* Writes the transaction to the journal. Returns E_RESOURCE if it must go to the B-tree instead. */
@@ -161,13 +167,26 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
     while ((entry = msy_memtable_written(store->memtable, entry, &row)) != NULL) {
         msy_journal_add(&store->journal, &row);
     }
-    return msy_journal_write(&store->journal);
+    if (msy_journaled_defer(store)) {
+        return MESHSYNC_OK;
+    }
+    status = msy_journal_write(&store->journal);
+    if (status == MESHSYNC_OK) {
+        msy_journaled_publish(store, msy_memtable_seal(store->memtable));
+        msy_journaled_flush_for_readers(store);
+    }
+    return status;
 }
 
-/* Makes the transaction visible once it is in the journal. */
-static void writer_publish(struct journaled_store *store)
+void msy_journaled_publish(struct journaled_store *store, uint64_t version)
 {
-    msy_memtable_commit(store->memtable);
+    msy_journal_advance(&store->journal);
+    msy_memtable_publish(store->memtable, version);
+    store->deferred.suspended = false;
+}
+
+void msy_journaled_flush_for_readers(struct journaled_store *store)
+{
     /* If another process has the store open for reading, flush the commit before acknowledging it.
      * Such a reader reads the journal only once, when it opens the store. */
     if (msy_lmdb_has_readers(store->tree)) {
@@ -200,7 +219,6 @@ static meshsync_status writer_commit(struct journaled_txn *txn)
     }
     meshsync_status status = in_tree ? MESHSYNC_E_RESOURCE : writer_journal(txn);
     if (status == MESHSYNC_OK) {
-        writer_publish(store);
         return MESHSYNC_OK;
     }
     if (status == MESHSYNC_E_RESOURCE && !in_tree && !txn->head.uses_reserve &&
@@ -229,7 +247,8 @@ meshsync_status msy_journaled_commit(struct msy_store_txn *base)
         msy_journaled_end_read(txn);
         return MESHSYNC_OK;
     }
-    meshsync_status status = txn->bytes == 0 ? MESHSYNC_OK : writer_commit(txn);
+    meshsync_status status = msy_journaled_settle(store);
+    status = status == MESHSYNC_OK && txn->bytes > 0 ? writer_commit(txn) : status;
     if (status == MESHSYNC_OK && txn->bytes > 0) {
         __atomic_store_n(&store->commits_count, store->commits_count + 1, __ATOMIC_RELAXED);
         store->large = txn->bytes >= JOURNALED_LARGE_BYTES;

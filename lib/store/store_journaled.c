@@ -67,6 +67,7 @@ static meshsync_status journaled_rest(struct msy_store *base)
     msy_memtable_release(store->spare); /* Free memory that is needed only for writing. */
     store->spare = NULL;
     msy_memtable_trim(store->memtable);
+    msy_journaled_stop_syncer(store);
     msy_journal_trim(&store->journal);
     if (status == MESHSYNC_OK) {
         rest_journal(store);
@@ -104,6 +105,7 @@ static void journaled_close(struct msy_store *base)
     if (store->readers_count != 0 || store->writing) {
         return; /* The store is still in use, so leak it. */
     }
+    msy_journaled_stop_syncer(store);
     /* If the flush fails, the next open replays the journal. */
     if (!base->read_only && !store->distrusted && msy_journaled_flush(store) == MESHSYNC_OK) {
         (void)msy_journal_remove(&store->journal);

@@ -79,7 +79,11 @@ static meshsync_status write_record(struct world *world, uint8_t n, size_t value
     for (int i = 0; i < 3 && status == MESHSYNC_OK; i++) {
         msy_journal_add(&world->journal, &rows[i]);
     }
-    return status == MESHSYNC_OK ? msy_journal_write(&world->journal) : status;
+    status = status == MESHSYNC_OK ? msy_journal_write(&world->journal) : status;
+    if (status == MESHSYNC_OK) {
+        msy_journal_advance(&world->journal);
+    }
+    return status;
 }
 
 struct told {
