@@ -3,8 +3,8 @@
  * Replays the log and compares the result with the stored leaves and digests.
  *
  * The replay is deliberately naive: it applies one op at a time to an in-memory store, without
- * write sets, batches or sorting. To bound memory, the paths are partitioned by hash and each pass
- * replays one partition. One scan of the log assigns the ops to many passes (verify/passes.h).
+ * write sets, batches or sorting. To bound memory, each pass replays one range of keys. One scan
+ * of the log chooses the ranges, and another assigns the ops to many passes (verify/passes.h).
  */
 #include "verify/compare.h"
 
@@ -16,8 +16,8 @@
 #include "verify/model_folded.h"
 
 /* These limits bound memory use. A pass replays about REPLAY_PASS_OPS ops, at about 400 bytes each.
- * One scan of the log builds the op lists for up to REPLAY_GROUP_PASSES passes. */
-enum { REPLAY_PASS_OPS = 200000, REPLAY_GROUP_PASSES = 64 };
+ * The op lists of the coming passes may take REPLAY_LIST_BYTES for each of these ops. */
+enum { REPLAY_PASS_OPS = 200000, REPLAY_LIST_BYTES = 256 };
 
 meshsync_status msy_verify_progress(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
                                     uint64_t done, uint64_t all)
@@ -70,8 +70,10 @@ static meshsync_status replay_some(struct msy_model *at, const struct msy_record
     return status;
 }
 
-/* Parses a change, verifies its Merkle root and replays all its ops. */
-static meshsync_status replay_change(struct msy_model *at, const struct msy_record *record)
+/* Parses a change and replays all its ops. Verifies its Merkle root, unless the check of the log
+ * has already reported on it. */
+static meshsync_status replay_change(struct msy_model *at, const struct msy_record *record,
+                                     bool checked)
 {
     uint8_t root[MSY_CHANGE_HASH_BYTES];
     if (msy_record_is_stub(record)) {
@@ -91,7 +93,7 @@ static meshsync_status replay_change(struct msy_model *at, const struct msy_reco
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (memcmp(root, at->change->header.root, sizeof root) != 0) {
+    if (!checked && memcmp(root, at->change->header.root, sizeof root) != 0) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     status = replay_numbers(at);
@@ -101,10 +103,67 @@ static meshsync_status replay_change(struct msy_model *at, const struct msy_reco
     return status;
 }
 
-/* Appends each op of a change to the list of the verification pass that will replay it. Ops are
- * skipped if their pass is outside the group that starts at pass number `first`. */
-static meshsync_status replay_assign_ops(struct msy_model *at, const struct msy_record *record,
-                                         uint32_t first)
+static meshsync_bytes replay_key(const struct msy_model *at, const struct msy_op *op,
+                                 uint8_t bytes[MSY_KEY_BYTES_MAX])
+{
+    return msy_key_state(bytes, at->space, at->numbers[op->collection], op->path);
+}
+
+static meshsync_status replay_sample_ops(struct msy_model *at)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < at->change->ops_count && status == MESHSYNC_OK; i++) {
+        const struct msy_op *op = &at->change->ops[i];
+        uint8_t bytes[MSY_KEY_BYTES_MAX];
+        if (op->form != MSY_OP_DROPPED && msy_key_ranges_wants(at->ranges)) {
+            status = msy_key_ranges_sample(at->ranges, replay_key(at, op, bytes));
+        }
+    }
+    return status;
+}
+
+/* Returns the number of passes that replay an op, and updates *first to the first of them. A CLEAR
+ * op also affects the paths below its own. */
+static uint32_t replay_passes_of(const struct msy_model *at, const struct msy_op *op,
+                                 uint32_t *first)
+{
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    if (op->form == MSY_OP_DROPPED) {
+        return 0;
+    }
+    const meshsync_bytes key = replay_key(at, op, bytes);
+    *first = msy_key_ranges_find(at->ranges, key, *first);
+    return op->kind == MSY_OP_CLEAR ? msy_key_ranges_last(at->ranges, key, *first) - *first + 1 : 1;
+}
+
+/* Appends each op of the current change to the lists of the passes that will replay it. */
+static meshsync_status replay_assign_ops(struct msy_model *at)
+{
+    const struct msy_change *change = at->change;
+    meshsync_status status = MESHSYNC_OK;
+    uint32_t pass = 0;
+    bool whole = change->ops_count > 1;
+    for (uint32_t i = 0; i < change->ops_count && whole; i++) {
+        const uint32_t before = pass;
+        whole = replay_passes_of(at, &change->ops[i], &pass) == 1 && (i == 0 || pass == before);
+    }
+    if (whole) {
+        return msy_passes_add(&at->pass_ops, pass, at->lsn, (struct msy_op_place){.at = 0});
+    }
+    for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
+        const struct msy_op_place place = {.index = i, .at = change->ops[i].at};
+        const uint32_t count = replay_passes_of(at, &change->ops[i], &pass);
+        for (uint32_t k = 0; k < count && status == MESHSYNC_OK; k++) {
+            status = msy_passes_add(&at->pass_ops, pass + k, at->lsn, place);
+        }
+    }
+    return status;
+}
+
+typedef meshsync_status (*replay_visit_fn)(struct msy_model *at);
+
+static meshsync_status replay_visit(struct msy_model *at, const struct msy_record *record,
+                                    replay_visit_fn visit)
 {
     meshsync_status status = msy_change_parse(at->change, record->change, NULL);
     if (status != MESHSYNC_OK) {
@@ -112,32 +171,13 @@ static meshsync_status replay_assign_ops(struct msy_model *at, const struct msy_
         return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;
     }
     status = replay_numbers(at);
-    for (uint32_t i = 0; i < at->change->ops_count && status == MESHSYNC_OK; i++) {
-        const struct msy_op *op = &at->change->ops[i];
-        const struct msy_op_place place = {.index = i, .at = op->at};
-        uint8_t bytes[MSY_KEY_BYTES_MAX];
-        uint32_t pass = msy_model_pass_of(
-            at, msy_key_state(bytes, at->space, at->numbers[op->collection], op->path));
-        uint32_t from = op->kind == MSY_OP_CLEAR ? first : pass; /* A CLEAR op can affect paths in
-                                                                    every pass. */
-        uint32_t end = op->kind == MSY_OP_CLEAR ? first + at->pass_ops.lists_count : pass + 1;
-        for (; from < end && op->form != MSY_OP_DROPPED && status == MESHSYNC_OK; from++) {
-            if (from >= first && from - first < at->pass_ops.lists_count) {
-                status = msy_passes_add(&at->pass_ops, from - first, at->lsn, place);
-            }
-        }
-    }
-    return status;
+    return status == MESHSYNC_OK ? visit(at) : status;
 }
 
-/* Scans the log and lists the ops to replay in each verification pass, for the group that starts at
- * pass number `first`. */
-static meshsync_status replay_build_lists(struct msy_model *at, uint32_t first)
+/* Calls `visit` with each change of the space in at->change. */
+static meshsync_status replay_scan(struct msy_model *at, replay_visit_fn visit)
 {
-    uint32_t left = at->passes - first;
-    msy_passes_close(&at->pass_ops);
-    meshsync_status status = msy_passes_open(
-        &at->pass_ops, at->alloc, left < REPLAY_GROUP_PASSES ? left : REPLAY_GROUP_PASSES);
+    meshsync_status status = MESHSYNC_OK;
     const uint32_t mark = msy_store_mark(at->txn);
     for (uint64_t lsn = 1; status == MESHSYNC_OK; lsn = at->lsn + 1) {
         msy_store_release(at->txn, mark);
@@ -146,7 +186,7 @@ static meshsync_status replay_build_lists(struct msy_model *at, uint32_t first)
         status = at->lsn == UINT64_MAX ? MESHSYNC_E_END
                                        : msy_history_record_from(at->txn, &at->lsn, &record);
         if (status == MESHSYNC_OK && record.space == at->space && !msy_record_is_stub(&record)) {
-            status = replay_assign_ops(at, &record, first);
+            status = replay_visit(at, &record, visit);
         }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
@@ -154,10 +194,9 @@ static meshsync_status replay_build_lists(struct msy_model *at, uint32_t first)
 
 static meshsync_status replay_listed(struct msy_model *at, struct msy_verify_watch *watch)
 {
-    uint32_t list = at->pass % REPLAY_GROUP_PASSES;
-    uint64_t all = at->pass_ops.lists[list].bytes.len;
     uint32_t count = 0;
-    msy_passes_begin(&at->pass_ops, list);
+    msy_passes_begin(&at->pass_ops, at->pass);
+    const uint64_t all = at->pass_ops.lists[at->pass - at->pass_ops.first].bytes.len;
     meshsync_status status = msy_passes_next(&at->pass_ops, &at->lsn, &count);
     const uint32_t mark = msy_store_mark(at->txn);
     while (status == MESHSYNC_OK) {
@@ -165,7 +204,8 @@ static meshsync_status replay_listed(struct msy_model *at, struct msy_verify_wat
         struct msy_record record;
         status = msy_history_record_raw(at->txn, at->lsn, &record);
         if (status == MESHSYNC_OK) {
-            status = replay_some(at, &record, count);
+            status = at->pass_ops.places[0].at == 0 ? replay_change(at, &record, true)
+                                                    : replay_some(at, &record, count);
         }
         if (status == MESHSYNC_OK) {
             uint64_t done = all - msy_cursor_left(&at->pass_ops.cursor);
@@ -287,6 +327,7 @@ static meshsync_status replay_count_stored(struct msy_model *at)
                                  .table = MSY_TABLE_STATE,
                                  .prefix = msy_bytes(prefix, sizeof prefix),
                                  .releases = true};
+    uint32_t pass = 0;
     at->stored = (uint64_t *)msy_new_array(at->alloc, at->passes, sizeof *at->stored);
     if (at->stored == NULL) {
         return MESHSYNC_E_NO_MEMORY;
@@ -295,7 +336,8 @@ static meshsync_status replay_count_stored(struct msy_model *at)
     while (msy_store_each(&row)) {
         bool spent = false;
         row.status = msy_compacted_leaf(at->txn, row.key, row.value, &spent);
-        at->stored[msy_model_pass_of(at, row.key)] += spent ? 0 : 1;
+        pass = msy_key_ranges_find(at->ranges, row.key, pass);
+        at->stored[pass] += spent ? 0 : 1;
     }
     return row.status;
 }
@@ -372,6 +414,7 @@ static meshsync_status replay_init(struct msy_model *at)
 {
     msy_buf_init(&at->hashes, at->alloc, (size_t)MSY_CHANGE_OPS_MAX * MSY_CHANGE_HASH_BYTES);
     msy_buf_init(&at->value, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
+    msy_buf_init(&at->encoded, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
     msy_leaf_init(&at->leaf, at->alloc);
     at->change = (struct msy_change *)msy_new(at->alloc, sizeof *at->change);
     at->header = (struct msy_change_header *)msy_new(at->alloc, sizeof *at->header);
@@ -389,6 +432,7 @@ static void replay_fini(struct msy_model *at)
     msy_model_fold_end(at);
     msy_leaf_fini(&at->leaf);
     msy_buf_fini(&at->value);
+    msy_buf_fini(&at->encoded);
     msy_buf_fini(&at->hashes);
     for (uint32_t i = 0; i < at->digests_count; i++) {
         msy_free(at->alloc, at->digests[i], sizeof **at->digests);
@@ -404,23 +448,32 @@ static void replay_fini(struct msy_model *at)
 
 meshsync_status msy_verify_state(const struct msy_verify_job *job)
 {
+    struct msy_key_ranges ranges;
     struct msy_model at = {.alloc = job->alloc,
+                           .ranges = &ranges,
                            .txn = job->txn,
                            .space = job->space,
                            .mode = job->mode,
                            .log_index = job->log_index,
                            .report = job->report};
     uint32_t pass_ops = job->pass_ops == 0 ? REPLAY_PASS_OPS : job->pass_ops;
-    at.passes = (uint32_t)(job->report->ops / pass_ops) + 1;
+    msy_key_ranges_init(&ranges, at.alloc, pass_ops);
     meshsync_status status = replay_init(&at);
+    if (status == MESHSYNC_OK && job->report->ops > pass_ops) {
+        status = replay_scan(&at, replay_sample_ops);
+    }
     if (status == MESHSYNC_OK) {
+        at.passes = msy_key_ranges_choose(&ranges);
         status = replay_count_stored(&at);
     }
     const uint32_t mark = msy_store_mark(at.txn);
     for (at.pass = 0; at.pass < at.passes && status == MESHSYNC_OK; at.pass++) {
         msy_store_release(at.txn, mark);
-        if (at.pass % REPLAY_GROUP_PASSES == 0) {
-            status = replay_build_lists(&at, at.pass);
+        if (!msy_passes_has(&at.pass_ops, at.pass)) {
+            msy_passes_close(&at.pass_ops);
+            status = msy_passes_open(&at.pass_ops, at.alloc, at.pass, at.passes,
+                                     (size_t)pass_ops * REPLAY_LIST_BYTES);
+            status = status == MESHSYNC_OK ? replay_scan(&at, replay_assign_ops) : status;
         }
         status = status == MESHSYNC_OK ? replay_pass(&at, job->watch) : status;
     }
@@ -429,6 +482,7 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
     }
     msy_passes_close(&at.pass_ops);
     msy_free(at.alloc, at.stored, at.passes * sizeof *at.stored);
+    msy_key_ranges_fini(&ranges);
     replay_fini(&at);
     return status;
 }
@@ -494,7 +548,7 @@ meshsync_status msy_replay_record(struct msy_replay *replay, struct msy_store_tx
     struct msy_model *at = &replay->at;
     at->txn = txn;
     at->lsn = lsn;
-    meshsync_status status = replay_change(at, record);
+    meshsync_status status = replay_change(at, record, false);
     *ops = at->change->ops_count;
     return status;
 }

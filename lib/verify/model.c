@@ -9,15 +9,11 @@
 #include "verify/model_folded.h"
 #include "wire/msgpack_check.h"
 
-uint32_t msy_model_pass_of(const struct msy_model *at, meshsync_bytes key)
-{
-    static const uint8_t seed[16] = "replay-partition";
-    return (uint32_t)(msy_hash_short(seed, key) % at->passes);
-}
-
 bool msy_model_has(const struct msy_model *at, meshsync_bytes key)
 {
-    return msy_model_pass_of(at, key) == at->pass;
+    static const uint8_t seed[16] = "replay-partition";
+    return at->ranges != NULL ? msy_key_ranges_has(at->ranges, at->pass, key)
+                              : msy_hash_short(seed, key) % at->passes == at->pass;
 }
 
 static int model_digest_order(const void *item, const void *collection)
@@ -151,13 +147,12 @@ meshsync_status msy_model_load(struct msy_model *at, meshsync_bytes key)
 
 meshsync_status msy_model_save(struct msy_model *at, meshsync_bytes key)
 {
-    struct msy_buf out;
-    msy_buf_init(&out, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
-    meshsync_status status = msy_leaf_write(&at->leaf, key, &out);
+    msy_buf_reset(&at->encoded);
+    meshsync_status status = msy_leaf_write(&at->leaf, key, &at->encoded);
     if (status == MESHSYNC_OK) {
-        status = msy_store_put(at->model, MSY_TABLE_STATE, key, msy_buf_bytes(&out), MSY_PUT_ANY);
+        status = msy_store_put(at->model, MSY_TABLE_STATE, key, msy_buf_bytes(&at->encoded),
+                               MSY_PUT_ANY);
     }
-    msy_buf_fini(&out);
     return status;
 }
 

@@ -7,6 +7,7 @@
 
 #include "state/state.h"
 #include "verify/compare.h"
+#include "verify/key_ranges.h"
 #include "verify/passes.h"
 
 enum {
@@ -39,6 +40,8 @@ struct msy_model {
     const struct msy_log_index *log_index; /* Borrowed; may be NULL. */
     struct msy_passes pass_ops;
     uint32_t pass, passes;
+    /* Borrowed. The keys of each pass, or NULL to partition the keys by hash. */
+    struct msy_key_ranges *ranges;
     uint64_t *stored;                             /* Owned. Number of stored paths that belong to
                                                      each pass. */
     struct msy_model_author *authors;             /* Owned. Cache with MSY_MODEL_AUTHORS slots. */
@@ -54,7 +57,7 @@ struct msy_model {
     struct msy_change *change;
     struct msy_change_header *header; /* Scratch for the headers of other changes. */
     struct msy_buf hashes;
-    struct msy_buf value;
+    struct msy_buf value, encoded; /* The leaf as it was loaded, and as it is saved. */
     struct msy_leaf leaf;
     struct msy_rewind *rewind; /* Owned, or NULL. Caches the changes read at `rewind_lsn`. */
     uint64_t rewind_lsn;
@@ -65,9 +68,7 @@ struct msy_model {
     bool counted; /* True if the digests are frozen, so that further ops do not update them. */
 };
 
-/* msy_model_pass_of() returns the verification pass that replays a state key. msy_model_has() is
- * true if the key belongs to the current pass. */
-uint32_t msy_model_pass_of(const struct msy_model *at, meshsync_bytes key);
+/* Returns true if a state key belongs to the current pass. */
 bool msy_model_has(const struct msy_model *at, meshsync_bytes key);
 /* These functions copy the leaf with this state key from the model to at->leaf, and back. */
 meshsync_status msy_model_load(struct msy_model *at, meshsync_bytes key);

@@ -7,8 +7,10 @@
 /* Maximum size of one list. No real pass comes close to it. */
 enum { PASS_LIST_BYTES_MAX = 256 << 20 };
 
-meshsync_status msy_passes_open(struct msy_passes *passes, struct msy_alloc *alloc, uint32_t lists)
+meshsync_status msy_passes_open(struct msy_passes *passes, struct msy_alloc *alloc, uint32_t first,
+                                uint32_t end, size_t bytes_max)
 {
+    const uint32_t lists = end - first;
     memset(passes, 0, sizeof *passes);
     passes->alloc = alloc;
     passes->lists =
@@ -17,6 +19,9 @@ meshsync_status msy_passes_open(struct msy_passes *passes, struct msy_alloc *all
         return MESHSYNC_E_NO_MEMORY;
     }
     passes->lists_count = lists;
+    passes->lists_cap = lists;
+    passes->first = first;
+    passes->bytes_max = bytes_max;
     for (uint32_t i = 0; i < lists; i++) {
         msy_buf_init(&passes->lists[i].bytes, alloc, PASS_LIST_BYTES_MAX);
     }
@@ -28,18 +33,23 @@ void msy_passes_close(struct msy_passes *passes)
     for (uint32_t i = 0; i < passes->lists_count; i++) {
         msy_buf_fini(&passes->lists[i].bytes);
     }
-    msy_free(passes->alloc, passes->lists, passes->lists_count * sizeof *passes->lists);
+    msy_free(passes->alloc, passes->lists, passes->lists_cap * sizeof *passes->lists);
     msy_free(passes->alloc, passes->places, passes->places_cap * sizeof *passes->places);
     passes->lists = NULL;
     passes->lists_count = 0;
+    passes->lists_cap = 0;
     passes->places = NULL;
     passes->places_cap = 0;
 }
 
-meshsync_status msy_passes_add(struct msy_passes *passes, uint32_t list, uint64_t lsn,
+meshsync_status msy_passes_add(struct msy_passes *passes, uint32_t pass, uint64_t lsn,
                                struct msy_op_place place)
 {
-    struct msy_passes_list *to = &passes->lists[list];
+    if (!msy_passes_has(passes, pass)) {
+        return MESHSYNC_OK;
+    }
+    struct msy_passes_list *to = &passes->lists[pass - passes->first];
+    const size_t cap = to->bytes.cap;
     const struct msy_op_place none = {.index = 0};
     const struct msy_op_place before = lsn == to->lsn ? to->last : none;
     meshsync_status status = msy_buf_append_varint(&to->bytes, lsn - to->lsn);
@@ -51,12 +61,18 @@ meshsync_status msy_passes_add(struct msy_passes *passes, uint32_t list, uint64_
     }
     to->lsn = lsn;
     to->last = place;
+    passes->bytes += to->bytes.cap - cap;
+    while (passes->bytes > passes->bytes_max && passes->lists_count > 1) {
+        struct msy_buf *last = &passes->lists[--passes->lists_count].bytes;
+        passes->bytes -= last->cap;
+        msy_buf_fini(last);
+    }
     return status;
 }
 
-void msy_passes_begin(struct msy_passes *passes, uint32_t list)
+void msy_passes_begin(struct msy_passes *passes, uint32_t pass)
 {
-    msy_cursor_init(&passes->cursor, msy_buf_bytes(&passes->lists[list].bytes));
+    msy_cursor_init(&passes->cursor, msy_buf_bytes(&passes->lists[pass - passes->first].bytes));
     passes->lsn = 0;
     passes->step = 0;
     if (msy_cursor_left(&passes->cursor) > 0) {
