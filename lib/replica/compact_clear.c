@@ -108,24 +108,41 @@ meshsync_status msy_compact_clear_covers(struct msy_compact_step *at, uint32_t c
     return status;
 }
 
-meshsync_status msy_compact_clear_take(struct msy_compact_step *at, uint64_t *lsn, uint32_t *index)
+/* Gets the first key of the index. Leaves *len unchanged if there is none. */
+static meshsync_status clear_first(struct msy_compact_step *at, uint8_t key[MSY_KEY_BYTES_MAX],
+                                   size_t *len)
 {
-    uint8_t key[MSY_KEY_BYTES_MAX];
     uint8_t prefix[CLEAR_PREFIX_BYTES];
-    size_t len = 0;
     struct msy_store_each row = {.txn = at->replica->txn,
                                  .table = MSY_TABLE_NAMES,
                                  .prefix = msy_bytes(prefix, sizeof prefix)};
     msy_put_be32(prefix, at->space->number);
     prefix[4] = MSY_NAME_ROW_CLEAR;
     while (msy_store_each(&row)) {
-        len = row.key.len;
-        memcpy(key, row.key.data, len);
-        row.status = len >= CLEAR_PATH_AT + 2 + CLEAR_SUFFIX_BYTES ? MESHSYNC_E_END
-                                                                   : MESHSYNC_E_STORE_CORRUPT;
+        *len = row.key.len;
+        memcpy(key, row.key.data, *len);
+        row.status = *len >= CLEAR_PATH_AT + 2 + CLEAR_SUFFIX_BYTES ? MESHSYNC_E_END
+                                                                    : MESHSYNC_E_STORE_CORRUPT;
     }
-    if (row.status != MESHSYNC_OK || len == 0) {
-        return row.status == MESHSYNC_OK ? MESHSYNC_E_END : row.status;
+    return row.status;
+}
+
+meshsync_status msy_compact_clear_any(struct msy_compact_step *at, bool *any)
+{
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    size_t len = 0;
+    const meshsync_status status = clear_first(at, key, &len);
+    *any = len > 0;
+    return status;
+}
+
+meshsync_status msy_compact_clear_take(struct msy_compact_step *at, uint64_t *lsn, uint32_t *index)
+{
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    size_t len = 0;
+    const meshsync_status status = clear_first(at, key, &len);
+    if (status != MESHSYNC_OK || len == 0) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
     }
     *lsn = msy_get_be64(key + len - CLEAR_SUFFIX_BYTES);
     *index = msy_get_be32(key + len - 4);

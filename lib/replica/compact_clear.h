@@ -17,6 +17,8 @@ meshsync_status msy_compact_clear_add(struct msy_compact_step *at, uint32_t coll
 /* Sets *cleared if an indexed op supersedes op `index` of the current change. */
 meshsync_status msy_compact_clear_covers(struct msy_compact_step *at, uint32_t collection,
                                          uint32_t index, bool *cleared);
+/* Sets *any unless the index is empty. */
+meshsync_status msy_compact_clear_any(struct msy_compact_step *at, bool *any);
 /* Removes one op from the index and returns its position. Returns E_END if the index is empty. */
 meshsync_status msy_compact_clear_take(struct msy_compact_step *at, uint64_t *lsn, uint32_t *index);
 

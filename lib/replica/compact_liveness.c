@@ -16,6 +16,9 @@ enum {
      * cannot evict them. Rereading a large change takes milliseconds. */
     LIVENESS_SMALL = 256,
     LIVENESS_LARGE = 256,
+    /* The large slots double while changes are reread. This holds the offsets of 100 million ops. */
+    LIVENESS_BYTES_MAX = 48 << 20,
+    LIVENESS_MEMORY_SHARE = 16, /* Under a memory limit, they take at most this fraction of it. */
     LIVENESS_PARTS = 1024,
     LIVENESS_OPS_SMALL = 32,
     LIVENESS_STRIDE = 32 /* The offset of every 32nd op is cached. */
@@ -36,7 +39,12 @@ struct msy_liveness {
     struct msy_loader loader; /* The change being read. */
     size_t read_bytes;        /* Since msy_liveness_has_read_much() was last true. */
     struct msy_liveness_entry small[LIVENESS_SMALL];
-    struct msy_liveness_entry large[LIVENESS_LARGE];
+    struct msy_liveness_entry *large; /* Owned. */
+    uint32_t large_count;
+    uint32_t
+        misses; /* Large changes that were read into an occupied slot, since the last growth. */
+    uint32_t step;
+    size_t places_bytes;
     struct liveness_part parts[LIVENESS_PARTS];
 };
 
@@ -44,17 +52,30 @@ struct msy_liveness *msy_liveness_new(struct msy_replica *replica)
 {
     struct msy_liveness *cache =
         (struct msy_liveness *)msy_new_array(replica->alloc, 1, sizeof *cache);
-    if (cache != NULL) {
-        cache->replica = replica;
-        msy_loader_init(&cache->loader, replica->alloc);
+    if (cache == NULL) {
+        return NULL;
     }
+    cache->large = (struct msy_liveness_entry *)msy_new_array(replica->alloc, LIVENESS_LARGE,
+                                                              sizeof *cache->large);
+    if (cache->large == NULL) {
+        msy_free(replica->alloc, cache, sizeof *cache);
+        return NULL;
+    }
+    cache->large_count = LIVENESS_LARGE;
+    cache->replica = replica;
+    msy_loader_init(&cache->loader, replica->alloc);
     return cache;
+}
+
+static size_t liveness_places_bytes(const struct msy_liveness_entry *entry)
+{
+    return ((size_t)entry->places_count + entry->collections_count) * sizeof *entry->places;
 }
 
 static void liveness_drop(struct msy_liveness *cache, struct msy_liveness_entry *entry)
 {
-    msy_free(cache->replica->alloc, entry->places,
-             ((size_t)entry->places_count + entry->collections_count) * sizeof *entry->places);
+    cache->places_bytes -= liveness_places_bytes(entry);
+    msy_free(cache->replica->alloc, entry->places, liveness_places_bytes(entry));
     memset(entry, 0, sizeof *entry);
 }
 
@@ -63,7 +84,7 @@ void msy_liveness_clear(struct msy_liveness *cache)
     for (uint32_t i = 0; i < LIVENESS_SMALL; i++) {
         liveness_drop(cache, &cache->small[i]);
     }
-    for (uint32_t i = 0; i < LIVENESS_LARGE; i++) {
+    for (uint32_t i = 0; i < cache->large_count && cache->places_bytes > 0; i++) {
         liveness_drop(cache, &cache->large[i]);
     }
 }
@@ -75,26 +96,41 @@ void msy_liveness_free(struct msy_liveness *cache)
     }
     msy_liveness_clear(cache);
     msy_loader_fini(&cache->loader);
+    msy_free(cache->replica->alloc, cache->large, cache->large_count * sizeof *cache->large);
     msy_free(cache->replica->alloc, cache, sizeof *cache);
 }
 
-static void liveness_refresh(struct msy_liveness *cache, struct msy_liveness_entry *entry)
+/* Doubles the large slots. If memory is short, the cache stays as it is. */
+static void liveness_grow(struct msy_liveness *cache)
 {
-    entry->counted = false;
-    entry->kept = false;
-    if (entry->unnumbered) {
-        liveness_drop(cache, entry);
+    const uint32_t count = 2 * cache->large_count;
+    struct msy_liveness_entry *large =
+        (struct msy_liveness_entry *)msy_new_array(cache->replica->alloc, count, sizeof *large);
+    cache->misses = 0;
+    if (large == NULL) {
+        return;
     }
+    for (uint32_t i = 0; i < cache->large_count; i++) {
+        if (cache->large[i].lsn != 0) {
+            large[cache->large[i].lsn & (count - 1)] = cache->large[i];
+        }
+    }
+    msy_free(cache->replica->alloc, cache->large, cache->large_count * sizeof *large);
+    cache->large = large;
+    cache->large_count = count;
 }
 
 void msy_liveness_begin(struct msy_liveness *cache, struct msy_space_state *space)
 {
+    const size_t share = cache->replica->alloc->bytes_max / LIVENESS_MEMORY_SHARE;
+    const size_t bytes_max = share != 0 && share < LIVENESS_BYTES_MAX ? share : LIVENESS_BYTES_MAX;
+    const size_t bytes = cache->places_bytes + cache->large_count * sizeof *cache->large;
     cache->space = space;
-    for (uint32_t i = 0; i < LIVENESS_SMALL; i++) {
-        liveness_refresh(cache, &cache->small[i]);
-    }
-    for (uint32_t i = 0; i < LIVENESS_LARGE; i++) {
-        liveness_refresh(cache, &cache->large[i]);
+    cache->step += 1;
+    if (cache->misses >= LIVENESS_LARGE && 2 * bytes <= bytes_max) {
+        liveness_grow(cache);
+    } else if (cache->large_count > LIVENESS_LARGE && bytes > bytes_max) {
+        msy_liveness_clear(cache);
     }
     for (uint32_t i = 0; i < LIVENESS_PARTS; i++) {
         cache->parts[i].lsn = 0;
@@ -227,6 +263,7 @@ static meshsync_status liveness_read(struct msy_liveness *cache, const struct ms
         return MESHSYNC_E_NO_MEMORY;
     }
     size_t largest = 1;
+    cache->places_bytes += liveness_places_bytes(entry);
     entry->ops = change->ops_count;
     for (uint32_t i = 0; i < change->ops_count; i++) {
         const struct msy_op *op = &change->ops[i];
@@ -248,9 +285,9 @@ static meshsync_status liveness_put(struct msy_liveness *cache, uint64_t lsn,
 {
     const bool whole = !msy_record_is_stub(record);
     struct msy_liveness_entry *entry = whole && change->ops_count > LIVENESS_OPS_SMALL
-                                           ? &cache->large[lsn & (LIVENESS_LARGE - 1)]
+                                           ? &cache->large[lsn & (cache->large_count - 1)]
                                            : &cache->small[lsn & (LIVENESS_SMALL - 1)];
-    struct msy_liveness_entry made = {.lsn = lsn};
+    struct msy_liveness_entry made = {.lsn = lsn, .step = cache->step};
     meshsync_status status = MESHSYNC_OK;
     if (whole) { /* Before the first write, because the change may borrow from the store. */
         made.stays = (record->flags & MSY_RECORD_RETAINED) != 0;
@@ -275,8 +312,17 @@ bool msy_liveness_has_read_much(struct msy_liveness *cache)
 /* Returns the entry of a change, or one with another LSN. */
 static struct msy_liveness_entry *liveness_find(struct msy_liveness *cache, uint64_t lsn)
 {
-    struct msy_liveness_entry *entry = &cache->large[lsn & (LIVENESS_LARGE - 1)];
-    return entry->lsn == lsn ? entry : &cache->small[lsn & (LIVENESS_SMALL - 1)];
+    struct msy_liveness_entry *entry = &cache->large[lsn & (cache->large_count - 1)];
+    entry = entry->lsn == lsn ? entry : &cache->small[lsn & (LIVENESS_SMALL - 1)];
+    if (entry->step != cache->step) {
+        entry->step = cache->step;
+        entry->counted = false;
+        entry->kept = false;
+        if (entry->unnumbered) {
+            liveness_drop(cache, entry);
+        }
+    }
+    return entry;
 }
 
 meshsync_status msy_liveness_offer(struct msy_liveness *cache, uint64_t lsn,
@@ -298,6 +344,10 @@ meshsync_status msy_liveness_prepare(struct msy_liveness *cache, uint64_t lsn)
         return status;
     }
     cache->read_bytes += record.change.len;
+    if (cache->loader.change.ops_count > LIVENESS_OPS_SMALL &&
+        cache->large[lsn & (cache->large_count - 1)].lsn != 0) {
+        cache->misses += 1;
+    }
     return msy_liveness_offer(cache, lsn, &record, &cache->loader.change);
 }
 

@@ -35,6 +35,7 @@ struct msy_liveness_entry {
      * the local numbers of its collections, and of those that it defines. Owned. */
     uint32_t *places;
     uint32_t places_count, collections_count;
+    uint32_t step; /* The step that last used the entry. */
 };
 
 /* Returns the local number of the change's collection at `index`. */

@@ -69,7 +69,12 @@ meshsync_status msy_compact_sweep_begin(struct msy_compact_step *at, bool asked)
 static meshsync_status sweep_mark_cleared(struct msy_compact_step *at)
 {
     struct msy_compaction *own = at->own;
-    meshsync_status status = MESHSYNC_OK;
+    bool any = true;
+    meshsync_status status =
+        own->change.ops_count > 1 ? msy_compact_clear_any(at, &any) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && !any) {
+        own->slice.cleared = own->change.ops_count;
+    }
     while (own->slice.cleared < own->change.ops_count && status == MESHSYNC_OK) {
         const struct msy_op *op = &own->change.ops[own->slice.cleared];
         const meshsync_bytes name = own->change.collections[op->collection];
@@ -303,12 +308,48 @@ static meshsync_status sweep_leaf(struct msy_compact_step *at)
     return status;
 }
 
+/* Steps over leaves that have entries with one cursor, until *visited is SWEEP_LEAVES. */
+static meshsync_status sweep_skip_live(struct msy_compact_step *at, uint32_t *visited)
+{
+    struct msy_sweep_progress *sweep = &at->sweep;
+    struct msy_leaf *leaf = &at->own->leaf;
+    uint8_t prefix[4];
+    uint8_t from[MSY_KEY_BYTES_MAX];
+    struct msy_store_each row = {.txn = at->replica->txn,
+                                 .table = MSY_TABLE_STATE,
+                                 .prefix = msy_bytes(prefix, sizeof prefix),
+                                 .from = msy_bytes(from, sweep->key_len)};
+    msy_put_be32(prefix, at->space->number);
+    memcpy(from, sweep->key, sweep->key_len);
+    while (msy_store_each(&row)) {
+        msy_leaf_reset(leaf);
+        row.status =
+            *visited < SWEEP_LEAVES && row.key.len < sizeof sweep->key
+                ? msy_store_flag_leaf(row.txn, row.key, msy_leaf_read(leaf, row.key, row.value))
+                : MESHSYNC_E_END;
+        row.status =
+            row.status == MESHSYNC_OK && leaf->entries_count == 0 ? MESHSYNC_E_END : row.status;
+        if (row.status == MESHSYNC_OK) {
+            memcpy(sweep->key, row.key.data, row.key.len);
+            sweep->key_len = row.key.len;
+            sweep->read_bytes += SWEEP_ROW_BYTES;
+            sweep_step_over(sweep);
+            *visited += 1;
+        }
+    }
+    return row.status;
+}
+
 static meshsync_status sweep_leaves(struct msy_compact_step *at)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 1; status == MESHSYNC_OK && !at->enough; i++) {
+    for (uint32_t visited = 1; status == MESHSYNC_OK && !at->enough; visited++) {
         status = sweep_leaf(at);
-        if (i % SWEEP_LEAVES == 0) {
+        if (status == MESHSYNC_OK && at->own->leaf.entries_count > 0) {
+            status = sweep_skip_live(at, &visited);
+        }
+        if (visited == SWEEP_LEAVES) {
+            visited = 0;
             (void)msy_compact_enough(at, SWEEP_LEAVES);
         }
     }

@@ -6,6 +6,9 @@
 
 /* A lease ends when its download has been idle for this long. */
 #define MSY_LEASE_MS 600000u
+/* The peer is silent while it installs the image, and then needs the changes after the cut. A lease
+ * therefore lasts a millisecond longer for this many bytes. */
+#define MSY_LEASE_BYTES_PER_MS 2000u
 
 static void lease_end(struct msy_replica *replica, struct msy_lease *lease)
 {
@@ -51,6 +54,21 @@ void msy_lease_event(struct msy_replica *replica, const struct msy_space_state *
     }
 }
 
+/* Returns the time that a peer may need to install the leased image, or 0 if it cannot be read. */
+static uint64_t lease_install_ms(struct msy_replica *replica, const struct msy_lease *lease)
+{
+    struct msy_pins pins = {.txn = replica->txn};
+    struct msy_slot slot;
+    meshsync_status status = msy_space_copy(pins.txn, lease->space, &pins.space);
+    while (status == MESHSYNC_OK && (status = msy_pins_next_slot(&pins, &slot)) == MESHSYNC_OK) {
+        if (msy_slot_seals(&slot) &&
+            memcmp(slot.cert.digest, lease->digest, sizeof lease->digest) == 0) {
+            return slot.cert.image_bytes / MSY_LEASE_BYTES_PER_MS;
+        }
+    }
+    return 0;
+}
+
 void msy_lease_expire(struct msy_replica *replica)
 {
     for (uint32_t i = 0; i < MSY_LEASES_MAX; i++) {
@@ -58,7 +76,9 @@ void msy_lease_expire(struct msy_replica *replica)
         if (lease->renewed_ms > replica->now_ms) { /* The clock was set back. */
             lease->renewed_ms = replica->now_ms;
         }
-        if (lease->space != 0 && replica->now_ms - lease->renewed_ms >= MSY_LEASE_MS) {
+        const uint64_t idle_ms = replica->now_ms - lease->renewed_ms;
+        if (lease->space != 0 && idle_ms >= MSY_LEASE_MS &&
+            idle_ms - MSY_LEASE_MS >= lease_install_ms(replica, lease)) {
             lease_end(replica, lease);
         }
     }
