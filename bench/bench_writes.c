@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs one round of a write workload on new stores for bench/peers/writes.py, and prints each measured
+/* Runs one round of a write workload on new stores for bench/peers/writes.py, and prints each
  * duration in seconds. The entries come from a file, so that other systems can get the same data.
  * Without arguments, it runs every workload on a few entries. */
 #include <fcntl.h>
