@@ -15,6 +15,7 @@ TESTS := \
     tests/conform/test_store_random.c \
     tests/conform/test_store_repack.c \
     tests/conform/test_store_sorted_runs.c \
+    tests/conform/test_store_tail.c \
     tests/conform/test_store_threads.c \
     tests/conform/test_store_upgrade.c \
     tests/fault/test_alloc_api.c \

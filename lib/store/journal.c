@@ -461,6 +461,45 @@ static meshsync_status journal_replay(const uint8_t *key, uint8_t *head, size_t 
                                msy_get_be32(head + JOURNAL_CIPHER_AT), fn, user);
 }
 
+/* A missing file leaves reader->fd at -1, and is no error. */
+static meshsync_status journal_reader_open(const struct msy_journal *journal,
+                                           struct journal_reader *reader)
+{
+    msy_buf_init(&reader->record, journal->record.alloc, MSY_JOURNAL_RECORD_BYTES_MAX);
+    /* Use O_NONBLOCK, because opening a FIFO with this name would block forever. */
+    reader->fd =
+        openat(journal->folder_fd, journal->name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    return reader->fd >= 0 || errno == ENOENT
+               ? MESHSYNC_OK
+               : msy_fail_errno(reader->error, MESHSYNC_E_IO, errno, "open the journal");
+}
+
+static void journal_reader_close(struct journal_reader *reader)
+{
+    msy_buf_fini(&reader->record);
+    if (reader->fd >= 0) {
+        (void)close(reader->fd); /* Nothing was written, so a close error is harmless. */
+    }
+}
+
+static meshsync_status journal_replay_until(const struct msy_journal *journal,
+                                            struct journal_reader *reader, uint64_t count,
+                                            msy_journal_fn fn, void *user,
+                                            struct msy_journal_position *at)
+{
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && at->count < count) {
+        if (reader->fd >= 0 && journal_step(reader, at)) {
+            status = journal_replay(journal->key, reader->record.data, reader->len, fn, user);
+        } else {
+            status = reader->status != MESHSYNC_OK ? reader->status : MESHSYNC_E_STORE_CORRUPT;
+        }
+    }
+    return status == MESHSYNC_OK ? MESHSYNC_OK
+                                 : msy_fail(reader->error, status, "applying the journal: %s",
+                                            meshsync_strerror(status));
+}
+
 meshsync_status msy_journal_read(const struct msy_journal *journal,
                                  const struct msy_journal_checkpoint *checkpoint, msy_journal_fn fn,
                                  void *user, struct msy_journal_position *end,
@@ -469,31 +508,28 @@ meshsync_status msy_journal_read(const struct msy_journal *journal,
     struct journal_reader reader = {.error = error};
     struct msy_journal_position at = checkpoint->from;
     *end = at;
-    /* Use O_NONBLOCK, because opening a FIFO with this name would block forever. */
-    reader.fd =
-        openat(journal->folder_fd, journal->name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    if (reader.fd < 0 && errno != ENOENT) {
-        return msy_fail_errno(error, MESHSYNC_E_IO, errno, "open the journal");
-    }
-    msy_buf_init(&reader.record, journal->record.alloc, MSY_JOURNAL_RECORD_BYTES_MAX);
-    meshsync_status status = reader.fd >= 0 ? journal_measure(&reader, end) : MESHSYNC_OK;
+    meshsync_status status = journal_reader_open(journal, &reader);
+    status = reader.fd >= 0 ? journal_measure(&reader, end) : status;
     if (status == MESHSYNC_OK && end->count < checkpoint->required) {
         status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
                           "the journal that completes the data file is missing or damaged");
     }
-    while (status == MESHSYNC_OK && at.count < end->count) {
-        if (journal_step(&reader, &at)) {
-            status = journal_replay(journal->key, reader.record.data, reader.len, fn, user);
-        } else {
-            status = reader.status != MESHSYNC_OK ? reader.status : MESHSYNC_E_STORE_CORRUPT;
-        }
-        if (status != MESHSYNC_OK) {
-            status = msy_fail(error, status, "applying the journal: %s", meshsync_strerror(status));
-        }
+    if (status == MESHSYNC_OK) {
+        status = journal_replay_until(journal, &reader, end->count, fn, user, &at);
     }
-    msy_buf_fini(&reader.record);
-    if (reader.fd >= 0) {
-        (void)close(reader.fd); /* Nothing was written, so a close error is harmless. */
+    journal_reader_close(&reader);
+    return status;
+}
+
+meshsync_status msy_journal_follow(const struct msy_journal *journal, uint64_t count,
+                                   msy_journal_fn fn, void *user, struct msy_journal_position *at,
+                                   meshsync_error *error)
+{
+    struct journal_reader reader = {.error = error};
+    meshsync_status status = journal_reader_open(journal, &reader);
+    if (status == MESHSYNC_OK) {
+        status = journal_replay_until(journal, &reader, count, fn, user, at);
     }
+    journal_reader_close(&reader);
     return status;
 }

@@ -109,5 +109,10 @@ meshsync_status msy_journal_read(const struct msy_journal *journal,
                                  const struct msy_journal_checkpoint *checkpoint, msy_journal_fn fn,
                                  void *user, struct msy_journal_position *end,
                                  meshsync_error *error);
+/* Calls fn for each row from *at to the end of record `count`, and advances *at. The caller knows
+ * that these records are durable, so a missing one is E_STORE_CORRUPT. */
+meshsync_status msy_journal_follow(const struct msy_journal *journal, uint64_t count,
+                                   msy_journal_fn fn, void *user, struct msy_journal_position *at,
+                                   meshsync_error *error);
 
 #endif

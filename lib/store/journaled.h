@@ -89,6 +89,26 @@ struct journaled_deferred {
                        deferred, so they can fall back to the B-tree. */
 };
 
+/* The lock by which the owner shows its durable records to other processes. */
+struct journaled_shown {
+    int fd;         /* Owned, or -1. */
+    uint64_t base;  /* The series that the lock names, or 0 if there is no lock. */
+    bool unnoticed; /* True if readers will not look for the lock until the B-tree commits. */
+    bool behind;    /* True if the lock could not be extended to the last record. */
+};
+
+/* How far a read-only store has replayed the journal. Guarded by `turn`. */
+struct journaled_tail {
+    enum {
+        TAIL_UNKNOWN,   /* The memtable must be rebuilt. */
+        TAIL_FOLLOWING, /* An owner may add records. */
+        TAIL_COMPLETE   /* No record is added before the next B-tree commit. */
+    } state;
+    uint64_t commit; /* The B-tree commit that has this checkpoint. */
+    struct msy_journal_checkpoint checkpoint;
+    struct msy_journal_position at;
+};
+
 struct journaled_store {
     struct msy_store head;
     struct msy_alloc *alloc;     /* Borrowed. */
@@ -105,6 +125,8 @@ struct journaled_store {
     uint64_t memtable_bytes_max;
     uint64_t dirty_bytes_max;
     struct journaled_flusher flusher;
+    struct journaled_shown shown;
+    struct journaled_tail tail;
     struct journaled_deferred deferred;
     bool checkpointed; /* True if the B-tree may have a checkpoint, or the journal two halves. */
     _Atomic uint64_t generation;  /* Counts the replacements of `memtable`. */
@@ -198,6 +220,26 @@ meshsync_status msy_journaled_reserve(struct msy_store_txn *base, enum msy_table
                                       uint8_t **value);
 meshsync_status msy_journaled_del(struct msy_store_txn *base, enum msy_table table,
                                   meshsync_bytes key);
+
+/* journaled_tail.c, for the owner. Announces a series before its first record. Returns false if the
+ * commit must go to the B-tree instead. */
+bool msy_journaled_show_series(struct journaled_store *store, uint64_t base);
+/* Announces that all written records are durable. Returns false if it cannot. */
+bool msy_journaled_show_records(const struct journaled_store *store);
+void msy_journaled_show_nothing(struct journaled_store *store);
+/* For a read-only store. Begins a snapshot that has every acknowledged commit. */
+meshsync_status msy_journaled_tail_begin(struct journaled_store *store, struct msy_store_txn **out,
+                                         meshsync_error *error);
+/* True if there is no record to replay, provided that the B-tree has not changed. */
+bool msy_journaled_tail_is_current(struct journaled_store *store);
+/* Frees the replayed rows if the owner has flushed since the last snapshot. */
+void msy_journaled_tail_trim(struct journaled_store *store);
+
+/* journaled_open.c. An msy_journal_fn that puts the row into the memtable `user`. */
+meshsync_status msy_journaled_replay_row(void *user, const struct msy_memtable_row *row);
+
+/* lmdb_readers.c. True if any other process reads, even one that follows the journal. */
+bool msy_lmdb_has_any_readers(const struct msy_store *store);
 
 /* journaled_iter.c */
 meshsync_status msy_journaled_iter_open(struct msy_store_txn *txn, enum msy_table table,

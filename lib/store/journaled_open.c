@@ -15,7 +15,7 @@
  * journal, even if the map starts at its minimum size. */
 enum { OPEN_WIDENS_MAX = 16 };
 
-static meshsync_status open_row(void *user, const struct msy_memtable_row *row)
+meshsync_status msy_journaled_replay_row(void *user, const struct msy_memtable_row *row)
 {
     struct msy_memtable *memtable = (struct msy_memtable *)user;
     uint8_t *value = msy_memtable_put(memtable, row);
@@ -37,6 +37,7 @@ static meshsync_status open_init(struct journaled_store *store, struct msy_alloc
     store->head.checksummed = tree->checksummed;
     store->alloc = alloc;
     store->tree = tree;
+    store->shown.fd = -1;
     store->dirty_bytes_max = JOURNALED_DIRTY_BYTES_MAX;
     store->flusher.progress = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
     msy_journal_init(&store->journal, alloc, folder_fd);
@@ -50,19 +51,6 @@ static meshsync_status open_init(struct journaled_store *store, struct msy_alloc
     return MESHSYNC_OK;
 }
 
-static meshsync_status open_checkpoint(struct journaled_store *store, uint64_t *commit,
-                                       struct msy_journal_checkpoint *checkpoint)
-{
-    struct msy_store_txn *tree = NULL;
-    meshsync_status status = msy_store_begin(store->rows, MSY_TXN_READ, &tree);
-    if (status == MESHSYNC_OK) {
-        *commit = msy_lmdb_txn_id(msy_encrypted_below(tree));
-        status = msy_journaled_checkpoint(store, tree, checkpoint);
-        msy_store_abort(tree);
-    }
-    return status;
-}
-
 /* Replays the journal records that the B-tree needs into the memtable. */
 static meshsync_status open_read(struct journaled_store *store, meshsync_error *error)
 {
@@ -70,38 +58,26 @@ static meshsync_status open_read(struct journaled_store *store, meshsync_error *
     struct msy_journal_checkpoint checkpoint;
     struct msy_journal_position end;
     struct stat file;
-    uint64_t commit = 0;
-    uint64_t now = 0;
-    meshsync_status status = open_checkpoint(store, &commit, &checkpoint);
-    if (status == MESHSYNC_OK && store->head.read_only && checkpoint.from.salt == 0) {
-        /* A flush may have replaced the meta page that identifies the commit. */
-        struct msy_journal_checkpoint later;
-        status = open_checkpoint(store, &now, &later);
-        checkpoint = status == MESHSYNC_OK && later.from.salt != 0 ? later : checkpoint;
-    }
+    struct msy_store_txn *tree = NULL;
+    meshsync_status status = msy_store_begin(store->rows, MSY_TXN_READ, &tree);
+    status = status == MESHSYNC_OK ? msy_journaled_checkpoint(store, tree, &checkpoint) : status;
+    msy_store_abort(tree);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "cannot read the last commit: %s",
                         meshsync_strerror(status));
     }
-    status = msy_journal_read(journal, &checkpoint, open_row, store->memtable, &end, error);
+    status = msy_journal_read(journal, &checkpoint, msy_journaled_replay_row, store->memtable, &end,
+                              error);
     if (status == MESHSYNC_OK && end.count > checkpoint.from.count) {
         msy_memtable_commit(store->memtable);
     }
     journal->kept = checkpoint.from;
     journal->kept.salt = end.salt;
     journal->count = end.count;
-    store->complete_at = store->head.read_only ? commit + 1 : UINT64_MAX;
+    store->complete_at = UINT64_MAX;
     store->checkpointed =
         checkpoint.from.salt != 0 || (fstatat(journal->folder_fd, journal->name, &file, 0) == 0 &&
                                       file.st_size > MSY_JOURNAL_BYTES_MAX);
-    /* Ignore the error after a complete flush during the read. The writer may have overwritten the
-     * journal, but the B-tree now contains the journal's commits. */
-    if (status != MESHSYNC_OK && store->head.read_only &&
-        open_checkpoint(store, &now, &checkpoint) == MESHSYNC_OK && now != commit &&
-        checkpoint.from.salt == 0) {
-        msy_memtable_abort(store->memtable);
-        return MESHSYNC_OK;
-    }
     return status;
 }
 
@@ -111,8 +87,11 @@ static meshsync_status open_journal(struct journaled_store *store, meshsync_erro
     if (store->memtable == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the journal");
     }
-    meshsync_status status = open_read(store, error);
+    struct msy_store_txn *first = NULL;
+    meshsync_status status = store->head.read_only ? msy_journaled_tail_begin(store, &first, error)
+                                                   : open_read(store, error);
     if (status != MESHSYNC_OK || store->head.read_only) {
+        msy_store_abort(first);
         return status;
     }
     status = msy_journaled_flush(store);

@@ -52,16 +52,14 @@ meshsync_status msy_journaled_overlay(struct journaled_store *store, struct msy_
 /* True if a B-tree snapshot is at least as new as the memtables. */
 static bool journaled_supersedes(const struct journaled_store *store, struct msy_store_txn *tree)
 {
-    meshsync_bytes row;
-    /* A read-only store may have opened during a flush, whose commits have checkpoints. */
-    return msy_lmdb_txn_id(msy_encrypted_below(tree)) >= store->complete_at &&
-           !(store->head.read_only && msy_memtable_committed(store->memtable) > 0 &&
-             msy_store_get(tree, MSY_TABLE_META, msy_key_name(MSY_META_JOURNAL), &row) ==
-                 MESHSYNC_OK);
+    return msy_lmdb_txn_id(msy_encrypted_below(tree)) >= store->complete_at;
 }
 
 meshsync_status msy_journaled_begin_read(struct journaled_store *store, struct msy_store_txn **out)
 {
+    if (store->head.read_only) {
+        return msy_journaled_tail_begin(store, out, NULL);
+    }
     for (;;) { /* Repeats only if the writer has replaced the memtable in this short time. */
         (void)pthread_mutex_lock(&store->lock);
         const uint64_t generation = store->generation;

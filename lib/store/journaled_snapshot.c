@@ -8,6 +8,9 @@
 bool msy_journaled_is_newest(struct msy_store_txn *base)
 {
     struct journaled_store *store = (struct journaled_store *)base->store;
+    if (store->head.read_only && !msy_journaled_tail_is_current(store)) {
+        return false;
+    }
     bool in_tree = base->ops == store->rows->ops;
     const struct journaled_txn *txn = in_tree ? NULL : (const struct journaled_txn *)base;
     (void)pthread_mutex_lock(&store->lock);

@@ -155,8 +155,10 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
         return MESHSYNC_E_RESOURCE;
     }
     if (empty) {
-        uint64_t base = msy_lmdb_txn_id(msy_encrypted_below(txn->tree));
-        status = msy_journal_start(&store->journal, msy_lmdb_commit_id(store->tree, base));
+        const uint64_t base =
+            msy_lmdb_commit_id(store->tree, msy_lmdb_txn_id(msy_encrypted_below(txn->tree)));
+        status = msy_journaled_show_series(store, base) ? msy_journal_start(&store->journal, base)
+                                                        : MESHSYNC_E_RESOURCE;
     }
     if (status == MESHSYNC_OK) {
         status = msy_journal_begin(&store->journal, rows_count, bytes);
@@ -181,15 +183,15 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
 void msy_journaled_publish(struct journaled_store *store, uint64_t version)
 {
     msy_journal_advance(&store->journal);
+    store->shown.behind = !msy_journaled_show_records(store);
     msy_memtable_publish(store->memtable, version);
     store->deferred.suspended = false;
 }
 
 void msy_journaled_flush_for_readers(struct journaled_store *store)
 {
-    /* If another process has the store open for reading, flush the commit before acknowledging it.
-     * Such a reader reads the journal only once, when it opens the store. */
-    if (msy_lmdb_has_readers(store->tree)) {
+    /* A reader that does not follow the journal sees the commit only in the B-tree. */
+    if (store->shown.behind || msy_lmdb_has_readers(store->tree)) {
         (void)msy_journaled_flush(store); /* On failure the next commit flushes again. */
     }
 }

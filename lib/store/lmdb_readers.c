@@ -25,12 +25,19 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
+#include "store/journaled.h"
 #include "store/lmdb_store.h"
 
+/* A reader that needs each commit in the B-tree locks this byte while it has the store open. */
 #define READERS_OPEN_AT (INT64_C(1) << 62)
 #define READERS_COMMITS_AT (READERS_OPEN_AT + 1)
 /* Only readers of release 0.2 lock this byte while they open the store. */
 #define READERS_OLD_AT (INT64_MAX - 1)
+/* Every reader of this release locks this byte. Release 0.2 takes it for a reader's lock too. */
+#define READERS_FOLLOWING_AT (READERS_OLD_AT - 1)
+
+/* Under a lower memory limit, the rows of a full journal could leave a reader too little. */
+enum { READERS_FOLLOWING_BYTES_MIN = 256 << 20 };
 
 static struct flock readers_range(short type, int64_t at, int64_t len)
 {
@@ -49,7 +56,10 @@ static bool readers_hold(int fd, int64_t at, int64_t len)
 
 bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
 {
-    struct flock lock = readers_range(F_RDLCK, READERS_OPEN_AT, READERS_OLD_AT - READERS_OPEN_AT);
+    const size_t limit = store->alloc->bytes_max;
+    const int64_t from =
+        limit == 0 || limit >= READERS_FOLLOWING_BYTES_MIN ? READERS_COMMITS_AT : READERS_OPEN_AT;
+    struct flock lock = readers_range(F_RDLCK, from, READERS_OLD_AT - from);
     struct stat mapped;
     struct stat own;
     struct stat named;
@@ -74,7 +84,8 @@ bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
 
 void msy_lmdb_announce_opened(const struct msy_lmdb_store *store)
 {
-    struct flock lock = readers_range(F_UNLCK, READERS_COMMITS_AT, 0);
+    struct flock lock =
+        readers_range(F_UNLCK, READERS_COMMITS_AT, READERS_FOLLOWING_AT - READERS_COMMITS_AT);
     (void)fcntl(store->data_fd, F_OFD_SETLK, &lock); /* Releasing a lock cannot fail. */
 }
 
@@ -152,8 +163,14 @@ bool msy_lmdb_is_newest(const struct msy_store_txn *base)
 bool msy_lmdb_has_readers(const struct msy_store *base)
 {
     const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
-    return readers_hold(store->data_fd, READERS_OPEN_AT, 0) ||
+    return readers_hold(store->data_fd, READERS_OPEN_AT, 1) ||
            readers_hold(store->readers_fd, 0, 1);
+}
+
+bool msy_lmdb_has_any_readers(const struct msy_store *base)
+{
+    const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
+    return readers_hold(store->data_fd, READERS_FOLLOWING_AT, 1) || msy_lmdb_has_readers(base);
 }
 
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store)

@@ -60,6 +60,7 @@ static meshsync_status journaled_rest(struct msy_store *base)
 {
     struct journaled_store *store = journaled_store(base);
     if (base->read_only) {
+        msy_journaled_tail_trim(store);
         return MESHSYNC_OK;
     }
     (void)pthread_mutex_lock(&store->turn);
@@ -89,6 +90,7 @@ void msy_journaled_free(struct journaled_store *store)
     msy_memtable_release(store->memtable);
     msy_memtable_release(store->frozen);
     msy_memtable_release(store->spare);
+    msy_journaled_show_nothing(store);
     msy_journal_fini(&store->journal);
     msy_store_close(store->rows != store->tree ? store->rows : NULL);
     msy_store_close(store->tree);
@@ -108,6 +110,7 @@ static void journaled_close(struct msy_store *base)
     msy_journaled_stop_syncer(store);
     /* If the flush fails, the next open replays the journal. */
     if (!base->read_only && !store->distrusted && msy_journaled_flush(store) == MESHSYNC_OK) {
+        msy_journaled_show_nothing(store);
         (void)msy_journal_remove(&store->journal);
     }
     msy_journaled_free(store);
