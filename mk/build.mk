@@ -113,7 +113,8 @@ $(O)/flags: FORCE
 	    echo '$(subst ','\'',$(ALL_FLAGS))' >$@
 
 # These copy every transferred byte. For size, gcc would use "rep movsb", which can be much slower.
-$(call objects,lib/files/worker.c lib/mesh/framing.c lib/net/inbox.c lib/sync/serve_content.c \
+$(call objects,lib/files/worker.c lib/net/inbox.c lib/sync/serve_content.c \
+    lib/sync/fetch_submit.c lib/store/journal.c lib/store/memtable_flush.c \
     lib/content_store/read.c lib/relay/mailbox.c lib/node/bundle_envelope.c): \
     private LIB_CFLAGS += -fno-builtin-memcpy
 

@@ -159,43 +159,49 @@ meshsync_status msy_mesh_link_put_record(struct msy_mesh_link *link, meshsync_by
     return status == MESHSYNC_OK ? msy_buf_append(&link->out, sealed.data, sealed.len) : status;
 }
 
-/* Encrypts the messages of this step and appends the records to link->out. */
-static meshsync_status link_encrypt(struct msy_mesh_link *link)
+/* Gets the output of this step in the memory of the effects: link->out, then the messages as
+ * encrypted records. */
+static meshsync_status link_encrypt(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                    meshsync_bytes *output)
 {
     size_t at = 0;
-    const size_t records = link->plain.len / MSY_RECORD_PLAIN_BYTES_MAX + 1;
-    /* Growing by doubling could pass the size up to which the buffer is kept. */
-    meshsync_status status = msy_buf_reserve(
-        &link->out, link->plain.len + records * (MSY_LINK_LENGTH_BYTES + MSY_NOISE_TAG_BYTES));
+    const size_t records =
+        (link->plain.len + MSY_RECORD_PLAIN_BYTES_MAX - 1) / MSY_RECORD_PLAIN_BYTES_MAX;
+    const size_t len =
+        link->out.len + link->plain.len + records * (MSY_LINK_LENGTH_BYTES + MSY_NOISE_TAG_BYTES);
+    struct msy_buf out = {.data = msy_effect_alloc(mesh, len), .cap = len, .max = len};
+    meshsync_status status = out.data != NULL ? msy_buf_append(&out, link->out.data, link->out.len)
+                                              : MESHSYNC_E_NO_MEMORY;
     while (at < link->plain.len && status == MESHSYNC_OK) {
         size_t n = link->plain.len - at;
         n = n < MSY_RECORD_PLAIN_BYTES_MAX ? n : MSY_RECORD_PLAIN_BYTES_MAX;
-        status = msy_buf_append_be16(&link->out, (uint16_t)(n + MSY_NOISE_TAG_BYTES));
+        status = msy_buf_append_be16(&out, (uint16_t)(n + MSY_NOISE_TAG_BYTES));
         if (status == MESHSYNC_OK) {
-            status = msy_noise_seal(&link->sending, (meshsync_bytes){link->plain.data + at, n},
-                                    &link->out);
+            status =
+                msy_noise_seal(&link->sending, (meshsync_bytes){link->plain.data + at, n}, &out);
         }
         at += n;
     }
     msy_buf_reset(&link->plain);
     link->changes_start = 0;
     link->changes_end = 0;
+    *output = msy_buf_bytes(&out);
     return status;
 }
 
 static void link_flush(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
+    meshsync_bytes output = {NULL, 0};
     meshsync_status status = msy_pack_link(mesh, link);
     if (status == MESHSYNC_OK) {
-        status = link_encrypt(link);
+        status = link_encrypt(mesh, link, &output);
     }
-    size_t n = link->out.len;
-    uint8_t *copy = status == MESHSYNC_OK && n > 0 ? msy_effect_alloc(mesh, n) : NULL;
-    struct msy_mesh_effect *effect = copy != NULL ? msy_effect_add(mesh, MSY_MESH_SEND) : NULL;
+    struct msy_mesh_effect *effect =
+        status == MESHSYNC_OK ? msy_effect_add(mesh, MSY_MESH_SEND) : NULL;
     if (effect != NULL) {
-        memcpy(copy, link->out.data, n);
+        const size_t n = output.len;
         effect->link = link->number;
-        effect->bytes = (meshsync_bytes){copy, n};
+        effect->bytes = output;
         if (link->out_bytes == 0) {
             msy_flow_begin(&link->flow_out, mesh->now_ms);
         }
@@ -203,7 +209,7 @@ static void link_flush(struct msy_mesh *mesh, struct msy_mesh_link *link)
         link->bytes_out += n;
         link->sent_ms = mesh->now_ms;
         mesh->stats.bytes_out += n;
-    } else if (n > 0 || status != MESHSYNC_OK) {
+    } else {
         /* The output could not be emitted, so close the link. The peer could not decode any later
          * output, because our cipher and compressor have already advanced. */
         msy_mesh_fail(mesh, MESHSYNC_E_NO_MEMORY);
@@ -212,7 +218,6 @@ static void link_flush(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
     msy_buf_reset(&link->out);
     msy_buf_trim(&link->plain);
-    msy_buf_trim(&link->out);
     msy_buf_trim(&link->message);
     msy_sync_flushed(mesh);
 }

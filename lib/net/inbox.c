@@ -35,7 +35,7 @@ static void inbox_wake(struct msy_network *net)
     }
 }
 
-void msy_post_append(struct msy_network *net, struct msy_post *post)
+static void inbox_append(struct msy_network *net, struct msy_post *post)
 {
     if (net->posts_first == NULL) {
         net->posts_first = post;
@@ -43,6 +43,11 @@ void msy_post_append(struct msy_network *net, struct msy_post *post)
         net->posts_tail->next = post;
     }
     net->posts_tail = post;
+}
+
+void msy_post_append(struct msy_network *net, struct msy_post *post)
+{
+    inbox_append(net, post);
     inbox_wake(net);
 }
 
@@ -70,19 +75,31 @@ struct msy_post *msy_posts_take(struct msy_network *net)
     return first;
 }
 
-void msy_network_post(struct msy_network *net, const struct msy_mesh_event *event)
+static void inbox_post(struct msy_network *net, const struct msy_mesh_event *event, bool wakes)
 {
     (void)pthread_mutex_lock(&net->lock);
     if (net->open && !inbox_coalesce(net, event)) {
         struct msy_post *post = msy_post_new(net, event);
         if (post != NULL) {
-            msy_post_append(net, post);
+            inbox_append(net, post);
         } else {
             net->restart = true;
+        }
+        if (wakes || post == NULL) {
             inbox_wake(net);
         }
     }
     (void)pthread_mutex_unlock(&net->lock);
+}
+
+void msy_network_post(struct msy_network *net, const struct msy_mesh_event *event)
+{
+    inbox_post(net, event, true);
+}
+
+void msy_network_queue(struct msy_network *net, const struct msy_mesh_event *event)
+{
+    inbox_post(net, event, false);
 }
 
 void msy_network_content(struct msy_network *net, const struct msy_content_link *content)
@@ -121,9 +138,21 @@ void msy_network_restart_full(struct msy_network *net)
     (void)pthread_mutex_unlock(&net->lock);
 }
 
-void msy_network_committed(struct msy_network *net)
+void msy_network_batch_done(struct msy_network *net, bool changed)
 {
-    inbox_flag(net, &net->committed);
+    (void)pthread_mutex_lock(&net->lock);
+    net->committed = net->committed || changed;
+    const bool wakes = net->awake && (changed || net->posts_first != NULL);
+    /* The woken loop needs the lock at once, so unlock first. That is safe only after a successful
+     * start, because the handle then stays open until the writer has ended. */
+    const bool started = atomic_load(&net->started);
+    if (wakes && !started) {
+        inbox_wake(net);
+    }
+    (void)pthread_mutex_unlock(&net->lock);
+    if (wakes && started) {
+        (void)uv_async_send(&net->async);
+    }
 }
 
 void msy_network_ask_close(struct msy_network *net)

@@ -92,7 +92,10 @@ void msy_network_close_async(struct msy_network *net);
 void msy_network_post(struct msy_network *net, const struct msy_mesh_event *event);
 /* Like msy_network_post(), for a request of the content transfer. */
 void msy_network_content(struct msy_network *net, const struct msy_content_link *content);
-void msy_network_committed(struct msy_network *net);
+/* Like msy_network_post(), but leaves waking the loop to msy_network_batch_done(). */
+void msy_network_queue(struct msy_network *net, const struct msy_mesh_event *event);
+/* Wakes the loop if events are queued or the store has changed. Only the writer may call this. */
+void msy_network_batch_done(struct msy_network *net, bool changed);
 /* Wakes the event loop, which then resumes pending work and calls the node's `turn` callback. */
 void msy_network_wake(struct msy_network *net);
 void msy_network_restart(struct msy_network *net);

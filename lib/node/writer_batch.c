@@ -53,7 +53,7 @@ static void batch_notify_mesh(struct msy_writer_batch *batch,
     struct msy_mesh_event event;
     uint64_t submit_id = work != NULL ? work->submit_id : 0;
     if (msy_couple_to_mesh(effect, work != NULL ? &work->event : NULL, submit_id, &event)) {
-        msy_network_post(batch->node->network, &event);
+        msy_network_queue(batch->node->network, &event);
     }
 }
 
@@ -70,6 +70,7 @@ void msy_writer_batch_early(void *user, const struct msy_replica_effects *early)
         }
     }
     msy_writer_wake_callers(&batch->node->writer);
+    msy_network_batch_done(batch->node->network, false);
 }
 
 static void batch_received(struct msy_writer_batch *batch, const struct msy_replica_effect *effect)
@@ -165,9 +166,9 @@ void msy_writer_batch_perform(struct msy_writer_batch *batch)
     }
     msy_writer_wake_callers(&node->writer);
     if (changed) {
-        msy_network_committed(node->network);
         msy_progress_signal(&node->progress, MSY_PROGRESS_COMMITS);
     }
+    msy_network_batch_done(node->network, changed);
 }
 
 void msy_writer_batch_fail(struct msy_writer_batch *batch, meshsync_status status,

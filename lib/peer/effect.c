@@ -85,12 +85,13 @@ uint8_t *msy_effect_alloc(struct msy_mesh *mesh, size_t n)
     }
     if (block == NULL) {
         size_t cap = n > EFFECT_BLOCK_BYTES ? n : EFFECT_BLOCK_BYTES;
-        block = msy_new(effects->alloc, sizeof *block + cap);
+        block = msy_resize(effects->alloc, NULL, 0, sizeof *block + cap);
         if (block == NULL) {
             msy_mesh_fail(mesh, MESHSYNC_E_NO_MEMORY);
             return NULL;
         }
         block->cap = cap;
+        block->used = 0;
         block->next = effects->blocks;
         effects->blocks = block;
     }
