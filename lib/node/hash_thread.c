@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements a helper thread that shares the work of hashing large changes with the writer thread.
- * A hashing job is split into chunks, and each thread claims its next chunk by incrementing an
- * atomic counter. */
+ * Both threads take chunks under one lock, which they release while a chunk runs. */
 #include "node/hash_thread.h"
 
 #include <string.h>
@@ -10,16 +9,23 @@
 #include "base/error.h"
 #include "system/thread.h"
 
-static void helper_take(struct msy_helper_thread *helper, msy_helper_fn run, void *user,
-                        uint32_t chunks)
+/* Returns the first job that has a chunk to take, or NULL. */
+static struct msy_job *helper_next(const struct msy_helper_thread *helper)
 {
-    for (;;) {
-        uint32_t chunk = __atomic_fetch_add(&helper->next, 1, __ATOMIC_RELAXED);
-        if (chunk >= chunks) {
-            return;
-        }
-        run(user, chunk);
+    struct msy_job *job = helper->jobs;
+    while (job != NULL && job->taken >= job->offered) {
+        job = job->next;
     }
+    return job;
+}
+
+/* Runs the next chunk of a job. The caller holds the lock. */
+static void helper_take(struct msy_helper_thread *helper, struct msy_job *job)
+{
+    const uint32_t chunk = job->taken++;
+    (void)pthread_mutex_unlock(&helper->lock);
+    job->run(job->user, chunk);
+    (void)pthread_mutex_lock(&helper->lock);
 }
 
 static void *helper_main(void *of)
@@ -27,19 +33,12 @@ static void *helper_main(void *of)
     struct msy_helper_thread *helper = (struct msy_helper_thread *)of;
     (void)pthread_mutex_lock(&helper->lock);
     while (!helper->stopping) {
-        if (!helper->open) {
+        helper->busy = helper_next(helper);
+        if (helper->busy == NULL) {
             (void)pthread_cond_wait(&helper->wake, &helper->lock);
             continue;
         }
-        msy_helper_fn run = helper->run;
-        void *user = helper->user;
-        uint32_t chunks = helper->chunks;
-        helper->busy = true;
-        (void)pthread_mutex_unlock(&helper->lock);
-        helper_take(helper, run, user, chunks);
-        (void)pthread_mutex_lock(&helper->lock);
-        helper->open = false; /* No chunks are left. */
-        helper->busy = false;
+        helper_take(helper, helper->busy);
         (void)pthread_cond_signal(&helper->idle);
     }
     (void)pthread_mutex_unlock(&helper->lock);
@@ -58,38 +57,49 @@ static void helper_begin(struct msy_helper_thread *helper)
     helper->refused = !helper->running;
 }
 
-static void helper_start(void *self, msy_helper_fn run, void *user, uint32_t chunks)
+static void helper_offer(void *self, struct msy_job *job, uint32_t chunks)
 {
     struct msy_helper_thread *helper = (struct msy_helper_thread *)self;
-    MSY_ASSERT(!helper->working);
     helper_begin(helper);
-    helper->working = true;
-    (void)pthread_mutex_lock(&helper->lock);
-    helper->run = run;
-    helper->user = user;
-    helper->chunks = chunks;
-    __atomic_store_n(&helper->next, 0, __ATOMIC_RELAXED);
-    helper->open = helper->running;
-    (void)pthread_cond_signal(&helper->wake);
-    (void)pthread_mutex_unlock(&helper->lock);
-}
-
-/* Processes the remaining chunks on the calling thread and ends the job. Waits for the helper
- * thread only if that thread has already begun to work on the job. */
-static void helper_finish(void *self)
-{
-    struct msy_helper_thread *helper = (struct msy_helper_thread *)self;
-    if (!helper->working) {
+    if (!helper->running) {
         return;
     }
-    helper_take(helper, helper->run, helper->user, helper->chunks);
     (void)pthread_mutex_lock(&helper->lock);
-    helper->open = false;
-    while (helper->busy) {
-        (void)pthread_cond_wait(&helper->idle, &helper->lock);
+    if (!job->shared) {
+        struct msy_job **link = &helper->jobs;
+        while (job->patient && *link != NULL) {
+            link = &(*link)->next;
+        }
+        job->shared = true;
+        job->next = *link;
+        *link = job;
     }
+    job->offered = chunks;
     (void)pthread_mutex_unlock(&helper->lock);
-    helper->working = false;
+    (void)pthread_cond_signal(&helper->wake);
+}
+
+static void helper_finish(void *self, struct msy_job *job, uint32_t chunks)
+{
+    struct msy_helper_thread *helper = (struct msy_helper_thread *)self;
+    (void)pthread_mutex_lock(&helper->lock);
+    job->offered = chunks;
+    while (job->taken < chunks || helper->busy == job) {
+        /* A chunk of another job takes no longer than falling asleep and waking up. */
+        struct msy_job *next = job->taken < chunks ? job : helper_next(helper);
+        if (next != NULL) {
+            helper_take(helper, next);
+        } else {
+            (void)pthread_cond_wait(&helper->idle, &helper->lock);
+        }
+    }
+    struct msy_job **link = &helper->jobs;
+    while (*link != job) {
+        link = &(*link)->next;
+    }
+    *link = job->next;
+    job->shared = false;
+    (void)pthread_mutex_unlock(&helper->lock);
 }
 
 meshsync_status msy_helper_init(struct msy_helper_thread *helper, meshsync_error *error)
@@ -110,7 +120,7 @@ meshsync_status msy_helper_init(struct msy_helper_thread *helper, meshsync_error
         return msy_fail(error, status, "cannot create a lock");
     }
     helper->port =
-        (struct msy_helper){.start = helper_start, .finish = helper_finish, .self = helper};
+        (struct msy_helper){.offer = helper_offer, .finish = helper_finish, .self = helper};
     return MESHSYNC_OK;
 }
 

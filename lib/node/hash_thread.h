@@ -14,20 +14,15 @@
 struct msy_helper_thread {
     struct msy_helper port; /* The interface that the replica state machine uses. */
     pthread_t thread;
-    bool running;  /* True if the thread exists and must be joined. */
-    bool refused;  /* True if the thread will never be started, because there is only one processor
+    bool running; /* True if the thread exists and must be joined. */
+    bool refused; /* True if the thread will never be started, because there is only one processor
                       or starting it failed. */
-    bool working;  /* True if a job has been started and is not yet finished. */
-    uint32_t next; /* Next chunk that no thread has taken. Atomic. */
 
     pthread_mutex_t lock; /* Guards the members below. */
-    pthread_cond_t wake;  /* Signals a new job, or a request to stop. */
-    pthread_cond_t idle;  /* Signals that the helper thread has stopped working on the job. */
-    msy_helper_fn run;
-    void *user;
-    uint32_t chunks;
-    bool open; /* True if the helper thread may begin to work on the current job. */
-    bool busy; /* True while the helper thread is working on the job. */
+    pthread_cond_t wake;  /* Signals an offer, or a request to stop. */
+    pthread_cond_t idle;  /* Signals that the helper thread has finished a chunk. */
+    struct msy_job *jobs; /* The shared jobs, with the patient ones last. */
+    struct msy_job *busy; /* The job of the chunk that the helper thread is running, or NULL. */
     bool stopping;
 };
 

@@ -16,6 +16,7 @@
 #include "replica/intent.h"
 #include "replica/intent_exact.h"
 #include "replica/supersede.h"
+#include "wire/change_ahead.h"
 #include "wire/msgpack_check.h"
 
 static uint32_t commit_context_count(meshsync_bytes context)
@@ -569,6 +570,17 @@ static meshsync_status commit_one(struct msy_commit *at, const struct msy_replic
     return status;
 }
 
+/* Lets the helper thread hash a large change while it is built. */
+static void commit_hash_ahead(struct msy_replica *replica, uint64_t ops, uint64_t bytes)
+{
+    uint8_t secret[MSY_CHANGE_SECRET_BYTES];
+    const struct msy_change_seal seal = {.secret = secret, .hasher = &replica->hasher};
+    if (ops >= MSY_AHEAD_OPS_MIN && replica->hasher.helper != NULL) {
+        replica->entropy.fill(replica->entropy.user, secret, sizeof secret);
+        msy_ahead_begin(&replica->builder, &replica->header, &seal, (uint32_t)ops, bytes);
+    }
+}
+
 meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_replica_event *events, uint32_t count)
 {
@@ -596,6 +608,7 @@ meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_s
             msy_store_expect_many(replica->txn);
         }
     }
+    commit_hash_ahead(replica, ops, bytes);
     msy_supersede_begin(&at, ops, bytes);
     status = msy_permit_begin(&at);
     at.explicit_txn = count == 1 && events[0].request->explicit_txn;
@@ -611,6 +624,7 @@ meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_s
     if (status == MESHSYNC_OK && replica->builder.ops_count > 0) {
         status = commit_finish(&at, &tip);
     }
+    msy_ahead_free(&replica->builder);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         if (done[i]) {
             continue; /* The refusal has already been reported. */

@@ -3,8 +3,6 @@
  * updates of the digests. */
 #include "replica/writeset.h"
 
-#include <stdlib.h>
-
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "state/state.h"
@@ -12,6 +10,25 @@
 enum { WRITESET_SLOTS_MIN = 1024 };
 /* After this many missing keys in ascending order, the next ones are probably missing too. */
 enum { WRITESET_RUN_MIN = 8 };
+/* At most WRITESET_DOTS_MAX digest updates are queued, one per dot. The helper thread sums them in
+ * chunks. An offer of more chunks may cost a system call. */
+enum { WRITESET_DOTS_MAX = 16384, WRITESET_CHUNK_DOTS = 64, WRITESET_OFFER_DOTS = 256 };
+
+/* A leaf to be sorted. Most comparisons need only `word`. */
+struct msy_ws_rank {
+    uint64_t word; /* The eight bytes of the key after those that all keys share. */
+    struct msy_ws_leaf *leaf;
+};
+
+static void writeset_sum_chunk(void *user, uint32_t chunk);
+
+/* Empties the queue of digest updates, once the helper thread has left it. */
+static void writeset_drop_dots(struct msy_writeset *set)
+{
+    msy_job_finish(set->helper, &set->summing, 0);
+    set->summing = (struct msy_job){.run = writeset_sum_chunk, .user = set, .patient = true};
+    set->dots_count = 0;
+}
 
 void msy_writeset_init(struct msy_writeset *set, struct msy_alloc *alloc,
                        const uint8_t hash_key[16])
@@ -26,6 +43,7 @@ void msy_writeset_init(struct msy_writeset *set, struct msy_alloc *alloc,
 
 void msy_writeset_fini(struct msy_writeset *set)
 {
+    writeset_drop_dots(set);
     for (uint32_t row = 0; row < set->pool_rows; row++) {
         for (uint32_t i = 0; i < MSY_WS_POOL_LEAVES; i++) {
             if (set->pool[row][i].leaf.alloc != NULL) {
@@ -67,7 +85,7 @@ void msy_writeset_begin(struct msy_writeset *set, struct msy_store_txn *txn)
     set->txn = txn;
     msy_writeset_drop_leaves(set);
     set->digests_count = 0;
-    set->dots_count = 0;
+    writeset_drop_dots(set);
     msy_arena_reset(&set->arena);
 }
 
@@ -309,74 +327,64 @@ static void writeset_sum(struct msy_lthash *sum, const struct msy_ws_dot *dot)
     }
 }
 
-static uint32_t writeset_chunk_end(const struct msy_writeset *set, uint32_t chunk)
-{
-    uint32_t end = (chunk + 1) * MSY_WS_CHUNK_DOTS;
-    return end < set->dots_count ? end : set->dots_count;
-}
-
+/* Sums those dots of a full chunk that belong to the same digest as its first. */
 static void writeset_sum_chunk(void *user, uint32_t chunk)
 {
-    struct msy_writeset *set = (struct msy_writeset *)user;
-    const struct msy_ws_dot *first = &set->dots[(size_t)chunk * MSY_WS_CHUNK_DOTS];
-    const struct msy_ws_dot *end = &set->dots[writeset_chunk_end(set, chunk)];
+    const struct msy_writeset *set = (const struct msy_writeset *)user;
+    const struct msy_ws_dot *first = &set->dots[(size_t)chunk * WRITESET_CHUNK_DOTS];
     struct msy_lthash *part = &set->parts[chunk];
-    set->mixed[chunk] = false;
-    for (const struct msy_ws_dot *dot = first; dot < end; dot++) {
-        set->mixed[chunk] = set->mixed[chunk] || dot->digest != first->digest;
-    }
-    if (set->mixed[chunk]) {
-        return;
-    }
     memset(part, 0, sizeof *part);
-    for (const struct msy_ws_dot *dot = first; dot < end; dot++) {
-        writeset_sum(part, dot);
+    for (const struct msy_ws_dot *dot = first; dot < first + WRITESET_CHUNK_DOTS; dot++) {
+        if (dot->digest == first->digest) {
+            writeset_sum(part, dot);
+        }
     }
 }
 
-/* Starts hashing the queued digest updates, in groups that a helper thread can process. No update
- * may be queued until writeset_sum_finish() has collected the results. */
-static meshsync_status writeset_sum_begin(struct msy_writeset *set)
+static void writeset_sum_offer(struct msy_writeset *set)
 {
-    const uint32_t chunks = (set->dots_count + MSY_WS_CHUNK_DOTS - 1) / MSY_WS_CHUNK_DOTS;
-    if (!msy_array_grow(set->alloc, &set->parts, &set->parts_cap, chunks, sizeof *set->parts)) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    msy_helper_start(set->helper, writeset_sum_chunk, set, chunks);
-    return MESHSYNC_OK;
+    msy_job_offer(set->helper, &set->summing, set->dots_count / WRITESET_CHUNK_DOTS);
 }
 
+/* Adds all queued dots to the sums of their digests. */
 static void writeset_sum_finish(struct msy_writeset *set)
 {
-    msy_helper_finish(set->helper);
-    for (uint32_t chunk = 0; chunk * MSY_WS_CHUNK_DOTS < set->dots_count; chunk++) {
-        uint32_t at = chunk * MSY_WS_CHUNK_DOTS;
-        for (uint32_t i = at; i < writeset_chunk_end(set, chunk); i++) {
-            set->digests[set->dots[i].digest].summed = true;
-        }
-        if (!set->mixed[chunk]) {
-            msy_lthash_merge(&set->digests[set->dots[at].digest].sum, &set->parts[chunk]);
-            continue;
-        }
-        for (uint32_t end = writeset_chunk_end(set, chunk); at < end; at++) {
-            writeset_sum(&set->digests[set->dots[at].digest].sum, &set->dots[at]);
+    const uint32_t chunks = set->dots_count / WRITESET_CHUNK_DOTS;
+    for (uint32_t i = 0; i < set->dots_count; i++) {
+        const struct msy_ws_dot *dot = &set->dots[i];
+        if (i / WRITESET_CHUNK_DOTS == chunks ||
+            dot->digest != set->dots[i - i % WRITESET_CHUNK_DOTS].digest) {
+            set->digests[dot->digest].summed = true;
+            writeset_sum(&set->digests[dot->digest].sum, dot);
         }
     }
-    set->dots_count = 0;
+    msy_job_finish(set->helper, &set->summing, chunks);
+    for (size_t chunk = 0; chunk < chunks; chunk++) {
+        struct msy_ws_digest *digest = &set->digests[set->dots[chunk * WRITESET_CHUNK_DOTS].digest];
+        digest->summed = true;
+        msy_lthash_merge(&digest->sum, &set->parts[chunk]);
+    }
+    writeset_drop_dots(set);
+}
+
+/* Makes space in a full queue. */
+static bool writeset_grow_dots(struct msy_writeset *set)
+{
+    if (set->dots_count >= WRITESET_DOTS_MAX) {
+        writeset_sum_finish(set);
+        return true;
+    }
+    const uint32_t cap = set->dots_cap == 0 ? MSY_SUMS_DELTAS_MAX : 2 * set->dots_cap;
+    msy_job_finish(set->helper, &set->summing, 0); /* The arrays may move. */
+    return msy_array_grow(set->alloc, &set->parts, &set->parts_cap, cap / WRITESET_CHUNK_DOTS,
+                          sizeof *set->parts) &&
+           msy_array_grow(set->alloc, &set->dots, &set->dots_cap, cap, sizeof *set->dots);
 }
 
 meshsync_status msy_writeset_dot(struct msy_writeset *set, const struct msy_ws_digest *digest,
                                  const uint8_t key[32], const uint8_t nonce[12], bool add)
 {
-    if (set->dots_count == MSY_WS_DOTS_MAX) {
-        meshsync_status status = writeset_sum_begin(set);
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
-        writeset_sum_finish(set);
-    }
-    if (!msy_array_grow(set->alloc, &set->dots, &set->dots_cap, set->dots_count + 1,
-                        sizeof *set->dots)) {
+    if (set->dots_count == set->dots_cap && !writeset_grow_dots(set)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     struct msy_ws_dot *dot = &set->dots[set->dots_count];
@@ -385,14 +393,71 @@ meshsync_status msy_writeset_dot(struct msy_writeset *set, const struct msy_ws_d
     dot->digest = (uint32_t)(digest - set->digests);
     dot->add = add;
     set->dots_count += 1;
+    if (set->dots_count % WRITESET_OFFER_DOTS == 1) {
+        writeset_sum_offer(set);
+    }
     return MESHSYNC_OK;
 }
 
-static int writeset_order(const void *a, const void *b)
+/* ---- Writing leaves ---- */
+
+/* Sets the word of each rank. Short keys are padded with zeros. */
+static void writeset_rank(struct msy_ws_rank *ranks, size_t count)
 {
-    const struct msy_ws_leaf *left = *(struct msy_ws_leaf *const *)a;
-    const struct msy_ws_leaf *right = *(struct msy_ws_leaf *const *)b;
-    return msy_bytes_compare(writeset_key(left), writeset_key(right));
+    const uint8_t *first = ranks[0].leaf->key;
+    size_t shared = ranks[0].leaf->key_len;
+    for (size_t i = 1; i < count; i++) {
+        const struct msy_ws_leaf *leaf = ranks[i].leaf;
+        while (shared > leaf->key_len || memcmp(leaf->key, first, shared) != 0) {
+            shared--;
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        const uint8_t *bytes = ranks[i].leaf->key + shared;
+        const size_t left = ranks[i].leaf->key_len - shared;
+        uint8_t padded[8] = {0};
+        ranks[i].word = msy_get_be64(left >= sizeof padded ? bytes : memcpy(padded, bytes, left));
+    }
+}
+
+/* Merges two adjacent runs. The choice is arithmetic, since no processor could predict it. */
+static void writeset_merge(const struct msy_ws_rank *left, const struct msy_ws_rank *middle,
+                           const struct msy_ws_rank *end, struct msy_ws_rank *to)
+{
+    const struct msy_ws_rank *right = middle;
+    while (left < middle && right < end) {
+        size_t side = right->word < left->word;
+        if (right->word == left->word) {
+            side = msy_bytes_compare(writeset_key(right->leaf), writeset_key(left->leaf)) < 0;
+        }
+        *to++ = *(side != 0 ? right : left);
+        right += side;
+        left += 1 - side;
+    }
+    while (left < middle) {
+        *to++ = *left++;
+    }
+    while (right < end) {
+        *to++ = *right++;
+    }
+}
+
+/* Sorts the first half of an array of 2 * count ranks by key. Returns the half with the result. */
+static struct msy_ws_rank *writeset_sort(struct msy_ws_rank *from, size_t count)
+{
+    struct msy_ws_rank *to = from + count;
+    writeset_rank(from, count);
+    for (size_t run = 1; run < count; run *= 2) {
+        struct msy_ws_rank *merged = to;
+        for (size_t at = 0; at < count; at += 2 * run) {
+            const size_t middle = at + run < count ? at + run : count;
+            const size_t end = middle + run < count ? middle + run : count;
+            writeset_merge(from + at, from + middle, from + end, to + at);
+        }
+        to = from;
+        from = merged;
+    }
+    return from;
 }
 
 struct msy_ws_leaf *msy_writeset_cached(struct msy_writeset *set, meshsync_bytes key)
@@ -459,23 +524,22 @@ static meshsync_status writeset_move_totals(struct msy_writeset *set)
 static meshsync_status writeset_write_leaves(struct msy_writeset *set)
 {
     uint32_t dirty = 0;
-    if (!msy_array_grow(set->alloc, &set->sorted, &set->sorted_cap, set->count,
-                        sizeof *set->sorted)) {
+    if (!msy_array_grow(set->alloc, &set->sorted, &set->sorted_cap,
+                        set->count * (set->ascending ? 1 : 2), sizeof *set->sorted)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < set->count; i++) {
         struct msy_ws_leaf *leaf = writeset_at(set, i);
         if (leaf->dirty) {
-            set->sorted[dirty] = leaf;
+            set->sorted[dirty].leaf = leaf;
             dirty += 1;
         }
     }
-    if (dirty > 1 && !set->ascending) {
-        qsort(set->sorted, dirty, sizeof *set->sorted, writeset_order);
-    }
+    const struct msy_ws_rank *sorted =
+        dirty > 1 && !set->ascending ? writeset_sort(set->sorted, dirty) : set->sorted;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < dirty && status == MESHSYNC_OK; i++) {
-        struct msy_ws_leaf *leaf = set->sorted[i];
+        struct msy_ws_leaf *leaf = sorted[i].leaf;
         status = msy_writeset_put(set, msy_bytes(leaf->key, leaf->key_len), &leaf->leaf);
         if (status == MESHSYNC_OK) {
             leaf->dirty = false;
@@ -549,12 +613,10 @@ meshsync_status msy_writeset_flush(struct msy_writeset *set)
 {
     meshsync_status status = writeset_move_totals(set);
     const bool notes = writeset_notes(set);
-    if (status == MESHSYNC_OK && !notes) {
-        status = writeset_sum_begin(set);
-    }
     if (status != MESHSYNC_OK) {
         return status;
     }
+    writeset_sum_offer(set);
     status = writeset_write_leaves(set);
     if (!notes) {
         writeset_sum_finish(set);

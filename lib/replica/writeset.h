@@ -52,11 +52,6 @@ struct msy_ws_dot {
 };
 
 enum { MSY_WS_POOL_ROWS = 32, MSY_WS_POOL_LEAVES = 4096 };
-/* At most MSY_WS_DOTS_MAX digest updates are queued, one per dot. They are hashed in groups of
- * MSY_WS_CHUNK_DOTS. Each hash takes about a microsecond, so an idle thread can process the groups
- * while the leaves are being written. */
-enum { MSY_WS_DOTS_MAX = 16384, MSY_WS_CHUNK_DOTS = 64 };
-enum { MSY_WS_CHUNKS_MAX = MSY_WS_DOTS_MAX / MSY_WS_CHUNK_DOTS };
 
 struct msy_writeset {
     struct msy_alloc *alloc;
@@ -72,7 +67,7 @@ struct msy_writeset {
     uint32_t missing_count;     /* Number of consecutive new leaves that the store lacked. */
     struct msy_ws_leaf **slots; /* Open-addressing hash table of the leaves. */
     uint32_t slots_cap;
-    struct msy_ws_leaf **sorted;
+    struct msy_ws_rank *sorted;
     uint32_t sorted_cap;
     struct msy_ws_digest *digests;
     uint32_t digests_count, digests_cap;
@@ -83,10 +78,8 @@ struct msy_writeset {
     void *user;
     struct msy_ws_dot *dots;
     uint32_t dots_count, dots_cap, parts_cap;
-    struct msy_lthash *parts;      /* Partial digest for each group of MSY_WS_CHUNK_DOTS queued
-                                      updates. */
-    bool mixed[MSY_WS_CHUNKS_MAX]; /* True if a group of updates spans several collections, so that
-                                      its partial digest is unused. */
+    struct msy_lthash *parts; /* The sum of each chunk of `dots`. */
+    struct msy_job summing;   /* Computes `parts` while the batch goes on. */
     uint8_t hash_key[16];
     struct msy_buf scratch;
     struct msy_preserver preserver;

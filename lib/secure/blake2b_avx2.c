@@ -50,11 +50,11 @@ LANES_TARGET static inline __m256i lanes_rotate_16(__m256i x)
 LANES_TARGET static inline void lanes_mix(__m256i *a, __m256i *b, __m256i *c, __m256i *d, __m256i x,
                                           __m256i y)
 {
-    *a = _mm256_add_epi64(_mm256_add_epi64(*a, *b), x);
+    *a = _mm256_add_epi64(_mm256_add_epi64(*a, x), *b);
     *d = _mm256_shuffle_epi32(_mm256_xor_si256(*d, *a), 0xB1); /* Rotates by 32 bits. */
     *c = _mm256_add_epi64(*c, *d);
     *b = lanes_rotate_24(_mm256_xor_si256(*b, *c));
-    *a = _mm256_add_epi64(_mm256_add_epi64(*a, *b), y);
+    *a = _mm256_add_epi64(_mm256_add_epi64(*a, y), *b);
     *d = lanes_rotate_16(_mm256_xor_si256(*d, *a));
     *c = _mm256_add_epi64(*c, *d);
     *b = _mm256_xor_si256(*b, *c);
@@ -216,31 +216,59 @@ static void lanes_hash_many(const meshsync_bytes *messages, size_t count,
     }
 }
 
-LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS])
+/* Zeroes a block from offset `len` on, without a branch. */
+LANES_TARGET static inline void lanes_pad(uint8_t *block, size_t len)
 {
-    __m256i v[16];
+    static const int64_t masks[2 * LANES_WORDS] = {-1, -1, -1, -1, -1, -1, -1, -1,
+                                                   -1, -1, -1, -1, -1, -1, -1, -1};
+    const uint8_t *mask = (const uint8_t *)masks + LANES_BLOCK_BYTES - len;
+#pragma GCC unroll 4
+    for (size_t i = 0; i < LANES_BLOCK_BYTES; i += sizeof(__m256i)) {
+        _mm256_storeu_si256((void *)(block + i),
+                            _mm256_and_si256(lanes_load(block + i), lanes_load(mask + i)));
+    }
+}
+
+/* Selects the block at offset `at` of a lane's message. A lane that has ended repeats a block. */
+LANES_TARGET static inline void lanes_select(struct lanes *lanes, size_t k,
+                                             struct msy_short *message, size_t at)
+{
+    const bool last = message->len <= at + LANES_BLOCK_BYTES;
+    lanes->hashed[k] = last ? message->len : at + LANES_BLOCK_BYTES;
+    lanes->block[k] = last || at == 0 ? message->bytes : message->rest + (at - LANES_BLOCK_BYTES);
+    lanes->last[k] = 0;
+    if (last && (at == 0 || message->len > at)) {
+        if (at > 0) {
+            memcpy(message->bytes, message->rest + (at - LANES_BLOCK_BYTES), message->len - at);
+        }
+        lanes_pad(message->bytes, message->len - at);
+        lanes->last[k] = UINT64_MAX;
+    }
+}
+
+LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS], size_t longest)
+{
+    struct lanes lanes;
+#pragma GCC unroll 8
     for (size_t i = 0; i < 8; i++) {
-        v[i] = _mm256_set1_epi64x((int64_t)lanes_iv[i]);
-        v[i + 8] = v[i];
+        const uint64_t word = lanes_iv[i] ^ (i == 0 ? LANES_PARAMETERS : 0);
+        _mm256_storeu_si256((void *)lanes.state[i], _mm256_set1_epi64x((int64_t)word));
     }
-    v[0] = _mm256_xor_si256(v[0], _mm256_set1_epi64x(LANES_PARAMETERS));
-    v[12] = _mm256_xor_si256(v[12], _mm256_setr_epi64x((int64_t)four[0].len, (int64_t)four[1].len,
-                                                       (int64_t)four[2].len, (int64_t)four[3].len));
-    v[14] = _mm256_xor_si256(v[14], _mm256_set1_epi64x(-1));
-    __m256i m[LANES_WORDS];
-    lanes_load_blocks(
-        m, (const uint8_t *[]){four[0].bytes, four[1].bytes, four[2].bytes, four[3].bytes});
-    for (size_t round = 0; round < LANES_ROUNDS; round++) {
-        lanes_round(v, m, lanes_sigma[round % LANES_SIGMAS]);
-    }
-    for (size_t i = 0; i < 4; i++) {
-        v[i] = _mm256_xor_si256(_mm256_xor_si256(v[i], v[i + 8]),
-                                _mm256_set1_epi64x((int64_t)lanes_iv[i]));
-    }
-    v[0] = _mm256_xor_si256(v[0], _mm256_set1_epi64x(LANES_PARAMETERS));
-    lanes_transpose(v);
-    for (size_t k = 0; k < MSY_SHORTS; k++) {
-        _mm256_storeu_si256((__m256i *)(void *)four[k].hash, v[k]);
+    for (size_t at = 0; at == 0 || at < longest; at += LANES_BLOCK_BYTES) {
+#pragma GCC unroll 4
+        for (size_t k = 0; k < MSY_SHORTS; k++) {
+            lanes_select(&lanes, k, &four[k], at);
+        }
+        lanes_compress(&lanes);
+        __m256i hashes[] = {lanes_load(lanes.state[0]), lanes_load(lanes.state[1]),
+                            lanes_load(lanes.state[2]), lanes_load(lanes.state[3])};
+        lanes_transpose(hashes);
+#pragma GCC unroll 4
+        for (size_t k = 0; k < MSY_SHORTS; k++) {
+            if (lanes.last[k] != 0 && four[k].hash != NULL) {
+                _mm256_storeu_si256((void *)four[k].hash, hashes[k]);
+            }
+        }
     }
 }
 #endif
@@ -248,17 +276,26 @@ LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS])
 void msy_hash_four(struct msy_short four[MSY_SHORTS])
 {
 #if defined(__x86_64__)
-    if (__builtin_cpu_supports("avx2")) {
-        for (size_t k = 0; k < MSY_SHORTS; k++) {
-            memset(four[k].bytes + four[k].len, 0, sizeof four[k].bytes - four[k].len);
-        }
-        lanes_hash(four);
+    size_t longest = 0;
+    size_t total = 0;
+#pragma GCC unroll 4
+    for (size_t k = 0; k < MSY_SHORTS; k++) {
+        longest = four[k].len > longest ? four[k].len : longest;
+        total += four[k].len + (four[k].hash != NULL ? LANES_BLOCK_BYTES : 0);
+    }
+    /* Four lanes take nearly twice as long as one hash, however many of them are busy. */
+    if (2 * total >= 3 * (longest + LANES_BLOCK_BYTES) && __builtin_cpu_supports("avx2")) {
+        lanes_hash(four, longest);
         return;
     }
 #endif
     for (size_t k = 0; k < MSY_SHORTS; k++) {
-        const meshsync_bytes part = {four[k].bytes, four[k].len};
-        msy_hash(four[k].hash, sizeof four[k].hash, &part, 1);
+        const size_t first = four[k].len < MSY_SHORT_BYTES_MAX ? four[k].len : MSY_SHORT_BYTES_MAX;
+        if (four[k].hash != NULL) {
+            const meshsync_bytes parts[] = {{four[k].bytes, first},
+                                            {four[k].rest, four[k].len - first}};
+            msy_hash(four[k].hash, MSY_SHORT_HASH_BYTES, parts, four[k].len > first ? 2 : 1);
+        }
     }
 }
 

@@ -53,12 +53,15 @@ void msy_lthash_remove(struct msy_lthash *sum, const uint8_t key[32], const uint
     lthash_update(sum, key, nonce, -1);
 }
 
-void msy_lthash_merge(struct msy_lthash *sum, const struct msy_lthash *other)
+static void lthash_merge(uint8_t *restrict sums, const uint8_t *restrict others)
 {
-    uint8_t *restrict sums = sum->sums;
-    const uint8_t *restrict others = other->sums;
     for (size_t i = 0; i < LTHASH_SUMS; i++) {
         unsigned value = lthash_load(sums + 2 * i) + (unsigned)lthash_load(others + 2 * i);
         lthash_store(sums + 2 * i, (uint16_t)value);
     }
+}
+
+void msy_lthash_merge(struct msy_lthash *sum, const struct msy_lthash *other)
+{
+    lthash_merge(sum->sums, other->sums);
 }

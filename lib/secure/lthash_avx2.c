@@ -34,23 +34,25 @@ CHACHA_INLINE void chacha_quarter_round(__m256i *x, size_t i, size_t j, size_t k
     x[j] = chacha_rotate(_mm256_xor_si256(b, x[k]), 7);
 }
 
-/* The groups take turns after each round. Their rounds are independent, so the processor can
- * overlap them, which gains more than keeping one group in registers. */
-CHACHA_INLINE void chacha_rounds(__m256i x[CHACHA_GROUPS][CHACHA_WORDS])
+/* Computes two rounds, of which `from` already has the last `done` columns. */
+CHACHA_INLINE void chacha_double_round(__m256i *to, const __m256i *from, size_t done)
 {
-    for (size_t round = 0; round < CHACHA_DOUBLE_ROUNDS; round++) {
-        for (size_t group = 0; group < CHACHA_GROUPS; group++) {
-            chacha_quarter_round(x[group], 0, 4, 8, 12);
-            chacha_quarter_round(x[group], 1, 5, 9, 13);
-            chacha_quarter_round(x[group], 2, 6, 10, 14);
-            chacha_quarter_round(x[group], 3, 7, 11, 15);
-        }
-        for (size_t group = 0; group < CHACHA_GROUPS; group++) {
-            chacha_quarter_round(x[group], 0, 5, 10, 15);
-            chacha_quarter_round(x[group], 1, 6, 11, 12);
-            chacha_quarter_round(x[group], 2, 7, 8, 13);
-            chacha_quarter_round(x[group], 3, 4, 9, 14);
-        }
+    __m256i x[CHACHA_WORDS];
+#pragma GCC unroll 16
+    for (size_t i = 0; i < CHACHA_WORDS; i++) {
+        x[i] = from[i];
+    }
+#pragma GCC unroll 4
+    for (size_t i = 0; i < 4 - done; i++) {
+        chacha_quarter_round(x, i, 4 + i, 8 + i, 12 + i);
+    }
+#pragma GCC unroll 4
+    for (size_t i = 0; i < 4; i++) {
+        chacha_quarter_round(x, i, 4 + (i + 1) % 4, 8 + (i + 2) % 4, 12 + (i + 3) % 4);
+    }
+#pragma GCC unroll 16
+    for (size_t i = 0; i < CHACHA_WORDS; i++) {
+        to[i] = x[i];
     }
 }
 
@@ -98,23 +100,42 @@ CHACHA_INLINE __m256i chacha_counters(size_t group)
                             _mm256_set1_epi32((int)group * CHACHA_LANES));
 }
 
+/* The groups take turns after two rounds. Their rounds are independent, so the processor can
+ * overlap them, which gains more than keeping one group in registers. */
+__attribute__((target("avx2"), noinline)) static void
+chacha_rounds(__m256i x[CHACHA_GROUPS][CHACHA_WORDS], const __m256i *start)
+{
+    __m256i shared[CHACHA_WORDS];
+#pragma GCC unroll 16
+    for (size_t i = 0; i < CHACHA_WORDS; i++) {
+        shared[i] = start[i];
+    }
+#pragma GCC unroll 3
+    for (size_t i = 1; i < 4; i++) { /* Only the first column has the block counter. */
+        chacha_quarter_round(shared, i, 4 + i, 8 + i, 12 + i);
+    }
+    for (size_t group = 0; group < CHACHA_GROUPS; group++) {
+        shared[CHACHA_COUNTER] = chacha_counters(group);
+        chacha_double_round(x[group], shared, 3);
+    }
+    for (size_t round = 1; round < CHACHA_DOUBLE_ROUNDS; round++) {
+        for (size_t group = 0; group < CHACHA_GROUPS; group++) {
+            chacha_double_round(x[group], x[group], 0);
+        }
+    }
+}
+
 __attribute__((target("avx2"))) static void chacha_sum(uint8_t *sums, const int32_t *words,
                                                        int16_t factor)
 {
     const __m256i sign = _mm256_set1_epi16(factor);
     __m256i start[CHACHA_WORDS];
     __m256i x[CHACHA_GROUPS][CHACHA_WORDS];
+#pragma GCC unroll 16
     for (size_t i = 0; i < CHACHA_WORDS; i++) {
         start[i] = _mm256_set1_epi32(words[i]);
-#pragma GCC unroll 4
-        for (size_t group = 0; group < CHACHA_GROUPS; group++) {
-            x[group][i] = start[i];
-        }
     }
-    for (size_t group = 0; group < CHACHA_GROUPS; group++) {
-        x[group][CHACHA_COUNTER] = chacha_counters(group);
-    }
-    chacha_rounds(x);
+    chacha_rounds(x, start);
     for (size_t group = 0; group < CHACHA_GROUPS; group++) {
         uint8_t *blocks = sums + group * CHACHA_LANES * CHACHA_BLOCK_BYTES;
         start[CHACHA_COUNTER] = chacha_counters(group);

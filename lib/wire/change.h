@@ -294,6 +294,7 @@ struct msy_change_builder {
     uint32_t ops_count;
     uint32_t kills_count;
     meshsync_status failed;
+    struct msy_ahead *ahead; /* See wire/change_ahead.h. May be NULL. */
 };
 
 void msy_builder_init(struct msy_change_builder *builder, struct msy_alloc *alloc);

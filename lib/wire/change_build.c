@@ -5,7 +5,7 @@
 
 #include "base/dynamic_array.h"
 #include "base/error.h"
-#include "wire/change.h"
+#include "wire/change_ahead.h"
 #include "wire/msgpack_check.h"
 
 enum { HEADER_ELEMENTS = 12, BODY_ELEMENTS = 6, OP_ELEMENTS = 5, HEADER_BYTES_MAX = 16384 };
@@ -21,6 +21,7 @@ void msy_builder_init(struct msy_change_builder *builder, struct msy_alloc *allo
 
 void msy_builder_fini(struct msy_change_builder *builder)
 {
+    msy_ahead_free(builder);
     msy_buf_fini(&builder->ops);
     msy_buf_fini(&builder->out);
     msy_buf_fini(&builder->kills);
@@ -35,6 +36,7 @@ void msy_builder_fini(struct msy_change_builder *builder)
 
 void msy_builder_reset(struct msy_change_builder *builder)
 {
+    msy_ahead_free(builder);
     msy_buf_reset(&builder->ops);
     msy_buf_reset(&builder->out);
     msy_buf_reset(&builder->kills);
@@ -185,6 +187,9 @@ static uint32_t builder_collection(struct msy_change_builder *builder, meshsync_
         builder_failed(builder, MESHSYNC_E_LIMIT);
         return 0;
     }
+    if (builder->collections_count > 0 && builder->collections_count == builder->collections_cap) {
+        msy_ahead_end(builder->ahead);
+    }
     if (!builder_reserve(builder, &builder->collections, &builder->collections_cap,
                          builder->collections_count, sizeof *builder->collections)) {
         return 0;
@@ -198,17 +203,52 @@ static uint32_t builder_collection(struct msy_change_builder *builder, meshsync_
     return builder->collections_count - 1;
 }
 
+/* Appends an op without its kill references. */
+static void builder_pack_content(struct msy_buf *out, const struct msy_op *op, bool fits)
+{
+    if (fits && (op->collection | op->kind) < 0x80 && op->path.len > 0 &&
+        op->path.len <= UINT8_MAX && op->payload.len > 0) {
+        uint8_t *at = out->data + out->len; /* Nearly every op has this head. */
+        *at++ = 0x90 | OP_ELEMENTS;
+        *at++ = (uint8_t)op->collection;
+        *at++ = (uint8_t)op->kind;
+        *at++ = 0xc4;
+        *at++ = (uint8_t)op->path.len;
+        out->len = (size_t)(at - out->data) + op->path.len + op->payload.len;
+        memcpy(at, op->path.data, op->path.len);
+        memcpy(at + op->path.len, op->payload.data, op->payload.len);
+        return;
+    }
+    (void)msy_mp_put_array(out, OP_ELEMENTS);
+    (void)msy_mp_put_uint(out, op->collection);
+    (void)msy_mp_put_uint(out, op->kind);
+    (void)msy_mp_put_bin(out, op->path);
+    (void)msy_buf_append(out, op->payload.data, op->payload.len);
+}
+
 static meshsync_status builder_pack_op(struct msy_change_builder *builder, uint32_t collection,
                                        uint32_t kind, meshsync_bytes path, meshsync_bytes payload)
 {
+    enum { NUMBER_BYTES_MAX = 5 }; /* Of a 32-bit integer or length in msgpack. */
     struct msy_buf *out = &builder->ops;
-    uint32_t numbers = (uint32_t)(builder->kills.len / 4);
-    size_t start = msy_buf_begin(out);
-    (void)msy_mp_put_array(out, OP_ELEMENTS);
-    (void)msy_mp_put_uint(out, collection);
-    (void)msy_mp_put_uint(out, kind);
-    (void)msy_mp_put_bin(out, path);
-    (void)msy_buf_append(out, payload.data, payload.len);
+    const uint32_t numbers = (uint32_t)(builder->kills.len / 4);
+    struct msy_op op = {.collection = collection,
+                        .kind = kind,
+                        .path = path,
+                        .payload = payload,
+                        .kills_count = numbers / 2};
+    const bool fits = out->cap - out->len >=
+                      path.len + payload.len + (size_t)(OP_ELEMENTS + numbers) * NUMBER_BYTES_MAX;
+    if (!fits) {
+        msy_ahead_end(builder->ahead);
+    }
+    const size_t start = msy_buf_begin(out);
+    builder_pack_content(out, &op, fits);
+    if (fits && builder->ahead != NULL) {
+        op.payload.data = out->data + out->len - payload.len;
+        op.path.data = op.payload.data - path.len;
+        msy_ahead_add(builder, &op);
+    }
     (void)msy_mp_put_array(out, numbers);
     for (uint32_t i = 0; i < numbers; i++) {
         (void)msy_mp_put_uint(out, msy_get_be32(builder->kills.data + (size_t)i * 4));
@@ -407,7 +447,8 @@ meshsync_status msy_builder_finish(struct msy_change_builder *builder,
         msy_change_actor_id(hasher, header, &header->actor);
     }
     if (status == MESHSYNC_OK) {
-        status = builder_assemble(builder, header, seal->secret, &header_len);
+        const uint8_t *secret = builder->ahead != NULL ? builder->ahead->secret : seal->secret;
+        status = builder_assemble(builder, header, secret, &header_len);
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the change exceeds a limit or memory ran out");
@@ -419,8 +460,9 @@ meshsync_status msy_builder_finish(struct msy_change_builder *builder,
     }
     status = msy_buf_reserve(hashes, (size_t)change->ops_count * MSY_CHANGE_HASH_BYTES);
     if (status == MESHSYNC_OK) {
-        status = msy_change_op_hashes(hasher, change, hashes->data, header->root);
+        status = msy_hashing_complete(hasher, change, builder->ahead, hashes->data, header->root);
     }
+    msy_ahead_free(builder);
     if (status == MESHSYNC_OK) {
         hashes->len = (size_t)change->ops_count * MSY_CHANGE_HASH_BYTES;
         status = builder_seal(builder, header, header_len, seal, change);

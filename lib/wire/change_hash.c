@@ -3,14 +3,15 @@
  * 3). */
 #include <string.h>
 
-#include "wire/change.h"
+#include "wire/change_ahead.h"
 #include "wire/change_merkle.h"
 
 enum { SALT_BYTES = MSY_SALT_BYTES, SKELETON_FIXED = 13, KILL_BYTES = MSY_OP_KILL_BYTES };
-/* Ops are hashed in chunks, so that a helper thread can take some of the work. The chunk size is a
- * power of two, which makes each full chunk a Merkle subtree. An op that supersedes more than
- * CHUNK_KILLS_MAX ops needs a larger buffer, and is hashed after the chunks. */
-enum { CHUNK_OPS = 64, CHUNK_KILLS_MAX = 4, CHUNK_ROW_BYTES = MSY_CHANGE_HASH_BYTES + 1 };
+/* An op that supersedes more than CHUNK_KILLS_MAX ops needs a larger buffer, and is hashed after the
+ * chunks. */
+enum { CHUNK_OPS = MSY_CHUNK_OPS, CHUNK_KILLS_MAX = 4 };
+/* The fixed part of an op's hash input: the skeleton, and the hashes of path and payload. */
+enum { INPUT_FIXED = SKELETON_FIXED + 2 * MSY_CHANGE_HASH_BYTES };
 
 static meshsync_bytes hash_text(const char *text)
 {
@@ -67,53 +68,48 @@ void msy_change_fork_line_id(const struct msy_hasher *hasher, const struct msy_t
     hasher->hash(id->id, sizeof id->id, parts, 4);
 }
 
-/* Computes hashes of short messages four at a time. The results are complete after a flush. */
+/* Computes hashes four at a time. The results are complete after a flush. */
 struct hash_batch {
-    const struct msy_hasher *hasher;
     struct msy_short four[MSY_SHORTS];
-    uint8_t *to[MSY_SHORTS];
+    const struct msy_hasher *hasher;
     uint32_t count;
 };
 
+static void batch_init(struct hash_batch *batch, const struct msy_hasher *hasher)
+{
+    batch->hasher = hasher;
+    batch->count = 0;
+}
+
 static void batch_flush(struct hash_batch *batch)
 {
-    const meshsync_bytes only = {batch->four[0].bytes, batch->four[0].len};
-    if (batch->count == 1) {
-        batch->hasher->hash(batch->to[0], MSY_CHANGE_HASH_BYTES, &only, 1);
-    } else if (batch->count > 1) {
+    if (batch->count > 0) {
         for (uint32_t i = batch->count; i < MSY_SHORTS; i++) {
             batch->four[i].len = 0;
+            batch->four[i].hash = NULL;
         }
         batch->hasher->hash_four(batch->four);
-        for (uint32_t i = 0; i < batch->count; i++) {
-            memcpy(batch->to[i], batch->four[i].hash, MSY_CHANGE_HASH_BYTES);
-        }
     }
     batch->count = 0;
 }
 
-/* Queues `parts` for hashing. `out` is valid after the next flush. */
-static void batch_add(struct hash_batch *batch, const meshsync_bytes *parts, size_t parts_count,
-                      uint8_t *out)
+/* Queues a short prefix and a body for hashing. The body is borrowed until the next flush. */
+__attribute__((always_inline)) static inline void
+batch_add(struct hash_batch *batch, meshsync_bytes prefix, meshsync_bytes body, uint8_t *out)
 {
-    struct msy_short *next = &batch->four[batch->count];
-    size_t len = 0;
-    for (size_t i = 0; i < parts_count; i++) {
-        len += parts[i].len;
-    }
-    if (batch->hasher->hash_four == NULL || len > sizeof next->bytes) {
-        batch->hasher->hash(out, MSY_CHANGE_HASH_BYTES, parts, parts_count);
+    if (batch->hasher->hash_four == NULL) {
+        const meshsync_bytes parts[] = {prefix, body};
+        batch->hasher->hash(out, MSY_CHANGE_HASH_BYTES, parts, 2);
         return;
     }
-    next->len = 0;
-    for (size_t i = 0; i < parts_count; i++) {
-        if (parts[i].len > 0) {
-            memcpy(next->bytes + next->len, parts[i].data, parts[i].len);
-            next->len += parts[i].len;
-        }
-    }
-    batch->to[batch->count] = out;
-    batch->count += 1;
+    struct msy_short *next = &batch->four[batch->count++];
+    const size_t fits = sizeof next->bytes - prefix.len;
+    const size_t copied = body.len < fits ? body.len : fits;
+    next->rest = body.data + copied;
+    next->len = prefix.len + body.len;
+    next->hash = out;
+    memcpy(next->bytes, prefix.data, prefix.len);
+    memcpy(next->bytes + prefix.len, body.data, copied);
     if (batch->count == MSY_SHORTS) {
         batch_flush(batch);
     }
@@ -123,16 +119,16 @@ static void batch_add(struct hash_batch *batch, const meshsync_bytes *parts, siz
 static void merkle_chunk(const struct msy_hasher *hasher, const uint8_t *hashes, uint8_t *root)
 {
     uint8_t nodes[CHUNK_OPS / 2][MSY_CHANGE_HASH_BYTES];
-    struct hash_batch batch = {.hasher = hasher};
+    struct hash_batch batch;
     const uint8_t *from = hashes;
+    batch_init(&batch, hasher);
     for (size_t count = CHUNK_OPS / 2; count > 0; count /= 2) {
         /* Each level is computed in place, because each new hash overwrites a hash that has already
          * been read. */
         for (size_t i = 0; i < count; i++) {
-            const meshsync_bytes parts[] = {
-                hash_text("node"),
-                {from + 2 * i * MSY_CHANGE_HASH_BYTES, 2 * MSY_CHANGE_HASH_BYTES}};
-            batch_add(&batch, parts, 2, nodes[i]);
+            const meshsync_bytes pair = {from + 2 * i * MSY_CHANGE_HASH_BYTES,
+                                         2 * MSY_CHANGE_HASH_BYTES};
+            batch_add(&batch, hash_text("node"), pair, nodes[i]);
         }
         batch_flush(&batch);
         from = nodes[0];
@@ -183,99 +179,91 @@ static size_t hash_skeleton(const struct msy_change *change, uint32_t i, uint32_
     return (size_t)(at - out);
 }
 
-/* The state of hashing one change. */
-struct hash_job {
-    const struct msy_hasher *hasher;
-    const struct msy_change *change;
-    const struct msy_op_place *places; /* Positions of the parsed ops, or NULL if all were
-                                          parsed. */
-    const uint8_t *salts;              /* Two salts per op. */
-    uint8_t *hashes;                   /* One hash per op. */
-    uint8_t *rows; /* One row per chunk of ops: a flag byte (1 if all its ops are hashed), then the
-                      chunk's Merkle root. */
+/* An op that is being hashed. */
+struct hash_op {
+    uint32_t i;
+    uint8_t *input; /* Space for the skeleton and the salted hashes of the path and the payload. */
+    uint8_t *salted;
+    const uint8_t *salts;
 };
 
-/* The salted hashes of an op's path and payload. */
-struct hash_parts {
-    uint8_t path[MSY_CHANGE_HASH_BYTES];
-    uint8_t payload[MSY_CHANGE_HASH_BYTES];
-};
-
-static void hash_parts(const struct hash_job *job, struct hash_batch *batch, uint32_t i,
-                       struct hash_parts *parts)
+/* Hashes ops, given their `i` and `input`. Paths and payloads are queued separately, because four
+ * hashes take as long as the longest of them. */
+static void hash_ops(const struct msy_hashing *job, struct hash_op *ops, uint32_t count)
 {
-    const struct msy_op *op = &job->change->ops[i];
-    const uint8_t *salts = op->salts_at != 0 ? job->change->bytes.data + op->salts_at
-                                             : job->salts + (size_t)i * 2 * SALT_BYTES;
-    const meshsync_bytes path[] = {{salts, SALT_BYTES}, op->path};
-    const meshsync_bytes payload[] = {{salts + SALT_BYTES, SALT_BYTES}, op->payload};
-    batch_add(batch, path, 2, parts->path);
-    if (op->form == MSY_OP_REDACTED) {
-        memcpy(parts->payload, salts + SALT_BYTES, sizeof parts->payload);
-    } else {
-        batch_add(batch, payload, 2, parts->payload);
+    const struct msy_change *change = job->change;
+    struct hash_batch batch;
+    batch_init(&batch, job->hasher);
+    for (struct hash_op *at = ops; at < ops + count; at++) {
+        const struct msy_op *op = &change->ops[at->i];
+        const uint32_t index = job->places == NULL ? at->i : job->places[at->i].index;
+        at->salted = at->input + hash_skeleton(change, at->i, index, at->input);
+        at->salts = op->salts_at != 0 ? change->bytes.data + op->salts_at
+                                      : job->salts + (size_t)at->i * 2 * SALT_BYTES;
+        batch_add(&batch, msy_bytes(at->salts, SALT_BYTES), op->path, at->salted);
     }
-}
-
-static void hash_op(const struct hash_job *job, struct hash_batch *batch, uint32_t i,
-                    const struct hash_parts *parts, uint8_t *skeleton)
-{
-    uint32_t index = job->places == NULL ? i : job->places[i].index;
-    size_t len = hash_skeleton(job->change, i, index, skeleton);
-    const meshsync_bytes whole[] = {hash_text("op"),
-                                    {skeleton, len},
-                                    {parts->path, sizeof parts->path},
-                                    {parts->payload, sizeof parts->payload}};
-    batch_add(batch, whole, 4, job->hashes + (size_t)i * MSY_CHANGE_HASH_BYTES);
-}
-
-/* Hashes the ops in [first, end), which must fit in one batch. Skips ops that compaction has
- * removed, and ops that supersede more than CHUNK_KILLS_MAX ops. Returns false if any op was
- * skipped. */
-static bool hash_some(const struct hash_job *job, uint32_t first, uint32_t end)
-{
-    uint8_t skeleton[SKELETON_FIXED + MESHSYNC_NAME_BYTES_MAX + CHUNK_KILLS_MAX * KILL_BYTES];
-    struct hash_parts parts[MSY_SHORTS];
-    struct hash_batch batch = {.hasher = job->hasher};
-    bool all = true;
-    for (uint32_t i = first; i < end; i++) {
-        if (job->change->ops[i].form != MSY_OP_DROPPED) {
-            hash_parts(job, &batch, i, &parts[i - first]);
+    for (const struct hash_op *at = ops; at < ops + count; at++) {
+        const struct msy_op *op = &change->ops[at->i];
+        uint8_t *hash = at->salted + MSY_CHANGE_HASH_BYTES;
+        if (op->form == MSY_OP_REDACTED) {
+            memcpy(hash, at->salts + SALT_BYTES, MSY_CHANGE_HASH_BYTES);
+        } else {
+            batch_add(&batch, msy_bytes(at->salts + SALT_BYTES, SALT_BYTES), op->payload, hash);
         }
     }
     batch_flush(&batch);
+    for (const struct hash_op *at = ops; at < ops + count; at++) {
+        const size_t len = (size_t)(at->salted - at->input) + 2 * MSY_CHANGE_HASH_BYTES;
+        batch_add(&batch, hash_text("op"), msy_bytes(at->input, len),
+                  job->hashes + (size_t)at->i * MSY_CHANGE_HASH_BYTES);
+    }
+    batch_flush(&batch);
+}
+
+/* Hashes the ops in [first, end). Skips ops that compaction has removed, and ops that supersede more
+ * than CHUNK_KILLS_MAX ops. Returns true if none was skipped and all are in the first collection. */
+static bool hash_some(const struct msy_hashing *job, uint32_t first, uint32_t end)
+{
+    uint8_t inputs[MSY_SHORTS]
+                  [INPUT_FIXED + MESHSYNC_NAME_BYTES_MAX + CHUNK_KILLS_MAX * KILL_BYTES];
+    struct hash_op ops[MSY_SHORTS];
+    uint32_t count = 0;
+    bool all = true;
     for (uint32_t i = first; i < end; i++) {
         const struct msy_op *op = &job->change->ops[i];
         if (op->kills_count > CHUNK_KILLS_MAX || op->form == MSY_OP_DROPPED) {
             all = false;
             continue;
         }
-        hash_op(job, &batch, i, &parts[i - first], skeleton);
+        all = all && op->collection == 0;
+        ops[count].i = i;
+        ops[count].input = inputs[count];
+        if (++count == MSY_SHORTS) {
+            hash_ops(job, ops, count);
+            count = 0;
+        }
     }
-    batch_flush(&batch);
+    hash_ops(job, ops, count);
     return all;
 }
 
-static void hash_chunk(void *user, uint32_t chunk)
+void msy_hashing_chunk(void *user, uint32_t chunk)
 {
-    const struct hash_job *job = (const struct hash_job *)user;
+    const struct msy_hashing *job = (const struct msy_hashing *)user;
     const struct msy_change *change = job->change;
-    uint8_t *row = job->rows + (size_t)chunk * CHUNK_ROW_BYTES;
+    struct msy_chunk_root *root = &job->roots[chunk];
     uint32_t first = chunk * CHUNK_OPS;
     uint32_t end = change->ops_count - first > CHUNK_OPS ? first + CHUNK_OPS : change->ops_count;
-    row[0] = 1;
-    for (uint32_t i = first; i < end; i += MSY_SHORTS) {
-        if (!hash_some(job, i, end - i > MSY_SHORTS ? i + MSY_SHORTS : end)) {
-            row[0] = 0;
-        }
-    }
-    if (row[0] == 1 && end - first == CHUNK_OPS && change->collections_count == 1) {
-        merkle_chunk(job->hasher, job->hashes + (size_t)first * MSY_CHANGE_HASH_BYTES, row + 1);
+    /* A draft has a count of 0, since more collections may follow. */
+    root->known =
+        hash_some(job, first, end) && end - first == CHUNK_OPS && change->collections_count <= 1;
+    if (root->known) {
+        merkle_chunk(job->hasher, job->hashes + (size_t)first * MSY_CHANGE_HASH_BYTES, root->hash);
     }
 }
 
 /* Hashes the ops that supersede more than CHUNK_KILLS_MAX ops, which hash_some() skips. */
-static meshsync_status hash_rest(const struct hash_job *job, struct msy_buf *input)
+static meshsync_status hash_rest(const struct msy_hashing *job, struct msy_buf *input)
 {
     const struct msy_change *change = job->change;
     for (uint32_t i = 0; i < change->ops_count; i++) {
@@ -285,23 +273,18 @@ static meshsync_status hash_rest(const struct hash_job *job, struct msy_buf *inp
         }
         msy_buf_reset(input);
         meshsync_status status =
-            msy_buf_reserve(input, SKELETON_FIXED + change->collections[op->collection].len +
+            msy_buf_reserve(input, INPUT_FIXED + change->collections[op->collection].len +
                                        (size_t)op->kills_count * KILL_BYTES);
         if (status != MESHSYNC_OK) {
             return status;
         }
-        struct hash_parts parts;
-        struct hash_batch batch = {.hasher = job->hasher};
-        hash_parts(job, &batch, i, &parts);
-        batch_flush(&batch);
-        hash_op(job, &batch, i, &parts, input->data);
-        batch_flush(&batch);
+        hash_ops(job, &(struct hash_op){.i = i, .input = input->data}, 1);
     }
     return MESHSYNC_OK;
 }
 
 /* Adds the op hashes of one collection to the Merkle tree `tree`. */
-static void hash_collection(const struct hash_job *job, uint32_t collection,
+static void hash_collection(const struct msy_hashing *job, uint32_t collection,
                             struct msy_cursor *subtrees, struct msy_tree *tree)
 {
     const struct msy_change *change = job->change;
@@ -310,10 +293,8 @@ static void hash_collection(const struct hash_job *job, uint32_t collection,
     while (msy_tree_next(&walk)) {
         const bool begins = change->collections_count == 1 && walk.index % CHUNK_OPS == 0 &&
                             change->ops_count - walk.index >= CHUNK_OPS;
-        const uint8_t *row =
-            begins ? job->rows + (size_t)(walk.index / CHUNK_OPS) * CHUNK_ROW_BYTES : NULL;
-        if (begins && row[0] == 1) {
-            walk.node = row + 1;
+        if (begins && job->roots[walk.index / CHUNK_OPS].known) {
+            walk.node = job->roots[walk.index / CHUNK_OPS].hash;
             walk.size = CHUNK_OPS;
             walk.next += CHUNK_OPS - 1;
             walk.leaves += CHUNK_OPS - 1;
@@ -324,7 +305,8 @@ static void hash_collection(const struct hash_job *job, uint32_t collection,
 
 /* Computes the change's Merkle root. The hash input is the string "root", then each collection's
  * name, op count and root, then the commit boundaries. */
-static meshsync_status hash_root(const struct hash_job *job, struct msy_buf *input, uint8_t *root)
+static meshsync_status hash_root(const struct msy_hashing *job, struct msy_buf *input,
+                                 uint8_t *root)
 {
     const struct msy_change *change = job->change;
     struct msy_cursor subtrees;
@@ -374,29 +356,53 @@ void msy_change_salts(const struct msy_hasher *hasher, const struct msy_change *
     hasher->stream(salts, (size_t)change->ops_count * 2 * SALT_BYTES, key, nonce);
 }
 
+/* Finishes the full chunks of a draft, copies their results, and returns their number. */
+static uint32_t hash_take_over(const struct msy_hashing *job, struct msy_ahead *ahead)
+{
+    const uint32_t chunks = ahead->ops_count / CHUNK_OPS;
+    msy_job_finish(job->hasher->helper, &ahead->job, chunks);
+    memcpy(job->hashes, ahead->hashing.hashes, (size_t)chunks * CHUNK_OPS * MSY_CHANGE_HASH_BYTES);
+    memcpy(job->roots, ahead->hashing.roots, chunks * sizeof *job->roots);
+    return chunks;
+}
+
 meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
                                      const struct msy_change *change, uint8_t *hashes,
                                      uint8_t root[MSY_CHANGE_HASH_BYTES])
+{
+    return msy_hashing_complete(hasher, change, NULL, hashes, root);
+}
+
+meshsync_status msy_hashing_complete(const struct msy_hasher *hasher,
+                                     const struct msy_change *change, struct msy_ahead *ahead,
+                                     uint8_t *hashes, uint8_t root[MSY_CHANGE_HASH_BYTES])
 {
     struct msy_buf salts;
     struct msy_buf input;
     uint32_t chunks = (change->ops_count + CHUNK_OPS - 1) / CHUNK_OPS;
     size_t salt_bytes = (size_t)change->ops_count * 2 * SALT_BYTES;
     msy_buf_init(&salts, change->alloc,
-                 ((size_t)2 * SALT_BYTES + CHUNK_ROW_BYTES) * MSY_CHANGE_OPS_MAX);
+                 ((size_t)2 * SALT_BYTES + sizeof(struct msy_chunk_root)) * MSY_CHANGE_OPS_MAX);
     msy_buf_init(&input, change->alloc, (size_t)MSY_CHANGE_KILLS_MAX * KILL_BYTES + (1u << 20));
-    meshsync_status status = msy_buf_reserve(&salts, salt_bytes + (size_t)chunks * CHUNK_ROW_BYTES);
+    meshsync_status status =
+        msy_buf_reserve(&salts, salt_bytes + (size_t)chunks * sizeof(struct msy_chunk_root));
     if (status == MESHSYNC_OK) {
-        struct hash_job job = {.hasher = hasher,
-                               .change = change,
-                               .salts = salts.data,
-                               .rows = salts.data + salt_bytes};
+        struct msy_hashing job = {.hasher = hasher,
+                                  .change = change,
+                                  .salts = salts.data,
+                                  .roots = (void *)(salts.data + salt_bytes)};
+        struct msy_job rest = {.run = msy_hashing_chunk, .user = &job};
         job.hashes = hashes;
-        if (change->secret != NULL) {
+        if (ahead != NULL && change->ops_count <= ahead->draft.ops_count) {
+            job.salts = ahead->hashing.salts;
+        } else if (change->secret != NULL) {
             msy_change_salts(hasher, change, salts.data);
         }
-        msy_helper_start(hasher->helper, hash_chunk, &job, chunks);
-        msy_helper_finish(hasher->helper);
+        rest.taken = ahead != NULL ? hash_take_over(&job, ahead) : 0;
+        if (chunks - rest.taken > 1) {
+            msy_job_offer(hasher->helper, &rest, chunks);
+        }
+        msy_job_finish(hasher->helper, &rest, chunks);
         status = hash_rest(&job, &input);
         if (status == MESHSYNC_OK) {
             status = hash_root(&job, &input, root);
@@ -409,7 +415,7 @@ meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
 
 /* Computes the salts of the selected ops. Each block of the key stream holds the salts of two
  * ops. */
-static void hash_some_salts(const struct hash_job *job, uint8_t *salts)
+static void hash_some_salts(const struct msy_hashing *job, uint8_t *salts)
 {
     static const uint8_t nonce[12];
     enum { PART_OPS = MSY_STREAM_PART_BYTES / (2 * SALT_BYTES) };
@@ -434,16 +440,13 @@ meshsync_status msy_change_some_hashes(const struct msy_hasher *hasher,
     msy_buf_init(&input, change->alloc, (size_t)MSY_CHANGE_KILLS_MAX * KILL_BYTES + (1u << 20));
     meshsync_status status = msy_buf_reserve(&salts, (size_t)change->ops_count * 2 * SALT_BYTES);
     if (status == MESHSYNC_OK) {
-        struct hash_job job = {
+        struct msy_hashing job = {
             .hasher = hasher, .change = change, .places = places, .salts = salts.data};
         job.hashes = hashes;
         if (change->secret != NULL) {
             hash_some_salts(&job, salts.data);
         }
-        for (uint32_t i = 0; i < change->ops_count; i += MSY_SHORTS) {
-            uint32_t left = change->ops_count - i;
-            (void)hash_some(&job, i, left > MSY_SHORTS ? i + MSY_SHORTS : change->ops_count);
-        }
+        (void)hash_some(&job, 0, change->ops_count);
         status = hash_rest(&job, &input);
     }
     msy_buf_fini(&input);
@@ -479,7 +482,7 @@ void msy_op_put_salts(const struct msy_hasher *hasher, const struct msy_change *
 {
     const struct msy_op *op = &change->ops[0];
     const struct msy_op_place place = {.index = index, .at = op->at};
-    const struct hash_job job = {.hasher = hasher, .change = change, .places = &place};
+    const struct msy_hashing job = {.hasher = hasher, .change = change, .places = &place};
     uint8_t salts[MSY_OP_SALTS_BYTES] = {0};
     if (op->salts_at == 0 && change->secret != NULL) {
         hash_some_salts(&job, salts);

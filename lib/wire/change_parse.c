@@ -364,6 +364,37 @@ static bool parse_salts(const struct msy_change *change, struct msy_cursor *curs
     return salts.len == 2 * MSY_SALT_BYTES;
 }
 
+/* Parses an op up to its kill references, if it stores a value at a short path. Nearly all ops do.
+ * For any other op, including a malformed one, returns false without moving the cursor. */
+static inline bool parse_plain_put(struct msy_cursor *cursor, struct msy_op *op,
+                                   uint32_t collections_seen)
+{
+    enum { HEAD_BYTES = 5, BIN8 = 0xc4 };
+    const uint8_t *at = cursor->at;
+    const size_t left = msy_cursor_left(cursor);
+    if (left < HEAD_BYTES || at[0] != (0x90 | MSY_OP_ELEMENTS) || at[1] > 0x7f ||
+        at[1] >= collections_seen || at[2] != MSY_OP_VALUE || at[3] != BIN8 ||
+        left < (size_t)HEAD_BYTES + at[4] + 2) {
+        return false;
+    }
+    op->collection = at[1];
+    op->kind = MSY_OP_VALUE;
+    op->path = msy_bytes(at + HEAD_BYTES, at[4]);
+    at += HEAD_BYTES + at[4];
+    op->payload = msy_bytes(at, 2 + (size_t)at[1]);
+    if (at[0] != BIN8 || op->payload.len > (size_t)(cursor->end - at)) {
+        struct msy_cursor rest = {at, cursor->end, false};
+        if (!msy_mp_raw(&rest, &op->payload) || op->payload.len > MESHSYNC_VALUE_BYTES_MAX) {
+            return false;
+        }
+    }
+    if (!msy_path_valid(op->path)) {
+        return false;
+    }
+    cursor->at = at + op->payload.len;
+    return true;
+}
+
 /* Parses the op at the cursor into `op`. `index` is the op's index in the change. */
 static meshsync_status parse_op(struct msy_change *change, struct msy_cursor *cursor,
                                 uint32_t index, struct msy_op *op, uint32_t *collections_seen)
@@ -374,6 +405,15 @@ static meshsync_status parse_op(struct msy_change *change, struct msy_cursor *cu
     op->at = (uint32_t)(cursor->at - change->bytes.data);
     op->salts_at = 0;
     op->form = MSY_OP_INTACT;
+    if (!salted && parse_plain_put(cursor, op, *collections_seen)) {
+        if (cursor->at == cursor->end || *cursor->at != 0x90) {
+            return parse_kills(change, cursor, index, op);
+        }
+        cursor->at += 1; /* The empty list. */
+        op->kills_first = change->kills_count;
+        op->kills_count = 0;
+        return MESHSYNC_OK;
+    }
     if (change->form == MSY_FORM_PARTIAL && msy_change_at_dropped(cursor)) {
         return parse_dropped(change, cursor, op, collections_seen) ? MESHSYNC_OK
                                                                    : MESHSYNC_E_PROTOCOL;

@@ -101,6 +101,14 @@ meshsync_status msy_mp_put_bin(struct msy_buf *buf, meshsync_bytes value)
     struct put_target target;
     msgpack_packer packer;
     size_t before = buf->len;
+    if (value.len > 0 && value.len <= UINT8_MAX && value.len + 2 <= buf->cap - before) {
+        uint8_t *at = buf->data + before;
+        buf->len += value.len + 2;
+        at[0] = 0xc4;
+        at[1] = (uint8_t)value.len;
+        memcpy(at + 2, value.data, value.len);
+        return MESHSYNC_OK;
+    }
     put_init(&target, &packer, buf);
     (void)msgpack_pack_bin(&packer, value.len);
     if (target.status == MESHSYNC_OK && value.len > 0) {

@@ -25,15 +25,26 @@ static void job_run(void *user, uint32_t chunk)
     job->done[chunk] += 1;
 }
 
+/* A patient job grows, is withdrawn and continues, while another one starts and ends. */
 static void job_check(const struct msy_helper *port, uint32_t chunks)
 {
-    static struct job job;
-    memset(&job, 0, sizeof job);
-    msy_helper_start(port, job_run, &job, chunks);
-    msy_helper_finish(port);
+    static struct job counts[2];
+    struct msy_job patient = {.run = job_run, .user = &counts[0], .patient = true};
+    struct msy_job other = {.run = job_run, .user = &counts[1]};
+    memset(counts, 0, sizeof counts);
+    msy_job_offer(port, &patient, chunks / 3);
+    msy_job_offer(port, &other, chunks);
+    msy_job_offer(port, &patient, chunks / 2);
+    msy_job_finish(port, &other, chunks);
+    msy_job_finish(port, &patient, 0);
+    assert_true(patient.taken <= chunks / 2);
     for (uint32_t i = 0; i < CHUNKS_MAX; i++) {
-        assert_int_equal(job.done[i], i < chunks ? 1 : 0);
+        assert_int_equal(counts[0].done[i], i < patient.taken ? 1 : 0);
+        assert_int_equal(counts[1].done[i], i < chunks ? 1 : 0);
     }
+    msy_job_offer(port, &patient, chunks);
+    msy_job_finish(port, &patient, chunks);
+    assert_memory_equal(&counts[0], &counts[1], sizeof counts[0]);
 }
 
 static void test_once(void **state)

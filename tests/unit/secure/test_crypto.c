@@ -127,22 +127,26 @@ static void the_stream_is_chacha20(void **state)
 static void four_hashes_at_once_are_those_of_one(void **state)
 {
     (void)state;
-    for (size_t len = 0; len <= MSY_SHORT_BYTES_MAX; len++) {
+    enum { LEN_MAX = 4 * MSY_SHORT_BYTES_MAX + 1 };
+    uint8_t message[LEN_MAX + MSY_SHORTS];
+    for (size_t i = 0; i < sizeof message; i++) {
+        message[i] = (uint8_t)(i * 7 + i / 251);
+    }
+    for (size_t run = 0; run < MSY_SHORTS * LEN_MAX; run++) {
+        const size_t used = 1 + run / LEN_MAX;
         struct msy_short four[MSY_SHORTS];
         uint8_t expected[MSY_SHORTS][MSY_HASH_BYTES];
-        memset(four, 0xA5, sizeof four);
+        uint8_t found[MSY_SHORTS][MSY_HASH_BYTES];
         for (size_t k = 0; k < MSY_SHORTS; k++) {
-            four[k].len = (len + 43 * k) % (MSY_SHORT_BYTES_MAX + 1);
-            for (size_t i = 0; i < four[k].len; i++) {
-                four[k].bytes[i] = (uint8_t)(len * 7 + k * 31 + i);
-            }
-            const meshsync_bytes part = {four[k].bytes, four[k].len};
+            const meshsync_bytes part = {message + k, k < used ? (run + 93 * k) % LEN_MAX : 0};
+            four[k] = (struct msy_short){.rest = part.data + MSY_SHORT_BYTES_MAX,
+                                         .len = part.len,
+                                         .hash = k < used ? found[k] : NULL};
+            memcpy(four[k].bytes, part.data, MSY_SHORT_BYTES_MAX);
             msy_hash(expected[k], MSY_HASH_BYTES, &part, 1);
         }
         msy_hash_four(four);
-        for (size_t k = 0; k < MSY_SHORTS; k++) {
-            assert_memory_equal(four[k].hash, expected[k], MSY_HASH_BYTES);
-        }
+        assert_memory_equal(found, expected, used * MSY_HASH_BYTES);
     }
 }
 
