@@ -127,6 +127,10 @@ int msy_bytes_compare(meshsync_bytes a, meshsync_bytes b)
 
 bool msy_bytes_equal(meshsync_bytes a, meshsync_bytes b)
 {
+    if (a.len == b.len && a.len >= 4 && a.len <= 8) { /* Two words, which may overlap. */
+        return memcmp(a.data, b.data, 4) == 0 &&
+               memcmp(a.data + a.len - 4, b.data + a.len - 4, 4) == 0;
+    }
     return a.len == b.len && bytes_order(a.data, b.data, a.len) == 0;
 }
 

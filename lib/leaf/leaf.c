@@ -221,9 +221,26 @@ meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsyn
     return status;
 }
 
+/* Returns the place for up to `most` bytes: the end of the buffer if they fit, or else `spare`. */
+static inline uint8_t *leaf_write_begin(const struct msy_buf *out, uint8_t *spare, size_t most)
+{
+    return out->cap - out->len >= most ? out->data + out->len : spare;
+}
+
+static inline void leaf_write_end(struct msy_buf *out, const uint8_t *place, const uint8_t *spare,
+                                  size_t len)
+{
+    if (place == spare) {
+        (void)msy_buf_append(out, place, len);
+    } else {
+        out->len += len;
+    }
+}
+
 static void leaf_write_entry(const struct msy_leaf_entry *entry, struct msy_buf *out)
 {
-    uint8_t head[5 * 10 + MSY_LEAF_HASH_BYTES + 4];
+    uint8_t spare[5 * MSY_VARINT_BYTES_MAX + MSY_LEAF_HASH_BYTES + 4];
+    uint8_t *head = leaf_write_begin(out, spare, sizeof spare);
     size_t len = msy_put_varint(head, entry->lsn);
     bool here = entry->payload.data != NULL || entry->payload_len == 0;
     len += msy_put_varint(head + len, entry->index);
@@ -236,7 +253,7 @@ static void leaf_write_entry(const struct msy_leaf_entry *entry, struct msy_buf 
         msy_put_be32(head + len, entry->payload_crc);
         len += 4;
     }
-    (void)msy_buf_append(out, head, len);
+    leaf_write_end(out, head, spare, len);
     if (here && entry->payload_len > 0) {
         (void)msy_buf_append(out, entry->payload.data, entry->payload_len);
     }
@@ -263,12 +280,15 @@ meshsync_status msy_leaf_write(const struct msy_leaf *leaf, meshsync_bytes key, 
 {
     const bool folded = msy_leaf_is_folded(leaf);
     size_t start = msy_buf_begin(out);
-    static const uint8_t no_crc[LEAF_CRC_BYTES];
-    (void)msy_buf_append(out, no_crc, sizeof no_crc);
-    (void)msy_buf_append_u8(out, (uint8_t)(LEAF_VERSION | (leaf->has_counter ? LEAF_COUNTER : 0) |
-                                           (folded ? LEAF_FOLDED : 0)));
-    (void)msy_buf_append_varint(out, leaf->last_lsn);
-    (void)msy_buf_append_varint(out, leaf->entries_count);
+    uint8_t spare[LEAF_CRC_BYTES + 1 + 2 * MSY_VARINT_BYTES_MAX];
+    uint8_t *head = leaf_write_begin(out, spare, sizeof spare);
+    size_t len = LEAF_CRC_BYTES;
+    msy_put_be32(head, 0);
+    head[len++] = (uint8_t)(LEAF_VERSION | (leaf->has_counter ? LEAF_COUNTER : 0) |
+                            (folded ? LEAF_FOLDED : 0));
+    len += msy_put_varint(head + len, leaf->last_lsn);
+    len += msy_put_varint(head + len, leaf->entries_count);
+    leaf_write_end(out, head, spare, len);
     for (uint32_t i = 0; i < leaf->entries_count; i++) {
         leaf_write_entry(&leaf->entries[i], out);
     }

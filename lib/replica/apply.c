@@ -10,6 +10,7 @@
 #include "replica/counter_fold.h"
 #include "replica/counter_reset.h"
 #include "replica/forks_detect.h"
+#include "replica/leaf_prefetch.h"
 #include "replica/leaf_range.h"
 #include "replica/schema_conflict.h"
 #include "replica/ttl_schedule.h"
@@ -686,6 +687,20 @@ static meshsync_status apply_find_collection(struct apply_op *at)
     return MESHSYNC_OK;
 }
 
+/* Announces the leaves of the next ops in the current collection. Returns their number. */
+static uint32_t apply_prefetch(const struct apply_op *at)
+{
+    meshsync_bytes paths[MSY_STORE_PREFETCH_KEYS_MAX];
+    uint32_t count = 0;
+    for (; count < MSY_STORE_PREFETCH_KEYS_MAX && at->index + count < at->range->end &&
+           at->op[count].collection == at->op->collection && at->op[count].form != MSY_OP_DROPPED;
+         count++) {
+        paths[count] = at->op[count].path;
+    }
+    msy_writeset_prefetch(&at->replica->set, at->space->number, at->collection, paths, count);
+    return count;
+}
+
 meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_state *space,
                               const struct msy_change *change, const uint8_t *op_hashes,
                               const uint8_t hash[MSY_CHANGE_HASH_BYTES], struct msy_op_range range)
@@ -697,6 +712,7 @@ meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_stat
     at.saved = range.first + (msy_range_is_paused(at.slice) ? 1 : 0);
     meshsync_status status = MESHSYNC_OK;
     const uint32_t mark = msy_store_mark(replica->txn);
+    uint32_t announced = 0;
     for (uint32_t i = range.first; i < range.end && status == MESHSYNC_OK; i++) {
         msy_store_release(replica->txn, mark);
         const bool same = i > range.first && change->ops[i].collection == at.op->collection;
@@ -705,6 +721,7 @@ meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_stat
         at.op_hash = op_hashes + (size_t)i * MSY_CHANGE_HASH_BYTES;
         status = same ? MESHSYNC_OK : apply_find_collection(&at);
         if (status == MESHSYNC_OK) {
+            announced = i < announced ? announced : i + apply_prefetch(&at);
             status = apply_op(&at);
         }
         if (range.pause != NULL && msy_range_is_paused(at.slice)) {

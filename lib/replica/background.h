@@ -13,7 +13,7 @@
 #include "replica/machine.h"
 
 /* background.c has a table with the step function of each job. */
-enum msy_job {
+enum msy_job_kind {
     MSY_JOB_SNAPSHOT, /* Computes the image of a snapshot, to sign or adopt it. */
     MSY_JOB_INSTALL,  /* Installs staged images, and deletes what that leaves behind. */
     MSY_JOB_TAGS,     /* Pins fetched tags, and releases deleted ones. */
@@ -26,7 +26,7 @@ enum msy_job {
 typedef meshsync_status (*msy_job_fn)(struct msy_replica *replica,
                                       const struct msy_replica_event *event, bool *more);
 
-static inline void msy_background_request(struct msy_replica *replica, enum msy_job job)
+static inline void msy_background_request(struct msy_replica *replica, enum msy_job_kind job)
 {
     replica->jobs_due |= 1u << job;
 }

@@ -15,6 +15,7 @@
 #include "replica/delete_guard.h"
 #include "replica/intent.h"
 #include "replica/intent_exact.h"
+#include "replica/leaf_prefetch.h"
 #include "replica/supersede.h"
 #include "wire/change_ahead.h"
 #include "wire/msgpack_check.h"
@@ -239,25 +240,53 @@ static void commit_raise_version(struct msy_change_header *header, const struct 
     header->version = version > header->version ? version : header->version;
 }
 
+/* Reads the next few intents of one collection, and returns their number. */
+static size_t commit_read_run(const struct msy_request *request, size_t *position,
+                              struct msy_intent *intents, meshsync_bytes *paths)
+{
+    size_t count = 0;
+    for (size_t next = *position;
+         count < MSY_STORE_PREFETCH_KEYS_MAX && msy_request_next(request, &next, &intents[count]) &&
+         msy_bytes_equal(intents[count].collection, intents[0].collection);
+         count++) {
+        paths[count] = intents[count].path;
+        *position = next;
+    }
+    return count;
+}
+
+static meshsync_status commit_apply_intent(struct msy_commit *at, const struct msy_intent *intent)
+{
+    const meshsync_status status = msy_commit_intent(at, intent);
+    if (intent->collection.len == 0 &&
+        (at->space->row.version >= 2 || msy_control_is(intent->path, "upgrade"))) {
+        commit_raise_version(&at->replica->header, intent);
+        msy_track_control(at->space, intent->path);
+    }
+    at->space->control_dirty = at->space->control_dirty || intent->collection.len == 0;
+    return status;
+}
+
 static meshsync_status commit_apply_request(struct msy_commit *at,
                                             const struct msy_request *request)
 {
-    struct msy_intent intent;
+    struct msy_intent intents[MSY_STORE_PREFETCH_KEYS_MAX];
+    meshsync_bytes paths[MSY_STORE_PREFETCH_KEYS_MAX];
     size_t position = 0;
+    size_t count = 0;
     meshsync_status status = MESHSYNC_OK;
     const uint32_t mark = msy_store_mark(at->replica->txn);
-    while (status == MESHSYNC_OK && msy_request_next(request, &position, &intent)) {
-        msy_store_release(at->replica->txn, mark);
-        status = commit_use_collection(at, intent.collection, true);
+    while (status == MESHSYNC_OK &&
+           (count = commit_read_run(request, &position, intents, paths)) > 0) {
+        status = commit_use_collection(at, intents[0].collection, true);
         if (status == MESHSYNC_OK) {
-            status = msy_commit_intent(at, &intent);
+            msy_writeset_prefetch(&at->replica->set, at->space->number, at->collection->number,
+                                  paths, count);
         }
-        if (intent.collection.len == 0 &&
-            (at->space->row.version >= 2 || msy_control_is(intent.path, "upgrade"))) {
-            commit_raise_version(&at->replica->header, &intent);
-            msy_track_control(at->space, intent.path);
+        for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+            msy_store_release(at->replica->txn, mark);
+            status = commit_apply_intent(at, &intents[i]);
         }
-        at->space->control_dirty = at->space->control_dirty || intent.collection.len == 0;
     }
     return status;
 }

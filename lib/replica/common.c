@@ -234,15 +234,14 @@ meshsync_status msy_replica_collection(struct msy_replica *replica, struct msy_s
     struct msy_schema schema;
     uint32_t number = 0;
     struct msy_collection_state *slot = replica->collection_last;
+    const bool same = slot != NULL && replica_slot_is(slot, space, name);
     *collection = NULL;
-    if (slot == NULL || !replica_slot_is(slot, space, name)) { /* Try the most recently used slot
-                                                                  first, which avoids hashing the
-                                                                  name. */
+    if (!same) { /* Trying the last slot first avoids hashing the name. */
         uint64_t at = msy_hash_short(replica->set.hash_key, name) + space->number;
         slot = &replica->collections[at & (MSY_COLLECTION_CACHE_SLOTS - 1)];
         replica->collection_last = slot;
     }
-    if (!replica_slot_is(slot, space, name)) {
+    if (!same && !replica_slot_is(slot, space, name)) {
         meshsync_status status = replica_number(replica, space, name, make, &number);
         if (status != MESHSYNC_OK) {
             return status;

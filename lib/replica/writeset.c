@@ -5,6 +5,7 @@
 
 #include "base/dynamic_array.h"
 #include "base/error.h"
+#include "replica/leaf_prefetch.h"
 #include "state/state.h"
 
 enum { WRITESET_SLOTS_MIN = 1024 };
@@ -212,11 +213,34 @@ static meshsync_status writeset_look_ahead(struct msy_writeset *set, meshsync_by
     return status;
 }
 
+static bool writeset_is_appending(const struct msy_writeset *set)
+{
+    return set->ascending && set->missing_count >= WRITESET_RUN_MIN;
+}
+
+void msy_writeset_prefetch(struct msy_writeset *set, uint32_t space, uint32_t collection,
+                           const meshsync_bytes *paths, size_t count)
+{
+    uint8_t bytes[4 * MSY_KEY_BYTES_MAX];
+    meshsync_bytes keys[MSY_STORE_PREFETCH_KEYS_MAX];
+    size_t made = 0;
+    if (count < 2 || writeset_is_appending(set)) {
+        return;
+    }
+    for (size_t at = 0; made < count && paths[made].len <= MESHSYNC_PATH_BYTES_MAX &&
+                        sizeof bytes - at >= MSY_KEY_BYTES_MAX;
+         made++) {
+        keys[made] = msy_key_state(bytes + at, space, collection, paths[made]);
+        at += keys[made].len;
+    }
+    msy_store_prefetch_keys(set->txn, keys, made);
+}
+
 static meshsync_status writeset_read(struct msy_writeset *set, struct msy_ws_leaf *leaf)
 {
     const meshsync_bytes key = writeset_key(leaf);
     meshsync_bytes value;
-    meshsync_status status = set->ascending && set->missing_count >= WRITESET_RUN_MIN
+    meshsync_status status = writeset_is_appending(set)
                                  ? writeset_look_ahead(set, key, &value)
                                  : msy_store_get(set->txn, MSY_TABLE_STATE, key, &value);
     set->missing_count = status == MESHSYNC_E_NOT_FOUND ? set->missing_count + 1 : 0;

@@ -82,6 +82,7 @@ uint64_t msy_hash_short(const uint8_t key[16], meshsync_bytes bytes)
     uint8_t out[crypto_shorthash_BYTES];
     uint64_t hash = 0;
     (void)crypto_shorthash(out, bytes.data, bytes.len, key);
+#pragma GCC unroll 8
     for (size_t i = 0; i < sizeof out; i++) {
         hash |= (uint64_t)out[i] << (8 * i);
     }
