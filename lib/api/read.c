@@ -92,9 +92,10 @@ static meshsync_status read_get(meshsync_snapshot *snapshot, const char *collect
     return status;
 }
 
-meshsync_status meshsync_get(meshsync_snapshot *snapshot, const char *collection,
-                             const meshsync_path *path, meshsync_entry *entry,
-                             meshsync_error *error)
+__attribute__((flatten)) meshsync_status meshsync_get(meshsync_snapshot *snapshot,
+                                                      const char *collection,
+                                                      const meshsync_path *path,
+                                                      meshsync_entry *entry, meshsync_error *error)
 {
     meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);
     return status == MESHSYNC_OK

@@ -5,6 +5,9 @@
 
 #include "state/state.h"
 
+/* The coarse clock lags by a timer tick, which is far less than this. */
+enum { SNAPSHOT_CLOCK_LAG_MS = 1000 };
+
 /* Sets the time against which the snapshot checks TTLs. Values that have expired by this time are
  * hidden. Values that expire later stay visible while the snapshot is open. */
 static void snapshot_set_time(meshsync_snapshot *snapshot)
@@ -296,13 +299,22 @@ void msy_snapshot_free(meshsync_snapshot *snapshot)
     snapshot_release(&snapshot->owned);
 }
 
+/* Every read asks, so the exact clock is read only near the limit. */
+static bool snapshot_is_younger(const meshsync_snapshot *snapshot, uint64_t age_ms)
+{
+    const meshsync_node *node = snapshot->space->node;
+    return (node->simulation == NULL &&
+            msy_clock_coarse_ms() + SNAPSHOT_CLOCK_LAG_MS - snapshot->opened_ms <= age_ms) ||
+           msy_node_mono_ms(node) - snapshot->opened_ms <= age_ms;
+}
+
 meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *error)
 {
     uint64_t age_ms_max = snapshot->space->node->options.snapshot_ms_max;
     if (snapshot->open &&
         (atomic_load_explicit(&snapshot->holds, memory_order_relaxed) > 0 ||
          (snapshot->of_txn && snapshot->scans != NULL) || /* It could not be resumed. */
-         msy_node_mono_ms(snapshot->space->node) - snapshot->opened_ms <= age_ms_max)) {
+         snapshot_is_younger(snapshot, age_ms_max))) {
         return MESHSYNC_OK;
     }
     if (snapshot->open && !snapshot->past) {

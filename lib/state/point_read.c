@@ -176,12 +176,9 @@ static meshsync_status view_provisional_number(struct msy_view *view, meshsync_b
     return status;
 }
 
-meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection,
-                                meshsync_error *error)
+static __attribute__((noinline)) meshsync_status
+view_load_schema(struct msy_view *view, meshsync_bytes collection, meshsync_error *error)
 {
-    if (view->schema_known && msy_bytes_equal(collection, msy_key_name(view->schema.name))) {
-        return MESHSYNC_OK;
-    }
     view->schema_known = false;
     view->checker_known = false;
     view->filters = view->rules != NULL;
@@ -210,13 +207,22 @@ meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection
                : msy_fail(error, status, "the collection's schema cannot be read");
 }
 
+meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection,
+                                meshsync_error *error)
+{
+    if (view->schema_known && msy_bytes_equal(collection, msy_key_name(view->schema.name))) {
+        return MESHSYNC_OK;
+    }
+    return view_load_schema(view, collection, error);
+}
+
 static meshsync_status view_context(struct msy_view *view)
 {
     struct msy_buf *context = &view->context;
     size_t most =
         1 + sizeof view->store_id + (size_t)view->leaf.entries_count * 2 * MSY_VARINT_BYTES_MAX;
     msy_buf_reset(context);
-    meshsync_status status = msy_buf_reserve(context, most);
+    meshsync_status status = most <= context->cap ? MESHSYNC_OK : msy_buf_reserve(context, most);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -322,8 +328,10 @@ meshsync_status msy_view_exact(struct msy_view *view, meshsync_bytes collection,
     return status == MESHSYNC_OK ? view_at(view, path, entry, error) : status;
 }
 
-meshsync_status msy_view_get(struct msy_view *view, meshsync_bytes collection, meshsync_bytes path,
-                             meshsync_entry *entry, meshsync_error *error)
+__attribute__((flatten)) meshsync_status msy_view_get(struct msy_view *view,
+                                                      meshsync_bytes collection,
+                                                      meshsync_bytes path, meshsync_entry *entry,
+                                                      meshsync_error *error)
 {
     bool below = false;
     memset(entry, 0, sizeof *entry);

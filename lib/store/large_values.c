@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells the system which pages a large value is about to touch. Otherwise each page costs a fault,
+/* Tells the system which pages a long read is about to touch. Otherwise each page costs a fault,
  * and a disk request of its own, because the store's map has no read-ahead. Advice may fail.
  * Also cuts ranges from values. */
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "store/prefetch.h"
 #include "store/store_ops.h"
 
 /* Linux cuts a request down to the disk's read-ahead, which has this size by default. */
@@ -21,13 +23,30 @@ static void large_advise(const uint8_t *data, size_t len, int advice)
     (void)madvise(page.any, offset + len, advice);
 }
 
-void msy_store_prefetch(meshsync_bytes bytes)
+void msy_store_read_ahead(meshsync_bytes bytes)
 {
-    for (size_t at = 0, len = 0; bytes.len >= MSY_STORE_PREFETCH_BYTES_MIN && at < bytes.len;
-         at += len) {
+    for (size_t at = 0, len = 0; at < bytes.len; at += len) {
         len = LARGE_REQUEST_BYTES - (uintptr_t)(bytes.data + at) % LARGE_REQUEST_BYTES;
         large_advise(bytes.data + at, len < bytes.len - at ? len : bytes.len - at, MADV_WILLNEED);
     }
+}
+
+void msy_store_prefetch(meshsync_bytes bytes)
+{
+    if (bytes.len >= MSY_STORE_PREFETCH_BYTES_MIN) {
+        msy_store_read_ahead(bytes);
+    }
+}
+
+/* mincore() would be exact, but systemd's usual filter of system calls forbids it. */
+bool msy_store_reads_disk(uint64_t *count)
+{
+    const uint64_t before = *count;
+    struct rusage usage;
+    if (getrusage(RUSAGE_THREAD, &usage) == 0) {
+        *count = (uint64_t)usage.ru_inblock + (uint64_t)usage.ru_majflt;
+    }
+    return *count != before;
 }
 
 void msy_store_populate(meshsync_bytes bytes)

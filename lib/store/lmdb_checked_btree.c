@@ -13,30 +13,41 @@
 
 enum tree_side { TREE_FIRST, TREE_LAST, TREE_KEY };
 enum { TREE_MAP_TRIES = 16 };
-/* The offsets of a page's entries usually take this many cache lines, and so does a leaf's entry. */
-enum { TREE_LINES = 4, TREE_LINE_BYTES = 64 };
-/* About as many cache lines as a processor fetches at once. */
-enum { TREE_PREFETCHES_MAX = 24 };
-/* A tree with fewer leaf pages fits in the second-level cache, so hints would gain nothing. */
-enum { TREE_HINT_PAGES_MIN = 128 };
-/* A hint prefetches the keys that divide a leaf page into this many parts: four probes' worth. */
-enum { TREE_HINT_PARTS = 16 };
+enum { TREE_LINE_BYTES = 64, TREE_USUAL_PAGE_BYTES = 4096 };
+/* Fewer pages than this mostly stay in the processor's cache, so prefetching would gain nothing. */
+enum { TREE_COLD_PAGES_MIN = 256 };
+/* Prefetching this many keys is cheaper than choosing among them. */
+enum { TREE_LAST_PROBES = 5 };
 
-static inline void tree_prefetch_after(const uint8_t *first)
+/* Prefetches all entries of a page. A search would otherwise wait for memory at the header, at each
+ * probe and at the value. Entries fill a page from its end, and usually more than half of it. */
+static void tree_prefetch(const struct msy_lmdb_txn *txn, uint64_t number)
 {
-#pragma GCC unroll 4
-    for (size_t line = 1; line < TREE_LINES; line++) {
-        __builtin_prefetch(first + line * TREE_LINE_BYTES);
+    const size_t half = TREE_USUAL_PAGE_BYTES / 2;
+    if (number > txn->root.last_page || txn->store->page_bytes != TREE_USUAL_PAGE_BYTES) {
+        return;
     }
+    const uint8_t *page = txn->store->map + number * TREE_USUAL_PAGE_BYTES;
+    __builtin_prefetch(page);
+    __builtin_prefetch(page + TREE_LINE_BYTES);
+#pragma GCC unroll 32
+    for (size_t at = half; at < TREE_USUAL_PAGE_BYTES; at += TREE_LINE_BYTES) {
+        __builtin_prefetch(page + at);
+    }
+#pragma GCC unroll 4
+    for (size_t line = msy_page_entries_at(page) / TREE_LINE_BYTES; line < half / TREE_LINE_BYTES;
+         line++) {
+        __builtin_prefetch(page + line * TREE_LINE_BYTES);
+    }
+    __asm__ volatile(""); /* GCC drops the calls of a function that only prefetches. */
 }
 
-static const uint8_t *tree_page(const struct msy_lmdb_txn *txn, uint64_t number, bool leaf)
+static inline const uint8_t *tree_page(const struct msy_lmdb_txn *txn, uint64_t number, bool leaf)
 {
     if (number < 2 || number > txn->root.last_page) {
         return NULL;
     }
     const uint8_t *page = txn->store->map + number * txn->store->page_bytes;
-    tree_prefetch_after(page);
     return msy_page_is(page, number, leaf) ? page : NULL;
 }
 
@@ -62,12 +73,27 @@ static inline __attribute__((always_inline)) bool tree_less(meshsync_bytes a, me
     return x != y ? be64toh(x) < be64toh(y) : a.len < b.len;
 }
 
-/* Prefetches the keys of a range of entries, so that a search waits for memory only once. */
-static inline void tree_prefetch_keys(const uint8_t *page, uint32_t from, uint32_t to)
+/* The indexes that a binary search has still to examine. */
+struct tree_range {
+    uint32_t from, to;
+};
+
+/* Halves a range that is not empty. Returns false if the page is corrupt. */
+static inline __attribute__((always_inline)) bool tree_probe(const uint8_t *page, size_t page_bytes,
+                                                             bool leaf, meshsync_bytes key,
+                                                             struct tree_range *range)
 {
-    for (uint32_t i = from; i < to; i++) {
-        __builtin_prefetch(page + msy_page_key_at(page, i)); /* A wrong address is harmless. */
+    const uint32_t middle = (range->from + range->to) / 2;
+    meshsync_bytes found;
+    if (!msy_page_key(page, page_bytes, middle, &found)) {
+        return false;
     }
+    if (leaf ? tree_less(found, key) : !tree_less(key, found)) {
+        range->from = middle + 1;
+    } else {
+        range->to = middle;
+    }
+    return true;
 }
 
 /* Finds the index for a key in a page. In a leaf page, this is the first entry with a key >= `key`.
@@ -76,29 +102,13 @@ static inline void tree_prefetch_keys(const uint8_t *page, uint32_t from, uint32
 static inline __attribute__((always_inline)) bool
 tree_search(const uint8_t *page, size_t page_bytes, bool leaf, meshsync_bytes key, uint32_t *index)
 {
-    uint32_t from = leaf ? 0 : 1;
-    uint32_t to = msy_page_count_within(page, page_bytes);
-    bool cached = !leaf;
-    while (from < to) {
-        const uint32_t middle = (from + to) / 2;
-        meshsync_bytes found;
-        if (!cached && to - from <= TREE_PREFETCHES_MAX) {
-            tree_prefetch_keys(page, from, to);
-            cached = true;
-        } else if (!cached) {
-            __builtin_prefetch(page + msy_page_key_at(page, (from + middle) / 2));
-            __builtin_prefetch(page + msy_page_key_at(page, (middle + 1 + to) / 2));
-        }
-        if (!msy_page_key(page, page_bytes, middle, &found)) {
+    struct tree_range range = {leaf ? 0 : 1, msy_page_count_within(page, page_bytes)};
+    while (range.from < range.to) {
+        if (!tree_probe(page, page_bytes, leaf, key, &range)) {
             return false;
         }
-        if (leaf ? tree_less(found, key) : !tree_less(key, found)) {
-            from = middle + 1;
-        } else {
-            to = middle;
-        }
     }
-    *index = leaf ? from : from - 1;
+    *index = leaf ? range.from : range.from - 1;
     return true;
 }
 
@@ -117,6 +127,9 @@ static int tree_down(struct msy_lmdb_iter *iter, uint32_t level, uint64_t number
     size_t page_bytes = (size_t)txn->store->page_bytes;
     for (;; level++) {
         bool leaf = level + 1 == iter->way.depth;
+        if (side == TREE_KEY && level + iter->way.cold_levels >= iter->way.depth) {
+            tree_prefetch(txn, number);
+        }
         const uint8_t *page = tree_page(txn, number, leaf);
         uint32_t count = page == NULL ? 0 : msy_page_count_within(page, page_bytes);
         uint32_t index = side == TREE_LAST ? count - 1 : 0;
@@ -157,8 +170,8 @@ static int tree_next_leaf(struct msy_lmdb_iter *iter, bool back)
 }
 
 /* Gets an entry of a leaf page. If the value is on overflow pages, also finds its address. */
-static int tree_entry(const struct msy_lmdb_txn *txn, const uint8_t *page, uint32_t index,
-                      struct msy_page_node *node)
+static __attribute__((noinline)) int tree_entry(const struct msy_lmdb_txn *txn, const uint8_t *page,
+                                                uint32_t index, struct msy_page_node *node)
 {
     const struct msy_lmdb_store *store = txn->store;
     if (!msy_page_node_within(page, (size_t)store->page_bytes, index, node)) {
@@ -259,7 +272,8 @@ int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_c
 }
 
 /* Finds the root of a named table in the main tree. */
-static int tree_look_up(struct msy_lmdb_txn *txn, const char *name, struct msy_page_tree *tree)
+static __attribute__((noinline)) int tree_look_up(struct msy_lmdb_txn *txn, const char *name,
+                                                  struct msy_page_tree *tree)
 {
     union {
         const char *read;
@@ -305,11 +319,54 @@ int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_pos
     way->txn = txn;
     way->root = tree->root;
     way->depth = tree->depth;
+    way->cold_levels = tree->branch_pages >= TREE_COLD_PAGES_MIN ? 2
+                       : tree->leaf_pages >= TREE_COLD_PAGES_MIN ? 1
+                                                                 : 0;
     way->placed = false;
     return MDB_SUCCESS;
 }
 
 /* ---- Point lookups ---- */
+
+/* Several descents that advance together. */
+struct tree_group {
+    const meshsync_bytes *keys;
+    size_t count;
+    const uint8_t *pages[MSY_STORE_PREFETCH_KEYS_MAX];
+    uint64_t numbers[MSY_STORE_PREFETCH_KEYS_MAX];
+};
+
+/* Brings the entries that the searches will probe into the cache. The searches take turns, so that
+ * each waits for memory while the others run. This fetches far less than tree_prefetch(). */
+static void tree_warm_group(const struct tree_group *group, size_t page_bytes)
+{
+    struct tree_range ranges[MSY_STORE_PREFETCH_KEYS_MAX];
+    for (bool first = true, more = true; more; first = false) {
+        more = false;
+        for (size_t i = 0; i < group->count; i++) {
+            const uint8_t *page = group->pages[i];
+            struct tree_range *range = &ranges[i];
+            if (first) {
+                *range = (struct tree_range){0, msy_page_count_within(page, page_bytes)};
+            } else if (range->from == range->to) {
+                continue;
+            } else if (!tree_probe(page, page_bytes, true, group->keys[i], range)) {
+                return;
+            }
+            const bool last = range->to - range->from <= TREE_LAST_PROBES;
+            const uint32_t middle = (range->from + range->to) / 2;
+            for (uint32_t at = last ? range->from : middle; at < (last ? range->to : middle + 1);
+                 at++) {
+                const uint8_t *key = page + msy_page_key_at(page, at); /* Harmless if wrong. */
+                __builtin_prefetch(key - sizeof(uint16_t));
+                __builtin_prefetch(key + group->keys[i].len);
+            }
+            range->from = last ? range->to : range->from;
+            more = more || !last;
+        }
+    }
+    __asm__ volatile(""); /* As in tree_prefetch(). */
+}
 
 void msy_store_prefetch_keys(struct msy_store_txn *any, const meshsync_bytes *keys, size_t count)
 {
@@ -318,37 +375,41 @@ void msy_store_prefetch_keys(struct msy_store_txn *any, const meshsync_bytes *ke
         return;
     }
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
-    const struct msy_page_tree *tree =
-        msy_lmdb_walks(txn) ? msy_tree_of(txn, MSY_TABLE_STATE) : NULL;
-    if (tree == NULL || tree->depth < 2 || tree->leaf_pages < TREE_HINT_PAGES_MIN) {
+    struct msy_lmdb_position way;
+    if (!msy_lmdb_walks(txn) || msy_tree_enter(txn, MSY_TABLE_STATE, &way) != MDB_SUCCESS ||
+        way.depth < 2 || way.cold_levels == 0) {
         return;
     }
     const size_t page_bytes = (size_t)txn->store->page_bytes;
     struct msy_lmdb_hints *hints = &txn->hints;
-    uint64_t numbers[MSY_STORE_PREFETCH_KEYS_MAX];
-    count = count < MSY_STORE_PREFETCH_KEYS_MAX ? count : MSY_STORE_PREFETCH_KEYS_MAX;
+    struct tree_group group = {
+        .keys = keys,
+        .count = count < MSY_STORE_PREFETCH_KEYS_MAX ? count : MSY_STORE_PREFETCH_KEYS_MAX};
+    const bool on_disk = way.cold_levels > 1 && msy_store_reads_disk(&hints->disk_reads);
     hints->next = hints->count = 0;
-    for (uint32_t level = 0; level + 1 < tree->depth; level++) {
-        for (size_t i = 0; i < count; i++) {
-            const uint8_t *page = tree_page(txn, level == 0 ? tree->root : numbers[i], false);
+    for (uint32_t level = 1; level < way.depth; level++) {
+        const bool cold = level + way.cold_levels >= way.depth;
+        for (size_t i = 0; i < group.count; i++) {
+            const uint8_t *page = tree_page(txn, level == 1 ? way.root : group.numbers[i], false);
             if (page == NULL || msy_page_count(page) == 0 ||
                 !tree_find(page, page_bytes, false, keys[i], &hints->indexes[i]) ||
-                !msy_page_child(page, page_bytes, hints->indexes[i], &numbers[i]) ||
-                numbers[i] > txn->root.last_page) {
+                !msy_page_child(page, page_bytes, hints->indexes[i], &group.numbers[i]) ||
+                group.numbers[i] > txn->root.last_page) {
                 return; /* The lookup reports the damage. */
             }
             hints->parents[i] = page;
-            __builtin_prefetch(txn->store->map + numbers[i] * page_bytes);
+            group.pages[i] = txn->store->map + group.numbers[i] * page_bytes;
+            __builtin_prefetch(group.pages[i]);
+            __builtin_prefetch(group.pages[i] + TREE_LINE_BYTES);
+            if (on_disk && cold) {
+                msy_store_read_ahead(msy_bytes(group.pages[i], page_bytes));
+            }
+        }
+        if (cold) {
+            tree_warm_group(&group, page_bytes);
         }
     }
-    for (size_t i = 0; i < count; i++) {
-        const uint8_t *leaf = txn->store->map + numbers[i] * page_bytes;
-        const uint32_t entries = msy_page_count_within(leaf, page_bytes);
-        for (uint32_t part = 1; part < TREE_HINT_PARTS; part++) {
-            __builtin_prefetch(leaf + msy_page_key_at(leaf, entries * part / TREE_HINT_PARTS));
-        }
-    }
-    hints->count = (uint32_t)count;
+    hints->count = (uint32_t)group.count;
 }
 
 /* Finds a key's leaf page among the hints. `way` then has that page's parent as its root. That is
@@ -368,6 +429,7 @@ static bool tree_take_hint(struct msy_lmdb_position *way, meshsync_bytes key, ui
             msy_page_child(page, page_bytes, index, number)) {
             hints->next = i + 1;
             way->depth = 2;
+            way->cold_levels = 0;
             way->pages[0] = page;
             way->indexes[0] = index;
             return true;
@@ -378,8 +440,8 @@ static bool tree_take_hint(struct msy_lmdb_position *way, meshsync_bytes key, ui
 
 /* Gets the rows around a missing key, whose place is the current position. The keys of branch pages
  * have no checksum. If a damaged one has misled the search, these rows do not enclose the key. */
-static int tree_neighbours(struct msy_lmdb_iter *iter, meshsync_bytes key,
-                           struct msy_store_neighbours *beside)
+static __attribute__((noinline)) int tree_neighbours(struct msy_lmdb_iter *iter, meshsync_bytes key,
+                                                     struct msy_store_neighbours *beside)
 {
     int result = beside->after.key.data != NULL ? MDB_NOTFOUND : tree_next_leaf(iter, false);
     result = result == MDB_SUCCESS ? tree_row(&iter->way, &beside->after) : result;
@@ -396,8 +458,9 @@ static int tree_neighbours(struct msy_lmdb_iter *iter, meshsync_bytes key,
 }
 
 /* Looks up a key with a single descent. `beside` may be NULL. */
-static int tree_look(struct msy_lmdb_txn *txn, unsigned table, meshsync_bytes key,
-                     meshsync_bytes *value, struct msy_store_neighbours *beside)
+static __attribute__((flatten)) int tree_look(struct msy_lmdb_txn *txn, unsigned table,
+                                              meshsync_bytes key, meshsync_bytes *value,
+                                              struct msy_store_neighbours *beside)
 {
     struct msy_lmdb_iter iter; /* Only iter.way is used. */
     struct msy_lmdb_position *way = &iter.way;
@@ -420,7 +483,6 @@ static int tree_look(struct msy_lmdb_txn *txn, unsigned table, meshsync_bytes ke
             return result;
         }
         if (!tree_less(key, found.key)) {
-            tree_prefetch_after(found.key.data);
             *value = found.value;
             return MDB_SUCCESS;
         }
@@ -527,6 +589,7 @@ static bool validate_page(const struct msy_lmdb_txn *txn, uint64_t number, bool 
         return false;
     }
     const uint8_t *page = store->map + number * page_bytes;
+    tree_prefetch(txn, number);
     if (msy_page_check(page, page_bytes, number, leaf, store->covered) != NULL ||
         (!leaf && !lists_free && msy_page_count(page) < 2)) {
         return false;

@@ -5,6 +5,8 @@
 #include "store/lmdb_store.h"
 
 enum { STEP_LINE_BYTES = 64 };
+/* A scan that has passed this many leaf pages will probably go on. */
+enum { STEP_LONG_LEAVES = 16 };
 
 /* Returns the leaf page that is `distance` after the current one, if both have the same parent, and
  * otherwise NULL. */
@@ -21,6 +23,20 @@ static const uint8_t *step_sibling(const struct msy_lmdb_position *way, uint32_t
                : NULL;
 }
 
+/* Requests the remaining children of the current branch page from the disk, in runs. */
+static void step_read_ahead(const struct msy_lmdb_position *way)
+{
+    meshsync_bytes run = {step_sibling(way, 1), 0};
+    for (uint32_t distance = 2; run.data != NULL; distance++) {
+        const uint8_t *page = step_sibling(way, distance);
+        run.len += (size_t)way->txn->store->page_bytes;
+        if (page != run.data + run.len) {
+            msy_store_read_ahead(run);
+            run = (meshsync_bytes){page, 0};
+        }
+    }
+}
+
 /* Plans the prefetching when a scan enters a leaf page. The processor cannot predict a scan,
  * because neither the pages nor their entries lie in key order. It also fetches only a few lines at
  * once, so the next page is spread over the steps through this one. */
@@ -29,6 +45,14 @@ static void step_plan(struct msy_lmdb_iter *iter)
     const struct msy_lmdb_position *way = &iter->way;
     const uint32_t page_bytes = (uint32_t)way->txn->store->page_bytes;
     const uint32_t count = msy_page_count(way->pages[way->depth - 1]);
+    const uint64_t leaves = ++iter->leaves_count;
+    if (leaves == STEP_LONG_LEAVES / 2) {
+        (void)msy_store_reads_disk(&iter->disk_reads);
+    } else if ((leaves == STEP_LONG_LEAVES ||
+                (leaves > STEP_LONG_LEAVES && way->indexes[way->depth - 2] == 0)) &&
+               msy_store_reads_disk(&iter->disk_reads)) {
+        step_read_ahead(way);
+    }
     __builtin_prefetch(step_sibling(way, 2)); /* Starts the translation of its address. */
     iter->ahead = step_sibling(way, 1);
     if (iter->ahead != NULL && count > 1) {
@@ -44,6 +68,7 @@ step_slowly(struct msy_lmdb_iter *iter, enum msy_store_move move, meshsync_bytes
     const struct msy_lmdb_position *way = &iter->way;
     const meshsync_status status = msy_lmdb_move_slowly(&iter->head, move, key, found_key, value);
     iter->ahead_bytes = 0;
+    iter->leaves_count = move == MSY_MOVE_NEXT ? iter->leaves_count : 0;
     iter->steps = status == MESHSYNC_OK && way->txn != NULL &&
                   !msy_lmdb_is_row(way->txn->store, iter->head.table);
     if (iter->steps && move == MSY_MOVE_NEXT && way->depth > 1 &&

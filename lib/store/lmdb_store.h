@@ -33,7 +33,8 @@ struct msy_lmdb_position {
     struct msy_lmdb_txn *txn; /* Borrowed. NULL if the iterator uses an LMDB cursor. */
     uint64_t root;
     uint32_t depth;
-    bool placed; /* True if the cursor is on an entry. */
+    uint32_t cold_levels; /* This many of the lowest levels are too large to stay in the cache. */
+    bool placed;          /* True if the cursor is on an entry. */
     uint32_t indexes[MSY_PAGE_DEPTH_MAX];
     const uint8_t *pages[MSY_PAGE_DEPTH_MAX];
 };
@@ -48,7 +49,9 @@ struct msy_lmdb_iter {
      * share of each step. */
     const uint8_t *ahead;
     uint32_t ahead_bytes, step_bytes;
-    bool steps; /* True if `way` is on an entry of a table that has its own tree. */
+    uint64_t leaves_count; /* Leaf pages entered since the last seek. */
+    uint64_t disk_reads;   /* For msy_store_reads_disk(). */
+    bool steps;            /* True if `way` is on an entry of a table that has its own tree. */
 };
 
 /* The B-tree leaf page that the writer validated last, together with its ancestors. */
@@ -64,6 +67,7 @@ struct msy_lmdb_hints {
     const uint8_t *parents[MSY_STORE_PREFETCH_KEYS_MAX];
     uint32_t indexes[MSY_STORE_PREFETCH_KEYS_MAX];
     uint32_t next, count; /* The range that is still unused. */
+    uint64_t disk_reads;  /* For msy_store_reads_disk(). */
 };
 
 struct msy_lmdb_txn {

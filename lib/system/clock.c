@@ -5,13 +5,18 @@
 static uint64_t clock_ms(clockid_t clock)
 {
     struct timespec now = {0};
-    (void)clock_gettime(clock, &now); /* This cannot fail for the two clocks used here. */
+    (void)clock_gettime(clock, &now); /* This cannot fail for the clocks used here. */
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
 uint64_t msy_clock_mono_ms(void)
 {
     return clock_ms(CLOCK_MONOTONIC);
+}
+
+uint64_t msy_clock_coarse_ms(void)
+{
+    return clock_ms(CLOCK_MONOTONIC_COARSE);
 }
 
 uint64_t msy_clock_mono_us(void)

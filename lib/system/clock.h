@@ -10,6 +10,8 @@
 
 /* Returns the monotonic time. It never decreases, and it stops while the machine is suspended. */
 uint64_t msy_clock_mono_ms(void);
+/* Returns the monotonic time of the last timer tick, which is several times cheaper to read. */
+uint64_t msy_clock_coarse_ms(void);
 /* Returns the monotonic time in microseconds. */
 uint64_t msy_clock_mono_us(void);
 /* Returns the wall clock time in Unix milliseconds. */
