@@ -17,7 +17,9 @@ enum { TREE_LINE_BYTES = 64, TREE_USUAL_PAGE_BYTES = 4096 };
 /* Fewer pages than this mostly stay in the processor's cache, so prefetching would gain nothing. */
 enum { TREE_COLD_PAGES_MIN = 256 };
 /* Prefetching this many keys is cheaper than choosing among them. */
-enum { TREE_LAST_PROBES = 5 };
+enum { TREE_LAST_PROBES = 2 };
+/* While pages are in memory, one hint in this many asks the system whether they still are. */
+enum { TREE_HINTS_PER_POLL = 16 };
 
 /* Prefetches all entries of a page. A search would otherwise wait for memory at the header, at each
  * probe and at the value. Entries fill a page from its end, and usually more than half of it. */
@@ -385,7 +387,9 @@ void msy_store_prefetch_keys(struct msy_store_txn *any, const meshsync_bytes *ke
     struct tree_group group = {
         .keys = keys,
         .count = count < MSY_STORE_PREFETCH_KEYS_MAX ? count : MSY_STORE_PREFETCH_KEYS_MAX};
-    const bool on_disk = way.cold_levels > 1 && msy_store_reads_disk(&hints->disk_reads);
+    const bool on_disk = way.cold_levels > 1 && hints->warm_count % TREE_HINTS_PER_POLL == 0 &&
+                         msy_store_reads_disk(&hints->disk_reads);
+    hints->warm_count = on_disk ? 0 : hints->warm_count + 1;
     hints->next = hints->count = 0;
     for (uint32_t level = 1; level < way.depth; level++) {
         const bool cold = level + way.cold_levels >= way.depth;

@@ -67,6 +67,7 @@ struct msy_lmdb_hints {
     const uint8_t *parents[MSY_STORE_PREFETCH_KEYS_MAX];
     uint32_t indexes[MSY_STORE_PREFETCH_KEYS_MAX];
     uint32_t next, count; /* The range that is still unused. */
+    uint32_t warm_count;  /* Number of hints since a read from the disk was noticed. */
     uint64_t disk_reads;  /* For msy_store_reads_disk(). */
 };
 

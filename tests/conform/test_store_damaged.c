@@ -6,10 +6,13 @@
 #include "store_fixture.h"
 
 #include <fcntl.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 
 #include "base/entropy.h"
+#include "store/lmdb_page_check.h"
+#include "store/prefetch.h"
 
 enum { PAGE_BYTES = 4096, KEYS_COUNT = 3000, TRIALS_COUNT = 54 };
 
@@ -226,10 +229,193 @@ static void test_no_page_ends_the_process(void **state)
     assert_int_equal(ended, 0);
 }
 
+/* ---- Lookups in a tree that is large enough for hints ---- */
+
+enum { LARGE_KEYS = 8000, LARGE_KEY_BYTES = 40, LARGE_VALUE_BYTES = 200 };
+
+struct large {
+    struct fixture fixture;
+    uint8_t *file; /* Mapped for writing. */
+    size_t file_bytes;
+};
+
+/* The lengths vary, so that comparisons end at every position of a word. */
+static meshsync_bytes large_key(char key[LARGE_KEY_BYTES], unsigned number)
+{
+    (void)snprintf(key, LARGE_KEY_BYTES, "%.*s%u", (int)(number / 64 % 24),
+                   "\xff a prefix of many keys..", number);
+    return fixture_text(key);
+}
+
+/* Writes the keys with even numbers. */
+static void large_fill(struct large *large, unsigned version)
+{
+    struct msy_store_txn *txn = fixture_begin(&large->fixture, MSY_TXN_WRITE);
+    for (unsigned i = 0; i < 2 * LARGE_KEYS; i += 2) {
+        char key[LARGE_KEY_BYTES];
+        const unsigned value[LARGE_VALUE_BYTES / sizeof i] = {i, version};
+        assert_int_equal(msy_store_put(txn, MSY_TABLE_STATE, large_key(key, i),
+                                       (meshsync_bytes){(const uint8_t *)value, sizeof value},
+                                       MSY_PUT_ANY),
+                         MESHSYNC_OK);
+    }
+    assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
+    assert_int_equal(msy_store_flush(large->fixture.store), MESHSYNC_OK);
+}
+
+static int large_setup(void **state)
+{
+    static struct large large;
+    char path[600];
+    fixture_init(&large.fixture, FIXTURE_LMDB);
+    fixture_open(&large.fixture);
+    large_fill(&large, 0);
+    (void)snprintf(path, sizeof path, "%s/data.mdb", large.fixture.path);
+    const int fd = open(path, O_RDWR | O_CLOEXEC);
+    assert_true(fd >= 0);
+    large.file_bytes = (size_t)lseek(fd, 0, SEEK_END);
+    large.file = mmap(NULL, large.file_bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    assert_ptr_not_equal(large.file, MAP_FAILED);
+    *state = &large;
+    return close(fd);
+}
+
+static int large_teardown(void **state)
+{
+    struct large *large = *state;
+    fixture_fini(&large->fixture);
+    return munmap(large->file, large->file_bytes);
+}
+
+/* Hints at a key, at a near one and at more distant ones than a hint can hold. */
+static void large_hint(struct msy_store_txn *txn, unsigned number)
+{
+    char bytes[MSY_STORE_PREFETCH_KEYS_MAX + 1][LARGE_KEY_BYTES];
+    meshsync_bytes keys[MSY_STORE_PREFETCH_KEYS_MAX + 1];
+    const unsigned count = number % 16 == 0 ? MSY_STORE_PREFETCH_KEYS_MAX + 1 : 3;
+    for (unsigned i = 0; i < count; i++) {
+        keys[i] = large_key(bytes[i], i == 2   ? number
+                                      : i == 1 ? number ^ 31
+                                               : (number + i) * 997 % (2 * LARGE_KEYS));
+    }
+    msy_store_prefetch_keys(txn, keys, count);
+}
+
+/* Looks up all keys with and without hints. Returns the number of errors. */
+static unsigned large_look_up(struct large *large)
+{
+    struct msy_store_txn *txn = fixture_begin(&large->fixture, MSY_TXN_READ);
+    unsigned errors = 0;
+    for (unsigned i = 0; i < 2 * LARGE_KEYS; i++) {
+        char bytes[LARGE_KEY_BYTES];
+        const meshsync_bytes key = large_key(bytes, i);
+        struct msy_store_neighbours beside[3];
+        const unsigned errors_before = errors;
+        for (unsigned way = 0; way < 3; way++) {
+            meshsync_bytes value;
+            if (way == 2) {
+                large_hint(txn, i);
+            }
+            const meshsync_status status =
+                way == 0 ? msy_store_get(txn, MSY_TABLE_STATE, key, &value)
+                         : msy_store_look(txn, MSY_TABLE_STATE, key, &value, &beside[way]);
+            if (status == MESHSYNC_E_STORE_CORRUPT) {
+                errors++;
+                continue;
+            }
+            assert_int_equal(status, i % 2 == 0 ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND);
+            assert_true(status != MESHSYNC_OK || memcmp(value.data, &i, sizeof i) == 0);
+        }
+        assert_true(errors > errors_before || memcmp(&beside[1], &beside[2], sizeof *beside) == 0);
+    }
+    msy_store_abort(txn);
+    return errors;
+}
+
+static void test_hints_change_no_result(void **state)
+{
+    struct large *large = *state;
+    assert_int_equal(large_look_up(large), 0);
+    /* A reused transaction must not follow the hints of its earlier snapshot. */
+    for (unsigned version = 1; version < 4; version++) {
+        char key[LARGE_KEY_BYTES];
+        meshsync_bytes value;
+        struct msy_store_txn *txn = fixture_begin(&large->fixture, MSY_TXN_READ);
+        large_hint(txn, version * 1000);
+        large_fill(large, version);
+        msy_store_abort(txn);
+        txn = fixture_begin(&large->fixture, MSY_TXN_READ);
+        assert_int_equal(
+            msy_store_get(txn, MSY_TABLE_STATE, large_key(key, version * 1000), &value),
+            MESHSYNC_OK);
+        assert_memory_equal(value.data + sizeof version, &version, sizeof version);
+        msy_store_abort(txn);
+    }
+}
+
+static void test_a_damaged_branch_key_hides_no_row(void **state)
+{
+    struct large *large = *state;
+    for (size_t number = 2; number < large->file_bytes / PAGE_BYTES; number++) {
+        uint8_t *page = large->file + number * PAGE_BYTES;
+        for (uint32_t i = 7; msy_page_is(page, number, false) && i < msy_page_count(page); i += 7) {
+            page[msy_page_key_at(page, i) + 1] = i % 2 == 0 ? 0 : 0xff;
+        }
+    }
+    assert_true(large_look_up(large) > 0);
+}
+
+static void test_hints_stay_within_damaged_pages(void **state)
+{
+    struct large *large = *state;
+    struct msy_prng prng;
+    msy_prng_init(&prng, 1);
+    struct msy_store_txn *txn = fixture_begin(&large->fixture, MSY_TXN_READ);
+    for (size_t number = 2; number < large->file_bytes / PAGE_BYTES; number++) {
+        uint8_t *page = large->file + number * PAGE_BYTES;
+        uint8_t intact[PAGE_BYTES];
+        memcpy(intact, page, sizeof intact);
+        for (unsigned how = 0; how < DAMAGE_COUNT; how++) {
+            damage_page(page, (enum damage)how, &prng);
+            for (unsigned i = 0; i < (msy_page_is(intact, number, false) ? 100 : 1); i++) {
+                large_hint(txn, 16 * (unsigned)msy_prng_below(&prng, LARGE_KEYS / 8));
+            }
+            memcpy(page, intact, sizeof intact);
+        }
+    }
+    msy_store_abort(txn);
+}
+
+/* Callers copy keys into buffers of the greatest valid length. */
+static void test_an_overlong_key_is_damage(void **state)
+{
+    struct large *large = *state;
+    for (size_t number = 2; number < large->file_bytes / PAGE_BYTES; number++) {
+        uint8_t *page = large->file + number * PAGE_BYTES;
+        if (msy_page_is(page, number, true) && msy_page_entries_at(page) < PAGE_BYTES / 2) {
+            put_u16(page + msy_page_entries_at(page) + 6, MSY_PAGE_KEY_MAX + 1);
+        }
+    }
+    struct msy_store_each row = {.txn = fixture_begin(&large->fixture, MSY_TXN_READ),
+                                 .table = MSY_TABLE_STATE};
+    while (msy_store_each(&row)) {
+        assert_true(row.key.len <= MSY_PAGE_KEY_MAX);
+    }
+    assert_int_equal(row.status, MESHSYNC_E_STORE_CORRUPT);
+    msy_store_abort(row.txn);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_page_ends_the_process),
+        cmocka_unit_test_setup_teardown(test_hints_change_no_result, large_setup, large_teardown),
+        cmocka_unit_test_setup_teardown(test_a_damaged_branch_key_hides_no_row, large_setup,
+                                        large_teardown),
+        cmocka_unit_test_setup_teardown(test_hints_stay_within_damaged_pages, large_setup,
+                                        large_teardown),
+        cmocka_unit_test_setup_teardown(test_an_overlong_key_is_damage, large_setup,
+                                        large_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
