@@ -33,16 +33,17 @@ meshsync_status msy_journaled_look(struct msy_store_txn *base, enum msy_table ta
 {
     const struct journaled_txn *txn = (const struct journaled_txn *)base;
     struct msy_memtable_row row;
-    bool newer = txn->memtable != NULL && msy_memtable_find(txn->memtable, txn->snapshot, table,
-                                                            MSY_MOVE_AT_LEAST, key, &row);
-    if (newer && !row.del && msy_bytes_equal(row.key, key)) {
+    const bool in_memory =
+        txn->memtable != NULL && msy_memtable_get(txn->memtable, txn->snapshot, table, key, &row);
+    if (in_memory && !row.del) {
         *value = row.value;
         return MESHSYNC_OK;
     }
-    meshsync_status status = newer && msy_bytes_equal(row.key, key)
-                                 ? MESHSYNC_E_NOT_FOUND
-                                 : msy_store_look(txn->tree, table, key, value, beside);
-    if (newer &&
+    const meshsync_status status =
+        in_memory ? MESHSYNC_E_NOT_FOUND : msy_store_look(txn->tree, table, key, value, beside);
+    if (status == MESHSYNC_E_NOT_FOUND && txn->memtable != NULL &&
+        (in_memory ||
+         msy_memtable_find(txn->memtable, txn->snapshot, table, MSY_MOVE_AT_LEAST, key, &row)) &&
         (beside->newer.key.data == NULL || msy_bytes_compare(row.key, beside->newer.key) <= 0)) {
         beside->newer = (struct msy_store_row){row.key, row.value};
     }

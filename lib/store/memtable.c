@@ -12,46 +12,13 @@
 
 #include <string.h>
 
-#include "base/buf.h"
+#include "store/memtable_node.h"
 
 /* Memory is allocated in chunks of this size. A longer entry gets its own chunk. */
 enum { MEMTABLE_CHUNK_BYTES = 64 << 10 };
-/* A leaf with this many keys fills four cache lines. */
-enum { NODE_KEYS_MAX = 14, NODE_LINE_BYTES = 64, NODE_COUNT_SHIFT = 60 };
-/* Inner nodes are at least half full, so this height suffices for 2^32 entries. */
-enum { MEMTABLE_HEIGHT_MAX = 14 };
-
-/* One version of a row. The key and the value follow. */
-struct msy_memtable_entry {
-    struct msy_memtable_entry *after; /* The entry written after this one. */
-    uint32_t version;
-    uint32_t value_len;
-    uint16_t key_len;
-    uint8_t table;
-    uint8_t reach; /* 0 if there is no older version. Otherwise see struct memtable_history. */
-    bool del;
-    bool append;
-    bool dead; /* Atomic. True if the entry's transaction was aborted. */
-};
-
-/* Precedes an entry that has older versions. The links form a skew-binary list, in which a snapshot
- * finds its version in logarithmic time. */
-struct memtable_history {
-    const struct msy_memtable_entry *older;
-    const struct msy_memtable_entry *jump; /* 2^reach - 1 versions back. */
-};
-
-/* A node covers the keys from its first key up to its bound. Slots count from 1. Slot 0 holds the
- * bound (NULL if there is none) and the greatest possible digit. */
-struct msy_memtable_node {
-    uint64_t order;  /* Atomic. Four bits per rank give its slot, and the top four the count. */
-    uint16_t shared; /* All keys that the node covers agree in this many leading bytes. */
-    bool is_leaf;
-    bool replaced;                      /* Atomic. */
-    uint64_t digits[NODE_KEYS_MAX + 1]; /* The eight bytes that follow the shared ones. */
-    const struct msy_memtable_entry *entries[NODE_KEYS_MAX + 1]; /* Atomic. */
-    struct msy_memtable_node *children[];                        /* Atomic. Absent in a leaf. */
-};
+/* From this many entries on, a Bloom filter answers most lookups of absent keys. It has ten bits per
+ * key of a typical full memtable. Its hash needs no secret: a collision only costs a search. */
+enum { FILTER_ENTRIES_MIN = 4096, FILTER_INDEX_BITS = 14, FILTER_BYTES = 8 << FILTER_INDEX_BITS };
 
 /* The contents of a slot. */
 struct memtable_item {
@@ -68,9 +35,10 @@ struct memtable_chunk {
 
 struct msy_memtable {
     struct msy_memtable_node *roots[MSY_TABLE_COUNT]; /* Atomic. NULL if the table is empty. */
-    struct msy_alloc *alloc;                          /* Borrowed. */
-    uint32_t refs;                                    /* Atomic. */
-    uint64_t committed;                               /* Atomic. */
+    uint64_t *filter;              /* Atomic, as are its words. NULL if there is none. */
+    struct msy_alloc *alloc;       /* Borrowed. */
+    uint32_t refs;                 /* Atomic. */
+    uint64_t committed;            /* Atomic. */
     _Atomic uint64_t bytes;        /* Of all chunks in use. Any thread may read it. */
     struct memtable_chunk *chunks; /* Owned: chunks in use. */
     struct memtable_chunk *spare;  /* Owned: free chunks of the standard size. */
@@ -79,82 +47,11 @@ struct msy_memtable {
     uint64_t sealed;
     struct msy_memtable_entry *last_ended; /* The last entry before the current transaction. */
     struct msy_memtable_entry *last;
-    struct msy_memtable_place recent; /* Where `last` is, unless the node is NULL. */
-    bool ascending;                   /* True if `last` directly follows the key put before it. */
-    struct msy_memtable_entry head;   /* A dead entry with an empty key, first in every table. */
+    struct memtable_path path; /* Leads to `last`, if has_path is set. */
+    bool has_path;
+    bool ascending;                 /* True if `last` directly follows the key put before it. */
+    struct msy_memtable_entry head; /* A dead entry with an empty key, first in every table. */
 };
-
-/* ---- Entries ---- */
-
-static inline meshsync_bytes entry_key(const struct msy_memtable_entry *entry)
-{
-    return (meshsync_bytes){(const uint8_t *)(entry + 1), entry->key_len};
-}
-
-static inline const struct memtable_history *entry_history(const struct msy_memtable_entry *entry)
-{
-    return (const struct memtable_history *)(const void *)entry - 1;
-}
-
-static inline bool entry_is_hidden(const struct msy_memtable_entry *entry, uint64_t snapshot)
-{
-    return entry->version > snapshot || __atomic_load_n(&entry->dead, __ATOMIC_RELAXED);
-}
-
-/* Returns the version that a snapshot sees, or NULL. A new version never links to a dead one, so
- * all hidden versions precede the others. */
-static inline const struct msy_memtable_entry *entry_as_of(const struct msy_memtable_entry *entry,
-                                                           uint64_t snapshot)
-{
-    while (entry_is_hidden(entry, snapshot)) {
-        if (entry->reach == 0) {
-            return NULL;
-        }
-        const struct memtable_history *history = entry_history(entry);
-        entry = entry_is_hidden(history->jump, snapshot) ? history->jump : history->older;
-    }
-    return entry;
-}
-
-static inline void entry_row(const struct msy_memtable_entry *entry, struct msy_memtable_row *row)
-{
-    row->table = (enum msy_table)entry->table;
-    row->del = entry->del;
-    row->append = entry->append;
-    row->key = entry_key(entry);
-    row->value = (meshsync_bytes){row->key.data + entry->key_len, entry->value_len};
-    row->entry = entry;
-    row->place.node = NULL;
-}
-
-/* Returns the eight bytes at an offset as a number. Zeros pad the key. */
-static inline uint64_t key_digit(meshsync_bytes key, size_t at)
-{
-    uint64_t digit = 0;
-    if (at + sizeof digit <= key.len) {
-        return msy_get_be64(key.data + at);
-    }
-    if (at < key.len && key.len >= sizeof digit) {
-        return msy_get_be64(key.data + key.len - sizeof digit) << 8 * (at + sizeof digit - key.len);
-    }
-    for (size_t i = at; i < key.len; i++) {
-        digit |= (uint64_t)key.data[i] << (56 - 8 * (i - at));
-    }
-    return digit;
-}
-
-/* Compares two keys whose digits are equal before the offset `at`. */
-static inline int key_compare(meshsync_bytes a, meshsync_bytes b, size_t at)
-{
-    for (; at < a.len && at < b.len; at += sizeof(uint64_t)) {
-        const uint64_t in_a = key_digit(a, at);
-        const uint64_t in_b = key_digit(b, at);
-        if (in_a != in_b) {
-            return in_a < in_b ? -1 : 1;
-        }
-    }
-    return (a.len > b.len) - (a.len < b.len);
-}
 
 /* ---- Memory ---- */
 
@@ -226,7 +123,8 @@ static bool memtable_begin(struct msy_memtable *memtable)
     memtable->head = (struct msy_memtable_entry){.dead = true};
     memtable->last = &memtable->head;
     memtable->last_ended = &memtable->head;
-    memtable->recent.node = NULL;
+    memtable->filter = NULL;
+    memtable->has_path = false;
     memtable->ascending = false;
     return memtable_grow(memtable);
 }
@@ -302,102 +200,52 @@ uint64_t msy_memtable_committed(const struct msy_memtable *memtable)
     return __atomic_load_n(&memtable->committed, __ATOMIC_ACQUIRE);
 }
 
-/* ---- Searching ---- */
+/* ---- The filter ---- */
 
-static inline uint32_t order_count(uint64_t order)
+static inline uint64_t filter_hash(meshsync_bytes key)
 {
-    return (uint32_t)(order >> NODE_COUNT_SHIFT);
-}
-
-/* The rank after the last key has slot 0. */
-static inline uint32_t order_slot(uint64_t order, uint32_t rank)
-{
-    return (uint32_t)(order >> 4 * rank) & 15;
-}
-
-static inline uint64_t node_order(const struct msy_memtable_node *node)
-{
-    return __atomic_load_n(&node->order, __ATOMIC_ACQUIRE);
-}
-
-static inline const struct msy_memtable_entry *node_entry(const struct msy_memtable_node *node,
-                                                          uint64_t order, uint32_t rank)
-{
-    return __atomic_load_n(&node->entries[order_slot(order, rank)], __ATOMIC_ACQUIRE);
-}
-
-/* Counts the smaller digits by a binary search without branches. */
-static inline uint32_t node_count_below(const struct msy_memtable_node *node, uint64_t order,
-                                        uint64_t digit)
-{
-    uint32_t bits = (uint32_t)(node->digits[order_slot(order, 7)] < digit) * 32;
-    bits += (uint32_t)(node->digits[order_slot(order >> bits, 3)] < digit) * 16;
-    bits += (uint32_t)(node->digits[order_slot(order >> bits, 1)] < digit) * 8;
-    return bits / 4 + (node->digits[order_slot(order >> bits, 0)] < digit);
-}
-
-/* Returns the rank of the last key that is at most `key`, which the node must cover. */
-static inline uint32_t node_floor(const struct msy_memtable_node *node, uint64_t order,
-                                  meshsync_bytes key, bool *equal)
-{
-    const uint64_t digit = key_digit(key, node->shared);
-    uint32_t from = node_count_below(node, order, digit);
-    *equal = false;
-    if (node->digits[order_slot(order, from)] != digit) {
-        return from - 1;
+    const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
+    uint64_t hash = key.len;
+    size_t at = 0;
+    for (; at + sizeof hash < key.len; at += sizeof hash) {
+        hash = (hash ^ msy_get_be64(key.data + at)) * odd;
+        hash ^= hash >> 32;
     }
-    uint32_t to =
-        digit == UINT64_MAX ? order_count(order) : node_count_below(node, order, digit + 1);
-    while (from < to) {
-        const uint32_t middle = (from + to) / 2;
-        const int sign = key_compare(entry_key(node_entry(node, order, middle)), key,
-                                     node->shared + sizeof digit);
-        if (sign == 0) {
-            *equal = true;
-            return middle;
-        }
-        from = sign < 0 ? middle + 1 : from;
-        to = sign < 0 ? to : middle;
-    }
-    return from - 1;
+    hash = (hash ^ key_digit(key, at)) * odd;
+    return (hash ^ hash >> 32) * odd;
 }
 
-enum memtable_goal { GOAL_AT_MOST, GOAL_BELOW, GOAL_LAST };
-
-/* The nodes that a search has visited, from the root to a leaf. */
-struct memtable_path {
-    struct msy_memtable_place places[MEMTABLE_HEIGHT_MAX];
-    bool equal; /* True if the leaf has the key. */
-};
-
-/* Finds the last key that meets the goal, and returns its place, which is the end of the path.
- * GOAL_BELOW needs a key that is not empty. */
-static struct msy_memtable_place *memtable_search(struct msy_memtable_node *node,
-                                                  enum memtable_goal goal, meshsync_bytes key,
-                                                  struct memtable_path *path)
+static inline uint64_t filter_bits(uint64_t hash)
 {
-    for (struct msy_memtable_place *place = path->places;;) {
-        bool equal = false;
-        const uint64_t order = node_order(node);
-        uint32_t rank =
-            goal == GOAL_LAST ? order_count(order) - 1 : node_floor(node, order, key, &equal);
-        rank -= equal && goal == GOAL_BELOW;
-        *place = (struct msy_memtable_place){node, order, rank};
-        if (node->is_leaf) {
-            path->equal = equal;
-            return place;
+    return UINT64_C(1) << (hash >> 32 & 63) | UINT64_C(1) << (hash >> 38 & 63) |
+           UINT64_C(1) << (hash >> 44 & 63);
+}
+
+static inline void filter_add(uint64_t *filter, meshsync_bytes key)
+{
+    const uint64_t hash = filter_hash(key);
+    uint64_t *word = &filter[hash >> (64 - FILTER_INDEX_BITS)];
+    __atomic_store_n(word, *word | filter_bits(hash), __ATOMIC_RELAXED);
+}
+
+static inline bool filter_excludes(const uint64_t *filter, meshsync_bytes key)
+{
+    const uint64_t hash = filter_hash(key);
+    const uint64_t *word = &filter[hash >> (64 - FILTER_INDEX_BITS)];
+    return (filter_bits(hash) & ~__atomic_load_n(word, __ATOMIC_RELAXED)) != 0;
+}
+
+/* If memory runs out, the memtable works without a filter. */
+static void filter_create(struct msy_memtable *memtable)
+{
+    uint64_t *filter = (uint64_t *)memtable_take(memtable, FILTER_BYTES);
+    if (filter != NULL) {
+        memset(filter, 0, FILTER_BYTES);
+        for (const struct msy_memtable_entry *at = memtable->head.after; at != NULL;
+             at = at->after) {
+            filter_add(filter, entry_key(at));
         }
-        struct msy_memtable_node *child =
-            __atomic_load_n(&node->children[order_slot(order, rank)], __ATOMIC_ACQUIRE);
-        __builtin_prefetch((const uint8_t *)child + NODE_LINE_BYTES);
-        __builtin_prefetch((const uint8_t *)child + (size_t)2 * NODE_LINE_BYTES);
-        __builtin_prefetch((const uint8_t *)child + (size_t)3 * NODE_LINE_BYTES);
-        /* After a split, the child may be the wrong half. A node changes fewer than NODE_KEYS_MAX
-         * times, which limits the retries. */
-        if (node_order(node) == order) {
-            node = child;
-            place++;
-        }
+        __atomic_store_n(&memtable->filter, filter, __ATOMIC_RELEASE);
     }
 }
 
@@ -560,29 +408,50 @@ static inline struct msy_memtable_entry *entry_new(struct msy_memtable *memtable
     return entry;
 }
 
-/* True if the row is new, and fits directly after the previous row in its leaf. */
-static inline bool memtable_continues(const struct msy_memtable *memtable,
-                                      const struct msy_memtable_row *row)
+/* True if a key that the place's node covers sorts before the node's next key. */
+static inline bool place_reaches(const struct msy_memtable_place *place, meshsync_bytes key)
 {
-    const struct msy_memtable_place *place = &memtable->recent;
-    if (!memtable->ascending || place->node == NULL || memtable->last->table != row->table ||
-        order_count(place->order) == NODE_KEYS_MAX) {
-        return false;
+    const struct msy_memtable_node *node = place->node;
+    const uint32_t slot = order_slot(place->order, place->rank + 1);
+    if (slot == 0) {
+        return true;
     }
-    const struct msy_memtable_entry *next = node_entry(place->node, place->order, place->rank + 1);
-    return key_compare(entry_key(memtable->last), row->key, 0) < 0 &&
-           (next == NULL || key_compare(row->key, entry_key(next), 0) < 0);
+    const uint64_t digit = key_digit(key, node->shared);
+    return digit != node->digits[slot]
+               ? digit < node->digits[slot]
+               : key_compare(key, entry_key(node->entries[slot]), node->shared + sizeof digit) < 0;
 }
 
-/* Finds the last key that is at most the row's key. Returns NULL if out of memory. */
+/* Searches for a key after the last one. A commit puts its rows in key order, so most of the path
+ * stays the same, and the nodes to its right are needed next. */
+static inline struct msy_memtable_place *memtable_advance(struct memtable_path *path,
+                                                          meshsync_bytes key)
+{
+    struct msy_memtable_place *place = path->places;
+    for (; place_reaches(place, key); place++) {
+        if (place->node->is_leaf) {
+            path->equal = false;
+            return place;
+        }
+    }
+    struct msy_memtable_place *found = memtable_descend(place, GOAL_AT_MOST, key, path);
+    for (; place != found; place++) {
+        for (uint32_t rank = place->rank + 1;
+             rank <= place->rank + 2 && rank < order_count(place->order); rank++) {
+            node_prefetch(place->node->children[order_slot(place->order, rank)]);
+        }
+    }
+    return found;
+}
+
+/* Moves the path to the last key that is at most the row's key. Returns NULL if out of memory. */
 static inline struct msy_memtable_place *memtable_locate(struct msy_memtable *memtable,
-                                                         const struct msy_memtable_row *row,
-                                                         struct memtable_path *path)
+                                                         const struct msy_memtable_row *row)
 {
     struct msy_memtable_node *root = memtable->roots[row->table];
-    if (memtable_continues(memtable, row)) {
-        path->equal = false;
-        return &memtable->recent;
+    if (memtable->has_path && memtable->last->table == row->table &&
+        key_compare(entry_key(memtable->last), row->key, 0) < 0) {
+        return memtable_advance(&memtable->path, row->key);
     }
     if (root == NULL) {
         const struct memtable_item items[2] = {{0, &memtable->head, NULL}};
@@ -592,38 +461,41 @@ static inline struct msy_memtable_place *memtable_locate(struct msy_memtable *me
         }
         __atomic_store_n(&memtable->roots[row->table], root, __ATOMIC_RELEASE);
     }
-    struct msy_memtable_place *place = memtable_search(root, GOAL_AT_MOST, row->key, path);
-    memtable->ascending = node_entry(place->node, place->order, place->rank) == memtable->last;
-    return place;
+    return memtable_search(root, GOAL_AT_MOST, row->key, &memtable->path);
 }
 
 uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtable_row *row)
 {
-    struct memtable_path path;
-    struct msy_memtable_place *place = memtable_locate(memtable, row, &path);
+    struct msy_memtable_place *place = memtable_locate(memtable, row);
+    const bool exists = memtable->path.equal;
+    memtable->has_path = false;
     if (place == NULL) {
         return NULL;
     }
     const struct msy_memtable_entry **slot =
         &place->node->entries[order_slot(place->order, place->rank)];
     struct msy_memtable_entry *entry =
-        entry_new(memtable, row, path.equal ? entry_as_of(*slot, MSY_MEMTABLE_NEWEST) : NULL);
+        entry_new(memtable, row, exists ? entry_as_of(*slot, MSY_MEMTABLE_NEWEST) : NULL);
     if (entry == NULL) {
         return NULL;
     }
     const struct memtable_item item = {key_digit(row->key, place->node->shared), entry, NULL};
-    if (path.equal) {
+    memtable->ascending = *slot == memtable->last;
+    memtable->has_path = exists || order_count(place->order) < NODE_KEYS_MAX;
+    if (exists) {
         __atomic_store_n(slot, entry, __ATOMIC_RELEASE);
-    } else if (order_count(place->order) < NODE_KEYS_MAX) {
+    } else if (memtable->has_path) {
         node_insert(place, item);
-    } else if (memtable_split(memtable, &path, place, item)) {
-        place->node = NULL;
-    } else {
+    } else if (!memtable_split(memtable, &memtable->path, place, item)) {
         return NULL;
     }
-    memtable->recent = *place;
     memtable->last->after = entry;
     memtable->last = entry;
+    if (memtable->filter != NULL) {
+        filter_add(memtable->filter, row->key);
+    } else if (entry->version == FILTER_ENTRIES_MIN) {
+        filter_create(memtable);
+    }
     return (uint8_t *)(entry + 1) + row->key.len;
 }
 
@@ -713,7 +585,8 @@ bool msy_memtable_get(const struct msy_memtable *memtable, uint64_t snapshot, en
 {
     struct msy_memtable_node *root = memtable_root(memtable, table);
     struct memtable_path path;
-    if (root == NULL) {
+    const uint64_t *filter = __atomic_load_n(&memtable->filter, __ATOMIC_ACQUIRE);
+    if (root == NULL || (filter != NULL && filter_excludes(filter, key))) {
         return false;
     }
     const struct msy_memtable_place *place = memtable_search(root, GOAL_AT_MOST, key, &path);

@@ -23,7 +23,7 @@ enum {
     KEYS_COUNT = 1024,
     KEY_BYTES = 32,
     SNAPSHOTS_COUNT = 4,
-    ROUNDS_COUNT = 3000
+    ROUNDS_COUNT = 3600
 };
 
 /* Neighbours, of which the middle one has rows of both others around its own. */
@@ -47,6 +47,7 @@ struct world {
     struct msy_alloc alloc;
     struct msy_memtable *memtable;
     struct msy_prng prng;
+    bool starved; /* If set, the first allocation of each put fails. */
     struct state committed;
     struct state sealed;
     struct state working;
@@ -171,7 +172,7 @@ static void write_one(struct world *world, uint32_t table, uint32_t key)
                                          .key = key_of(key, room),
                                          .value = {NULL, cell.len}};
     msy_memtable_trim(world->memtable);
-    world->alloc.fail_at = 1;
+    world->alloc.fail_at = world->starved;
     uint8_t *value = msy_memtable_put(world->memtable, &row);
     world->alloc.fail_at = 0;
     if (value == NULL) {
@@ -273,8 +274,9 @@ static void snapshots_are_what_was_there(void **state)
     assert_non_null(world->memtable);
     begin_anew(world);
     for (uint32_t round = 0; round < ROUNDS_COUNT; round++) {
+        world->starved = round < 1000 || round > 2000;
         one_round(world, round);
-        if (round % 700 == 699) {
+        if (round == 300 || round == 2200) {
             begin_anew(world);
         }
     }
