@@ -92,12 +92,12 @@ VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
 ENCRYPTED = ("unit/api/", "unit/table/",
              *("conform/test_store" + name for name in (
                  "", "_damaged", "_journaled", "_lmdb", "_lmdb_readers", "_random", "_repack",
-                 "_sorted_runs")),
+                 "_sorted_runs", "_tail")),
              *("fault/test_" + name for name in (
                  "alloc_api", "catch_up_crash", "damage", "journal", "kill_syscalls", "power_loss",
                  "pipeline", "resource_limits", "shrink", "syscalls")))
 ENCRYPTED_SAMPLE = (*("conform/test_store" + name for name in (
-                        "", "_journaled", "_lmdb", "_lmdb_readers", "_repack")),
+                        "", "_journaled", "_lmdb", "_lmdb_readers", "_repack", "_tail")),
                     "fault/test_damage", "fault/test_journal", "fault/test_shrink",
                     *("unit/api/test_" + name for name in (
                         "backup", "compacted_reads", "diff", "feed", "history", "read", "share",
@@ -145,6 +145,7 @@ VALGRIND_EXCLUDED = ("conform/test_store_encrypted", "unit/api/test_encrypted_me
                      "unit/api/test_encrypted_reads",
                      "unit/api/test_embedding", "conform/test_store_threads",
                      "conform/test_store_lmdb", "conform/test_store_lmdb_readers",
+                     "conform/test_store_tail",
                      "fault/test_pipeline", "unit/folder/test_folder_model",  # Children are killed.
                      "unit/node/test_steady_state", *SIM_LONG)
 

@@ -36,7 +36,7 @@ static struct msy_alloc alloc;
 static uint32_t reads_failing;
 static uint32_t syncs_failing;
 static int turns[2][2]; /* To the writer, and to the reader. */
-static bool waits;      /* This process is the reader. */
+static bool waits;      /* This process is the reader, and has not opened the journal yet. */
 
 SEEN ssize_t pread(int fd, void *data, size_t len, off_t offset)
 {
@@ -77,6 +77,7 @@ SEEN int openat(int dir_fd, const char *path, int flags, ...)
     mode_t mode = (flags & O_CREAT) != 0 ? (mode_t)va_arg(more, int) : 0;
     va_end(more);
     if (waits && strncmp(path, "journal", 7) == 0) {
+        waits = false;
         turn_to(turns[0]);
         turn_wait(turns[1]);
     }
@@ -228,6 +229,7 @@ static void test_opened_while_it_is_written(void **state)
     change(store, "before", false);
     turn_to(turns[1]);
     turn_wait(turns[0]);
+    assert_int_equal(msy_store_flush(store), MESHSYNC_OK); /* The journal is then reused. */
     for (int i = 0; i < JOURNAL_COMMITS; i++) {
         change(store, "meanwhile", false);
     }
