@@ -18,6 +18,8 @@
 /* These limits bound memory use. A pass replays about REPLAY_PASS_OPS ops, at about 400 bytes each.
  * The op lists of the coming passes may take REPLAY_LIST_BYTES for each of these ops. */
 enum { REPLAY_PASS_OPS = 200000, REPLAY_LIST_BYTES = 256 };
+/* A change is read ahead if the pass has an op for every so many of its bytes. */
+enum { REPLAY_DENSE_BYTES = 2048 };
 
 meshsync_status msy_verify_progress(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
                                     uint64_t done, uint64_t all)
@@ -203,9 +205,12 @@ static meshsync_status replay_listed(struct msy_model *at, struct msy_verify_wat
         msy_store_release(at->txn, mark);
         struct msy_record record;
         status = msy_history_record_raw(at->txn, at->lsn, &record);
+        const bool whole = at->pass_ops.places[0].at == 0;
+        if (status == MESHSYNC_OK && (whole || count >= record.change.len / REPLAY_DENSE_BYTES)) {
+            msy_store_prefetch(record.change);
+        }
         if (status == MESHSYNC_OK) {
-            status = at->pass_ops.places[0].at == 0 ? replay_change(at, &record, true)
-                                                    : replay_some(at, &record, count);
+            status = whole ? replay_change(at, &record, true) : replay_some(at, &record, count);
         }
         if (status == MESHSYNC_OK) {
             uint64_t done = all - msy_cursor_left(&at->pass_ops.cursor);
@@ -319,32 +324,40 @@ static meshsync_status replay_drop_stored(struct msy_model *at)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Counts the stored paths that belong to each verification pass. */
-static meshsync_status replay_count_stored(struct msy_model *at)
+/* Counts the stored paths of this pass, which also reads their pages ahead of the lookups. The scan
+ * ends at the row where the next one starts, so a damaged key cannot hide the rows after it. */
+static meshsync_status replay_count_stored(struct msy_model *at, uint64_t *count)
 {
     uint8_t prefix[4];
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    meshsync_bytes end = {bytes, 0};
     struct msy_store_each row = {.txn = at->txn,
                                  .table = MSY_TABLE_STATE,
                                  .prefix = msy_bytes(prefix, sizeof prefix),
                                  .releases = true};
-    uint32_t pass = 0;
-    at->stored = (uint64_t *)msy_new_array(at->alloc, at->passes, sizeof *at->stored);
-    if (at->stored == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
+    struct msy_store_each next = row;
     msy_put_be32(prefix, at->space);
-    while (msy_store_each(&row)) {
-        bool spent = false;
-        row.status = msy_compacted_leaf(at->txn, row.key, row.value, &spent);
-        pass = msy_key_ranges_find(at->ranges, row.key, pass);
-        at->stored[pass] += spent ? 0 : 1;
+    row.from = at->pass > 0 ? at->ranges->keys[at->pass - 1] : row.from;
+    next.from = at->pass + 1 < at->passes ? at->ranges->keys[at->pass] : next.from;
+    while (next.from.len > 0 && msy_store_each(&next)) {
+        end.len = next.key.len <= sizeof bytes ? next.key.len : 0;
+        memcpy(bytes, next.key.data, end.len);
+        next.status = MESHSYNC_E_END;
     }
-    return row.status;
+    while (next.status == MESHSYNC_OK && msy_store_each(&row)) {
+        bool spent = true;
+        row.status = msy_bytes_equal(row.key, end)
+                         ? MESHSYNC_E_END
+                         : msy_compacted_leaf(at->txn, row.key, row.value, &spent);
+        *count += spent ? 0 : 1;
+    }
+    return next.status == MESHSYNC_OK ? row.status : next.status;
 }
 
 static meshsync_status replay_pass(struct msy_model *at, struct msy_verify_watch *watch)
 {
     uint64_t known = 0;
+    uint64_t stored = 0;
     meshsync_status status = msy_store_open_memory(at->alloc, &at->memory, NULL);
     if (status != MESHSYNC_OK) {
         return status;
@@ -353,11 +366,12 @@ static meshsync_status replay_pass(struct msy_model *at, struct msy_verify_watch
     if (status == MESHSYNC_OK) {
         status = msy_model_begin_pass(at);
         status = status == MESHSYNC_OK ? replay_listed(at, watch) : status;
+        status = status == MESHSYNC_OK ? replay_count_stored(at, &stored) : status;
         if (status == MESHSYNC_OK) {
             status = replay_compare_model(at, &known);
         }
-        if (status == MESHSYNC_OK && at->stored[at->pass] > known) {
-            at->report->damaged_leaves += at->stored[at->pass] - known;
+        if (status == MESHSYNC_OK && stored > known) {
+            at->report->damaged_leaves += stored - known;
             status = at->mode == MSY_VERIFY_REPAIR ? replay_drop_stored(at) : status;
         }
         msy_store_abort(at->model);
@@ -462,10 +476,7 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
     if (status == MESHSYNC_OK && job->report->ops > pass_ops) {
         status = replay_scan(&at, replay_sample_ops);
     }
-    if (status == MESHSYNC_OK) {
-        at.passes = msy_key_ranges_choose(&ranges);
-        status = replay_count_stored(&at);
-    }
+    at.passes = msy_key_ranges_choose(&ranges);
     const uint32_t mark = msy_store_mark(at.txn);
     for (at.pass = 0; at.pass < at.passes && status == MESHSYNC_OK; at.pass++) {
         msy_store_release(at.txn, mark);
@@ -481,7 +492,6 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
         status = replay_compare_digests(&at);
     }
     msy_passes_close(&at.pass_ops);
-    msy_free(at.alloc, at.stored, at.passes * sizeof *at.stored);
     msy_key_ranges_fini(&ranges);
     replay_fini(&at);
     return status;

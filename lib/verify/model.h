@@ -42,8 +42,6 @@ struct msy_model {
     uint32_t pass, passes;
     /* Borrowed. The keys of each pass, or NULL to partition the keys by hash. */
     struct msy_key_ranges *ranges;
-    uint64_t *stored;                             /* Owned. Number of stored paths that belong to
-                                                     each pass. */
     struct msy_model_author *authors;             /* Owned. Cache with MSY_MODEL_AUTHORS slots. */
     uint32_t numbers[MSY_CHANGE_COLLECTIONS_MAX]; /* Local numbers of the change's collections. */
     struct msy_store *memory;
