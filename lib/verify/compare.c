@@ -476,6 +476,7 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
     if (status == MESHSYNC_OK && job->report->ops > pass_ops) {
         status = replay_scan(&at, replay_sample_ops);
     }
+    status = status == MESHSYNC_OK ? msy_model_sample_sums(&at) : status;
     at.passes = msy_key_ranges_choose(&ranges);
     const uint32_t mark = msy_store_mark(at.txn);
     for (at.pass = 0; at.pass < at.passes && status == MESHSYNC_OK; at.pass++) {
@@ -492,6 +493,7 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
         status = replay_compare_digests(&at);
     }
     msy_passes_close(&at.pass_ops);
+    msy_passes_close(&at.pass_sums);
     msy_key_ranges_fini(&ranges);
     replay_fini(&at);
     return status;

@@ -46,7 +46,7 @@ struct msy_verify_job {
 };
 
 /* Replays the log and compares the result with the store. report->ops must be set, because it
- * tells whether one pass is enough. Updates report->leaves and report->damaged_leaves. Digests that
+ * tells whether the log fits in a pass. Updates report->leaves and report->damaged_leaves. Digests that
  * differ are counted in report->damaged_indexes. */
 meshsync_status msy_verify_state(const struct msy_verify_job *job);
 

@@ -39,6 +39,8 @@ struct msy_model {
     enum msy_verify_mode mode;
     const struct msy_log_index *log_index; /* Borrowed; may be NULL. */
     struct msy_passes pass_ops;
+    /* The SUM rows of each pass, with 4 bytes of the row's hash as LSN and its slot as index. */
+    struct msy_passes pass_sums;
     uint32_t pass, passes;
     /* Borrowed. The keys of each pass, or NULL to partition the keys by hash. */
     struct msy_key_ranges *ranges;

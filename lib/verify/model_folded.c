@@ -40,22 +40,16 @@ static meshsync_status folded_derive(struct msy_model *at, meshsync_bytes key)
 }
 
 /* Starts a counter from an image's sum, unless another image has more of the actor's increments. */
-static meshsync_status folded_start(struct msy_model *at, uint32_t slot,
-                                    const struct msy_image_sum *row)
+static meshsync_status folded_start(struct msy_model *at, uint32_t slot, meshsync_bytes key,
+                                    const struct msy_image_row *image_row)
 {
-    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    const struct msy_image_sum *row = &image_row->sum;
     uint8_t source[FOLDED_KEY_BYTES];
     uint8_t value[4];
-    uint32_t collection = 0;
-    meshsync_status status = msy_control_number(at->txn, at->space, row->collection, &collection);
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
-    }
-    const meshsync_bytes key = msy_key_state(bytes, at->space, collection, row->path);
     if (!msy_model_has(at, key)) {
         return MESHSYNC_OK;
     }
-    status = msy_model_load(at, key);
+    meshsync_status status = msy_model_load(at, key);
     const struct msy_folded_sum *old = msy_folded_find(&at->leaf, &row->actor);
     if (status != MESHSYNC_OK || (old != NULL && old->totals.count >= row->totals.count)) {
         return status;
@@ -70,32 +64,118 @@ static meshsync_status folded_start(struct msy_model *at, uint32_t slot,
                                  : status;
 }
 
-static meshsync_status folded_start_from(struct msy_model *at, const struct msy_pins *pins)
+static meshsync_status folded_assign(struct msy_model *at, uint32_t slot, meshsync_bytes key,
+                                     const struct msy_image_row *row)
 {
-    static const uint8_t first = MSY_IMAGE_SUM;
-    struct msy_image_row row = {.key = {&first, 1}};
+    return msy_passes_add(&at->pass_sums, msy_key_ranges_find(at->ranges, key, 0),
+                          msy_get_be32(row->key.data + 1), (struct msy_op_place){.index = slot});
+}
+
+/* `key` is the state key of the row's counter. */
+typedef meshsync_status (*folded_visit_fn)(struct msy_model *at, uint32_t slot, meshsync_bytes key,
+                                           const struct msy_image_row *row);
+
+/* Visits the SUM rows of a slot whose keys have a prefix. */
+static meshsync_status folded_visit(struct msy_model *at, uint32_t slot, meshsync_bytes prefix,
+                                    folded_visit_fn visit)
+{
+    const struct msy_pins pins = {at->txn, at->space, slot};
+    const uint32_t mark = msy_store_mark(at->txn);
+    uint8_t after[MSY_IMAGE_KEY_BYTES_MAX];
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    struct msy_image_row row = {.key = prefix};
     meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && (status = msy_pins_next(pins, row.key, &row)) == MESHSYNC_OK) {
-        status = folded_start(at, pins->slot, &row.sum);
+    while (status == MESHSYNC_OK && (status = msy_pins_next(&pins, row.key, &row)) == MESHSYNC_OK &&
+           row.type == MSY_IMAGE_SUM && memcmp(row.key.data, prefix.data, prefix.len) == 0) {
+        uint32_t collection = 0;
+        status = msy_control_number(at->txn, at->space, row.sum.collection, &collection);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        status = visit(at, slot, msy_key_state(key, at->space, collection, row.sum.path), &row);
+        row.key.data = memcpy(after, row.key.data, row.key.len);
+        msy_store_release(at->txn, mark);
+    }
+    msy_store_release(at->txn, mark);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status folded_visit_all(struct msy_model *at, folded_visit_fn visit)
+{
+    static const uint8_t type = MSY_IMAGE_SUM;
+    struct msy_pins pins = {.txn = at->txn, .space = at->space};
+    struct msy_slot slot;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && (status = msy_pins_next_slot(&pins, &slot)) == MESHSYNC_OK) {
+        status = msy_slot_seals(&slot) ? folded_visit(at, pins.slot, msy_bytes(&type, 1), visit)
+                                       : MESHSYNC_OK;
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_model_begin_pass(struct msy_model *at)
+static meshsync_status folded_sample(struct msy_model *at, uint32_t slot, meshsync_bytes key,
+                                     const struct msy_image_row *row)
 {
-    struct msy_pins pins = {.txn = at->txn, .space = at->space};
+    (void)slot;
+    (void)row;
+    return msy_key_ranges_wants(at->ranges) ? msy_key_ranges_sample(at->ranges, key) : MESHSYNC_OK;
+}
+
+/* Starts the counters of this pass. The rows are in hash order, so one scan lists them for many
+ * passes. */
+static meshsync_status folded_start_listed(struct msy_model *at)
+{
+    struct msy_passes *sums = &at->pass_sums;
+    uint8_t prefix[5] = {MSY_IMAGE_SUM};
+    uint64_t hash = 0;
+    uint32_t count = 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (!msy_passes_has(sums, at->pass)) {
+        msy_passes_close(sums);
+        status = msy_passes_open(sums, at->alloc, at->pass, at->passes, at->pass_ops.bytes_max);
+        status = status == MESHSYNC_OK ? folded_visit_all(at, folded_assign) : status;
+    }
+    if (status == MESHSYNC_OK) {
+        msy_passes_begin(sums, at->pass);
+    }
+    while (status == MESHSYNC_OK &&
+           (status = msy_passes_next(sums, &hash, &count)) == MESHSYNC_OK) {
+        msy_put_be32(prefix + 1, (uint32_t)hash);
+        for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+            if (i == 0 || sums->places[i].index != sums->places[i - 1].index) {
+                status = folded_visit(at, sums->places[i].index, msy_bytes(prefix, sizeof prefix),
+                                      folded_start);
+            }
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status folded_read_version(struct msy_model *at)
+{
     struct msy_space_row_descriptor row;
-    struct msy_slot slot;
-    msy_model_fold_end(at);
-    meshsync_status status = msy_access_row(at->txn, at->space, &row);
+    const meshsync_status status = msy_access_row(at->txn, at->space, &row);
     at->version = status == MESHSYNC_OK ? (int32_t)row.version : 0;
     at->totals = status == MESHSYNC_OK && row.totals;
     msy_wipe(&row, sizeof row);
-    while (status == MESHSYNC_OK && at->version >= 3 &&
-           (status = msy_pins_next_slot(&pins, &slot)) == MESHSYNC_OK) {
-        status = msy_slot_seals(&slot) ? folded_start_from(at, &pins) : MESHSYNC_OK;
-    }
     return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_model_sample_sums(struct msy_model *at)
+{
+    const meshsync_status status = folded_read_version(at);
+    return status == MESHSYNC_OK && at->version >= 3 ? folded_visit_all(at, folded_sample) : status;
+}
+
+meshsync_status msy_model_begin_pass(struct msy_model *at)
+{
+    msy_model_fold_end(at);
+    const meshsync_status status = folded_read_version(at);
+    if (status != MESHSYNC_OK || at->version < 3) {
+        return status;
+    }
+    return at->ranges != NULL && at->passes > 1 ? folded_start_listed(at)
+                                                : folded_visit_all(at, folded_start);
 }
 
 /* Sets *summed if the sum that the counter started from includes the change `tip`. */

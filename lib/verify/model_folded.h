@@ -13,5 +13,7 @@ meshsync_status msy_model_fold(struct msy_model *at, meshsync_bytes key, const s
                                uint32_t index);
 /* Frees what msy_model_fold() has cached. */
 void msy_model_fold_end(struct msy_model *at);
+/* Adds the counters of the held images to the sample in at->ranges. They may have no op left. */
+meshsync_status msy_model_sample_sums(struct msy_model *at);
 
 #endif

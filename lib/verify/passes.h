@@ -37,8 +37,8 @@ static inline bool msy_passes_has(const struct msy_passes *passes, uint32_t pass
     return pass >= passes->first && pass - passes->first < passes->lists_count;
 }
 void msy_passes_close(struct msy_passes *passes);
-/* Appends an op to the list of a pass, if it has one. Ops must be added in ascending order of LSN
- * and index. Beyond bytes_max, the last passes lose their lists, but never the first. */
+/* Appends an op to the list of a pass, if it has one. Ascending LSNs and indexes take the least
+ * space. Beyond bytes_max, the last passes lose their lists, but never the first. */
 meshsync_status msy_passes_add(struct msy_passes *passes, uint32_t pass, uint64_t lsn,
                                struct msy_op_place place);
 void msy_passes_begin(struct msy_passes *passes, uint32_t pass);

@@ -86,6 +86,32 @@ static void test_verifying_ordered_rows(void **state)
     kit_close(&kit);
 }
 
+/* Counters that exist only as sums of an image are divided among the passes too. */
+static void test_verifying_folded_counters(void **state)
+{
+    enum { COUNTERS = 3000 };
+    struct kit kit;
+    struct fail_plan plan;
+    struct msy_request request;
+    (void)state;
+    open_counting(&kit, &plan);
+    OK(kit_schema(&kit, "counts", MESHSYNC_COUNTER, 0).status);
+    msy_request_init(&request, &kit.alloc);
+    for (uint32_t i = 0; i < COUNTERS; i++) {
+        add_intent(&request, MSY_INTENT_ADD, "counts", i, 0, msy_bytes(one, 1));
+    }
+    commit_request(&kit, &request);
+    put_apart(&kit, 0, 1, 1);
+    compact(&kit);
+    plan.counted = 0;
+    const size_t bytes = replay(&kit, 0).bytes;
+    const uint64_t single = plan.counted;
+    plan.counted = 0;
+    assert_in_range(replay(&kit, 150).bytes, 1, bytes / 2);
+    assert_in_range(plan.counted, single, 2 * single);
+    kit_close(&kit);
+}
+
 static void test_op_lists_are_bounded(void **state)
 {
     enum { PASSES = 50, OPS = 1000, BYTES_MAX = 20000 };
@@ -216,6 +242,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_verifying_ordered_rows),
+        cmocka_unit_test(test_verifying_folded_counters),
         cmocka_unit_test(test_op_lists_are_bounded),
         cmocka_unit_test(test_verifying_any_ranges),
         cmocka_unit_test(test_compacting_live_rows),
