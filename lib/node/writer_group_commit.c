@@ -97,9 +97,12 @@ static meshsync_status writer_step(struct msy_writer *writer,
         return status;
     }
     /* Deferring also lets the previous batch be answered without waiting for this one. */
-    const bool defers = may_defer && (writer->syncing.ticket != 0 || writer_has_backlog(writer)) &&
-                        msy_writer_batch_can_wait(batch) &&
-                        msy_writer_batch_reserve(&writer->syncing);
+    const bool has_next =
+        may_defer && (events[0].type == MSY_REPLICA_WORK
+                          ? msy_replica_is_installing(writer->replica)
+                          : writer->syncing.ticket != 0 || writer_has_backlog(writer));
+    const bool defers =
+        has_next && msy_writer_batch_can_wait(batch) && msy_writer_batch_reserve(&writer->syncing);
     status = msy_replica_finish(writer->replica, msy_writer_batch_early, batch,
                                 defers ? &batch->ticket : NULL);
     msy_replica_get_stats(writer->replica, &batch->stats);
@@ -268,6 +271,14 @@ static meshsync_status writer_await(struct msy_writer *writer)
     return status;
 }
 
+/* Makes a deferred batch the one that is syncing. */
+static void writer_set_aside(struct msy_writer *writer)
+{
+    const struct msy_writer_batch empty = writer->syncing;
+    writer->syncing = writer->batch;
+    writer->batch = empty;
+}
+
 /* Empties the pipeline. Call between batches. */
 static void writer_drain(struct msy_writer *writer)
 {
@@ -287,7 +298,7 @@ static bool writer_may_overlap(const struct msy_writer *writer)
     for (uint32_t i = 0; i < writer->batch.count && may; i++) {
         const enum msy_replica_event_type type = writer->events[i].type;
         may = type == MSY_REPLICA_COMMIT || type == MSY_REPLICA_CHANGES ||
-              type == MSY_REPLICA_SAVE_PEER;
+              type == MSY_REPLICA_SAVE_PEER || type == MSY_REPLICA_IMAGE;
     }
     return may;
 }
@@ -318,9 +329,7 @@ static void writer_run(struct msy_writer *writer)
     earlier = earlier == MESHSYNC_OK ? writer_await(writer) : earlier;
     status = earlier == MESHSYNC_OK ? status : earlier;
     if (status == MESHSYNC_OK && writer->batch.ticket != 0) {
-        const struct msy_writer_batch empty = writer->syncing;
-        writer->syncing = writer->batch;
-        writer->batch = empty;
+        writer_set_aside(writer);
         if (!writer_has_backlog(writer)) {
             writer_drain(writer);
         }
@@ -480,8 +489,34 @@ static void writer_tick(struct msy_writer *writer)
     }
 }
 
-/* Runs one step of background work, if one is due. */
-static void writer_work(struct msy_writer *writer)
+/* Performs the effects of a background step. While a step of an install syncs, first runs the next,
+ * until other work arrives or `until_ms`. */
+static meshsync_status writer_finish_work(struct msy_writer *writer, uint64_t until_ms)
+{
+    const struct msy_replica_event work = {.type = MSY_REPLICA_WORK,
+                                           .limiter = &writer->pace.limiter};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && writer->batch.ticket != 0) {
+        writer_set_aside(writer);
+        (void)pthread_mutex_lock(&writer->lock);
+        const bool yields = writer->first != NULL || writer->stopping;
+        (void)pthread_mutex_unlock(&writer->lock);
+        if (yields || msy_clock_mono_ms() >= until_ms) {
+            return writer_await(writer);
+        }
+        msy_background_pace_begin(&writer->pace);
+        status = writer_step(writer, &work, 1, true);
+        const meshsync_status earlier = writer_await(writer);
+        status = earlier == MESHSYNC_OK ? status : earlier;
+    }
+    if (status == MESHSYNC_OK) {
+        msy_writer_batch_perform(&writer->batch);
+    }
+    return status;
+}
+
+/* Runs background work, if a step is due. */
+static void writer_work(struct msy_writer *writer, uint64_t until_ms)
 {
     struct msy_background_pace *pace = &writer->pace;
     const struct msy_replica_event work = {
@@ -499,10 +534,11 @@ static void writer_work(struct msy_writer *writer)
     meshsync_status status =
         writer->replica == NULL ? writer_open_machine(writer, &error) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
-        status = writer_step(writer, &work, 1, false);
+        /* While other work arrives, each step is followed by a pause instead. */
+        status = writer_step(writer, &work, 1, pace->activity == writer->id_first);
+        status = status == MESHSYNC_OK ? writer_finish_work(writer, until_ms) : status;
     }
     if (status == MESHSYNC_OK) {
-        msy_writer_batch_perform(&writer->batch);
         writer_check_assertions(writer);
     } else {
         writer_failed(writer, status, &error);
@@ -605,7 +641,7 @@ static void *writer_main(void *user)
             writer_run(writer);
             writer->last_us = msy_clock_mono_us() - start_us;
         }
-        writer_work(writer);
+        writer_work(writer, tick_at_ms);
         if (msy_clock_mono_ms() >= tick_at_ms) {
             writer_tick(writer);
             tick_at_ms = msy_clock_mono_ms() + MSY_WRITER_TICK_MS;

@@ -14,5 +14,7 @@ meshsync_status msy_replica_prepare(struct msy_replica *replica,
  * then hold only once msy_store_await() has succeeded; its failure is also one of the next step. */
 meshsync_status msy_replica_finish(struct msy_replica *replica, msy_replica_early_fn early,
                                    void *user, uint64_t *ticket);
+/* Returns true while WORK events only build a hidden copy (replica/install.h). */
+bool msy_replica_is_installing(const struct msy_replica *replica);
 
 #endif

@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -209,11 +210,9 @@ static void expect(meshsync_space *spaces[2], const char *key, bool exists)
     }
 }
 
-static void pair_open(char folders[2][API_PATH_BYTES_MAX], meshsync_node *nodes[2],
-                      meshsync_space *spaces[2])
+static void pair_start(char folders[2][API_PATH_BYTES_MAX], meshsync_node *nodes[2])
 {
     meshsync_error error = {0};
-    char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
     for (int i = 0; i < 2; i++) {
         api_folder(folders[i]);
         meshsync_options options = api_options(folders[i]);
@@ -222,6 +221,26 @@ static void pair_open(char folders[2][API_PATH_BYTES_MAX], meshsync_node *nodes[
         API_OK(meshsync_node_start(nodes[i], &error));
     }
     API_OK(meshsync_node_listen(nodes[0], "127.0.0.1:0", NULL, &error));
+}
+
+static void pair_close(char folders[2][API_PATH_BYTES_MAX], meshsync_node *nodes[2],
+                       meshsync_space *spaces[2])
+{
+    meshsync_error error = {0};
+    for (int i = 0; i < 2; i++) {
+        meshsync_verify_report report = {.size = sizeof report};
+        API_OK(meshsync_space_verify(spaces[i], &report, &error));
+        API_OK(meshsync_node_close(nodes[i]));
+        api_remove(folders[i]);
+    }
+}
+
+static void pair_open(char folders[2][API_PATH_BYTES_MAX], meshsync_node *nodes[2],
+                      meshsync_space *spaces[2])
+{
+    meshsync_error error = {0};
+    char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    pair_start(folders, nodes);
     spaces[0] = api_space(nodes[0]);
     API_OK(meshsync_space_invite(spaces[0], 0, ticket, &error));
     API_OK(meshsync_space_join(nodes[1], ticket, NULL, &spaces[1], &error));
@@ -273,12 +292,7 @@ static bool nodes_run(bool fails)
         assert_int_equal(replies[i].status, lost ? MESHSYNC_E_IO : MESHSYNC_OK);
         expect(spaces, keys[i], !lost);
     }
-    for (int i = 0; i < 2; i++) {
-        meshsync_verify_report report = {.size = sizeof report};
-        API_OK(meshsync_space_verify(spaces[i], &report, &error));
-        API_OK(meshsync_node_close(nodes[i]));
-        api_remove(folders[i]);
-    }
+    pair_close(folders, nodes, spaces);
     return overlaps;
 }
 
@@ -292,9 +306,46 @@ static void test_nodes(void **state)
     }
 }
 
+/* The download has one batch, so the sync that fails belongs to a step of building the copy. */
+static void test_install(void **state)
+{
+    enum { ROWS = 10000 };
+    char folders[2][API_PATH_BYTES_MAX];
+    char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    meshsync_compact_report compacted = {.size = sizeof compacted};
+    meshsync_error error = {0};
+    meshsync_token version;
+    meshsync_node *nodes[2];
+    meshsync_space *spaces[2];
+    (void)state;
+    sync_released = 1;
+    pair_start(folders, nodes);
+    spaces[0] = api_space(nodes[0]);
+    for (int round = 0; round < 2; round++) {
+        meshsync_txn *txn = NULL;
+        API_OK(meshsync_txn_begin(spaces[0], &txn, &error));
+        for (int i = 0; i < (round == 0 ? 1 : ROWS); i++) {
+            char key[16];
+            (void)snprintf(key, sizeof key, "%d", i);
+            api_put_in(txn, key, key);
+        }
+        API_OK(meshsync_txn_commit(txn, NULL, &version, &error));
+    }
+    API_OK(meshsync_space_compact(spaces[0], NULL, &compacted, &error));
+    assert_true(compacted.changes > 0);
+    API_OK(meshsync_space_invite(spaces[0], 0, ticket, &error));
+    syncs_failing = 1;
+    API_OK(meshsync_space_join(nodes[1], ticket, NULL, &spaces[1], &error));
+    API_OK(meshsync_wait(spaces[1], &version, 0, 3 * (uint64_t)API_WAIT_MS, &error));
+    assert_int_equal(syncs_failing, 0);
+    expect(spaces, "9999", true);
+    pair_close(folders, nodes, spaces);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_store), cmocka_unit_test(test_nodes)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_store), cmocka_unit_test(test_nodes),
+                                       cmocka_unit_test(test_install)};
     msy_alloc_init(&alloc, NULL, NULL, 0);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
