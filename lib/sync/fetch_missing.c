@@ -226,6 +226,9 @@ meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *
         }
         if (want->waits > 0 && want->link == 0 && want->tries == 0) {
             want->at_ms = mesh->now_ms; /* The request was waiting for this commit. */
+            if (tip->seq < want->tip.seq) {
+                want->waits = 1; /* The limit applies only while the replica makes no progress. */
+            }
             msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
         }
         at += 1;

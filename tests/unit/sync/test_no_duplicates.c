@@ -118,6 +118,28 @@ static void a_slow_disk_is_waited_for(void **state)
     check_once(before, lacks);
 }
 
+/* Under a steady load, the receiver is always still applying the latest push. */
+static void a_lagging_receiver_requests_nothing(void **state)
+{
+    (void)state;
+    struct rig_node *receiver = &rig.nodes[1];
+    open_pair();
+    rig_dial(&rig, 1, 0);
+    assert_true(rig_settle(&rig, SETTLE_MS));
+    const uint64_t before = sent();
+    for (uint32_t i = 0; i < 60; i++) {
+        receiver->busy = true;
+        rig_put(&rig, 0, "small", "a value");
+        rig_run(&rig, 100);
+        assert_int_equal(sent() - before, i + 1);
+        const struct msy_replica_event latest = receiver->late[--receiver->late_count];
+        rig_rest(&rig, 1);
+        receiver->late[receiver->late_count++] = latest;
+    }
+    rig_rest(&rig, 1);
+    check_once(before, 60);
+}
+
 /* Notes that find no room are left out: the whole vector follows when the wire takes more. */
 static void notes_without_room_become_a_vector(void **state)
 {
@@ -146,6 +168,7 @@ int main(void)
         cmocka_unit_test(what_was_pushed_is_not_fetched),
         cmocka_unit_test(what_was_pushed_is_not_streamed),
         cmocka_unit_test(a_slow_disk_is_waited_for),
+        cmocka_unit_test(a_lagging_receiver_requests_nothing),
         cmocka_unit_test(notes_without_room_become_a_vector),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
