@@ -36,8 +36,9 @@ enum {
 
 enum journal_kind { JOURNAL_PUT = 1, JOURNAL_DEL = 2, JOURNAL_APPEND = 3, JOURNAL_ENCRYPTED = 4 };
 
-/* The file grows by this many blocks at a time. */
-enum { JOURNAL_GROW_BLOCKS = 64 };
+/* The file grows by this many blocks at a time. A small commit takes the small step, because it
+ * has to wait until the zeros are synced too. */
+enum { JOURNAL_GROW_BLOCKS = 64, JOURNAL_GROW_BLOCKS_SMALL = 16 };
 
 _Static_assert(sizeof msy_disk_zeros == MSY_JOURNAL_BLOCK_BYTES, "blocks are filled from it");
 
@@ -96,9 +97,12 @@ static bool journal_grow(struct msy_journal *journal, uint64_t bytes)
     }
     uint64_t *filled = &journal->filled[journal->half != 0];
     while (journal->half + *filled < bytes) {
-        ssize_t wrote =
-            pwritev(journal->fd, blocks, JOURNAL_GROW_BLOCKS, (off_t)(journal->half + *filled));
-        if (wrote < JOURNAL_GROW_BLOCKS * MSY_JOURNAL_BLOCK_BYTES) {
+        const uint64_t end = journal->half + *filled;
+        const int count = (bytes - end) / MSY_JOURNAL_BLOCK_BYTES >= JOURNAL_GROW_BLOCKS
+                              ? JOURNAL_GROW_BLOCKS
+                              : JOURNAL_GROW_BLOCKS_SMALL;
+        const ssize_t wrote = pwritev(journal->fd, blocks, count, (off_t)end);
+        if (wrote < (ssize_t)count * MSY_JOURNAL_BLOCK_BYTES) {
             return false; /* The next attempt overwrites these zeros. */
         }
         *filled += (uint64_t)wrote;
@@ -115,8 +119,8 @@ static bool journal_make(struct msy_journal *journal)
     if (journal->fd >= 0) {
         msy_disk_disable_cow(journal->fd);
     }
-    if (journal->fd >= 0 && journal_grow(journal, 1) && fsync(journal->fd) == 0 &&
-        (fsync(journal->folder_fd) == 0 || errno == EINVAL)) {
+    if (journal->fd >= 0 && journal_grow(journal, MSY_JOURNAL_BYTES_KEPT) &&
+        fsync(journal->fd) == 0 && (fsync(journal->folder_fd) == 0 || errno == EINVAL)) {
         return true;
     }
     if (journal->fd >= 0) {
