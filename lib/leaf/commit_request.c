@@ -8,6 +8,7 @@
 /* An intent starts with a type byte and a condition byte. INTENT_EXACT is a flag in the condition
  * byte. */
 enum { INTENT_HEAD_BYTES = 2, INTENT_EXACT = 0x80 };
+enum { REQUEST_LEAD_BYTES = 2048 }; /* How far ahead a request is prefetched. */
 
 void msy_request_init(struct msy_request *request, struct msy_alloc *alloc)
 {
@@ -39,6 +40,7 @@ meshsync_status msy_request_add(struct msy_request *request, const struct msy_in
                                          intent->context};
     uint8_t varint[MSY_VARINT_BYTES_MAX];
     size_t len = INTENT_HEAD_BYTES;
+#pragma GCC unroll 4
     for (size_t i = 0; i < PARTS; i++) {
         if (parts[i].len > request->bytes.max) {
             return MESHSYNC_E_LIMIT;
@@ -54,6 +56,7 @@ meshsync_status msy_request_add(struct msy_request *request, const struct msy_in
     uint8_t *at = request->bytes.data + request->bytes.len;
     *at++ = (uint8_t)intent->type;
     *at++ = (uint8_t)(intent->condition | (intent->exact ? INTENT_EXACT : 0));
+#pragma GCC unroll 4
     for (size_t i = 0; i < PARTS; i++) {
         at += msy_put_varint(at, parts[i].len);
         if (parts[i].len > 0) {
@@ -94,6 +97,11 @@ bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_
         return false;
     }
     const uint8_t *start = request->bytes.data + *at;
+    if (request->bytes.len - *at >
+        REQUEST_LEAD_BYTES) { /* Another core usually wrote the request. */
+        __builtin_prefetch(start + REQUEST_LEAD_BYTES);
+        __builtin_prefetch(start + REQUEST_LEAD_BYTES - 64);
+    }
     struct msy_cursor cursor = {start + INTENT_HEAD_BYTES, request->bytes.data + request->bytes.len,
                                 false};
     intent->type = (enum msy_intent_type)start[0];

@@ -10,11 +10,11 @@
 #include "replica/counter_fold.h"
 #include "replica/counter_reset.h"
 #include "replica/forks_detect.h"
-#include "replica/leaf_prefetch.h"
 #include "replica/leaf_range.h"
 #include "replica/schema_conflict.h"
 #include "replica/ttl_schedule.h"
 #include "state/state.h"
+#include "store/prefetch.h"
 #include "wire/msgpack_check.h"
 
 meshsync_status msy_apply_digest(struct msy_replica *replica, uint32_t space, uint32_t collection,

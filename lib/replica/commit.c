@@ -15,8 +15,8 @@
 #include "replica/delete_guard.h"
 #include "replica/intent.h"
 #include "replica/intent_exact.h"
-#include "replica/leaf_prefetch.h"
 #include "replica/supersede.h"
+#include "store/prefetch.h"
 #include "wire/change_ahead.h"
 #include "wire/msgpack_check.h"
 

@@ -5,10 +5,16 @@
 
 #include "base/dynamic_array.h"
 #include "base/error.h"
-#include "replica/leaf_prefetch.h"
 #include "state/state.h"
+#include "store/prefetch.h"
 
 enum { WRITESET_SLOTS_MIN = 1024 };
+/* A slot holds a leaf's position plus 1 in these bits, and a part of its hash in the others. A
+ * search thus rarely touches another leaf. */
+enum { WRITESET_POSITION_MASK = 2 * MSY_WS_POOL_ROWS * MSY_WS_POOL_LEAVES - 1 };
+_Static_assert((WRITESET_POSITION_MASK & (WRITESET_POSITION_MASK + 1)) == 0, "not a bit mask");
+/* A large batch exceeds the cache, so each pointer is fetched this many leaves before its use. */
+enum { WRITESET_LEAD = 4 };
 /* After this many missing keys in ascending order, the next ones are probably missing too. */
 enum { WRITESET_RUN_MIN = 8 };
 /* At most WRITESET_DOTS_MAX digest updates are queued, one per dot. The helper thread sums them in
@@ -34,9 +40,13 @@ static void writeset_drop_dots(struct msy_writeset *set)
 void msy_writeset_init(struct msy_writeset *set, struct msy_alloc *alloc,
                        const uint8_t hash_key[16])
 {
+    static const uint8_t nonce[12];
+    uint8_t seed[32] = {0};
     memset(set, 0, sizeof *set);
     set->alloc = alloc;
     memcpy(set->hash_key, hash_key, sizeof set->hash_key);
+    memcpy(seed, hash_key, sizeof set->hash_key);
+    msy_stream((uint8_t *)set->hash_words, sizeof set->hash_words, seed, nonce);
     msy_arena_init(&set->arena, alloc);
     msy_preserver_init(&set->preserver, alloc);
     msy_buf_init(&set->scratch, alloc, (size_t)MESHSYNC_VALUE_BYTES_MAX * 4);
@@ -70,10 +80,13 @@ static struct msy_ws_leaf *writeset_at(const struct msy_writeset *set, uint32_t 
 
 void msy_writeset_drop_leaves(struct msy_writeset *set)
 {
-    /* Clear only the used slots: the table is sized for the largest batch, and most batches are
-     * small. */
-    for (uint32_t i = 0; i < set->linked; i++) {
-        set->slots[writeset_at(set, i)->slot] = NULL;
+    /* The table is sized for the largest batch, and most batches are small. */
+    if (set->linked > set->slots_cap / 32) {
+        memset(set->slots, 0, set->slots_cap * sizeof *set->slots);
+    } else {
+        for (uint32_t i = 0; i < set->linked; i++) {
+            set->slots[writeset_at(set, i)->slot] = 0;
+        }
     }
     set->count = 0;
     set->linked = 0;
@@ -90,14 +103,49 @@ void msy_writeset_begin(struct msy_writeset *set, struct msy_store_txn *txn)
     msy_arena_reset(&set->arena);
 }
 
+__extension__ typedef unsigned __int128 writeset_wide;
+
+static inline writeset_wide writeset_product(const uint8_t *a, const uint8_t *b,
+                                             const uint64_t *key)
+{
+    uint64_t left = 0;
+    uint64_t right = 0;
+    memcpy(&left, a, sizeof left);
+    memcpy(&right, b, sizeof right);
+    return (writeset_wide)(left + key[0]) * (right + key[1]);
+}
+
+/* Peers choose the keys, so the hash is secret. Keys of up to 64 bytes use NH, the universal hash of
+ * UMAC, which is several times cheaper than SipHash. A last product mixes its halves. */
+static inline uint64_t writeset_hash(const struct msy_writeset *set, meshsync_bytes key)
+{
+    if (key.len < 8 || key.len > 64) {
+        return msy_hash_short(set->hash_key, key);
+    }
+    const uint64_t *words = set->hash_words;
+    const uint8_t *end = key.data + key.len;
+    writeset_wide sum = writeset_product(key.len < 16 ? key.data : end - 16, end - 8, words + 6);
+    for (size_t at = 0; at + 16 < key.len; at += 16) {
+        sum += writeset_product(key.data + at, key.data + at + 8, words + at / 8);
+    }
+    sum = (writeset_wide)(((uint64_t)sum + key.len * words[8]) ^ words[9]) *
+          ((uint64_t)(sum >> 64) ^ words[10]);
+    return (uint64_t)sum ^ (uint64_t)(sum >> 64);
+}
+
+static uint32_t writeset_tag(uint64_t hash)
+{
+    return (uint32_t)(hash >> 32) & ~(uint32_t)WRITESET_POSITION_MASK;
+}
+
 static void writeset_link(struct msy_writeset *set, struct msy_ws_leaf *leaf)
 {
     uint32_t mask = set->slots_cap - 1;
     uint32_t at = (uint32_t)leaf->key_hash & mask;
-    while (set->slots[at] != NULL) {
+    while (set->slots[at] != 0) {
         at = (at + 1) & mask;
     }
-    set->slots[at] = leaf;
+    set->slots[at] = writeset_tag(leaf->key_hash) | (leaf->position + 1);
     leaf->slot = at;
 }
 
@@ -107,8 +155,7 @@ static meshsync_status writeset_grow_slots(struct msy_writeset *set)
         return MESHSYNC_OK;
     }
     uint32_t cap = set->slots_cap == 0 ? WRITESET_SLOTS_MIN : set->slots_cap * 2;
-    struct msy_ws_leaf **slots =
-        (struct msy_ws_leaf **)msy_new_array(set->alloc, cap, sizeof *slots);
+    uint32_t *slots = (uint32_t *)msy_new_array(set->alloc, cap, sizeof *slots);
     if (slots == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -119,6 +166,13 @@ static meshsync_status writeset_grow_slots(struct msy_writeset *set)
         writeset_link(set, writeset_at(set, i));
     }
     return MESHSYNC_OK;
+}
+
+__attribute__((always_inline)) static inline void writeset_fetch(const void *data, size_t len)
+{
+    __builtin_prefetch(data);
+    __builtin_prefetch((const uint8_t *)data + len / 2);
+    __builtin_prefetch((const uint8_t *)data + len - 1);
 }
 
 /* Takes the next leaf from the pool. The leaf's arrays are reused across batches. */
@@ -137,6 +191,10 @@ static struct msy_ws_leaf *writeset_new_leaf(struct msy_writeset *set)
         set->pool_rows += 1;
     }
     struct msy_ws_leaf *leaf = writeset_at(set, set->count);
+    if (set->count % MSY_WS_POOL_LEAVES + 2 * WRITESET_LEAD < MSY_WS_POOL_LEAVES) {
+        writeset_fetch(&leaf[(size_t)2 * WRITESET_LEAD], sizeof *leaf);
+        __builtin_prefetch(leaf[WRITESET_LEAD].leaf.entries);
+    }
     if (leaf->leaf.alloc == NULL) {
         msy_leaf_init(&leaf->leaf, set->alloc);
     }
@@ -178,14 +236,15 @@ static struct msy_ws_leaf *writeset_search(struct msy_writeset *set, meshsync_by
 {
     for (; set->linked < set->count; set->linked++) {
         struct msy_ws_leaf *leaf = writeset_at(set, set->linked);
-        leaf->key_hash = msy_hash_short(set->hash_key, writeset_key(leaf));
+        leaf->key_hash = writeset_hash(set, writeset_key(leaf));
         writeset_link(set, leaf);
     }
-    *hash = msy_hash_short(set->hash_key, key);
+    *hash = writeset_hash(set, key);
     uint32_t mask = set->slots_cap - 1;
-    for (uint32_t at = (uint32_t)*hash & mask; set->slots[at] != NULL; at = (at + 1) & mask) {
-        struct msy_ws_leaf *leaf = set->slots[at];
-        if (leaf->key_hash == *hash && msy_bytes_equal(writeset_key(leaf), key)) {
+    for (uint32_t at = (uint32_t)*hash & mask; set->slots[at] != 0; at = (at + 1) & mask) {
+        struct msy_ws_leaf *leaf = writeset_at(set, (set->slots[at] & WRITESET_POSITION_MASK) - 1);
+        if ((set->slots[at] ^ writeset_tag(*hash)) <= WRITESET_POSITION_MASK &&
+            msy_bytes_equal(writeset_key(leaf), key)) {
             return leaf;
         }
     }
@@ -232,6 +291,9 @@ void msy_writeset_prefetch(struct msy_writeset *set, uint32_t space, uint32_t co
          made++) {
         keys[made] = msy_key_state(bytes + at, space, collection, paths[made]);
         at += keys[made].len;
+        if (set->linked > 0) {
+            __builtin_prefetch(&set->slots[writeset_hash(set, keys[made]) & (set->slots_cap - 1)]);
+        }
     }
     msy_store_prefetch_keys(set->txn, keys, made);
 }
@@ -545,6 +607,22 @@ static meshsync_status writeset_move_totals(struct msy_writeset *set)
     return status;
 }
 
+/* Fetches a leaf, the key and entry of a nearer one, and the payload of the nearest. */
+__attribute__((always_inline)) static inline void
+writeset_fetch_ahead(const struct msy_ws_rank *next)
+{
+    const struct msy_ws_leaf *nearer = next[(size_t)2 * WRITESET_LEAD].leaf;
+    const struct msy_leaf *nearest = &next[WRITESET_LEAD].leaf->leaf;
+    writeset_fetch(next[(size_t)3 * WRITESET_LEAD].leaf, sizeof *nearer);
+    writeset_fetch(nearer->key, nearer->key_len);
+    if (nearer->leaf.entries_count > 0) {
+        writeset_fetch(nearer->leaf.entries, sizeof *nearer->leaf.entries);
+    }
+    if (nearest->entries_count > 0 && nearest->entries->payload.len > 0) {
+        writeset_fetch(nearest->entries->payload.data, nearest->entries->payload.len);
+    }
+}
+
 static meshsync_status writeset_write_leaves(struct msy_writeset *set)
 {
     uint32_t dirty = 0;
@@ -564,6 +642,9 @@ static meshsync_status writeset_write_leaves(struct msy_writeset *set)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < dirty && status == MESHSYNC_OK; i++) {
         struct msy_ws_leaf *leaf = sorted[i].leaf;
+        if (i + 3 * WRITESET_LEAD < dirty) {
+            writeset_fetch_ahead(&sorted[i]);
+        }
         status = msy_writeset_put(set, msy_bytes(leaf->key, leaf->key_len), &leaf->leaf);
         if (status == MESHSYNC_OK) {
             leaf->dirty = false;

@@ -64,8 +64,8 @@ struct msy_writeset {
     uint32_t linked; /* The leaves before this one are in `slots`. */
     bool ascending;  /* True if the leaves were added in key order. */
     struct msy_store_gap gap;
-    uint32_t missing_count;     /* Number of consecutive new leaves that the store lacked. */
-    struct msy_ws_leaf **slots; /* Open-addressing hash table of the leaves. */
+    uint32_t missing_count; /* Number of consecutive new leaves that the store lacked. */
+    uint32_t *slots;        /* Open-addressing hash table of the leaves. 0 is a free slot. */
     uint32_t slots_cap;
     struct msy_ws_rank *sorted;
     uint32_t sorted_cap;
@@ -81,6 +81,7 @@ struct msy_writeset {
     struct msy_lthash *parts; /* The sum of each chunk of `dots`. */
     struct msy_job summing;   /* Computes `parts` while the batch goes on. */
     uint8_t hash_key[16];
+    uint64_t hash_words[11]; /* The key for hashing short keys, derived from hash_key. */
     struct msy_buf scratch;
     struct msy_preserver preserver;
 };
@@ -93,6 +94,10 @@ void msy_writeset_begin(struct msy_writeset *set, struct msy_store_txn *txn);
  * msy_writeset_begin() or msy_writeset_drop_leaves(). Returns E_STORE_CORRUPT if it is damaged. */
 meshsync_status msy_writeset_leaf(struct msy_writeset *set, uint32_t space, uint32_t collection,
                                   meshsync_bytes path, struct msy_ws_leaf **leaf);
+/* Announces the next calls of msy_writeset_leaf(), for up to MSY_STORE_PREFETCH_KEYS_MAX paths. A
+ * wrong hint only costs time. */
+void msy_writeset_prefetch(struct msy_writeset *set, uint32_t space, uint32_t collection,
+                           const meshsync_bytes *paths, size_t count);
 /* Like msy_writeset_leaf(), but takes a key of the state table. */
 meshsync_status msy_writeset_leaf_key(struct msy_writeset *set, meshsync_bytes key,
                                       struct msy_ws_leaf **leaf);

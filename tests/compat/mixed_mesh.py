@@ -7,6 +7,7 @@ usage: mixed_mesh.py RELEASE"""
 
 import json
 import os
+import random
 import sys
 
 import releases
@@ -16,6 +17,7 @@ from diagnosis import Scene, do, id_of  # noqa: E402
 from support import Place, converged, digests, main, until  # noqa: E402
 
 KEYS = 200
+BULK_OPS = 3000  # Enough for the hashing thread to share the work.
 
 
 def joins(checks, member, node, space="home"):
@@ -31,8 +33,8 @@ def writes(checks, node, word, first=0):
     checks.equal(answer.code, 0, f"{word}: {answer}")
 
 
-def content(node):
-    return {row["key"]: row["value"] for row in node.json("scan", "home", "notes").lines()}
+def content(node, space="home", collection="notes"):
+    return {row["key"]: row["value"] for row in node.json("scan", space, collection).lines()}
 
 
 def together(checks, nodes, words):
@@ -59,6 +61,35 @@ def share(checks, old, new):
     checks.equal(content(old), {f"k{i}": f"first {i}" for i in range(KEYS)}, "as it is meant")
     answer = new.run("wait", "home", "--agreed")
     checks.equal(answer.code, 0, f"the older vouches: {answer}")
+
+
+def bulk(checks, old, new):
+    """Each node overwrites and deletes values of both nodes, and of the same change."""
+    names = ("bulk", "a-collection-with-a-long-name")
+    expected = {name: {} for name in names}
+    old.run("space", "create", "large")
+    for name in names:
+        old.run("collection", "large", name, "--type", "register")
+    new.run("space", "join", "-", data=old.run("space", "invite", "large").out)
+    checks.that(converged((old, new), "large", 60), "the newer joins a second space")
+    draw = random.Random(1)
+    for turn, node in enumerate((new, new, old, new)):
+        lines = []
+        for _ in range(BULK_OPS):
+            name, key = draw.choice(names[:1 + turn % 2]), f"k{draw.randrange(BULK_OPS)}"
+            op = {"op": "del", "collection": name, "key": key}
+            expected[name].pop(key, None)
+            if draw.random() < 0.8:
+                expected[name][key] = str(turn) * draw.randrange(400)
+                op.update(op="put", value=expected[name][key])
+            lines.append(json.dumps(op) + "\n")
+        checks.equal(node.run("txn", "large", data="".join(lines)).code, 0, "a large transaction")
+        checks.that(converged((old, new), "large", 60), "equal digests after bulk writes",
+                    digests((old, new), "large"))
+    for node in (old, new):
+        found = {name: content(node, "large", name) for name in names}
+        checks.that(found == expected, "it has the expected values")
+        checks.equal(node.run("verify", "large").code, 0, "and they verify")
 
 
 def forget(checks, old, new, late):
@@ -137,6 +168,7 @@ def test(checks):
         old, new, late = (place.node(name) for name in ("old", "new", "late"))
         old.program = late.program = program
         share(checks, old, new)
+        bulk(checks, old, new)
         forget(checks, old, new, late)
         {"0.1": after_0_1, "0.2": after_0_2}[release](checks, old, new, late)
         diagnosis(Scene(checks, place), checks, program)

@@ -11,6 +11,8 @@
 #include <string.h>
 
 #include "node/hash_thread.h"
+#include "secure/crypto.h"
+#include "wire/change_ahead.h"
 
 enum { CHUNKS_MAX = 300, JOBS = 3000 };
 
@@ -62,6 +64,108 @@ static void test_once(void **state)
     msy_helper_fini(&helper); /* Harmless. */
 }
 
+/* A change, and what the builder is told to expect. */
+struct shape {
+    uint32_t seq, expected_ops, expected_bytes;
+    uint32_t collection_ops; /* Ops until the next collection begins. */
+    uint32_t kills_every;    /* Distance between the ops that supersede others. */
+    bool ends;               /* True if the draft cannot hold all ops. */
+};
+
+enum { SHAPE_OPS = 1000, SHAPE_BYTES = 200 * SHAPE_OPS };
+
+static void sign_zeros(void *user, meshsync_bytes message,
+                       uint8_t signature[MSY_CHANGE_SIGNATURE_BYTES])
+{
+    (void)user, (void)message;
+    memset(signature, 0, MSY_CHANGE_SIGNATURE_BYTES);
+}
+
+static void shape_op(struct msy_change_builder *builder, const struct shape *shape, uint32_t i)
+{
+    const uint8_t path[] = {(uint8_t)(1 + i % 255), 0, 1};
+    const char name[] = {(char)('a' + i / shape->collection_ops), 0};
+    uint8_t payload[2 + UINT8_MAX] = {0xc4, (uint8_t)(i * 37)};
+    uint32_t index = 0;
+    memset(payload + 2, (int)i, UINT8_MAX);
+    for (uint32_t k = 0; i % shape->kills_every == 0 && k < i % 7; k++) {
+        if (k == 1) {
+            msy_builder_kill_own(builder, i - 1);
+        } else {
+            msy_builder_kill(builder, &(struct msy_ref){.seq = 1 + i / 2, .hash_prefix = k}, i);
+        }
+    }
+    assert_int_equal(msy_builder_op(builder, msy_key_name(name), MSY_OP_VALUE,
+                                    msy_bytes(path, sizeof path),
+                                    msy_bytes(payload, 2U + payload[1]), &index),
+                     MESHSYNC_OK);
+}
+
+/* Builds a change with a draft, and checks it on one thread with libsodium's hash alone. */
+static void shape_check(const struct msy_helper *port, const struct shape *shape)
+{
+    static struct msy_change_header header;
+    static struct msy_change change;
+    struct msy_hasher hasher = msy_hasher_default;
+    const struct msy_hasher plain = {.hash = msy_hash, .stream = msy_stream};
+    uint8_t secret[MSY_CHANGE_SECRET_BYTES] = {1};
+    const struct msy_change_seal seal = {.secret = secret, .hasher = &hasher, .sign = sign_zeros};
+    struct msy_alloc alloc;
+    struct msy_change_builder builder;
+    struct msy_buf hashes, expected;
+    uint8_t hash[MSY_CHANGE_HASH_BYTES];
+    meshsync_error error = {0};
+    hasher.helper = port;
+    header = (struct msy_change_header){.seq = shape->seq, .actor = {{7}}};
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_change_init(&change, &alloc);
+    msy_builder_init(&builder, &alloc);
+    msy_buf_init(&hashes, &alloc, SHAPE_BYTES);
+    msy_buf_init(&expected, &alloc, SHAPE_BYTES);
+    for (uint32_t attempt = 0; attempt < 3; attempt++) { /* The first two are abandoned. */
+        msy_builder_fini(&builder);
+        msy_builder_init(&builder, &alloc);
+        alloc.fail_at = attempt == 0 ? 1 + shape->seq % 2 : 0;
+        msy_ahead_begin(&builder, &header, &seal, shape->expected_ops, shape->expected_bytes);
+        for (uint32_t i = 0; i < SHAPE_OPS; i++) {
+            shape_op(&builder, shape, i);
+        }
+        assert_true(builder.ahead != NULL ? builder.ahead->ended == shape->ends : attempt == 0);
+    }
+    secret[0] = 2;
+    API_OK(msy_builder_finish(&builder, &header, &seal, &(struct msy_built){&change, &hashes, hash},
+                              &error));
+    API_OK(msy_change_check(&plain, &change, hash, &expected));
+    assert_memory_equal(hashes.data, expected.data, hashes.len);
+    msy_buf_fini(&expected);
+    msy_buf_fini(&hashes);
+    msy_builder_fini(&builder);
+    msy_change_fini(&change);
+    assert_int_equal(alloc.bytes_used, 0);
+}
+
+static void test_ahead(void **state)
+{
+    static const struct shape shapes[] = {
+        {1, SHAPE_OPS, SHAPE_BYTES, SHAPE_OPS, 100, false},
+        {2, 2 * SHAPE_OPS, SHAPE_BYTES, 700, 5, false},
+        {2, SHAPE_OPS / 2, SHAPE_BYTES, SHAPE_OPS, 100, true},
+        {2, SHAPE_OPS, SHAPE_BYTES / 2, SHAPE_OPS, 100, true},
+        {2, SHAPE_OPS, SHAPE_BYTES, 300, 100, true},
+        {1, SHAPE_OPS, SHAPE_BYTES, SHAPE_OPS, 1, true},
+    };
+    struct msy_helper_thread helper;
+    meshsync_error error = {0};
+    (void)state;
+    API_OK(msy_crypto_init());
+    API_OK(msy_helper_init(&helper, &error));
+    for (size_t i = 0; i < sizeof shapes / sizeof *shapes; i++) {
+        shape_check(&helper.port, &shapes[i]);
+        shape_check(NULL, &shapes[i]);
+    }
+    msy_helper_fini(&helper);
+}
+
 /* Sizes around the chunks' own, one and two collections, and values that are overwritten. */
 static void fill(meshsync_space *space, uint32_t ops, bool both, uint32_t from)
 {
@@ -83,7 +187,7 @@ static void fill(meshsync_space *space, uint32_t ops, bool both, uint32_t from)
 
 static void test_verifies(void **state)
 {
-    static const uint32_t sizes[] = {1, 63, 64, 65, 127, 128, 129, 1000, 5000};
+    static const uint32_t sizes[] = {1, 63, 64, 65, 127, 128, 129, 1000, 9000};
     char folder[API_PATH_BYTES_MAX];
     meshsync_error error = {0};
     meshsync_verify_report report = {.size = sizeof report};
@@ -108,6 +212,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_once),
+        cmocka_unit_test(test_ahead),
         cmocka_unit_test(test_verifies),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
