@@ -516,7 +516,7 @@ static void writeset_merge(const struct msy_ws_rank *left, const struct msy_ws_r
         if (right->word == left->word) {
             side = msy_bytes_compare(writeset_key(right->leaf), writeset_key(left->leaf)) < 0;
         }
-        *to++ = *(side != 0 ? right : left);
+        *to++ = left[(size_t)(right - left) & (0 - side)];
         right += side;
         left += 1 - side;
     }

@@ -3,9 +3,8 @@
 #include "wire/change_ahead.h"
 
 enum {
-    AHEAD_OPS_MAX = 16384,               /* Limits the draft to 3 MiB. */
-    AHEAD_OFFER_OPS = 4 * MSY_CHUNK_OPS, /* Each offer may cost a system call. */
-    AHEAD_OP_SLACK_BYTES = 8             /* For the kill references of an overwrite. */
+    AHEAD_OPS_MAX = 16384,   /* Limits the draft to 3 MiB. */
+    AHEAD_OP_SLACK_BYTES = 8 /* For the kill references of an overwrite. */
 };
 
 static size_t ahead_bytes(size_t ops)
@@ -50,34 +49,6 @@ void msy_ahead_begin(struct msy_change_builder *builder, const struct msy_change
                              .roots = (void *)(hashes + (size_t)ops * MSY_CHANGE_HASH_BYTES)};
     ahead->job = (struct msy_job){.run = msy_hashing_chunk, .user = &ahead->hashing};
     builder->ahead = ahead;
-}
-
-void msy_ahead_add(struct msy_change_builder *builder, const struct msy_op *op)
-{
-    struct msy_ahead *ahead = builder->ahead;
-    const struct msy_change *draft = &ahead->draft;
-    if (ahead->ended || ahead->ops_count == draft->ops_count ||
-        op->kills_count > draft->ops_count - ahead->kills_count) {
-        ahead->ended = true;
-        return;
-    }
-    if (ahead->collections[op->collection].data == NULL) {
-        ahead->collections[op->collection] = msy_key_name(builder->collections[op->collection]);
-    }
-    draft->ops[ahead->ops_count] = *op;
-    draft->ops[ahead->ops_count++].kills_first = ahead->kills_count;
-    for (size_t k = 0; k < op->kills_count; k++) {
-        const uint8_t *pair = builder->kills.data + k * 8;
-        const uint32_t ref = msy_get_be32(pair);
-        const uint32_t at = ahead->kills_count++;
-        if (ref != 0) { /* The builder's table moves as it grows. */
-            draft->refs[at] = builder->refs[ref - 1];
-        }
-        draft->kills[at] = (struct msy_kill){ref != 0 ? at + 1 : 0, msy_get_be32(pair + 4)};
-    }
-    if (ahead->ops_count % AHEAD_OFFER_OPS == 0 || ahead->ops_count == draft->ops_count) {
-        msy_job_offer(ahead->hashing.hasher->helper, &ahead->job, ahead->ops_count / MSY_CHUNK_OPS);
-    }
 }
 
 void msy_ahead_end(struct msy_ahead *ahead)

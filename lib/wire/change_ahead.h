@@ -53,8 +53,6 @@ meshsync_status msy_hashing_complete(const struct msy_hasher *hasher,
  * Does nothing if memory is short. */
 void msy_ahead_begin(struct msy_change_builder *builder, const struct msy_change_header *header,
                      const struct msy_change_seal *seal, uint32_t ops, size_t bytes);
-/* Adds the op that the builder has just encoded, with the builder's pending kill references. */
-void msy_ahead_add(struct msy_change_builder *builder, const struct msy_op *op);
 /* Ends the draft, and waits until the thread has left it. Call before the builder's ops or names
  * move. `ahead` may be NULL. */
 void msy_ahead_end(struct msy_ahead *ahead);

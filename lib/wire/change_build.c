@@ -203,6 +203,36 @@ static uint32_t builder_collection(struct msy_change_builder *builder, meshsync_
     return builder->collections_count - 1;
 }
 
+/* Adds the op that was just encoded to the draft, with the pending kill references. */
+static void builder_draft_op(struct msy_change_builder *builder, const struct msy_op *op)
+{
+    enum { OFFER_OPS = 4 * MSY_CHUNK_OPS }; /* Each offer may cost a system call. */
+    struct msy_ahead *ahead = builder->ahead;
+    const struct msy_change *draft = &ahead->draft;
+    if (ahead->ended || ahead->ops_count == draft->ops_count ||
+        op->kills_count > draft->ops_count - ahead->kills_count) {
+        ahead->ended = true;
+        return;
+    }
+    if (ahead->collections[op->collection].data == NULL) {
+        ahead->collections[op->collection] = msy_key_name(builder->collections[op->collection]);
+    }
+    draft->ops[ahead->ops_count] = *op;
+    draft->ops[ahead->ops_count++].kills_first = ahead->kills_count;
+    for (size_t k = 0; k < op->kills_count; k++) {
+        const uint8_t *pair = builder->kills.data + k * 8;
+        const uint32_t ref = msy_get_be32(pair);
+        const uint32_t at = ahead->kills_count++;
+        if (ref != 0) { /* The builder's table moves as it grows. */
+            draft->refs[at] = builder->refs[ref - 1];
+        }
+        draft->kills[at] = (struct msy_kill){ref != 0 ? at + 1 : 0, msy_get_be32(pair + 4)};
+    }
+    if (ahead->ops_count % OFFER_OPS == 0 || ahead->ops_count == draft->ops_count) {
+        msy_job_offer(ahead->hashing.hasher->helper, &ahead->job, ahead->ops_count / MSY_CHUNK_OPS);
+    }
+}
+
 /* Appends an op without its kill references. */
 static void builder_pack_content(struct msy_buf *out, const struct msy_op *op, bool fits)
 {
@@ -247,7 +277,7 @@ static meshsync_status builder_pack_op(struct msy_change_builder *builder, uint3
     if (fits && builder->ahead != NULL) {
         op.payload.data = out->data + out->len - payload.len;
         op.path.data = op.payload.data - path.len;
-        msy_ahead_add(builder, &op);
+        builder_draft_op(builder, &op);
     }
     (void)msy_mp_put_array(out, numbers);
     for (uint32_t i = 0; i < numbers; i++) {
