@@ -20,6 +20,7 @@ TESTS := \
     tests/conform/test_store_upgrade.c \
     tests/fault/test_alloc_api.c \
     tests/fault/test_alloc_replica.c \
+    tests/fault/test_background_flush.c \
     tests/fault/test_catch_up_crash.c \
     tests/fault/test_content_crash.c \
     tests/fault/test_damage.c \
@@ -341,6 +342,7 @@ TEST_INTERPOSE := tests/fault/disk.c tests/fault/interpose.c
 TESTS_INTERPOSED := \
     tests/fault/test_mailbox_crash.c \
     tests/conform/test_store_upgrade.c \
+    tests/fault/test_background_flush.c \
     tests/fault/test_catch_up_crash.c \
     tests/fault/test_content_crash.c \
     tests/fault/test_join_power_loss.c \

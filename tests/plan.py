@@ -94,6 +94,7 @@ ENCRYPTED = ("unit/api/", "unit/table/",
                  "", "_damaged", "_journaled", "_lmdb", "_lmdb_readers", "_random", "_repack",
                  "_sorted_runs", "_tail")),
              *("fault/test_" + name for name in (
+                 "background_flush",
                  "alloc_api", "catch_up_crash", "damage", "journal", "kill_syscalls", "power_loss",
                  "pipeline", "resource_limits", "shrink", "syscalls")))
 ENCRYPTED_SAMPLE = (*("conform/test_store" + name for name in (

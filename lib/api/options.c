@@ -16,7 +16,7 @@
 #define OPTION_DAY_MS ((uint64_t)24 * 3600 * 1000)
 
 _Static_assert(sizeof(meshsync_options) ==
-                   offsetof(meshsync_options, sync_bytes) + sizeof(uint64_t),
+                   offsetof(meshsync_options, memtable_bytes_max) + sizeof(uint64_t),
                "meshsync_options ends in padding");
 
 static const struct msy_option option_table[] = {
@@ -73,6 +73,8 @@ static const struct msy_option option_table[] = {
     {"syncs_per_day", MSY_OPTION_U64, offsetof(meshsync_options, syncs_per_day), 0, 4, 1440, true},
     {"sync_bytes", MSY_OPTION_BYTES, offsetof(meshsync_options, sync_bytes), 0, 0, OPTION_TIB,
      false},
+    {"memtable_bytes_max", MSY_OPTION_BYTES, offsetof(meshsync_options, memtable_bytes_max), 0,
+     OPTION_MIB, 64 * OPTION_MIB, true},
 };
 
 const struct msy_option *msy_options_table(size_t *count)

@@ -127,7 +127,7 @@ static meshsync_status keyed_open_with(struct msy_keyed_store *at, const uint8_t
         status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &at->store, error) : status;
     }
     if (status == MESHSYNC_OK) {
-        msy_store_flush_in_background(at->store, 0, msy_thread_start);
+        msy_store_flush_in_background(at->store, at->options->memtable_bytes_max, msy_thread_start);
     }
     return status;
 }

@@ -18,7 +18,7 @@ _NEED_NETWORK = ("compression", "exchange", "history_ms", "keepalive_ms", "meter
                  "send_burst_bytes", "send_bytes_per_s", "send_day_bytes", "send_hours",
                  "send_peer_bytes_per_s", "sync_bytes", "syncs_per_day")
 _NEED_STORE = (*_NEED_NETWORK, "clock_ahead_ms_max", "content_bytes_max", "content_path",
-               "remember", "store_bytes_max")
+               "memtable_bytes_max", "remember", "store_bytes_max")
 _NEED_WRITER = (*_NEED_STORE, "busy_wait_ms")
 _NEED_OWNER = (*_NEED_STORE, "create")
 # A client's default for busy_wait_ms, which is long enough for a restart or a takeover.

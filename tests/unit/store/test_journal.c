@@ -274,6 +274,24 @@ static void older_records_are_left_alone(void **state)
     expect(world, COMMIT(8), 21, 4);
 }
 
+static void a_series_continues_in_the_other_half(void **state)
+{
+    struct world *world = (struct world *)*state;
+    assert_int_equal(msy_journal_start(&world->journal, COMMIT(7)), MESHSYNC_OK);
+    assert_int_equal(write_record(world, 1, 10), MESHSYNC_OK);
+    assert_int_equal(write_record(world, 2, 10), MESHSYNC_OK);
+    assert_true(msy_journal_extend(&world->journal));
+    (void)msy_journal_switch(&world->journal);
+    assert_int_equal(write_record(world, 3, 10), MESHSYNC_OK);
+    expect(world, COMMIT(7), 1, 3);
+    flip(world, BLOCK + 40); /* The end of a half is not the end of the series. */
+    expect_corrupt(world, COMMIT(7));
+    flip(world, BLOCK + 40);
+    (void)msy_journal_switch(&world->journal);
+    assert_int_equal(write_record(world, 4, 10), MESHSYNC_OK);
+    expect_corrupt(world, COMMIT(7)); /* The data file has lost its checkpoint. */
+}
+
 static void numbers_of_commits_go_round(void **state)
 {
     struct world *world = (struct world *)*state;
@@ -409,6 +427,7 @@ int main(void)
         {"damage before whole records is told", damage_before_whole_records_is_told},
         {"older records are left alone", older_records_are_left_alone},
         {"numbers of commits go round", numbers_of_commits_go_round},
+        {"a series continues in the other half", a_series_continues_in_the_other_half},
         {"it grows to its end", it_grows_to_its_end},
         {"what was not written is void", what_was_not_written_is_void},
         {"rows that cannot be are damage", rows_that_cannot_be_are_damage},
