@@ -2,7 +2,7 @@
 /*
  * Measures the time per row and the peak anonymous memory of a large node, beside a smaller one.
  * Each node is a process with default options. Rows have keys of 16 bytes and values of 100, and
- * are loaded in ascending order of their keys unless "random" is given. One phase always
+ * are loaded in ascending order of their keys unless "random" is given. The last phase always
  * inserts keys at random places. Times include generating and checking the rows.
  *
  * usage: bench_rows [ROWS [BASE_ROWS [random]]]
@@ -24,7 +24,7 @@
 
 #include "mesh.h"
 
-enum { ROWS_BATCH = 1000, ROWS_FLIGHTS = 16, ROWS_SAMPLE_US = 5000 };
+enum { ROWS_BATCH = 1000, ROWS_FLIGHTS = 16, ROWS_SAMPLE_US = 10000 };
 enum { ROWS_GETS_MAX = 2000000, ROWS_WRITES_MAX = 100000 };
 /* Disk space per row for both nodes, including the newcomer's staged image. */
 enum { ROWS_DISK_BYTES = 850, ROWS_DISK_BYTES_RANDOM = 1100 };
@@ -128,7 +128,7 @@ static void rows_committed(void *user, meshsync_status status, const meshsync_to
     (void)sem_post(user);
 }
 
-static uint64_t rows_write(struct mesh_node *node, uint64_t count, bool between)
+static void rows_write(struct mesh_node *node, uint64_t count, bool between)
 {
     meshsync_error error = {0};
     char key[KIT_KEY_BYTES];
@@ -156,7 +156,6 @@ static uint64_t rows_write(struct mesh_node *node, uint64_t count, bool between)
         (void)sem_wait(&slots);
     }
     (void)sem_destroy(&slots);
-    return count;
 }
 
 static void rows_open(struct mesh_node *node, const char *name)
@@ -171,19 +170,25 @@ static void rows_open(struct mesh_node *node, const char *name)
     mesh_online(node);
 }
 
-static uint64_t rows_load(struct mesh_node *node)
+/* Also reopens the node, so that the time includes moving all rows to the B-tree. */
+static uint64_t rows_store(struct mesh_node *node, uint64_t count, bool between)
 {
-    return rows_write(node, rows->count, false);
+    meshsync_error error = {0};
+    rows_write(node, count, between);
+    kit_ok(meshsync_node_close(node->node), &error, "close");
+    rows_open(node, "first");
+    kit_ok(meshsync_space_find(node->node, "bench", &node->space, &error), &error, "find");
+    return count;
 }
 
-/* Reopens the node, so that the time includes writing all rows to the B-tree. */
+static uint64_t rows_load(struct mesh_node *node)
+{
+    return rows_store(node, rows->count, false);
+}
+
 static uint64_t rows_insert(struct mesh_node *node)
 {
-    const uint64_t count = rows->base < ROWS_WRITES_MAX ? rows->base : ROWS_WRITES_MAX;
-    (void)rows_write(node, count, true);
-    kit_ok(meshsync_node_close(node->node), NULL, "close");
-    rows_open(node, "first");
-    return count;
+    return rows_store(node, rows->base < ROWS_WRITES_MAX ? rows->base : ROWS_WRITES_MAX, true);
 }
 
 static meshsync_snapshot *rows_snapshot(struct mesh_node *node)
@@ -253,7 +258,7 @@ static uint64_t rows_compact(struct mesh_node *node)
 {
     meshsync_error error = {0};
     meshsync_compact_report report = {.size = sizeof report};
-    (void)rows_write(node, ROWS_BATCH, false);
+    rows_write(node, ROWS_BATCH, false);
     kit_ok(meshsync_space_compact(node->space, NULL, &report, &error), &error, "compact");
     rows_check(report.changes > 0, "compacting");
     return rows->count;
@@ -282,14 +287,13 @@ static void rows_first(struct mesh_node *node)
     rows_phase("scan", rows_scan, node);
     rows_phase("get", rows_get, node);
     rows_phase("verify", rows_verify, node);
-    rows_phase("random writes", rows_insert, node);
-    kit_ok(meshsync_space_find(node->node, "bench", &node->space, &error), &error, "find");
     rows_phase("snapshot", rows_compact, node);
     kit_ok(meshsync_space_invite(node->space, 0, rows->ticket, &error), &error, "invite");
     kit_ok(meshsync_space_version(node->space, &rows->version, &error), &error, "version");
     kit_ok(meshsync_collection_find(node->space, "data", &rows->data, &error), &error, "digest");
     (void)sem_post(&rows->invited);
     (void)sem_wait(&rows->installed);
+    rows_phase("random writes", rows_insert, node);
 }
 
 static void rows_newcomer(struct mesh_node *node)
@@ -299,11 +303,10 @@ static void rows_newcomer(struct mesh_node *node)
     rows_open(node, "newcomer");
     rows_phase("install", rows_install, node);
     kit_ok(meshsync_collection_find(node->space, "data", &data, &error), &error, "digest");
-    rows_check(data.entries >= rows->count &&
+    rows_check(data.entries == rows->count &&
                    memcmp(data.digest, rows->data.digest, sizeof data.digest) == 0,
                "installing");
     (void)rows_get_some(node, ROWS_BATCH);
-    (void)sem_post(&rows->installed);
 }
 
 /* Starts a node's process, which first waits for `after` unless that is NULL. */
@@ -324,7 +327,7 @@ static void rows_spawn(void (*run)(struct mesh_node *), sem_t *after)
     }
     rows_check(pthread_create(&sampler, NULL, rows_sampler, NULL) == 0, "pthread_create");
     run(&node);
-    kit_ok(meshsync_node_close(node.node), NULL, "close");
+    kit_ok(meshsync_node_close(node.node), &(meshsync_error){0}, "close");
     _exit(0);
 }
 
@@ -336,7 +339,9 @@ static void rows_run(uint64_t count)
     kit_folder(rows->folder);
     rows_spawn(rows_first, NULL);
     rows_spawn(rows_newcomer, &rows->invited);
-    const bool good = wait(&state) > 0 && state == 0 && wait(&state) > 0 && state == 0;
+    /* The first node goes on once the newcomer has exited. */
+    const bool good = wait(&state) > 0 && state == 0 && sem_post(&rows->installed) == 0 &&
+                      wait(&state) > 0 && state == 0;
     kit_remove(rows->folder);
     if (!good) {
         kit_fail("a node", "did not finish");

@@ -13,7 +13,8 @@ enum {
     SWEEP_INTERVAL_MS = 24 * 60 * 60 * 1000,
     SWEEP_ROW_BYTES = 64,     /* Cost of visiting a row without reading a change. */
     SWEEP_LARGE_BYTES = 4096, /* Larger changes are read only if they may have something to free. */
-    SWEEP_LEAVES = 64         /* Leaves per visit to the limiter. */
+    SWEEP_LEAVES = 64,        /* Leaves per visit to the limiter. */
+    SWEEP_LIVE_LEAVES = 1024  /* The same for leaves that are only stepped over. */
 };
 
 /* ---- Scheduling ---- */
@@ -308,8 +309,8 @@ static meshsync_status sweep_leaf(struct msy_compact_step *at)
     return status;
 }
 
-/* Steps over leaves that have entries with one cursor, until *visited is SWEEP_LEAVES. */
-static meshsync_status sweep_skip_live(struct msy_compact_step *at, uint32_t *visited)
+/* Steps over leaves that have entries with one cursor, which lets the store read ahead. */
+static meshsync_status sweep_skip_live(struct msy_compact_step *at, uint32_t *skipped)
 {
     struct msy_sweep_progress *sweep = &at->sweep;
     struct msy_leaf *leaf = &at->own->leaf;
@@ -324,7 +325,7 @@ static meshsync_status sweep_skip_live(struct msy_compact_step *at, uint32_t *vi
     while (msy_store_each(&row)) {
         msy_leaf_reset(leaf);
         row.status =
-            *visited < SWEEP_LEAVES && row.key.len < sizeof sweep->key
+            !at->enough && row.key.len < sizeof sweep->key
                 ? msy_store_flag_leaf(row.txn, row.key, msy_leaf_read(leaf, row.key, row.value))
                 : MESHSYNC_E_END;
         row.status =
@@ -334,7 +335,9 @@ static meshsync_status sweep_skip_live(struct msy_compact_step *at, uint32_t *vi
             sweep->key_len = row.key.len;
             sweep->read_bytes += SWEEP_ROW_BYTES;
             sweep_step_over(sweep);
-            *visited += 1;
+        }
+        if (++*skipped % SWEEP_LIVE_LEAVES == 0) {
+            (void)msy_compact_enough(at, SWEEP_LIVE_LEAVES);
         }
     }
     return row.status;
@@ -343,13 +346,13 @@ static meshsync_status sweep_skip_live(struct msy_compact_step *at, uint32_t *vi
 static meshsync_status sweep_leaves(struct msy_compact_step *at)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t visited = 1; status == MESHSYNC_OK && !at->enough; visited++) {
+    uint32_t skipped = 0;
+    for (uint32_t i = 1; status == MESHSYNC_OK && !at->enough; i++) {
         status = sweep_leaf(at);
         if (status == MESHSYNC_OK && at->own->leaf.entries_count > 0) {
-            status = sweep_skip_live(at, &visited);
+            status = sweep_skip_live(at, &skipped);
         }
-        if (visited == SWEEP_LEAVES) {
-            visited = 0;
+        if (i % SWEEP_LEAVES == 0) {
             (void)msy_compact_enough(at, SWEEP_LEAVES);
         }
     }
