@@ -202,7 +202,7 @@ static void test_compacting_scattered_overwrites(void **state)
             assert_int_equal(entry->lsn, first + i);
         }
     }
-    assert_in_range(plan.counted, 0, CHANGES); /* The numbers of dead ops. */
+    assert_int_equal(plan.counted, 0);
     msy_liveness_free(cache);
     msy_store_abort(kit.machine->txn);
     kit.machine->txn = NULL;
