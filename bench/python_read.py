@@ -54,9 +54,11 @@ def report(what, rounds, bare, own):
 
 def measure(table, txn, rounds):
     present = random.Random(0).sample(KEYS, len(KEYS) // 4)
-    for what, keys, expected in (("get from a snapshot", present, VALUE),
+    for what, some, expected in (("get from a snapshot", present, VALUE),
                                  ("get of an absent key", [key + "x" for key in present], None)):
-        encoded = [key.encode() for key in keys]
+        # Both lists get new objects, so that both lie in memory in the order of use.
+        encoded = [key.encode() for key in some]
+        keys = [key.decode() for key in encoded]
         if {*map(table.get, keys), *map(txn.get, encoded)} != {expected}:
             sys.exit(f"{what}: a store returned a wrong value")
         report(what, rounds, lambda keys=encoded: gets(txn.get, keys),

@@ -255,7 +255,7 @@ void msy_scanner_close(struct msy_scanner *walk)
 /* Returns true if key a sorts before key b. As a shortcut, the first eight bytes (space and
  * collection) are compared as one integer. The shortcut is usually enough when b is the upper bound
  * of a scan. */
-static bool scan_less(meshsync_bytes a, meshsync_bytes b)
+static inline bool scan_less(meshsync_bytes a, meshsync_bytes b)
 {
     if (a.len >= 8 && b.len >= 8) {
         uint64_t first = msy_get_be64(a.data);
@@ -267,8 +267,8 @@ static bool scan_less(meshsync_bytes a, meshsync_bytes b)
     return msy_bytes_compare(a, b) < 0;
 }
 
-static meshsync_status scan_candidate(struct msy_scanner *walk, meshsync_bytes *key,
-                                      meshsync_bytes *value)
+static inline meshsync_status scan_candidate(struct msy_scanner *walk, meshsync_bytes *key,
+                                             meshsync_bytes *value)
 {
     meshsync_bytes high = msy_bytes(walk->high, walk->high_len);
     if (walk->stepped && walk->over_iter == NULL) {
@@ -277,7 +277,12 @@ static meshsync_status scan_candidate(struct msy_scanner *walk, meshsync_bytes *
         if (status == MESHSYNC_OK &&
             (walk->descending ? scan_less(*key, msy_bytes(walk->low, walk->low_len))
                               : !scan_less(*key, high))) {
-            return MESHSYNC_E_END;
+            /* A damaged key may only seem to be out of range, and hide the rows after it. */
+            return msy_leaf_intact(*key, *value)
+                       ? MESHSYNC_E_END
+                       : msy_store_flag_leaf(walk->view->txn,
+                                             msy_bytes(walk->view->key, walk->view->key_len),
+                                             MESHSYNC_E_STORE_CORRUPT);
         }
         return status;
     }
@@ -309,8 +314,8 @@ static meshsync_status scan_skip(struct msy_scanner *walk, meshsync_bytes prefix
     return msy_key_after(walk->low, &walk->low_len) ? MESHSYNC_OK : MESHSYNC_E_END;
 }
 
-static meshsync_status scan_load(struct msy_scanner *walk, meshsync_bytes key, meshsync_bytes value,
-                                 meshsync_error *error)
+static inline meshsync_status scan_load(struct msy_scanner *walk, meshsync_bytes key,
+                                        meshsync_bytes value, meshsync_error *error)
 {
     struct msy_view *view = walk->view;
     memcpy(view->key, key.data, key.len);

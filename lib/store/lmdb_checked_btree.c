@@ -21,8 +21,8 @@ enum { TREE_LAST_PROBES = 2 };
 /* While pages are in memory, one hint in this many asks the system whether they still are. */
 enum { TREE_HINTS_PER_POLL = 16 };
 
-/* Prefetches all entries of a page. A search would otherwise wait for memory at the header, at each
- * probe and at the value. Entries fill a page from its end, and usually more than half of it. */
+/* Prefetches a page, because a search would otherwise wait for memory at the header, at each probe
+ * and at the value. It starts in the middle, like the search of a page that was filled in order. */
 static void tree_prefetch(const struct msy_lmdb_txn *txn, uint64_t number)
 {
     const size_t half = TREE_USUAL_PAGE_BYTES / 2;
@@ -33,15 +33,11 @@ static void tree_prefetch(const struct msy_lmdb_txn *txn, uint64_t number)
     __builtin_prefetch(page);
     __builtin_prefetch(page + TREE_LINE_BYTES);
 #pragma GCC unroll 32
-    for (size_t at = half; at < TREE_USUAL_PAGE_BYTES; at += TREE_LINE_BYTES) {
-        __builtin_prefetch(page + at);
+    for (size_t at = 0; at < half; at += TREE_LINE_BYTES) {
+        __builtin_prefetch(page + half + at);
+        __builtin_prefetch(page + half - at - TREE_LINE_BYTES);
     }
-#pragma GCC unroll 4
-    for (size_t line = msy_page_entries_at(page) / TREE_LINE_BYTES; line < half / TREE_LINE_BYTES;
-         line++) {
-        __builtin_prefetch(page + line * TREE_LINE_BYTES);
-    }
-    __asm__ volatile(""); /* GCC drops the calls of a function that only prefetches. */
+    __asm__ volatile(""); /* GCC may drop the calls of a function that only prefetches. */
 }
 
 static inline const uint8_t *tree_page(const struct msy_lmdb_txn *txn, uint64_t number, bool leaf)

@@ -392,8 +392,9 @@ static void test_an_overlong_key_is_damage(void **state)
     struct large *large = *state;
     for (size_t number = 2; number < large->file_bytes / PAGE_BYTES; number++) {
         uint8_t *page = large->file + number * PAGE_BYTES;
-        if (msy_page_is(page, number, true) && msy_page_entries_at(page) < PAGE_BYTES / 2) {
-            put_u16(page + msy_page_entries_at(page) + 6, MSY_PAGE_KEY_MAX + 1);
+        const size_t lowest_entry = msy_page_u16(page + 14);
+        if (msy_page_is(page, number, true) && lowest_entry < PAGE_BYTES / 2) {
+            put_u16(page + lowest_entry + 6, MSY_PAGE_KEY_MAX + 1);
         }
     }
     struct msy_store_each row = {.txn = fixture_begin(&large->fixture, MSY_TXN_READ),

@@ -494,6 +494,45 @@ static void test_a_root_that_went_back(void **state)
     free(damaged.bytes);
 }
 
+/* The damage moves a key from the middle of a collection to beyond its end. */
+static void test_a_damaged_key_does_not_end_a_scan(void **state)
+{
+    static const char path[] = "k150\0\1";
+    meshsync_space *space = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_error error = {0};
+    meshsync_entry entry;
+    char name[API_PATH_BYTES_MAX];
+    (void)state;
+    trial_clear(scene.trial);
+    scene_save(scene.trial, "data.mdb", &scene.data);
+    scene_save(scene.trial, "identity.key", &scene.key);
+    meshsync_node *node = scene_open(scene.trial, &space);
+    API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+    API_OK(meshsync_scan_open(snapshot, "r", NULL, &scan, &error));
+    API_OK(meshsync_scan_next(scan, &entry, &error));
+    struct damage_file file = scene_load(scene.trial, "data.mdb");
+    scene_path(name, scene.trial, "data.mdb");
+    const int fd = open(name, O_WRONLY | O_CLOEXEC);
+    for (size_t at = 4; at + sizeof path < file.len; at++) {
+        if (memcmp(file.bytes + at, path, sizeof path - 1) == 0 &&
+            memcmp(file.bytes + at - 4, "\0\0\0", 3) == 0) {
+            assert_int_equal(pwrite(fd, "\1", 1, (off_t)at - 4), 1);
+        }
+    }
+    assert_int_equal(close(fd), 0);
+    free(file.bytes);
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        status = meshsync_scan_next(scan, &entry, &error);
+    }
+    meshsync_scan_close(scan);
+    meshsync_snapshot_close(snapshot);
+    API_OK(meshsync_node_close(node));
+    assert_int_equal(status, MESHSYNC_E_STORE_CORRUPT);
+}
+
 static int setup(void **state)
 {
     (void)state;
@@ -530,6 +569,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_whole_store_is_not_suspected),
         cmocka_unit_test(test_a_root_that_went_back),
+        cmocka_unit_test(test_a_damaged_key_does_not_end_a_scan),
         cmocka_unit_test(test_damaged_stores),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
