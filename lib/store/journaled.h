@@ -234,12 +234,8 @@ meshsync_status msy_journaled_tail_begin(struct journaled_store *store, struct m
 bool msy_journaled_tail_is_current(struct journaled_store *store);
 /* Frees the replayed rows if the owner has flushed since the last snapshot. */
 void msy_journaled_tail_trim(struct journaled_store *store);
-
-/* journaled_open.c. An msy_journal_fn that puts the row into the memtable `user`. */
+/* An msy_journal_fn that puts the row into the memtable `user`. */
 meshsync_status msy_journaled_replay_row(void *user, const struct msy_memtable_row *row);
-
-/* lmdb_readers.c. True if any other process reads, even one that follows the journal. */
-bool msy_lmdb_has_any_readers(const struct msy_store *store);
 
 /* journaled_iter.c */
 meshsync_status msy_journaled_iter_open(struct msy_store_txn *txn, enum msy_table table,

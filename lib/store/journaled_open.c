@@ -3,7 +3,6 @@
 #include "store/journaled.h"
 
 #include <fcntl.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -14,19 +13,6 @@
 /* Maximum number of times to double the memory map during recovery. This makes room for any
  * journal, even if the map starts at its minimum size. */
 enum { OPEN_WIDENS_MAX = 16 };
-
-meshsync_status msy_journaled_replay_row(void *user, const struct msy_memtable_row *row)
-{
-    struct msy_memtable *memtable = (struct msy_memtable *)user;
-    uint8_t *value = msy_memtable_put(memtable, row);
-    if (value == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    if (row->value.len > 0) {
-        memcpy(value, row->value.data, row->value.len);
-    }
-    return MESHSYNC_OK;
-}
 
 static meshsync_status open_init(struct journaled_store *store, struct msy_alloc *alloc,
                                  struct msy_store *tree, int folder_fd)

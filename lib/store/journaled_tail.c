@@ -2,9 +2,9 @@
 /*
  * Lets a read-only store follow the journal of the process that owns the folder.
  *
- * The owner shows its durable records by a lock on the data file, far past its end. The lock's start
+ * The owner shows durable records by a lock on the data file, far past its end. The lock's start
  * identifies the series, and its length counts the records. At each snapshot, a reader replays the
- * new ones into its own memtable. Unlike a counter in a file, the lock vanishes with a killed owner.
+ * new ones into its own memtable. Unlike a stored counter, the lock vanishes with a killed owner.
  *
  * If there is no lock, the reader replays the journal as crash recovery would. It need not look
  * again until the B-tree changes, because an owner that finds readers when it sets the lock commits
@@ -13,6 +13,7 @@
 #include "store/journaled.h"
 
 #include <fcntl.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
@@ -89,6 +90,19 @@ void msy_journaled_show_nothing(struct journaled_store *store)
 }
 
 /* ---- A reader ---- */
+
+meshsync_status msy_journaled_replay_row(void *user, const struct msy_memtable_row *row)
+{
+    struct msy_memtable *memtable = (struct msy_memtable *)user;
+    uint8_t *value = msy_memtable_put(memtable, row);
+    if (value == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    if (row->value.len > 0) {
+        memcpy(value, row->value.data, row->value.len);
+    }
+    return MESHSYNC_OK;
+}
 
 /* Returns the number of durable records. A series that the lock does not name has none yet. */
 static uint64_t tail_count(const struct flock *lock, uint64_t base)

@@ -25,7 +25,6 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
-#include "store/journaled.h"
 #include "store/lmdb_store.h"
 
 /* A reader that needs each commit in the B-tree locks this byte while it has the store open. */

@@ -306,6 +306,8 @@ void msy_lmdb_unpin_all(struct msy_lmdb_store *store);
  * after the first transaction. */
 bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd);
 /* True if another process has the store open for reading. */
+bool msy_lmdb_has_any_readers(const struct msy_store *store);
+/* True if such a process needs each commit in the B-tree, as those of earlier releases do. */
 bool msy_lmdb_has_readers(const struct msy_store *store);
 /* Prevents readers from opening this data file until the store is closed. Returns 0 on success,
  * EAGAIN if a reader has the file open, or another errno value. Readers of earlier releases are

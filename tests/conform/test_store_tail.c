@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a read-only store follows the owner's journal: it sees every acknowledged commit and no
+/* Shows that a reader follows the owner's journal: it sees every acknowledged commit and no
  * unsynced one, during flushes and across restarts of the owner. */
 #include "store_fixture.h"
 
@@ -174,7 +174,7 @@ static bool commit_number(uint64_t number)
     return status == MESHSYNC_OK && msy_store_commit(txn) == MESHSYNC_OK;
 }
 
-/* Checks that a snapshot is exactly the state after some commit, ends it, and returns the number. */
+/* Checks that a snapshot is the state after some commit, ends it, and returns the number. */
 static uint64_t check_number(struct msy_store_txn *txn)
 {
     uint64_t number = 0;
