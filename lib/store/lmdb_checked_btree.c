@@ -366,12 +366,8 @@ static void tree_warm_group(const struct tree_group *group, size_t page_bytes)
     __asm__ volatile(""); /* As in tree_prefetch(). */
 }
 
-void msy_store_prefetch_keys(struct msy_store_txn *any, const meshsync_bytes *keys, size_t count)
+void msy_lmdb_prefetch(struct msy_store_txn *base, const meshsync_bytes *keys, size_t count)
 {
-    struct msy_store_txn *base = any->failed == MESHSYNC_OK ? msy_store_on_disk(any) : NULL;
-    if (base == NULL || base->ops != &msy_lmdb_ops || count < 2) {
-        return;
-    }
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
     struct msy_lmdb_position way;
     if (!msy_lmdb_walks(txn) || msy_tree_enter(txn, MSY_TABLE_STATE, &way) != MDB_SUCCESS ||

@@ -259,6 +259,8 @@ meshsync_status msy_lmdb_copy(struct msy_store *store, int fd, pthread_mutex_t *
 int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
 int msy_tree_seek(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key,
                   meshsync_bytes *value);
+/* Implements msy_store_prefetch_keys(). */
+void msy_lmdb_prefetch(struct msy_store_txn *txn, const meshsync_bytes *keys, size_t count);
 /* Implements msy_store_look(). */
 meshsync_status msy_lmdb_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes *value, struct msy_store_neighbours *beside);

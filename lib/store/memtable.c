@@ -593,6 +593,15 @@ bool msy_memtable_get(const struct msy_memtable *memtable, uint64_t snapshot, en
     return path.equal && place_row(*place, snapshot, row);
 }
 
+void msy_memtable_prefetch(const struct msy_memtable *memtable, const meshsync_bytes *keys,
+                           size_t count)
+{
+    const uint64_t *filter = __atomic_load_n(&memtable->filter, __ATOMIC_ACQUIRE);
+    for (size_t i = 0; filter != NULL && i < count; i++) {
+        __builtin_prefetch(&filter[filter_hash(keys[i]) >> (64 - FILTER_INDEX_BITS)]);
+    }
+}
+
 /* Finds the first row of the snapshot at or after a place, which may be the end of its leaf. */
 static inline bool memtable_forward(const struct msy_memtable *memtable, uint64_t snapshot,
                                     struct msy_memtable_place place, struct msy_memtable_row *row)

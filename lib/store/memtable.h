@@ -86,6 +86,9 @@ bool msy_memtable_next_written(const struct msy_memtable *memtable, struct msy_m
  * case the caller must look in the B-tree. */
 bool msy_memtable_get(const struct msy_memtable *memtable, uint64_t snapshot, enum msy_table table,
                       meshsync_bytes key, struct msy_memtable_row *row);
+/* Hints that these keys will be looked up soon. */
+void msy_memtable_prefetch(const struct msy_memtable *memtable, const meshsync_bytes *keys,
+                           size_t count);
 /* Finds the row that a cursor at `key` would reach with the given move. Deleted rows are
  * included. */
 bool msy_memtable_find(const struct msy_memtable *memtable, uint64_t snapshot, enum msy_table table,
