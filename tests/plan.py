@@ -404,7 +404,7 @@ def undo_with_releases(context):
         compat(script, release)
         for script in ("undo_with_release", "snapshots_with_release", "keys_with_release",
                        "local_with_release", "relay_with_release", "labels_with_release",
-                       "rules_with_release", "ml_with_release")
+                       "rules_with_release", "ml_with_release", "flush_with_release")
         for release in RELEASES]
 
 

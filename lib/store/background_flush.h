@@ -16,5 +16,8 @@ typedef meshsync_status (*msy_store_thread_fn)(pthread_t *thread, const char *na
  * memtables together, and 0 selects the default. A thread exists only during a flush. */
 void msy_store_flush_in_background(struct msy_store *store, uint64_t bytes,
                                    msy_store_thread_fn start);
+/* Like msy_store_flush(), but after sustained writes it works in the background, so that the next
+ * commit need not wait. Call it repeatedly while the store is idle. */
+meshsync_status msy_store_flush_idle(struct msy_store *store);
 
 #endif

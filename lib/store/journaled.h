@@ -72,7 +72,8 @@ struct journaled_flusher {
     pthread_t thread;
     bool running; /* True until the writer has joined the thread. */
     struct msy_journal_checkpoint during, after;
-    uint64_t work; /* An upper bound; see msy_write_back_work(). */
+    uint64_t slice_bytes; /* Limit on the changed pages of one transaction. */
+    uint64_t work;        /* An upper bound; see msy_write_back_work(). */
     /* The store's `lock` guards these members. */
     pthread_cond_t progress;
     uint64_t work_done, work_awaited; /* work_done is UINT64_MAX once `status` is set. */

@@ -9,12 +9,15 @@
 enum {
     FLUSH_MEMORY_BYTES = 64 << 20, /* Default limit on both memtables. */
     /* A memtable is frozen at 3/16 of the limit, or when the largest transaction just fits in a
-     * journal that is not extended. */
+     * journal that is not extended. Later ones of the series get twice as much, so that each page
+     * is written less often. */
     FLUSH_FREEZE_BYTES_MAX = MSY_JOURNAL_BYTES_MAX - JOURNALED_LARGE_BYTES,
     FLUSH_PACED_BYTES_MAX = MSY_JOURNAL_HALF_BYTES - JOURNALED_LARGE_BYTES,
     /* Transactions in the background are this much smaller than those of a complete flush, because
      * a sync of the journal may have to wait for one. */
     FLUSH_SLICE_SHARE = 16,
+    /* Large commits are slow anyway, so a transaction may be as large as this many of them. */
+    FLUSH_SLICE_RECORDS = 6,
     /* A writer that journals no more than this during a flush has time for a complete one. */
     FLUSH_SLOW_BYTES = 32 << 10,
     /* The memtable is flushed after cursors have skipped this many of its deleted rows. */
@@ -147,7 +150,7 @@ static void *flush_run(void *user)
 {
     struct journaled_store *store = user;
     struct msy_write_back pass = {.memtable = store->frozen,
-                                  .dirty_bytes_max = store->dirty_bytes_max / FLUSH_SLICE_SHARE};
+                                  .dirty_bytes_max = store->flusher.slice_bytes};
     struct msy_store_txn *tree = NULL;
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && pass.table < MSY_TABLE_COUNT) {
@@ -174,7 +177,12 @@ static bool flush_freeze(struct journaled_store *store)
         !flush_allow_checkpoints(store)) {
         return false;
     }
-    flusher->work = msy_write_back_work(journal->rows_count, journal->next - journal->half);
+    const uint64_t bytes = journal->next - journal->half;
+    const uint64_t fitting =
+        FLUSH_SLICE_RECORDS * bytes / (journal->count - journal->kept.count + 1);
+    const uint64_t least = store->dirty_bytes_max / FLUSH_SLICE_SHARE;
+    flusher->slice_bytes = fitting < least ? least : flush_min(fitting, store->dirty_bytes_max / 4);
+    flusher->work = msy_write_back_work(journal->rows_count, bytes);
     flusher->work_done = 0;
     flusher->during = (struct msy_journal_checkpoint){journal->kept, journal->count};
     flusher->after = (struct msy_journal_checkpoint){msy_journal_switch(journal), journal->count};
@@ -211,7 +219,7 @@ static bool flush_pace(struct journaled_store *store, uint64_t bytes)
     const uint64_t most = flush_min(store->room_bytes / 16 * 7, FLUSH_PACED_BYTES_MAX);
     const uint64_t lead = most / 8;
     (void)pthread_mutex_lock(&store->lock);
-    flusher->work_awaited = bytes >= most   ? UINT64_MAX
+    flusher->work_awaited = bytes > most    ? UINT64_MAX
                             : bytes <= lead ? 0
                                             : flusher->work * (bytes - lead) / (most - lead);
     while (flusher->work_done < flusher->work_awaited) {
@@ -359,6 +367,25 @@ meshsync_status msy_journaled_make_room(struct journaled_store *store)
     const bool freezes =
         store->flusher.start != NULL &&
         store->room_bytes >= flush_min(store->memtable_bytes_max, JOURNALED_BYTES_MAX) &&
-        bytes >= flush_min(store->room_bytes / 16 * 3, FLUSH_FREEZE_BYTES_MAX);
+        bytes >= flush_min(store->room_bytes / 16 * 3, FLUSH_FREEZE_BYTES_MAX) *
+                     (store->journal.extended ? 2 : 1);
     return freezes && !flush_freeze(store) ? msy_journaled_flush(store) : MESHSYNC_OK;
+}
+
+meshsync_status msy_store_flush_idle(struct msy_store *base)
+{
+    struct journaled_store *store = journaled_store(base);
+    if (base->ops != &msy_journaled_ops || base->read_only) {
+        return MESHSYNC_OK;
+    }
+    (void)pthread_mutex_lock(&store->turn);
+    bool is_busy = store->flusher.running && !flush_pace(store, 0);
+    /* A store that has not finished its recovery has no room. */
+    if (!is_busy && store->journal.extended && store->room_bytes > 0) {
+        msy_journaled_flush_wait(store);
+        is_busy = store->flusher.start != NULL && store->frozen == NULL && !store->distrusted &&
+                  flush_freeze(store);
+    }
+    (void)pthread_mutex_unlock(&store->turn);
+    return is_busy ? MESHSYNC_OK : msy_store_flush(base);
 }

@@ -293,6 +293,22 @@ static void a_failed_flush_is_repeated(void **state)
     assert_int_equal(check(&fixture), commits);
 }
 
+static void an_idle_store_completes_its_flush(void **state)
+{
+    (void)state;
+    open_store();
+    commit_into_flush(1);
+    OK(msy_store_flush_idle(fixture.store));
+    assert_true(is_extended(&fixture));
+    holds = false;
+    for (int i = 0; i < 2; i++) {
+        msy_journaled_flush_wait(store);
+        OK(msy_store_flush_idle(fixture.store));
+        assert_int_equal(check(&fixture), commits);
+    }
+    assert_true(flushes == 2 && journaled_is_flushed(store) && !is_extended(&fixture));
+}
+
 static int set_up(void **state)
 {
     (void)state;
@@ -318,6 +334,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(snapshots_and_copies_are_whole, set_up, tear_down),
         cmocka_unit_test_setup_teardown(earlier_releases_never_see_a_checkpoint, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_failed_flush_is_repeated, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_idle_store_completes_its_flush, set_up, tear_down),
     };
     is_writer = true;
     interpose_fast_syncs(true);
