@@ -17,6 +17,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -25,10 +26,10 @@
 #include "mesh.h"
 
 enum { ROWS_BATCH = 1000, ROWS_FLIGHTS = 16, ROWS_SAMPLE_US = 10000 };
-enum { ROWS_GETS_MAX = 2000000, ROWS_WRITES_MAX = 100000 };
+enum { ROWS_GETS_MAX = 2000000, ROWS_GETS_S_MAX = 20, ROWS_WRITES_MAX = 100000 };
 /* Disk space per row for both nodes, including the newcomer's staged image. */
 enum { ROWS_DISK_BYTES = 850, ROWS_DISK_BYTES_RANDOM = 1100 };
-enum { ROWS_PHASES = 7, ROWS_WAIT_MS = 3600000 };
+enum { ROWS_PHASES = 8, ROWS_WAIT_MS = 3600000 };
 
 /* Memory that all processes share. */
 static struct rows_shared {
@@ -70,11 +71,19 @@ static void *rows_sampler(void *user)
     return user;
 }
 
+/* Returns what this process has read from the disk, as opposed to the page cache. */
+static long rows_disk_mib(void)
+{
+    struct rusage usage;
+    return getrusage(RUSAGE_SELF, &usage) == 0 ? usage.ru_inblock / 2048 : 0;
+}
+
 /* Runs and reports a phase. `run` returns the number of rows that it handled. */
 static void rows_phase(const char *what, uint64_t (*run)(struct mesh_node *),
                        struct mesh_node *node)
 {
     atomic_store(&rows->peak_kib, 0);
+    const long disk_mib = rows_disk_mib();
     const clock_t cpu = clock();
     const double start_s = kit_now_s();
     const double count = (double)run(node);
@@ -86,10 +95,11 @@ static void rows_phase(const char *what, uint64_t (*run)(struct mesh_node *),
     (void)printf("{\"bench\": \"rows\", \"what\": \"%s\", \"order\": \"%s\", \"n\": %" PRIu64
                  ", \"us_each\": %.3f, \"cpu_us_each\": %.3f, \"wall_ms\": %.0f, \"mib\": %" PRIu64
                  ", \"store_mib\": %" PRIu64 ", \"compared_with\": %" PRIu64
-                 ", \"its_us_each\": %.3f}\n",
+                 ", \"its_us_each\": %.3f, \"disk_read_mib\": %ld}\n",
                  what, rows->random ? "random" : "ascending", rows->count, us / count,
                  cpu_us / count, us / 1e3, atomic_load(&rows->peak_kib) >> 10,
-                 mesh_stats(node).store_used_bytes >> 20, rows->base, *base_us);
+                 mesh_stats(node).store_used_bytes >> 20, rows->base, *base_us,
+                 rows_disk_mib() - disk_mib);
     (void)fflush(stdout);
 }
 
@@ -229,7 +239,9 @@ static uint64_t rows_get_some(struct mesh_node *node, uint64_t count)
     char key[KIT_KEY_BYTES];
     const meshsync_bytes part = {(const uint8_t *)key, sizeof key};
     const meshsync_path path = {&part, 1};
+    const double end_s = kit_now_s() + ROWS_GETS_S_MAX; /* Each get may wait for the disk. */
     for (uint64_t i = 0; i < count; i++) {
+        count = i % ROWS_BATCH == 0 && kit_now_s() > end_s ? i + 1 : count;
         const uint64_t number = 2 * kit_pick(i, rows->count);
         rows_key(number, key);
         kit_ok(meshsync_get(snapshot, "data", &path, &entry, &error), &error, "get");
@@ -284,6 +296,7 @@ static void rows_first(struct mesh_node *node)
                                       NULL, 0, &error),
            &error, "collection");
     rows_phase("load", rows_load, node);
+    rows_phase("first scan", rows_scan, node);
     rows_phase("scan", rows_scan, node);
     rows_phase("get", rows_get, node);
     rows_phase("verify", rows_verify, node);
