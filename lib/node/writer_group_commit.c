@@ -23,6 +23,9 @@
 /* A sync overlaps with the next batch only if this much data is queued. Small commits gain more
  * from waiting for the sync, because more of them then share the next one. */
 #define MSY_PIPELINE_BYTES_MIN (32u << 10)
+/* Initial size limit of a pipelined batch. Such a batch fits in the CPU's cache, and two of them fit
+ * in a session's allowance for pushes. */
+#define MSY_PIPELINE_BATCH_BYTES (448u << 10)
 /* After an unclean shutdown, the node verifies its data by replaying the log. If the number of log
  * records and state entries exceeds this limit, the node checks only the store's pages instead. */
 #define MSY_CHECK_ENTRIES_MAX 20000u
@@ -35,13 +38,15 @@ static void writer_take(struct msy_writer *writer)
 {
     uint64_t ops = 0;
     size_t bytes = 0;
+    const size_t bytes_max =
+        writer->led || writer->node->client != NULL ? MSY_BATCH_BYTES_MAX : writer->batch_bytes;
     writer->batches += 1;
     writer->batch.count = 0;
     while (writer->first != NULL && writer->batch.count < MSY_BATCH_COUNT_MAX) {
         struct msy_work *work = writer->first;
         ops += work->request.intents_count;
         if (writer->batch.count > 0 &&
-            (ops > MSY_BATCH_OPS_MAX || bytes + work->weight > MSY_BATCH_BYTES_MAX)) {
+            (ops > MSY_BATCH_OPS_MAX || bytes + work->weight > bytes_max)) {
             break;
         }
         bytes += work->weight;
@@ -81,6 +86,16 @@ static bool writer_has_backlog(struct msy_writer *writer)
     return has;
 }
 
+/* Under a backlog, makes batches just large enough that building one takes as long as a sync. */
+static void writer_resize(struct msy_writer *writer, uint64_t build_us, uint64_t commit_us)
+{
+    const bool waited = writer->batch.ticket == 0 || commit_us > build_us / 2;
+    const size_t bytes = writer->batch_bytes / 8 * (waited ? 10 : 7);
+    writer->batch_bytes = bytes > MSY_BATCH_BYTES_MAX        ? MSY_BATCH_BYTES_MAX
+                          : bytes < MSY_PIPELINE_BATCH_BYTES ? MSY_PIPELINE_BATCH_BYTES
+                                                             : bytes;
+}
+
 /* Runs the events and commits. If `may_defer` is set, the commit may still be syncing on return. */
 static meshsync_status writer_step(struct msy_writer *writer,
                                    const struct msy_replica_event *events, uint32_t count,
@@ -90,7 +105,8 @@ static meshsync_status writer_step(struct msy_writer *writer,
     uint64_t unix_ms = msy_clock_unix_ms();
     struct msy_peer_time at_peers;
     msy_network_get_peer_time(writer->node->network, &at_peers);
-    msy_couple_time(writer->replica, &at_peers, unix_ms, msy_clock_mono_ms());
+    const uint64_t start_us = msy_clock_mono_us();
+    msy_couple_time(writer->replica, &at_peers, unix_ms, start_us / 1000);
     meshsync_status status =
         msy_replica_prepare(writer->replica, events, count, unix_ms, &batch->effects);
     if (status != MESHSYNC_OK) {
@@ -103,8 +119,12 @@ static meshsync_status writer_step(struct msy_writer *writer,
                           : writer->syncing.ticket != 0 || writer_has_backlog(writer));
     const bool defers =
         has_next && msy_writer_batch_can_wait(batch) && msy_writer_batch_reserve(&writer->syncing);
+    const uint64_t built_us = defers ? msy_clock_mono_us() : 0;
     status = msy_replica_finish(writer->replica, msy_writer_batch_early, batch,
                                 defers ? &batch->ticket : NULL);
+    if (defers) {
+        writer_resize(writer, built_us - start_us, msy_clock_mono_us() - built_us);
+    }
     msy_replica_get_stats(writer->replica, &batch->stats);
     writer_add_stats(&batch->stats, &writer->base);
     return status;
@@ -667,6 +687,7 @@ meshsync_status msy_writer_init(struct msy_writer *writer, meshsync_node *node,
     writer->assertions = msy_assert_failures();
     writer->last = &writer->first;
     writer->id_first = 1;
+    writer->batch_bytes = MSY_PIPELINE_BATCH_BYTES;
     msy_writer_batch_init(&writer->batch, node);
     msy_writer_batch_init(&writer->syncing, node);
     if (pthread_mutex_init(&writer->lock, NULL) != 0) {

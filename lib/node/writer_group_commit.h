@@ -78,6 +78,7 @@ struct msy_writer {
     struct msy_writer_batch syncing;  /* The previous batch, if it is not yet answered. The inbox is
                                          then not empty, so the writer does not become idle. */
     uint64_t id_first;                /* The first id of the next batch. */
+    size_t batch_bytes; /* Current size limit of a batch that the writer thread takes. */
     uint64_t sweep_at_ms;
     bool quiet;        /* True if no batch has run since the last tick. */
     bool refused_full; /* True if the most recent failure was a batch that failed because the store

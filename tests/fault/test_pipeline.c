@@ -184,11 +184,11 @@ static void on_reply(void *user, meshsync_status status, const meshsync_token *t
     }
 }
 
-/* Two large commits never share a batch. */
+/* A large commit has a batch of its own. */
 static void submit(meshsync_space *space, const char *key, bool large, int32_t ack,
                    struct reply *reply)
 {
-    static const uint8_t padding[MSY_BATCH_BYTES_MAX / 2];
+    static const uint8_t padding[MSY_BATCH_BYTES_MAX];
     const meshsync_value value = meshsync_value_bytes(padding, large ? sizeof padding : 1);
     const meshsync_commit_options options = {.size = sizeof options, .ack = ack};
     meshsync_error error = {0};
@@ -265,7 +265,7 @@ static bool nodes_run(bool fails)
     submit(spaces[0], "before", false, MESHSYNC_ACK_DURABLE, NULL);
     wait_for(&writer_blocked);
     submit(spaces[0], keys[0], true, MESHSYNC_ACK_DURABLE, &replies[0]);
-    submit(spaces[0], keys[1], true, MESHSYNC_ACK_DURABLE, &replies[1]);
+    submit(spaces[0], keys[1], false, MESHSYNC_ACK_DURABLE, &replies[1]);
     submit(spaces[0], "marker", false, MESHSYNC_ACK_QUEUED, &built);
     submit(spaces[0], keys[2], true, MESHSYNC_ACK_DURABLE, &replies[2]);
     writer_released = 1;
