@@ -10,6 +10,7 @@
 #include "node/compact_driver.h"
 #include "node/share_client.h"
 #include "replica/step.h"
+#include "store/background_flush.h"
 #include "store/deferred_commit.h"
 #include "system/clock.h"
 
@@ -484,7 +485,7 @@ static void writer_tick(struct msy_writer *writer)
     }
     if (writer->quiet) {
         msy_writer_batch_trim(&writer->syncing);
-        (void)msy_store_flush(writer->node->store); /* The next commit reports any error. */
+        (void)msy_store_flush_idle(writer->node->store); /* The next commit reports any error. */
     }
     writer->quiet = true;
     (void)msy_addrfile_save(writer->node->remember, NULL); /* The next tick retries on failure. */
