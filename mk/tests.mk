@@ -266,6 +266,7 @@ TESTS := \
     tests/unit/transfer/test_swarm.c \
     tests/unit/wire/test_compress.c \
     tests/unit/wire/test_msgpack.c \
+    tests/unit/wire/test_parse_put.c \
     tests/unit/wire/test_trim.c \
     tests/unit/wire/test_vectors.c
 TEST_SUPPORT := \

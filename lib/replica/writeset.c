@@ -115,8 +115,8 @@ static inline writeset_wide writeset_product(const uint8_t *a, const uint8_t *b,
     return (writeset_wide)(left + key[0]) * (right + key[1]);
 }
 
-/* Peers choose the keys, so the hash is secret. Keys of up to 64 bytes use NH, the universal hash of
- * UMAC, which is several times cheaper than SipHash. A last product mixes its halves. */
+/* Peers choose the keys, so the hash is secret. Keys of up to 64 bytes use NH, the universal hash
+ * of UMAC, which is several times cheaper than SipHash. A last product mixes its halves. */
 static inline uint64_t writeset_hash(const struct msy_writeset *set, meshsync_bytes key)
 {
     if (key.len < 8 || key.len > 64) {

@@ -483,6 +483,7 @@ meshsync_status msy_builder_finish(struct msy_change_builder *builder,
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the change exceeds a limit or memory ran out");
     }
+    /* Peers would refuse a malformed change, and with it all later ones. The check is cheap. */
     status = msy_change_parse(change, msy_buf_bytes(&builder->out), error);
     if (status != MESHSYNC_OK) {
         /* A change built here must pass the parser, so any other failure is a bug. */

@@ -7,8 +7,8 @@
 #include "wire/change_merkle.h"
 
 enum { SALT_BYTES = MSY_SALT_BYTES, SKELETON_FIXED = 13, KILL_BYTES = MSY_OP_KILL_BYTES };
-/* An op that supersedes more than CHUNK_KILLS_MAX ops needs a larger buffer, and is hashed after the
- * chunks. */
+/* An op that supersedes more than CHUNK_KILLS_MAX ops needs a larger buffer, and is hashed after
+ * the chunks. */
 enum { CHUNK_OPS = MSY_CHUNK_OPS, CHUNK_KILLS_MAX = 4 };
 /* The fixed part of an op's hash input: the skeleton, and the hashes of path and payload. */
 enum { INPUT_FIXED = SKELETON_FIXED + 2 * MSY_CHANGE_HASH_BYTES };
@@ -220,8 +220,8 @@ static void hash_ops(const struct msy_hashing *job, struct hash_op *ops, uint32_
     batch_flush(&batch);
 }
 
-/* Hashes the ops in [first, end). Skips ops that compaction has removed, and ops that supersede more
- * than CHUNK_KILLS_MAX ops. Returns true if none was skipped and all are in the first collection. */
+/* Hashes the ops in [first, end). Skips ops that compaction has removed, and ops that supersede
+ * more than CHUNK_KILLS_MAX ops. Returns true if all were hashed and are in collection 0. */
 static bool hash_some(const struct msy_hashing *job, uint32_t first, uint32_t end)
 {
     uint8_t inputs[MSY_SHORTS]

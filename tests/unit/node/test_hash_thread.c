@@ -167,7 +167,7 @@ static void test_ahead(void **state)
 }
 
 /* Sizes around the chunks' own, one and two collections, and values that are overwritten. */
-static void fill(meshsync_space *space, uint32_t ops, bool both, uint32_t from)
+static meshsync_txn *fill(meshsync_space *space, uint32_t ops, bool both, uint32_t from)
 {
     meshsync_error error = {0};
     meshsync_txn *txn = NULL;
@@ -182,7 +182,7 @@ static void fill(meshsync_space *space, uint32_t ops, bool both, uint32_t from)
             API_OK(meshsync_txn_add(txn, "c", &path, 1, &error));
         }
     }
-    API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+    return txn;
 }
 
 static void test_verifies(void **state)
@@ -196,8 +196,8 @@ static void test_verifies(void **state)
     meshsync_node *node = api_open(folder);
     meshsync_space *space = api_space(node);
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
-        fill(space, sizes[i], false, 0);
-        fill(space, sizes[i], true, 40);
+        API_OK(meshsync_txn_commit(fill(space, sizes[i], false, 0), NULL, NULL, &error));
+        API_OK(meshsync_txn_commit(fill(space, sizes[i], true, 40), NULL, NULL, &error));
     }
     API_OK(meshsync_space_verify(space, &report, &error));
     assert_int_equal(report.damaged_changes + report.damaged_leaves + report.damaged_indexes, 0);
@@ -208,12 +208,62 @@ static void test_verifies(void **state)
     api_remove(folder);
 }
 
+/* Fails one large allocation, when the countdown in `user` ends. Memory always moves, and the old
+ * bytes are destroyed, so a thread that still reads them computes wrong hashes. */
+static void *moving_realloc(void *user, void *old, size_t old_size, size_t size)
+{
+    const bool fails = size >= 16384 && __atomic_sub_fetch((int *)user, 1, __ATOMIC_RELAXED) == 0;
+    void *moved = size == 0 || fails ? NULL : malloc(size);
+    if (old != NULL && moved != NULL) {
+        memcpy(moved, old, size < old_size ? size : old_size);
+    }
+    if (old != NULL && (moved != NULL || size == 0)) {
+        msy_wipe(old, old_size);
+        free(old);
+    }
+    return moved;
+}
+
+/* A batch may fail at any point while the helper works on its ops and sums. */
+static void test_failed_batches(void **state)
+{
+    uint32_t failures = 0;
+    (void)state;
+    for (int at = 1, left = 0; left <= 0; at++) {
+        char folder[API_PATH_BYTES_MAX];
+        int countdown = 0;
+        meshsync_error error = {0};
+        meshsync_verify_report report = {.size = sizeof report};
+        meshsync_node *node = NULL;
+        api_folder(folder);
+        meshsync_options options = api_options(folder);
+        options.allocate = moving_realloc;
+        options.allocate_user = &countdown;
+        API_OK(meshsync_node_open(&options, &node, &error));
+        meshsync_space *space = api_space(node);
+        API_OK(meshsync_txn_commit(fill(space, 300, false, 0), NULL, NULL, &error));
+        meshsync_txn *txn = fill(space, 1100, false, 0);
+        __atomic_store_n(&countdown, at, __ATOMIC_RELAXED);
+        const meshsync_status status = meshsync_txn_commit(txn, NULL, NULL, &error);
+        left = __atomic_exchange_n(&countdown, 0, __ATOMIC_RELAXED);
+        assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_NO_MEMORY);
+        failures += status != MESHSYNC_OK;
+        API_OK(meshsync_txn_commit(fill(space, 400, false, 0), NULL, NULL, &error));
+        API_OK(meshsync_space_verify(space, &report, &error));
+        assert_int_equal(report.ops > 1100, status == MESHSYNC_OK);
+        API_OK(meshsync_node_close(node));
+        api_remove(folder);
+    }
+    assert_true(failures >= 5);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_once),
         cmocka_unit_test(test_ahead),
         cmocka_unit_test(test_verifies),
+        cmocka_unit_test(test_failed_batches),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
