@@ -22,7 +22,7 @@ MAY_INCLUDE = {
     "state": (*DATA, "leaf", "access"),
     "undo": (*DATA, "leaf", "state"),
     "verify": STATE,
-    "replica": (*STATE, "store/deferred_commit.h",
+    "replica": (*STATE, "store/deferred_commit.h", "store/prefetch.h",
                 "access/relay_record.h", "access/replaced_ticket.h", "verify"),
     "peer": DATA,
     "presence": (*DATA, "peer/peer.h"),
