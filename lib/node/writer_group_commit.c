@@ -475,6 +475,7 @@ static void writer_tick(struct msy_writer *writer)
     meshsync_error error;
     uint32_t freed = 0;
     if (writer->node->client != NULL) {
+        (void)msy_store_flush(writer->node->store); /* Frees rows that the owner has flushed. */
         return;
     }
     writer_drain(writer);
