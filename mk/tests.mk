@@ -93,6 +93,7 @@ TESTS := \
     tests/sim/test_repair.c \
     tests/sim/test_revocation.c \
     tests/sim/test_revocation_races.c \
+    tests/sim/test_scale.c \
     tests/sim/test_scenarios.c \
     tests/sim/test_signers.c \
     tests/sim/test_sim.c \

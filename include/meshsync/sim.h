@@ -22,7 +22,7 @@
 MESHSYNC_BEGIN_DECLS
 
 /** Maximum number of nodes in a simulation, including clones. */
-#define MESHSYNC_SIM_NODES_MAX 1024
+#define MESHSYNC_SIM_NODES_MAX 2048
 /** Maximum number of spaces in a simulation. */
 #define MESHSYNC_SIM_SPACES_MAX 8
 
@@ -284,6 +284,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_collection_prioriti
  * Set up a mesh in one call. Node 0 creates the space and the collections, and the other nodes
  * join. Each node dials all nodes with lower numbers. Virtual time then advances until all nodes
  * have converged.
+ *
+ * With more than 65 nodes, each node receives the member records directly and dials one seed. The
+ * seeds are the first nodes, one for every 50.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TIMEOUT  The nodes did not converge. @p error names two nodes that differ.

@@ -91,7 +91,10 @@ meshsync_status msy_perms_cache_may(struct msy_perms_cache *cache, struct msy_st
     struct msy_perms *perms = NULL;
     *access = (struct msy_access){.why = MSY_ACCESS_STRANGER};
     meshsync_status status = msy_perms_cache_get(cache, txn, space, &perms);
-    return status == MESHSYNC_OK
+    if (perms != NULL) {
+        msy_perms_why(perms, device, access);
+    }
+    return status == MESHSYNC_OK && access->why == MSY_ACCESS_STRANGER
                ? msy_access_may_by(txn, space, device, cache->verified, perms, access)
                : status;
 }

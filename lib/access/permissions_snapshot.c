@@ -12,15 +12,17 @@
 
 static int perms_order(const void *a, const void *b)
 {
-    const uint64_t left = msy_get_be64(a); /* Keys are random, so their first 8 bytes usually
-                                              differ. */
-    const uint64_t right = msy_get_be64(b);
-    return left != right ? (left < right ? -1 : 1) : memcmp(a, b, 32);
+    const uint8_t *left = a, *right = b; /* Keys are random, so two bytes usually decide. */
+    const int order = (left[0] - right[0]) * 256 + left[1] - right[1];
+    return order != 0 ? order : memcmp(a, b, 32);
 }
 
 static bool perms_add_key(struct msy_alloc *alloc, uint8_t (**keys)[32], uint32_t *count,
                           uint32_t *cap, const uint8_t key[32])
 {
+    if (*count > 0 && perms_order((*keys)[*count - 1], key) == 0) {
+        return true;
+    }
     if (!msy_array_grow(alloc, keys, cap, *count + 1, sizeof **keys)) {
         return false;
     }
@@ -646,6 +648,17 @@ bool msy_perms_same(const struct msy_perms *a, const struct msy_perms *b, const 
 const uint8_t *msy_perms_device(const struct msy_perms *perms, uint32_t index)
 {
     return index < perms->devices_count ? perms->devices[index] : NULL;
+}
+
+const uint8_t *msy_perms_next_applicant(const struct msy_perms *perms, uint32_t *index)
+{
+    while (*index < perms->devices_count) {
+        const struct perms_device *device = &perms->answers[(*index)++];
+        if (device->joined != 0 && (!device->now.member || device->rejoined)) {
+            return perms->devices[*index - 1];
+        }
+    }
+    return NULL;
 }
 
 uint64_t msy_perms_used(const struct msy_perms *perms, const uint8_t invite[32])

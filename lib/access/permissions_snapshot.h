@@ -50,6 +50,9 @@ bool msy_perms_same(const struct msy_perms *a, const struct msy_perms *b, const 
 /* Returns the device at an index, or NULL past the end. The snapshot lists every device that the
  * records mention, in ascending order. */
 const uint8_t *msy_perms_device(const struct msy_perms *perms, uint32_t index);
+/* Returns the next device from *index on that has joined but is not a member, or has joined more
+ * than once. Advances *index past it. Returns NULL at the end. */
+const uint8_t *msy_perms_next_applicant(const struct msy_perms *perms, uint32_t *index);
 /* True if an invitation would admit the device at the time at_ms. */
 bool msy_perms_admits(const struct msy_perms *perms, const uint8_t device[32],
                       const uint8_t invite[32], uint64_t at_ms);

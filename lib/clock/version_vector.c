@@ -27,13 +27,18 @@ void msy_vector_reset(struct msy_vector *vector)
 
 static int vector_order(const void *tip, const void *actor)
 {
-    return msy_actor_compare(&((const struct msy_tip *)tip)->actor,
-                             (const struct msy_actor *)actor);
+    const struct msy_actor *a = &((const struct msy_tip *)tip)->actor, *b = actor;
+    /* Ids are hashes, so the first byte usually decides. */
+    return a->id[0] != b->id[0] ? a->id[0] - b->id[0] : msy_actor_compare(a, b);
 }
 
 static bool vector_find(const struct msy_vector *vector, const struct msy_actor *actor,
                         uint32_t *at)
 {
+    if (vector->count > 0 && vector_order(&vector->tips[vector->count - 1], actor) < 0) {
+        *at = vector->count; /* Vectors are mostly built in ascending order. */
+        return false;
+    }
     return msy_array_find(vector->tips, vector->count, sizeof *vector->tips, actor, vector_order,
                           at);
 }

@@ -116,7 +116,7 @@ struct msy_mesh_link *msy_session_with(struct msy_mesh *mesh,
     struct msy_mesh_link *oldest = NULL;
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         struct msy_mesh_link *link = mesh->links[i];
-        if (link != except && link->state == MSY_LINK_LIVE &&
+        if (link->device[0] == device[0] && link != except && link->state == MSY_LINK_LIVE &&
             memcmp(link->device, device, MSY_DEVICE_BYTES) == 0 &&
             (oldest == NULL || link->live_ms < oldest->live_ms)) {
             oldest = link;

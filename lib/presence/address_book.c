@@ -192,8 +192,7 @@ void msy_mesh_address_seed(struct msy_mesh *mesh, const struct msy_mesh_event *e
 bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
-        if (mesh->presence->addresses[i]->has_device &&
-            memcmp(mesh->presence->addresses[i]->device, device, MSY_DEVICE_BYTES) == 0) {
+        if (msy_mesh_address_is_of(mesh->presence->addresses[i], device)) {
             return true;
         }
     }
@@ -204,8 +203,7 @@ bool msy_mesh_address_is_seed(const struct msy_mesh *mesh, const uint8_t device[
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (address->seed && address->has_device &&
-            memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
+        if (address->seed && msy_mesh_address_is_of(address, device)) {
             return true;
         }
     }
@@ -228,8 +226,7 @@ uint32_t msy_mesh_address_group_of(const struct msy_mesh *mesh,
                                    const uint8_t device[MSY_DEVICE_BYTES])
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
-        if (mesh->presence->addresses[i]->has_device &&
-            memcmp(mesh->presence->addresses[i]->device, device, MSY_DEVICE_BYTES) == 0) {
+        if (msy_mesh_address_is_of(mesh->presence->addresses[i], device)) {
             return msy_mesh_address_group(mesh->presence->addresses[i]->text);
         }
     }

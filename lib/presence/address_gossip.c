@@ -88,9 +88,19 @@ static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_m
     }
     const uint32_t others =
         mesh->exchange == MESHSYNC_EXCHANGE_ALL ? mesh->presence->addresses_count : 0;
+    /* A seed has hundreds of sessions but needs few. The first bytes of those peers' keys rule out
+     * most addresses without a search of the sessions. */
+    bool needed[UINT8_MAX + 1] = {false};
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        const struct msy_mesh_link *other = mesh->links[i];
+        if (other->state == MSY_LINK_LIVE && !other->presence->need.unneeded) {
+            needed[other->device[0]] = true;
+        }
+    }
     for (uint32_t i = 0; i < others && status == MESHSYNC_OK; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (!address->first_hand || *count >= MSY_MESSAGE_ENTRIES_MAX ||
+        if (!address->first_hand || !needed[address->device[0]] ||
+            *count >= MSY_MESSAGE_ENTRIES_MAX ||
             memcmp(address->device, link->device, sizeof address->device) == 0 ||
             (!local && address_is_host_only(address->text)) ||
             !address_is_sendable(address->text) || !address_shares(mesh, link, address->device)) {
@@ -209,8 +219,8 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
     uint32_t known = 0;
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        known += address->has_device && !address->stale && strcmp(address->text, text) != 0 &&
-                         memcmp(address->device, device, MSY_DEVICE_BYTES) == 0
+        known += !address->stale && msy_mesh_address_is_of(address, device) &&
+                         strcmp(address->text, text) != 0
                      ? 1
                      : 0;
     }
@@ -224,7 +234,7 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
     if (address == NULL || address->self) {
         return false;
     }
-    bool same = address->has_device && memcmp(address->device, device, MSY_DEVICE_BYTES) == 0;
+    bool same = msy_mesh_address_is_of(address, device);
     if (address->has_device && !same && !first_hand) {
         return false; /* A third party cannot reassign an address to another device. */
     }
@@ -275,8 +285,8 @@ static void address_mark_stale(struct msy_mesh *mesh, const struct msy_mesh_link
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
         address->stale = alone && address->first_hand &&
-                         (local || !address_is_host_only(address->text)) &&
-                         memcmp(address->device, link->device, sizeof address->device) == 0;
+                         memcmp(address->device, link->device, sizeof address->device) == 0 &&
+                         (local || !address_is_host_only(address->text));
     }
 }
 
@@ -376,9 +386,9 @@ meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn
     for (uint32_t i = 0;
          !self && good && i < mesh->presence->addresses_count && status == MESHSYNC_OK; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (address->advertised && address->has_device && address_is_sendable(address->text) &&
-            (local || !msy_mesh_address_is_local(address->text)) &&
-            memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
+        if (address->advertised && msy_mesh_address_is_of(address, device) &&
+            address_is_sendable(address->text) &&
+            (local || !msy_mesh_address_is_local(address->text))) {
             *count += 1;
             status = msy_message_put_address(out, device, address->text);
         }

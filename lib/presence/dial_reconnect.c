@@ -169,11 +169,15 @@ static bool address_is_lost(const struct msy_mesh *mesh, const struct msy_mesh_a
 }
 
 /* Occasionally dials one random unreachable device, so that the mesh reconnects after a network
- * partition. Returns the time of the next attempt. */
+ * partition. Returns the time of the next attempt. In a large mesh the timer always runs, which is
+ * cheaper than searching for such a device at every call. */
 static uint64_t address_heal_partition(struct msy_mesh *mesh)
 {
     struct msy_mesh_address *chosen = NULL;
     uint32_t count = 0;
+    if (mesh->presence->heal_at_ms != MSY_NEVER && mesh->presence->heal_at_ms > mesh->now_ms) {
+        return mesh->presence->heal_at_ms;
+    }
     for (uint32_t i = 0; i < mesh->presence->addresses_count && !mesh->stopping; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
         if (!address->self && address->link == 0 && address_is_lost(mesh, address)) {
@@ -181,16 +185,14 @@ static uint64_t address_heal_partition(struct msy_mesh *mesh)
             chosen = msy_prng_below(&mesh->prng, count) == 0 ? address : chosen;
         }
     }
-    if (chosen == NULL) {
+    if (chosen == NULL && !msy_neighbour_large_mesh(mesh)) {
         mesh->presence->heal_at_ms = MSY_NEVER;
         return MSY_NEVER;
     }
-    if (mesh->presence->heal_at_ms <= mesh->now_ms) {
+    if (chosen != NULL && mesh->presence->heal_at_ms <= mesh->now_ms) {
         address_dial(mesh, chosen);
     }
-    if (mesh->presence->heal_at_ms <= mesh->now_ms || mesh->presence->heal_at_ms == MSY_NEVER) {
-        mesh->presence->heal_at_ms = mesh->now_ms + address_backoff(mesh, ADDRESS_SHIFT_MAX);
-    }
+    mesh->presence->heal_at_ms = mesh->now_ms + address_backoff(mesh, ADDRESS_SHIFT_MAX);
     return mesh->presence->heal_at_ms;
 }
 
@@ -281,8 +283,8 @@ void msy_mesh_address_device_gone(struct msy_mesh *mesh, const uint8_t device[MS
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (address->has_device && address->link == 0 && address->retry_at_ms <= mesh->now_ms &&
-            memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
+        if (address->link == 0 && address->retry_at_ms <= mesh->now_ms &&
+            msy_mesh_address_is_of(address, device)) {
             address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address->failures);
         }
     }
@@ -294,8 +296,7 @@ void msy_mesh_address_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (address->has_device && address->link == 0 &&
-            memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
+        if (address->link == 0 && msy_mesh_address_is_of(address, device)) {
             address->failures = alive ? 0 : address->failures;
             address->retry_at_ms =
                 mesh->now_ms + address_backoff(mesh, address_failures(mesh, address));

@@ -31,8 +31,9 @@ static struct msy_mesh_link *neighbour_link(const struct msy_mesh *mesh, const u
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         struct msy_mesh_link *link = mesh->links[i];
-        if (link->state == MSY_LINK_LIVE && link->presence->need.met &&
-            memcmp(link->device, device, sizeof link->device) == 0 && msy_channels_open(link)) {
+        if (link->device[0] == device[0] && link->state == MSY_LINK_LIVE &&
+            link->presence->need.met && memcmp(link->device, device, sizeof link->device) == 0 &&
+            msy_channels_open(link)) {
             return link;
         }
     }
@@ -43,16 +44,16 @@ void msy_neighbour_note(struct msy_mesh *mesh)
 {
     struct msy_neighbours *near = &mesh->presence->neighbours.views;
     for (uint32_t i = 0; i < near->active_count + near->passive_count; i++) {
-        const struct msy_neighbours_device *device =
-            i < near->active_count ? &near->active[i].device
-                                   : &near->passive[i - near->active_count].device;
+        const struct msy_neighbours_peer *peer =
+            i < near->active_count ? &near->active[i] : &near->passive[i - near->active_count];
+        const struct msy_neighbours_device *device = &peer->device;
         const struct msy_mesh_link *link = neighbour_link(mesh, device->key);
-        struct msy_neighbours_traits traits = {0};
+        struct msy_neighbours_traits traits = {.group = peer->traits.group};
         if (link != NULL) {
             traits.rtt_us = (uint32_t)msy_min_u64(link->rtt_us, UINT32_MAX);
             traits.group = msy_mesh_address_group(link->remote);
             traits.dialled = !link->accepted;
-        } else {
+        } else if (traits.group == 0) {
             traits.group = msy_mesh_address_group_of(mesh, device->key);
         }
         msy_neighbours_note(near, device, &traits);

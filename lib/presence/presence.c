@@ -19,6 +19,10 @@
 #include "presence/swim_table.h"
 #include "presence/unneeded_sessions.h"
 
+/* A full SWIM step visits every peer. A node with more links than this, such as a seed, runs such
+ * steps only at this interval, so that its work does not grow with the square of its links. */
+enum { MEMBER_CROWD_LINKS = 24, MEMBER_CROWD_MS = 25 };
+
 /* True if the session has an open space and is long-lived. Short sessions carry no membership
  * gossip. */
 static bool member_has_open(const struct msy_mesh_link *link)
@@ -37,10 +41,9 @@ static bool member_has_open(const struct msy_mesh_link *link)
 /* --- Which devices may learn about each other --- */
 
 static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
-                         const uint8_t device[MSY_DEVICE_BYTES])
+                         const uint8_t device[MSY_DEVICE_BYTES], struct msy_swim_member *member)
 {
     bool has = false;
-    struct msy_swim_member *member = msy_swim_get(&mesh->presence->swim, device);
     if (member != NULL && member->in_space == space &&
         member->in_epoch == mesh->presence->members_epoch) {
         return true; /* Use the cached answer, because a TALLY message checks every member and store
@@ -68,21 +71,36 @@ static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
  * devices.
  */
 static bool member_may_share(void *user, const uint8_t peer[MSY_DEVICE_BYTES],
-                             const uint8_t device[MSY_DEVICE_BYTES], bool incoming)
+                             const uint8_t device[MSY_DEVICE_BYTES], struct msy_swim_member *member,
+                             bool incoming)
 {
     struct msy_mesh *mesh = user;
-    const struct msy_mesh_link *link = msy_session_with(mesh, peer, NULL);
+    const struct msy_mesh_link *link = mesh->presence->members_link;
+    if (link == NULL || memcmp(link->device, peer, MSY_DEVICE_BYTES) != 0) {
+        link = mesh->presence->members_link = msy_session_with(mesh, peer, NULL);
+    }
     for (uint32_t i = 0; link != NULL && i < link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i];
         const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
         if (channel->state != MSY_CHANNEL_OPEN || space == NULL) {
             continue;
         }
-        if (space->joining ? incoming : member_is_in(mesh, channel->space, device)) {
+        if (space->joining ? incoming : member_is_in(mesh, channel->space, device, member)) {
             return true;
         }
     }
     return false;
+}
+
+/* Peers with which the same single space is open may learn about the same devices. */
+static uint64_t member_scope(void *user, const uint8_t peer[MSY_DEVICE_BYTES])
+{
+    struct msy_mesh *mesh = user;
+    const struct msy_mesh_link *link = msy_session_with(mesh, peer, NULL);
+    if (link == NULL || link->channels_count != 1 || link->channels[0]->state != MSY_CHANNEL_OPEN) {
+        return 0;
+    }
+    return mesh->presence->members_epoch << 32 | link->channels[0]->space;
 }
 
 /* --- SWIM steps --- */
@@ -127,7 +145,15 @@ static meshsync_status member_step(struct msy_mesh *mesh, struct msy_swim_event 
     event->unix_ms = mesh->unix_ms;
     uint64_t timer_ms = MSY_NEVER;
     meshsync_status status = msy_swim_step(&mesh->presence->swim, event, effects, &timer_ms);
+    if (mesh->links_count > MEMBER_CROWD_LINKS && timer_ms != MSY_NEVER &&
+        (event->more || timer_ms > mesh->now_ms)) {
+        timer_ms += MEMBER_CROWD_MS - 1 - timer_ms % MEMBER_CROWD_MS;
+    }
+    if (event->more) { /* Messages must not postpone a step that is due. */
+        timer_ms = msy_min_u64(timer_ms, mesh->presence->members_at_ms);
+    }
     mesh->presence->members_at_ms = msy_min_u64(timer_ms, mesh->presence->members_tally_ms);
+    mesh->presence->members_link = NULL;
     msy_store_abort(mesh->presence->members_txn);
     mesh->presence->members_txn = NULL;
     for (uint32_t i = 0; i < effects->transitions_count; i++) {
@@ -187,6 +213,7 @@ static void member_due(struct msy_mesh *mesh)
         struct msy_mesh_link *link = mesh->links[i];
         struct msy_swim_event heard = {.type = MSY_SWIM_HEARD,
                                        .device = link->device,
+                                       .more = true,
                                        .heard_ms = link->heard_ms,
                                        .beat_ms = msy_link_heartbeat_ms(mesh, link)};
         if (member_register(mesh, link)) {
@@ -250,6 +277,7 @@ static meshsync_status member_heard(struct msy_mesh *mesh, struct msy_mesh_link 
         return MESHSYNC_E_PROTOCOL;
     }
     event->device = link->device;
+    event->more = mesh->links_count > MEMBER_CROWD_LINKS;
     if (member_register(mesh, link)) {
         (void)member_step(mesh, event);
     }
@@ -296,11 +324,12 @@ static meshsync_status presence_open(struct msy_mesh *mesh, const struct msy_mes
     presence->addresses_at_ms = MSY_NEVER;
     presence->beacon_at_ms = MSY_NEVER;
     msy_neighbour_init(mesh);
-    const struct msy_swim_options swim = {.alloc = mesh->alloc,
-                                          .self = mesh->device,
-                                          .seed = msy_prng_next(&mesh->prng),
-                                          .beat_ms = mesh->keepalive_ms,
-                                          .ports = {.may = member_may_share, .user = mesh}};
+    const struct msy_swim_options swim = {
+        .alloc = mesh->alloc,
+        .self = mesh->device,
+        .seed = msy_prng_next(&mesh->prng),
+        .beat_ms = mesh->keepalive_ms,
+        .ports = {.may = member_may_share, .scope = member_scope, .user = mesh}};
     presence->members = msy_new(mesh->alloc, sizeof *presence->members);
     return presence->members == NULL ? MESHSYNC_E_NO_MEMORY
                                      : msy_swim_init(&presence->swim, &swim, mesh->now_ms, 0);

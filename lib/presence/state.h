@@ -10,7 +10,6 @@
 #include "presence/swim_membership.h"
 
 struct msy_mesh_address {
-    char text[MSY_ADDRESS_BYTES_MAX];
     bool seed;       /* True if the user supplied the address. It is then retried forever. */
     bool self;       /* True if the address leads to this node itself. */
     bool first_hand; /* True if the device itself advertised the address. */
@@ -30,7 +29,17 @@ struct msy_mesh_address {
     uint64_t heard_unix_ms;
     meshsync_status last_error;
     char last_message[64];
+    char text[MSY_ADDRESS_BYTES_MAX];
 };
+
+/* True if the address belongs to the device. Searches call this for every address, and the first
+ * byte nearly always decides. */
+static inline bool msy_mesh_address_is_of(const struct msy_mesh_address *address,
+                                          const uint8_t device[MSY_DEVICE_BYTES])
+{
+    return address->device[0] == device[0] && address->has_device &&
+           memcmp(address->device, device, MSY_DEVICE_BYTES) == 0;
+}
 
 struct msy_presence_link {
     bool met;                     /* True if the session is registered with SWIM. */
@@ -41,12 +50,13 @@ struct msy_presence_link {
 
 struct msy_presence {
     /* SWIM membership. */
-    struct msy_swim swim;              /* Which devices are alive. */
-    struct msy_swim_effects *members;  /* Effects of the last SWIM step; owned. */
-    struct msy_store_txn *members_txn; /* Read transaction for the current step, or NULL. */
-    uint64_t members_epoch;            /* Generation counter that invalidates cached memberships. */
-    uint64_t members_tally_ms;         /* When to compare member tables with peers again. */
-    uint64_t members_at_ms;            /* When to step SWIM next. */
+    struct msy_swim swim;                     /* Which devices are alive. */
+    struct msy_swim_effects *members;         /* Effects of the last SWIM step; owned. */
+    struct msy_store_txn *members_txn;        /* Read transaction for the current step, or NULL. */
+    const struct msy_mesh_link *members_link; /* The session that this step last looked up. */
+    uint64_t members_epoch;    /* Generation counter that invalidates cached memberships. */
+    uint64_t members_tally_ms; /* When to compare member tables with peers again. */
+    uint64_t members_at_ms;    /* When to step SWIM next. */
     struct msy_neighbour_sessions neighbours;
     /* Address book. */
     struct msy_mesh_address **addresses; /* Owned; sorted by text. */

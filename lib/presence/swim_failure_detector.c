@@ -377,7 +377,6 @@ static void watch_one(struct msy_swim_run *run, struct msy_swim_peer *peer)
 {
     struct msy_swim *swim = run->swim;
     uint64_t ask_ms = watch_quarters(peer, MSY_SWIM_ASK_QUARTERS);
-    uint32_t witnesses = watch_witnesses(swim, peer);
     if (peer->parted) {
         msy_swim_unwatch(run, peer);
         return;
@@ -388,6 +387,7 @@ static void watch_one(struct msy_swim_run *run, struct msy_swim_peer *peer)
         }
         return;
     }
+    const uint32_t witnesses = watch_witnesses(swim, peer);
     if (peer->alone && witnesses > 0) {
         /* We suspected the peer while no other peer was reachable, so the suspicion was not
          * gossiped. Repeat failure detection now that other peers can be asked. */

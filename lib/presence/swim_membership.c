@@ -30,19 +30,21 @@ enum {
 /* --- Sending updates --- */
 
 static bool swim_may_share(const struct msy_swim *swim, const struct msy_swim_peer *peer,
-                           const uint8_t device[MSY_DEVICE_BYTES], bool incoming)
+                           const uint8_t device[MSY_DEVICE_BYTES], struct msy_swim_member *member,
+                           bool incoming)
 {
     const struct msy_swim_ports *ports = &swim->ports;
     const uint8_t *to = peer->member->update.device;
-    return ports->may == NULL || memcmp(to, device, MSY_DEVICE_BYTES) == 0 ||
-           ports->may(ports->user, to, device, incoming);
+    return ports->may == NULL || member == peer->member ||
+           ports->may(ports->user, to, device, member, incoming);
 }
 
 static bool swim_may_send(const struct msy_swim *swim, const struct msy_swim_peer *peer,
-                          const struct msy_swim_member *member)
+                          struct msy_swim_member *member)
 {
     return member->update.incarnation > 0 &&
-           (member == swim->self || swim_may_share(swim, peer, member->update.device, false));
+           (member == swim->self ||
+            swim_may_share(swim, peer, member->update.device, member, false));
 }
 
 static bool swim_has_capacity(const struct msy_swim_run *run, const struct msy_swim_send *send)
@@ -63,7 +65,7 @@ static void swim_put(struct msy_swim_run *run, struct msy_swim_send *send,
 static void swim_send_news(struct msy_swim_run *run, struct msy_swim_peer *peer,
                            struct msy_swim_send *send)
 {
-    const struct msy_swim_member *member = run->swim->newest;
+    struct msy_swim_member *member = run->swim->newest;
     if (member == NULL || member->change <= peer->sent_change) {
         return;
     }
@@ -89,7 +91,7 @@ static void swim_send_bins(struct msy_swim_run *run, struct msy_swim_peer *peer,
     const struct msy_swim *swim = run->swim;
     uint32_t at = peer->fill != 0 ? msy_swim_lower(swim, peer->fill_from) : 0;
     for (; peer->fill != 0 && at < swim->members_count; at++) {
-        const struct msy_swim_member *member = swim->members[at];
+        struct msy_swim_member *member = swim->members[at];
         if (!swim_has_capacity(run, send)) {
             memcpy(peer->fill_from, member->update.device, sizeof peer->fill_from);
             return;
@@ -102,14 +104,42 @@ static void swim_send_bins(struct msy_swim_run *run, struct msy_swim_peer *peer,
     peer->fill = 0;
 }
 
+/* True if the peer may learn about every member. Checks only the members that changed since this
+ * was last found true for a peer with the same scope. */
+static bool swim_shares_all(struct msy_swim *swim, const struct msy_swim_peer *peer)
+{
+    const struct msy_swim_ports *ports = &swim->ports;
+    const uint8_t *to = peer->member->update.device;
+    const uint64_t scope = ports->scope != NULL ? ports->scope(ports->user, to) : 0;
+    const uint64_t checked = scope == swim->shared_scope ? swim->shared_change : 0;
+    if (scope == 0) {
+        return false;
+    }
+    for (struct msy_swim_member *at = swim->newest; at != NULL && at->change > checked;
+         at = at->older) {
+        if (!ports->may(ports->user, to, at->update.device, at, false)) {
+            return false;
+        }
+    }
+    swim->shared_scope = scope;
+    swim->shared_change = swim->change;
+    return true;
+}
+
 /* Computes `count` checksums over all members that the peer may learn about. */
-static void swim_tally(const struct msy_swim *swim, const struct msy_swim_peer *peer,
-                       uint32_t count, struct msy_tally *tally)
+static void swim_tally(struct msy_swim *swim, const struct msy_swim_peer *peer, uint32_t count,
+                       struct msy_tally *tally)
 {
     memset(tally, 0, sizeof *tally);
     tally->count = count;
+    if (swim_shares_all(swim, peer)) {
+        for (uint32_t i = 0; i < MSY_TALLY_BINS; i++) {
+            tally->bins[i % count] ^= swim->bins[i];
+        }
+        return;
+    }
     for (uint32_t i = 0; i < swim->members_count; i++) {
-        const struct msy_swim_member *member = swim->members[i];
+        struct msy_swim_member *member = swim->members[i];
         if (swim_may_send(swim, peer, member)) {
             tally->bins[msy_swim_bin(member->update.device) % count] ^= member->sum;
         }
@@ -213,6 +243,19 @@ static void swim_on_self(struct msy_swim *swim, const struct msy_swim_update *up
     swim->refutes = update->incarnation > swim->refutes ? update->incarnation : swim->refutes;
 }
 
+/* Returns the time at which a member expires or its suspicion times out. Returns UINT64_MAX for
+ * this node itself and for members that it monitors directly. */
+static uint64_t swim_member_at(const struct msy_swim *swim, const struct msy_swim_member *member)
+{
+    uint64_t age_ms = swim->long_ms - member->born_ms;
+    uint64_t at_ms = swim->now_ms + (age_ms < MSY_SWIM_LEASE_MS ? MSY_SWIM_LEASE_MS - age_ms : 0);
+    uint64_t verdict_ms = member->since_ms + swim->beat_ms * MSY_SWIM_HEARSAY_QUARTERS / 4;
+    if (member == swim->self || member->peer != NULL) {
+        return UINT64_MAX;
+    }
+    return member->update.state == MSY_SWIM_SUSPECT && verdict_ms < at_ms ? verdict_ms : at_ms;
+}
+
 static void swim_apply(struct msy_swim_run *run, struct msy_swim_member *member,
                        const struct msy_swim_update *update, const struct msy_swim_peer *from)
 {
@@ -229,7 +272,8 @@ static void swim_apply(struct msy_swim_run *run, struct msy_swim_member *member,
     member->silent_s = 0;
     member->asked_count = 0;
     msy_swim_changed(swim, member, from);
-    swim->members_at_ms = swim->now_ms; /* Recompute the members' deadlines. */
+    const uint64_t at_ms = swim_member_at(swim, member);
+    swim->members_at_ms = at_ms < swim->members_at_ms ? at_ms : swim->members_at_ms;
     msy_swim_watch_on_update(run, member, age_ms);
     msy_swim_report(run, member);
 }
@@ -276,7 +320,7 @@ static void swim_on_update(struct msy_swim_run *run, struct msy_swim_peer *from,
         return;
     }
     if ((uint64_t)update->age_s * 1000 >= MSY_SWIM_LEASE_MS ||
-        !swim_may_share(swim, from, update->device, true)) {
+        !swim_may_share(swim, from, update->device, member, true)) {
         return;
     }
     if (member == NULL) {
@@ -327,7 +371,7 @@ static void swim_on_sight(struct msy_swim_run *run, struct msy_swim_peer *from,
     struct msy_swim_member *member = msy_swim_by_prefix(run->swim, sight->device);
     struct msy_swim_peer *peer = member != NULL ? member->peer : NULL;
     if (peer != NULL && peer != from &&
-        swim_may_share(run->swim, from, member->update.device, false)) {
+        swim_may_share(run->swim, from, member->update.device, member, false)) {
         msy_swim_on_sight(run, from, peer, sight);
     }
 }
@@ -359,19 +403,6 @@ static void swim_on_tally(struct msy_swim *swim, struct msy_swim_peer *from,
 }
 
 /* --- Timers --- */
-
-/* Returns the time at which a member expires or its suspicion times out. Returns UINT64_MAX for
- * this node itself and for members that it monitors directly. */
-static uint64_t swim_member_at(const struct msy_swim *swim, const struct msy_swim_member *member)
-{
-    uint64_t age_ms = swim->long_ms - member->born_ms;
-    uint64_t at_ms = swim->now_ms + (age_ms < MSY_SWIM_LEASE_MS ? MSY_SWIM_LEASE_MS - age_ms : 0);
-    uint64_t verdict_ms = member->since_ms + swim->beat_ms * MSY_SWIM_HEARSAY_QUARTERS / 4;
-    if (member == swim->self || member->peer != NULL) {
-        return UINT64_MAX;
-    }
-    return member->update.state == MSY_SWIM_SUSPECT && verdict_ms < at_ms ? verdict_ms : at_ms;
-}
 
 static void swim_members_due(struct msy_swim_run *run)
 {
@@ -525,6 +556,10 @@ meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event
     effects->transitions_count = 0;
     swim_clock(swim, event);
     meshsync_status status = swim_event(&run, event);
+    if (event->more) {
+        *timer_at_ms = swim->timer_ms = swim->now_ms;
+        return status;
+    }
     swim_members_due(&run);
     swim_renew(swim);
     uint32_t first = swim->peers_count > 0
@@ -584,6 +619,7 @@ void msy_swim_fini(struct msy_swim *swim)
         msy_free(swim->alloc, member, sizeof *member);
     }
     msy_free(swim->alloc, swim->members, swim->members_cap * sizeof *swim->members);
+    msy_free(swim->alloc, swim->prefixes, swim->prefixes_cap * sizeof *swim->prefixes);
     msy_free(swim->alloc, swim->peers, swim->peers_cap * sizeof *swim->peers);
     memset(swim, 0, sizeof *swim);
 }

@@ -47,11 +47,18 @@
 /* Minimum interval between two refutations by this node. */
 #define MSY_SWIM_REFUTE_MS 500u
 
+struct msy_swim_member;
+
 struct msy_swim_ports {
     /* Returns true if updates about `device` may be sent to `peer`. If `incoming` is true, returns
-     * true if such updates may be accepted from `peer`. A NULL callback allows everything. */
+     * true if such updates may be accepted from `peer`. `member` is the
+     * entry of the device, or NULL if it has none. A NULL callback allows everything. */
     bool (*may)(void *user, const uint8_t peer[MSY_DEVICE_BYTES],
-                const uint8_t device[MSY_DEVICE_BYTES], bool incoming);
+                const uint8_t device[MSY_DEVICE_BYTES], struct msy_swim_member *member,
+                bool incoming);
+    /* Returns a number that is equal for peers to which `may` allows the same updates to be sent,
+     * and that changes when its answers do. Returns 0 if there is none. May be NULL. */
+    uint64_t (*scope)(void *user, const uint8_t peer[MSY_DEVICE_BYTES]);
     void *user;
 };
 
@@ -82,6 +89,8 @@ struct msy_swim_event {
     uint64_t heard_ms;
     uint64_t beat_ms; /* For HEARD events: the peer's heartbeat interval, or 0 for the default. */
     bool legacy;      /* For MET events: true if the peer does not support the SWIM messages. */
+    bool more;        /* True if another step follows shortly. That step visits the peers to send
+                         updates and to compute the timer. */
     const struct msy_swim_updates *updates;
     const struct msy_sight *sight;
     const struct msy_tally *tally;
@@ -188,12 +197,16 @@ struct msy_swim {
     uint64_t long_ms; /* Like now_ms, but also advances while the machine is suspended. */
     uint64_t timer_ms;
     struct msy_swim_member **members; /* Owned; sorted by device. */
-    uint32_t members_count, members_cap;
+    uint32_t *prefixes; /* Owned. The first four bytes of each member's key, for searching. */
+    uint32_t members_count, members_cap, prefixes_cap;
     struct msy_swim_peer **peers; /* Borrowed from the members, in order of arrival. */
     uint32_t peers_count, peers_cap;
     struct msy_swim_member *self; /* This node's entry in `members`. */
     struct msy_swim_member *newest;
     uint64_t change;
+    uint32_t bins[MSY_TALLY_BINS]; /* Checksums of the whole table. */
+    /* The members whose `change` is at most shared_change may be shared in shared_scope. */
+    uint64_t shared_scope, shared_change;
     uint64_t members_at_ms; /* Earliest deadline of any member. */
     uint64_t renew_at_ms;   /* When to start a new incarnation, on the long_ms clock. */
     uint64_t refuted_ms;

@@ -12,11 +12,14 @@
 
 uint32_t msy_swim_lower(const struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES])
 {
+    const uint32_t prefix = msy_get_be32(device);
     uint32_t low = 0;
     uint32_t high = swim->members_count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        if (memcmp(swim->members[middle]->update.device, device, MSY_DEVICE_BYTES) < 0) {
+        if (swim->prefixes[middle] != prefix
+                ? swim->prefixes[middle] < prefix
+                : memcmp(swim->members[middle]->update.device, device, MSY_DEVICE_BYTES) < 0) {
             low = middle + 1;
         } else {
             high = middle;
@@ -59,7 +62,9 @@ struct msy_swim_member *msy_swim_add(struct msy_swim *swim, const uint8_t device
         return NULL;
     }
     bool grown = msy_array_grow(swim->alloc, &swim->members, &swim->members_cap,
-                                swim->members_count + 1, sizeof *swim->members);
+                                swim->members_count + 1, sizeof *swim->members) &&
+                 msy_array_grow(swim->alloc, &swim->prefixes, &swim->prefixes_cap,
+                                swim->members_count + 1, sizeof *swim->prefixes);
     struct msy_swim_member *member = grown ? msy_new(swim->alloc, sizeof *member) : NULL;
     if (member == NULL) {
         return NULL;
@@ -71,6 +76,8 @@ struct msy_swim_member *msy_swim_add(struct msy_swim *swim, const uint8_t device
     memmove(&swim->members[at + 1], &swim->members[at],
             (swim->members_count - at) * sizeof *swim->members);
     swim->members[at] = member;
+    msy_array_open_gap(swim->prefixes, swim->members_count, at, sizeof *swim->prefixes);
+    swim->prefixes[at] = msy_get_be32(device);
     swim->members_count += 1;
     return member;
 }
@@ -94,6 +101,8 @@ void msy_swim_remove(struct msy_swim *swim, uint32_t at)
 {
     struct msy_swim_member *member = swim->members[at];
     table_unlink(swim, member);
+    swim->bins[msy_swim_bin(member->update.device)] ^= member->sum;
+    msy_array_close_gap(swim->prefixes, swim->members_count, at, sizeof *swim->prefixes);
     swim->members_count -= 1;
     memmove(&swim->members[at], &swim->members[at + 1],
             (swim->members_count - at) * sizeof *swim->members);
@@ -118,7 +127,9 @@ void msy_swim_changed(struct msy_swim *swim, struct msy_swim_member *member,
     swim->change += 1;
     member->change = swim->change;
     member->known_by = msy_swim_bit(from);
-    member->sum = table_sum(&member->update);
+    const uint32_t sum = member->update.incarnation > 0 ? table_sum(&member->update) : 0;
+    swim->bins[msy_swim_bin(member->update.device)] ^= member->sum ^ sum;
+    member->sum = sum;
     member->older = swim->newest;
     if (swim->newest != NULL) {
         swim->newest->newer = member;

@@ -227,9 +227,11 @@ static uint64_t admit_due_ms(const struct msy_replica *replica, const struct adm
  * fills up, the remaining devices are listed after the first ones have been admitted. */
 static meshsync_status admit_collect(struct msy_replica *replica, struct msy_space_state *space)
 {
-    uint8_t device[32] = {0};
-    meshsync_status status = msy_query_next(replica->txn, space->number, "member", device);
-    while (status == MESHSYNC_OK && replica->guests_count < MSY_GUESTS_MAX) {
+    const uint8_t *device = NULL;
+    uint32_t at = 0;
+    meshsync_status status = msy_authz_refresh(replica, space);
+    while (status == MESHSYNC_OK && replica->guests_count < MSY_GUESTS_MAX &&
+           (device = msy_perms_next_applicant(msy_track_latest_perms(space), &at)) != NULL) {
         struct admit_guest guest;
         if (admit_find(replica, space->number, device) == NULL) {
             status = admit_check(replica, space, device, &guest);
@@ -240,11 +242,8 @@ static meshsync_status admit_collect(struct msy_replica *replica, struct msy_spa
                 memcpy(kept->device, device, sizeof kept->device);
             }
         }
-        if (status == MESHSYNC_OK) {
-            status = msy_query_next(replica->txn, space->number, "member", device);
-        }
     }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    return status;
 }
 
 /* ---- Guests that used a withdrawn ticket ---- */

@@ -273,13 +273,30 @@ static bool scan_is_news(const struct msy_access_scan *scan, const struct msy_ti
     return msy_pins_sealed(txn, current->number, tip, &sealed) == MESHSYNC_OK && !sealed;
 }
 
+/* Returns true if the only devices whose permissions differ were strangers before this batch. Their
+ * earlier changes would be excluded, so they have none if nothing is excluded. Those in this
+ * batch are left to msy_access_scan_new(). A join thus does not read every actor's first change. */
+static bool scan_finds_only_newcomers(const struct msy_access_scan *scan)
+{
+    bool only = scan->before != NULL && !scan->space->row.joining && !scan->space->hidden &&
+                !scan->space->perms_forked && !msy_store_has_excluded(scan->replica->txn);
+    for (uint32_t i = 0; i < scan->devices_count && only; i++) {
+        struct msy_access access;
+        msy_perms_why(scan->before, scan->devices[i], &access);
+        only =
+            access.why == MSY_ACCESS_STRANGER && msy_perms_steady(scan->before, scan->devices[i]);
+    }
+    return only;
+}
+
 meshsync_status msy_access_scan_old(struct msy_access_scan *scan)
 {
     struct msy_store_txn *txn = scan->replica->txn;
     struct msy_epoch epoch;
     uint32_t at = 0;
     meshsync_status status = scan->vector.count == 0 ? scan_compare(scan) : MESHSYNC_OK;
-    if (status == MESHSYNC_OK && scan->vector.count == 0 && scan->devices_count > 0) {
+    if (status == MESHSYNC_OK && scan->vector.count == 0 && scan->devices_count > 0 &&
+        !scan_finds_only_newcomers(scan)) {
         status = msy_history_vector(txn, scan->space->number, &scan->vector);
     }
     while (scan->vector_next < scan->vector.count && status == MESHSYNC_OK) {

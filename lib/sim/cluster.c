@@ -114,9 +114,12 @@ void meshsync_sim_free(meshsync_sim *sim)
     }
     msy_sim_read_end(sim);
     for (uint32_t i = 0; i < sim->nodes_count; i++) {
-        msy_sim_node_free(sim->nodes[i]);
+        msy_sim_app_end(sim->nodes[i]);
     }
     msy_sim_net_fini(sim);
+    for (uint32_t i = 0; i < sim->nodes_count; i++) {
+        msy_sim_node_free(sim->nodes[i]);
+    }
     msy_sim_queue_fini(&sim->queue);
     msy_sig_cache_free(sim->verified);
     msy_buf_fini(&sim->trace_bytes);

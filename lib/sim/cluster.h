@@ -55,6 +55,8 @@ struct msy_sim_hooks {
      * numbers are 0 if the batch added no change. */
     void (*committed)(void *user, uint32_t node, uint64_t lsn_first, uint64_t lsn_last);
     void (*alarm)(void *user, uint32_t node, const char *message);
+    /* Called when a node passes changes from the node `from` to its writer. */
+    void (*received)(void *user, uint32_t node, uint32_t from, meshsync_bytes changes);
     void *user;
 };
 
@@ -103,8 +105,9 @@ struct msy_sim_node {
     struct msy_replica *replica;
     struct msy_mesh *mesh;
     struct msy_perms_cache
-        perms_cache;      /* Cache of permission snapshots for the mesh state machine. */
-    struct msy_prng prng; /* Source of the node's entropy. */
+        perms_cache;               /* Cache of permission snapshots for the mesh state machine. */
+    struct msy_alloc perms_memory; /* Its allocator, to which no memory limit applies. */
+    struct msy_prng prng;          /* Source of the node's entropy. */
     struct msy_log log;
     struct msy_alloc memory; /* Allocator of the replica and mesh state machines. The store uses the
                                 simulation's allocator instead, because it represents a disk. */
@@ -150,6 +153,8 @@ struct msy_sim_node {
     uint32_t dials[MSY_SIM_DIALS_MAX];
     uint32_t dials_count;
     uint32_t link_next; /* Next link id for an accepted connection, always even. */
+    uint32_t *slots;    /* Owned. The slots of the connections that have an endpoint here. */
+    uint32_t slots_count, slots_cap;
     uint64_t alarms;
     struct msy_replica_effects replica_effects;
     struct msy_mesh_effects mesh_effects;
@@ -231,7 +236,8 @@ struct meshsync_sim {
                                        verified only once. */
     struct msy_ticket tickets[MESHSYNC_SIM_SPACES_MAX];
     bool has_space[MESHSYNC_SIM_SPACES_MAX];
-    uint32_t selected; /* Index of the selected space. */
+    uint32_t agreed_count; /* Nodes between node 0 and the node whose digest last differed. */
+    uint32_t selected;     /* Index of the selected space. */
     /* The version and the immutable settings of the next space to be created. Tests set these two
      * members; see struct msy_replica_event. */
     int32_t space_version;
@@ -328,6 +334,8 @@ void msy_sim_net_resume(struct meshsync_sim *sim, uint32_t from, uint32_t to);
 /* Breaks all connections between two nodes, and returns their number. If reset is false, neither
  * node notices. */
 uint32_t msy_sim_net_break(struct meshsync_sim *sim, uint32_t a, uint32_t b, bool reset);
+/* Returns the node at the other end of a link, or the node itself if the link is closed. */
+uint32_t msy_sim_net_peer(struct msy_sim_node *node, uint32_t link);
 /* Returns the connection with this id, or NULL if it no longer exists. */
 struct msy_sim_connection *msy_sim_net_find(struct meshsync_sim *sim, uint64_t id);
 /* Returns the link from endpoint `side` of a connection to the other endpoint. */
@@ -375,6 +383,13 @@ meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica
                                    uint32_t *space, meshsync_error *error);
 
 /* space.c */
+/* The first nodes of a large mesh are its seeds: one for every 50 nodes. */
+static inline uint32_t msy_sim_seeds_count(uint32_t nodes)
+{
+    return (nodes + 49) / 50;
+}
+/* Enrols all nodes in node 0's space without the network. Each then dials one seed. */
+meshsync_status msy_sim_join_by_seeds(struct meshsync_sim *sim, meshsync_error *error);
 /* Compacts the selected space on a node. The usual rules on what may be compacted apply. Only
  * changes before log position `lsn` are considered; UINT64_MAX selects all changes. */
 meshsync_status msy_sim_compact(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,

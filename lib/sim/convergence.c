@@ -8,12 +8,15 @@
 
 enum { SETTLE_STEP_MS = 200 };
 
+/* Starts at the node that differed last time, which probably still differs. Otherwise every check
+ * of a large mesh would compute the digests of most nodes. */
 static meshsync_status settle_compare(meshsync_sim *sim, meshsync_error *error)
 {
     meshsync_digest first = {.size = sizeof first};
     uint32_t first_node = 0;
     bool any = false;
-    for (uint32_t i = 0; i < sim->nodes_count; i++) {
+    for (uint32_t k = 0; k < sim->nodes_count; k++) {
+        const uint32_t i = k == 0 ? 0 : 1 + (sim->agreed_count + k - 1) % (sim->nodes_count - 1);
         meshsync_digest digest = {.size = sizeof digest};
         if (!sim->nodes[i]->up || sim->nodes[i]->space == 0) {
             continue;
@@ -23,6 +26,7 @@ static meshsync_status settle_compare(meshsync_sim *sim, meshsync_error *error)
             return msy_fail(error, status, "cannot read the digest of node %u", i);
         }
         if (any && memcmp(first.digest, digest.digest, sizeof first.digest) != 0) {
+            sim->agreed_count = i - 1;
             return msy_fail(error, MESHSYNC_E_STATE,
                             "node %u has %llu changes and %llu entries, node %u %llu and %llu",
                             first_node, (unsigned long long)first.changes,

@@ -20,10 +20,43 @@ meshsync_status msy_sim_net_init(struct meshsync_sim *sim)
     return sim->connections != NULL && sim->active != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
 }
 
+static void net_attach(struct msy_sim_node *node, const struct msy_sim_connection *connection)
+{
+    struct meshsync_sim *sim = node->sim;
+    if (!msy_array_grow(&sim->alloc, &node->slots, &node->slots_cap, node->slots_count + 1,
+                        sizeof *node->slots)) {
+        msy_sim_fail(sim, MESHSYNC_E_NO_MEMORY, "a connection");
+        return;
+    }
+    node->slots[node->slots_count++] = (uint32_t)(connection - sim->connections);
+}
+
+static void net_detach(struct msy_sim_node *node, const struct msy_sim_connection *connection)
+{
+    for (uint32_t i = 0; i < node->slots_count; i++) {
+        if (&node->sim->connections[node->slots[i]] == connection) {
+            node->slots[i] = node->slots[--node->slots_count];
+            return;
+        }
+    }
+}
+
+static bool net_connects(const struct meshsync_sim *sim, uint32_t a, uint32_t b)
+{
+    for (uint32_t i = 0; i < sim->nodes[a]->slots_count; i++) {
+        const struct msy_sim_end *ends = sim->connections[sim->nodes[a]->slots[i]].ends;
+        if (ends[0].node == b || ends[1].node == b) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void net_free(struct meshsync_sim *sim, struct msy_sim_connection *connection)
 {
     for (uint32_t i = 0; i < 2; i++) {
         struct msy_sim_flow *flow = &connection->flows[i];
+        net_detach(sim->nodes[connection->ends[i].node], connection);
         msy_buf_fini(&flow->bytes);
         msy_free(&sim->alloc, flow->packets, flow->cap * sizeof *flow->packets);
     }
@@ -146,6 +179,7 @@ void msy_sim_net_dial(struct msy_sim_node *node, uint32_t link, const char *text
     }
     struct msy_sim_end dialler = {node->index, node->incarnation, link, MSY_SIM_END_UP};
     connection->ends[0] = dialler;
+    net_attach(node, connection);
     if (number == 0 || number > sim->nodes_count) {
         connection->ends[1] = dialler;
         connection->ends[1].state = MSY_SIM_END_GONE;
@@ -153,6 +187,7 @@ void msy_sim_net_dial(struct msy_sim_node *node, uint32_t link, const char *text
         return;
     }
     connection->ends[1].node = (uint32_t)number - 1;
+    net_attach(sim->nodes[number - 1], connection);
     msy_sim_net_post(sim, connection, MSY_SIM_CONNECT, 1,
                      msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, 0)));
 }
@@ -160,8 +195,8 @@ void msy_sim_net_dial(struct msy_sim_node *node, uint32_t link, const char *text
 static struct msy_sim_connection *net_by_link(struct msy_sim_node *node, uint32_t link,
                                               uint32_t *side)
 {
-    for (uint32_t i = 0; i < node->sim->active_count; i++) {
-        struct msy_sim_connection *connection = &node->sim->connections[node->sim->active[i]];
+    for (uint32_t i = 0; i < node->slots_count; i++) {
+        struct msy_sim_connection *connection = &node->sim->connections[node->slots[i]];
         for (uint32_t k = 0; k < 2; k++) {
             const struct msy_sim_end *end = &connection->ends[k];
             if (end->node == node->index && end->incarnation == node->incarnation &&
@@ -172,6 +207,13 @@ static struct msy_sim_connection *net_by_link(struct msy_sim_node *node, uint32_
         }
     }
     return NULL;
+}
+
+uint32_t msy_sim_net_peer(struct msy_sim_node *node, uint32_t link)
+{
+    uint32_t side = 0;
+    const struct msy_sim_connection *connection = net_by_link(node, link, &side);
+    return connection != NULL ? connection->ends[1 - side].node : node->index;
 }
 
 void msy_sim_net_schedule(struct meshsync_sim *sim, struct msy_sim_connection *connection,
@@ -274,6 +316,9 @@ void msy_sim_net_drop_node(struct msy_sim_node *node, bool reset)
 
 void msy_sim_net_resume(struct meshsync_sim *sim, uint32_t from, uint32_t to)
 {
+    if (!net_connects(sim, from, to)) {
+        return; /* True of nearly all pairs when a large partition heals. */
+    }
     for (uint32_t i = 0; i < sim->active_count; i++) {
         struct msy_sim_connection *connection = &sim->connections[sim->active[i]];
         for (uint32_t k = 0; k < 2; k++) {

@@ -47,6 +47,7 @@ meshsync_status msy_sim_node_new(struct meshsync_sim *sim, const uint8_t seed[MS
     memcpy(node->seed, seed, sizeof node->seed);
     msy_prng_init(&node->prng, msy_prng_next(&sim->prng));
     msy_alloc_init(&node->memory, NULL, NULL, 0);
+    msy_alloc_init(&node->perms_memory, NULL, NULL, 0);
     msy_buf_init(&node->outlook, &sim->alloc, MSY_SIM_FLOW_BYTES_MAX);
     msy_buf_init(&node->content.queue, &sim->alloc, MSY_SIM_FLOW_BYTES_MAX);
     msy_replica_effects_init(&node->replica_effects, &node->memory);
@@ -75,7 +76,7 @@ out:
 void msy_sim_node_free(struct msy_sim_node *node)
 {
     struct msy_alloc *alloc = &node->sim->alloc;
-    msy_sim_app_end(node);
+    msy_free(alloc, node->slots, node->slots_cap * sizeof *node->slots);
     while (node->work_first != NULL) {
         struct msy_sim_work *work = node->work_first;
         node->work_first = work->next;
@@ -175,7 +176,7 @@ static meshsync_status node_open(struct msy_sim_node *node, meshsync_error *erro
                                     .clock_ahead_ms_max = sim->options.clock_ahead_ms_max,
                                     .retry_ms_max = MSY_DIAL_BACKOFF_MS_MAX};
     msy_perms_cache_fini(&node->perms_cache);
-    msy_perms_cache_init(&node->perms_cache, &sim->alloc, sim->verified);
+    msy_perms_cache_init(&node->perms_cache, &node->perms_memory, sim->verified);
     if (sim->options.log != NULL) {
         node->log.fn = node_log;
         node->log.user = node;
@@ -337,6 +338,11 @@ static void node_submit(struct msy_sim_node *node, const struct msy_mesh_effect 
         msy_sim_work_free(node, work);
         msy_sim_fail(node->sim, status, "copying received changes");
         return;
+    }
+    const struct msy_sim_hooks *hooks = &node->sim->hooks;
+    if (hooks->received != NULL && effect->type == MSY_MESH_SUBMIT) {
+        hooks->received(hooks->user, node->index, msy_sim_net_peer(node, effect->link),
+                        effect->bytes);
     }
     (void)msy_couple_to_replica(effect, &work->event);
     work->event.bytes = msy_buf_bytes(&work->bytes);

@@ -11,6 +11,8 @@
 
 enum {
     SPACE_BEGIN_MS_MAX = 60000,
+    SPACE_ARRIVALS_MS = 1000, /* Time over which the nodes start to dial their seeds. */
+    SPACE_SEED_GAP_MS = 300,  /* Lets a seed find neighbours before it serves other nodes. */
     SPACE_RECORD_BYTES_MAX = 1024,
     SPACE_COMPACT_STEPS_MAX = 100000
 };
@@ -273,6 +275,65 @@ meshsync_status meshsync_sim_collection_prioritize(meshsync_sim *sim, uint32_t n
     return status;
 }
 
+/* Appends a node's changes of the selected space to `list`. */
+static meshsync_status space_copy_log(const struct msy_sim_node *node, struct msy_buf *list,
+                                      meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    meshsync_status status = msy_store_begin(node->store, MSY_TXN_READ, &txn);
+    for (uint64_t lsn = 1; status == MESHSYNC_OK; lsn++) {
+        status = msy_history_record_from(txn, &lsn, &record);
+        if (status == MESHSYNC_OK && record.space == node->space) {
+            status = msy_buf_append_be32(list, (uint32_t)record.change.len);
+            if (status == MESHSYNC_OK) {
+                status = msy_buf_append(list, record.change.data, record.change.len);
+            }
+        }
+    }
+    msy_store_abort(txn);
+    return status == MESHSYNC_E_END
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "cannot copy the log of node %u", node->index);
+}
+
+/* Makes all nodes join, and gives each the others' changes in one commit, as a bundle would. Over
+ * the network, every node would need a commit for nearly every other node. */
+static meshsync_status space_enrol_all(meshsync_sim *sim, meshsync_error *error)
+{
+    struct msy_buf list;
+    msy_buf_init(&list, &sim->alloc, MSY_SIM_FLOW_BYTES_MAX);
+    meshsync_status status = space_copy_log(sim->nodes[0], &list, error);
+    for (uint32_t i = 1; i < sim->nodes_count && status == MESHSYNC_OK; i++) {
+        status = meshsync_sim_space_join(sim, i, error);
+        status = status == MESHSYNC_OK ? space_copy_log(sim->nodes[i], &list, error) : status;
+    }
+    for (uint32_t i = 0; i < sim->nodes_count && status == MESHSYNC_OK; i++) {
+        struct msy_replica_event event = {.type = MSY_REPLICA_CHANGES,
+                                          .space = sim->nodes[i]->space,
+                                          .bytes = msy_buf_bytes(&list)};
+        status = msy_sim_writer_now(sim->nodes[i], &event, NULL, error);
+    }
+    msy_buf_fini(&list);
+    return status;
+}
+
+meshsync_status msy_sim_join_by_seeds(meshsync_sim *sim, meshsync_error *error)
+{
+    const uint32_t seeds = msy_sim_seeds_count(sim->nodes_count);
+    meshsync_status status = space_enrol_all(sim, error);
+    for (uint32_t i = 1; i < sim->nodes_count && status == MESHSYNC_OK; i++) {
+        const uint64_t gap_ms =
+            i < seeds ? SPACE_SEED_GAP_MS : 1 + SPACE_ARRIVALS_MS / sim->nodes_count;
+        status = meshsync_sim_dial(sim, (meshsync_sim_pair){i, i < seeds ? 0 : i % seeds});
+        status = status == MESHSYNC_OK ? meshsync_sim_run_for(sim, gap_ms) : status;
+        if (status != MESHSYNC_OK) {
+            return msy_fail(error, status, "cannot connect node %u to its seed", i);
+        }
+    }
+    return status;
+}
+
 static meshsync_status space_join_all(meshsync_sim *sim, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -294,7 +355,8 @@ meshsync_status meshsync_sim_begin(meshsync_sim *sim, const meshsync_sim_collect
         status = meshsync_sim_collection_create(sim, 0, &collections[i], error);
     }
     if (status == MESHSYNC_OK) {
-        status = space_join_all(sim, error);
+        status = sim->nodes_count - 1 <= MSY_SIM_DIALS_MAX ? space_join_all(sim, error)
+                                                           : msy_sim_join_by_seeds(sim, error);
     }
     return status == MESHSYNC_OK ? meshsync_sim_settle(sim, SPACE_BEGIN_MS_MAX, error) : status;
 }

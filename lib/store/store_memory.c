@@ -17,6 +17,7 @@ struct memory_version {
 struct memory_iter {
     struct msy_store_iter head;
     meshsync_bytes key; /* Current key; borrowed from the transaction's tree. */
+    struct msy_treap_cursor cursor;
     struct memory_iter *next;
 };
 
@@ -272,8 +273,15 @@ static meshsync_status memory_move(struct msy_store_iter *base, enum msy_store_m
 {
     struct memory_iter *iter = (struct memory_iter *)base;
     const struct msy_treap *tree = &memory_txn(base->txn)->version.tables[base->table];
-    bool steps = move == MSY_MOVE_NEXT || move == MSY_MOVE_PREV;
-    if (!msy_treap_find(tree, move, steps ? iter->key : key, found_key, value)) {
+    bool found = false;
+    if (move == MSY_MOVE_NEXT) {
+        found = msy_treap_next(tree, &iter->cursor, iter->key, found_key, value);
+    } else {
+        iter->cursor.count = 0;
+        found =
+            msy_treap_find(tree, move, move == MSY_MOVE_PREV ? iter->key : key, found_key, value);
+    }
+    if (!found) {
         return MESHSYNC_E_END;
     }
     iter->key = *found_key;

@@ -275,6 +275,41 @@ bool msy_treap_find(const struct msy_treap *treap, enum msy_store_move move, mes
     return true;
 }
 
+static void cursor_push(struct msy_treap_cursor *cursor, const struct msy_treap_node *node)
+{
+    __builtin_prefetch(node->right);
+    __builtin_prefetch(node->as.entry);
+    __builtin_prefetch(node->as.entry->bytes);
+    cursor->ahead[cursor->top++ % MSY_TREAP_AHEAD_MAX] = node;
+    cursor->count += cursor->count < MSY_TREAP_AHEAD_MAX ? 1 : 0;
+}
+
+bool msy_treap_next(const struct msy_treap *treap, struct msy_treap_cursor *cursor,
+                    meshsync_bytes key, meshsync_bytes *found_key, meshsync_bytes *value)
+{
+    if (cursor->count == 0) {
+        const struct treap_target target = treap_seek(key);
+        for (const struct msy_treap_node *node = treap->root; node != NULL;) {
+            const bool follows = node_compare(node, &target) > 0;
+            if (follows) {
+                cursor_push(cursor, node);
+            }
+            node = follows ? node->left : node->right;
+        }
+    }
+    if (cursor->count == 0) {
+        return false;
+    }
+    const struct msy_treap_node *found = cursor->ahead[--cursor->top % MSY_TREAP_AHEAD_MAX];
+    cursor->count--;
+    for (const struct msy_treap_node *node = found->right; node != NULL; node = node->left) {
+        cursor_push(cursor, node);
+    }
+    *found_key = entry_key(found->as.entry);
+    *value = entry_value(found->as.entry);
+    return true;
+}
+
 /* Prepares the node in a slot for modification, by copying it if it is shared. The node's ancestors
  * must already be unshared. */
 static struct msy_treap_node *node_own(struct msy_treap_node **slot, struct msy_treap_pool *pool)

@@ -39,6 +39,16 @@ bool msy_treap_get(const struct msy_treap *treap, meshsync_bytes key, meshsync_b
 /* Finds the entry that a cursor at `key` would reach with the given move. */
 bool msy_treap_find(const struct msy_treap *treap, enum msy_store_move move, meshsync_bytes key,
                     meshsync_bytes *found_key, meshsync_bytes *value);
+/* The nearest ancestors that follow a cursor's entry. Farther ones are found by a new search. */
+enum { MSY_TREAP_AHEAD_MAX = 16 };
+struct msy_treap_cursor {
+    const struct msy_treap_node *ahead[MSY_TREAP_AHEAD_MAX]; /* A ring, used as a stack. */
+    uint32_t top, count;
+};
+/* Finds the entry after `key` in amortized constant time. cursor->count must be 0, unless the
+ * previous call returned `key` and the map has not changed since. */
+bool msy_treap_next(const struct msy_treap *treap, struct msy_treap_cursor *cursor,
+                    meshsync_bytes key, meshsync_bytes *found_key, meshsync_bytes *value);
 /* Inserts or replaces an entry, and sets *value to its value buffer of value_len bytes. The map is
  * unchanged on E_NO_MEMORY. */
 meshsync_status msy_treap_put(struct msy_treap *treap, struct msy_treap_pool *pool,

@@ -74,6 +74,14 @@ struct msy_compare_space {
                                     peers. */
     uint64_t changed_ms;
     uint64_t compared_ms;
+    /* The vector hash and content digest that were last computed, the log position at the time, and
+     * until when they may be reused. */
+    uint8_t digests[2][32];
+    uint64_t digests_lsn, digests_until_ms;
+    /* The last result of msy_digest_current_base(), and the copy of the space that it is for. */
+    uint8_t base_hash[32];
+    uint64_t base_lsn;
+    uint32_t base_space;
     uint64_t noted_ms;
     uint64_t scanned_ms; /* When we last scanned the peers' vectors for unknown forks. */
     uint32_t scan_next;  /* Index in the peers' vectors at which the fork scan resumes. */

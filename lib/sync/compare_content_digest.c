@@ -26,10 +26,23 @@ enum { DIGEST_COMPARE_MS = 500 };
 /* Initial and maximum delay before a DIGEST is resent after a mismatch. */
 enum { DIGEST_AGAIN_MS_MIN = 5000, DIGEST_AGAIN_MS_MAX = 3600000 };
 
+/* All peers send their digests at about the same time, and computing ours reads every actor's tip.
+ * Returns true if a recent result for the same log equals the peer's. A mismatch is never concluded
+ * from a saved result, because a repair changes the content but not the log. */
+static bool digest_is_saved(const struct msy_mesh *mesh, struct msy_store_txn *txn,
+                            const struct msy_compare_space *compare, const void *theirs)
+{
+    uint64_t lsn = 0;
+    return theirs != NULL && mesh->now_ms < compare->digests_until_ms &&
+           memcmp(theirs, compare->digests, sizeof compare->digests) == 0 &&
+           msy_history_last_lsn(txn, &lsn) == MESHSYNC_OK && lsn == compare->digests_lsn;
+}
+
 /* Gets our vector hash and content digest from the same transaction. Returns E_BUSY if the store
- * shows a swap or a new snapshot that the peers have not heard of. */
+ * shows a swap or a new snapshot that the peers have not heard of. `theirs` is the pair of hashes
+ * that the result will be compared with, or NULL. */
 static meshsync_status digest_own(struct msy_mesh *mesh, struct msy_mesh_space *own,
-                                  uint8_t hashes[2][32], struct msy_base *base)
+                                  const void *theirs, uint8_t hashes[2][32], struct msy_base *base)
 {
     struct msy_store_txn *txn = NULL;
     uint32_t space = 0;
@@ -41,13 +54,19 @@ static meshsync_status digest_own(struct msy_mesh *mesh, struct msy_mesh_space *
         (space != own->number || msy_serve_snapshots_refresh(mesh, txn, own))) {
         status = MESHSYNC_E_BUSY;
     }
-    if (status == MESHSYNC_OK) {
+    struct msy_compare_space *compare = own->compare;
+    if (status == MESHSYNC_OK && !digest_is_saved(mesh, txn, compare, theirs)) {
         status = msy_digest_base(mesh, txn, space, base);
-        memcpy(hashes[0], base->hash, sizeof base->hash);
+        if (status == MESHSYNC_OK) {
+            status = mesh->ports.digest(mesh->ports.user, txn, space, compare->digests[1]);
+        }
+        memcpy(compare->digests[0], base->hash, sizeof base->hash);
+        compare->digests_lsn = base->lsn;
+        compare->digests_until_ms = status == MESHSYNC_OK ? mesh->now_ms + MSY_DIGEST_MS : 0;
     }
-    if (status == MESHSYNC_OK) {
-        status = mesh->ports.digest(mesh->ports.user, txn, space, hashes[1]);
-    }
+    memcpy(hashes, compare->digests, sizeof compare->digests);
+    memcpy(base->hash, hashes[0], sizeof base->hash);
+    base->lsn = compare->digests_lsn;
     msy_store_abort(txn);
     return status;
 }
@@ -144,7 +163,7 @@ static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_lin
     }
     compare->digest_waits = false;
     compare->digest_ms = mesh->now_ms;
-    meshsync_status status = digest_own(mesh, space, ours, &base);
+    meshsync_status status = digest_own(mesh, space, compare->digest_theirs, ours, &base);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
     }
@@ -213,7 +232,7 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
             continue;
         }
         if (!have) {
-            meshsync_status status = digest_own(mesh, space, hashes, &base);
+            meshsync_status status = digest_own(mesh, space, NULL, hashes, &base);
             if (status != MESHSYNC_OK) {
                 digest_check_read(mesh, space->number, status);
                 return;
@@ -240,6 +259,26 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
     }
 }
 
+bool msy_digest_current_base(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                             const struct msy_mesh_space *space, struct msy_base *base)
+{
+    struct msy_compare_space *compare = space->compare;
+    if (msy_history_last_lsn(txn, &base->lsn) != MESHSYNC_OK) {
+        return false;
+    }
+    if (compare->base_space != space->number || compare->base_lsn != base->lsn) {
+        if (msy_digest_base(mesh, txn, space->number, base) != MESHSYNC_OK ||
+            !digest_equal(&space->vector, &mesh->tips)) {
+            return false;
+        }
+        compare->base_space = space->number;
+        compare->base_lsn = base->lsn;
+        memcpy(compare->base_hash, base->hash, sizeof base->hash);
+    }
+    memcpy(base->hash, compare->base_hash, sizeof base->hash);
+    return true;
+}
+
 void msy_digest_session_end(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     struct msy_store_txn *txn = NULL;
@@ -257,8 +296,7 @@ void msy_digest_session_end(struct msy_mesh *mesh, const struct msy_mesh_link *l
         struct msy_base base = {.confirmed = mesh->stopping || channel->compare->advertised_ms >=
                                                                    space->compare->changed_ms};
         if ((txn != NULL || msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK) &&
-            msy_digest_base(mesh, txn, space->number, &base) == MESHSYNC_OK &&
-            digest_equal(&channel->durable, &mesh->tips)) {
+            msy_digest_current_base(mesh, txn, space, &base)) {
             msy_since_note(mesh, link, space->number, &base);
         } /* Errors are ignored: a base is only an optimization. */
     }

@@ -19,4 +19,9 @@ void msy_digest_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
 /* Call this when changes of the space have become durable here. */
 void msy_digest_changed(struct msy_mesh *mesh, struct msy_mesh_space *space);
 
+/* Sets the hash and LSN of a common base for our current vector, which is read only once for each
+ * log position. Returns false if the store is unreadable or ahead of space->vector. */
+bool msy_digest_current_base(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                             const struct msy_mesh_space *space, struct msy_base *base);
+
 #endif

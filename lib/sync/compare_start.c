@@ -11,6 +11,7 @@
 
 #include "peer/peer.h"
 #include "sync/compare.h"
+#include "sync/compare_content_digest.h"
 #include "sync/compare_sketch.h"
 #include "sync/compare_sketch_local.h"
 #include "sync/compare_vector_advertise.h"
@@ -188,7 +189,7 @@ static meshsync_status clock_equals(const struct msy_since_at *at,
     mesh->stats.clocks_equal += 1;
     if (status == MESHSYNC_OK && (at->link->features & MSY_FEATURE_SINCE) != 0) {
         struct msy_base base = {.confirmed = true};
-        if (msy_digest_base(mesh, at->txn, at->space->number, &base) == MESHSYNC_OK) {
+        if (msy_digest_current_base(mesh, at->txn, at->space, &base)) {
             msy_since_note(mesh, at->link, at->space->number, &base);
         }
     }
