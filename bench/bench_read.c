@@ -35,7 +35,7 @@ static void read_fill(struct reading *reading)
         for (uint64_t i = first; i < first + options->batch; i++) {
             char key[KIT_KEY_BYTES + 1];
             uint8_t value[KIT_VALUE_BYTES];
-            kit_key_sorted(options->sorted, i, key);
+            kit_key(0, i, key);
             kit_value(i, value);
             bare_put_checked(&reading->bare, txn, key, value, sizeof value);
             own_put_key(own, key, i);
@@ -120,7 +120,7 @@ static void read_rates(struct reading *reading)
         kit_fail("the keys", "out of memory");
     }
     for (uint64_t i = 0; i < read_gets(reading); i++) {
-        kit_key_sorted(reading->options.sorted, kit_pick(i, reading->keys), reading->wanted[i]);
+        kit_key(0, kit_pick(i, reading->keys), reading->wanted[i]);
     }
     for (uint64_t i = 0; i < reading->options.rounds; i++) {
         kit_add(&gets[0], bare_gets(reading));

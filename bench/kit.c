@@ -47,10 +47,9 @@ void kit_options(int argc, char **argv, struct kit_options *options)
         const char *value = i + 1 < argc ? argv[i + 1] : NULL;
         if (!kit_option("--puts", argv[i], value, &options->puts) &&
             !kit_option("--batch", argv[i], value, &options->batch) &&
-            !kit_option("--sorted", argv[i], value, &options->sorted) &&
             !kit_option("--single", argv[i], value, &options->single) &&
             !kit_option("--rounds", argv[i], value, &options->rounds)) {
-            kit_fail(argv[i], "is none of --puts --batch --single --rounds --sorted");
+            kit_fail(argv[i], "is none of --puts --batch --single --rounds");
         }
     }
     if (options->rounds > KIT_ROUNDS_MAX || options->batch > MESHSYNC_TXN_OPS_MAX) {

@@ -17,7 +17,6 @@ struct kit_options {
     uint64_t batch;  /* --batch: puts in one transaction. */
     uint64_t single; /* --single: puts one by one, in one round. */
     uint64_t rounds; /* --rounds */
-    uint64_t sorted; /* --sorted 1: what is read is loaded in order of its keys. */
 };
 void kit_options(int argc, char **argv, struct kit_options *options);
 
