@@ -20,7 +20,8 @@ enum {
     /* Number of small commits that the store makes before it creates its journal file. A
      * short-lived command makes fewer commits, so it never creates the journal. */
     NODE_DIRECT_COUNT = 4,
-    KEYED_ATTEMPTS_MAX = 8 /* A creation or conversion changes the key file at most twice. */
+    KEYED_FLUSH_WAIT_MS = 10000, /* An idle owner flushes within a few ticks. */
+    KEYED_ATTEMPTS_MAX = 8       /* A creation or conversion changes the key file at most twice. */
 };
 
 meshsync_status msy_keyed_check_demands(const meshsync_options *options, uint8_t flags,
@@ -102,12 +103,14 @@ meshsync_status msy_keyed_load(struct msy_keyed_store *at, meshsync_error *error
     return status == MESHSYNC_OK ? msy_keyring_unlock(ring, at->options, at->use, error) : status;
 }
 
-/* Opens the store. If another writer has it open, retries for up to busy_wait_ms. */
+/* Opens the store. If another writer has it open, retries for up to busy_wait_ms. A reader
+ * whose memory is too small for the journal retries until the owner has flushed. */
 static meshsync_status keyed_open_with(struct msy_keyed_store *at, const uint8_t *key,
                                        meshsync_error *error)
 {
     const struct timespec pause = {.tv_nsec = 10 * 1000000};
     uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), at->options->busy_wait_ms);
+    const uint64_t flushed_ms = msy_clock_mono_ms() + KEYED_FLUSH_WAIT_MS;
     const struct msy_store_options options = {
         .alloc = at->alloc,
         .path = at->options->path,
@@ -121,7 +124,8 @@ static meshsync_status keyed_open_with(struct msy_keyed_store *at, const uint8_t
     };
     at->key = key;
     meshsync_status status = msy_store_open_lmdb(&options, &at->store, error);
-    while (status == MESHSYNC_E_STORE_LOCKED && msy_clock_mono_ms() < deadline_ms) {
+    while ((status == MESHSYNC_E_STORE_LOCKED && msy_clock_mono_ms() < deadline_ms) ||
+           (status == MESHSYNC_E_BUSY && msy_clock_mono_ms() < flushed_ms)) {
         (void)nanosleep(&pause, NULL); /* A signal only shortens the pause. */
         status = msy_interrupt_poll(error);
         status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &at->store, error) : status;

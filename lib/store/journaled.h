@@ -231,6 +231,8 @@ void msy_journaled_show_nothing(struct journaled_store *store);
 /* For a read-only store. Begins a snapshot that has every acknowledged commit. */
 meshsync_status msy_journaled_tail_begin(struct journaled_store *store, struct msy_store_txn **out,
                                          meshsync_error *error);
+/* Does the first replay. Returns E_BUSY if it may succeed after the owner's next flush. */
+meshsync_status msy_journaled_tail_open(struct journaled_store *store, meshsync_error *error);
 /* True if there is no record to replay, provided that the B-tree has not changed. */
 bool msy_journaled_tail_is_current(struct journaled_store *store);
 /* Frees the replayed rows if the owner has flushed since the last snapshot. */

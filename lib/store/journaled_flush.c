@@ -74,7 +74,8 @@ static bool flush_allow_checkpoints(struct journaled_store *store)
         return false;
     }
     store->checkpointed = true;
-    return msy_lmdb_bar_old_readers(store->tree) && msy_journal_extend(&store->journal);
+    return msy_lmdb_bar_old_readers(store->tree, store->journal.folder_fd) &&
+           msy_journal_extend(&store->journal);
 }
 
 /* ---- Steps of both kinds of flush ---- */

@@ -73,11 +73,9 @@ static meshsync_status open_journal(struct journaled_store *store, meshsync_erro
     if (store->memtable == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the journal");
     }
-    struct msy_store_txn *first = NULL;
-    meshsync_status status = store->head.read_only ? msy_journaled_tail_begin(store, &first, error)
-                                                   : open_read(store, error);
+    meshsync_status status =
+        store->head.read_only ? msy_journaled_tail_open(store, error) : open_read(store, error);
     if (status != MESHSYNC_OK || store->head.read_only) {
-        msy_store_abort(first);
         return status;
     }
     status = msy_journaled_flush(store);

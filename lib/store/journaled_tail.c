@@ -201,6 +201,8 @@ meshsync_status msy_journaled_tail_begin(struct journaled_store *store, struct m
                                          meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_E_BUSY;
+    int cancel = 0; /* A thread that is cancelled while it reads the journal would keep the lock. */
+    (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel);
     (void)pthread_mutex_lock(&store->turn);
     for (int i = 0; i < TAIL_TRIES_MAX && status == MESHSYNC_E_BUSY; i++) {
         status = msy_store_begin(store->rows, MSY_TXN_READ, out);
@@ -219,6 +221,21 @@ meshsync_status msy_journaled_tail_begin(struct journaled_store *store, struct m
         status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for a snapshot");
     }
     (void)pthread_mutex_unlock(&store->turn);
+    (void)pthread_setcancelstate(cancel, NULL);
+    return status;
+}
+
+meshsync_status msy_journaled_tail_open(struct journaled_store *store, meshsync_error *error)
+{
+    struct msy_store_txn *first = NULL;
+    struct flock lock;
+    const meshsync_status status = msy_journaled_tail_begin(store, &first, error);
+    msy_store_abort(first);
+    if (status == MESHSYNC_E_NO_MEMORY && store->alloc->bytes_max != 0 &&
+        tail_query(store, &lock) && lock.l_type != F_UNLCK) {
+        return msy_fail(error, MESHSYNC_E_BUSY,
+                        "its recent commits do not fit in memory_bytes_max: raise it or try again");
+    }
     return status;
 }
 

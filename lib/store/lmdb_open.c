@@ -692,6 +692,7 @@ meshsync_status msy_store_open_lmdb(const struct msy_store_options *options, str
     store->bytes_max = options->bytes_max == 0 ? options->map_bytes : options->bytes_max;
     store->lock_fd = -1;
     store->data_fd = -1;
+    store->barring_fd = -1;
     store->readers_fd = -1;
     if (pthread_mutex_init(&store->lock, NULL) != 0) {
         msy_free(options->alloc, store, sizeof *store);

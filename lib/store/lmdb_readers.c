@@ -43,8 +43,7 @@ static struct flock readers_range(short type, int64_t at, int64_t len)
     return (struct flock){.l_type = type, .l_whence = SEEK_SET, .l_start = at, .l_len = len};
 }
 
-/* True if another process holds a lock in this range, or if the query fails. A len of 0 extends the
- * range to the end. */
+/* True if another process holds a lock in this range, or if the query fails. */
 static bool readers_hold(int fd, int64_t at, int64_t len)
 {
     struct flock lock = readers_range(F_WRLCK, at, len);
@@ -174,7 +173,7 @@ bool msy_lmdb_has_any_readers(const struct msy_store *base)
 
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store)
 {
-    struct flock lock = readers_range(F_WRLCK, READERS_OPEN_AT, 0);
+    struct flock lock = readers_range(F_WRLCK, READERS_OPEN_AT, READERS_OLD_AT - READERS_OPEN_AT);
     struct flock table = readers_range(F_WRLCK, 0, 1);
     if (fcntl(store->data_fd, F_OFD_SETLK, &lock) != 0 ||
         fcntl(store->readers_fd, F_OFD_GETLK, &table) != 0) {
@@ -201,7 +200,7 @@ void msy_lmdb_unpin_all(struct msy_lmdb_store *store)
 meshsync_status msy_lmdb_pin_readers(struct msy_lmdb_store *store)
 {
     struct msy_store_txn *last = NULL;
-    if (!readers_hold(store->data_fd, READERS_OPEN_AT, 0)) {
+    if (!readers_hold(store->data_fd, READERS_OPEN_AT, READERS_OLD_AT - READERS_OPEN_AT)) {
         msy_lmdb_unpin_all(store);
         return MESHSYNC_OK;
     }
@@ -253,25 +252,34 @@ bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd)
 }
 
 /* A reader of release 0.1 needs the byte of its process id in lock.mdb. */
-static bool readers_lock_old(const struct msy_store *base, bool locks)
+static bool readers_lock_old(const struct msy_lmdb_store *store, bool locks)
 {
-    const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
     struct flock old = readers_range(locks ? F_WRLCK : F_UNLCK, READERS_OLD_AT, 1);
     struct flock below = readers_range(locks ? F_RDLCK : F_UNLCK, 1, getpid() - 1);
     struct flock above = readers_range(below.l_type, getpid() + 1, 0);
-    return fcntl(store->data_fd, F_OFD_SETLK, &old) == 0 &&
+    return fcntl(store->barring_fd, F_OFD_SETLK, &old) == 0 &&
            (below.l_len == 0 || fcntl(store->readers_fd, F_OFD_SETLK, &below) == 0) &&
            fcntl(store->readers_fd, F_OFD_SETLK, &above) == 0;
 }
 
-bool msy_lmdb_bar_old_readers(struct msy_store *store)
+bool msy_lmdb_bar_old_readers(struct msy_store *base, int folder_fd)
 {
+    struct msy_lmdb_store *store = (struct msy_lmdb_store *)base;
     uint32_t freed = 0;
-    (void)msy_store_sweep_readers(store, &freed); /* The locks make dead readers look alive. */
-    return readers_lock_old(store, true) && !msy_lmdb_has_readers(store);
+    if (store->barring_fd < 0) { /* A lock on LMDB's descriptor would survive in a forked child. */
+        store->barring_fd = openat(folder_fd, MSY_LMDB_DATA_NAME, O_RDWR | O_CLOEXEC);
+        msy_inherit_register(store->barring_fd);
+    }
+    (void)msy_store_sweep_readers(base, &freed); /* The locks make dead readers look alive. */
+    return store->barring_fd >= 0 && readers_lock_old(store, true) && !msy_lmdb_has_readers(base);
 }
 
-void msy_lmdb_admit_old_readers(const struct msy_store *store)
+void msy_lmdb_admit_old_readers(struct msy_store *base)
 {
-    (void)readers_lock_old(store, false); /* Releasing a lock cannot fail. */
+    struct msy_lmdb_store *store = (struct msy_lmdb_store *)base;
+    if (store->barring_fd >= 0) {
+        (void)readers_lock_old(store, false); /* Releasing a lock cannot fail. */
+        msy_inherit_close(store->barring_fd);
+        store->barring_fd = -1;
+    }
 }

@@ -116,9 +116,10 @@ struct msy_lmdb_store {
     /* The data file. Normally this is LMDB's descriptor. If the `shows` flag is set, it is a
      * separate, owned descriptor that holds the reader's locks. */
     int data_fd;
-    int readers_fd;            /* Holds this process's locks on lock.mdb; -1 if that file is not
+    int barring_fd; /* Owned, or -1. Holds the lock that keeps readers of release 0.2 out. */
+    int readers_fd; /* Holds this process's locks on lock.mdb; -1 if that file is not
                                   used. */
-    bool shows;                /* True if the store is read-only and announces its snapshots with
+    bool shows;     /* True if the store is read-only and announces its snapshots with
                                   file locks (lmdb_readers.c). */
     struct msy_lmdb_txn *kept; /* Owned by the writer, newest first. These snapshots stop LMDB from
                                   reusing pages that other processes are reading. */
@@ -316,8 +317,8 @@ bool msy_lmdb_has_readers(const struct msy_store *store);
  * detected but cannot be locked out. */
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store);
 /* Keeps readers of earlier releases from opening the store. Returns false if one has it open. */
-bool msy_lmdb_bar_old_readers(struct msy_store *store);
-void msy_lmdb_admit_old_readers(const struct msy_store *store);
+bool msy_lmdb_bar_old_readers(struct msy_store *store, int folder_fd);
+void msy_lmdb_admit_old_readers(struct msy_store *store);
 
 /* Returns the number of the commit that a transaction reads. Used by the journaled store. */
 uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn);

@@ -739,6 +739,7 @@ void msy_lmdb_close(struct msy_store *base)
     }
     msy_free(store->alloc, store->covered, (size_t)store->page_bytes / 2);
     msy_lmdb_checksum_cache_free(store);
+    msy_inherit_close(store->barring_fd);
     msy_inherit_close(store->readers_fd);
     msy_inherit_close(store->shows ? store->data_fd : -1);
     msy_inherit_close(store->lock_fd); /* Close this last, because it releases the writer lock. */

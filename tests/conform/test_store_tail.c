@@ -9,9 +9,11 @@
 #include <stdatomic.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
+#include "base/close_on_fork.h"
 #include "store/journaled.h"
 #include "store/lmdb_store.h"
 #include "system/thread.h"
@@ -272,6 +274,70 @@ static void a_process_follows_flushes_and_kills(void **state)
     assert_int_equal(munmap(page, sizeof *acknowledged), 0);
 }
 
+static void *begin_cancelled(void *txn)
+{
+    (void)pthread_cancel(pthread_self());
+    (void)msy_store_begin(reader.store, MSY_TXN_READ, txn);
+    return NULL;
+}
+
+static void a_cancelled_thread_does_not_block_other_readers(void **state)
+{
+    (void)state;
+    struct msy_store_txn *txn = NULL;
+    pthread_t thread;
+    commit_all_rows();
+    assert_int_equal(pthread_create(&thread, NULL, begin_cancelled, &txn), 0);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_mutex_trylock(&journaled_store(reader.store)->turn), 0);
+    assert_int_equal(pthread_mutex_unlock(&journaled_store(reader.store)->turn), 0);
+    assert_int_equal(check_number(txn), GROUPS_COUNT);
+}
+
+/* Commits until a background flush has run. Returns false if none starts. */
+static bool reaches_background_flush(void)
+{
+    struct journaled_store *store = journaled_store(owner.store);
+    msy_store_flush_in_background(owner.store, MEMORY_BYTES, msy_thread_start);
+    for (uint64_t number = 1; number < 100 && commit_number(number); number++) {
+        if (store->flusher.running) {
+            msy_journaled_flush_wait(store);
+            return true;
+        }
+    }
+    return false;
+}
+
+static void the_child_of_a_dead_owner_holds_no_lock(void **state)
+{
+    (void)state;
+    int ends[2];
+    char byte = 0;
+    uint64_t freed = 0;
+    fixture_close(&reader);
+    fixture_close(&owner);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
+    const pid_t pid = fork();
+    if (pid == 0) {
+        (void)close(ends[0]);
+        if (msy_store_open_lmdb(&owner.options, &owner.store, NULL) == MESHSYNC_OK &&
+            reaches_background_flush() && fork() == 0) {
+            msy_inherit_drop_all();
+            _exit(write(ends[1], &byte, 1) != 1 || read(ends[1], &byte, 1) != 0);
+        }
+        _exit(0);
+    }
+    assert_int_equal(close(ends[1]), 0);
+    assert_int_equal(read(ends[0], &byte, 1), 1);
+    assert_int_equal(waitpid(pid, NULL, 0), pid);
+    fixture_open(&owner);
+    assert_true(reaches_background_flush());
+    fixture_close(&owner);
+    assert_int_equal(msy_store_shrink(&owner.alloc, owner.path, owner.options.key, &freed, NULL),
+                     MESHSYNC_OK);
+    assert_int_equal(close(ends[0]), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -282,6 +348,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_damaged_record_is_an_error, setup, teardown),
         cmocka_unit_test_setup_teardown(failed_allocations_lose_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(a_process_follows_flushes_and_kills, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_child_of_a_dead_owner_holds_no_lock, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_cancelled_thread_does_not_block_other_readers, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -342,10 +342,37 @@ static void test_install(void **state)
     pair_close(folders, nodes, spaces);
 }
 
+static void test_reader_smaller_than_the_journal(void **state)
+{
+    char folder[API_PATH_BYTES_MAX];
+    meshsync_error error = {0};
+    meshsync_node *owner = NULL;
+    meshsync_node *reader = NULL;
+    (void)state;
+    api_folder(folder);
+    meshsync_options options = api_options(folder);
+    options.store_map_bytes = MAP_BYTES;
+    API_OK(meshsync_node_open(&options, &owner, &error));
+    meshsync_space *space = api_space(owner);
+    for (int i = 0; i < 5; i++) {
+        struct reply reply = {0};
+        submit(space, "large", true, 0, &reply);
+        wait_for(&reply.order);
+        assert_int_equal(reply.status, MESHSYNC_OK);
+    }
+    options.mode = MESHSYNC_MODE_READ;
+    options.memory_bytes_max = 4 << 20;
+    API_OK(meshsync_node_open(&options, &reader, &error));
+    API_OK(meshsync_node_close(reader));
+    API_OK(meshsync_node_close(owner));
+    api_remove(folder);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_store), cmocka_unit_test(test_nodes),
-                                       cmocka_unit_test(test_install)};
+                                       cmocka_unit_test(test_install),
+                                       cmocka_unit_test(test_reader_smaller_than_the_journal)};
     msy_alloc_init(&alloc, NULL, NULL, 0);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
