@@ -290,17 +290,32 @@ static double scale(enum model model, uint32_t nodes)
     return model == LINEAR ? nodes : log(nodes);
 }
 
-/* Uses the two largest sizes only, because a mesh of ten is nearly fully connected. */
-static void predict(const struct result *a, const struct result *b)
+/* Fits a line to the figure at `offset` in the results, and evaluates it at PREDICTED_NODES. */
+static double extrapolate(const struct result *results, int count, size_t offset, enum model model)
+{
+    double sum_x = 0, sum_y = 0, sum_xx = 0, sum_xy = 0;
+    for (int i = 0; i < count; i++) {
+        const double x = scale(model, results[i].nodes);
+        double y = 0;
+        memcpy(&y, (const char *)&results[i] + offset, sizeof y);
+        sum_x += x;
+        sum_y += y;
+        sum_xx += x * x;
+        sum_xy += x * y;
+    }
+    const double slope = (count * sum_xy - sum_x * sum_y) / (count * sum_xx - sum_x * sum_x);
+    return sum_y / count + slope * (scale(model, PREDICTED_NODES) - sum_x / count);
+}
+
+static void predict(const struct result *results, int count)
 {
     printf("{\"bench\": \"mesh\", \"nodes\": %d, \"predicted\": true, \"model\": \"a + b n for "
-           "memory and a + b log n for the rest, through the results at %u and %u nodes\"",
-           PREDICTED_NODES, a->nodes, b->nodes);
+           "memory and a + b log n for the rest, fitted to all sizes by least squares\"",
+           PREDICTED_NODES);
 #define PREDICT(name, model)                                                                       \
     if ((model) != NO_MODEL) {                                                                     \
-        const double from = scale(model, a->nodes);                                                \
-        const double slope = (b->name - a->name) / (scale(model, b->nodes) - from);                \
-        printf(", \"" #name "\": %.2f", a->name + slope * (scale(model, PREDICTED_NODES) - from)); \
+        printf(", \"" #name "\": %.2f",                                                            \
+               extrapolate(results, count, offsetof(struct result, name), model));                 \
     }
     FIGURES(PREDICT)
     printf("}\n");
@@ -325,7 +340,7 @@ int main(int argc, char **argv)
         results[i] = measure((uint32_t)sizes[i]);
     }
     if (count > 1) {
-        predict(&results[count - 2], &results[count - 1]);
+        predict(results, count);
     }
     return 0;
 }
