@@ -22,9 +22,16 @@ static struct fixture owner;
 static struct fixture reader;
 static const char *seen_in_sync; /* If set, the reader must see this value during each sync. */
 static int syncs_failing;
+static atomic_int flush_fails_at; /* Counts down the syncs of the flush thread. */
 
 __attribute__((visibility("default"))) int fdatasync(int fd)
 {
+    char name[16] = "";
+    (void)pthread_getname_np(pthread_self(), name, sizeof name);
+    if (flush_fails_at > 0 && strcmp(name, "meshsync-flush") == 0 && --flush_fails_at == 0) {
+        errno = EIO;
+        return -1;
+    }
     if (seen_in_sync != NULL) {
         fixture_expect_one(&reader, "a", seen_in_sync);
     }
@@ -338,6 +345,28 @@ static void the_child_of_a_dead_owner_holds_no_lock(void **state)
     assert_int_equal(close(ends[0]), 0);
 }
 
+static void a_disk_error_in_the_background_loses_nothing(void **state)
+{
+    (void)state;
+    uint64_t number = GROUPS_COUNT;
+    commit_all_rows();
+    for (int at = 1; at <= 16; at++) {
+        msy_store_flush_in_background(owner.store, MEMORY_BYTES, msy_thread_start);
+        flush_fails_at = at;
+        while (commit_number(number + 1)) {
+            assert_true(++number < 10000);
+        }
+        assert_int_equal(flush_fails_at, 0);
+        assert_int_equal(msy_store_flush_idle(owner.store), MESHSYNC_E_IO);
+        assert_int_equal(check_number(fixture_begin(&owner, MSY_TXN_READ)), number);
+        assert_int_equal(check_number(fixture_begin(&reader, MSY_TXN_READ)), number);
+        fixture_close(&owner);
+        assert_int_equal(check_number(fixture_begin(&reader, MSY_TXN_READ)), number);
+        fixture_open(&owner);
+        assert_int_equal(check_number(fixture_begin(&owner, MSY_TXN_READ)), number);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -350,6 +379,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_process_follows_flushes_and_kills, setup, teardown),
         cmocka_unit_test_setup_teardown(the_child_of_a_dead_owner_holds_no_lock, setup, teardown),
         cmocka_unit_test_setup_teardown(a_cancelled_thread_does_not_block_other_readers, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_disk_error_in_the_background_loses_nothing, setup,
                                         teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
