@@ -261,6 +261,13 @@ void msy_change_fork_line_id(const struct msy_hasher *hasher, const struct msy_t
 meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
                                      const struct msy_change *change, uint8_t *hashes,
                                      uint8_t root[MSY_CHANGE_HASH_BYTES]);
+struct msy_ahead; /* See wire/change_ahead.h. */
+/* Hashes one chunk of a struct msy_hashing. */
+void msy_hashing_chunk(void *user, uint32_t chunk);
+/* Like msy_change_op_hashes(), but takes over the work of `ahead`, which may be NULL. */
+meshsync_status msy_hashing_complete(const struct msy_hasher *hasher,
+                                     const struct msy_change *change, struct msy_ahead *ahead,
+                                     uint8_t *hashes, uint8_t root[MSY_CHANGE_HASH_BYTES]);
 /* Computes the op hashes, but not the root, of a change parsed by msy_change_parse_some(). */
 meshsync_status msy_change_some_hashes(const struct msy_hasher *hasher,
                                        const struct msy_change *change,
@@ -294,7 +301,7 @@ struct msy_change_builder {
     uint32_t ops_count;
     uint32_t kills_count;
     meshsync_status failed;
-    struct msy_ahead *ahead; /* See wire/change_ahead.h. May be NULL. */
+    struct msy_ahead *ahead; /* May be NULL. */
 };
 
 void msy_builder_init(struct msy_change_builder *builder, struct msy_alloc *alloc);

@@ -41,13 +41,6 @@ struct msy_ahead {
     bool ended;
 };
 
-/* Hashes one chunk of a struct msy_hashing. */
-void msy_hashing_chunk(void *user, uint32_t chunk);
-/* Like msy_change_op_hashes(), but takes over the work of `ahead`, which may be NULL. */
-meshsync_status msy_hashing_complete(const struct msy_hasher *hasher,
-                                     const struct msy_change *change, struct msy_ahead *ahead,
-                                     uint8_t *hashes, uint8_t root[MSY_CHANGE_HASH_BYTES]);
-
 /* Starts a draft in an empty builder, for about this many ops and bytes. The header's actor or
  * epoch and its sequence number must be final. The change gets the secret of this seal.
  * Does nothing if memory is short. */
