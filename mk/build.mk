@@ -49,7 +49,7 @@ FAST_SOURCES := $(wildcard lib/clock/*.c) \
         lmdb_page_check.c lmdb_scan.c lmdb_small_tables.c memtable.c store.c store_lmdb.c \
         journaled_flush.c journaled_open.c journaled_read.c journaled_write.c \
         store_journaled.c store_memory.c treap.c encrypted_node.c encrypted_pages.c \
-        encrypted_read.c page_cache.c) \
+        encrypted_read.c page_cache.c journaled_checkpoint.c journaled_syncer.c) \
     $(addprefix lib/wire/,change_build.c change_hash.c change_parse.c msgpack_check.c \
         msgpack_put.c value.c value_ttl.c)
 ifneq ($(filter-out $(LIB_SOURCES),$(FAST_SOURCES)),)

@@ -4,7 +4,6 @@
 
 #include "couple/couple.h"
 #include "node/common.h"
-#include "node/compact_driver.h"
 
 void msy_writer_batch_init(struct msy_writer_batch *batch, meshsync_node *node)
 {
@@ -116,11 +115,8 @@ static void batch_perform_one(struct msy_writer_batch *batch,
     case MSY_REPLICA_VERIFIED:
     case MSY_REPLICA_QUEUED: return; /* Already handled by msy_writer_batch_early(). */
     case MSY_REPLICA_RECEIVED: batch_received(batch, effect); return;
-    case MSY_REPLICA_SPACES: msy_compact_recheck(node, effect->space); break;
-    case MSY_REPLICA_SNAPSHOTS:
-        msy_compact_recheck(node, effect->space);
-        msy_progress_signal(&node->progress, MSY_PROGRESS_COMMITS);
-        break;
+    case MSY_REPLICA_SNAPSHOTS: msy_progress_signal(&node->progress, MSY_PROGRESS_COMMITS); break;
+    case MSY_REPLICA_SPACES:
     case MSY_REPLICA_SWAPPED:
     case MSY_REPLICA_STAGED:
     case MSY_REPLICA_COMMITTED:
@@ -154,13 +150,9 @@ bool msy_writer_batch_can_wait(const struct msy_writer_batch *batch)
     return can;
 }
 
-void msy_writer_batch_perform(struct msy_writer_batch *batch)
+void msy_writer_batch_perform(struct msy_writer_batch *batch, bool changed)
 {
     meshsync_node *node = batch->node;
-    (void)pthread_mutex_lock(&node->writer.lock);
-    node->writer.stats = batch->stats;
-    (void)pthread_mutex_unlock(&node->writer.lock);
-    bool changed = msy_node_publish(node, &batch->effects);
     for (uint32_t i = 0; i < batch->effects.count; i++) {
         batch_perform_one(batch, &batch->effects.items[i]);
     }

@@ -32,9 +32,8 @@ void msy_writer_batch_done(void *user, const struct msy_replica_effect *effect);
 /* Returns true if the effects may be performed after the next batch has run. A revocation, for
  * example, must reach the network before that batch forwards any change. */
 bool msy_writer_batch_can_wait(const struct msy_writer_batch *batch);
-/* Performs the effects of a durable batch. All visible state is updated before any caller gets its
- * result, so that a caller can read its own commit. */
-void msy_writer_batch_perform(struct msy_writer_batch *batch);
+/* Performs the effects of a durable batch. `changed` is the result of msy_node_publish(). */
+void msy_writer_batch_perform(struct msy_writer_batch *batch, bool changed);
 /* Fails every item that has no result yet. */
 void msy_writer_batch_fail(struct msy_writer_batch *batch, meshsync_status status,
                            const meshsync_error *error);

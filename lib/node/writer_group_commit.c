@@ -24,8 +24,8 @@
 /* A sync overlaps with the next batch only if this much data is queued. Small commits gain more
  * from waiting for the sync, because more of them then share the next one. */
 #define MSY_PIPELINE_BYTES_MIN (32u << 10)
-/* Initial size limit of a pipelined batch. Such a batch fits in the CPU's cache, and two of them fit
- * in a session's allowance for pushes. */
+/* Initial size limit of a pipelined batch. Such a batch fits in the CPU's cache, and two of them
+ * fit in a session's allowance for pushes. */
 #define MSY_PIPELINE_BATCH_BYTES (448u << 10)
 /* After an unclean shutdown, the node verifies its data by replaying the log. If the number of log
  * records and state entries exceeds this limit, the node checks only the store's pages instead. */
@@ -131,6 +131,23 @@ static meshsync_status writer_step(struct msy_writer *writer,
     return status;
 }
 
+/* Performs the effects of a durable batch. All visible state is updated before any caller gets its
+ * result, so that a caller can read its own commit. */
+static void writer_perform(struct msy_writer *writer, struct msy_writer_batch *batch)
+{
+    (void)pthread_mutex_lock(&writer->lock);
+    writer->stats = batch->stats;
+    (void)pthread_mutex_unlock(&writer->lock);
+    const bool changed = msy_node_publish(writer->node, &batch->effects);
+    for (uint32_t i = 0; i < batch->effects.count; i++) {
+        const struct msy_replica_effect *effect = &batch->effects.items[i];
+        if (effect->type == MSY_REPLICA_SPACES || effect->type == MSY_REPLICA_SNAPSHOTS) {
+            msy_compact_recheck(writer->node, effect->space);
+        }
+    }
+    msy_writer_batch_perform(batch, changed);
+}
+
 /* ---- When a step fails ---- */
 
 static void writer_freeze(struct msy_writer *writer, meshsync_status status)
@@ -206,7 +223,7 @@ static void writer_free_space(struct msy_writer *writer)
     if (count > 0 && count < writer->batch.count &&
         writer_open_machine(writer, &error) == MESHSYNC_OK) {
         if (writer_step(writer, writer->events, count, false) == MESHSYNC_OK) {
-            msy_writer_batch_perform(&writer->batch);
+            writer_perform(writer, &writer->batch);
         } else {
             writer_drop_machine(writer);
         }
@@ -286,7 +303,7 @@ static meshsync_status writer_await(struct msy_writer *writer)
     }
     const meshsync_status status = msy_store_await(writer->node->store, batch->ticket);
     if (status == MESHSYNC_OK) {
-        msy_writer_batch_perform(batch);
+        writer_perform(writer, batch);
         msy_writer_batch_release(batch);
     }
     return status;
@@ -346,7 +363,7 @@ static void writer_run(struct msy_writer *writer)
     if (status == MESHSYNC_OK) {
         status = writer_step(writer, writer->events, writer->batch.count, overlaps);
     }
-    /* This batch has read the previous one's rows, so it fails with it, even if it wrote nothing. */
+    /* This batch has read the previous one's rows, so it fails too, even if it wrote nothing. */
     earlier = earlier == MESHSYNC_OK ? writer_await(writer) : earlier;
     status = earlier == MESHSYNC_OK ? status : earlier;
     if (status == MESHSYNC_OK && writer->batch.ticket != 0) {
@@ -355,7 +372,7 @@ static void writer_run(struct msy_writer *writer)
             writer_drain(writer);
         }
     } else if (status == MESHSYNC_OK) {
-        msy_writer_batch_perform(&writer->batch);
+        writer_perform(writer, &writer->batch);
         writer_check_assertions(writer);
     } else {
         writer_failed(writer, status, &error);
@@ -504,7 +521,7 @@ static void writer_tick(struct msy_writer *writer)
     writer->batch.count = 0;
     meshsync_status status = writer_step(writer, &tick, 1, false);
     if (status == MESHSYNC_OK) {
-        msy_writer_batch_perform(&writer->batch);
+        writer_perform(writer, &writer->batch);
     } else {
         msy_error_clear(&error);
         writer_failed(writer, status, &error);
@@ -532,7 +549,7 @@ static meshsync_status writer_finish_work(struct msy_writer *writer, uint64_t un
         status = earlier == MESHSYNC_OK ? status : earlier;
     }
     if (status == MESHSYNC_OK) {
-        msy_writer_batch_perform(&writer->batch);
+        writer_perform(writer, &writer->batch);
     }
     return status;
 }

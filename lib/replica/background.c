@@ -4,7 +4,6 @@
 
 #include "replica/install.h"
 #include "replica/snapshot_seal.h"
-#include "replica/step.h"
 #include "replica/tag_pin.h"
 
 static const msy_job_fn background_jobs[MSY_JOB_COUNT] = {
@@ -16,11 +15,6 @@ static const msy_job_fn background_jobs[MSY_JOB_COUNT] = {
 bool msy_replica_has_work(const struct msy_replica *replica)
 {
     return replica->jobs_due != 0;
-}
-
-bool msy_replica_is_installing(const struct msy_replica *replica)
-{
-    return replica->hidden != NULL;
 }
 
 meshsync_status msy_background_step(struct msy_replica *replica,

@@ -16,7 +16,7 @@ enum {
      * cannot evict them. Rereading a large change takes milliseconds. */
     LIVENESS_SMALL = 256,
     LIVENESS_LARGE = 256,
-    /* The large slots double while changes are reread. This holds the offsets of 100 million ops. */
+    /* The large slots double while changes are reread. This holds offsets for 100 million ops. */
     LIVENESS_BYTES_MAX = 48 << 20,
     LIVENESS_MEMORY_SHARE = 16, /* Under a memory limit, they take at most this fraction of it. */
     LIVENESS_PARTS = 1024,

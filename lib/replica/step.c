@@ -646,3 +646,8 @@ void msy_replica_get_stats(const struct msy_replica *replica, struct msy_replica
                                    : stats->held_until_ms;
     }
 }
+
+bool msy_replica_is_installing(const struct msy_replica *replica)
+{
+    return replica->hidden != NULL;
+}

@@ -83,8 +83,8 @@ void msy_journal_fini(struct msy_journal *journal)
 
 /* ---- Writing ---- */
 
-/* Grows the current half by writing zeros. Records then overwrite existing blocks, so a sync need not
- * update file metadata. Space from fallocate() would still need that metadata update. */
+/* Grows the current half by writing zeros. Records then overwrite existing blocks, so a sync need
+ * not update file metadata. Space from fallocate() would still need that metadata update. */
 static bool journal_grow(struct msy_journal *journal, uint64_t bytes)
 {
     union {

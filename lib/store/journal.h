@@ -98,12 +98,12 @@ meshsync_status msy_journal_remove(struct msy_journal *journal);
 /* Receives a row of the journal. Its pointers are valid only during the call. */
 typedef meshsync_status (*msy_journal_fn)(void *user, const struct msy_memtable_row *row);
 /*
- * Calls fn, in order, for each row after a checkpoint. Stops if fn fails. *end receives the position
- * after the last record. A missing file, or one written for an older base, is treated as empty. The
- * rows are synced to disk before fn sees them.
+ * Calls fn, in order, for each row after a checkpoint. Stops if fn fails. *end receives the
+ * position after the last record. A missing file, or one written for an older base, is treated as
+ * empty. The rows are synced to disk before fn sees them.
  *
- * Returns E_STORE_CORRUPT without calling fn if a corrupt record precedes a valid one, if a required
- * record is missing, or if the journal was written for a newer base.
+ * Returns E_STORE_CORRUPT without calling fn if a corrupt record precedes a valid one, if a
+ * required record is missing, or if the journal was written for a newer base.
  */
 meshsync_status msy_journal_read(const struct msy_journal *journal,
                                  const struct msy_journal_checkpoint *checkpoint, msy_journal_fn fn,

@@ -6,8 +6,8 @@
  * the page is written only once.
  *
  * A full memtable is frozen, and a thread flushes it in several B-tree transactions while a new one
- * takes the commits. A snapshot lays the active memtable over the frozen one, and both over a B-tree
- * snapshot. It does not matter which of their rows the B-tree has already.
+ * takes the commits. A snapshot lays the active memtable over the frozen one, and both over a
+ * B-tree snapshot. It does not matter which of their rows the B-tree has already.
  *
  * A complete flush runs on the writer's thread. It leaves every row in the B-tree, and ends the
  * journal's series. All other B-tree commits have a checkpoint, which says where replay starts.
@@ -53,8 +53,8 @@ struct journaled_iter {
 struct journaled_txn {
     struct msy_store_txn head;
     struct journaled_store *store; /* Borrowed; outlives the transaction. */
-    struct msy_store_txn *
-        tree; /* Owned. A B-tree transaction, or a reader of the frozen memtable that lies over one. */
+    /* Owned. A B-tree transaction, or a reader of the frozen memtable that lies over one. */
+    struct msy_store_txn *tree;
     struct msy_store_txn *before;  /* Owned. If a writer has switched to writing the B-tree
                                       directly, this is the snapshot that it read until then. */
     struct msy_memtable *memtable; /* Counted reference, or NULL if the B-tree has every row. */
@@ -157,7 +157,6 @@ static inline struct journaled_txn *journaled_txn(struct msy_store_txn *txn)
 }
 
 /* store_journaled.c */
-meshsync_status msy_journaled_last_commit(struct journaled_store *store, uint64_t *commit);
 void msy_journaled_free(struct journaled_store *store);
 extern const struct msy_store_ops msy_journaled_ops;
 
@@ -173,12 +172,18 @@ static inline uint64_t journaled_bytes(const struct journaled_store *store)
            (store->frozen != NULL ? msy_memtable_bytes(store->frozen) : 0);
 }
 
-/* journaled_flush.c. Gets the checkpoint of a snapshot of `rows`. If it has none, from.salt is 0 and
+/* journaled_checkpoint.c */
+meshsync_status msy_journaled_last_commit(struct journaled_store *store, uint64_t *commit);
+/* Gets the checkpoint of a snapshot of `rows`. If it has none, from.salt is 0 and
  * from.base identifies its commit, provided that this is still one of the last two. */
 meshsync_status msy_journaled_checkpoint(struct journaled_store *store, struct msy_store_txn *tree,
                                          struct msy_journal_checkpoint *checkpoint);
-/* The others need `turn`. A complete flush may be done in two steps. The first returns a B-tree
- * transaction with all rows, committed or not, to which the caller may add `bytes`. */
+meshsync_status msy_journaled_put_checkpoint(struct msy_store_txn *tree,
+                                             const struct msy_journal_checkpoint *checkpoint);
+
+/* journaled_flush.c. These need `turn`. A complete flush may be done in two steps. The first
+ * returns a B-tree transaction with all rows, committed or not, to which the caller may add
+ * `bytes`. */
 meshsync_status msy_journaled_flush(struct journaled_store *store);
 meshsync_status msy_journaled_flush_begin(struct journaled_store *store,
                                           struct msy_store_txn **out);
@@ -186,6 +191,8 @@ meshsync_status msy_journaled_flush_commit(struct journaled_store *store,
                                            struct msy_store_txn *tree, uint64_t bytes);
 /* Before a write transaction: starts a flush if one is due, or waits if one is falling behind. */
 meshsync_status msy_journaled_make_room(struct journaled_store *store);
+/* For an idle store: continues in the background. Returns false if a complete flush is due. */
+bool msy_journaled_flush_continue(struct journaled_store *store);
 /* Waits for the background flush. If it has failed, the frozen memtable remains. */
 void msy_journaled_flush_wait(struct journaled_store *store);
 
@@ -199,17 +206,17 @@ void msy_journaled_end_read(struct journaled_txn *txn);
 meshsync_status msy_journaled_get(struct msy_store_txn *base, enum msy_table table,
                                   meshsync_bytes key, meshsync_bytes *value);
 
-/* deferred_commit.c. The caller must hold `turn`. */
+/* journaled_syncer.c. The caller must hold `turn`. */
 /* Starts writing the record that was just built. Returns false if the caller must write it. */
 bool msy_journaled_defer(struct journaled_store *store);
 /* Waits for the commit that is syncing, if any, and publishes it. If it failed, discards its rows
  * and those of the open transaction. Call before changing the journal or replacing the memtable. */
 meshsync_status msy_journaled_settle(struct journaled_store *store);
+/* Makes a sealed commit visible, after msy_journal_write() has succeeded. */
+void msy_journaled_publish(struct journaled_store *store, uint64_t version);
 void msy_journaled_stop_syncer(struct journaled_store *store);
 
 /* journaled_write.c */
-/* Makes a sealed commit visible, after msy_journal_write() has succeeded. */
-void msy_journaled_publish(struct journaled_store *store, uint64_t version);
 /* Call before acknowledging a commit, with no uncommitted rows in the memtable. */
 void msy_journaled_flush_for_readers(struct journaled_store *store);
 meshsync_status msy_journaled_begin_write(struct journaled_store *store,

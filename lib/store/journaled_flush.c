@@ -7,7 +7,6 @@
 #include "store/memtable_flush.h"
 
 enum {
-    FLUSH_MEMORY_BYTES = 64 << 20, /* Default limit on both memtables. */
     /* A memtable is frozen at 3/16 of the limit, or when the largest transaction just fits in a
      * journal that is not extended. Later ones of the series get twice as much, so that each page
      * is written less often. */
@@ -21,8 +20,7 @@ enum {
     /* A writer that journals no more than this during a flush has time for a complete one. */
     FLUSH_SLOW_BYTES = 32 << 10,
     /* The memtable is flushed after cursors have skipped this many of its deleted rows. */
-    FLUSH_SKIPS_MAX = 1 << 16,
-    FLUSH_CHECKPOINT_BYTES = 40
+    FLUSH_SKIPS_MAX = 1 << 16
 };
 
 static uint64_t flush_min(uint64_t a, uint64_t b)
@@ -30,42 +28,7 @@ static uint64_t flush_min(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* ---- Checkpoints ---- */
-
-meshsync_status msy_journaled_checkpoint(struct journaled_store *store, struct msy_store_txn *tree,
-                                         struct msy_journal_checkpoint *checkpoint)
-{
-    meshsync_bytes row;
-    const meshsync_status status =
-        msy_store_get(tree, MSY_TABLE_META, msy_key_name(MSY_META_JOURNAL), &row);
-    *checkpoint = (struct msy_journal_checkpoint){0};
-    if (status == MESHSYNC_E_NOT_FOUND) {
-        checkpoint->from.base =
-            msy_lmdb_commit_id(store->tree, msy_lmdb_txn_id(msy_encrypted_below(tree)));
-        return checkpoint->from.base != 0 ? MESHSYNC_OK : MESHSYNC_E_IO;
-    }
-    if (status != MESHSYNC_OK || row.len != FLUSH_CHECKPOINT_BYTES) {
-        return status != MESHSYNC_OK ? status : MESHSYNC_E_STORE_VERSION;
-    }
-    checkpoint->from =
-        (struct msy_journal_position){msy_get_be64(row.data), msy_get_be64(row.data + 8),
-                                      msy_get_be64(row.data + 16), msy_get_be64(row.data + 24)};
-    checkpoint->required = msy_get_be64(row.data + 32);
-    return MESHSYNC_OK;
-}
-
-static meshsync_status flush_put_checkpoint(struct msy_store_txn *tree,
-                                            const struct msy_journal_checkpoint *checkpoint)
-{
-    uint8_t row[FLUSH_CHECKPOINT_BYTES];
-    msy_put_be64(row, checkpoint->from.base);
-    msy_put_be64(row + 8, checkpoint->from.salt);
-    msy_put_be64(row + 16, checkpoint->from.count);
-    msy_put_be64(row + 24, checkpoint->from.next);
-    msy_put_be64(row + 32, checkpoint->required);
-    return msy_store_put(tree, MSY_TABLE_META, msy_key_name(MSY_META_JOURNAL),
-                         msy_bytes(row, sizeof row), MSY_PUT_ANY);
-}
+/* ---- Steps of both kinds of flush ---- */
 
 /* Keeps out all processes that would ignore a checkpoint. Returns false if it cannot. */
 static bool flush_allow_checkpoints(struct journaled_store *store)
@@ -77,8 +40,6 @@ static bool flush_allow_checkpoints(struct journaled_store *store)
     return msy_lmdb_bar_old_readers(store->tree, store->journal.folder_fd) &&
            msy_journal_extend(&store->journal);
 }
-
-/* ---- Steps of both kinds of flush ---- */
 
 static meshsync_status flush_begin_slice(struct journaled_store *store, struct msy_write_back *pass,
                                          struct msy_store_txn **tree)
@@ -96,7 +57,7 @@ static meshsync_status flush_begin_slice(struct journaled_store *store, struct m
 static meshsync_status flush_commit_slice(struct msy_store_txn **tree,
                                           const struct msy_journal_checkpoint *checkpoint)
 {
-    msy_store_fail(*tree, flush_put_checkpoint(*tree, checkpoint));
+    msy_store_fail(*tree, msy_journaled_put_checkpoint(*tree, checkpoint));
     const meshsync_status status = msy_store_commit(*tree);
     *tree = NULL;
     return status;
@@ -231,19 +192,6 @@ static bool flush_pace(struct journaled_store *store, uint64_t bytes)
     return has_ended;
 }
 
-void msy_store_flush_in_background(struct msy_store *base, uint64_t bytes,
-                                   msy_store_thread_fn start)
-{
-    struct journaled_store *store = journaled_store(base);
-    const uint64_t share = store->alloc->bytes_max / 4;
-    if (bytes == 0) {
-        bytes = share == 0 ? FLUSH_MEMORY_BYTES : flush_min(share, FLUSH_MEMORY_BYTES);
-    }
-    store->flusher.start = start;
-    store->memtable_bytes_max = bytes;
-    store->dirty_bytes_max = flush_min(bytes / 2, JOURNALED_DIRTY_BYTES_MAX);
-}
-
 /* ---- The complete flush ---- */
 
 /* Writes a memtable, which may be NULL. Replaces *tree whenever it has too many dirty pages. */
@@ -282,7 +230,7 @@ meshsync_status msy_journaled_flush_begin(struct journaled_store *store, struct 
     status = status == MESHSYNC_OK ? msy_write_back_uncommitted(store->memtable, tree) : status;
     if (status == MESHSYNC_OK && store->checkpointed) {
         /* The put ensures that the B-tree commits and the series ends, even if no row changes. */
-        msy_store_fail(tree, flush_put_checkpoint(tree, &store->flusher.after));
+        msy_store_fail(tree, msy_journaled_put_checkpoint(tree, &store->flusher.after));
         status = msy_store_del(tree, MSY_TABLE_META, msy_key_name(MSY_META_JOURNAL));
     }
     if (status != MESHSYNC_OK) {
@@ -373,13 +321,8 @@ meshsync_status msy_journaled_make_room(struct journaled_store *store)
     return freezes && !flush_freeze(store) ? msy_journaled_flush(store) : MESHSYNC_OK;
 }
 
-meshsync_status msy_store_flush_idle(struct msy_store *base)
+bool msy_journaled_flush_continue(struct journaled_store *store)
 {
-    struct journaled_store *store = journaled_store(base);
-    if (base->ops != &msy_journaled_ops || base->read_only) {
-        return MESHSYNC_OK;
-    }
-    (void)pthread_mutex_lock(&store->turn);
     bool is_busy = store->flusher.running && !flush_pace(store, 0);
     /* A store that has not finished its recovery has no room. */
     if (!is_busy && store->journal.extended && store->room_bytes > 0) {
@@ -387,6 +330,5 @@ meshsync_status msy_store_flush_idle(struct msy_store *base)
         is_busy = store->flusher.start != NULL && store->frozen == NULL && !store->distrusted &&
                   flush_freeze(store);
     }
-    (void)pthread_mutex_unlock(&store->turn);
-    return is_busy ? MESHSYNC_OK : msy_store_flush(base);
+    return is_busy;
 }

@@ -180,14 +180,6 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
     return status;
 }
 
-void msy_journaled_publish(struct journaled_store *store, uint64_t version)
-{
-    msy_journal_advance(&store->journal);
-    store->shown.behind = !msy_journaled_show_records(store);
-    msy_memtable_publish(store->memtable, version);
-    store->deferred.suspended = false;
-}
-
 void msy_journaled_flush_for_readers(struct journaled_store *store)
 {
     /* A reader that does not follow the journal sees the commit only in the B-tree. */

@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "base/buf.h"
-#include "store/prefetch.h"
 #include "store/store_ops.h"
 
 /* Linux cuts a request down to the disk's read-ahead, which has this size by default. */

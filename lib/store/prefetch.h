@@ -12,10 +12,4 @@ enum { MSY_STORE_PREFETCH_KEYS_MAX = 16 };
  * time. Keys beyond MSY_STORE_PREFETCH_KEYS_MAX are ignored, and none is kept. */
 void msy_store_prefetch_keys(struct msy_store_txn *txn, const meshsync_bytes *keys, size_t count);
 
-/* For the backends: starts reading mapped pages from the disk. Does not wait. */
-void msy_store_read_ahead(meshsync_bytes bytes);
-/* True if this thread has read from a disk since the last call with `count`. Reading ahead costs
- * system calls, so it pays only then. */
-bool msy_store_reads_disk(uint64_t *count);
-
 #endif

@@ -31,18 +31,6 @@ static meshsync_status journaled_sweep_readers(struct msy_store *base, uint32_t 
     return msy_store_sweep_readers(journaled_store(base)->tree, freed);
 }
 
-/* Gets the number of the B-tree's last commit. */
-meshsync_status msy_journaled_last_commit(struct journaled_store *store, uint64_t *commit)
-{
-    struct msy_store_txn *tree = NULL;
-    meshsync_status status = msy_store_begin(store->tree, MSY_TXN_READ, &tree);
-    if (status == MESHSYNC_OK) {
-        *commit = msy_lmdb_txn_id(tree);
-        msy_store_abort(tree);
-    }
-    return status;
-}
-
 /* Truncates the journal file while the store is idle. */
 static void rest_journal(struct journaled_store *store)
 {

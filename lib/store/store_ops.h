@@ -18,6 +18,11 @@
 /* Below these sizes, a system call costs too much beside reading or writing pages in memory. */
 enum { MSY_STORE_PREFETCH_BYTES_MIN = 32 << 10, MSY_STORE_POPULATE_BYTES_MIN = 1 << 20 };
 
+/* Starts reading mapped pages from the disk. Does not wait. */
+void msy_store_read_ahead(meshsync_bytes bytes);
+/* True if this thread has read from a disk since the last call with `count`. Reading ahead costs
+ * system calls, so it pays only then. */
+bool msy_store_reads_disk(uint64_t *count);
 /* Allocates the pages of a buffer at once, which is a third faster than a fault for each. */
 void msy_store_populate(meshsync_bytes bytes);
 

@@ -18,7 +18,7 @@
 /* These limits bound memory use. A pass replays about REPLAY_PASS_OPS ops, at about 400 bytes each.
  * The op lists of the coming passes may take REPLAY_LIST_BYTES for each of these ops. */
 enum { REPLAY_PASS_OPS = 200000, REPLAY_LIST_BYTES = 256 };
-/* A change is read ahead if the pass has an op for every so many of its bytes. */
+/* A change is read ahead if the pass has one op per REPLAY_DENSE_BYTES of it. */
 enum { REPLAY_DENSE_BYTES = 2048 };
 
 meshsync_status msy_verify_progress(struct msy_verify_watch *watch, uint32_t from, uint32_t to,

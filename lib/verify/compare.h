@@ -46,8 +46,8 @@ struct msy_verify_job {
 };
 
 /* Replays the log and compares the result with the store. report->ops must be set, because it
- * tells whether the log fits in a pass. Updates report->leaves and report->damaged_leaves. Digests that
- * differ are counted in report->damaged_indexes. */
+ * tells whether the log fits in a pass. Updates report->leaves and report->damaged_leaves. Digests
+ * that differ are counted in report->damaged_indexes. */
 meshsync_status msy_verify_state(const struct msy_verify_job *job);
 
 /* An incremental replay of the log, for repairing the state while writes continue. Each pass

@@ -35,7 +35,8 @@ MAY_INCLUDE = {
     "outlook": ("base",),
     "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system"),
     "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h",
-             "replica/step.h", "store/deferred_commit.h", "outlook/outlook.h"),
+             "replica/step.h", "store/background_flush.h", "store/deferred_commit.h",
+             "outlook/outlook.h"),
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
             "state/rules_filter.h", "node/key_rotation.h", "node/private_files.h", "node/sampler.h",
             "node/protection.h", "net/net.h", "node/node.h", "node/files_hooks.h"),
@@ -171,4 +172,4 @@ RESERVED_OK = (r"__(atomic|builtin|sync)_\w+", r"__attribute__", r"__FILE__", r"
                r"_Noreturn", r"_Thread_local", r"_Generic", r"_GNU_SOURCE", r"_FORTIFY_SOURCE",
                r"RD_KAFKA_RESP_ERR__\w+", r"_private",  # Declared by librdkafka.
                r"_mm\d*_\w+", r"__m\d+i?", r"_exit", r"_SC_\w+", r"_IO\w*", r"__SIZEOF_\w+__",
-               r"__typeof__", r"__thread")
+               r"__typeof__", r"__thread", r"__asm__")
