@@ -25,7 +25,7 @@ MARKS = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- figures end -->)", re.D
 # The parts of bench/run.py. The performance page shows the first two groups.
 GROUPS = {
     "main": ("writes", "read", "python", "local", "replicate", "memory", "instructions", "peers"),
-    "large": ("mesh", "rows"),
+    "large": ("rows", "mesh"),
     "features": ("catchup", "heal", "session", "idle", "turns", "client", "arrow", "encrypted",
                  "encrypted_files", "relay", "monitored", "sinks", "webhook", "profile"),
 }

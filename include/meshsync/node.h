@@ -48,6 +48,8 @@ MESHSYNC_BEGIN_DECLS
  * @retval MESHSYNC_E_STORE_VERSION  The store has the format of a later release. It was not
  *                                   modified.
  * @retval MESHSYNC_E_STORE_CORRUPT  The store is damaged. It was not modified.
+ * @retval MESHSYNC_E_BUSY           A reader's options->memory_bytes_max is too small for the
+ *                                   journal, and no owner flushed the journal in time.
  *
  * @threads Any. Blocks on the disk, never on the network.
  * @since 0.1

@@ -223,6 +223,10 @@ meshsync_status msy_journaled_flush_begin(struct journaled_store *store, struct 
                                       __atomic_load_n(&store->early_flushes, __ATOMIC_RELAXED) > 0};
     struct msy_store_txn *tree = NULL;
     msy_journaled_flush_wait(store);
+    if (store->complete_at != UINT64_MAX) {
+        /* A flush ended with E_IO. Readers would take the next B-tree commit for its last one. */
+        return MESHSYNC_E_IO;
+    }
     meshsync_status status =
         flush_has_spare(store) ? flush_begin_slice(store, &pass, &tree) : MESHSYNC_E_NO_MEMORY;
     status = status == MESHSYNC_OK ? flush_memtable(store, store->frozen, &pass, &tree) : status;
