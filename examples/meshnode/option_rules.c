@@ -156,7 +156,8 @@ static const struct rule rules[] = {
      "has no effect until the node is metered: add --metered"},
     {RULE_WARN,
      CLI_OPTIONS(CLI_OPT_RATE, CLI_OPT_PEER_RATE, CLI_OPT_BURST, CLI_OPT_DAY_BYTES,
-                 CLI_OPT_CONTENT_MAX, CLI_OPT_SYNC_BUDGET),
+                 CLI_OPT_CONTENT_MAX, CLI_OPT_SYNC_BUDGET, CLI_OPT_DECRYPTED_MAX,
+                 CLI_OPT_MEMTABLE_MAX),
      0, 0, rule_zero, "0 has no effect: it is the same as omitting the option"},
 
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_SECRET_FILE), CLI_OPTIONS(CLI_OPT_SECRET_COMMAND), 0, NULL,

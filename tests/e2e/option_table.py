@@ -150,6 +150,7 @@ COMMANDS = {
         "rotate-key": Option("00" * 8, "11" * 8, "me", shown_by="tests/e2e/test_rotation.py"),
         "old-secret-file": Option("secret", "five", "", shown_by=ENCRYPTION + " old_secret_file"),
         "decrypted-max": Option("2MB", "3MB", "1", shown_by=ENCRYPTION),
+        "memtable-max": Option("2MB", "3MB", "1", shown_by=CLI),
         "audit-max": Option("2MB", "3MB", "1", shown_by=AUDIT + " audit_max"),
         "content-bytes-max": Option("2MB", "3MB", "1", shown_by=FILES),
         "rate": rate(CLI), "day-bytes": rate(CLI),

@@ -27,6 +27,7 @@ static int node_options_rates(struct cli_context *ctx, meshsync_options *options
                  {CLI_OPT_DAY_BYTES, "day-bytes", "send_day_bytes"},
                  {CLI_OPT_SYNC_BUDGET, "sync-budget", "sync_bytes"},
                  {CLI_OPT_DECRYPTED_MAX, "decrypted-max", "pinned_bytes_max"},
+                 {CLI_OPT_MEMTABLE_MAX, "memtable-max", "memtable_bytes_max"},
                  {CLI_OPT_CONTENT_MAX, "content-bytes-max", "content_bytes_max"}};
     meshsync_error error = {.status = MESHSYNC_OK};
     for (size_t i = 0; i < sizeof rates / sizeof rates[0]; i++) {
