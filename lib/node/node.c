@@ -19,6 +19,7 @@
 #include "node/sampler.h"
 #include "node/share_client.h"
 #include "node/succession_copy.h"
+#include "node/trim_thread.h"
 #include "state/rules_filter.h"
 #include "system/clock.h"
 
@@ -346,7 +347,9 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
     }
     msy_reserve_std_fds();
     status = node_open_parts(node, options->path, error);
-    status = status == MESHSYNC_OK && !node->read_only ? msy_sampler_open(node, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = node->read_only ? msy_trim_open(node, error) : msy_sampler_open(node, error);
+    }
     if (status == MESHSYNC_OK && options->mode != MESHSYNC_MODE_READ) {
         status = msy_writer_start(&node->writer, error);
     }

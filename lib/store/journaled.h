@@ -20,6 +20,7 @@
 #include "store/background_flush.h"
 #include "store/journal.h"
 #include "store/memtable.h"
+#include "store/replayed_rows.h"
 #include "store/store_ops.h"
 
 #define MSY_META_JOURNAL "journal" /* Five be64: struct msy_journal_checkpoint. */
@@ -108,6 +109,10 @@ struct journaled_tail {
     uint64_t commit; /* The B-tree commit that has this checkpoint. */
     struct msy_journal_checkpoint checkpoint;
     struct msy_journal_position at;
+    msy_store_replayed_fn on_replayed; /* May be NULL. */
+    void *user;
+    bool trimming; /* True while msy_store_trim_replayed() is called periodically. */
+    bool used;     /* True if a snapshot has needed many rows since the last such call. */
 };
 
 struct journaled_store {
@@ -122,6 +127,7 @@ struct journaled_store {
     uint64_t room_bytes;     /* Limit on both memtables, given the free space at the last flush. */
     uint64_t commits_count;  /* Atomic. Number of commits so far. */
     uint64_t reserved_bytes; /* Memtable size for which disk space is reserved. */
+    uint64_t trimmed_end;    /* End of the reserved disk space after it was last trimmed. */
     uint32_t early_flushes;  /* Atomic. How many more times to flush a small memtable. */
     uint64_t memtable_bytes_max;
     uint64_t dirty_bytes_max;

@@ -6,6 +6,7 @@
  * set aside for transactions that remove data.
  */
 #include <errno.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -18,6 +19,8 @@ enum { RESERVE_KEPT_BYTES = 1 << 20, RESERVE_KEPT_SHARE = 16 };
 /* If a commit fails with EIO while less than this much space is free, the disk is assumed to be
  * full. */
 enum { RESERVE_COMMIT_BYTES = 64 << 20 };
+/* An idle store keeps this much preallocated space, so that small commits need not renew it. */
+enum { RESERVE_IDLE_BYTES = 6 << 20 };
 
 struct usage {
     int fd;
@@ -79,6 +82,21 @@ uint64_t msy_lmdb_disk_reserve(struct msy_lmdb_store *store, uint64_t used, uint
     uint64_t end = store->reserved_end > usage.end ? store->reserved_end : usage.end;
     uint64_t kept = removes ? 0 : usage.kept_bytes;
     return end > used + kept ? end - used - kept : 0;
+}
+
+void msy_lmdb_disk_trim(struct msy_lmdb_store *store)
+{
+    struct usage usage;
+    struct stat file;
+    /* Count the blocks, because a killed process may have reserved them. Truncating a file to its
+     * own length frees those past its end, which punching a hole does not do on ext4. */
+    if (reserve_measure(store, &usage) && fstat(usage.fd, &file) == 0 &&
+        file.st_blocks * S_BLKSIZE >= file.st_size + RESERVE_IDLE_BYTES &&
+        ftruncate(usage.fd, file.st_size) == 0) {
+        store->reserved_end = 0;
+        /* On failure the next commit tries again. */
+        (void)reserve_up_to(store, &usage, usage.end + 2 * usage.kept_bytes);
+    }
 }
 
 uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used, bool removes)

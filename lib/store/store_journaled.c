@@ -44,6 +44,17 @@ static void rest_journal(struct journaled_store *store)
     }
 }
 
+/* After a complete flush, returns the disk space that was reserved for it and not used. */
+static void rest_reserve(struct journaled_store *store)
+{
+    struct msy_lmdb_store *tree = (struct msy_lmdb_store *)store->tree;
+    if (tree->reserved_end != store->trimmed_end && !store->flusher.running && !store->distrusted) {
+        msy_lmdb_disk_trim(tree);
+        store->trimmed_end = tree->reserved_end;
+        store->reserved_bytes = 0;
+    }
+}
+
 static meshsync_status journaled_rest(struct msy_store *base)
 {
     struct journaled_store *store = journaled_store(base);
@@ -60,6 +71,7 @@ static meshsync_status journaled_rest(struct msy_store *base)
     msy_journal_trim(&store->journal);
     if (status == MESHSYNC_OK) {
         rest_journal(store);
+        rest_reserve(store);
     }
     (void)pthread_mutex_unlock(&store->turn);
     return status;
@@ -100,6 +112,7 @@ static void journaled_close(struct msy_store *base)
     if (!base->read_only && !store->distrusted && msy_journaled_flush(store) == MESHSYNC_OK) {
         msy_journaled_show_nothing(store);
         (void)msy_journal_remove(&store->journal);
+        rest_reserve(store);
     }
     msy_journaled_free(store);
 }
