@@ -110,6 +110,18 @@ static bool journal_grow(struct msy_journal *journal, uint64_t bytes)
     return true;
 }
 
+/* Makes room for the next record. A large one skips the zeros, as it would overwrite them all. */
+static bool journal_reserve(struct msy_journal *journal, uint64_t len)
+{
+    uint64_t *filled = &journal->filled[journal->half != 0];
+    const uint64_t from = journal->half + *filled, to = journal->next + len;
+    if (to >= from + JOURNAL_GROW_BLOCKS * MSY_JOURNAL_BLOCK_BYTES &&
+        fallocate(journal->fd, 0, (off_t)from, (off_t)(to - from)) == 0) {
+        *filled = to - journal->half;
+    }
+    return journal_grow(journal, to);
+}
+
 static bool journal_make(struct msy_journal *journal)
 {
     int flags = O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW;
@@ -160,7 +172,7 @@ meshsync_status msy_journal_begin(struct msy_journal *journal, uint64_t rows_cou
     msy_buf_reset(&journal->record);
     if (blocks > MSY_JOURNAL_RECORD_BYTES_MAX || journal->next + blocks > end ||
         msy_buf_reserve(&journal->record, (size_t)blocks) != MESHSYNC_OK ||
-        !journal_grow(journal, journal->next + blocks)) {
+        !journal_reserve(journal, blocks)) {
         return MESHSYNC_E_RESOURCE;
     }
     journal->record.len = rows_at;
