@@ -143,15 +143,9 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
     struct journaled_store *store = txn->store;
     const struct msy_memtable_entry *entry = NULL;
     struct msy_memtable_row row;
-    uint64_t rows_count = 0;
-    uint64_t bytes = 0;
     meshsync_status status = MESHSYNC_OK;
-    while ((entry = msy_memtable_written(store->memtable, entry, &row)) != NULL) {
-        rows_count++;
-        bytes += row.key.len + row.value.len;
-    }
     bool empty = journaled_is_flushed(store);
-    if (empty && bytes < JOURNALED_FILE_BYTES && store->commits_count < store->direct_count) {
+    if (empty && txn->bytes < JOURNALED_FILE_BYTES && store->commits_count < store->direct_count) {
         return MESHSYNC_E_RESOURCE;
     }
     if (empty) {
@@ -161,7 +155,8 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
                                                         : MESHSYNC_E_RESOURCE;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_journal_begin(&store->journal, rows_count, bytes);
+        status = msy_journal_begin(&store->journal, msy_memtable_written_count(store->memtable),
+                                   txn->bytes);
     }
     if (status != MESHSYNC_OK) {
         return status;

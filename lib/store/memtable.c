@@ -553,6 +553,11 @@ const struct msy_memtable_entry *msy_memtable_written(const struct msy_memtable 
     return entry;
 }
 
+uint64_t msy_memtable_written_count(const struct msy_memtable *memtable)
+{
+    return memtable->last->version - memtable->last_ended->version;
+}
+
 bool msy_memtable_next_written(const struct msy_memtable *memtable, struct msy_memtable_row *row)
 {
     return msy_memtable_written(memtable, row->entry != NULL ? row->entry : &memtable->head, row) !=

@@ -76,6 +76,7 @@ void msy_memtable_abort_sealed(struct msy_memtable *memtable);
 const struct msy_memtable_entry *msy_memtable_written(const struct msy_memtable *memtable,
                                                       const struct msy_memtable_entry *entry,
                                                       struct msy_memtable_row *row);
+uint64_t msy_memtable_written_count(const struct msy_memtable *memtable);
 /* Iterates over all versions of all rows, even aborted ones, in the order of writing. Start with a
  * zeroed row. */
 bool msy_memtable_next_written(const struct msy_memtable *memtable, struct msy_memtable_row *row);
