@@ -264,6 +264,7 @@ int main(int argc, char **argv)
                      {"latency", writes_latency},   {"batches", writes_batches},
                      {"disk", writes_disk}};
     bool found = false;
+    mesh_default_map = true;
     writes_load(argc == 3 ? argv[2] : NULL);
     for (size_t i = 0; i < sizeof workloads / sizeof workloads[0]; i++) {
         if (argc == 1 || (argc == 3 && strcmp(argv[1], workloads[i].name) == 0)) {

@@ -10,14 +10,17 @@
 /* More ops than this would fill what the writer takes before it says to come again. */
 enum { MESH_FLIGHTS = 100, MESH_FLIGHT_OPS = 100000 };
 
+bool mesh_default_map;
+
 static void mesh_open_node(struct mesh_node *mesh)
 {
     meshsync_error error = {0};
     meshsync_options options;
     meshsync_options_init(&options, sizeof options);
     options.path = mesh->folder;
-    options.store_map_bytes = (uint64_t)16 << 30;
-    options.store_bytes_max = (uint64_t)16 << 30;
+    if (!mesh_default_map) {
+        options.store_map_bytes = (uint64_t)16 << 30;
+    }
     kit_ok(meshsync_node_open(&options, &mesh->node, &error), &error, "open");
 }
 

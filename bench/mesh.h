@@ -7,6 +7,9 @@
 
 enum { MESH_NODES_MAX = 16, MESH_WAIT_MS = 600000 };
 
+/* Unless this is set, nodes get a map that fits valgrind, and with it smaller memtables. */
+extern bool mesh_default_map;
+
 struct mesh_node {
     char folder[KIT_PATH_BYTES_MAX];
     char address[MESHSYNC_ADDRESS_BYTES_MAX];

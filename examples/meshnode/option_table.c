@@ -172,7 +172,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_DECRYPTED_MAX] = {"decrypted-max", "BYTES",
                                "memory for the decrypted pages of one read (default: 256MiB)", 0},
     [CLI_OPT_MEMTABLE_MAX] = {"memtable-max", "BYTES",
-                              "memory for commits not yet in the data file (default: 64MiB)", 0},
+                              "memory for commits not yet in the data file (default: 128MiB)", 0},
     [CLI_OPT_SECRET_FILE] = {"secret-file", "FILE", "read the node's secret from FILE", 0},
     [CLI_OPT_SECRET_COMMAND] = {"secret-command", "COMMAND",
                                 "run this shell command, which prints the node's secret", 0},

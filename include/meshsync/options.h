@@ -191,8 +191,8 @@ typedef struct meshsync_options {
     uint64_t sync_bytes;            /**< Budget of each such round in each direction, in bytes: up
                                          to 1 TiB. The default, 0, means no limit. */
     uint64_t memtable_bytes_max;    /**< Memory for commits that are durable but not yet flushed to
-                                         the data file, in bytes: 1 MiB to 64 MiB. The default, 0,
-                                         selects 64 MiB, or less if memory_bytes_max is low. */
+                                         the data file, in bytes: 1 MiB to 128 MiB. The default, 0,
+                                         selects 128 MiB, or less if memory_bytes_max is low. */
 } meshsync_options;
 
 /**

@@ -74,7 +74,7 @@ static const struct msy_option option_table[] = {
     {"sync_bytes", MSY_OPTION_BYTES, offsetof(meshsync_options, sync_bytes), 0, 0, OPTION_TIB,
      false},
     {"memtable_bytes_max", MSY_OPTION_BYTES, offsetof(meshsync_options, memtable_bytes_max), 0,
-     OPTION_MIB, 64 * OPTION_MIB, true},
+     OPTION_MIB, 128 * OPTION_MIB, true},
 };
 
 const struct msy_option *msy_options_table(size_t *count)

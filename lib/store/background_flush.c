@@ -4,7 +4,7 @@
 
 #include "store/journaled.h"
 
-enum { FLUSH_MEMORY_BYTES = 64 << 20 }; /* Default limit on both memtables. */
+enum { FLUSH_MEMORY_BYTES = 128 << 20 }; /* Default limit on both memtables. */
 
 void msy_store_flush_in_background(struct msy_store *base, uint64_t bytes,
                                    msy_store_thread_fn start)

@@ -34,7 +34,7 @@ enum { MSY_JOURNAL_RECORD_BYTES_MAX = 8 << 20 };
 /* Maximum size of a journal that is not extended. Releases 0.1 and 0.2 refuse a larger file, which
  * keeps them away from a partly flushed B-tree. */
 enum { MSY_JOURNAL_BYTES_MAX = 16 << 20 };
-enum { MSY_JOURNAL_HALF_BYTES = 32 << 20 };
+enum { MSY_JOURNAL_HALF_BYTES = 64 << 20 };
 /* Size to which the file is truncated when the store is idle. */
 enum { MSY_JOURNAL_BYTES_KEPT = 256 << 10 };
 

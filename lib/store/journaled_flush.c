@@ -8,7 +8,7 @@
 
 enum {
     /* A memtable is frozen at 3/16 of the limit, or when the largest transaction just fits in a
-     * journal that is not extended. Later ones of the series get twice as much, so that each page
+     * journal that is not extended. Later ones of the series get 3/8 of it, so that each page
      * is written less often. */
     FLUSH_FREEZE_BYTES_MAX = MSY_JOURNAL_BYTES_MAX - JOURNALED_LARGE_BYTES,
     FLUSH_PACED_BYTES_MAX = MSY_JOURNAL_HALF_BYTES - JOURNALED_LARGE_BYTES,
@@ -320,8 +320,9 @@ meshsync_status msy_journaled_make_room(struct journaled_store *store)
     const bool freezes =
         store->flusher.start != NULL &&
         store->room_bytes >= flush_min(store->memtable_bytes_max, JOURNALED_BYTES_MAX) &&
-        bytes >= flush_min(store->room_bytes / 16 * 3, FLUSH_FREEZE_BYTES_MAX) *
-                     (store->journal.extended ? 2 : 1);
+        bytes >= (store->journal.extended
+                      ? store->room_bytes / 8 * 3
+                      : flush_min(store->room_bytes / 16 * 3, FLUSH_FREEZE_BYTES_MAX));
     return freezes && !flush_freeze(store) ? msy_journaled_flush(store) : MESHSYNC_OK;
 }
 

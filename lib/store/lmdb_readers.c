@@ -36,7 +36,7 @@
 #define READERS_FOLLOWING_AT (READERS_OLD_AT - 1)
 
 /* Under a lower memory limit, the rows of a full journal could leave a reader too little. */
-enum { READERS_FOLLOWING_BYTES_MIN = 256 << 20 };
+enum { READERS_FOLLOWING_BYTES_MIN = 512 << 20 };
 
 static struct flock readers_range(short type, int64_t at, int64_t len)
 {

@@ -18,7 +18,7 @@
 enum { MEMTABLE_CHUNK_BYTES = 64 << 10 };
 /* From this many rows on, a Bloom filter answers most lookups of absent keys. It has ten bits per
  * key of a typical full memtable. Its hash needs no secret: a collision only costs a search. */
-enum { FILTER_ENTRIES_MIN = 4096, FILTER_INDEX_BITS = 14, FILTER_BYTES = 8 << FILTER_INDEX_BITS };
+enum { FILTER_ENTRIES_MIN = 4096, FILTER_INDEX_BITS = 15, FILTER_BYTES = 8 << FILTER_INDEX_BITS };
 
 /* The contents of a slot. */
 struct memtable_item {

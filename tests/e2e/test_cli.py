@@ -810,8 +810,8 @@ def running(checks, shapes, place, node):
     for hours in ("25-3", "3-25", "3-3", "0-24", "3", "3-", "-3", "3-4-5", "a-b", "3 -4", ""):
         checks.equal(node.json("run", "--hours", hours).code, 2, f"run --hours {hours!r}")
     checks.equal(node.json("run", "--day-bytes", "1KiB").code, 2, "too few bytes for a day")
-    answer = node.run("run", "--memtable-max", "65MiB")
-    checks.that(answer.code == 2 and "to 67108864" in answer.err, "a large memtable", answer.err)
+    answer = node.run("run", "--memtable-max", "129MiB")
+    checks.that(answer.code == 2 and "to 134217728" in answer.err, "a large memtable", answer.err)
     later = (time.gmtime().tm_hour + 2) % 24
     for hours, paused in ((f"{later}-{(later + 1) % 24}", 1), (f"{(later + 1) % 24}-{later}", 0)):
         if checks.that(node.start(extra=("--hours", hours, "--day-bytes", "1MiB")), "run --hours"):
