@@ -19,7 +19,7 @@ sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
 from support import Place, command, main  # noqa: E402
 
 KEPT = os.path.join(releases.ROOT, "tests", "vectors", "half-flushed-1.tar.gz")
-ROWS = 675
+ROWS = 750
 
 
 def test(checks):
