@@ -8,7 +8,7 @@ SOURCES_TO_FORMAT = $(sort $(shell find include lib examples tests bench -name '
     -o -name '*.[ch]pp' 2>/dev/null))
 
 .PHONY: deps demo check campaign soak asan ubsan tsan valgrind fuzz coverage lint tidy format \
-    bench bench-large bench-page bench-features bench-ml abi-accept packaging
+    bench bench-large bench-page bench-peers bench-features bench-ml abi-accept packaging
 deps:
 	@sh mk/deps.sh campaign
 
@@ -44,7 +44,8 @@ BENCH = sh mk/deps.sh bench && $(SUBMAKE) benches lib meshnode drivers python
 bench: PARTS = main
 bench-large: PARTS = large
 bench-page: PARTS = main large
-bench bench-large bench-page:
+bench-peers: PARTS = writes peers
+bench bench-large bench-page bench-peers:
 	@$(BENCH)
 	@$(PYTHON) bench/run.py --build $(O) $(PARTS)
 bench-features:
