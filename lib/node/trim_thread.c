@@ -24,9 +24,11 @@ static void *trim_main(void *user)
             return NULL;
         }
     } while (msy_store_trim_replayed(node->store));
+#ifdef M_TRIM_THRESHOLD /* Only glibc has malloc_trim(). */
     if (node->options.allocate == NULL) {
         (void)malloc_trim(0); /* free() keeps pages that lie below any block still in use. */
     }
+#endif
     return NULL;
 }
 

@@ -356,10 +356,15 @@ static void test_hints_change_no_result(void **state)
 static void test_a_damaged_branch_key_hides_no_row(void **state)
 {
     struct large *large = *state;
+    fixture_close(&large->fixture); /* This empties the cache of decrypted pages. */
+    fixture_open(&large->fixture);
     for (size_t number = 2; number < large->file_bytes / PAGE_BYTES; number++) {
         uint8_t *page = large->file + number * PAGE_BYTES;
-        for (uint32_t i = 7; msy_page_is(page, number, false) && i < msy_page_count(page); i += 7) {
-            page[msy_page_key_at(page, i) + 1] = i % 2 == 0 ? 0 : 0xff;
+        for (uint32_t i = 2; msy_page_is(page, number, false) && i < msy_page_count(page); i += 7) {
+            /* An encrypted store's keys are page numbers, whose first bytes are all equal. */
+            const size_t at = msy_page_key_at(page, i);
+            const size_t len = test_encrypted() ? msy_page_u16(page + at - 2) - 1u : 1;
+            memset(page + at + 1, i % 2 == 0 ? 0 : 0xff, len);
         }
     }
     assert_true(large_look_up(large) > 0);

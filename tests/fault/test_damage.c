@@ -16,6 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "encrypted.h"
 #include "fault/damage.h"
 #include "store/lmdb_check_file.h"
 
@@ -530,7 +531,8 @@ static void test_a_damaged_key_does_not_end_a_scan(void **state)
     meshsync_scan_close(scan);
     meshsync_snapshot_close(snapshot);
     API_OK(meshsync_node_close(node));
-    assert_int_equal(status, MESHSYNC_E_STORE_CORRUPT);
+    /* An encrypted file does not contain the key, so nothing was damaged. */
+    assert_int_equal(status, test_encrypted() ? MESHSYNC_E_END : MESHSYNC_E_STORE_CORRUPT);
 }
 
 static int setup(void **state)
