@@ -66,6 +66,11 @@ static int open_format(const struct msy_cstore *store)
     char text[sizeof OPEN_FORMAT] = "";
     struct msy_cs_file file = {.fd = openat(store->dir_fd, "format", flags | O_CLOEXEC, 0600)};
     int result = file.fd >= 0 && read(file.fd, text, format.len) >= 0 ? 0 : errno;
+    /* A power loss can leave any bytes in a new file. "data" is created only after its sync. */
+    if (strncmp(text, OPEN_FORMAT, strlen("meshsync")) != 0 &&
+        faccessat(store->dir_fd, "data", F_OK, 0) != 0 && errno == ENOENT) {
+        text[0] = '\0';
+    }
     if (result == 0 && memcmp(text, format.data, strlen(text)) != 0) {
         result = strcmp(text, OPEN_FORMAT) == 0 || strcmp(text, OPEN_FORMAT_ENCRYPTED) == 0
                      ? ENOKEY

@@ -107,6 +107,11 @@ static void a_kill_or_power_loss_at_every_write(void **state)
     }
     msy_cstore_close(store);
     check_states(disk, 0);
+    /* Few seeds reach this state: the format file has its length, but not yet its bytes. */
+    clear("after");
+    clear("after/s");
+    store_write_file(store_path("after/s/format"), 0, msy_key_name("bytes of an old file"));
+    check("after/s", 0);
 }
 
 static void a_kill_or_power_loss_during_a_rebuild(void **state)
