@@ -250,6 +250,8 @@ meshsync_status msy_journaled_tail_open(struct journaled_store *store, meshsync_
 bool msy_journaled_tail_is_current(struct journaled_store *store);
 /* Frees the replayed rows if the owner has flushed since the last snapshot. */
 void msy_journaled_tail_trim(struct journaled_store *store);
+/* The same for a caller that holds `turn`. */
+void msy_journaled_tail_trim_locked(struct journaled_store *store);
 /* An msy_journal_fn that puts the row into the memtable `user`. */
 meshsync_status msy_journaled_replay_row(void *user, const struct msy_memtable_row *row);
 

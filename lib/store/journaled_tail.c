@@ -27,8 +27,6 @@
 
 /* A try fails only if the owner commits to the B-tree meanwhile, which takes a sync. */
 enum { TAIL_TRIES_MAX = 1000 };
-/* Fewer replayed rows are not worth a thread that frees them. */
-enum { TAIL_TRIM_BYTES_MIN = 512 << 10 };
 
 /* The gaps keep the kernel from joining the lock of a new series to a later one. */
 static int64_t tail_start(uint64_t base)
@@ -199,15 +197,6 @@ static meshsync_status tail_catch_up(struct journaled_store *store, struct msy_s
     return status;
 }
 
-static void tail_request_trim(struct journaled_store *store)
-{
-    struct journaled_tail *tail = &store->tail;
-    if (tail->on_replayed != NULL && msy_memtable_bytes(store->memtable) >= TAIL_TRIM_BYTES_MIN) {
-        tail->used = true;
-        tail->trimming = tail->trimming || tail->on_replayed(tail->user);
-    }
-}
-
 meshsync_status msy_journaled_tail_begin(struct journaled_store *store, struct msy_store_txn **out,
                                          meshsync_error *error)
 {
@@ -231,7 +220,7 @@ meshsync_status msy_journaled_tail_begin(struct journaled_store *store, struct m
                    MESHSYNC_OK) {
         status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for a snapshot");
     }
-    tail_request_trim(store);
+    msy_store_notice_replayed(&store->head);
     (void)pthread_mutex_unlock(&store->turn);
     (void)pthread_setcancelstate(cancel, NULL);
     return status;
@@ -262,7 +251,7 @@ bool msy_journaled_tail_is_current(struct journaled_store *store)
             tail_count(&lock, tail.at.base) <= tail.at.count);
 }
 
-static void tail_trim(struct journaled_store *store)
+void msy_journaled_tail_trim_locked(struct journaled_store *store)
 {
     uint64_t commit = 0;
     if (store->tail.state == TAIL_UNKNOWN ||
@@ -277,31 +266,6 @@ static void tail_trim(struct journaled_store *store)
 void msy_journaled_tail_trim(struct journaled_store *store)
 {
     (void)pthread_mutex_lock(&store->turn);
-    tail_trim(store);
+    msy_journaled_tail_trim_locked(store);
     (void)pthread_mutex_unlock(&store->turn);
-}
-
-void msy_store_on_replayed(struct msy_store *base, msy_store_replayed_fn fn, void *user)
-{
-    struct journaled_store *store = journaled_store(base);
-    (void)pthread_mutex_lock(&store->turn);
-    store->tail.on_replayed = fn;
-    store->tail.user = user;
-    tail_request_trim(store);
-    (void)pthread_mutex_unlock(&store->turn);
-}
-
-bool msy_store_trim_replayed(struct msy_store *base)
-{
-    struct journaled_store *store = journaled_store(base);
-    struct journaled_tail *tail = &store->tail;
-    (void)pthread_mutex_lock(&store->turn);
-    if (!tail->used) {
-        tail_trim(store);
-        tail->trimming = msy_memtable_bytes(store->memtable) >= TAIL_TRIM_BYTES_MIN;
-    }
-    tail->used = false;
-    const bool again = tail->trimming;
-    (void)pthread_mutex_unlock(&store->turn);
-    return again;
 }
