@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Frees replayed journal rows without waiting for the application's next snapshot. */
+/* Frees the memtables of an idle node without waiting for the application's next call. */
 #include "node/trim_thread.h"
 
 #include <malloc.h>
 
+#include "store/background_flush.h"
 #include "store/replayed_rows.h"
 
 /* An idle owner flushes about this often. */
 enum { TRIM_INTERVAL_MS = 1000 };
+/* Less freed memory is not worth a pass over the whole heap. */
+enum { TRIM_BYTES_MIN = 4 << 20 };
 
 struct trimmer {
     struct msy_owned owned;
@@ -15,6 +18,24 @@ struct trimmer {
     pthread_t thread;
     bool joinable; /* Guarded by the store's lock. */
 };
+
+static void trim_heap(const meshsync_node *node)
+{
+    if (node->options.allocate == NULL) {
+#ifdef M_TRIM_THRESHOLD       /* Only glibc has malloc_trim(). */
+        (void)malloc_trim(0); /* free() keeps pages that lie below any block still in use. */
+#endif
+    }
+}
+
+void msy_trim_idle_owner(meshsync_node *node)
+{
+    const size_t before = __atomic_load_n(&node->alloc.bytes_used, __ATOMIC_RELAXED);
+    (void)msy_store_flush_idle(node->store); /* The next commit reports any error. */
+    if (__atomic_load_n(&node->alloc.bytes_used, __ATOMIC_RELAXED) + TRIM_BYTES_MIN <= before) {
+        trim_heap(node);
+    }
+}
 
 static void *trim_main(void *user)
 {
@@ -24,11 +45,7 @@ static void *trim_main(void *user)
             return NULL;
         }
     } while (msy_store_trim_replayed(node->store));
-#ifdef M_TRIM_THRESHOLD /* Only glibc has malloc_trim(). */
-    if (node->options.allocate == NULL) {
-        (void)malloc_trim(0); /* free() keeps pages that lie below any block still in use. */
-    }
-#endif
+    trim_heap(node);
     return NULL;
 }
 

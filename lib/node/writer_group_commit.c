@@ -9,8 +9,8 @@
 #include "node/common.h"
 #include "node/compact_driver.h"
 #include "node/share_client.h"
+#include "node/trim_thread.h"
 #include "replica/step.h"
-#include "store/background_flush.h"
 #include "store/deferred_commit.h"
 #include "system/clock.h"
 
@@ -503,7 +503,7 @@ static void writer_tick(struct msy_writer *writer)
     }
     if (writer->quiet) {
         msy_writer_batch_trim(&writer->syncing);
-        (void)msy_store_flush_idle(writer->node->store); /* The next commit reports any error. */
+        msy_trim_idle_owner(writer->node);
     }
     writer->quiet = true;
     (void)msy_addrfile_save(writer->node->remember, NULL); /* The next tick retries on failure. */

@@ -63,6 +63,18 @@ def test_the_space_reserved_for_a_flush_is_returned(loader, tmp_path, end):
         assert len(node.space("lab").table("t")) == 10_000
 
 
+def test_an_idle_owner_returns_its_memtables(loader):
+    def private():
+        status = Path(f"/proc/{loader.pid}/status").read_text()
+        return int(status.split("RssAnon:")[1].split()[0]) * 1024
+
+    next(load(loader))
+    before = private()
+    for _ in range(4):
+        list(load(loader))
+    eventually(lambda: private() < before + 12 * MIB)
+
+
 def test_an_idle_reader_frees_the_replayed_rows(loader, tmp_path):
     def threads():
         return set(Path("/proc/self/task").iterdir())
