@@ -49,7 +49,7 @@ static double catchup_meet(struct catchup *catchup, struct kit_figures *bytes)
     return seconds;
 }
 
-/* So many puts, in as few transactions as they fit in, while the second is away. */
+/* Commits the puts in as few transactions as possible, while the second node is offline. */
 static void catchup_puts(struct catchup *catchup, uint64_t puts, struct kit_figures *bytes,
                          struct kit_figures *rate)
 {
