@@ -1,16 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 # Sources, and how they become the library, meshnode, the small programs, tests and fuzzers.
 
-LIB_DIRS := base clock wire secure store log leaf access state undo verify replica peer \
-    presence sync mesh couple system net node api table content content_store transfer files \
-    folder relay courier outlook
-LIB_SOURCES := $(sort $(wildcard $(addprefix lib/,$(addsuffix /*.c,$(LIB_DIRS)))))
+LIB_SOURCES := $(sort $(filter-out lib/sim/% lib/reader/%,$(wildcard lib/*/*.c)))
 SIM_SOURCES := $(sort $(wildcard lib/sim/*.c))
 # libmeshsync-ml calls only the core's public API. It has its own copy of a few utilities.
 ML_SOURCES := $(sort $(wildcard lib/ml/*/*.c))
 ML_UTILITIES := $(addprefix lib/base/,bytes.c base64.c error.c glob.c sized.c)
 # The file reader is part of both meshnode and the Python extension.
-READER_SOURCES := $(sort $(wildcard examples/reader/*.c))
+READER_SOURCES := $(sort $(wildcard lib/reader/*.c))
 MESHNODE_SOURCES := $(sort $(wildcard examples/meshnode/*.c examples/meshnode/*/*.c)) \
     $(READER_SOURCES)
 # HTTP=0 replaces the server with functions that report its absence.
@@ -129,9 +126,13 @@ $(O)/obj/lib/ml/%.o: lib/ml/%.c $(O)/flags
 	$(call say,CC)$(COMPILE) $(CC_FASTEST) $(LIB_CFLAGS) -Iinclude -Ilib $(DEP_CFLAGS) \
 	    $(JANSSON_CFLAGS) $(LIBPCRE2_8_CFLAGS) $(DEPFLAGS) -c $< -o $@
 
+$(O)/obj/lib/reader/%.o: lib/reader/%.c $(O)/flags
+	@mkdir -p $(@D)
+	$(call say,CC)$(COMPILE) -Iinclude -Ilib $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
+
 $(O)/obj/examples/%.o: examples/%.c $(O)/flags
 	@mkdir -p $(@D)
-	$(call say,CC)$(COMPILE) -Iinclude -Iexamples -Iexamples/meshnode $(DEP_CFLAGS) \
+	$(call say,CC)$(COMPILE) -Iinclude -Iexamples -Iexamples/meshnode -Ilib $(DEP_CFLAGS) \
 	    $(JANSSON_CFLAGS) $(INIH_CFLAGS) $(DEPFLAGS) -c $< -o $@
 
 # The dashboard's files. The folder is a prerequisite, so that deleting a file removes it too.
@@ -145,7 +146,7 @@ $(O)/obj/ui_assets.o: mk/embed.sh examples/meshnode/ui/web $(UI_FILES) $(O)/flag
 $(O)/obj/shapes.o: mk/shapes.awk docs/reference/cli.md $(O)/flags $(O)/http-setting
 	@mkdir -p $(@D)
 	@awk -f mk/shapes.awk docs/reference/cli.md >$(@:.o=.c)
-	$(call say,CC)$(COMPILE) -Iinclude -Iexamples -Iexamples/meshnode $(DEPFLAGS) \
+	$(call say,CC)$(COMPILE) -Iinclude -Iexamples -Iexamples/meshnode -Ilib $(DEPFLAGS) \
 	    -c $(@:.o=.c) -o $@
 $(O)/http-setting: FORCE
 	@echo $(HTTP) | cmp -s - $@ || echo $(HTTP) >$@

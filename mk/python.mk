@@ -123,7 +123,7 @@ python-git: python drivers $(O)/linked/meshnode
 $(O)/obj/bindings/python/core/%.o: bindings/python/core/%.c $(O)/flags
 	@mkdir -p $(@D)
 	$(call say,CC)$(COMPILE) $(PYTHON_WARNINGS) -Iinclude -isystem $(PYTHON_INCLUDE) \
-	    -Iexamples $(JANSSON_CFLAGS) -DPy_LIMITED_API=0x030B0000 $(DEPFLAGS) -c $< -o $@
+	    -Ilib $(JANSSON_CFLAGS) -DPy_LIMITED_API=0x030B0000 $(DEPFLAGS) -c $< -o $@
 
 $(PYTHON_CORE): $(call objects,$(PYTHON_CORE_SOURCES) $(READER_SOURCES)) $(ML_STATIC) $(STATIC)
 	@mkdir -p $(@D)

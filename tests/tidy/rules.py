@@ -8,6 +8,9 @@ TOOLS = ("base", "clock", "wire", "secure")
 # Outside a module, only its module header may be included. TOOLS are open to all.
 DATA = (*TOOLS, "store/store.h", "log/log.h")
 STATE = (*DATA, "state/state.h", "state/rules_filter.h")
+# Code outside the core library uses the public API, and its own copy of these utilities.
+OUTSIDE = ("ml", "reader")
+UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own.
 MAY_INCLUDE = {
@@ -53,8 +56,8 @@ MAY_INCLUDE = {
                "content_store/content_store.h", "files/files.h"),
     "courier": (*STATE, "system", "node", "api", "access/relay_record.h", "relay/mailbox.h",
                 "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "files"),
-    # libmeshsync-ml uses the public API, and its own copy of these utilities.
-    "ml": ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h"),
+    "ml": UTILITIES,
+    "reader": UTILITIES,
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h",
             "node/files_hooks.h", "node/sampler.h", "content_store/content_store.h",
             "files/files.h"),
@@ -78,7 +81,7 @@ FOREIGN = {
     "lmdb.h": "store",
     "msgpack.h": "wire", "msgpack": "wire", "zstd.h": "wire", "zstd_errors.h": "wire",
     "sodium.h": ("secure", "ml"), "sodium": ("secure", "ml"),
-    "jansson.h": "ml", "pcre2.h": "ml",
+    "jansson.h": OUTSIDE, "pcre2.h": "ml",
     # Both are loaded, not linked: see net/port_mapping_protocols.h.
     "natpmp.h": "net", "miniupnpc": "net", "dlfcn.h": "net",
     "signal.h": "system",  # To keep the host's signals out of our own threads.
@@ -153,8 +156,8 @@ MAY_CALL = {
     # Reached in test and simulator builds alone.
     "lib/base/error.c": ("fprintf", "abort"),
 }
-# Like Jansson and PCRE2, libmeshsync-ml takes its memory from the C library.
-ML_MAY_CALL = ("malloc", "calloc", "realloc", "free", "strdup", "strndup")
+# Like Jansson and PCRE2, the code outside the core library takes its memory from the C library.
+OUTSIDE_MAY_CALL = ("malloc", "calloc", "realloc", "free", "strdup", "strndup")
 # Variables that outlive a call, in the core; each is known to be harmless.
 MAY_KEEP = {
     "lib/base/error.c": ("assert_failures",),

@@ -53,6 +53,17 @@ def layer(source, paths):
 
 
 @gate
+def public_api_only(source, paths):
+    if not source.path.startswith(("examples/", "bindings/")):
+        return
+    for number, _, header in source.includes() if source.is_c else ():
+        # meshnode has a folder "files" of its own.
+        ours = f"lib/{header}" in paths and f"examples/meshnode/{header}" not in paths
+        if ours and not may_include("reader", header):
+            yield number, f"{header} is internal to the library: use the public API"
+
+
+@gate
 def foreign(source, paths):
     del paths
     folder = source.folder()
@@ -272,7 +283,8 @@ def calls(source, paths):
         banned.update(rules.BANNED_IN_LIB)
     if folder in rules.CORE:
         banned.update(rules.BANNED_IN_CORE)
-    for name in rules.ML_MAY_CALL if folder == "ml" else rules.MAY_CALL.get(source.path, ()):
+    outside = rules.OUTSIDE_MAY_CALL if folder in rules.OUTSIDE else ()
+    for name in (*outside, *rules.MAY_CALL.get(source.path, ())):
         banned.pop(name, None)
     call = re.compile(r"(?<![\w.>])(" + "|".join(map(re.escape, banned)) + r")\s*\(")
     for number, line in enumerate(source.code, 1):

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads an input of any length line by line, with a bounded line length. */
+#include "reader/lines.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "reader/input_budget.h"
-#include "reader/lines.h"
 
 enum { LINES_READ_BYTES = 64 * 1024 };
 
