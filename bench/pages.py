@@ -140,6 +140,11 @@ def profile_tables(results):
          for one in results))}
 
 
+def size_lines(results):
+    return {"size": [f"The stripped shared library has {one['kib']:,} KiB."
+                     for one in results if one["bench"] == "size"]}
+
+
 def provenance(conditions, parts):
     """Names the commit and machine of each part. Parts from different runs are listed apart."""
     runs = {}
@@ -212,7 +217,7 @@ def figures(root):
         return [one for one in named.values() if one["part"] in GROUPS[group]]
     blocks, misses = rows_tables(stored.get("rows"))
     for part, formatter in (("mesh", mesh_tables), ("profile", profile_tables),
-                            ("peers", peers_table.document)):
+                            ("memory", size_lines), ("peers", peers_table.document)):
         blocks |= formatter(stored[part]) if part in stored else {}
     for name in {"rows", "mesh", "profile", "peers_rates"} & set(blocks):
         blocks[name] += ["", *provenance(conditions, [name.split("_")[0]])]

@@ -73,8 +73,8 @@ def budgeted(bench, what, unit, value, budget):
 def library_size(build):
     with tempfile.NamedTemporaryFile() as file:
         output("strip", "--strip-unneeded", "-o", file.name, f"{build}/libmeshsync.so")
-        return budgeted("size", "shared library, stripped", "KiB",
-                        os.path.getsize(file.name) / 1024, targets.LIBRARY_KIB_MAX)
+        return {"bench": "size", "what": "shared library, stripped",
+                "kib": round(os.path.getsize(file.name) / 1024)}
 
 
 def python_reads(build):

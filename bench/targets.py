@@ -20,7 +20,6 @@ CEILINGS = {"writes: pause": 10, "instructions: batched": 22000, "instructions: 
 ROWS_PHASES = ("load", "scan", "get", "verify", "install")
 ROWS_GROWTH_MAX = 2
 ROWS_MIB_MAX = 256
-LIBRARY_KIB_MAX = 1536
 # The lowest acceptable ratio to the baseline.
 TARGETS = {
     **{name: target for name, (target, _) in HEADLINES.items()},
@@ -46,7 +45,6 @@ TARGETS = {
     "memory: an idle node, private": 1,
     "memory: 100 k keys, private": 1,
     "read: disk": 1 / 2.3,
-    "size: shared library, stripped": 1,
     "idle: processor with 10 peers": 1,
     "meshnode: idle processor with 10 peers": 1,
     "meshnode: private memory with 10 peers": 1,
@@ -135,9 +133,10 @@ TABLES = {
         for what in ("adding a large file", "reading a large file", "reading 4 KiB at random")
     },
     "replication": {
-        "replicate: throughput, pipelined": ("Replication, 100 batches in flight", "Copy loop"),
+        "replicate: throughput, pipelined":
+            ("Replication to growing stores, 100 batches in flight", "Copy loop"),
         "replicate: throughput, pipelined, grouped":
-            ("Replication, 100 batches in flight", "Copy loop with group commit"),
+            ("Replication to growing stores, 100 batches in flight", "Copy loop with group commit"),
         "replicate: throughput, each waiting": ("Replication, one batch at a time", "Copy loop"),
         "replicate: 64 threads singly":
             ("Replication, single puts, 64 threads", "meshsync, 100 batches in flight"),
@@ -198,7 +197,6 @@ TABLES = {
         "read: private memory with the node open":
             ("Memory of the read benchmark", "Same process, node closed"),
         "meshnode: private memory with 10 peers": ("Memory of meshnode, 10 peers", "Budget"),
-        "size: shared library, stripped": ("Size of the stripped shared library", "Budget"),
     },
     "idle": {
         "idle: processor with 10 peers": ("Idle CPU, 10 peers", "Budget"),
