@@ -49,12 +49,26 @@ def includes() -> str:
                    if name != "sim.h")
 
 
-def declarations() -> list[Node]:
+def syntax_tree(source: str) -> list[Node]:
+    """Return the top-level declarations of a C source. The C API reference also uses this."""
+    file = ""
+
+    def with_file(node: Node) -> Node:
+        nonlocal file
+        if "offset" in node:  # clang omits a location's file if the previous one has the same.
+            file = node.setdefault("file", file)
+        return node
     tree = subprocess.run(
         ["clang", "-std=c11", "-Iinclude", "-fsyntax-only", "-Xclang", "-ast-dump=json", "-x", "c",
-         "-"], input=includes(), stdout=subprocess.PIPE, check=True, text=True)
-    nodes: list[Node] = json.loads(tree.stdout)["inner"]
-    return [node for node in nodes if node.get("name", "").startswith("meshsync_")]
+         "-"], input=source, stdout=subprocess.PIPE, check=True, text=True,
+        env={**os.environ, "CCACHE_DISABLE": "1"})  # ccache would return a stale syntax tree.
+    nodes: list[Node] = json.loads(tree.stdout, object_hook=with_file)["inner"]
+    return nodes
+
+
+def declarations() -> list[Node]:
+    return [node for node in syntax_tree(includes())
+            if node.get("name", "").startswith("meshsync_")]
 
 
 def members(record: Node) -> list[Node]:
@@ -122,7 +136,6 @@ def api() -> Node:
 
 
 def main() -> int:
-    os.environ["CCACHE_DISABLE"] = "1"  # ccache would return a stale syntax tree.
     text = json.dumps(api(), indent=1) + "\n"
     if "--check" not in sys.argv:
         with open(FILE, "w", encoding="utf-8") as file:

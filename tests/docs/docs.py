@@ -7,11 +7,12 @@
 - Status codes and limits have the right values, and all of them are listed, as are all options.
 - Each link leads to an existing file, and its #anchor to a heading in that file.
 - The benchmark tables and the chart agree with the stored results.
+- The C API reference agrees with the headers, and has every exported function.
 
 usage: tests/docs/docs.py [--limits | --accept]
 --limits prints a table row for each limit, as a starting point for docs/reference/limits.md.
---accept regenerates each table that follows <!-- members: SHAPE.MEMBER MACRO --> from that X macro
-in the public headers.
+--accept regenerates the C API reference, and each table that follows
+<!-- members: SHAPE.MEMBER MACRO --> from that X macro in the public headers.
 
 A comment before a code block names its source. <!-- example: examples/hello.c --> refers to the
 whole program. <!-- example: examples/hello.c part --> refers to the lines between /* [part] */ and
@@ -24,6 +25,8 @@ import os
 import re
 import subprocess
 import sys
+
+import c_reference
 
 MARK = re.compile(r"<!--\s*example:\s*(\S+)(?:\s+(\S+))?\s*-->")
 FENCE = re.compile(r"^(\s*)```(\w*)")
@@ -40,7 +43,7 @@ HEADING = re.compile(r"^#{1,6} +(.*?) *$", re.MULTILINE)
 
 def documents():
     found = glob.glob("*.md") + glob.glob("docs/**/*.md", recursive=True)
-    found += glob.glob("bench/results/*.md")
+    found += glob.glob("bench/results/*.md") + glob.glob("examples/*.md")
     return sorted(found + glob.glob("bindings/**/*.md", recursive=True))
 
 
@@ -168,15 +171,20 @@ def check_names(names):
     return check
 
 
-def check_targets(path, text):
-    del path
+@functools.cache
+def make_targets():
     known = set()
     for makefile in ["Makefile"] + glob.glob("mk/*.mk"):
         for line in re.findall(r"^([\w -]+):(?!=)", read(makefile), re.MULTILINE):
             known |= set(line.split())
+    return known
+
+
+def check_targets(path, text):
+    del path
     for number, line in enumerate(text.splitlines(), 1):
         for target in re.findall(r"(?:`|^\s*\$?\s*)make ([a-z][\w-]*)", line):
-            if target not in known:
+            if target not in make_targets():
                 yield number, f"make {target}: there is no such target"
 
 
@@ -248,7 +256,8 @@ def accept_members():
 
 def check_all_statuses():
     """If the documentation has a table of statuses, every status must be mentioned somewhere."""
-    everything = "\n".join(read(path) for path in documents())
+    everything = "\n".join(read(path) for path in documents()
+                           if not path.startswith(c_reference.FOLDER))
     if re.search(r"^\|\s*`?MESHSYNC_E_", everything, re.MULTILINE):
         for name in status_numbers():
             if name not in everything:
@@ -300,15 +309,17 @@ def main():
         return 0
     if "--accept" in sys.argv[1:]:
         accept_members()
+        c_reference.accept()
     checks = [check_blocks, check_links, check_names(known_names()), check_targets, check_status,
               check_members]
     found = []
     paths = documents()
     for path in paths:
         text = read(path)
-        for check in checks:
+        for check in [check_links] if path.startswith(c_reference.FOLDER) else checks:
             found += [f"{path}:{line}: {message}" for line, message in check(path, text)]
-    found += [*check_all_statuses(), *check_all_limits(), *check_all_options(), *check_figures()]
+    found += [*check_all_statuses(), *check_all_limits(), *check_all_options(), *check_figures(),
+              *c_reference.check()]
     for line in found:
         print(line)
     print(f"docs: {len(paths)} documents, {len(found)} problems")
