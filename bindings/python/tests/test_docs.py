@@ -187,11 +187,14 @@ def test_training_guide(tmp_path):
     assert done.stdout.splitlines() == ["(100, 4) [None, 1, 2]", "1 2", "2 7"]
 
 
-def test_hello_example(tmp_path):
-    program = os.path.join(ROOT, "examples", "hello.py")
+@pytest.mark.parametrize("name, output", (("hello.py", b"hello, mesh\n"),
+                                          ("two_nodes.py", b"{'eggs': 6, 'milk': 1}\n" * 2)),
+                         ids=("hello", "two_nodes"))
+def test_small_example(tmp_path, name, output):
+    program = os.path.join(ROOT, "examples", name)
     package = importlib.util.find_spec("meshsync").submodule_search_locations[0]
     for _ in range(2):
         done = subprocess.run([sys.executable, program], cwd=tmp_path, timeout=60, check=True,
                               env={**os.environ, "PYTHONPATH": os.path.dirname(package)},
                               stdout=subprocess.PIPE)
-        assert done.stdout == b"hello, mesh\n"
+        assert done.stdout == output
