@@ -52,14 +52,20 @@ static bool worker_policy(void *user, uint32_t space, const struct msy_content_r
 
 static void worker_readable(void *user, uint32_t space, const struct msy_content_root *root)
 {
-    msy_eraser_note(worker_space(user, space), root);
-    msy_leases_update(worker_space(user, space), root, MESHSYNC_OK);
+    struct msy_files_space *own = worker_space(user, space);
+    if (own != NULL) {
+        msy_eraser_note(own, root);
+        msy_leases_update(own, root, MESHSYNC_OK);
+    }
 }
 
 static void worker_finished(void *user, uint32_t space, const struct msy_content_root *root,
                             meshsync_status status)
 {
     struct msy_files_space *own = worker_space(user, space);
+    if (own == NULL) {
+        return;
+    }
     own->files->has_news = true;
     own->files->must_repeat = true;
     msy_eraser_note(own, root);
@@ -76,7 +82,10 @@ static void worker_finished(void *user, uint32_t space, const struct msy_content
 static void worker_retry(void *user, uint32_t space)
 {
     ((struct msy_files *)user)->must_repeat = true;
-    msy_fetch_queue_rewind(worker_space(user, space));
+    struct msy_files_space *own = worker_space(user, space);
+    if (own != NULL) {
+        msy_fetch_queue_rewind(own);
+    }
 }
 
 static void worker_damaged(void *user, uint32_t space, const struct msy_content_root *root)

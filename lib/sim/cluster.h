@@ -249,7 +249,7 @@ struct meshsync_sim {
     meshsync_sim_stats stats;
     struct msy_sim_hooks hooks;
     meshsync_status failed;
-    char failed_message[128];
+    char failed_message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
 };
 
 /*

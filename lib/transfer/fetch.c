@@ -224,8 +224,7 @@ static bool fetch_serves_peer(const struct xfer_fetch *fetch)
 
 static void fetch_review_changed(struct xfer_space *space)
 {
-    while (space->changed.count > 0) {
-        struct xfer_fetch *fetch = msy_xfer_first(&space->changed);
+    for (struct xfer_fetch *fetch; (fetch = msy_xfer_first(&space->changed)) != NULL;) {
         msy_xfer_unlink(&fetch->in_changed);
         if (fetch->state == XFER_IDLE) {
             if (fetch->watchers.count == 0) {

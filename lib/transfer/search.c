@@ -27,6 +27,9 @@ enum { SEARCH_PENDING = 1000, SEARCH_FAILED = 1001 };
 static uint64_t search_backlog_bytes(const struct xfer_fetch *fetch, const struct xfer_peer *peer)
 {
     const struct xfer_want *want = msy_xfer_first(&fetch->wants);
+    if (want == NULL) {
+        return 0;
+    }
     uint8_t lane = xfer_lane(want->priority, &fetch->root);
     return peer->requested_bytes[lane] +
            peer->ready[lane].count * xfer_min(fetch->root.size, MSY_CONTENT_PART_BYTES_MAX);
@@ -69,7 +72,7 @@ static uint64_t search_delay_us(const struct xfer_fetch *fetch, const struct xfe
 static struct xfer_peer *search_best_peer(const struct xfer_fetch *fetch)
 {
     const struct xfer_want *want = msy_xfer_first(&fetch->wants);
-    const struct xfer_peer *requester = want->job != NULL ? want->job->peer : NULL;
+    const struct xfer_peer *requester = want != NULL && want->job != NULL ? want->job->peer : NULL;
     struct xfer_peer *best = NULL;
     int best_score = -1;
     uint64_t best_us = 0;

@@ -122,8 +122,7 @@ static bool take_commit(struct source *source, const struct source_line *line)
                                 "the driver did not repeat a partly committed transaction");
     }
     const char *repeatable = source_member(line, MEMBER_REPEATABLE).at;
-    for (size_t at = source->complete;
-         repeatable != NULL && *repeatable == 'f' && at < source->end;) {
+    for (size_t at = source->complete; *repeatable == 'f' && at < source->end;) {
         struct source_item *item = source_item_at(source, at);
         item->applied = 0;
         at += item->next;

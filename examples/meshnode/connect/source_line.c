@@ -40,7 +40,7 @@ static const struct {
 struct json_span source_member(const struct source_line *line, enum source_member member)
 {
     const size_t len = line->members[member].len;
-    return (struct json_span){len > 0 ? line->text + line->members[member].at : NULL, len};
+    return (struct json_span){len > 0 ? line->text + line->members[member].at : "", len};
 }
 
 bool source_has(const struct source_line *line, enum source_member member)
@@ -56,7 +56,7 @@ bool source_member_is_true(const struct source_line *line, enum source_member me
 static bool span_is(struct json_span span, const char *word)
 {
     size_t i = 0;
-    if (span.at == NULL || span.at[0] != '"') {
+    if (span.at[0] != '"') {
         return false;
     }
     while (word[i] != '\0' && word[i] == span.at[i + 1]) {
@@ -74,7 +74,7 @@ json_t *source_member_json(const struct source_line *line, enum source_member me
 {
     struct json_syntax_error unused;
     const struct json_span span = source_member(line, member);
-    return span.at != NULL ? json_read(span.at, span.len, &unused) : NULL;
+    return span.len > 0 ? json_read(span.at, span.len, &unused) : NULL;
 }
 
 static bool line_fail(char *problem, const char *name, const char *what)

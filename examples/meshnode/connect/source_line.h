@@ -61,6 +61,7 @@ struct source_line {
 /* Returns false, with the reason in `problem`, if the line is malformed. */
 bool source_line_parse(const char *text, size_t len, struct source_line *line,
                        char problem[JSON_MESSAGE_BYTES]);
+/* An absent member is empty. */
 struct json_span source_member(const struct source_line *line, enum source_member member);
 bool source_has(const struct source_line *line, enum source_member member);
 bool source_member_is_true(const struct source_line *line, enum source_member member);

@@ -258,24 +258,24 @@ static bool read_value(struct source_writer *writer, const struct source_line *l
 {
     struct json_span text = source_member(line, MEMBER_VALUE);
     struct json_span type = source_member(line, MEMBER_TYPE);
+    const bool typed = source_has(line, MEMBER_TYPE);
     const bool string = text.at[0] == '"';
-    const bool plain =
-        text.at[0] == '[' ||
-        (text.at[0] == '{' &&
-         (type.at != NULL || strncmp(text.at + strspn(text.at, "{ \t\r"), "\"b64\"", 5) != 0));
-    if (type.at != NULL ? source_member_is(line, MEMBER_TYPE, "json") : plain) {
+    const bool plain = text.at[0] == '[' ||
+                       (text.at[0] == '{' &&
+                        (typed || strncmp(text.at + strspn(text.at, "{ \t\r"), "\"b64\"", 5) != 0));
+    if (typed ? source_member_is(line, MEMBER_TYPE, "json") : plain) {
         out->value.type = MESHSYNC_VALUE_JSON;
-    } else if (string && (type.at == NULL || source_member_is(line, MEMBER_TYPE, "bytes"))) {
-        out->value.type = type.at == NULL ? MESHSYNC_VALUE_STRING : MESHSYNC_VALUE_BYTES;
+    } else if (string && (!typed || source_member_is(line, MEMBER_TYPE, "bytes"))) {
+        out->value.type = typed ? MESHSYNC_VALUE_BYTES : MESHSYNC_VALUE_STRING;
     } else {
-        if (type.at != NULL && !write_decode(writer, &type)) {
+        if (typed && !write_decode(writer, &type)) {
             return false;
         }
         json_t *json = source_member_json(line, MEMBER_VALUE);
         if (json == NULL) {
             return write_invalid_json(writer, text);
         }
-        const char *problem = value_from_json(json, type.at, out);
+        const char *problem = value_from_json(json, typed ? type.at : NULL, out);
         json_decref(json);
         return problem == NULL || row_fail(&writer->error, "value", problem);
     }
