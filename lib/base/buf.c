@@ -22,10 +22,6 @@ void msy_buf_fini(struct msy_buf *buf)
     buf->cap = 0;
 }
 
-extern inline void msy_buf_reset(struct msy_buf *buf);
-extern inline meshsync_status msy_buf_append_u8(struct msy_buf *buf, uint8_t value);
-extern inline meshsync_bytes msy_buf_bytes(const struct msy_buf *buf);
-
 static meshsync_status buf_failed(struct msy_buf *buf, meshsync_status status)
 {
     buf->failed = buf->failed == MESHSYNC_OK ? status : buf->failed;

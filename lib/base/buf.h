@@ -12,9 +12,6 @@
 
 #include "base/alloc.h"
 
-/* The functions that are defined here with plain `inline` run several times for each op. Files that
- * are optimized for size call the one copy in buf.c or bytes.c instead. */
-
 struct msy_buf {
     uint8_t *data; /* Owned. */
     size_t len;
@@ -27,7 +24,7 @@ struct msy_buf {
 void msy_buf_init(struct msy_buf *buf, struct msy_alloc *alloc, size_t max);
 void msy_buf_fini(struct msy_buf *buf);
 /* Empties the buffer and keeps its memory. */
-inline void msy_buf_reset(struct msy_buf *buf)
+static inline void msy_buf_reset(struct msy_buf *buf)
 {
     buf->len = 0;
 }
@@ -35,7 +32,7 @@ inline void msy_buf_reset(struct msy_buf *buf)
  * unchanged. */
 meshsync_status msy_buf_reserve(struct msy_buf *buf, size_t n);
 meshsync_status msy_buf_append(struct msy_buf *buf, const void *data, size_t n);
-inline meshsync_status msy_buf_append_u8(struct msy_buf *buf, uint8_t value)
+static inline meshsync_status msy_buf_append_u8(struct msy_buf *buf, uint8_t value)
 {
     if (buf->len == buf->cap) {
         return msy_buf_append(buf, &value, 1);
@@ -65,13 +62,13 @@ static inline meshsync_status msy_buf_end(struct msy_buf *buf, size_t start)
 }
 /* Removes the first n bytes. n must not exceed len. */
 void msy_buf_consume(struct msy_buf *buf, size_t n);
-inline meshsync_bytes msy_buf_bytes(const struct msy_buf *buf)
+static inline meshsync_bytes msy_buf_bytes(const struct msy_buf *buf)
 {
     return (meshsync_bytes){buf->data, buf->len};
 }
 
 void msy_put_be16(uint8_t *out, uint16_t value);
-inline void msy_put_be32(uint8_t *out, uint32_t value)
+static inline void msy_put_be32(uint8_t *out, uint32_t value)
 {
     out[0] = (uint8_t)(value >> 24);
     out[1] = (uint8_t)(value >> 16);
@@ -93,7 +90,7 @@ static inline uint64_t msy_get_be64(const uint8_t *in)
 /* Maximum size of a varint: 64 bits need ten 7-bit groups. */
 enum { MSY_VARINT_BYTES_MAX = 10 };
 /* Writes a varint of at most MSY_VARINT_BYTES_MAX bytes and returns its length. */
-inline size_t msy_put_varint(uint8_t *out, uint64_t value)
+static inline size_t msy_put_varint(uint8_t *out, uint64_t value)
 {
     size_t n = 0;
     while (value >= 0x80u) {

@@ -11,9 +11,6 @@ void msy_put_be16(uint8_t *out, uint16_t value)
     out[1] = (uint8_t)value;
 }
 
-extern inline void msy_put_be32(uint8_t *out, uint32_t value);
-extern inline size_t msy_put_varint(uint8_t *out, uint64_t value);
-
 void msy_put_be64(uint8_t *out, uint64_t value)
 {
     msy_put_be32(out, (uint32_t)(value >> 32));
