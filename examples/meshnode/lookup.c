@@ -53,15 +53,15 @@ int find_collection(struct cli_context *ctx, meshsync_space *space, const char *
 
 int refuse_internal_collection(struct cli_context *ctx, const char *name)
 {
-    static const char *const commands[][2] = {{"meshsync.rules", "rules"},
-                                              {"meshsync.rollouts", "rollout"},
-                                              {"meshsync.tasks", "task"},
-                                              {"meshsync.budgets", "budget"}};
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-        if (strcmp(name, commands[i][0]) == 0) {
+    static const char *const owners[][2] = {{"meshsync.rules", "rules"},
+                                            {"meshsync.rollouts", "rollout"},
+                                            {"meshsync.tasks", "task"},
+                                            {"meshsync.budgets", "budget"}};
+    for (size_t i = 0; i < sizeof owners / sizeof owners[0]; i++) {
+        if (strcmp(name, owners[i][0]) == 0) {
             return cli_fail(ctx, MESHSYNC_E_REFUSED,
                             "'%s' is an internal collection; change it with 'meshnode %s'", name,
-                            commands[i][1]);
+                            owners[i][1]);
         }
     }
     return CLI_EXIT_DONE;

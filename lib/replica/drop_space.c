@@ -29,9 +29,9 @@ static meshsync_bytes sweep_mark(uint8_t key[sizeof MSY_META_ERASED + 3], uint32
 
 /* Finds the first row of a table at or after `from`. A row with a damaged value is returned too,
  * because the caller only deletes it. */
-static meshsync_status sweep_seek(struct msy_replica *replica, enum msy_table table,
-                                  meshsync_bytes from, uint8_t key[MSY_KEY_BYTES_MAX],
-                                  size_t *key_len, uint64_t *number)
+static meshsync_status drop_seek(struct msy_replica *replica, enum msy_table table,
+                                 meshsync_bytes from, uint8_t key[MSY_KEY_BYTES_MAX],
+                                 size_t *key_len, uint64_t *number)
 {
     struct msy_store_iter *iter = NULL;
     meshsync_bytes found = {NULL, 0};
@@ -63,7 +63,7 @@ meshsync_status msy_sweep_next(struct msy_replica *replica)
     uint64_t number = 0;
     const meshsync_bytes name = msy_key_name(MSY_META_ERASED);
     memset(sweep, 0, sizeof *sweep);
-    meshsync_status status = sweep_seek(replica, MSY_TABLE_META, name, key, &len, &number);
+    meshsync_status status = drop_seek(replica, MSY_TABLE_META, name, key, &len, &number);
     if (status == MESHSYNC_OK && len == name.len + 4 && memcmp(key, name.data, name.len) == 0) {
         sweep->space = msy_get_be32(key + name.len);
         memcpy(sweep->from, key + name.len, 4);
@@ -108,8 +108,8 @@ static meshsync_status sweep_row(struct msy_replica *replica)
     uint8_t space[4];
     size_t len = 0;
     msy_put_be32(space, sweep->space);
-    meshsync_status status = sweep_seek(replica, table, msy_bytes(sweep->from, sweep->from_len),
-                                        sweep->from, &len, &lsn);
+    meshsync_status status =
+        drop_seek(replica, table, msy_bytes(sweep->from, sweep->from_len), sweep->from, &len, &lsn);
     if (status == MESHSYNC_OK && len >= 4 && memcmp(sweep->from, space, 4) == 0) {
         sweep->from_len = len;
         if (table == MSY_TABLE_BY_ACTOR && lsn != 0) {

@@ -345,7 +345,7 @@ static meshsync_status build_check_inputs(struct msy_image_job *job)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-static meshsync_status build_advance(struct msy_image_job *job)
+static meshsync_status build_image_advance(struct msy_image_job *job)
 {
     struct msy_image_progress *now = &job->now;
     const meshsync_status status = build_phases[now->phase](job);
@@ -374,7 +374,7 @@ meshsync_status msy_image_job_step(struct msy_image_job *job, struct msy_store_t
     meshsync_status status = build_check_inputs(job);
     bool enough = false;
     while (status == MESHSYNC_OK && job->now.result.outcome == MSY_IMAGE_MORE && !enough) {
-        status = build_advance(job);
+        status = build_image_advance(job);
         enough = msy_step_enough(limiter, txn);
     }
     *result = job->now.result;

@@ -15,7 +15,7 @@
 
 enum {
     CLEAR_HASH_BYTES = 16,
-    CLEAR_PREFIX_BYTES = 1 + CLEAR_HASH_BYTES,
+    CLEAR_ROW_PREFIX_BYTES = 1 + CLEAR_HASH_BYTES,
     CLEAR_LSN_BYTES = 8,
     CLEAR_ENTRY_BYTES = MESHSYNC_ACTOR_ID_BYTES + 8
 };
@@ -26,7 +26,8 @@ uint64_t msy_image_path_hash(const struct msy_image_job *job, const struct msy_i
     return msy_hash_short(job->hash_key, msy_bytes(op->path.data, len)) ^ op->collection_hash;
 }
 
-static void clear_prefix(uint8_t key[CLEAR_PREFIX_BYTES], const struct msy_image_op *op, size_t len)
+static void clear_prefix(uint8_t key[CLEAR_ROW_PREFIX_BYTES], const struct msy_image_op *op,
+                         size_t len)
 {
     const uint8_t name_len = (uint8_t)op->collection.len;
     const meshsync_bytes parts[] = {msy_bytes(&name_len, 1), op->collection,
@@ -49,7 +50,7 @@ static meshsync_status clear_encode(struct msy_image_job *job,
     }
     const meshsync_status status = msy_buf_end(value, 0);
     const meshsync_bytes actors = msy_buf_bytes(value);
-    msy_hash(key + CLEAR_PREFIX_BYTES, CLEAR_HASH_BYTES, &actors, 1);
+    msy_hash(key + CLEAR_ROW_PREFIX_BYTES, CLEAR_HASH_BYTES, &actors, 1);
     return status;
 }
 
@@ -130,11 +131,11 @@ static meshsync_status clear_compare(struct msy_image_job *job, const struct msy
 }
 
 /* Looks at the CLEAR ops whose path is the first `len` bytes of the op's path. */
-static meshsync_status clear_at(struct msy_image_job *job, const struct msy_image_op *op,
-                                size_t len, bool *cleared)
+static meshsync_status clear_image_at(struct msy_image_job *job, const struct msy_image_op *op,
+                                      size_t len, bool *cleared)
 {
     uint8_t key[MSY_IMAGE_CLEAR_KEY_BYTES + 1] = {0};
-    size_t key_len = CLEAR_PREFIX_BYTES;
+    size_t key_len = CLEAR_ROW_PREFIX_BYTES;
     const uint64_t bit = msy_image_path_hash(job, op, len) % MSY_IMAGE_FILTER_BITS;
     if ((job->now.filter[bit / 8] >> bit % 8 & 1) == 0) {
         return MESHSYNC_OK;
@@ -144,7 +145,7 @@ static meshsync_status clear_at(struct msy_image_job *job, const struct msy_imag
         struct msy_store_row row;
         meshsync_status status = msy_pins_seek(&job->pins, msy_bytes(key, key_len), &row);
         if (status != MESHSYNC_OK || row.key.len != MSY_IMAGE_CLEAR_KEY_BYTES ||
-            memcmp(row.key.data, key, CLEAR_PREFIX_BYTES) != 0) {
+            memcmp(row.key.data, key, CLEAR_ROW_PREFIX_BYTES) != 0) {
             return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
         }
         status = clear_compare(job, &row);
@@ -167,7 +168,7 @@ meshsync_status msy_image_cleared(struct msy_image_job *job, const struct msy_im
         const size_t part =
             msy_path_first_bytes(msy_bytes(op->path.data + len, op->path.len - len));
         len = part == 0 ? op->path.len : len + part;
-        status = clear_at(job, op, len, cleared);
+        status = clear_image_at(job, op, len, cleared);
     }
     return status;
 }

@@ -78,7 +78,7 @@ struct msy_install_change {
     struct msy_buf hashes;
     struct msy_record_check check;
     struct msy_parsing parsing;
-    struct msy_hashing hashing;
+    struct msy_hash_progress hashing;
     struct msy_buf dead;     /* A bit for each op that gets a dead mark. */
     struct msy_buf omitted;  /* If `inert` is set, a byte for each op: 1 for an increment. */
     struct msy_buf previous; /* This change's part of replica->previous, between steps. */

@@ -379,7 +379,7 @@ static void repair_done(struct msy_replica *replica, uint64_t lsn)
 
 /* Converts errors that affect only this repair to OK, so that the batch continues. Such errors are
  * missing or damaged data, and a copy that does not match. */
-static meshsync_status repair_end(meshsync_status status)
+static meshsync_status repair_log_end(meshsync_status status)
 {
     const bool ours = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ||
                       status == MESHSYNC_E_PROTOCOL;
@@ -423,5 +423,5 @@ meshsync_status msy_repair_record(struct msy_replica *replica, struct msy_space_
             status = stub ? MESHSYNC_OK : repair_adjust(replica, space, lsn);
         }
     }
-    return repair_end(status);
+    return repair_log_end(status);
 }

@@ -177,8 +177,8 @@ static meshsync_status read_item(struct msy_rewind *rewind, const struct msy_arc
 }
 
 /* Replaces the leaf with the tag's items at its path. Sets *listed if there are any. */
-static meshsync_status read_rows(struct msy_rewind *rewind, meshsync_bytes key,
-                                 struct msy_leaf *leaf, bool *listed)
+static meshsync_status tag_read_rows(struct msy_rewind *rewind, meshsync_bytes key,
+                                     struct msy_leaf *leaf, bool *listed)
 {
     struct msy_archive_key prefix;
     msy_archive_at(&prefix, MSY_NAME_ROW_TAG_ITEM, key, NULL);
@@ -209,7 +209,7 @@ static meshsync_status read_leaf(struct msy_rewind *rewind, meshsync_bytes key,
     rewind->pinned->erased = false;
     meshsync_status status = msy_tag_read_seek(rewind, key, msy_bytes(NULL, 0), false, &next);
     if (status == MESHSYNC_OK && msy_bytes_equal(next, key)) {
-        status = read_rows(rewind, key, leaf, &listed);
+        status = tag_read_rows(rewind, key, leaf, &listed);
     }
     if (!listed) { /* The archive has all counters of the tag. */
         uint32_t count = leaf->entries_count;

@@ -91,7 +91,7 @@ static void iter_next_memory(struct journaled_iter *iter)
 }
 
 /* Steps in the current direction. */
-static void iter_step(struct journaled_iter *iter)
+static void iter_step_merged(struct journaled_iter *iter)
 {
     if (iter->in_tree.taken) {
         iter_move_tree(iter, iter->back ? MSY_MOVE_PREV : MSY_MOVE_NEXT, iter->in_tree.row.key);
@@ -148,7 +148,7 @@ static meshsync_status iter_choose(struct journaled_iter *iter, meshsync_bytes *
         (void)__atomic_fetch_add(&iter_txn(iter)->store->skips_count, 1, __ATOMIC_RELAXED);
         mark = mark == UINT32_MAX ? msy_store_mark(iter->head.txn) : mark;
         msy_store_release(iter->head.txn, mark);
-        iter_step(iter);
+        iter_step_merged(iter);
     }
     return tree->status;
 }
@@ -171,7 +171,7 @@ meshsync_status msy_journaled_move(struct msy_store_iter *base, enum msy_store_m
         iter_move_tree(iter, move, key);
         iter_move_memory(iter, move, key);
     } else if (back == iter->back) {
-        iter_step(iter);
+        iter_step_merged(iter);
     } else {
         iter_reverse(iter, back);
     }

@@ -663,7 +663,7 @@ static meshsync_status open_steps(struct opening *opening)
 }
 
 /* Wraps the LMDB store in a journaled store, which takes ownership of it. */
-static meshsync_status open_journal(struct opening *opening, struct msy_store **out)
+static meshsync_status open_journaled(struct opening *opening, struct msy_store **out)
 {
     meshsync_error why = {0};
     meshsync_status status = msy_store_open_journaled(&opening->store->head, opening->options,
@@ -702,7 +702,7 @@ meshsync_status msy_store_open_lmdb(const struct msy_store_options *options, str
     status = open_steps(&opening);
     if (status == MESHSYNC_OK) {
         store->opened = true;
-        return open_journal(&opening, out);
+        return open_journaled(&opening, out);
     }
     if (opening.dir_fd >= 0) {
         (void)close(opening.dir_fd); /* Nothing was written, so a close error is harmless. */

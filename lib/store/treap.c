@@ -51,7 +51,7 @@ static size_t entry_size(const struct treap_entry *entry)
     return sizeof *entry + entry->key_len + entry->value_len;
 }
 
-static meshsync_bytes entry_key(const struct treap_entry *entry)
+static meshsync_bytes treap_key(const struct treap_entry *entry)
 {
     return (meshsync_bytes){entry->bytes, entry->key_len};
 }
@@ -206,7 +206,7 @@ static int node_compare(const struct msy_treap_node *node, const struct treap_ta
     if (node->hint.tail != target->hint.tail) {
         return node->hint.tail < target->hint.tail ? -1 : 1;
     }
-    return msy_bytes_compare(entry_key(node->as.entry), target->key);
+    return msy_bytes_compare(treap_key(node->as.entry), target->key);
 }
 
 static struct msy_treap_node *treap_lookup(const struct msy_treap *treap, meshsync_bytes key)
@@ -270,7 +270,7 @@ bool msy_treap_find(const struct msy_treap *treap, enum msy_store_move move, mes
     if (best == NULL) {
         return false;
     }
-    *found_key = entry_key(best->as.entry);
+    *found_key = treap_key(best->as.entry);
     *value = entry_value(best->as.entry);
     return true;
 }
@@ -305,7 +305,7 @@ bool msy_treap_next(const struct msy_treap *treap, struct msy_treap_cursor *curs
     for (const struct msy_treap_node *node = found->right; node != NULL; node = node->left) {
         cursor_push(cursor, node);
     }
-    *found_key = entry_key(found->as.entry);
+    *found_key = treap_key(found->as.entry);
     *value = entry_value(found->as.entry);
     return true;
 }
@@ -368,7 +368,7 @@ static struct msy_treap_node **treap_own_path(struct msy_treap *treap, struct ms
 static void treap_insert(struct msy_treap *treap, struct msy_treap_pool *pool,
                          struct treap_entry *entry)
 {
-    const struct treap_target target = treap_seek(entry_key(entry));
+    const struct treap_target target = treap_seek(treap_key(entry));
     struct msy_treap_node **slot = &treap->root;
     while (*slot != NULL && (*slot)->as.entry->priority >= entry->priority) {
         struct msy_treap_node *node = node_own(slot, pool);
@@ -401,7 +401,7 @@ static void treap_insert(struct msy_treap *treap, struct msy_treap_pool *pool,
 static bool treap_replace(struct msy_treap *treap, struct msy_treap_pool *pool,
                           struct treap_entry *entry)
 {
-    struct msy_treap_node **slot = treap_own_path(treap, pool, entry_key(entry));
+    struct msy_treap_node **slot = treap_own_path(treap, pool, treap_key(entry));
     if (*slot == NULL) {
         return false;
     }

@@ -72,8 +72,8 @@ static void parts_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
 }
 
 /* Sends an empty PART, which means that no more parts follow. */
-static void parts_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                      struct msy_channel *channel)
+static void parts_send_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                           struct msy_channel *channel)
 {
     msy_serve_parallel_free(mesh, channel);
     msy_vector_reset(&mesh->tips);
@@ -84,7 +84,7 @@ void msy_serve_parallel_stop(struct msy_mesh *mesh, struct msy_mesh_link *link,
                              struct msy_channel *channel)
 {
     if (channel->serve->parts != NULL) {
-        parts_end(mesh, link, channel);
+        parts_send_end(mesh, link, channel);
     }
 }
 
@@ -111,7 +111,7 @@ static meshsync_status parts_announce(struct msy_mesh *mesh, struct msy_store_tx
     bool begins = !parts->begun;
     meshsync_status status = MESHSYNC_OK;
     if (begins && !parts_may(mesh, txn, link, channel)) {
-        parts_end(mesh, link, channel);
+        parts_send_end(mesh, link, channel);
         return MESHSYNC_OK;
     }
     if (begins) {
@@ -125,7 +125,7 @@ static meshsync_status parts_announce(struct msy_mesh *mesh, struct msy_store_tx
         parts->stream.gap.seq != 0 ||
         (status == MESHSYNC_OK &&
          (mesh->tips.count == 0 || (begins && parts->stream.count == 0)))) {
-        parts_end(mesh, link, channel); /* The ordinary stream reports any damage. */
+        parts_send_end(mesh, link, channel); /* The ordinary stream reports any damage. */
         return MESHSYNC_OK;
     }
     if (status != MESHSYNC_OK) {

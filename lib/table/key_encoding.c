@@ -124,7 +124,7 @@ static bool key_read_integer(struct msy_cursor *cursor, meshsync_cell *cell)
 }
 
 /* Reads a column. Text and decimals are written at *room, which is advanced. */
-static bool key_read(struct msy_cursor *cursor, uint8_t **room, meshsync_cell *cell)
+static bool key_read_cell(struct msy_cursor *cursor, uint8_t **room, meshsync_cell *cell)
 {
     uint8_t tag = 0;
     uint8_t *out = *room;
@@ -172,7 +172,7 @@ bool msy_key_split(meshsync_bytes key, uint8_t *room, meshsync_cell *cells, size
     }
     msy_cursor_init(&cursor, msy_bytes(key.data + 1, key.len - 1));
     for (; msy_cursor_left(&cursor) > 0; *count += 1) {
-        if (*count == MESHSYNC_KEY_COLUMNS_MAX || !key_read(&cursor, &room, &cells[*count]) ||
+        if (*count == MESHSYNC_KEY_COLUMNS_MAX || !key_read_cell(&cursor, &room, &cells[*count]) ||
             cursor.failed || msy_cell_check(&cells[*count]) != NULL) {
             return false;
         }

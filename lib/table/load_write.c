@@ -14,8 +14,7 @@ enum { WRITE_BULK_BYTES = 256 << 10 };
 /* Rows are prefetched in blocks of this many, so that their cache misses overlap. */
 enum { WRITE_PREFETCH_ROWS = 64 };
 
-static struct msy_load_place write_place(const struct msy_load *load,
-                                         const struct msy_load_row *row)
+static struct msy_load_place load_place(const struct msy_load *load, const struct msy_load_row *row)
 {
     const struct msy_load_batch *batch = &load->batches[row->batch];
     return (struct msy_load_place){batch, batch->first + (row->row - batch->row)};
@@ -42,7 +41,7 @@ static meshsync_status write_unique(struct msy_load *load, bool last, struct wri
             to++;
         }
         uint64_t first =
-            remember || to - from > 1 ? msy_load_position(load, write_place(load, &rows[from])) : 0;
+            remember || to - from > 1 ? msy_load_position(load, load_place(load, &rows[from])) : 0;
         const meshsync_status status =
             remember ? msy_key_set_add(&load->earlier, msy_load_key(&rows[from]), &first)
                      : MESHSYNC_OK;
@@ -94,7 +93,7 @@ static const uint8_t *write_address(const struct msy_load *load, const struct ms
                                     uint32_t input, bool text)
 {
     const int64_t width = load->input.children[input].width;
-    const struct msy_load_place at = write_place(load, row);
+    const struct msy_load_place at = load_place(load, row);
     const struct ArrowArray *array = at.batch->array.children[input];
     const int64_t index = at.batch->array.offset + at.index;
     if (msy_arrow_is_null(array, index)) {
@@ -153,7 +152,7 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
 {
     struct msy_load *load = run->load;
     const struct msy_load_row *row = &load->rows[run->next];
-    const struct msy_load_place at = write_place(load, row);
+    const struct msy_load_place at = load_place(load, row);
     /* The handle knows only the input's columns, so replacing keeps the others. Without any, it
      * knows all the table's columns instead. */
     const meshsync_table_write write = {.size = sizeof write,
@@ -331,7 +330,7 @@ meshsync_status msy_load_write(struct msy_load *load, bool last)
             msy_fail(&load->error, MESHSYNC_E_INVALID,
                      "the key is repeated from %s %llu: choose a unique key, or set duplicates",
                      msy_load_unit(load), (unsigned long long)repeat.first);
-        return msy_load_fail(load, status, write_place(load, &repeat.second),
+        return msy_load_fail(load, status, load_place(load, &repeat.second),
                              msy_load_key(&repeat.second), NULL);
     }
     if (status == MESHSYNC_OK && load->options.check_only != 0) {

@@ -8,7 +8,7 @@
 #include "wire/change_ahead.h"
 #include "wire/msgpack_check.h"
 
-enum { HEADER_ELEMENTS = 12, BODY_ELEMENTS = 6, OP_ELEMENTS = 5, HEADER_BYTES_MAX = 16384 };
+enum { BODY_ELEMENTS = 6, OP_ELEMENTS = 5, HEADER_BYTES_MAX = 16384 };
 
 void msy_builder_init(struct msy_change_builder *builder, struct msy_alloc *alloc)
 {
@@ -367,7 +367,7 @@ static void put_causes(struct msy_buf *out, const struct msy_change_header *head
 
 static void put_header(struct msy_buf *out, const struct msy_change_header *header)
 {
-    (void)msy_mp_put_array(out, HEADER_ELEMENTS);
+    (void)msy_mp_put_array(out, MSY_CHANGE_HEADER_ELEMENTS);
     (void)msy_mp_put_uint(out, header->version == 0 ? MSY_CHANGE_VERSION : header->version);
     put_hash(out, header->space, sizeof header->space);
     put_hash(out, header->actor.id, sizeof header->actor.id);

@@ -10,7 +10,6 @@
 #include "wire/counter_ranges.h"
 #include "wire/msgpack_check.h"
 
-enum { HEADER_ELEMENTS = 12 };
 enum { PARSE_SLICE_OPS = 4096 }; /* About half a millisecond. */
 
 #define SEQ_MAX (UINT64_C(1) << 53)
@@ -145,7 +144,7 @@ meshsync_status msy_change_parse_header(meshsync_bytes bytes, struct msy_change_
         return version > MSY_CHANGE_VERSION ? MESHSYNC_E_UNSUPPORTED : MESHSYNC_E_PROTOCOL;
     }
     header->version = (uint32_t)version;
-    if (count != HEADER_ELEMENTS || !parse_header(&cursor, header)) {
+    if (count != MSY_CHANGE_HEADER_ELEMENTS || !parse_header(&cursor, header)) {
         return MESHSYNC_E_PROTOCOL;
     }
     *header_bytes = (meshsync_bytes){bytes.data, (size_t)(cursor.at - bytes.data)};

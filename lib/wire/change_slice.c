@@ -43,7 +43,7 @@ meshsync_status msy_change_load_slice(struct msy_change *change, meshsync_bytes 
 }
 
 /* The input of the root hash is assembled in `hashes`, after the op hashes. */
-static meshsync_status slice_begin(const struct msy_change *change, struct msy_hashing *at,
+static meshsync_status slice_begin(const struct msy_change *change, struct msy_hash_progress *at,
                                    struct msy_buf *hashes)
 {
     const size_t bytes = (size_t)change->ops_count * MSY_CHANGE_HASH_BYTES;
@@ -56,13 +56,13 @@ static meshsync_status slice_begin(const struct msy_change *change, struct msy_h
         return status;
     }
     hashes->len = bytes;
-    *at = (struct msy_hashing){
+    *at = (struct msy_hash_progress){
         .walk = {.change = change, .hashes = hashes->data, .subtrees = &at->subtrees}};
     msy_cursor_init(&at->subtrees, change->subtrees);
     return msy_buf_append_be32(hashes, change->collections_count);
 }
 
-static meshsync_status slice_ops(const struct msy_hasher *hasher, struct msy_hashing *at,
+static meshsync_status slice_ops(const struct msy_hasher *hasher, struct msy_hash_progress *at,
                                  uint8_t *hashes)
 {
     struct msy_op_place places[MSY_SLICE_OPS];
@@ -80,7 +80,7 @@ static meshsync_status slice_ops(const struct msy_hasher *hasher, struct msy_has
 }
 
 /* Continues the tree of one collection. slice_begin() has reserved room for its root. */
-static void slice_tree(const struct msy_hasher *hasher, struct msy_hashing *at,
+static void slice_tree(const struct msy_hasher *hasher, struct msy_hash_progress *at,
                        struct msy_buf *input)
 {
     struct msy_tree_walk *walk = &at->walk;
@@ -99,8 +99,9 @@ static void slice_tree(const struct msy_hasher *hasher, struct msy_hashing *at,
     }
 }
 
-static meshsync_status slice_root(const struct msy_hasher *hasher, const struct msy_hashing *at,
-                                  struct msy_buf *input, uint8_t root[MSY_CHANGE_HASH_BYTES])
+static meshsync_status slice_root(const struct msy_hasher *hasher,
+                                  const struct msy_hash_progress *at, struct msy_buf *input,
+                                  uint8_t root[MSY_CHANGE_HASH_BYTES])
 {
     const struct msy_change *change = at->walk.change;
     const size_t start = (size_t)change->ops_count * MSY_CHANGE_HASH_BYTES;
@@ -116,7 +117,7 @@ static meshsync_status slice_root(const struct msy_hasher *hasher, const struct 
 }
 
 meshsync_status msy_change_hash_slice(const struct msy_hasher *hasher,
-                                      const struct msy_change *change, struct msy_hashing *at,
+                                      const struct msy_change *change, struct msy_hash_progress *at,
                                       struct msy_buf *hashes)
 {
     uint8_t root[MSY_CHANGE_HASH_BYTES];

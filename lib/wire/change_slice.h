@@ -28,7 +28,7 @@ meshsync_status msy_change_load_slice(struct msy_change *change, meshsync_bytes 
                                       struct msy_buf *copy, struct msy_parsing *at);
 
 /* The progress of hashing a change in slices. To start, set `hashed` to 0. */
-struct msy_hashing {
+struct msy_hash_progress {
     uint32_t hashed; /* Number of ops. */
     struct msy_cursor subtrees;
     struct msy_tree_walk walk;
@@ -40,7 +40,7 @@ struct msy_hashing {
  * E_BUSY while slices remain, and then E_STORE_CORRUPT if the Merkle root is wrong. No argument may
  * move or change between the slices. */
 meshsync_status msy_change_hash_slice(const struct msy_hasher *hasher,
-                                      const struct msy_change *change, struct msy_hashing *at,
+                                      const struct msy_change *change, struct msy_hash_progress *at,
                                       struct msy_buf *hashes);
 
 #endif

@@ -21,7 +21,7 @@ struct msy_trimmer {
                         to it. */
     struct msy_buf *out;
     enum { TRIM_HASHES = 0, TRIM_SUBTREES, TRIM_OPS } stage;
-    struct msy_hashing hashing; /* TRIM_SUBTREES uses its members for a second walk. */
+    struct msy_hash_progress hashing; /* TRIM_SUBTREES uses its members for a second walk. */
     struct msy_buf hashes, subtrees;
     size_t scratch_bytes; /* Of `refs` and `salts` together. */
     uint32_t next;        /* The next op to write. */
@@ -163,13 +163,13 @@ static meshsync_status trim_ops(struct msy_trimmer *trim)
 meshsync_status msy_trimmer_slice(struct msy_trimmer *trim)
 {
     const struct msy_change *change = trim->change;
-    struct msy_hashing *at = &trim->hashing;
+    struct msy_hash_progress *at = &trim->hashing;
     meshsync_status status = MESHSYNC_OK;
     if (trim->stage == TRIM_HASHES) {
         status = msy_change_hash_slice(trim->hasher, change, at, &trim->hashes);
         if (status == MESHSYNC_OK) {
             trim->stage = TRIM_SUBTREES;
-            *at = (struct msy_hashing){
+            *at = (struct msy_hash_progress){
                 .walk = {.change = change, .hashes = trim->hashes.data, .subtrees = &at->subtrees}};
             msy_cursor_init(&at->subtrees, change->subtrees);
         }

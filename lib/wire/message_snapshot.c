@@ -86,7 +86,7 @@ bool msy_message_get_get_image(meshsync_bytes content, struct msy_get_image *mes
         return false;
     }
     message->serial = (uint32_t)serial;
-    message->kind = (enum msy_get_kind)kind;
+    message->kind = (enum msy_snapshot_part)kind;
     message->name = name.data;
     return snapshot_close(&cursor, have - 5);
 }

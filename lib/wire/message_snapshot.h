@@ -18,7 +18,7 @@ struct msy_snapshot_message {
     meshsync_bytes certificate; /* A requested certificate, not yet parsed, or empty. */
 };
 
-enum msy_get_kind {
+enum msy_snapshot_part {
     MSY_GET_ROWS = 0,        /* Send the rows of the image with the digest `name`. */
     MSY_GET_CERTIFICATE = 1, /* Send the certificate with the id `name`. */
     MSY_GET_STOP = 2         /* Send no more rows. */
@@ -28,7 +28,7 @@ enum msy_get_kind {
 struct msy_get_image {
     uint64_t channel;
     uint32_t serial; /* Repeated in the IMAGE messages. */
-    enum msy_get_kind kind;
+    enum msy_snapshot_part kind;
     const uint8_t *name;  /* 32 bytes. */
     meshsync_bytes after; /* The key of the last row that the sender has, or empty. */
 };

@@ -40,7 +40,7 @@ static void stream_release_schema(struct ArrowSchema *schema)
 }
 
 /* Like stream_array(), this leaves a partial result to release if it fails. */
-static bool stream_schema(PyObject *tuple, struct ArrowSchema *schema)
+static bool stream_schema_of(PyObject *tuple, struct ArrowSchema *schema)
 {
     PyObject *format = NULL, *name = NULL, *metadata = NULL, *children = NULL;
     *schema = (struct ArrowSchema){.flags = ARROW_FLAG_NULLABLE, .release = stream_release_schema};
@@ -54,7 +54,7 @@ static bool stream_schema(PyObject *tuple, struct ArrowSchema *schema)
     for (Py_ssize_t i = 0; !PyErr_Occurred() && i < PyTuple_Size(children); i++) {
         if ((schema->children[i] = stream_zeros(0, sizeof *schema)) != NULL) {
             schema->n_children++;
-            (void)stream_schema(PyTuple_GetItem(children, i), schema->children[i]);
+            (void)stream_schema_of(PyTuple_GetItem(children, i), schema->children[i]);
         }
     }
     return !PyErr_Occurred();
@@ -107,7 +107,7 @@ static int stream_get_schema(struct ArrowArrayStream *stream, struct ArrowSchema
     struct ArrowSchema *given = NULL;
     PyEval_RestoreThread(*source->state);
     if (PyTuple_Check(source->schema)) {
-        if (!stream_schema(source->schema, schema)) {
+        if (!stream_schema_of(source->schema, schema)) {
             schema->release(schema);
         }
     } else if ((given = PyCapsule_GetPointer(source->schema, "arrow_schema")) != NULL) {
@@ -146,7 +146,7 @@ static const char *stream_get_last_error(struct ArrowArrayStream *stream)
     return "a Python exception was raised";
 }
 
-static void stream_release(struct ArrowArrayStream *stream)
+static void stream_free(struct ArrowArrayStream *stream)
 {
     stream->release = NULL;
 }
@@ -154,5 +154,5 @@ static void stream_release(struct ArrowArrayStream *stream)
 struct ArrowArrayStream core_load_stream(struct core_load_stream *source)
 {
     return (struct ArrowArrayStream){stream_get_schema, stream_get_next, stream_get_last_error,
-                                     stream_release, source};
+                                     stream_free, source};
 }

@@ -128,10 +128,10 @@ PyObject *core_write(struct core_space *space, const struct core_write *write)
 {
     meshsync_token token = {.len = 0};
     meshsync_error error = {.status = 0};
-    struct core_txn *current = core_space_txn(space);
-    if (current != NULL) {
-        const int failed = core_write_in_txn(current, write);
-        Py_DECREF((PyObject *)current);
+    struct core_txn *ongoing = core_space_txn(space);
+    if (ongoing != NULL) {
+        const int failed = core_write_in_txn(ongoing, write);
+        Py_DECREF((PyObject *)ongoing);
         return failed != 0 ? NULL : Py_BuildValue("");
     }
     if (PyErr_Occurred() || core_check(space->node) != 0) {

@@ -29,7 +29,7 @@ static struct {
     meshsync_space *space; /* NULL until something is stored. */
     uint64_t generation;
     uint64_t copied_bytes, written_bytes; /* By the last copy, and since then. */
-} state = {.lock = PTHREAD_MUTEX_INITIALIZER};
+} state_shared = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 static meshsync_status state_find(meshsync_node *node, meshsync_error *error)
 {
@@ -37,10 +37,10 @@ static meshsync_status state_find(meshsync_node *node, meshsync_error *error)
     meshsync_space *space = NULL;
     meshsync_status status = MESHSYNC_OK;
     uint32_t index = 0;
-    if (state.node == node) {
+    if (state_shared.node == node) {
         return MESHSYNC_OK;
     }
-    state.space = NULL;
+    state_shared.space = NULL;
     while ((status = meshsync_local_at(node, index, &space)) == MESHSYNC_OK) {
         index++;
     }
@@ -51,17 +51,18 @@ static meshsync_status state_find(meshsync_node *node, meshsync_error *error)
         const char *name = status == MESHSYNC_OK ? meshsync_space_name(space) : NULL;
         if (name != NULL && strncmp(name, STATE_SPACE, strlen(STATE_SPACE)) == 0 &&
             parse_u64(name + strlen(STATE_SPACE), INT64_MAX, &number) &&
-            (state.space == NULL || number < state.generation)) {
-            state.space = space;
-            state.generation = number;
+            (state_shared.space == NULL || number < state_shared.generation)) {
+            state_shared.space = space;
+            state_shared.generation = number;
         }
     }
     if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
         return daemon_fail(error, status, "%s", meshsync_strerror(status));
     }
-    status = state.space != NULL ? meshsync_space_digest(state.space, &digest, error) : MESHSYNC_OK;
-    state.written_bytes = digest.changes * STATE_CHANGE_BYTES;
-    state.node = status == MESHSYNC_OK ? node : NULL;
+    status = state_shared.space != NULL ? meshsync_space_digest(state_shared.space, &digest, error)
+                                        : MESHSYNC_OK;
+    state_shared.written_bytes = digest.changes * STATE_CHANGE_BYTES;
+    state_shared.node = status == MESHSYNC_OK ? node : NULL;
     return status;
 }
 
@@ -70,7 +71,7 @@ static meshsync_status state_ensure(uint64_t generation, meshsync_space **space,
 {
     char name[MESHSYNC_NAME_BYTES_MAX];
     (void)snprintf(name, sizeof name, STATE_SPACE "%" PRIu64, generation);
-    return local_ensure(state.node, name, STATE_COLLECTION, space, error);
+    return local_ensure(state_shared.node, name, STATE_COLLECTION, space, error);
 }
 
 static meshsync_status state_each(const char *prefix, state_visitor visit, void *user,
@@ -81,8 +82,8 @@ static meshsync_status state_each(const char *prefix, state_visitor visit, void 
     meshsync_snapshot *snapshot = NULL;
     meshsync_scan *scan = NULL;
     meshsync_entry entry;
-    meshsync_status status = state.space != NULL
-                                 ? meshsync_snapshot_open(state.space, &snapshot, error)
+    meshsync_status status = state_shared.space != NULL
+                                 ? meshsync_snapshot_open(state_shared.space, &snapshot, error)
                                  : MESHSYNC_E_END;
     if (status == MESHSYNC_OK) {
         status = meshsync_scan_open(snapshot, STATE_COLLECTION, &options, &scan, error);
@@ -108,10 +109,10 @@ static meshsync_status state_each(const char *prefix, state_visitor visit, void 
 meshsync_status state_scan(meshsync_node *node, const char *prefix, state_visitor visit, void *user,
                            meshsync_error *error)
 {
-    (void)pthread_mutex_lock(&state.lock);
+    (void)pthread_mutex_lock(&state_shared.lock);
     meshsync_status status = state_find(node, error);
     status = status == MESHSYNC_OK ? state_each(prefix, visit, user, error) : status;
-    (void)pthread_mutex_unlock(&state.lock);
+    (void)pthread_mutex_unlock(&state_shared.lock);
     return status;
 }
 
@@ -179,10 +180,11 @@ static meshsync_status state_rotate(state_visitor keeps, void *user, meshsync_er
 {
     struct state_copy copy = {.keeps = keeps, .user = user, .error = error};
     /* An interrupted copy may have left entries that have since been deleted. */
-    meshsync_status status = state_ensure(state.generation + 1, &copy.to, error);
+    meshsync_status status = state_ensure(state_shared.generation + 1, &copy.to, error);
     status =
         status == MESHSYNC_OK ? meshsync_space_leave(copy.to, MESHSYNC_LEAVE_ERASE, error) : status;
-    status = status == MESHSYNC_OK ? state_ensure(state.generation + 1, &copy.to, error) : status;
+    status =
+        status == MESHSYNC_OK ? state_ensure(state_shared.generation + 1, &copy.to, error) : status;
     status = status == MESHSYNC_OK ? state_each("", state_copy_entry, &copy, error) : status;
     status = status == MESHSYNC_OK ? state_copy_commit(&copy) : status;
     meshsync_txn_abort(copy.txn);
@@ -191,29 +193,29 @@ static meshsync_status state_rotate(state_visitor keeps, void *user, meshsync_er
         const meshsync_status freed =
             copy.to != NULL ? meshsync_space_leave(copy.to, MESHSYNC_LEAVE_ERASE, NULL) : status;
         (void)freed; /* The next copy erases it too. */
-        state.written_bytes = 0;
+        state_shared.written_bytes = 0;
         return status;
     }
-    state.copied_bytes = copy.bytes;
-    state.node = NULL; /* Only the store knows whether a failed erasure took effect. */
-    return meshsync_space_leave(state.space, MESHSYNC_LEAVE_ERASE, error);
+    state_shared.copied_bytes = copy.bytes;
+    state_shared.node = NULL; /* Only the store knows whether a failed erasure took effect. */
+    return meshsync_space_leave(state_shared.space, MESHSYNC_LEAVE_ERASE, error);
 }
 
 meshsync_status state_purge(meshsync_node *node, state_visitor keeps, void *user,
                             meshsync_error *error)
 {
-    (void)pthread_mutex_lock(&state.lock);
+    (void)pthread_mutex_lock(&state_shared.lock);
     meshsync_status status = state_find(node, error);
-    status =
-        status == MESHSYNC_OK && state.space != NULL ? state_rotate(keeps, user, error) : status;
-    (void)pthread_mutex_unlock(&state.lock);
+    status = status == MESHSYNC_OK && state_shared.space != NULL ? state_rotate(keeps, user, error)
+                                                                 : status;
+    (void)pthread_mutex_unlock(&state_shared.lock);
     return status;
 }
 
 static meshsync_status state_commit(json_t *entries, meshsync_error *error)
 {
     meshsync_txn *txn = NULL;
-    meshsync_status status = meshsync_txn_begin(state.space, &txn, error);
+    meshsync_status status = meshsync_txn_begin(state_shared.space, &txn, error);
     for (void *at = json_object_iter(entries); at != NULL && status == MESHSYNC_OK;
          at = json_object_iter_next(entries, at)) {
         const json_t *text = json_object_iter_value(at);
@@ -221,7 +223,7 @@ static meshsync_status state_commit(json_t *entries, meshsync_error *error)
             meshsync_value_bytes(json_string_value(text), json_string_length(text));
         const meshsync_bytes part = meshsync_bytes_of(json_object_iter_key(at));
         const meshsync_path path = {&part, 1};
-        state.written_bytes += STATE_CHANGE_BYTES + value.bytes.len;
+        state_shared.written_bytes += STATE_CHANGE_BYTES + value.bytes.len;
         status = json_is_null(text)
                      ? meshsync_txn_delete(txn, STATE_COLLECTION, &path, NULL, error)
                      : meshsync_txn_put(txn, STATE_COLLECTION, &path, &value, NULL, error);
@@ -248,18 +250,19 @@ meshsync_status state_put(meshsync_node *node, const char *key, const char *text
 meshsync_status state_put_all(meshsync_node *node, json_t *entries, meshsync_error *error)
 {
     meshsync_space *space = NULL;
-    (void)pthread_mutex_lock(&state.lock);
+    (void)pthread_mutex_lock(&state_shared.lock);
     meshsync_status status = state_find(node, error);
-    status = status == MESHSYNC_OK ? state_ensure(state.generation, &space, error) : status;
+    status = status == MESHSYNC_OK ? state_ensure(state_shared.generation, &space, error) : status;
     if (status == MESHSYNC_OK) {
-        state.space = space;
+        state_shared.space = space;
         status = state_commit(entries, error);
     }
-    if (status == MESHSYNC_OK && state.written_bytes > state.copied_bytes + STATE_HISTORY_BYTES &&
+    if (status == MESHSYNC_OK &&
+        state_shared.written_bytes > state_shared.copied_bytes + STATE_HISTORY_BYTES &&
         state_rotate(NULL, NULL, error) != MESHSYNC_OK) {
         daemon_log(MESHSYNC_LOG_WARN, "connector", "cannot discard old cursors yet: %s",
                    error->message);
     }
-    (void)pthread_mutex_unlock(&state.lock);
+    (void)pthread_mutex_unlock(&state_shared.lock);
     return status;
 }

@@ -312,7 +312,7 @@ static void a_stranger_gets_no_certificate_and_no_rows(void **state)
     assert_int_equal(rig.nodes[1].mesh->spaces[0]->held.len, 0);
     const uint64_t before = rig.nodes[1].mesh->links[0]->bytes_in;
     assert_int_equal(msy_message_put_numbers(output(), MSY_MESSAGE_CREDIT, credit, 2), MESHSYNC_OK);
-    for (enum msy_get_kind kind = MSY_GET_ROWS; kind <= MSY_GET_CERTIFICATE; kind++) {
+    for (enum msy_snapshot_part kind = MSY_GET_ROWS; kind <= MSY_GET_CERTIFICATE; kind++) {
         const struct msy_get_image get = {.serial = 1, .kind = kind, .name = names[kind]};
         assert_int_equal(msy_message_put_get_image(output(), &get), MESHSYNC_OK);
     }
