@@ -372,6 +372,10 @@ def full_store(checks, place):
     checks.that("full" in status["error"] and sender.is_alive(), "the driver blocks", status)
     acks = [line["ack"] for line in iter(lambda: source.receive(0), None)]
     checks.that(max(acks, default=0) <= (source.get("n", "n") or 0) < 120, "no early ack", acks)
+    # Lift the limit between two retries. The node diagnoses a short write by the limit that it
+    # finds afterwards, so a change at that moment would look like a faulty disk.
+    failures = Path(node.log).read_text().count("restarting the writer")
+    wait(lambda: Path(node.log).read_text().count("restarting the writer") > failures, pause=0.002)
     resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, limits)
     sender.join(WAIT_SECONDS)
     source.commit()
