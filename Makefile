@@ -45,8 +45,9 @@ all:
 
 # Dependencies are probed into $(O)/config.mk, once and again after packages are installed. The
 # goals below skip the probe, because they must work before any dependency is installed.
+PYTHON_GOALS := python-check python-campaign python-released python-tables-released
 BARE_GOALS := help deps check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint tidy \
-    format clean dist uninstall abi-accept packaging
+    format clean dist uninstall abi-accept packaging bench bench-% $(PYTHON_GOALS) $(O)/venv-%
 # The core library needs no Jansson, PCRE2 or inih, and only tests need cmocka.
 LIB_GOALS := lib pc install-lib
 ML_GOALS := $(LIB_GOALS) ml install-ml
@@ -62,13 +63,14 @@ OF_OTHER_TOOLS = $(if $(filter $(CONFIG_KEY),$(subst $() ,_,$(CC) $(PKG_CONFIG))
 TOO_LITTLE = $(if $(filter-out $(FOUND),$(NEEDED)),FORCE)
 $(O)/config.mk: mk/probe.sh $(wildcard $(PACKAGES_STATUS)) $(OF_OTHER_TOOLS) $(TOO_LITTLE)
 	@mkdir -p $(@D)
-	@sh mk/probe.sh "$(CC)" "$(PKG_CONFIG)" $(NEEDED) >$@.tmp && mv $@.tmp $@ || \
-	    { rm -f $@.tmp; exit 1; }
+	@sh mk/probe.sh "$(CC)" "$(PKG_CONFIG)" $(NEEDED) >$@.$$$$ && mv $@.$$$$ $@ || \
+	    { rm -f $@.$$$$; exit 1; }
 
 .PHONY: FORCE
 FORCE:
 
 include mk/flags.mk
+include mk/compile.mk
 include mk/tests.mk
 include mk/build.mk
 include mk/drivers.mk
@@ -85,7 +87,7 @@ help:
 	@echo '  all          build the libraries, meshnode, its drivers and the examples'
 	@echo '  drivers      build the connector drivers whose client libraries are installed'
 	@echo '  demo         replicate data among three nodes through partitions and crashes'
-	@echo '  check        build and run the tests, in at most ten minutes'
+	@echo '  check        build and run the tests; ARGS=--help lists the options'
 	@echo '  campaign     run the rest of CI: sanitizers, valgrind, compatibility and lint'
 	@echo '  soak         run randomized tests and fuzzers until interrupted, or for HOURS=n'
 	@echo '  bench        run the benchmarks and update docs/reference/performance.md'
@@ -105,13 +107,13 @@ help:
 	@echo '  fuzz         run each fuzzer for FUZZ_SECONDS (default 60)'
 	@echo '  coverage     report line and branch coverage of the core in $(O)/coverage'
 	@echo '  tidy         check the project rules: layering, sizes, banned calls and terms'
-	@echo '  lint         run tidy, clang-format, clang-tidy and cppcheck'
+	@echo '  lint         run tidy, clang-format, ruff, clang-tidy and cppcheck'
 	@echo '  format       format the sources with clang-format'
 	@echo '  abi-accept   record the current public API as the accepted one'
 	@echo '  clean        remove build/'
 	@echo 'Variables: CC CFLAGS CPPFLAGS LDFLAGS PKG_CONFIG PREFIX DESTDIR libdir includedir O JOBS'
 	@echo '           V=1 (show commands) WERROR=0|1 FLAVOUR=plain|asan|ubsan|tsan|coverage|fuzz'
-	@echo '           HTTP=0 (meshnode without its HTTP server)'
+	@echo '           HTTP=0 (meshnode without its HTTP server) CCACHE= (no compiler cache)'
 
 .PHONY: clean
 clean:

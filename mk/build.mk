@@ -13,7 +13,6 @@ MESHNODE_SOURCES := $(sort $(wildcard examples/meshnode/*.c examples/meshnode/*/
 # HTTP=0 replaces the server with functions that report its absence.
 HTTP_OMITTED := $(if $(filter 0,$(HTTP)),$(filter-out %/disabled.c %/syntax.c, \
     $(wildcard examples/meshnode/http/*.c)),examples/meshnode/http/disabled.c)
-MESHNODE_SOURCES := $(filter-out $(HTTP_OMITTED),$(MESHNODE_SOURCES))
 EXAMPLE_SOURCES := $(sort $(wildcard examples/*.c))
 BENCH_SOURCES := $(sort $(wildcard bench/bench_*.c))
 BENCH_SUPPORT_SOURCES := $(sort $(filter-out $(BENCH_SOURCES),$(wildcard bench/*.c)))
@@ -21,44 +20,16 @@ FUZZ_SOURCES := $(sort $(wildcard tests/fuzz/fuzz_*.c))
 FUZZ_REPLAY_SOURCE := $(wildcard tests/fuzz/replay.c)
 FUZZ_SUPPORT_SOURCES := $(sort $(filter-out $(FUZZ_SOURCES) $(FUZZ_REPLAY_SOURCE), \
     $(wildcard tests/fuzz/*.c)))
-E2E_SOURCES := $(sort $(wildcard tests/e2e/*.c))
 PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h include/meshsync/*.hpp))
 # Each subject of libmeshsync-ml has a folder and a public header of the same name.
 ML_HEADERS := $(wildcard $(patsubst lib/ml/%,include/meshsync/%.h,$(wildcard lib/ml/*)))
 
-# Hot files, which are optimized for speed. Each has at least 0.5% of the instructions of a row of
-# bench/profile.py, or reads TTL values, or limits the simulator. The others are optimized for size.
-FAST_SOURCES := $(wildcard lib/clock/*.c) \
-    $(filter-out $(addprefix lib/table/,arrow_schema.c causal_past.c drop.c inspect.c \
-        layout_records.c load_commit.c load_plan.c records_write.c undo_columns.c), \
-        $(wildcard lib/table/*.c)) \
-    $(addprefix lib/api/,check_arguments.c read.c txn.c) \
-    $(addprefix lib/base/,alloc.c arena.c buf.c bytes.c callback_wrappers.c crc32c.c \
-        dynamic_array.c entropy.c file_owner.c path_encoding.c) \
-    lib/content/chunker.c lib/wire/content_codec.c \
-    $(addprefix lib/leaf/,commit_request.c counter.c leaf.c) \
-    $(addprefix lib/node/,handle_table.c txn.c writer_inbox.c) \
-    $(addprefix lib/replica/,access_check.c apply.c commit.c common.c intent.c step.c \
-        supersede.c writeset.c) \
-    $(addprefix lib/secure/,blake2b_avx2.c crypto.c lthash.c lthash_avx2.c) \
-    $(addprefix lib/state/,merge_rules.c point_read.c rules_filter.c scan.c ttl_read_filter.c) \
-    $(addprefix lib/store/,adjacent_rows.c lmdb_assert_recovery.c lmdb_checked_btree.c \
-        lmdb_page_check.c lmdb_scan.c lmdb_small_tables.c memtable.c store.c store_lmdb.c \
-        journaled_flush.c journaled_open.c journaled_read.c journaled_write.c \
-        store_journaled.c store_memory.c treap.c encrypted_node.c encrypted_pages.c \
-        encrypted_read.c page_cache.c journaled_checkpoint.c journaled_syncer.c) \
-    $(addprefix lib/wire/,change_build.c change_hash.c change_parse.c msgpack_check.c \
-        msgpack_put.c value.c value_ttl.c)
-ifneq ($(filter-out $(LIB_SOURCES),$(FAST_SOURCES)),)
-$(error FAST_SOURCES names files that do not exist: $(filter-out $(LIB_SOURCES),$(FAST_SOURCES)))
-endif
-
-objects = $(patsubst %.c,$(O)/obj/%.o,$(1))
 LIB_OBJECTS := $(call objects,$(LIB_SOURCES))
 SIM_OBJECTS := $(call objects,$(SIM_SOURCES))
 ML_OBJECTS := $(call objects,$(ML_SOURCES) $(ML_UTILITIES))
 ML_LIBS = $(JANSSON_LIBS) $(LIBPCRE2_8_LIBS) $(DEP_LIBS) -lm
-MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES)) $(O)/obj/ui_assets.o $(O)/obj/shapes.o
+MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES)) \
+    $(addprefix $(O)/obj/examples/meshnode/,ui_assets.o shapes.o)
 MESHNODE_LIBS = $(INIH_LIBS) $(ML_LIBS)
 EXAMPLES := $(patsubst examples/%.c,$(O)/examples/%,$(EXAMPLE_SOURCES))
 BENCHES := $(patsubst bench/%.c,$(O)/bench/%,$(BENCH_SOURCES))
@@ -78,92 +49,26 @@ ML_SHARED_FILE := $(SHARED_FILE:libmeshsync%=libmeshsync-ml%)
 ML_SONAME := libmeshsync-ml.so.$(SOVERSION)
 ML_SHARED := $(O)/libmeshsync-ml.so
 
-.PHONY: lib meshnode examples tests test-list fuzzers fuzz-list fuzz-replays replay-list benches \
-    bench-list example-list ml
+.PHONY: lib ml meshnode examples tests fuzzers fuzz-replays benches
 lib: $(STATIC) $(SIM_STATIC) $(if $(filter plain,$(FLAVOUR)),$(SHARED))
 ml: $(ML_STATIC) $(if $(filter plain,$(FLAVOUR)),$(ML_SHARED))
 meshnode: $(if $(MESHNODE_SOURCES),$(O)/meshnode)
 examples: $(EXAMPLES)
 tests: $(TEST_PROGRAMS) $(TEST_PROGRAMS_CXX)
-test-list:
-	@printf '%s\n' $(TEST_PROGRAMS) $(TEST_PROGRAMS_CXX)
 fuzzers: $(FUZZERS)
-fuzz-list:
-	@printf '%s\n' $(FUZZERS)
 fuzz-replays: $(FUZZ_REPLAYS)
-replay-list:
-	@printf '%s\n' $(FUZZ_REPLAYS)
 benches: $(BENCHES) $(O)/unaudited/meshnode
-bench-list:
-	@printf '%s\n' $(BENCHES)
-example-list:
-	@printf '%s\n' $(EXAMPLES)
-
-# Prints the step and the target, or the full command with V=1.
-say = $(if $(filter 1,$(V)),,@printf '  %-3s %s\n' $(1) $@; )
-
-# Objects. The rule for the longest stem's folder wins, so each kind of source has its own flags.
-ALL_FLAGS = $(COMPILE) $(CC_FASTEST) | $(COMPILE_SMALL) but $(FAST_SOURCES) | $(LINK)
-$(O)/flags: FORCE
-	@mkdir -p $(@D)
-	@echo '$(subst ','\'',$(ALL_FLAGS))' | cmp -s - $@ || \
-	    echo '$(subst ','\'',$(ALL_FLAGS))' >$@
-
-# These copy every transferred byte. For size, gcc would use "rep movsb", which can be much slower.
-$(call objects,lib/files/worker.c lib/net/inbox.c lib/sync/serve_content.c \
-    lib/sync/fetch_submit.c lib/store/journal.c lib/store/memtable_flush.c \
-    lib/content_store/read.c lib/relay/mailbox.c lib/node/bundle_envelope.c): \
-    private LIB_CFLAGS += -fno-builtin-memcpy
-
-$(O)/obj/lib/%.o: lib/%.c $(O)/flags
-	@mkdir -p $(@D)
-	$(call say,CC)$(if $(filter $<,$(FAST_SOURCES)),$(COMPILE) $(CC_FASTEST),$(COMPILE_SMALL)) \
-	    $(if $(filter lib/base/callback_wrappers.c,$<),$(CALL_CFLAGS)) \
-	    $(LIB_CFLAGS) $(LIB_STACK) -Iinclude -Ilib $(DEP_CFLAGS) $(DEPFLAGS) -c $< -o $@
-
-$(O)/obj/lib/ml/%.o: lib/ml/%.c $(O)/flags
-	@mkdir -p $(@D)
-	$(call say,CC)$(COMPILE) $(CC_FASTEST) $(LIB_CFLAGS) -Iinclude -Ilib $(DEP_CFLAGS) \
-	    $(JANSSON_CFLAGS) $(LIBPCRE2_8_CFLAGS) $(DEPFLAGS) -c $< -o $@
-
-$(O)/obj/lib/reader/%.o: lib/reader/%.c $(O)/flags
-	@mkdir -p $(@D)
-	$(call say,CC)$(COMPILE) -Iinclude -Ilib $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
-
-$(O)/obj/examples/%.o: examples/%.c $(O)/flags
-	@mkdir -p $(@D)
-	$(call say,CC)$(COMPILE) -Iinclude -Iexamples -Iexamples/meshnode -Ilib $(DEP_CFLAGS) \
-	    $(JANSSON_CFLAGS) $(INIH_CFLAGS) $(DEPFLAGS) -c $< -o $@
 
 # The dashboard's files. The folder is a prerequisite, so that deleting a file removes it too.
 UI_FILES := $(sort $(wildcard $(addprefix examples/meshnode/ui/web/*.,html css js svg)))
-$(O)/obj/ui_assets.o: mk/embed.sh examples/meshnode/ui/web $(UI_FILES) $(O)/flags
+$(O)/obj/examples/meshnode/ui_assets.c: mk/embed.sh examples/meshnode/ui/web $(UI_FILES)
 	@mkdir -p $(@D)
-	@sh mk/embed.sh $(UI_FILES) >$(@:.o=.c)
-	$(call say,CC)$(COMPILE) -Iexamples/meshnode $(DEPFLAGS) -c $(@:.o=.c) -o $@
+	@sh mk/embed.sh $(UI_FILES) >$@
 
-# The JSON samples for the OpenAPI document. Through the stamp, changing HTTP relinks meshnode.
-$(O)/obj/shapes.o: mk/shapes.awk docs/reference/cli.md $(O)/flags $(O)/http-setting
+# The JSON samples for the OpenAPI document.
+$(O)/obj/examples/meshnode/shapes.c: mk/shapes.awk docs/reference/cli.md
 	@mkdir -p $(@D)
-	@awk -f mk/shapes.awk docs/reference/cli.md >$(@:.o=.c)
-	$(call say,CC)$(COMPILE) -Iinclude -Iexamples -Iexamples/meshnode -Ilib $(DEPFLAGS) \
-	    -c $(@:.o=.c) -o $@
-$(O)/http-setting: FORCE
-	@echo $(HTTP) | cmp -s - $@ || echo $(HTTP) >$@
-$(O)/obj/examples/meshnode/http/%.o: private DEP_CFLAGS += $(LIBMICROHTTPD_CFLAGS)
-
-$(O)/obj/bench/%.o: bench/%.c $(O)/flags
-	@mkdir -p $(@D)
-	$(call say,CC)$(COMPILE) -Iinclude -Ilib -Ibench $(DEP_CFLAGS) $(DEPFLAGS) -c $< -o $@
-
-$(O)/obj/tests/%.o: tests/%.c $(O)/flags
-	@mkdir -p $(@D)
-	$(call say,CC)$(COMPILE_TEST) -Iinclude -Ilib -Itests -Iexamples -Iexamples/meshnode \
-	    $(DEP_CFLAGS) $(CMOCKA_CFLAGS) $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
-
-$(O)/obj/tests/%.o: tests/%.cpp $(O)/flags
-	@mkdir -p $(@D)
-	$(call say,CXX)$(COMPILE_CXX) -Iinclude $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
+	@awk -f mk/shapes.awk docs/reference/cli.md >$@
 
 # Libraries.
 $(STATIC): $(LIB_OBJECTS)
@@ -181,7 +86,7 @@ $(O)/%.a:
 
 $(O)/$(SHARED_FILE): $(LIB_OBJECTS) lib/api/meshsync.map
 	$(call say,LD)$(LINK) -shared -Wl,-soname,$(SONAME) -Wl,--version-script=lib/api/meshsync.map \
-	    -Wl,-z,defs -Wl,--as-needed -Wl,--gc-sections -Wl,-Bsymbolic-functions $(LD_PACKED) \
+	    -Wl,-z,defs -Wl,--as-needed -Wl,--gc-sections -Wl,-Bsymbolic-functions \
 	    -o $@ $(LIB_OBJECTS) $(DEP_LIBS)
 $(SHARED): $(O)/$(SHARED_FILE)
 	@ln -sf $(SHARED_FILE) $(O)/$(SONAME)
@@ -190,7 +95,7 @@ $(SHARED): $(O)/$(SHARED_FILE)
 $(O)/$(ML_SHARED_FILE): $(ML_OBJECTS) $(SHARED) lib/ml/meshsync-ml.map
 	$(call say,LD)$(LINK) -shared -Wl,-soname,$(ML_SONAME) \
 	    -Wl,--version-script=lib/ml/meshsync-ml.map -Wl,-z,defs -Wl,--as-needed -Wl,--gc-sections \
-	    -Wl,-Bsymbolic-functions $(LD_PACKED) -o $@ $(ML_OBJECTS) $(SHARED) $(ML_LIBS)
+	    -Wl,-Bsymbolic-functions -o $@ $(ML_OBJECTS) $(SHARED) $(ML_LIBS)
 $(ML_SHARED): $(O)/$(ML_SHARED_FILE)
 	@ln -sf $(ML_SHARED_FILE) $(O)/$(ML_SONAME)
 	@ln -sf $(ML_SONAME) $@
@@ -233,7 +138,7 @@ $(O)/tests/unit/content_store/test_content_store: TEST_WRAPS = \
 $(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(ML_STATIC) \
     $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) $(LD_TESTS) $(TEST_WRAPS) -o $@ $^ $(CMOCKA_LIBS) $(ML_LIBS)
+	$(call say,LD)$(LINK_TEST) $(TEST_WRAPS) -o $@ $^ $(CMOCKA_LIBS) $(ML_LIBS)
 
 $(TEST_PROGRAMS_CXX): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
 	@mkdir -p $(@D)
@@ -257,22 +162,12 @@ $(FUZZ_REPLAYS): $(O)/tests/replay/%: $(O)/obj/tests/fuzz/%.o $(O)/obj/tests/fuz
     $(O)/tests/fuzz/libsupport.a $(O)/libdrivers.a $(O)/libmeshnode.a $(ML_STATIC) $(SIM_STATIC) \
     $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $^ $(MESHNODE_LIBS)
-
-# Test programs of more than one process bring a helper binary of their own.
-E2E_HELPERS := $(patsubst %.c,$(O)/%,$(E2E_SOURCES))
-tests: $(E2E_HELPERS)
-$(E2E_HELPERS): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
-	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $< $(STATIC) $(DEP_LIBS)
-
-# Keep intermediate objects, so that relinking a test does not recompile them.
-.SECONDARY:
+	$(call say,LD)$(LINK_TEST) -o $@ $^ $(MESHNODE_LIBS)
 
 -include $(patsubst %.o,%.d,$(LIB_OBJECTS) $(SIM_OBJECTS) $(ML_OBJECTS) $(MESHNODE_OBJECTS) \
     $(call objects,$(EXAMPLE_SOURCES) $(BENCH_SOURCES) $(BENCH_SUPPORT_SOURCES) $(TESTS) \
     $(TEST_SUPPORT) $(TEST_INTERPOSE) $(FUZZ_SOURCES) $(FUZZ_SUPPORT_SOURCES) \
-    $(FUZZ_REPLAY_SOURCE) $(E2E_SOURCES)) $(TEST_PROGRAMS_CXX:$(O)/%=$(O)/obj/%.o))
+    $(FUZZ_REPLAY_SOURCE)) $(TEST_PROGRAMS_CXX:$(O)/%=$(O)/obj/%.o))
 
 # This test replaces pthread_create(), and finds the sanitizer's version with RTLD_NEXT.
 $(O)/tests/fault/test_syscalls: private SAN_STATIC_gcc :=

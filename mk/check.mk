@@ -3,7 +3,14 @@
 
 # Parallel on its own when the caller did not say how.
 SUBMAKE = $(MAKE) $(if $(findstring -j,$(MAKEFLAGS)),,-j$(JOBS))
-RUN = $(PYTHON) tests/run.py --make '$(MAKE)' --jobs $(JOBS)
+# Builds the goals with numbered steps, which a dry run counts.
+build = $(SUBMAKE) $(1) STEPS=$$($(MAKE) -n $(1) 2>/dev/null | grep -c "^printf '  %s")
+# ARGS has further options for the runner, such as --resume.
+RUN_OPTIONS = --make '$(MAKE)' --jobs $(JOBS) $(ARGS) $(foreach name,$(RUN_VARIABLES), \
+    '$(name)=$(subst ','\'',$(value $(name)))')
+RUN_VARIABLES = $(filter-out ARGS HOURS JOBS,$(foreach name,$(.VARIABLES), \
+    $(if $(filter command,$(origin $(name))),$(name))))
+RUN = exec $(PYTHON) tests/run.py $(RUN_OPTIONS)
 SOURCES_TO_FORMAT = $(sort $(shell find include lib examples tests bench -name '*.[ch]' \
     -o -name '*.[ch]pp' 2>/dev/null))
 
@@ -14,24 +21,30 @@ deps:
 
 demo:
 	@sh mk/deps.sh demo
-	@mkdir -p $(O)
-	@echo 'building meshnode'
-	@$(SUBMAKE) meshnode >$(O)/demo.log 2>&1 || { tail -n 40 $(O)/demo.log; exit 1; }
+	@+$(call build,meshnode)
 	@$(O)/meshnode demo
 
 check campaign packaging:
 	@sh mk/deps.sh $@
-	@$(RUN) $@ $(MAKEOVERRIDES)
+	@$(RUN) $@
+
+.PHONY: $(PYTHON_GOALS)
+python-check: SELECTION = check --only python/
+python-campaign: SELECTION = campaign --only python
+python-released: SELECTION = campaign --only old_programs
+python-tables-released: SELECTION = campaign --only tables_with_release
+$(PYTHON_GOALS):
+	@sh mk/deps.sh $(firstword $(SELECTION))
+	@$(RUN) $(SELECTION)
 
 # HOURS=0, or none: until it is interrupted.
 soak:
 	@sh mk/deps.sh packaging
-	@$(PYTHON) tests/soak.py --make '$(MAKE)' --jobs $(JOBS) --hours $(or $(HOURS),0) \
-	    $(MAKEOVERRIDES)
+	@exec $(PYTHON) tests/soak.py $(RUN_OPTIONS) --hours $(or $(HOURS),0)
 
 asan ubsan tsan valgrind fuzz coverage lint:
 	@sh mk/deps.sh campaign
-	@$(RUN) $@ $(MAKEOVERRIDES)
+	@$(RUN) $@
 
 tidy:
 	@$(PYTHON) tests/tidy/tidy.py
@@ -40,7 +53,7 @@ format:
 	clang-format -i $(SOURCES_TO_FORMAT)
 
 # These targets update bench/results and the performance page. bench/run.py --help lists the parts.
-BENCH = sh mk/deps.sh bench && $(SUBMAKE) benches lib meshnode drivers python
+BENCH = sh mk/deps.sh bench && $(call build,benches lib ml meshnode drivers python)
 bench: PARTS = main
 bench-large: PARTS = large
 bench-page: PARTS = main large
@@ -56,10 +69,9 @@ bench-features:
 	@$(PYTHON) bench/peers/kafka.py --build $(O)
 	@$(PYTHON) bench/peers/cdc.py --build $(O)
 	@$(MAKE) bench-ml
-$(O)/venv-bench/packages: bench/ml/requirements.txt
-	@$(PYTHON_TESTED) -m venv $(@D) && $(@D)/bin/pip install -q --no-compile -r $< && touch $@
 bench-ml:
-	@$(BENCH) ml $(O)/venv-bench/packages
+	@$(BENCH)
+	@$(MAKE) $(O)/venv-bench/packages
 	@for program in bench/ml/bench_*.py; do MESHSYNC_BUILD=$(abspath $(O)) \
 	    PYTHONPATH=$(abspath $(O))/python $(O)/venv-bench/bin/python $$program || exit 1; done
 	@$(PYTHON) bench/pages.py

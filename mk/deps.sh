@@ -15,8 +15,9 @@ bench="$build $drivers python3 python3-dev python3-venv wrk libsqlite3-0 libsqlc
     python3-pip strace valgrind"
 demo="$build iso-codes"
 check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev jq strace
-    python3-dev python3-pytest python3-numpy python3-hypothesis libfaketime"
-campaign="$check $servers clang-format clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
+    python3-dev python3-pytest python3-numpy python3-hypothesis libfaketime ccache clang-format
+    python3-venv"
+campaign="$check $servers clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
     zsh fish curl nodejs npm chromium procps libsqlite3-0 libsqlcipher0"
 # Torch is large, and wanted by the tests of the Python package alone.

@@ -32,22 +32,24 @@ ifeq ($(filter plain asan ubsan tsan coverage fuzz,$(FLAVOUR)),)
 $(error FLAVOUR=$(FLAVOUR) is none of plain asan ubsan tsan coverage fuzz)
 endif
 
-# The default CFLAGS. Sanitizer reports need only line numbers, hence -g1.
+# The default CFLAGS. Backtraces and profiles need only line numbers, hence -g1.
 ifeq ($(origin CFLAGS),undefined)
-CFLAGS := $(if $(filter plain,$(FLAVOUR)),-O2 -g,$(if $(filter coverage,$(FLAVOUR)),-O0 -g,-O1 -g1))
+CFLAGS := $(if $(filter plain,$(FLAVOUR)),-O2,$(if $(filter coverage,$(FLAVOUR)),-O0,-O1)) -g1
+# Tests spend their time in the library: optimizing a test program takes longer than running it.
+TEST_LEVEL = $(if $(filter test_%,$(notdir $<)),-O0,-O1)
+TEST_STRIP_plain := -Wl,--strip-debug
 endif
 
-MSY_CFLAGS = -pipe -std=c11 -D_GNU_SOURCE -fPIC -fvisibility=hidden -pthread \
-    $(WARNINGS) $(WARNINGS_$(CC_KIND)) $(FLAVOUR_CFLAGS_$(FLAVOUR))
+# The sections let the linker drop what only tests and the simulator use.
+MSY_CFLAGS = -pipe -std=c11 -D_GNU_SOURCE -fPIC -fvisibility=hidden -pthread -ffunction-sections \
+    -fdata-sections $(CC_TUNING) $(WARNINGS) $(WARNINGS_$(CC_KIND)) $(FLAVOUR_CFLAGS_$(FLAVOUR))
 # Instrumentation causes false warnings, so they are errors only in the plain build.
 ifeq ($(FLAVOUR),plain)
-MSY_CFLAGS += $(if $(filter 1,$(WERROR)),-Werror)
+ERRORS := $(if $(filter 1,$(WERROR)),-Werror)
 LIB_STACK = $(STACK_$(CC_KIND))
 else
 MSY_CFLAGS += -Wno-null-dereference
 endif
-# These let the linker drop what only tests and the simulator use.
-LIB_CFLAGS := -ffunction-sections -fdata-sections
 # Exceptions end at the calls of the application's functions: see lib/base/callback_wrappers.h.
 CALL_CFLAGS := -fno-exceptions -fno-unwind-tables -fno-asynchronous-unwind-tables \
     -fno-optimize-sibling-calls -fno-lto
@@ -59,18 +61,9 @@ CXX = $(patsubst %cc,%c++,$(subst gcc,g++,$(subst clang,clang++,$(CC))))
 endif
 CXX_WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wold-style-cast -Wconversion -Wsign-conversion
 COMPILE_CXX = $(CXX) -std=c++17 -pthread $(CXX_WARNINGS) $(FLAVOUR_CFLAGS_$(FLAVOUR)) \
-    $(if $(filter 1,$(WERROR)),-Werror) $(CPPFLAGS) $(CFLAGS) \
-    $(if $(filter asan tsan,$(FLAVOUR)),-O0)
+    $(CPPFLAGS) $(CFLAGS)
 
 COMPILE = $(CC) $(MSY_CFLAGS) $(CPPFLAGS) $(CFLAGS)
-# Optimizes for size. A level other than -O2 in CFLAGS applies to every file unchanged.
-# A frame pointer saves more in the unwind tables than it costs in code.
-COMPILE_SMALL = $(patsubst -O2,$(CC_SMALLEST) -fno-omit-frame-pointer,$(COMPILE))
-# Tests spend their time in the library, and compile in half the time this way. With a sanitizer,
-# optimizing a test program takes longer than running it.
-COMPILE_TEST = $(patsubst -g,-g1,$(patsubst -O2,-O1,$(COMPILE))) \
-    $(if $(filter asan tsan,$(FLAVOUR)),$(if $(filter test_%,$(notdir $<)),-O0))
 LINK = $(CC) $(MSY_LDFLAGS) $(CFLAGS) $(LDFLAGS)
+LINK_TEST = $(LINK) $(LD_TESTS) $(TEST_STRIP_$(FLAVOUR))
 LINK_CXX = $(CXX) $(MSY_LDFLAGS) $(CFLAGS) $(LDFLAGS)
-# -MMD -MP: which headers an object was made from, for the next run.
-DEPFLAGS = -MMD -MP -MF $(@:.o=.d)

@@ -82,6 +82,7 @@ uninstall:
 # The committed tree, nothing of the working folder: the same commit gives the same bytes.
 DIST := meshsync-$(VERSION)
 dist:
+	@test -e .git || { echo 'meshsync: make dist needs a git clone' >&2; exit 1; }
 	@mkdir -p $(O)
 	git archive --format=tar --prefix=$(DIST)/ HEAD | gzip -9n >$(O)/$(DIST).tar.gz
 	cd $(O) && sha256sum $(DIST).tar.gz >$(DIST).tar.gz.sha256

@@ -100,31 +100,28 @@ if [ -n "$upnp" ] && $pkg_config --exists 'miniupnpc >= 2.1' 2>/dev/null; then
     gateways="$gateways $($pkg_config --cflags miniupnpc) -DMSY_UPNP_SONAME=$upnp"
 fi
 
-# gcc knows -Oz from version 12 on.
-smallest=-Os
-if $cc -Oz -fsyntax-only -xc /dev/null 2>/dev/null; then
-    smallest=-Oz
+# ccache fails every compilation if it cannot write to its cache.
+ccache=$(command -v ccache)
+if [ -n "$ccache" ] && scratch=$(mktemp -d); then
+    echo "int probe_$$;" >"$scratch/probe.c"
+    "$ccache" $cc -c "$scratch/probe.c" -o "$scratch/probe.o" 2>/dev/null || ccache=
+    rm -rf "$scratch"
 fi
-# Packed relocations need glibc 2.36 and binutils 2.38.
-packed=-Wl,-z,pack-relative-relocs
-printf '#include <features.h>\n#if __GLIBC_PREREQ(2, 36)\nint main(void) { return 0; }\n#endif\n' |
-    $cc -xc - $packed -Wl,--fatal-warnings -o /dev/null 2>/dev/null || packed=
 # Linking some 200 test programs takes half the time with gold.
 fast_linker=-fuse-ld=gold
 $cc $fast_linker -Wl,--version >/dev/null 2>&1 || fast_linker=
 
 # On x86, gcc clears small structs with "rep stos", which is slower for them than memset().
-fastest=-mstringop-strategy=libcall
-$cc $fastest -Werror -E -x c /dev/null >/dev/null 2>&1 || fastest=
+tuning=-mstringop-strategy=libcall
+$cc $tuning -Werror -E -x c /dev/null >/dev/null 2>&1 || tuning=
 
 core="libuv lmdb $msgpack libsodium libzstd"
 # shellcheck disable=SC2086
 cat <<END
 CONFIG_KEY := $(echo "$cc $pkg_config" | tr ' ' '_')
 CC_KIND := $kind
-CC_SMALLEST := $smallest
-CC_FASTEST := $fastest
-LD_PACKED := $packed
+CC_TUNING := $tuning
+CCACHE ?= \$(wildcard $ccache)
 LD_TESTS := $fast_linker
 MSGPACK_PC := $msgpack
 UV_PRIVATE_PC := $uv_private

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Defines the plans that tests/run.py runs. A plan is a sequence of stages, and a stage is a set of
-jobs that run in parallel."""
+"""Defines the plans that tests/run.py runs. A plan is a set of jobs, each of which names the make
+targets and the other jobs that it needs."""
 
+import dataclasses
+import functools
 import glob
 import os
 import shutil
@@ -9,14 +11,17 @@ import subprocess
 import sys
 import zlib
 
-BUILD = "build"
-CORE = ("base clock wire secure store log leaf access state undo verify replica peer presence sync "
-        "mesh couple").split()
+from compat.releases import COMMITS as RELEASES
+from runner.command import Plan
+from runner.jobs import BUILD, Job, folder_of, targets
+from tidy.rules import CORE
+
 # Minimum line and branch coverage of the core, in percent. Never lower these.
 COVERAGE_LINES_MIN = 96.0
 COVERAGE_BRANCHES_MIN = 85.2
 
-RELEASES = ("0.2", "0.1")
+# These lack features of the later releases, and must forward or refuse their data.
+EARLY_RELEASES = ("0.1", "0.2")
 # The seed of every plan but a soak. Nothing in CI depends on the date or on the machine's speed.
 SEED = 20260301
 
@@ -106,20 +111,34 @@ ENCRYPTED_SAMPLE = (*("conform/test_store" + name for name in (
 # These choose for themselves which nodes to encrypt.
 ENCRYPTED_EXCLUDED = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
                       "unit/api/test_protection")
+# Existing tests that also run on encrypted nodes: a sample in a campaign, and all in a soak.
+E2E_ENCRYPTED_SAMPLE = ("test_files", "test_http", "test_signers", "test_tables")
+E2E_ENCRYPTED = (*E2E_ENCRYPTED_SAMPLE, "test_folder_use", "test_ttl", "test_undo")
 # The tests of tests/connect.
 CONNECT_ASAN = ("test_kills", "test_source", "test_exec", "test_webhook")
 # These run thousands of commands, which start slowly under ASan, so only their drivers have it.
 CONNECT_ASAN_DRIVERS = ("test_kafka", "test_nats", "test_mqtt")
 # The cases of test_kills that run under TSan, which cannot follow client libraries.
 CONNECT_TSAN = ("exec", "schedule")
-TSAN_ENGINE = ("meshnode", *(f"{BUILD}/tsan/meshnode-{name}" for name in CONNECT_TSAN))
+# The make targets that a script needs besides meshnode and its drivers.
+SCRIPT_TARGETS = {"e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("examples",),
+                  "e2e/test_consistency": (f"{BUILD}/tests/history/test_history",),
+                  "operate/test_diagnosis": ("python",), "operate/test_packages": ("lib", "ml"),
+                  "operate/test_operating": ("lib", "ml")}
+# The Python tests that need more packages than NumPy, and those that also run with the newest ones.
+PYTHON_WHEEL_ONLY = ("batches captured_tables feast* files_torch fsspec* load_slices oracle_* "
+                     "round_trips")
+PYTHON_NEW = "columns fsspec* integrations lineage load_* round_trip* rows sites"
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
             "sim/test_parallel_fetch", "sim/test_message_storm")
-# These mostly wait, and would leave the processors idle at the end of a stage.
-STARTED_FIRST = ("unit/folder/test_folder_model", "unit/folder/test_folders")
-E2E_LONG = ("test_fifty_nodes",)
+# These run in the campaign instead of the check, which has a quicker test of each feature.
+SLOW = (*SIM_LONG, "e2e/test_fifty_nodes", "e2e/test_options", "e2e/test_consistency",
+        "fault/test_alloc_api", "fault/test_alloc_replica", "fault/test_catch_up_crash",
+        "fault/test_damage", "fault/test_mesh_fails", "fault/test_power_loss",
+        "fault/test_syscalls", "sim/test_checkpoints", "unit/folder/test_folder_model",
+        "unit/transfer/test_swarm")
 # These repeat on bulk data the code paths that shorter tests run under ASan.
 ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",
              "fault/test_catch_up_crash", "fault/test_power_loss", "unit/api/test_undo",
@@ -153,69 +172,15 @@ VALGRIND_EXCLUDED = ("conform/test_store_encrypted", "unit/api/test_encrypted_me
 
 def stale_names():
     """The entries of the lists above that match no test, for example after a test was renamed."""
-    programs = [os.path.splitext(path)[0][len("tests/"):]
-                for pattern in ("c", "cpp", "py")
-                for path in glob.glob(f"tests/**/test_*.{pattern}", recursive=True)]
-    names = (*TRIES, *STRIDED, *DEEP, *TSAN_SAMPLE, *TSAN_LONG, *VALGRIND_SAMPLE, *SIM_LONG,
-             *STARTED_FIRST, *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
+    known = [*programs(), *(path[:-3] for path in glob.glob("*/test_*.py", root_dir="tests")),
+             *("python/" + name for name in python_files("*"))]
+    names = (*TRIES, *STRIDED, *DEEP, *TSAN_SAMPLE, *TSAN_LONG, *VALGRIND_SAMPLE, *SLOW,
+             *SCRIPT_TARGETS, *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
              *ENCRYPTED, *ENCRYPTED_SAMPLE, *ENCRYPTED_EXCLUDED,
-             *("e2e/" + name for name in E2E_LONG + TSAN_E2E),
+             *("e2e/" + name for name in E2E_ENCRYPTED + TSAN_E2E),
              *("connect/" + name for name in CONNECT_ASAN + CONNECT_ASAN_DRIVERS))
-    return sorted({name for name in names if name not in programs and not (
-        name.endswith("/") and any(program.startswith(name) for program in programs))})
-
-
-class Job:
-    """A named command. It passes if it exits with 0 before its timeout."""
-
-    def __init__(self, name, argv, timeout_s=300, env=None, shows=False):
-        self.name = name
-        self.argv = argv
-        self.timeout_s = timeout_s
-        self.env = env or {}
-        self.shows = shows  # Print the job's output even if it passes.
-
-
-class Stage:
-    """A group of jobs. The list is computed only after the earlier stages, which may build them."""
-
-    def __init__(self, name, jobs):
-        self.name = name
-        self.jobs = jobs
-
-
-class Plan:
-    def __init__(self, minutes_max, *stages):
-        self.minutes_max = minutes_max
-        self.stages = stages
-
-
-class Context:
-    """The command line options of the run."""
-
-    def __init__(self, make, jobs, variables, only):
-        self.make = make
-        self.jobs = jobs
-        self.variables = variables
-        self.only = only
-
-    def wanted(self, name):
-        return self.only in name or name.startswith("build")
-
-    def make_argv(self, flavour, *goals, jobs=None):
-        argv = self.make.split() + ["--no-print-directory", f"-j{jobs or self.jobs}", "WERROR=1"]
-        argv += self.variables
-        if flavour != "plain":
-            argv += [f"O={BUILD}/{flavour}", f"FLAVOUR={flavour}"]
-        return argv + list(goals)
-
-    def lines_of(self, flavour, goal):
-        """The lines that a listing goal of the Makefile prints."""
-        environment = {key: value for key, value in os.environ.items()
-                       if key not in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL")}
-        done = subprocess.run(self.make_argv(flavour, "-s", goal, jobs=1), env=environment,
-                              stdout=subprocess.PIPE, text=True, check=False)
-        return [line for line in done.stdout.splitlines() if line]
+    return sorted({name for name in names if name not in known and not (
+        name.endswith("/") and any(program.startswith(name) for program in known))})
 
 
 def environment_of(flavour, **more):
@@ -223,7 +188,7 @@ def environment_of(flavour, **more):
     env = {
         "MESHSYNC_FLAVOUR": flavour,
         "MESHSYNC_BUILD": os.path.abspath(BUILD),
-        "MESHNODE": os.path.abspath(os.path.join(BUILD, "meshnode")),
+        "MESHNODE": os.path.abspath(os.path.join(folder_of(flavour), "meshnode")),
         # msgpack-c allocates up to 128 GiB for a corrupt length, which ASan takes a minute to mark.
         "ASAN_OPTIONS": "detect_stack_use_after_return=1:detect_leaks=1"
                         ":allocator_may_return_null=1:max_allocation_size_mb=1000",
@@ -240,258 +205,301 @@ def environment_of(flavour, **more):
     return env
 
 
-def name_of(program):
-    """build/asan/tests/unit/base/test_buf -> unit/base/test_buf."""
-    return program.split("/tests/", 1)[1]
+def seed():
+    return int(os.environ["MESHSYNC_SEED"])
 
 
-# Builds. They continue after errors, so that one broken test does not hide the others.
-
-def build(flavour, *goals, minutes=35):
-    def jobs(context):
-        argv = context.make_argv(flavour, "-k", *goals)
-        return [Job(f"build {flavour}", argv, minutes * 60)]
-    return Stage(f"build {flavour}", jobs)
+def stems(pattern):
+    """The names of the matching files, without their folder and extension."""
+    return sorted(os.path.splitext(os.path.basename(path))[0] for path in glob.glob(pattern))
 
 
-# Tests.
+def without(names, excluded):
+    return [name for name in names if name not in excluded]
 
-def tests(flavour, prefixes=("",), timeout_s=300, wrapper=(), label=None, effort=None, **env):
-    """Jobs for the test programs whose names start with one of the prefixes. Randomized programs
-    get effort times their TRIES, or no limit if effort is None."""
-    def job(program):
-        name = name_of(program)
+
+def plain(*names):
+    return targets("plain", *names)
+
+
+def script(name, path, *arguments, timeout_s=900, env=None, python=sys.executable, **more):
+    return Job(name, [python, path, *arguments], timeout_s, environment_of("plain", **env or {}),
+               **more)
+
+
+@functools.cache
+def works(*argv):
+    return shutil.which(argv[0]) and subprocess.run(argv, capture_output=True).returncode == 0
+
+
+def tested_python():
+    """Debian's Python has the test packages, whichever Python comes first in PATH."""
+    has_packages = works(sys.executable, "-c", "import numpy, pytest")
+    return sys.executable if has_packages else "/usr/bin/python3"
+
+
+def wrapper_of(flavour):
+    """TSan cannot start with the address space randomization of some kernels."""
+    return ("setarch", "-R") if flavour == "tsan" and works("setarch", "-R", "true") else ()
+
+
+# Test programs.
+
+def programs(*chosen):
+    """The names of the test programs: all, or those that are chosen by name or by folder."""
+    names = sorted(os.path.splitext(path)[0] for suffix in ("c", "cpp")
+                   for path in glob.glob(f"**/test_*.{suffix}", root_dir="tests", recursive=True))
+    folders = tuple(name for name in chosen if name.endswith("/"))
+    return [name for name in names if not chosen or name in chosen or name.startswith(folders)]
+
+
+def tests(flavour, names, timeout_s=900, wrapper=(), label=None, effort=None, **env):
+    """Randomized programs get effort times their TRIES, or no limit if effort is None."""
+    def job(name):
+        program = f"{folder_of(flavour)}/tests/{name}"
         environment = environment_of(flavour, **env)
         if effort is not None and name in TRIES:
             environment["MESHSYNC_TRIES"] = str(max(1, round(TRIES[name] * effort)))
-        return Job(f"{label or flavour} {name}", [*wrapper, program], timeout_s, environment,
-                   shows=flavour == "plain" and not wrapper)
+        return Job(f"{label or flavour} {name}", [*wrapper_of(flavour), *wrapper, program],
+                   timeout_s, environment, targets(flavour, program))
 
-    return lambda context: [job(program) for program in context.lines_of(flavour, "test-list")
-                            if name_of(program).startswith(prefixes)]
-
-
-def without(jobs, names):
-    return lambda context: [job for job in jobs(context) if not job.name.endswith(names)]
+    return [job(name) for name in names]
 
 
-def encrypted_tests(names):
-    """The programs with these names or in these folders, on encrypted stores."""
-    def jobs(context):
-        every = tests("plain", names, 900, label="encrypted", effort=0.2, **LESS,
-                      MESHSYNC_ENCRYPTED=1)
-        return [job for job in without(every, ENCRYPTED_EXCLUDED)(context)
-                if job.name.endswith(names) or os.path.dirname(name_of(job.argv[0])) + "/" in names]
-    return jobs
+def encrypted_tests(chosen):
+    return tests("plain", without(programs(*chosen), ENCRYPTED_EXCLUDED), label="encrypted",
+                 effort=0.2, **LESS, MESHSYNC_ENCRYPTED=1)
 
 
 def swarm(seeds, timeout_s):
     """Long mesh simulations in two processes, each of which runs the given number of seeds."""
-    def jobs(context):
-        seed = int(os.environ["MESHSYNC_SEED"])
-        return [job for first in (seed, seed + seeds)
-                for job in tests("plain", ("sim/test_sim",), timeout_s, label=f"swarm from {first}",
-                                 MESHSYNC_PROFILE="long", MESHSYNC_SEEDS=seeds,
-                                 MESHSYNC_SEED=first)(context)]
-    return jobs
+    return [job for part in range(2)
+            for job in tests("plain", ["sim/test_sim"], timeout_s, label=f"swarm {part + 1}",
+                             MESHSYNC_PROFILE="long", MESHSYNC_SEEDS=seeds,
+                             MESHSYNC_SEED=seed() + part * seeds)]
+
+
+def proofs():
+    """The property tests, fault injection and simulations at their exhaustive sizes."""
+    names = without(programs("fault/", "history/", "laws/", "sim/"), ["sim/test_sim"])
+    return [*kills(**PROOFS), *tests("plain", names, 5 * 3600, label="proof", **PROOFS)]
+
+
+def bench_small():
+    """Runs the benchmarks with their smallest parameters, to check that they work."""
+    def job(name):
+        program = f"{BUILD}/bench/{name}"
+        helper = [sys.executable, "tests/small_rules_bench.py"] if name == "bench_rules" else []
+        return Job(f"bench {name}", [*helper, program], 300,
+                   environment_of("plain", MESHSYNC_BENCH_SMALL=1, PYTHONPATH=f"{BUILD}/python"),
+                   plain(program, *(["python"] if helper else [])))
+
+    unaudited = f"{BUILD}/unaudited/meshnode"
+    return [*map(job, stems("bench/bench_*.c")),
+            Job("bench unaudited", [unaudited, "--version"], targets=plain(unaudited))]
+
+
+# Scripts that run real nodes.
+
+def scripts(folder, names, flavour="plain", label=None, arguments=(), timeout_s=900, **env):
+    return [Job(f"{label or flavour} {folder}/{name}",
+                [*wrapper_of(flavour), sys.executable, f"tests/{folder}/{name}.py", *arguments],
+                timeout_s, environment_of(flavour, **env),
+                (*targets(flavour, "meshnode", "drivers"),
+                 *plain(*SCRIPT_TARGETS.get(f"{folder}/{name}", ()))))
+            for name in names]
 
 
 def kills(**numbers):
     """The kill test of the real binary, with the given sizes and another seed than the check's."""
-    seed = int(os.environ["MESHSYNC_SEED"]) + 1
-    return Job("kills of the real binary", [sys.executable, "tests/e2e/test_kill.py"], 1800,
-               environment_of("plain", PYTHONDONTWRITEBYTECODE=1, **numbers, MESHSYNC_SEED=seed),
-               shows=True)
-
-
-def deep_tests(context):
-    """Continues from seeds that the check has not reached."""
-    seed = int(os.environ["MESHSYNC_SEED"]) + 1000000
-    return tests("plain", DEEP, 900, label="more", effort=4, **CHECK, MESHSYNC_SEED=seed)(context)
-
-
-def proofs(context):
-    """The property tests, fault injection and simulations at their exhaustive sizes."""
-    jobs = tests("plain", ("fault/", "history/", "laws/", "sim/"), 5 * 3600, label="proof",
-                 **PROOFS)(context)
-    return [kills(**PROOFS), *(job for job in jobs if not job.name.endswith(" sim/test_sim"))]
-
-
-def as_root(context):
-    """Tests that need mounts or private namespaces. Each skips itself if that is not permitted."""
-    del context
-    return [Job("e2e " + os.path.basename(path)[:-3], [sys.executable, path], 600,
-                environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
-            for path in sorted(glob.glob("tests/e2e/root_*.py"))]
-
-
-def end_to_end(context):
-    del context
-    return [Job("e2e " + os.path.basename(path)[:-3], [sys.executable, path], 600,
-                environment_of("plain", PYTHONDONTWRITEBYTECODE=1, **CHECK),
-                shows=path.endswith("test_kill.py"))
-            for path in sorted(glob.glob("tests/e2e/test_*.py"))]
-
-
-def operations(context):
-    """The HTTP API, metrics, dashboard and guides with real clients, Prometheus and a browser."""
-    del context
-    return [Job("operate " + os.path.basename(path)[:-3], [sys.executable, path], 900,
-                environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
-            for path in sorted(glob.glob("tests/operate/test_*.py"))]
-
-
-def plain_node_with_drivers(flavour):
-    """A copy of the plain meshnode that finds the drivers of another build beside itself."""
-    folder = f"{BUILD}/{flavour}/plain-node"
-    shutil.rmtree(folder, ignore_errors=True)
-    os.makedirs(folder)
-    for program in glob.glob(f"{BUILD}/meshnode") + glob.glob(f"{BUILD}/{flavour}/meshnode-*"):
-        shutil.copy(program, folder)
-    return f"{folder}/meshnode"
-
-
-def connectors(flavour, names=("test_*",), cases=(), drivers_only=False, **env):
-    """Tests of tests/connect, with the meshnode and the drivers of a build."""
-    def jobs(context):
-        del context
-        program = (plain_node_with_drivers(flavour) if drivers_only else
-                   os.path.join(BUILD, "" if flavour == "plain" else flavour, "meshnode"))
-        wrapper = tsan_wrapper() if flavour == "tsan" else ()
-        return [Job(f"{flavour} {path[len('tests/'):-3]}",
-                    [*wrapper, sys.executable, path, *cases], 1800,
-                    environment_of(flavour, PYTHONDONTWRITEBYTECODE=1, **env,
-                                   MESHNODE=os.path.abspath(program)))
-                for name in names for path in sorted(glob.glob(f"tests/connect/{name}.py"))]
-    return jobs
-
-
-def connectors_sample(context):
-    """Each test runs either plain or under ASan, so that no server starts twice."""
-    return [*connectors("asan", CONNECT_ASAN_DRIVERS, drivers_only=True)(context),
-            *without(connectors("plain"), CONNECT_ASAN + CONNECT_ASAN_DRIVERS)(context),
-            *connectors("asan", CONNECT_ASAN)(context),
-            *connectors("tsan", ("test_kills",), CONNECT_TSAN)(context)]
-
-
-def end_to_end_long(context):
-    return [job for job in end_to_end(context) if job.name.endswith(E2E_LONG)]
-
-
-def compat(script, *arguments):
-    return Job(" ".join(("compat", script, *arguments)),
-               [sys.executable, f"tests/compat/{script}.py", *arguments], 900,
-               environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
-
-
-def packaging(context):
-    """The packages, the image and the chart with the real tools, and rolling upgrades."""
-    return [*(Job("packaging " + os.path.basename(path)[:-3], [sys.executable, path], 1800,
-                  environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
-              for path in sorted(glob.glob("tests/packaging/test_*.py"))),
-            *rolling_upgrades(context)]
-
-
-def rolling_upgrades(context):
-    del context
-    return [compat("rolling_upgrade", release) for release in RELEASES]
-
-
-def undo_with_releases(context):
-    """Uses the binaries that compatibility() has built, so it belongs in a later stage."""
-    del context
-    return [compat("files_with_release", "0.2")] + [
-        compat(script, release)
-        for script in ("undo_with_release", "snapshots_with_release", "keys_with_release",
-                       "local_with_release", "relay_with_release", "labels_with_release",
-                       "rules_with_release", "ml_with_release", "flush_with_release")
-        for release in RELEASES]
-
-
-def tables_with_releases(context):
-    """Like undo_with_releases(), it belongs in a stage after compatibility()."""
-    return [Job("compat tables_with_release", context.make_argv("plain", "python-tables-released"),
-                900, environment_of("plain", PYTHONDONTWRITEBYTECODE=1))]
-
-
-def compatibility(context):
-    """Programs and nodes of each release against the current code."""
-    return [*(compat("mixed_mesh", release) for release in RELEASES),
-            *(compat("old_programs", release, part)
-              for part in ("cli", "examples") for release in RELEASES),
-            Job("compat old_programs 0.2 python", context.make_argv("plain", "python-released"),
-                600, environment_of("plain", PYTHONDONTWRITEBYTECODE=1))]
-
-
-# Existing tests that also run on encrypted nodes: a sample in a campaign, and all in a soak.
-E2E_ENCRYPTED_SAMPLE = ("test_files", "test_http", "test_signers", "test_tables")
-E2E_ENCRYPTED = (*E2E_ENCRYPTED_SAMPLE, "test_folder_use", "test_ttl", "test_undo")
+    return scripts("e2e", ["test_kill"], label="more", timeout_s=1800, **numbers,
+                   MESHSYNC_SEED=seed() + 1)
 
 
 def e2e_encrypted(names):
-    return lambda _: [Job("encrypted " + name, [sys.executable, f"tests/e2e/{name}.py"], 600,
-                          environment_of("plain", PYTHONDONTWRITEBYTECODE=1, MESHSYNC_ENCRYPTED=1))
-                      for name in names]
+    return scripts("e2e", names, label="encrypted", MESHSYNC_ENCRYPTED=1)
 
 
-def python(goal, timeout_s, **env):
-    """The tests of the Python package, run by a goal of mk/python.mk."""
-    def jobs(context):
-        return [Job(goal, context.make_argv("plain", goal), timeout_s,
-                    environment_of("plain", **env), shows=True)]
+def connectors(names, flavour="plain", **more):
+    return scripts("connect", names, flavour, timeout_s=1800, **more)
+
+
+def connectors_sample():
+    """Each test runs either plain or under ASan, so that no server starts twice."""
+    # meshnode finds the drivers beside itself.
+    folder = f"{BUILD}/asan/plain-node"
+    copy = f"mkdir -p {folder} && cp -f {BUILD}/meshnode {BUILD}/asan/meshnode-* {folder}"
+    mixed = Job("plain meshnode with ASan drivers", ["sh", "-c", copy],
+                targets=(*plain("meshnode"), *targets("asan", "drivers")))
+    others = without(stems("tests/connect/test_*.py"), CONNECT_ASAN + CONNECT_ASAN_DRIVERS)
+    return [*(dataclasses.replace(job, targets=(), needs=[mixed])
+              for job in connectors(CONNECT_ASAN_DRIVERS, "asan",
+                                    MESHNODE=os.path.abspath(f"{folder}/meshnode"))),
+            *connectors(others), *connectors(CONNECT_ASAN, "asan"),
+            *connectors(["test_kills"], "tsan", arguments=CONNECT_TSAN)]
+
+
+def packaging():
+    """The packages, the image and the chart with the real tools, and rolling upgrades."""
+    return [*(dataclasses.replace(job, targets=plain("deb", "image"))
+              for job in scripts("packaging", stems("tests/packaging/test_*.py"), timeout_s=1800)),
+            *(with_release("rolling_upgrade", release) for release in RELEASES)]
+
+
+# Earlier releases.
+
+def compat(name, *arguments, **more):
+    return script(" ".join(("compat", name, *arguments)), f"tests/compat/{name}.py", *arguments,
+                  **more)
+
+
+def with_release(name, release, *arguments, goals=(), **more):
+    """A test that runs the release's own binaries."""
+    return compat(name, release, *arguments, needs=[compat("releases", release, timeout_s=1800)],
+                  targets=plain("meshnode", *goals), **more)
+
+
+def released_tests(release, part, python=None, **more):
+    """A part of the release's own tests, on the current code."""
+    return compat("old_programs", release, part, python=python or tested_python(),
+                  targets=plain("lib", "ml", "meshnode", "drivers", "python"), **more)
+
+
+def released_integrations(make, release):
+    return released_tests(release, "integrations", f"{BUILD}/venv-new/bin/python",
+                          needs=[with_wheel(make, "new")])
+
+
+def compatibility(make):
+    jobs = [with_release("files_with_release", "0.2"), released_tests("0.2", "python"),
+            released_integrations(make, "0.2")]
+    for release in RELEASES:
+        jobs += [*(with_release(name, release)
+                   for name in ("mixed_mesh", "rolling_upgrade", "undo_with_release")),
+                 with_release("tables_with_release", release, goals=["python"],
+                              python=tested_python()),
+                 with_release("old_programs", release, "examples", goals=["lib", "ml", "pc"]),
+                 released_tests(release, "cli")]
+    for release in EARLY_RELEASES:
+        jobs += [with_release(f"{feature}_with_release", release) for feature in (
+            "snapshots", "keys", "local", "relay", "labels", "rules", "ml", "flush")]
+    for release in without(RELEASES, EARLY_RELEASES):
+        jobs += [released_tests(release, "python"), released_tests(release, "services"),
+                 with_release("program_interface", release, goals=["drivers", "python"]),
+                 with_release("stores_with_release", release, goals=["python"])]
     return jobs
 
 
-def bench_small(context):
-    """Runs the benchmarks with their smallest parameters, to check that they work."""
-    with_store = [sys.executable, "-B", "tests/small_rules_bench.py"]
-    return [Job("bench " + os.path.basename(path),
-                [*with_store, path] if path.endswith("/bench_rules") else [path], 300,
-                environment_of("plain", MESHSYNC_BENCH_SMALL=1, PYTHONPATH=f"{BUILD}/python"))
-            for path in context.lines_of("plain", "bench-list")]
+def compatibility_in_full(make):
+    return [job for release in without(RELEASES, EARLY_RELEASES)
+            for job in (released_tests(release, "all-cli", timeout_s=3600),
+                        released_tests(release, "all-python", timeout_s=3600),
+                        released_integrations(make, release))]
 
 
-def fuzz_replay(context):
-    """Runs every saved corpus input through its fuzz target under ASan."""
-    jobs = []
-    for program in context.lines_of("asan", "replay-list"):
-        name = os.path.basename(program)
-        corpus = sorted(glob.glob(f"tests/fuzz/corpus/{name[len('fuzz_'):]}"))
-        jobs.append(Job(f"replay {name}", [program, *corpus], 300, environment_of("asan")))
-    return jobs
+# The Python package.
+
+def python_files(patterns):
+    return [name for pattern in patterns.split()
+            for name in stems(f"bindings/python/tests/test_{pattern}.py")]
+
+
+def pytest(name, python, files, *options, **more):
+    return script(name, "-m", "pytest", "-q", "-p", "no:cacheprovider", *options,
+                  *(f"bindings/python/tests/{file}.py" for file in files), python=python,
+                  timeout_s=1800, **more)
+
+
+def python_tests(label="plain", **env):
+    """The tests on the build folder, with NumPy as the only optional package."""
+    build = os.path.abspath(BUILD)
+    env.update(PATH=f"{build}:{os.environ['PATH']}", PYTHONPATH=f"{build}/python",
+               MESHSYNC_WITHOUT="torch polars pandas pyarrow")
+    return [pytest(f"{label} python/{name}", tested_python(), [name], env=env,
+                   targets=plain("python", "meshnode", "drivers"))
+            for name in without(python_files("*"), python_files(PYTHON_WHEEL_ONLY))]
+
+
+def venv(make, name, **more):
+    """Installs one of the environments of mk/python.mk."""
+    return Job(f"venv {name}", make.argv(f"{BUILD}/venv-{name}/packages"), 1800, **more)
+
+
+def wheel(make):
+    return Job("wheel", make.argv("wheel"), 900, needs=[venv(make, "tools")],
+               targets=plain("python", "meshnode", "drivers", f"{BUILD}/linked/meshnode"))
+
+
+def with_wheel(make, name):
+    return Job(f"wheel {name} install",
+               [f"{BUILD}/venv-{name}/bin/pip", "install", "-q", "--no-index", "--no-deps",
+                "--force-reinstall", "--find-links", f"{BUILD}/wheel", "pymeshsync"],
+               needs=[wheel(make), venv(make, name)])
+
+
+def python_campaign(make):
+    """Types, the ways to install, and all tests on the wheel, where no compiler is in PATH."""
+    def on_wheel(name, part, files, *options):
+        folder = os.path.abspath(f"{BUILD}/venv-{name}/bin")
+        return pytest(f"wheel {name} {part}", f"{folder}/python", files, *options,
+                      needs=[with_wheel(make, name)],
+                      env={"PATH": folder, "MESHSYNC_WITH_ALL": 1, "MESHSYNC_ROWS": 300_000,
+                           "MESHSYNC_EXAMPLES": 100})
+
+    def typing(name, *arguments, **more):
+        return script(f"python {name}", "-m", *arguments, python=f"{BUILD}/venv-old/bin/python",
+                      needs=[with_wheel(make, "old")], **more)
+
+    from_git = make.argv("python-git") if os.path.exists(".git") else [
+        "sh", "-c", "echo this is not a git clone; exit 77"]
+    elsewhere = python_files("feast* fsspec* oracle_*")
+    # Importing the optional packages takes seconds, so a job has many files.
+    return [*(on_wheel("old", f"python/test_{letters}*",
+                       without(python_files(f"{letters}*"), elsewhere))
+              for letters in ("[a-e]", "[f-k]", "[l-o]", "[!a-o]")),
+            on_wheel("new", "python", python_files(PYTHON_NEW), "-k", "not resume"),
+            on_wheel("new", "python/test_oracle_*", python_files("oracle_*")),
+            on_wheel("feast", "python", python_files("feast*")),
+            typing("types", "mypy", "--cache-dir", f"{BUILD}/mypy"),
+            typing("stubs", "mypy.stubtest", "meshsync._core", "--ignore-disjoint-bases",
+                   env={"PYTHONPATH": f"{BUILD}/python"}),
+            # Like the wheel, this writes metadata into the source tree, so they cannot overlap.
+            Job("python sdist", make.argv("python-sdist"), 1800, needs=[wheel(make)]),
+            Job("python from git", from_git, 900, targets=wheel(make).targets)]
 
 
 # Rules and contracts.
 
-def rules(context):
-    lib = os.path.join(BUILD, "libmeshsync.so")
-    return [
-        Job("tidy", [sys.executable, "tests/tidy/tidy.py"]),
-        Job("tidy canaries", [sys.executable, "tests/tidy/tidy.py", "--canaries"]),
-        Job("abi: symbols and status numbers",
-            [sys.executable, "tests/abi/abi.py", "--lib", lib]),
-        compat("interface"),
-        Job("docs", [sys.executable, "tests/docs/docs.py"]),
-        Job("generated API description", [sys.executable, "bindings/generate.py", "--check"]),
-        Job("independent reader of the change format",
-            [sys.executable, "tests/docs/second_reader.py"]),
-        Job("independent content ids", [sys.executable, "tests/docs/content_ids.py"]),
-    ]
-
-
-def consumers(context):
-    """Compiles the public headers and the installed library as an application would."""
-    return [Job("headers alone, C11 and C++17", [sys.executable, "tests/abi/headers.py"]),
-            Job("consumer outside the tree", [sys.executable, "tests/abi/consumer.py",
-                                              *context.make_argv("plain")])]
-
-
-def format_check(context):
-    del context
+def source_rules(make):
     files = sorted(path for root in ("include", "lib", "examples", "tests", "bench", "bindings")
                    for path in glob.glob(f"{root}/**/*.*", recursive=True)
                    if path.endswith((".c", ".h", ".cpp", ".hpp")))
-    return [Job("format", ["clang-format", "--dry-run", "-Werror", *files])] if files else []
+    return [script("tidy", "tests/tidy/tidy.py", first=True),
+            script("tidy canaries", "tests/tidy/tidy.py", "--canaries"),
+            Job("format", ["clang-format", "--dry-run", "-Werror", *files], first=True),
+            Job("ruff", [f"{BUILD}/venv-lint/bin/ruff", "check", "-q", "--output-format=concise",
+                         "--no-cache", "setup.py", "mk", "bindings", "examples", "tests", "bench"],
+                needs=[venv(make, "lint", first=True)], first=True)]
+
+
+def contracts():
+    return [script("docs", "tests/docs/docs.py", first=True),
+            script("generated API description", "bindings/generate.py", "--check", first=True),
+            script("abi: symbols and status numbers", "tests/abi/abi.py", "--lib",
+                   f"{BUILD}/libmeshsync.so", targets=plain("lib", "ml")),
+            compat("interface"), compat("missing_history"),
+            script("independent reader of the change format", "tests/docs/second_reader.py"),
+            script("independent content ids", "tests/docs/content_ids.py"),
+            *(script(f"tooling/{name}", "-m", "pytest", "-q", "-p", "no:cacheprovider",
+                     f"tests/tooling/{name}.py", python=tested_python())
+              for name in stems("tests/tooling/test_*.py"))]
+
+
+def consumers(make):
+    """Compiles the public headers and the installed library as an application would."""
+    return [script("headers alone, C11 and C++17", "tests/abi/headers.py"),
+            script("consumer outside the tree", "tests/abi/consumer.py", *make.argv(),
+                   targets=plain("all"))]
 
 
 def clang_tidy(name, files, *options, standard="c11"):
@@ -507,28 +515,26 @@ def lint(analysed_share):
     """Lints all files. The clang analyser and cppcheck take twenty times as long as the other
     checks together, so they get only one file in analysed_share. Files are sampled by a hash of
     their path, so that adding a file does not change the rest of the sample."""
-    def jobs(context):
-        files = sorted(path for root in ("lib", "examples")
-                       for path in glob.glob(f"{root}/**/*.c", recursive=True))
-        some = [path for path in files if zlib.crc32(path.encode()) % analysed_share == 0]
-        # cppcheck's uninitialized-value checks ignore status codes; valgrind and clang cover those.
-        cppcheck = Job("cppcheck", ["cppcheck", "--quiet", "--error-exitcode=1", "--inline-suppr",
-                                    "--enable=warning,performance", "--std=c11",
-                                    "--suppress=uninitvar", "--suppress=ctuuninitvar",
-                                    "--suppress=legacyUninitvar",
-                                    "--suppress=uninitStructMember",
-                                    "--suppress=uninitMemberVar",
-                                    "--suppress=uninitDerivedMemberVar",
-                                    "--suppress=duplicateAssignExpression",
-                                    "-D__GNUC__=12", "-D__linux__=1", "-D__SIZEOF_POINTER__=8",
-                                    "-Iinclude", "-Ilib", "-Iexamples", "-Iexamples/meshnode",
-                                    *some], 900)
-        return [*format_check(context), cppcheck,
-                *clang_tidy("clang-tidy", files, "--checks=-clang-analyzer-*"),
-                *clang_tidy("clang-tidy C++", sorted(glob.glob("examples/*.cpp")),
-                            "--checks=-clang-analyzer-*", standard="c++17"),
-                *clang_tidy("analyser", some)]
-    return jobs
+    files = sorted(path for root in ("lib", "examples")
+                   for path in glob.glob(f"{root}/**/*.c", recursive=True))
+    some = [path for path in files if zlib.crc32(path.encode()) % analysed_share == 0]
+    # cppcheck's uninitialized-value checks ignore status codes; valgrind and clang cover those.
+    cppcheck = Job("cppcheck", ["cppcheck", "--quiet", "--error-exitcode=1", "--inline-suppr",
+                                "--enable=warning,performance", "--std=c11",
+                                "--suppress=uninitvar", "--suppress=ctuuninitvar",
+                                "--suppress=legacyUninitvar",
+                                "--suppress=uninitStructMember",
+                                "--suppress=uninitMemberVar",
+                                "--suppress=uninitDerivedMemberVar",
+                                "--suppress=duplicateAssignExpression",
+                                "-D__GNUC__=12", "-D__linux__=1", "-D__SIZEOF_POINTER__=8",
+                                "-Iinclude", "-Ilib", "-Iexamples", "-Iexamples/meshnode",
+                                *some], 900)
+    return [cppcheck,
+            *clang_tidy("clang-tidy", files, "--checks=-clang-analyzer-*"),
+            *clang_tidy("clang-tidy C++", sorted(glob.glob("examples/*.cpp")),
+                        "--checks=-clang-analyzer-*", standard="c++17"),
+            *clang_tidy("analyser", some)]
 
 
 # Sanitizers, Valgrind, fuzzers and coverage.
@@ -538,72 +544,52 @@ VALGRIND = ("valgrind", "--quiet", "--fair-sched=yes", "--error-exitcode=99", "-
             "--num-callers=25")
 
 
-def tsan_wrapper():
-    """A command prefix that disables ASLR, if the kernel's ASLR is incompatible with TSan."""
-    probe = glob.glob(f"{BUILD}/tsan/tests/unit/base/test_*") + [f"{BUILD}/tsan/meshnode"]
-    programs = [path for path in probe if os.access(path, os.X_OK) and os.path.isfile(path)]
-    if programs:
-        done = subprocess.run([programs[0]], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              check=False)
-        if b"unexpected memory mapping" in done.stdout:
-            return ("setarch", "-R")
-    return ()
+def asan_tests(names, effort):
+    """The programs, and every saved input of each fuzz target."""
+    def replay(name):
+        program = f"{BUILD}/asan/tests/replay/{name}"
+        return Job(f"replay {name}", [program, *corpus_of(name)], 300, environment_of("asan"),
+                   targets("asan", program))
+
+    return [*tests("asan", names, effort=effort, **LESS),
+            *map(replay, stems("tests/fuzz/fuzz_*.c"))]
 
 
-def tsan_tests(context, prefixes=("",)):
-    """The tests under TSan, except TSAN_EXCLUDED and SINGLE_THREADED."""
-    single = tuple("tsan " + prefix for prefix in SINGLE_THREADED)
-    jobs = tests("tsan", prefixes, 1200, tsan_wrapper(), effort=0.2, **LESS)(context)
-    jobs += [Job(f"tsan e2e/{name}", [*tsan_wrapper(), sys.executable, f"tests/e2e/{name}.py"], 900,
-                 environment_of("tsan", PYTHONDONTWRITEBYTECODE=1,
-                                MESHNODE=os.path.abspath(f"{BUILD}/tsan/meshnode")))
-             for name in TSAN_E2E]
-    return [job for job in jobs
-            if not job.name.endswith(TSAN_EXCLUDED) and not job.name.startswith(single)]
+def tsan_tests(names):
+    return [*tests("tsan", without(names, programs(*TSAN_EXCLUDED, *SINGLE_THREADED)), 1200,
+                   effort=0.2, **LESS),
+            *scripts("e2e", TSAN_E2E, "tsan")]
 
 
-def build_asan_sample(context):
-    programs = [path for path in context.lines_of("asan", "test-list")
-                if not path.endswith(ASAN_LONG)]
-    return build("asan", "fuzz-replays", "meshnode", "drivers", *programs).jobs(context)
+def valgrind_tests(*chosen):
+    return tests("plain", without(programs(*chosen), VALGRIND_EXCLUDED), 900, VALGRIND, "valgrind",
+                 effort=0.05, **LESS)
 
 
-def asan_sample(context):
-    return without(tests("asan", timeout_s=900, effort=0.15, **LESS), ASAN_LONG)(context)
+def corpus_of(fuzzer):
+    return glob.glob(f"tests/fuzz/corpus/{fuzzer.removeprefix('fuzz_')}")
 
 
-def build_tsan_sample(context):
-    programs = [path for path in context.lines_of("tsan", "test-list")
-                if name_of(path).startswith(TSAN_SAMPLE) and not path.endswith(TSAN_LONG)]
-    return build("tsan", *TSAN_ENGINE, *programs).jobs(context)
-
-
-def tsan_sample(context):
-    return [job for job in tsan_tests(context, TSAN_SAMPLE) if not job.name.endswith(TSAN_LONG)]
-
-
-def fuzz(context):
-    """Runs each fuzz target for FUZZ_SECONDS. Set FUZZ_SEED to reproduce a run."""
-    jobs = []
-    seconds = int(os.environ.get("FUZZ_SECONDS", "60"))
+def fuzz(seconds):
+    """Runs each fuzz target. Set FUZZ_SEED to reproduce a run."""
     # libFuzzer treats seed 0 as "use the current time".
-    seed = int(os.environ.get("FUZZ_SEED", 1 + int(os.environ["MESHSYNC_SEED"]) % 2 ** 31))
-    for program in context.lines_of("fuzz", "fuzz-list"):
-        name = os.path.basename(program)[len("fuzz_"):]
-        found, crashes = f"{BUILD}/fuzz/corpus/{name}", f"{BUILD}/fuzz/artifacts/{name}-"
-        os.makedirs(found, exist_ok=True)
-        os.makedirs(os.path.dirname(crashes), exist_ok=True)
-        kept = [path for path in (f"tests/fuzz/corpus/{name}",) if os.path.isdir(path)]
-        argv = [program, found, *kept, f"-max_total_time={seconds}", f"-seed={seed}",
-                "-timeout=25",
-                "-rss_limit_mb=3000", f"-artifact_prefix={crashes}", "-print_final_stats=1",
+    first = int(os.environ.get("FUZZ_SEED", 1 + seed() % 2 ** 31))
+    crashes = f"{BUILD}/fuzz/artifacts"
+
+    def job(fuzzer):
+        name, program = fuzzer.removeprefix("fuzz_"), f"{BUILD}/fuzz/tests/fuzz/{fuzzer}"
+        found = f"{BUILD}/fuzz/corpus/{name}"
+        argv = ["sh", "-c", f'mkdir -p {found} {crashes} && exec "$@"', "sh", program, found,
+                *corpus_of(fuzzer), f"-max_total_time={seconds}", f"-seed={first}", "-timeout=25",
+                "-rss_limit_mb=3000", f"-artifact_prefix={crashes}/{name}-", "-print_final_stats=1",
                 "-verbosity=0"]
-        jobs.append(Job(f"fuzz {name}", argv, seconds * 3 + 120, environment_of("fuzz")))
-    return jobs
+        return Job(f"fuzz {name}", argv, seconds * 3 + 120, environment_of("fuzz"),
+                   targets("fuzz", program))
+
+    return [job(fuzzer) for fuzzer in stems("tests/fuzz/fuzz_*.c")]
 
 
-def coverage_report(context):
-    del context
+def coverage():
     filters = [part for folder in CORE for part in ("--filter", f"lib/{folder}/")]
     pages = f"{BUILD}/coverage/index.html"
     return [Job("coverage of the core",
@@ -611,73 +597,49 @@ def coverage_report(context):
                  "--exclude-unreachable-branches", "--exclude-throw-branches",
                  "--print-summary", "--html-details", pages,
                  "--fail-under-line", str(COVERAGE_LINES_MIN),
-                 "--fail-under-branch", str(COVERAGE_BRANCHES_MIN)], 900, shows=True)]
+                 "--fail-under-branch", str(COVERAGE_BRANCHES_MIN)], 900,
+                needs=tests("coverage", programs(), **LESS_COVERAGE), shows=True)]
 
 
-BUILD_PLAIN = build("plain", "all", "tests", "python")
-BUILD_BENCHES = build("plain", "all", "tests", "python", "benches")
-BUILD_ASAN = build("asan", "tests", "fuzz-replays")
-ASAN_TESTS = Stage("tests, ASan and UBSan", tests("asan", timeout_s=900, effort=0.3, **LESS))
-REPLAY = Stage("fuzz corpus replay", fuzz_replay)
-BUILD_TSAN = build("tsan", "tests", "meshnode")
-TSAN_TESTS = Stage("tests, TSan", tsan_tests)
+# The plans.
+
+def functional(slow):
+    """The plain C, end-to-end and Python tests: those in SLOW, or the others."""
+    jobs = [*tests("plain", programs(), effort=1, **CHECK),
+            *scripts("e2e", stems("tests/e2e/test_*.py"), **CHECK), *python_tests()]
+    return [job for job in jobs if (job.name.removeprefix("plain ") in SLOW) == slow]
 
 
-def valgrind_tests(context):
-    """The unit, conformance, property and simulation tests under Valgrind."""
-    prefixes = ("unit/", "conform/", "laws/", "sim/")
-    return [job for job in tests("plain", prefixes, 900, VALGRIND, "valgrind", effort=0.05,
-                                 **LESS)(context)
-            if not job.name.endswith(VALGRIND_EXCLUDED)]
+def check(make):
+    return [*source_rules(make), *contracts(), *functional(slow=False)]
 
 
-def valgrind_sample(context):
-    return tests("plain", VALGRIND_SAMPLE, 900, VALGRIND, "valgrind", effort=0.05, **LESS)(context)
+def campaign(make):
+    return [*functional(slow=True), *python_campaign(make), *compatibility(make), *consumers(make),
+            # Real HTTP clients, Prometheus and a browser.
+            *scripts("operate", stems("tests/operate/test_*.py")),
+            # Each of these skips itself without the right to mount or to create namespaces.
+            *scripts("e2e", stems("tests/e2e/root_*.py")),
+            *connectors_sample(), *swarm(4, 900),
+            # Seeds that the check has not reached.
+            *tests("plain", DEEP, label="more", effort=4, **CHECK, MESHSYNC_SEED=seed() + 1000000),
+            *e2e_encrypted(E2E_ENCRYPTED_SAMPLE), *encrypted_tests(ENCRYPTED_SAMPLE),
+            *asan_tests(without(programs(), ASAN_LONG), 0.15),
+            *tsan_tests(without(programs(*TSAN_SAMPLE), TSAN_LONG)),
+            *valgrind_tests(*VALGRIND_SAMPLE), *lint(ANALYSED_SHARE), *bench_small()]
 
-
-def together(*kinds):
-    """Combines several kinds of jobs in one stage, so that a long job leaves no processor idle."""
-    return lambda context: sorted((job for jobs in kinds for job in jobs(context)),
-                                  key=lambda job: not job.name.endswith(STARTED_FIRST))
-
-
-VALGRIND_TESTS = Stage("tests, valgrind", valgrind_tests)
-BUILD_FUZZ = build("fuzz", "fuzzers", "CC=clang")
-COVERAGE = (build("coverage", "tests"),
-            Stage("tests, coverage", tests("coverage", timeout_s=900, **LESS_COVERAGE)),
-            Stage("coverage", coverage_report))
-PACKAGING = (build("plain", "deb", "image"), Stage("packaging", packaging))
 
 PLANS = {
-    # Jobs begin in the order given, so the long ones come first.
-    "check": Plan(30, BUILD_PLAIN,
-                  Stage("tests and rules",
-                        together(python("python-check", 900), without(end_to_end, E2E_LONG),
-                                 without(tests("plain", effort=1, **CHECK), SIM_LONG),
-                                 rules))),
-    "campaign": Plan(75, BUILD_BENCHES,
-                     Stage("python, earlier releases, instrumented builds",
-                           together(python("python-campaign", 2100), build_asan_sample,
-                                    compatibility, build_tsan_sample, operations)),
-                     Stage("sanitizers, long tests, lint",
-                           together(connectors_sample, as_root,
-                                    tests("plain", SIM_LONG, 900, effort=1, **CHECK),
-                                    end_to_end_long, consumers, e2e_encrypted(E2E_ENCRYPTED_SAMPLE),
-                                    deep_tests, swarm(4, 900), undo_with_releases,
-                                    tables_with_releases, rolling_upgrades, tsan_sample,
-                                    asan_sample, fuzz_replay, lint(ANALYSED_SHARE),
-                                    encrypted_tests(ENCRYPTED_SAMPLE),
-                                    valgrind_sample, bench_small))),
-    "packaging": Plan(60, *PACKAGING),
-    "connectors": Plan(60, build("plain", "all", "python"), build("asan", "meshnode", "drivers"),
-                       build("tsan", *TSAN_ENGINE), Stage("connectors", connectors_sample)),
-    "tests": Plan(30, BUILD_PLAIN, Stage("tests", tests("plain"))),
-    "asan": Plan(60, BUILD_ASAN, ASAN_TESTS, REPLAY),
-    "ubsan": Plan(60, build("ubsan", "tests"),
-                  Stage("tests, UBSan", tests("ubsan", timeout_s=900, effort=1, **LESS))),
-    "tsan": Plan(60, BUILD_TSAN, TSAN_TESTS),
-    "valgrind": Plan(60, BUILD_PLAIN, VALGRIND_TESTS),
-    "fuzz": Plan(600, BUILD_FUZZ, Stage("fuzzers", fuzz)),
-    "coverage": Plan(60, *COVERAGE),
-    "lint": Plan(60, Stage("tidy", lambda context: rules(context)[:2]), Stage("lint", lint(1))),
+    "check": Plan(30, check),
+    "campaign": Plan(75, campaign),
+    "packaging": Plan(60, lambda _: packaging()),
+    "connectors": Plan(60, lambda _: connectors_sample()),
+    "tests": Plan(30, lambda _: tests("plain", programs())),
+    "asan": Plan(60, lambda _: asan_tests(programs(), 0.3)),
+    "ubsan": Plan(60, lambda _: tests("ubsan", programs(), effort=1, **LESS)),
+    "tsan": Plan(60, lambda _: tsan_tests(programs())),
+    "valgrind": Plan(60, lambda _: valgrind_tests("unit/", "conform/", "laws/", "sim/")),
+    "fuzz": Plan(600, lambda _: fuzz(int(os.environ.get("FUZZ_SECONDS", "60")))),
+    "coverage": Plan(60, lambda _: coverage()),
+    "lint": Plan(60, lambda make: [*source_rules(make), *lint(1)]),
 }

@@ -7,56 +7,50 @@ up or on a signal, and exits with 1 if anything failed. Add any seed that finds 
 a fixed case. The packaging tests run once, before the clock starts."""
 
 import argparse
+import math
 import os
 import shutil
-import signal
 import sys
-import tempfile
 import time
 
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import plan  # noqa: E402  (in this directory)
-import run  # noqa: E402
+import plan
+from runner import command
+from runner.jobs import complete
+from runner.report import Report
+from runner.results import History, Status
+from runner.schedule import Scheduler
 
 # The test sizes of a full round, which takes about half an hour on two cores. They shrink if less
 # than ROUND_SECONDS is left.
 ROUND_SECONDS = 600
 ROUND = {"swarm": 60, "kills": 100, "seconds": 14, "deep_seconds": 60, "fuzz_seconds": 30}
 ROUND_SEEDS = 1000000  # More seeds than any round uses.
-FOREVER = 10 ** 9  # Seconds.
-# The exhaustive stages run before the rounds and take about an hour and a half.
+# The exhaustive stage runs before the rounds and takes about an hour and a half.
 PROOFS_HOURS_MIN = 2
-PROOFS = (plan.Stage("exhaustive tests", plan.proofs), plan.VALGRIND_TESTS, plan.BUILD_ASAN,
-          plan.ASAN_TESTS, plan.BUILD_TSAN, plan.TSAN_TESTS, *plan.COVERAGE,
-          plan.Stage("lint", plan.lint(1)))
 
 
-class SoakReport(run.Report):
+class SoakReport(Report):
     """Copies the logs of failed jobs, because the next round would overwrite them."""
 
-    def __init__(self, log_dir):
-        super().__init__(log_dir)
-        self.round = 0
-        self.kept = []
+    round = 0
 
-    def add(self, job, problem, seconds, cpu_seconds=0.0):
-        if self.stopping.is_set():
-            return  # The job was interrupted, so its result means nothing.
-        super().add(job, problem, seconds, cpu_seconds)
-        if problem not in (None, run.SKIPPED):
-            path = self.log_path(job.name)
-            kept = os.path.join(self.log_dir, f"failed-round-{self.round}-"
-                                + os.path.basename(path))
-            shutil.copyfile(path, kept)
-            self.kept.append(kept)
-
-    def stop(self, *_):
-        self.stopping.set()
-        run.end_all()
+    def add(self, job, result):
+        super().add(job, result)
+        if result.status == Status.FAILED:
+            path = self.log_path(job)
+            kept = shutil.copyfile(path, path.with_name(f"failed-round-{self.round}-{path.name}"))
+            self.say(f"kept: {kept}")
 
 
-def round_stages(seed, share):
-    """Yields the stages of a round. share is its size as a fraction of a full round."""
+def exhaustive(make):
+    return [*plan.proofs(), *plan.compatibility_in_full(make),
+            *(job for name in ("valgrind", "asan", "tsan", "coverage", "lint")
+              for job in plan.PLANS[name].jobs(make))]
+
+
+def round_stages(share):
+    """The stages of a round, with the core first in case the soak is cut short. share is the
+    round's size as a fraction of a full round."""
     def more(name):
         return max(2, int(ROUND[name] * share))
 
@@ -64,81 +58,56 @@ def round_stages(seed, share):
         return plan.tests("plain", programs, 1800, label="soak", **plan.SOAK_ROUND,
                           MESHSYNC_SECONDS=more(seconds))
 
-    others = tuple(name for name in (*plan.STRIDED, *plan.TRIES) if name not in plan.DEEP)
-
-    def fuzzers(context):
-        os.environ["FUZZ_SECONDS"] = str(more("fuzz_seconds"))
-        return plan.fuzz(context) if shutil.which("clang") else []
-
-    os.environ["MESHSYNC_SEED"] = str(seed)
-    yield plan.Stage("randomized tests", plan.together(
-        plan.connectors("plain", ("soak_*", "test_*"), MESHSYNC_PROFILE="long"),
-        plan.swarm(more("swarm") // 2, 3600), lambda _: [plan.kills(MESHSYNC_KILLS=more("kills"))],
-        plan.encrypted_tests(plan.ENCRYPTED),
-        randomized(plan.DEEP, "deep_seconds"), randomized(others, "seconds"),
-        plan.python("python-check", 1800, MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100)))
-    yield plan.Stage("encrypted nodes", plan.together(
-        plan.e2e_encrypted(plan.E2E_ENCRYPTED),
-        plan.python("python-check", 1800, MESHSYNC_RANDOM=1, MESHSYNC_ENCRYPTED=1)))
-    yield plan.Stage("fuzzers", fuzzers)
+    connectors = plan.stems("tests/connect/soak_*.py") + plan.stems("tests/connect/test_*.py")
+    return [[*plan.swarm(more("swarm") // 2, 3600), *plan.kills(MESHSYNC_KILLS=more("kills")),
+             *randomized(plan.DEEP, "deep_seconds"),
+             *randomized(plan.without((*plan.STRIDED, *plan.TRIES), plan.DEEP), "seconds"),
+             *plan.encrypted_tests(plan.ENCRYPTED)],
+            [*plan.connectors(connectors, MESHSYNC_PROFILE="long"),
+             *plan.python_tests(MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100),
+             *plan.e2e_encrypted(plan.E2E_ENCRYPTED),
+             *plan.python_tests("encrypted", MESHSYNC_RANDOM=1, MESHSYNC_ENCRYPTED=1)],
+            plan.fuzz(more("fuzz_seconds")) if shutil.which("clang") else []]
 
 
-def soak(report, context, scratch, hours, seed):
-    for stage in plan.PACKAGING:
-        if not report.stopping.is_set():
-            run.run_stage(stage, context, report, scratch, time.monotonic() + FOREVER)
+def soak(scheduler, make, args):
+    def run(jobs, deadline=math.inf):
+        chosen = command.named(jobs, args.only or [""])
+        scheduler.run(complete(chosen, make), deadline)
+
+    report = scheduler.report
+    run(plan.packaging())
     begin = time.monotonic()
-    end = begin + (hours * 3600 if hours > 0 else FOREVER)
-    for stage in PROOFS if hours == 0 or hours >= PROOFS_HOURS_MIN else ():
-        if not report.stopping.is_set():
-            run.run_stage(stage, context, report, scratch, end)
-    while not report.stopping.is_set():
-        left = end - time.monotonic()
-        if report.round > 0 and left <= 0:
-            break
+    end = begin + (args.hours * 3600 or math.inf)
+    if args.hours == 0 or args.hours >= PROOFS_HOURS_MIN:
+        run(exhaustive(make), end)
+    while not scheduler.stopped and (report.round == 0 or time.monotonic() < end):
+        seed = os.environ["MESHSYNC_SEED"] = str(args.seed + report.round * ROUND_SEEDS)
         report.round += 1
-        passed, failed = report.passed, len(report.failed)
-        for stage in round_stages(seed, min(1, max(left, 1) / ROUND_SECONDS)):
-            if not report.stopping.is_set():
-                run.run_stage(stage, context, report, scratch, time.monotonic() + FOREVER)
-        print(f"round {report.round}, seeds from {seed}: {report.passed - passed} passed, "
-              f"{len(report.failed) - failed} failed; "
-              f"{(time.monotonic() - begin) / 3600:.2f} hours so far", flush=True)
-        seed += ROUND_SEEDS
+        report.say(f"round {report.round}, with MESHSYNC_SEED={seed}, "
+                   f"after {(time.monotonic() - begin) / 3600:.2f} hours")
+        for jobs in round_stages(min(1, max(end - time.monotonic(), 1) / ROUND_SECONDS)):
+            run(jobs)
+        if any(job.is_build for job in report.jobs[Status.FAILED]):
+            scheduler.stopped = "stopped, because a build has failed"
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--hours", type=float, default=0, help="0 runs until interrupted")
     parser.add_argument("--seed", type=int, default=int(time.time()) * 1000)
-    parser.add_argument("--make", default="make")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 2)
-    parser.add_argument("variables", nargs="*", help="VAR=VALUE, passed to every make")
-    args = parser.parse_args()
+    args, make = command.parse(parser)
 
     os.chdir(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-    log_dir = os.path.join("build", "logs", "soak")
-    os.makedirs(log_dir, exist_ok=True)
-    report = SoakReport(log_dir)
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, report.stop)
-    variables = [word for word in args.variables if not word.startswith("HOURS=")]
-    context = plan.Context(make=args.make, jobs=args.jobs, variables=variables, only="")
     os.environ["MESHSYNC_SEED"] = str(args.seed)
-    scratch = tempfile.mkdtemp(prefix="msy-")
-    try:
-        builds = [plan.BUILD_PLAIN]
-        if shutil.which("clang"):
-            builds.append(plan.BUILD_FUZZ)
-        for stage in builds:
-            run.run_stage(stage, context, report, scratch, time.monotonic() + FOREVER)
-        if not report.failed:
-            soak(report, context, scratch, args.hours, args.seed)
-    finally:
-        shutil.rmtree(scratch, ignore_errors=True)
-    for path in report.kept:
-        print(f"kept: {path}")
-    print(f"{report.round} rounds" + (", interrupted" if report.stopping.is_set() else ""))
+    for text in args.only or ():
+        if not any(command.named(jobs, [text]) for jobs in round_stages(1)):
+            parser.error(f"no job of a round has '{text}' in its name")
+    logs = command.open_logs("soak")
+    report = SoakReport(logs)
+    scheduler = Scheduler(report, History(logs, ""), make.processors, args.fail_fast)
+    soak(scheduler, make, args)
+    report.say(f"{report.round} rounds, {scheduler.stopped or 'complete'}")
     return report.finish()
 
 

@@ -172,6 +172,8 @@ def check_fetched(scratch):
             compiler = re.search(r"^CMAKE_C_COMPILER:\w+=(.*)$", file.read(), re.MULTILINE).group(1)
         run(["make", f"O={out}", f"CC={compiler}", f"{out}/flags"])
         shutil.copytree("build/obj/lib", f"{out}/obj/lib", copy_function=shutil.copyfile)
+        for path in glob.glob(f"{out}/obj/**/*.o", recursive=True):
+            os.utime(path)  # Newer than the generated sources beside them.
     check_cmake("fetched", scratch, f"-DREPOSITORY=file://{repository}", take_objects)
 
 
@@ -191,7 +193,7 @@ def check_probed_again(make, scratch):
     """What was installed after a first build is found by the next: 'make demo', 'make check'."""
     config = os.path.join(scratch, "late", "config.mk")
     status = os.path.join(scratch, "status")
-    ask = [*make, f"O={os.path.dirname(config)}", f"PACKAGES_STATUS={status}", "-s", "test-list"]
+    ask = [*make, f"O={os.path.dirname(config)}", f"PACKAGES_STATUS={status}", "-s", "driver-list"]
     run(ask)
     with open(config, "r+", encoding="utf-8") as file:
         lines = file.readlines()

@@ -1,0 +1,80 @@
+# SPDX-License-Identifier: Apache-2.0
+# How sources become objects. Every goal shares the objects in $(O)/obj.
+
+# The files of a folder are compiled as one translation unit, which saves 40% of the time. Their
+# static names must therefore differ.
+UNITY := lib/% examples/meshnode/% bindings/python/core/%
+# The exceptions: files that some program links without the rest of their folder,
+SEPARATE := lib/base/% lib/fs/% lib/reader/json_% lib/reader/utf8.c examples/meshnode/main.c
+# a file whose kernel header conflicts with the C library's,
+SEPARATE += lib/net/link_pacing.c
+# files with a "flatten" function, which would inline much of the unit,
+SEPARATE += lib/api/read.c lib/state/point_read.c lib/store/lmdb_checked_btree.c
+# and functions that a test or benchmark intercepts with --wrap, which misses calls within a unit.
+SEPARATE += lib/content_store/disk.c lib/store/memtable_flush.c lib/store/store.c \
+    $(addprefix lib/replica/,compact_discard.c compact_sweep.c snapshot_build.c tag_pin.c) \
+    examples/meshnode/audit/audit.c
+
+united = $(filter-out $(SEPARATE),$(filter $(UNITY),$(1)))
+objects = $(addprefix $(O)/obj/,$(addsuffix unity.o,$(sort $(dir $(call united,$(1))))) \
+    $(patsubst %.c,%.o,$(filter-out $(call united,$(1)),$(1))))
+
+# Prints the step and its target, or the full command with V=1. STEPS is their number, if known.
+STEPS_BEGUN :=
+step = $(if $(STEPS),$(eval STEPS_BEGUN += x)[$(words $(STEPS_BEGUN))/$(STEPS)] )
+say = $(if $(filter 1,$(V)),,@printf '  %s%-3s %s\n' '$(step)' $(1) \
+    $(patsubst %/unity.o,%/,$(@:$(O)/obj/%=%)); )
+
+# $(call stamp,FILE,VARIABLE) keeps the variable's value in a file that changes only when it does.
+define stamp
+ifneq ($$(strip $$($(2))),$$(shell cat $(1) 2>/dev/null))
+$(1): FORCE
+endif
+$(1):
+	@mkdir -p $$(@D) && printf '%s\n' '$$(subst ','\'',$$(strip $$($(2))))' >$$@
+endef
+ALL_FLAGS := $(COMPILE) | $(LINK) | $(SEPARATE)
+$(eval $(call stamp,$(O)/flags,ALL_FLAGS))
+$(eval $(call stamp,$(O)/http-setting,HTTP))
+
+# -Werror does not change an object, so it is not in the stamp. Each object keeps its warnings in a
+# file instead, and WERROR=1 compiles only the objects that had some again.
+ifneq ($(ERRORS),)
+$(patsubst %.warnings,%.o,$(shell find $(O)/obj -name '*.warnings' -size +0 2>/dev/null)): FORCE
+endif
+
+# Without the checkout's path in the objects, ccache can serve every clone.
+define compile
+@mkdir -p $(@D)
+$(call say,CC)$(CCACHE) $(1) $(ERRORS) -Iinclude $(OWN_FLAGS) -Ilib $(DEP_CFLAGS) \
+    $(JANSSON_CFLAGS) -fdebug-prefix-map="$$PWD"=. -MMD -MP -c $< -o $@ 2>$(@:.o=.warnings); \
+    status=$$?; cat $(@:.o=.warnings) >&2; exit $$status
+endef
+
+$(O)/obj/lib/%.o: private OWN_FLAGS = $(LIB_STACK)
+$(O)/obj/lib/ml/%.o $(O)/obj/lib/reader/%.o: private OWN_FLAGS = $(LIBPCRE2_8_CFLAGS)
+$(O)/obj/lib/base/callback_wrappers.o: private OWN_FLAGS = $(LIB_STACK) $(CALL_CFLAGS)
+$(O)/obj/examples/%.o: private OWN_FLAGS = -Iexamples -Iexamples/meshnode $(INIH_CFLAGS) \
+    $(LIBMICROHTTPD_CFLAGS)
+$(O)/obj/bench/%.o: private OWN_FLAGS = -Ibench
+$(O)/obj/tests/%.o: private OWN_FLAGS = -Itests -Iexamples -Iexamples/meshnode $(CMOCKA_CFLAGS) \
+    $(TEST_LEVEL)
+
+$(O)/obj/%.o: %.c $(O)/flags
+	$(call compile,$(COMPILE))
+$(O)/obj/%.o: %.cpp $(O)/flags
+	$(call compile,$(COMPILE_CXX))
+$(O)/obj/%.o: $(O)/obj/%.c $(O)/flags
+	$(call compile,$(COMPILE))
+
+# The files are copied, because gcc reports unused macros and constants only in the main file. The
+# folder is a prerequisite, so that deleting a file removes it from the unit.
+members = $(call united,$(filter-out $(HTTP_OMITTED),$(sort $(wildcard $(1)/*.c))))
+.SECONDEXPANSION:
+$(O)/obj/%/unity.c: $$(call members,$$*) %/. $(O)/flags
+	@mkdir -p $(@D)
+	@awk 'FNR == 1 { print "#line 1 \"" FILENAME "\"" } { print }' $(filter %.c,$^) >$@
+$(O)/obj/examples/meshnode/http/unity.c: $(O)/http-setting
+
+# Keep intermediate files, so that relinking a test does not recompile them.
+.SECONDARY:

@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs one job in its own process group and temporary directory."""
+
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+from select import select
+
+from .jobs import Job
+from .results import Result, Status
+
+SKIPPED_CODE = 77  # The exit code of a test that cannot run here. Its last line says why.
+TERMINATE_S = 5
+# Removed from the environment, so that a make started here does not act as a sub-make.
+MAKE_VARIABLES = ("MAKEFLAGS", "MFLAGS", "MAKELEVEL", "MAKEOVERRIDES", "GNUMAKEFLAGS")
+
+
+class Process:
+    def __init__(self, job: Job, log_path: Path) -> None:
+        self.job = job
+        self.begun = time.monotonic()
+        # Keep this path short: the paths of Unix sockets inside it must fit in 107 bytes.
+        self.folder = tempfile.mkdtemp(prefix="msy-")
+        os.chmod(self.folder, 0o711)  # Some tests run commands as another user.
+        inherited = {key: value for key, value in os.environ.items() if key not in MAKE_VARIABLES}
+        try:
+            with log_path.open("wb") as log:
+                self.child = subprocess.Popen(
+                    job.argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                    env={**inherited, **job.env, "TMPDIR": self.folder}, start_new_session=True)
+        except OSError:
+            os.rmdir(self.folder)
+            raise
+        self.descriptor = os.pidfd_open(self.child.pid)
+
+    def fileno(self) -> int:
+        """For select(): the descriptor becomes readable when the job exits."""
+        return self.descriptor
+
+    def has_exited(self, wait_s: float = 0) -> bool:
+        return bool(select([self], [], [], wait_s)[0])
+
+    def is_over(self) -> bool:
+        return self.has_exited() or time.monotonic() - self.begun > self.job.timeout_s
+
+    def send(self, number: int) -> None:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.child.pid, number)
+
+    def end(self) -> Result:
+        """Ends the job and all its children, even after success, and removes its directory."""
+        exited = self.has_exited()
+        if not exited:
+            self.send(signal.SIGTERM)  # Lets make delete a half-written target.
+            self.has_exited(TERMINATE_S)
+        self.send(signal.SIGKILL)
+        _, wait_status, usage = os.wait4(self.child.pid, 0)
+        code = self.child.returncode = os.waitstatus_to_exitcode(wait_status)
+        os.close(self.descriptor)
+        shutil.rmtree(self.folder, ignore_errors=True)
+        status, reason = Status.FAILED, ""
+        if not exited:
+            reason = f"timed out after {self.job.timeout_s:.0f} s"
+        elif code in (0, SKIPPED_CODE):
+            status = Status.SKIPPED if code else Status.PASSED
+        else:
+            reason = f"signal {-code}" if code < 0 else f"exit code {code}"
+        return Result(status, reason, round(time.monotonic() - self.begun, 2),
+                      round(usage.ru_utime + usage.ru_stime, 2))

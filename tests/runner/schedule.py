@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs jobs in parallel, each as soon as the jobs that it needs have passed."""
+
+import math
+import signal
+import time
+from collections.abc import Mapping, Sequence
+from select import select
+
+from .jobs import Job
+from .process import Process
+from .report import Report
+from .results import History, Result, Status
+
+# Many tests mostly wait for timers and disks.
+JOBS_PER_PROCESSOR = 2
+POLL_S = 0.25
+
+
+def in_order(jobs: Sequence[Job], durations: Mapping[str, float]) -> list[Job]:
+    """Cheap checks first, then prerequisites, then the longest jobs. Each of the given jobs must
+    come after all that it needs."""
+    after: dict[str, float] = {}  # The longest chain of jobs that waits for each prerequisite.
+    chain: dict[str, float] = {}
+    for job in reversed(jobs):
+        chain[job.name] = durations.get(job.name, 1) + after.get(job.name, 0)
+        for need in job.needs:
+            after[need.name] = max(after.get(need.name, 0), chain[job.name])
+    return sorted(jobs, key=lambda job: (not job.first, job.name not in after, -chain[job.name]))
+
+
+class Scheduler:
+    def __init__(self, report: Report, history: History, processors: int,
+                 fail_fast: bool = False) -> None:
+        self.report = report
+        self.history = history
+        self.slots = JOBS_PER_PROCESSOR * processors
+        self.fail_fast = fail_fast
+        self.stopped = ""  # The reason to end early.
+        self.done: dict[str, Result] = {}
+        self.waiting: list[Job] = []
+        self.running: list[Process] = []
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            if signal.getsignal(number) != signal.SIG_IGN:  # As under nohup.
+                signal.signal(number, self.interrupt)
+
+    def interrupt(self, *_: object) -> None:
+        self.stopped = "interrupted"
+
+    def record(self, job: Job, result: Result) -> None:
+        if result.status == Status.SKIPPED and not result.reason:
+            result.reason = self.report.last_line(job)
+        self.done[job.name] = result
+        self.history.add(job.name, result)
+        self.report.add(job, result)
+        if self.fail_fast and result.status == Status.FAILED:
+            self.stopped = "stopped at the first failure"
+
+    def start(self, job: Job) -> None:
+        unmet = {result.status: result for need in job.needs
+                 if (result := self.done[need.name]).status != Status.PASSED}
+        if set(unmet) == {Status.SKIPPED}:
+            self.record(job, Result(Status.SKIPPED, unmet[Status.SKIPPED].reason))
+        elif unmet:
+            self.record(job, Result(Status.BLOCKED))
+        else:
+            try:
+                self.running.append(Process(job, self.report.log_path(job)))
+            except OSError as error:
+                self.record(job, Result(Status.FAILED, f"cannot be started: {error}"))
+
+    def start_ready(self) -> None:
+        for job in list(self.waiting):
+            if self.stopped or len(self.running) >= self.slots:
+                return
+            if all(need.name in self.done for need in job.needs):
+                self.waiting.remove(job)
+                self.start(job)
+
+    def run(self, jobs: Sequence[Job], deadline: float = math.inf) -> int:
+        """Runs the result of jobs.complete(). Returns the number of jobs left without a result."""
+        self.done, self.waiting = {}, in_order(jobs, self.history.durations())
+        try:
+            while (self.waiting or self.running) and not self.stopped:
+                self.start_ready()
+                select(self.running, [], [], POLL_S if self.running else 0)
+                for process in [process for process in self.running if process.is_over()]:
+                    self.running.remove(process)
+                    self.record(process.job, process.end())
+                self.report.progress((process.job for process in self.running), len(self.waiting))
+                if time.monotonic() > deadline:
+                    self.stopped = "stopped at the time limit"
+        finally:
+            while self.running:
+                self.running.pop().end()
+        return len(jobs) - len(self.done)
