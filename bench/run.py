@@ -47,6 +47,8 @@ def results_of(*command, **environment):
 
 
 def commit():
+    if not Path(ROOT, ".git").exists():  # git would report a repository around a source archive.
+        return "unknown"
     try:
         changed = output("git", "status", "--porcelain", "--untracked-files=no", "--", ".",
                          ":!bench/results", ":!docs", ":!*.md")

@@ -14,7 +14,7 @@ if ! command -v dh >/dev/null; then
 fi
 version=$(sed -n 's/.*VERSION_STRING "\(.*\)"/\1/p' "$root/include/meshsync/export.h")
 packager="${DEBFULLNAME:-Local build} <${DEBEMAIL:-nobody@unknown.invalid}>"
-: "${SOURCE_DATE_EPOCH:=$(git -C "$root" log -1 --format=%ct 2>/dev/null ||
+: "${SOURCE_DATE_EPOCH:=$(git --git-dir="$root/.git" log -1 --format=%ct 2>/dev/null ||
     stat -c %Y "$root/CHANGELOG.md")}"
 
 work=$(mktemp -d)

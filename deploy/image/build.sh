@@ -87,7 +87,7 @@ if ! command -v buildah >/dev/null; then
         "--build-arg VERSION=$version -f $out/context/Containerfile $out/context'" >&2
     exit 1
 fi
-: "${SOURCE_DATE_EPOCH:=$(git -C "$source" log -1 --format=%ct 2>/dev/null ||
+: "${SOURCE_DATE_EPOCH:=$(git --git-dir="$source/.git" log -1 --format=%ct 2>/dev/null ||
     stat -c %Y "$source/CHANGELOG.md")}"
 storage=$(mktemp -d)
 builder() {
