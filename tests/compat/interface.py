@@ -4,6 +4,8 @@
 layouts, and that each function's @since tag names the first release that had the function."""
 
 import glob
+import json
+import os
 import re
 import sys
 
@@ -39,15 +41,36 @@ def wrong_tags():
 
 def lost_lines(release):
     """Accepting a new interface must not hide a break. Structs carry a size, so they may grow."""
-    for golden in ("symbols", "status", "layout"):
+    for golden in ("symbols", "symbols-ml", "status", "layout"):
+        if golden == "symbols-ml" and release in ("0.1", "0.2"):
+            continue
         current = set(read(f"{ROOT}/tests/abi/{golden}.golden").splitlines())
         for line in read(f"{source_tree(release)}/tests/abi/{golden}.golden").splitlines():
             if line not in current and not STRUCT_SIZE.fullmatch(line):
                 yield f"release {release} had: {line}"
 
 
+def declarations(tree: str) -> set[str]:
+    """The types of functions, callbacks and members, which the golden files do not record."""
+    api = json.loads(read(f"{tree}/bindings/api.json"))
+    return {*(f"{one['returns']} {name}({', '.join(p['type'] for p in one['parameters'])})"
+              for name, one in api["functions"].items()),
+            *(f"{one['type']} {name}" for name, one in api["callbacks"].items()),
+            *(f"{member['type']} {name}.{member['name']}" for name, one in api["structs"].items()
+              for member in one["members"] if not member["name"].startswith("reserved"))}
+
+
+def lost_declarations(release: str) -> list[str]:
+    tree = source_tree(release)
+    if not os.path.exists(f"{tree}/bindings/api.json"):
+        return []
+    return [f"release {release} had: {line}"
+            for line in sorted(declarations(tree) - declarations(ROOT))]
+
+
 def main():
-    problems = [*wrong_tags(), *(line for release in COMMITS for line in lost_lines(release))]
+    problems = [*wrong_tags(), *(line for release in COMMITS
+                                 for line in (*lost_lines(release), *lost_declarations(release)))]
     print("\n".join([*problems, f"interface: {len(problems)} problems"]))
     return 1 if problems else 0
 

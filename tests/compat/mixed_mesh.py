@@ -14,7 +14,7 @@ import releases
 
 sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
 from diagnosis import Scene, do, id_of  # noqa: E402
-from support import Place, converged, digests, main, until  # noqa: E402
+from support import MESHNODE, Checks, Node, Place, converged, digests, main, until  # noqa: E402
 
 KEYS = 200
 BULK_OPS = 3000  # Enough for the hashing thread to share the work.
@@ -100,8 +100,11 @@ def forget(checks, old, new, late):
     told = new.json("space", "compact", "home").one()
     if sys.argv[1] == "0.1":
         checks.that(told.get("changes") and told.get("trimmed"), "the newer compacts", told)
-    else:  # The only administrator of this version 2 space cannot sign a snapshot.
+    elif sys.argv[1] == "0.2":  # The only administrator cannot sign a snapshot.
         checks.equal(told.get("held_by"), "old_release", "the newer waits for an update")
+    else:
+        told = old.json("space", "compact", "home").one()
+        checks.that(told.get("changes"), "the older signs a snapshot", told)
     checks.that(new.json("erase", "home", "notes", "k0").one().get("values"), "and erases")
     together(checks, (old, new), "the older stays equal")
     checks.that("k0" not in content(old), "and deletes what was erased")
@@ -148,6 +151,32 @@ def after_0_2(checks, old, new, late):
     checks.that(content(new) == content(old) == before, "each reads the other's directory")
 
 
+def snapshots_and_archives(checks: Checks, place: Place, maker: Node, taker: Node) -> None:
+    """`taker` installs a snapshot, applies a bundle and restores a backup that `maker` wrote."""
+    do(maker, "space", "create", "home")
+    do(maker, "collection", "home", "notes", "--type", "register")
+    assert maker.start()
+    for word in ("first", "second"):
+        writes(checks, maker, word)
+    checks.that(do(maker, "space", "compact", "home")["changes"], "the maker compacts")
+    checks.equal(joins(checks, maker, taker).code, 0, "the other release joins")
+    together(checks, (maker, taker), "and installs the snapshot")
+    rows = do(maker, "survey", "home")["nodes"]
+    checks.equal(len({row.get("release") for row in rows} - {None}), 2, "both answer a survey")
+    taker.stop()
+    data = os.urandom(300_000)
+    do(maker, "put", "home", "notes", "file", "--content", "--file", "-", data=data)
+    do(maker, "bundle", "create", "home", place.path("bundle"), "--content", "--encrypt")
+    do(maker, "backup", place.path("backup"), "--content")
+    restored = place.node("restored")
+    restored.program = taker.program
+    do(taker, "bundle", "apply", place.path("bundle"))
+    do(restored, "restore", place.path("backup"))
+    for node in (taker, restored):
+        checks.that(node.run("get", "home", "notes", "file", "--file", "-").raw == data, "the file")
+        do(node, "verify", "home")
+
+
 def diagnosis(scene, checks, program):
     new, old = scene.founder("--version", "1"), scene.place.node("silent")
     old.program = program
@@ -170,8 +199,15 @@ def test(checks):
         share(checks, old, new)
         bulk(checks, old, new)
         forget(checks, old, new, late)
-        {"0.1": after_0_1, "0.2": after_0_2}[release](checks, old, new, late)
-        diagnosis(Scene(checks, place), checks, program)
+        (after_0_1 if release == "0.1" else after_0_2)(checks, old, new, late)
+        if release in ("0.1", "0.2"):
+            diagnosis(Scene(checks, place), checks, program)
+            return
+    for programs in ((program, MESHNODE), (MESHNODE, program)):
+        with Place("released") as place:
+            maker, taker = place.node("maker"), place.node("taker")
+            maker.program, taker.program = programs
+            snapshots_and_archives(checks, place, maker, taker)
 
 
 if __name__ == "__main__":

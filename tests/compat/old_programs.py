@@ -2,15 +2,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs a release's own examples and tests against the current library, meshnode and Python package,
 to check that programs written for the release still work.
-usage: old_programs.py RELEASE examples|cli|python|integrations"""
+usage: old_programs.py RELEASE examples|cli|services|python|integrations|all-cli|all-python"""
 
 import glob
 import os
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterable
 
-from releases import BUILD, COMMITS, ROOT, source_tree
+from releases import BUILD, COMMITS, ROOT, built, from_history, source_tree
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 # Enums may gain constants, so a switch over one needs a default.
@@ -19,9 +20,23 @@ WARNINGS = ("-Wall", "-Wextra", "-Werror", "-Wno-switch")
 CLI_TESTS = {
     "0.1": ("cli", "bundle"),
     "0.2": ("cli", "access", "mistake", "files", "upgrade"),
+    "0.3": ("cli", "access", "audit", "counts", "encrypted_bundles", "federated", "folder_copies",
+            "import", "relay_operation", "residency", "restore", "tables", "times"),
 }
-PYTHON_TESTS = ("access", "by_column", "decide", "docs", "history", "mesh", "policy", "tables",
-                "vectors", "versions")
+# Tests of the HTTP API, the configuration file and the driver protocol, with their chosen cases.
+SERVICE_TESTS = {
+    "0.3": ("http", "rules_http", "config", "source operations dead_letters schedule example",
+            "sink values filters rejects start_now"),
+}
+PYTHON_TESTS = {
+    "0.2": ("access", "by_column", "decide", "docs", "history", "mesh", "policy", "tables",
+            "vectors", "versions"),
+    "0.3": ("signatures", "arguments", "tables", "history", "versions"),
+}
+# The tests of tests/connect that need no server.
+DRIVER_TESTS = ("engine", "exec", "kept_store", "sink", "source", "triggers")
+# These test the release's own sources or build, or need its test programs.
+NOT_PROGRAMS = ("consistency", "drivers", "estimators", "examples", "ui")
 PYTHON_CORRECTED = (
     # It reads at a time before the space existed, which 0.3 refuses.
     "test_an_earlier_version_reads_as_it_was",
@@ -37,8 +52,15 @@ REWORDED = {
     ("0.2", "tests/e2e/versions.py"): [("as its maker had it", "matches its creator's data")],
     ("0.2", "tests/e2e/test_files.py"): [("no number", "not a number"),
                                          ("no whole number", "not a whole number")],
-    # A tag no longer holds compaction back.
+    # Every interface now accepts the sizes and durations that any of them accepted.
+    ("0.3", "tests/e2e/test_cli.py"): [('"1 d"', '"1 day"')],
+    ("0.3", "bindings/python/tests/test_times.py"): [
+        (' "1 h",', ""), (' "1h ", ".5h", "1.h",', "")],
+    ("0.3", "bindings/python/tests/test_messages.py"): [
+        ('"10GB"', '"10G"'), ("_messages.REPLACEMENTS", "()")],  # The latter was private.
     ("0.2", "tests/e2e/test_cli.py"): [
+        ('"1 d"', '"1 day"'),
+        # A tag no longer holds compaction back.
         ('("tag", "v1"), "a tag holds")', '(None, None), "no tag holds")'),
         ('"tag v1" in said and ', ""),
         ('*compact)["held_by"], "tag",', '*compact, "--dry-run")["held_by"], None,')],
@@ -88,8 +110,7 @@ def reworded_tree(release):
     for (of, path), fragments in REWORDED.items():
         if of != release:
             continue
-        text = subprocess.check_output(["git", "-C", ROOT, "show", f"{COMMITS[release]}:{path}"],
-                                       encoding="utf-8")
+        text = from_history(release, "show", f"{COMMITS[release]}:{path}").decode()
         for released, current in fragments:
             assert released in text, f"{path} of {release} does not contain {released!r}"
             text = text.replace(released, current)
@@ -100,14 +121,22 @@ def reworded_tree(release):
     return tree
 
 
-def run_e2e(tree, name, **env):
-    test = os.path.join(tree, "tests", "e2e", f"test_{name}.py")
-    return run([sys.executable, os.path.join(HERE, "run_released_test.py"), test], tree, **env)
+def run_e2e(release, line, **env):
+    tree, (name, *cases) = source_tree(release), line.split()
+    test = f"{tree}/tests/{'connect' if name in DRIVER_TESTS else 'e2e'}/test_{name}.py"
+    return run([sys.executable, os.path.join(HERE, "run_released_test.py"), release, test, *cases],
+               tree, MESHSYNC_BUILD=BUILD, PATH=f"{BUILD}:{os.environ['PATH']}", **env)
 
 
-def build(tree, sources, program):
+def files(folder: str, *patterns: str) -> list[str]:
+    return sorted(path for pattern in patterns
+                  for path in glob.glob(f"{folder}/{pattern}", recursive=True))
+
+
+def build(tree, sources, program, objects=()):
     """The sources must compile with the current headers. The program is built with the release's
-    headers and the current shared library, like a binary that was never rebuilt."""
+    headers and the current shared library, like a binary that was never rebuilt.
+    `objects` are the sources as the release's build has compiled them."""
     cxx = sources[0].endswith(".cpp")
     compiler = ["c++", "-std=c++17"] if cxx else ["cc", "-std=c11", "-D_GNU_SOURCE"]
     if program.endswith("simulated"):  # The simulator is only a static library.
@@ -115,10 +144,11 @@ def build(tree, sources, program):
         libraries = [f"{BUILD}/libmeshsync-sim.a", f"{BUILD}/libmeshsync.a",
                      *(word for word in libraries if word.startswith("-l"))]
     else:
-        libraries = [f"-L{BUILD}", f"-Wl,-rpath,{BUILD}", "-lmeshsync", "-lm",
-                     *packages("libuv", "jansson")]
+        libraries = [f"-L{BUILD}", f"-Wl,-rpath,{BUILD}", "-lmeshsync-ml", "-lmeshsync", "-lm",
+                     *packages("libuv", "jansson", "inih", "libsodium")]
+    compiler += [f"-I{tree}/examples", f"-I{tree}/examples/meshnode"]
     return (run([*compiler, *WARNINGS, "-fsyntax-only", f"-I{ROOT}/include", *sources])
-            and run([*compiler, "-pthread", f"-I{tree}/include", "-o", program, *sources,
+            and run([*compiler, "-pthread", f"-I{tree}/include", "-o", program, *(objects or sources),
                      *libraries]))
 
 
@@ -127,19 +157,45 @@ def examples(release):
     with tempfile.TemporaryDirectory() as out:
         programs = {os.path.basename(path).split(".")[0]: [path]
                     for path in sorted(glob.glob(f"{tree}/examples/*.c*"))}
-        programs["meshnode"] = sorted(glob.glob(f"{tree}/examples/meshnode/*.c"))
-        if not all([build(tree, sources, f"{out}/{name}") for name, sources in programs.items()]):
+        programs.update(("ml", [path]) for path in files(tree, "tests/abi/consumer/ml.c"))
+        objects = files(f"{built(release)}/obj", "*.o", "examples/meshnode/**/*.o", "*/reader/*.o")
+        programs["meshnode"] = files(tree, "examples/meshnode/**/*.c")
+        if not all([build(tree, sources, f"{out}/{name}", objects if name == "meshnode" else ())
+                    for name, sources in programs.items()]):
             return False
-        results = [run_e2e(tree, name, MESHNODE=f"{out}/meshnode", MESHSYNC_EXAMPLES=out)
-                   for name in ("examples", "bundle")]
-        if "notes" in programs:
-            results.append(run([f"{out}/notes", f"{out}/notes-data"]))
+        # The third test uses every workflow of libmeshsync-ml.
+        names = ["examples", "bundle"] + (["internal_collections"] if "ml" in programs else [])
+        results = [run_e2e(release, name, MESHNODE=f"{out}/meshnode", MESHSYNC_EXAMPLES=out)
+                   for name in names]
+        results += [run([f"{out}/{name}", f"{out}/{name}-data"])
+                    for name in ("notes", "ml") if name in programs]
         return all(results)
 
 
+def with_meshnode(release: str, names: Iterable[str]) -> bool:
+    reworded_tree(release)
+    failed = [name for name in names if not run_e2e(release, name, MESHNODE=f"{BUILD}/meshnode")]
+    if failed:
+        print(f"failed tests of release {release}: {', '.join(failed)}")
+    return not failed
+
+
 def cli(release):
-    tree = reworded_tree(release)
-    return all([run_e2e(tree, name, MESHNODE=f"{BUILD}/meshnode") for name in CLI_TESTS[release]])
+    return with_meshnode(release, CLI_TESTS[release])
+
+
+def services(release: str) -> bool:
+    return with_meshnode(release, SERVICE_TESTS[release])
+
+
+def tests_in(release: str, folder: str) -> list[str]:
+    return [os.path.basename(path)[len("test_"):-len(".py")]
+            for path in files(source_tree(release), f"{folder}/test_*.py")]
+
+
+def all_cli(release: str) -> bool:
+    names = [name for name in tests_in(release, "tests/e2e") if name not in NOT_PROGRAMS]
+    return with_meshnode(release, [*names, *DRIVER_TESTS])
 
 
 def run_python(arguments, cwd, **env):
@@ -147,25 +203,31 @@ def run_python(arguments, cwd, **env):
                PATH=f"{BUILD}:{os.environ['PATH']}", **env)
 
 
-def run_pytest(tree, names, **env):
+def run_pytest(release, names, **env):
     tests = [f"bindings/python/tests/test_{name}.py" for name in names]
-    return run_python(["-m", "pytest", "-q", "-p", "no:cacheprovider", *tests,
-                       "-k", f"not ({' or '.join(PYTHON_CORRECTED)})"], tree, **env)
+    chosen = ["-k", f"not ({' or '.join(PYTHON_CORRECTED)})"] if release == "0.2" else []
+    return run_python(["-m", "pytest", "-q", "-p", "no:cacheprovider", *tests, *chosen],
+                      reworded_tree(release), **env)
 
 
-def python(release):
-    tree = reworded_tree(release)
+def python(release, names=()):
     with tempfile.TemporaryDirectory() as folder:
-        return all([run_pytest(tree, PYTHON_TESTS, MESHSYNC_WITHOUT="torch polars pandas pyarrow"),
-                    run_python([f"{tree}/examples/hello.py"], folder)])
+        return all([run_pytest(release, names or PYTHON_TESTS[release],
+                               MESHSYNC_WITHOUT="torch polars pandas pyarrow"),
+                    run_python([f"{source_tree(release)}/examples/hello.py"], folder)])
+
+
+def all_python(release: str) -> bool:
+    return python(release, [name for name in tests_in(release, "bindings/python/tests")
+                            if not name.startswith("oracle_")])
 
 
 def integrations(release):
     """Needs a Python that has fsspec, MLflow and OpenLineage."""
-    return run_pytest(reworded_tree(release), ["integrations"], MESHSYNC_WITH_ALL="1")
+    return run_pytest(release, ["integrations"], MESHSYNC_WITH_ALL="1")
 
 
 if __name__ == "__main__":
-    part = {"examples": examples, "cli": cli, "python": python,
-            "integrations": integrations}[sys.argv[2]]
+    part = {"examples": examples, "cli": cli, "services": services, "python": python,
+            "integrations": integrations, "all-cli": all_cli, "all-python": all_python}[sys.argv[2]]
     sys.exit(0 if part(sys.argv[1]) else 1)

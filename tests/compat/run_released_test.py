@@ -3,7 +3,7 @@
 """Runs one end-to-end test from a release's tree. The test's assertions stay as they are, with two
 exceptions: JSON objects may have new members, and the checks in CORRECTED may fail. For reworded
 messages, see REWORDED in old_programs.py.
-usage: run_released_test.py PATH"""
+usage: run_released_test.py RELEASE PATH [ARGUMENT...]"""
 
 import os
 import re
@@ -31,8 +31,9 @@ CORRECTED = (
 
 
 def main():
-    path = sys.argv[1]
-    sys.path[0] = os.path.dirname(path)
+    release, path = sys.argv[1:3]
+    corrected = CORRECTED if release in ("0.1", "0.2") else ()
+    sys.path[:1] = [os.path.dirname(path), os.path.join(os.path.dirname(path), "..", "e2e")]
     import support  # The release's own.
 
     strict = support.Shapes.differ
@@ -45,13 +46,13 @@ def main():
     check = support.Checks.that
 
     def that(self, holds, what, detail=""):
-        if not holds and any(re.match(pattern, f"{what}: {detail}") for pattern in CORRECTED):
+        if not holds and any(re.match(pattern, f"{what}: {detail}") for pattern in corrected):
             return False
         return check(self, holds, what, detail)
 
     support.Shapes.differ = differ
     support.Checks.that = that
-    sys.argv = [path]
+    sys.argv = sys.argv[2:]
     runpy.run_path(path, run_name="__main__")
 
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that a released meshnode relays the current rows intact. For 0.2, also tests that its
+"""Tests that a released meshnode relays the current rows intact. From 0.2, also tests that its
 Python package never misreads them, and that the current package reads the tables that it writes.
 The interpreter needs numpy, and uses pandas if it has it.
 usage: tables_with_release.py RELEASE"""
@@ -52,6 +52,11 @@ def test(checks):
             stores(checks, CURRENT, "check_mixed", relay)
             stores(checks, package, "write_0_2", old)
             stores(checks, CURRENT, "check_0_2", old)
+        elif release != "0.1":
+            package = releases.python_package(release)
+            stores(checks, package, "check_0_3", relay)
+            stores(checks, package, "write_0_3", old)
+            stores(checks, CURRENT, "check_0_3", old)
 
 
 if __name__ == "__main__":
