@@ -6,20 +6,11 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { DATE_HOUR_MS = 60 * 60 * 1000, DATE_ERA_DAYS = 146097 /* 400 years. */ };
-/* Days from 0000-03-01 to 1970-01-01. Years start in March here, so that the leap day is last. */
-enum { DATE_EPOCH_DAYS = 719468 };
+#include "base/calendar.h"
+
+enum { DATE_HOUR_MS = 60 * 60 * 1000 };
 
 /* ---- Calendar ---- */
-
-/* Returns the days since 1970-01-01. Month 13 is January of the next year. */
-static int date_days(int year, int month, int day)
-{
-    const int years = month <= 2 ? year - 1 : year;
-    const int from_march = month <= 2 ? month + 9 : month - 3;
-    return years * 365 + years / 4 - years / 100 + years / 400 + (from_march * 306 + 5) / 10 + day -
-           1 - DATE_EPOCH_DAYS;
-}
 
 /* Returns the day of the week, where 0 is Monday. */
 static int date_weekday(int days)
@@ -30,29 +21,24 @@ static int date_weekday(int days)
 /* Returns the day on which ISO week 1 starts. That is the week that contains 4 January. */
 static int date_first_monday(int year)
 {
-    const int fourth = date_days(year, 1, 4);
+    const int fourth = (int)msy_calendar_days(year, 1, 4);
     return fourth - date_weekday(fourth);
 }
 
 static bool date_in_month(int year, int month, int day, int *days)
 {
-    *days = date_days(year, month, day);
-    return month >= 1 && month <= 12 && day >= 1 && *days < date_days(year, month + 1, 1);
+    *days = (int)msy_calendar_days(year, month, day);
+    return msy_calendar_exists(year, month, day);
 }
 
 const char *msy_date_format(uint64_t ms, char out[MSY_DATE_TEXT_BYTES])
 {
     const uint64_t seconds = (ms + 999) / 1000;
-    const uint64_t days = seconds / (MSY_DAY_MS / 1000) + DATE_EPOCH_DAYS;
+    const struct msy_calendar_date date =
+        msy_calendar_date_of((int64_t)(seconds / (MSY_DAY_MS / 1000)));
     const unsigned clock = (unsigned)(seconds % (MSY_DAY_MS / 1000));
-    const unsigned in_era = (unsigned)(days % DATE_ERA_DAYS);
-    const unsigned year = (in_era - in_era / 1460 + in_era / 36524 - in_era / 146096) / 365;
-    const unsigned in_year = in_era - (365 * year + year / 4 - year / 100);
-    const unsigned month = (5 * in_year + 2) / 153;
-    (void)snprintf(out, MSY_DATE_TEXT_BYTES, "%04u-%02u-%02uT%02u:%02u:%02uZ",
-                   ((unsigned)(days / DATE_ERA_DAYS) * 400 + year + month / 10) % 100000,
-                   (month + 2) % 12 + 1, (in_year - (153 * month + 2) / 5 + 1) % 100, clock / 3600,
-                   clock / 60 % 60, clock % 60);
+    (void)snprintf(out, MSY_DATE_TEXT_BYTES, "%04d-%02d-%02dT%02u:%02u:%02uZ", date.year % 100000,
+                   date.month % 100, date.day % 100, clock / 3600, clock / 60 % 60, clock % 60);
     return out;
 }
 
@@ -125,8 +111,8 @@ static bool date_iso(const char **at, int *days)
     const bool week = date_take(at, "W");
     if (!week && date_digits(*at) == 3) {
         (void)date_number(at, 3, &day);
-        *days = date_days(year, 1, day);
-        return day >= 1 && *days < date_days(year + 1, 1, 1);
+        *days = (int)msy_calendar_days(year, 1, day);
+        return day >= 1 && *days < msy_calendar_days(year + 1, 1, 1);
     }
     if (!date_number(at, 2, &period)) {
         return false;

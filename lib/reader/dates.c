@@ -6,6 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/calendar.h"
+
 enum { DATE_DIGITS_MAX = 9 }; /* Enough for nanoseconds, and few enough for an unsigned. */
 
 /* Each parser advances *at over the zero-terminated text that it accepts. */
@@ -172,10 +174,7 @@ static bool date_copy(const char *text, size_t len, char copy[DATE_TEXT_BYTES])
 
 static bool date_exists(const struct date_parts *parts)
 {
-    static const unsigned days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
-    const bool leap = parts->year % 4 == 0 && (parts->year % 100 != 0 || parts->year % 400 == 0);
-    return parts->year > 0 && parts->month >= 1 && parts->month <= 12 && parts->day >= 1 &&
-           parts->day <= days[parts->month - 1] + (leap && parts->month == 2 ? 1 : 0) &&
+    return parts->year > 0 && msy_calendar_exists(parts->year, parts->month, parts->day) &&
            parts->hour < 24;
 }
 

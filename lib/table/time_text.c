@@ -5,25 +5,16 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/calendar.h"
 #include "table/number.h"
 
-enum {
-    DAY_SECONDS = 86400,
-    SECOND_NS = 1000000000,
-    ERA_DAYS = 146097,  /* The days of 400 years. */
-    EPOCH_DAYS = 719468 /* From 0000-03-01 to 1970-01-01. */
-};
+enum { DAY_SECONDS = 86400, SECOND_NS = 1000000000 };
 
 struct time_value {
     int64_t seconds;
     int64_t ns; /* 0 to SECOND_NS - 1. */
     bool finer; /* The text had digits beyond nanoseconds. */
 };
-
-static int64_t time_floor(int64_t a, int64_t b)
-{
-    return a / b - (a % b < 0);
-}
 
 static int64_t time_modulo(int64_t a, int64_t b)
 {
@@ -46,7 +37,7 @@ static struct time_value time_split(int32_t kind, int64_t integer)
         return (struct time_value){.seconds = integer * DAY_SECONDS};
     }
     int64_t units = SECOND_NS / time_unit_ns(kind);
-    return (struct time_value){.seconds = time_floor(integer, units),
+    return (struct time_value){.seconds = msy_floor_div(integer, units),
                                .ns = time_modulo(integer, units) * time_unit_ns(kind)};
 }
 
@@ -132,7 +123,6 @@ static void time_parse_clock(struct msy_cursor *text, struct time_value *value)
 
 static void time_parse_instant(struct msy_cursor *text, struct time_value *value)
 {
-    static const uint8_t month_days[] = {0, 31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
     bool minus = time_skip(text, '-');
     int64_t year = time_digits(text, 4, minus || time_skip(text, '+') ? 7 : 4, INT64_MAX);
     year = minus ? -year : year;
@@ -140,17 +130,11 @@ static void time_parse_instant(struct msy_cursor *text, struct time_value *value
     int64_t month = time_digits(text, 2, 2, 12);
     text->failed = !time_skip(text, '-');
     int64_t day = time_digits(text, 2, 2, 31);
-    bool leap = month == 2 && year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    if (text->failed || day == 0 || day > month_days[month] + leap) {
+    if (text->failed || !msy_calendar_exists(year, month, day)) {
         text->failed = true;
         return;
     }
-    /* Count years from March, so that the leap day is the last day. */
-    year -= month <= 2;
-    int64_t days = year * 365 + time_floor(year, 4) - time_floor(year, 100) +
-                   time_floor(year, 400) + (153 * ((month + 9) % 12) + 2) / 5 + day - 1 -
-                   EPOCH_DAYS;
-    value->seconds = days * DAY_SECONDS;
+    value->seconds = msy_calendar_days(year, month, day) * DAY_SECONDS;
     if (!time_skip(text, 'T') && !time_skip(text, ' ')) {
         return;
     }
@@ -218,16 +202,11 @@ const char *msy_time_parse(meshsync_bytes text, meshsync_cell *cell)
 
 static int time_format_date(int64_t days, char *out)
 {
-    int64_t era = time_floor(days + EPOCH_DAYS, ERA_DAYS);
-    int day = (int)time_modulo(days + EPOCH_DAYS, ERA_DAYS);
-    int year = (day - day / 1460 + day / 36524 - day / (ERA_DAYS - 1)) / 365;
-    day -= year * 365 + year / 4 - year / 100;
-    int month = (5 * day + 2) / 153;
-    day -= (153 * month + 2) / 5 - 1;
-    year += (int)era * 400 + (month >= 10);
+    const struct msy_calendar_date date = msy_calendar_date_of(days);
+    const int year = date.year;
     const char *sign = year < 0 ? "-" : year > 9999 ? "+" : "";
     return snprintf(out, MSY_TIME_TEXT_BYTES, "%s%04d-%02d-%02d", sign, year < 0 ? -year : year,
-                    (month + 2) % 12 + 1, day);
+                    date.month, date.day);
 }
 
 /* Appends a fraction of a second, dropping trailing zeros in groups of `group` digits. */
@@ -259,7 +238,7 @@ size_t msy_time_format(const meshsync_cell *cell, bool iso, char out[MSY_TIME_TE
     int clock = (int)time_modulo(value.seconds, DAY_SECONDS);
     bool dated = kind != MESHSYNC_KIND_TIME_OF_DAY;
     if (dated) {
-        len = (size_t)time_format_date(time_floor(value.seconds, DAY_SECONDS), out);
+        len = (size_t)time_format_date(msy_floor_div(value.seconds, DAY_SECONDS), out);
         if (kind == MESHSYNC_KIND_DATE || (!iso && clock == 0 && value.ns == 0)) {
             return len;
         }
