@@ -387,8 +387,6 @@ void cli_warn_end(struct cli_context *ctx, int code);
 /* The parse functions return false if the text is malformed or out of range. */
 bool parse_i64(const char *text, int64_t *number);
 bool parse_u64(const char *text, uint64_t max, uint64_t *number);
-/* Parses a size with an optional unit (kB, MB, GB, KiB, MiB, GiB or TiB), up to 2^50 bytes. */
-bool parse_bytes(const char *text, uint64_t *bytes);
 /* Formats a duration in the largest unit that represents it exactly. Returns out. */
 const char *format_span(uint64_t ms, char out[32]);
 uint64_t monotonic_ms(void);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses and formats numbers, sizes and durations, and reads the monotonic clock. */
+/* Parses numbers, formats numbers, sizes and durations, and reads the monotonic clock. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -26,27 +26,6 @@ bool parse_u64(const char *text, uint64_t max, uint64_t *number)
     unsigned long long value = strtoull(text, &end, 10);
     *number = value;
     return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0 && value <= max;
-}
-
-bool parse_bytes(const char *text, uint64_t *bytes)
-{
-    static const struct {
-        const char *name;
-        uint64_t bytes;
-    } units[] = {
-        {"", 1},           {"kB", 1000},      {"MB", 1000000},   {"GB", 1000000000},
-        {"KiB", 1u << 10}, {"MiB", 1u << 20}, {"GiB", 1u << 30}, {"TiB", UINT64_C(1) << 40}};
-    const uint64_t most = UINT64_C(1) << 50;
-    char *end = NULL;
-    errno = 0;
-    unsigned long long value = strtoull(text, &end, 10);
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
-        if (strcmp(end, units[i].name) == 0) {
-            *bytes = value * units[i].bytes;
-            return text[0] >= '0' && text[0] <= '9' && errno == 0 && value <= most / units[i].bytes;
-        }
-    }
-    return false;
 }
 
 static const struct {

@@ -7,6 +7,7 @@
 #include <strings.h>
 #include <sys/stat.h>
 
+#include "base/byte_size.h"
 #include "cli.h"
 #include "reader/encoding.h"
 
@@ -67,7 +68,7 @@ static bool same_bytes(const char *a, const char *b)
 {
     uint64_t first = 0;
     uint64_t second = 0;
-    return parse_bytes(a, &first) && parse_bytes(b, &second) && first == second;
+    return msy_byte_size_parse(a, &first) && msy_byte_size_parse(b, &second) && first == second;
 }
 
 static bool same_duration(const char *a, const char *b, uint64_t unit_ms)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "admission_warnings.h"
+#include "base/byte_size.h"
 #include "commands.h"
 #include "secret/unlock.h"
 #include "streams.h"
@@ -43,7 +44,7 @@ static bool rule_zero(const struct cli_context *ctx, const char *text)
 {
     uint64_t bytes = 0;
     (void)ctx;
-    return parse_bytes(text, &bytes) && bytes == 0;
+    return msy_byte_size_parse(text, &bytes) && bytes == 0;
 }
 
 /* Detects a -d option that names another node. A running node receives -d only from programs that

@@ -210,9 +210,11 @@ MESHSYNC_API void meshsync_options_init(meshsync_options *options, size_t size);
  * Set one option from text. @p key is the name of a member of meshsync_options, other than the
  * callbacks and their arguments.
  *
- * Numbers are decimal. A size in bytes may end in KiB, MiB, GiB or TiB. An option in milliseconds
- * also accepts a duration such as "1h30min" (see meshsync_duration_parse()). The value of `path` is
- * not copied, so it must stay valid until the node is opened.
+ * Numbers are decimal. A size in bytes is a whole number that may end in B, in kB, MB, GB or TB
+ * (powers of 1000), or in KiB, MiB, GiB or TiB (powers of 1024). The unit may follow a space, and
+ * its case is ignored. An option in milliseconds also accepts a duration such as "1h30min" (see
+ * meshsync_duration_parse()). The value of `path` is not copied, so it must stay valid until the
+ * node is opened.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  There is no option with that name.

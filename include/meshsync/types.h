@@ -200,7 +200,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_time_parse(const char *
  * Parse a duration of at most 100 years into milliseconds. The text is either an ISO 8601 duration
  * ("PT1H30M", "P30D"), or numbers with the units y, w, d, h, min, s and ms, largest unit first
  * ("1h30min", "1.5d"). A day is 24 hours and a year is 365.25 days. Fractions of a millisecond are
- * dropped.
+ * dropped. Spaces may surround a unit ("1 h 30 min"), and "0" needs no unit.
  *
  * @param[in] default_unit_ms  The unit of a bare number, such as 1000 for seconds, or 0 to require
  *                             a unit.

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
-#include "base/duration.h"
+#include "base/byte_size.h"
 
 #define OPTION_KIB ((uint64_t)1 << 10)
 #define OPTION_MIB ((uint64_t)1 << 20)
@@ -142,10 +142,8 @@ void meshsync_options_init(meshsync_options *options, size_t size)
     memcpy(options, &full, size < sizeof full ? size : sizeof full);
 }
 
-/* Parses a decimal number. Byte sizes may have a unit. */
-static bool option_parse(const struct msy_option *option, const char *text, uint64_t *number)
+static bool option_parse_decimal(const char *text, uint64_t *number)
 {
-    static const char *const units[] = {"", "KiB", "MiB", "GiB", "TiB"};
     uint64_t value = 0;
     const char *at = text;
     while (*at >= '0' && *at <= '9') {
@@ -156,17 +154,8 @@ static bool option_parse(const struct msy_option *option, const char *text, uint
         value = value * 10 + digit;
         at++;
     }
-    if (at == text) {
-        return false;
-    }
-    size_t units_count = option->kind == MSY_OPTION_BYTES ? sizeof units / sizeof units[0] : 1;
-    for (size_t i = 0; i < units_count; i++) {
-        if (strcmp(at, units[i]) == 0) {
-            *number = value << (10 * i);
-            return *number >> (10 * i) == value;
-        }
-    }
-    return false;
+    *number = value;
+    return at != text && *at == '\0';
 }
 
 meshsync_status meshsync_options_set(meshsync_options *options, const char *key, const char *value,
@@ -203,15 +192,18 @@ meshsync_status meshsync_options_set(meshsync_options *options, const char *key,
     }
     if (strstr(key, "_ms") != NULL) {
         meshsync_error inner;
-        if (msy_duration_parse(value, 1, &number, &inner) != MESHSYNC_OK) {
+        if (meshsync_duration_parse(value, 1, &number, &inner) != MESHSYNC_OK) {
             return msy_fail(error, inner.status, "option %s: %.200s", key, inner.message);
         }
-    } else if (!option_parse(option, value, &number)) {
+    } else if (option->kind == MSY_OPTION_BYTES) {
+        if (!msy_byte_size_parse(value, &number)) {
+            return msy_fail(error, MESHSYNC_E_INVALID,
+                            "option %s: \"%.64s\" is not " MSY_BYTE_SIZE_EXPECTED, key, value);
+        }
+    } else if (!option_parse_decimal(value, &number)) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "option %s: \"%.64s\" is not a decimal number from %llu to %llu%s", key,
-                        value, (unsigned long long)option->min, (unsigned long long)option->max,
-                        option->kind == MSY_OPTION_BYTES ? "; the units are KiB, MiB, GiB and TiB"
-                                                         : "");
+                        "option %s: \"%.64s\" is not a decimal number from %llu to %llu", key,
+                        value, (unsigned long long)option->min, (unsigned long long)option->max);
     }
     status = option_check(option, number, error);
     if (status == MESHSYNC_OK) {

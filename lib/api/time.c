@@ -26,5 +26,11 @@ meshsync_status meshsync_duration_parse(const char *text, uint64_t default_unit_
                                         meshsync_error *error)
 {
     meshsync_status status = time_check(text, ms, error);
-    return status == MESHSYNC_OK ? msy_duration_parse(text, default_unit_ms, ms, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct msy_duration duration;
+    const meshsync_status parsed = msy_duration_parse(text, default_unit_ms, &duration, error);
+    *ms = duration.ms;
+    return parsed;
 }

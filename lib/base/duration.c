@@ -43,6 +43,7 @@ static int duration_iso_unit(const char **at, bool after_t)
 static int duration_named_unit(const char **at, int first)
 {
     static const char names[UNITS][4] = {"y", "m", "w", "d", "h", "min", "s", "ms"};
+    *at += strspn(*at, " ");
     const size_t len = strspn(*at, "dhimnswy");
     int unit = 0;
     while (unit < UNITS && (strlen(names[unit]) != len || memcmp(*at, names[unit], len) != 0)) {
@@ -53,8 +54,8 @@ static int duration_named_unit(const char **at, int first)
                                                                                         : unit;
 }
 
-/* Adds the number at text, in units of unit_ms, to *ms. Returns false if the sum is too large. */
-static bool duration_add(const char *text, uint64_t unit_ms, uint64_t *ms)
+/* Adds the number at text, in units of unit_ms, to *sum. Returns false if the sum is too large. */
+static bool duration_add(const char *text, uint64_t unit_ms, struct msy_duration *sum)
 {
     uint64_t whole = 0;
     for (; duration_is_digit(*text) && whole <= DURATION_MS_MAX; text++) {
@@ -63,30 +64,36 @@ static bool duration_add(const char *text, uint64_t unit_ms, uint64_t *ms)
     if (whole > DURATION_MS_MAX / unit_ms) {
         return false;
     }
-    *ms += whole * unit_ms + msy_date_fraction(&text, unit_ms);
-    return *ms <= DURATION_MS_MAX;
+    const char *fraction = text;
+    sum->ms += whole * unit_ms + msy_date_fraction(&text, unit_ms);
+    if (unit_ms <= DURATION_YEAR_MS) { /* A larger default unit could overflow. */
+        sum->dropped_ns += msy_date_fraction(&fraction, unit_ms * 1000000) % 1000000;
+    }
+    return sum->ms <= DURATION_MS_MAX;
 }
 
 /* Returns the end of the number at text. A decimal comma is accepted only in ISO 8601, because
- * elsewhere "1,500" may mean 1500. */
+ * elsewhere "1,500" may mean 1500. ISO 8601 does not allow ".5" and "1.". */
 static const char *duration_number_end(const char *text, bool iso)
 {
     const char *end = text + strspn(text, "0123456789");
-    if (end != text && (iso || *end != ',')) {
+    if (iso && end != text) {
         (void)msy_date_fraction(&end, 0);
+    } else if (!iso && *end == '.' && (end != text || duration_is_digit(end[1]))) {
+        end += 1 + strspn(end + 1, "0123456789");
     }
     return end;
 }
 
 /* Parses a series of numbers with units. Returns NULL on success, or a description of the error. */
-static const char *duration_parts(const char *at, uint64_t *ms)
+static const char *duration_parts(const char *at, struct msy_duration *sum)
 {
     const bool iso = *at == 'P';
     bool after_t = false;
     int first = YEAR;
     at += iso ? 1 : 0;
     do {
-        if (iso ? *at == 'T' && !after_t : *at == ' ' && first > YEAR) {
+        if (iso && *at == 'T' && !after_t) {
             after_t = true;
             at++;
         }
@@ -94,38 +101,39 @@ static const char *duration_parts(const char *at, uint64_t *ms)
         at = duration_number_end(number, iso);
         const size_t len = (size_t)(at - number);
         const int unit = iso ? duration_iso_unit(&at, after_t) : duration_named_unit(&at, first);
-        if (len == 0 || unit < first || unit == UNITS) {
+        if (len == 0 || unit < first || unit == UNITS || *at == '.' /* As in 1h.30min. */) {
             return duration_malformed;
         }
         if (unit == MONTH && !(iso && strspn(number, "0") == len)) {
             return iso ? "has months, which vary in length: give days (P30D), or minutes as PT1M"
                        : "is ambiguous: write minutes as min, and months as days";
         }
-        if (unit != MONTH && !duration_add(number, duration_unit_ms[unit], ms)) {
+        if (unit != MONTH && !duration_add(number, duration_unit_ms[unit], sum)) {
             return duration_too_long;
         }
         first = unit + 1;
+        at += iso ? 0 : strspn(at, " ");
     } while (*at != '\0');
     return NULL;
 }
 
-meshsync_status msy_duration_parse(const char *text, uint64_t default_unit_ms, uint64_t *ms,
-                                   meshsync_error *error)
+meshsync_status msy_duration_parse(const char *text, uint64_t default_unit_ms,
+                                   struct msy_duration *sum, meshsync_error *error)
 {
     const char *end = duration_number_end(text, false);
     const char *wrong = NULL;
-    *ms = 0;
+    *sum = (struct msy_duration){0};
     if (end == text || *end != '\0') {
-        wrong = duration_parts(text, ms);
+        wrong = duration_parts(text, sum);
     } else if (default_unit_ms == 0) {
-        wrong = "has no unit";
-    } else if (default_unit_ms > DURATION_MS_MAX || !duration_add(text, default_unit_ms, ms)) {
+        wrong = strcmp(text, "0") == 0 ? NULL : "has no unit";
+    } else if (default_unit_ms > DURATION_MS_MAX || !duration_add(text, default_unit_ms, sum)) {
         wrong = duration_too_long;
     }
     if (wrong == NULL) {
         return MESHSYNC_OK;
     }
-    *ms = 0;
+    *sum = (struct msy_duration){0};
     return msy_fail(error, MESHSYNC_E_INVALID,
                     "\"%.64s\" %s; durations look like 90s, 15min, 1h30min, 30d or PT1H30M", text,
                     wrong);

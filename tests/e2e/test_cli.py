@@ -685,7 +685,7 @@ def compacting(case):
     said = case.node.run(*compact).out
     case.checks.that("0 changes of 0" in said and "from 20" in said, "in words, again", said)
     case.one("verify", "verify", space)
-    for span in ("30", "d", "0d", "-1d", "1000000y", "1 d"):
+    for span in ("30", "d", "0d", "-1d", "1000000y", "1 day"):
         case.fails(2, "MESHSYNC_E_INVALID", *compact, "--keep", span, says="30d")
     case.fails(1, "MESHSYNC_E_NOT_FOUND", "space", "compact", "nowhere")
     ruled = case.one("space-create", "space", "create", "ruled", "--version", "2")["name"]

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fuzzes the parsers of times and durations. A rejection must have a message, and an accepted value
+ * Fuzzes the parsers of times, durations and sizes. A rejection must have a message, and an accepted value
  * must survive formatting and parsing again.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include <meshsync/types.h>
 
+#include "base/byte_size.h"
 #include "base/date.h"
 
 #define YEAR_10000_MS UINT64_C(253402300800000)
@@ -53,12 +55,31 @@ static void take_duration(const char *text, uint64_t unit_ms)
     must(back == ms);
 }
 
+/* The C library is the reference. */
+static void take_size(const char *text)
+{
+    static const char *const names[] = {"",   "B",   "kB",  "MB",  "GB",
+                                        "TB", "KiB", "MiB", "GiB", "TiB"};
+    static const double units[] = {1, 1, 1e3, 1e6, 1e9, 1e12, 0x1p10, 0x1p20, 0x1p30, 0x1p40};
+    char *end = NULL;
+    const unsigned long long number = strtoull(text, &end, 10);
+    double wanted = -1;
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        wanted =
+            strcasecmp(end + (*end == ' '), names[i]) == 0 ? (double)number * units[i] : wanted;
+    }
+    const bool valid = text[0] >= '0' && text[0] <= '9' && wanted >= 0 && wanted <= 0x1p50;
+    must(msy_byte_size_parse(text, &bytes) == valid && (!valid || bytes == (uint64_t)wanted));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *text = calloc(size + 1, 1); /* Of its own size, so that reading past it is seen. */
     if (text != NULL && size > 0) {
         memcpy(text, data, size);
         take_time(text);
+        take_size(text);
         take_duration(text, 0);
         take_duration(text, 1000);
     }

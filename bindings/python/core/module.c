@@ -2,6 +2,8 @@
 /* Initializes the meshsync._core extension module, and defines the module functions that need no
  * open node. */
 #include "core.h"
+
+#include "base/byte_size.h"
 #include "profile.h"
 #include "secret.h"
 
@@ -81,6 +83,19 @@ static PyObject *module_duration_ms(PyObject *self, PyObject *args)
     return status == MESHSYNC_OK ? PyLong_FromUnsignedLongLong(ms) : core_raise(status, &error);
 }
 
+/* size_bytes(text): returns None if the text is not a size. */
+static PyObject *module_size_bytes(PyObject *self, PyObject *args)
+{
+    const char *text = NULL;
+    uint64_t bytes = 0;
+    (void)self;
+    if (!PyArg_ParseTuple(args, "s", &text)) {
+        return NULL;
+    }
+    return msy_byte_size_parse(text, &bytes) ? PyLong_FromUnsignedLongLong(bytes)
+                                             : Py_NewRef(Py_None);
+}
+
 /* column_type(text): returns the canonical name of a column type. */
 static PyObject *module_column_type(PyObject *self, PyObject *args)
 {
@@ -125,6 +140,7 @@ static PyMethodDef module_methods[] = {
     {"unpack", module_unpack, METH_O, NULL},
     {"time_ms", module_time_ms, METH_VARARGS, NULL},
     {"duration_ms", module_duration_ms, METH_VARARGS, NULL},
+    {"size_bytes", module_size_bytes, METH_VARARGS, NULL},
     {"column_type", module_column_type, METH_VARARGS, NULL},
     {"statuses", module_statuses, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},

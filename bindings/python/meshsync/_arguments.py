@@ -19,7 +19,7 @@ from datetime import datetime, timedelta
 from types import FrameType
 from typing import Any
 
-from . import _times
+from . import _core, _times
 from ._errors import Invalid
 from ._escape import escaped
 from ._values import to_us
@@ -83,10 +83,13 @@ def integer(name: str, value: Any, low: float, high: float = math.inf) -> int:
 def size(name: str, value: Any, low: int, high: int) -> int:
     """Validate a number of bytes, or a string such as "2MB"."""
     if isinstance(value, str):
-        found = re.fullmatch(r"(\d+) ?(?:([KMGT])(I?)B|B?)", value.upper())
+        # Like int(), accept the digits of any script.
+        plain = re.sub(r"\d", lambda digit: str(int(digit[0])), value.upper())
+        found = _core.size_bytes(plain) if plain.isprintable() else None
         if found is None:
-            raise Invalid(f"{name} must be a size such as '50GiB', not {value!r}")
-        value = int(found[1]) * (1024 if found[3] else 1000) ** " KMGT".index(found[2] or " ")
+            raise Invalid(f"{name} must be a whole number of bytes such as '40kB' or '50GiB', up "
+                          f"to '1024TiB', not {value!r}")
+        value = found
     return integer(name, value, low, high)
 
 

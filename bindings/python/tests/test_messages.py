@@ -112,7 +112,7 @@ def test_options_accept_names_and_timedeltas(tmp_path):
         with warnings.catch_warnings(action="error"):
             assert ms.open(tmp_path, history_ms="30d", metered=1, exchange=2, log_level=2) is node
     for options, text in (({"metered": "yes"}, "off, critical, notes"),
-                          ({"store_bytes_max": "10GB"}, "GiB"),
+                          ({"store_bytes_max": "10G"}, "GiB"),
                           ({"history_ms": timedelta(days=-1)}, "negative")):
         with pytest.raises(ms.Invalid, match=text):
             ms.open(tmp_path, **options)

@@ -129,8 +129,8 @@ def test_durations_agree_with_exact_arithmetic():
     ("5m", "minutes as min"), ("1y5m", "ambiguous"), ("5m2d", "ambiguous"), ("P1M", "P30D"),
     ("30", "no unit"), ("100y1s", "100 years"), ("9" * 40 + "s", "100 years"),
     *((text, "not a duration") for text in (
-        "", "P", "PT", "P1DT", "P1H", "PT1D", "1,500s", "30min1h", "1h1h", "1h30", "-1h", "1 h",
-        " 1h", "1h ", ".5h", "1.h", "1H", "1e3s"))])
+        "", "P", "PT", "P1DT", "P1H", "PT1D", "1,500s", "30min1h", "1h1h", "1h30", "-1h", "1 5h",
+        " 1h", "PT1H ", "PT.5H", ".h", "1H", "1e3s"))])
 def test_bad_durations_are_refused_with_the_reason(text, why):
     with pytest.raises(ms.Invalid, match=why):
         _core.duration_ms(text)

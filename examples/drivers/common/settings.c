@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/duration.h"
 #include "drivers/common/driver.h"
 
 enum { SECRET_BYTES_MAX = 64 << 10 }; /* Enough for a chain of certificates. */
@@ -114,34 +115,17 @@ int64_t driver_get_int(struct driver *driver, const char *key, int64_t fallback,
 
 int64_t driver_get_ms(struct driver *driver, const char *key, int64_t fallback_ms)
 {
-    static const struct {
-        const char *name;
-        double ms;
-    } units[] = {{"y", 31557600e3}, {"w", 604800e3}, {"d", 86400e3}, {"h", 3600e3},
-                 {"min", 60e3},     {"s", 1e3},      {"ms", 1}};
     const char *value = driver_get(driver, key, NULL);
-    if (value == NULL || strcmp(value, "0") == 0) {
-        return value == NULL ? fallback_ms : 0;
+    struct msy_duration duration;
+    meshsync_error error;
+    if (value == NULL) {
+        return fallback_ms;
     }
-    const char *at = value;
-    double ms = 0;
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
-        char *end = NULL;
-        const double number = strtod(at, &end);
-        const char *unit = end + strspn(end, " ");
-        const size_t len = strcspn(unit, "0123456789 ");
-        if (end > at && end == at + strspn(at, "0123456789.") &&
-            span_is((struct span){unit, len}, units[i].name)) {
-            ms += number * units[i].ms;
-            at = unit + len + strspn(unit + len, " ");
-        }
+    if (msy_duration_parse(value, 0, &duration, &error) != MESHSYNC_OK) {
+        driver_fail(DRIVER_FATAL, "%s: %s", key, error.message);
     }
-    if (at == value || *at != '\0' || ms > 100 * units[0].ms) {
-        driver_fail(DRIVER_FATAL,
-                    "%s: expected a duration such as 500ms, 30s, 1h30min or 7d, not '%s'", key,
-                    value);
-    }
-    return (int64_t)(ms + 0.001); /* 1.001s is slightly less than 1001 in binary. */
+    /* Round up the last microsecond, or a schedule of 0.3333333333h would drift off the hour. */
+    return (int64_t)(duration.ms + (duration.dropped_ns + 1000) / 1000000);
 }
 
 const char *driver_get_path(struct driver *driver, const char *key)

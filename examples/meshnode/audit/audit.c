@@ -12,6 +12,7 @@
 
 #include "audit/local.h"
 #include "audit/segments.h"
+#include "base/byte_size.h"
 #include "daemon/daemon.h"
 #include "values/values.h"
 
@@ -355,7 +356,7 @@ static meshsync_status audit_read_limit(const struct settings *settings, uint64_
                                         meshsync_error *error)
 {
     const char *text = cli_text(&settings->args, CLI_OPT_AUDIT_MAX);
-    return text == NULL || (parse_bytes(text, bytes) && *bytes >= AUDIT_BYTES_MIN)
+    return text == NULL || (msy_byte_size_parse(text, bytes) && *bytes >= AUDIT_BYTES_MIN)
                ? MESHSYNC_OK
                : daemon_fail(error, MESHSYNC_E_INVALID,
                              "--audit-max takes a size of at least 1MiB, not '%.64s'", text);

@@ -5,12 +5,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/byte_size.h"
 #include "commands.h"
 #include "print.h"
 
 bool mailbox_parse_quota(const char *text, uint64_t *bytes)
 {
-    return parse_bytes(text, bytes) && *bytes >= MESHSYNC_MAILBOX_QUOTA_BYTES_MIN;
+    return msy_byte_size_parse(text, bytes) && *bytes >= MESHSYNC_MAILBOX_QUOTA_BYTES_MIN;
 }
 
 static json_t *mailbox_json(const meshsync_mailbox_info *info)

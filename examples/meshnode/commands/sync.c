@@ -8,6 +8,7 @@
 
 #include "admission_warnings.h"
 #include "alarms.h"
+#include "base/byte_size.h"
 #include "commands.h"
 #include "commands/space_relay.h"
 #include "commit.h"
@@ -249,8 +250,8 @@ int cmd_sync(struct cli_context *ctx, int argc, char **argv)
     const char *budget_text = cli_text(&ctx->args, CLI_OPT_BUDGET);
     uint64_t budget = 0;
     uint64_t timeout_ms = 0;
-    if (budget_text != NULL && (!parse_bytes(budget_text, &budget) || budget == 0)) {
-        return cli_usage(ctx, "--budget takes bytes such as 40kB or 2MiB, not '%s'", budget_text);
+    if (budget_text != NULL && (!msy_byte_size_parse(budget_text, &budget) || budget == 0)) {
+        return cli_usage(ctx, "--budget takes " MSY_BYTE_SIZE_EXPECTED ", not '%s'", budget_text);
     }
     int code = read_timeout(ctx, SYNC_MS_DEFAULT, &timeout_ms);
     if (code == CLI_EXIT_DONE && ctx->running && cli_given(&ctx->args, CLI_OPT_PEER)) {

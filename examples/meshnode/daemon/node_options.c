@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/byte_size.h"
 #include "commands.h"
 #include "commands/rotation.h"
 #include "daemon/log.h"
@@ -37,8 +38,8 @@ static int node_options_rates(struct cli_context *ctx, meshsync_options *options
         if (text == NULL) {
             continue;
         }
-        if (!parse_bytes(text, &bytes)) {
-            return cli_usage(ctx, "--%s takes bytes such as 40kB or 2MiB, not '%s'", rates[i].word,
+        if (!msy_byte_size_parse(text, &bytes)) {
+            return cli_usage(ctx, "--%s takes " MSY_BYTE_SIZE_EXPECTED ", not '%s'", rates[i].word,
                              text);
         }
         (void)snprintf(number, sizeof number, "%llu", (unsigned long long)bytes);

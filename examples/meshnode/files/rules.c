@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/byte_size.h"
 #include "commands.h"
 #include "lookup.h"
 #include "values/values.h"
@@ -21,7 +22,7 @@ struct want_list {
 static int want_read_size(struct cli_context *ctx, enum cli_option option, uint64_t *bytes)
 {
     const char *text = cli_text(&ctx->args, option);
-    return text == NULL || (parse_bytes(text, bytes) && *bytes > 0)
+    return text == NULL || (msy_byte_size_parse(text, bytes) && *bytes > 0)
                ? CLI_EXIT_DONE
                : cli_usage(ctx, "--%s takes a positive size such as 100MB, not '%s'",
                            cli_option_name(option), text);

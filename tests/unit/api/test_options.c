@@ -82,7 +82,7 @@ static void test_ranges(void **state)
 static void test_texts(void **state)
 {
     static const char *const bad[] = {
-        "", "x", "1x", "-1", "1 KiB", "18446744073709551616", "1kib", "99999999999TiB", "KiB"};
+        "", "x", "1x", "-1", "1.5GiB", "18446744073709551616", "1Gi", "99999999999TiB", "KiB"};
     meshsync_error error = {0};
     meshsync_options options;
     (void)state;
