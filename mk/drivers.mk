@@ -30,8 +30,9 @@ driver-list:
 	@printf '%s\n' $(DRIVERS)
 
 $(O)/libdriver-common.a: $(call driver_objects,common) \
-    $(call objects,$(addprefix lib/base/,bytes.c calendar.c date.c duration.c error.c)) \
-    $(call objects,$(addprefix lib/reader/,utf8.c json_read.c json_scan.c json_write.c))
+    $(call objects,$(addprefix lib/base/,bytes.c calendar.c date.c duration.c error.c \
+        json_scan.c)) \
+    $(call objects,$(addprefix lib/reader/,json_read.c json_write.c))
 # For the fuzz targets of the drivers' parsers, which must not call a client library.
 $(O)/libdrivers.a: $(filter-out %/main.o,$(DRIVER_OBJECTS))
 

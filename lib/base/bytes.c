@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/utf8.h"
+
 void msy_put_be16(uint8_t *out, uint16_t value)
 {
     out[0] = (uint8_t)(value >> 8);
@@ -131,51 +133,9 @@ bool msy_bytes_equal(meshsync_bytes a, meshsync_bytes b)
     return a.len == b.len && bytes_order(a.data, b.data, a.len) == 0;
 }
 
-/* Returns the length of the well-formed UTF-8 character at data, or 0 if it is malformed. The
- * allowed range of the second byte excludes overlong forms, surrogates and code points above
- * U+10FFFF. */
-static size_t utf8_length(const uint8_t *data, size_t left)
-{
-    uint8_t lead = data[0];
-    size_t need = 0;
-    uint8_t low = 0x80;
-    uint8_t high = 0xBF;
-    if (lead < 0x80) {
-        return 1;
-    }
-    if (lead >= 0xC2 && lead <= 0xDF) {
-        need = 2;
-    } else if (lead >= 0xE0 && lead <= 0xEF) {
-        need = 3;
-        low = lead == 0xE0 ? 0xA0 : 0x80;
-        high = lead == 0xED ? 0x9F : 0xBF;
-    } else if (lead >= 0xF0 && lead <= 0xF4) {
-        need = 4;
-        low = lead == 0xF0 ? 0x90 : 0x80;
-        high = lead == 0xF4 ? 0x8F : 0xBF;
-    }
-    if (need == 0 || need > left || data[1] < low || data[1] > high) {
-        return 0;
-    }
-    for (size_t i = 2; i < need; i++) {
-        if ((data[i] & 0xC0u) != 0x80u) {
-            return 0;
-        }
-    }
-    return need;
-}
-
 bool msy_utf8_valid(meshsync_bytes bytes)
 {
-    size_t at = 0;
-    while (at < bytes.len) {
-        size_t n = bytes.data[at] < 0x80 ? 1 : utf8_length(bytes.data + at, bytes.len - at);
-        if (n == 0) {
-            return false;
-        }
-        at += n;
-    }
-    return true;
+    return msy_utf8_prefix(bytes.data, bytes.len) == bytes.len;
 }
 
 /* Returns true for the Unicode categories Cc, Zl and Zp and the property Bidi_Control. */
@@ -191,7 +151,7 @@ void msy_text_escape(const char *text, char *out, size_t size)
     const uint8_t *at = (const uint8_t *)text;
     for (size_t left = strlen(text); left > 0;) {
         char piece[8];
-        size_t step = utf8_length(at, left);
+        size_t step = msy_utf8_length(at, left);
         size_t len = step;
         uint32_t code = step <= 1 ? at[0] : at[0] & (0xffu >> (step + 1));
         for (size_t i = 1; i < step; i++) {

@@ -163,7 +163,7 @@ static ssize_t source_refuse(struct source *source)
 static ssize_t source_copy(struct source *source, void *data, size_t len)
 {
     size_t left = source->raw_len - source->raw_at;
-    size_t good = utf8_prefix(source->raw + source->raw_at, left < len ? left : len);
+    size_t good = msy_utf8_prefix(source->raw + source->raw_at, left < len ? left : len);
     memcpy(data, source->raw + source->raw_at, good);
     source->raw_at += good;
     return (ssize_t)good;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "reader/json_text.h"
 
 /* Marker byte at the start of a jansson string that stores a number as text. This byte never occurs
@@ -223,7 +224,7 @@ static json_t *read_container(struct json_in *in, char closing)
     return json;
 }
 
-/* Recursion is limited to JSON_DEPTH_MAX. */
+/* Recursion is limited to MSY_JSON_DEPTH_MAX. */
 static json_t *read_value(struct json_in *in)
 {
     /* Each starts with JSON_NUMBER_MARK. */
@@ -245,7 +246,7 @@ static json_t *read_value(struct json_in *in)
     if (byte != '{' && byte != '[') {
         return byte == '-' || (byte >= '0' && byte <= '9') ? read_number(in) : read_word(in);
     }
-    if (in->depth == JSON_DEPTH_MAX) {
+    if (in->depth == MSY_JSON_DEPTH_MAX) {
         return read_error(in, "the value is nested deeper than 2,048 levels");
     }
     in->depth++;

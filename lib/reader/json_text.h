@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { JSON_MESSAGE_BYTES = 160, JSON_DEPTH_MAX = 2048 };
+enum { JSON_MESSAGE_BYTES = 160 };
 
 /* Position and description of a syntax error. */
 struct json_syntax_error {

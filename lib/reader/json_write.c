@@ -134,7 +134,7 @@ static void write_array(struct json_out *out, const json_t *json)
     write_text(out, "]");
 }
 
-/* Recursion is bounded by JSON_DEPTH_MAX or by the number of parts in a path. */
+/* Recursion is bounded by MSY_JSON_DEPTH_MAX or by the number of parts in a path. */
 static void write_value(struct json_out *out, const json_t *json)
 {
     char number[REAL_TEXT_BYTES];

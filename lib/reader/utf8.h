@@ -4,10 +4,12 @@
 #define READER_UTF8_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
-bool utf8_valid(const void *data, size_t len);
-/* Returns the length of the longest prefix that consists of complete, valid UTF-8 characters. */
-size_t utf8_prefix(const void *data, size_t len);
+#include "base/utf8.h"
+
+static inline bool utf8_valid(const void *data, size_t len)
+{
+    return msy_utf8_prefix(data, len) == len;
+}
 
 #endif

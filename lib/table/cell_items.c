@@ -78,7 +78,7 @@ bool msy_items_open(struct msy_items *items, const meshsync_cell *cell)
         return false;
     }
     items->count = msy_json_count(array);
-    msy_json_enter(&items->json, array);
+    items->json = msy_json_span_of(array);
     return true;
 }
 
@@ -93,7 +93,10 @@ bool msy_items_next(struct msy_items *items, meshsync_cell *item)
         *item = cell->items[at];
     } else if (cell->type.dims_count == 0) {
         *item = (meshsync_cell){.type.kind = MESHSYNC_KIND_JSON};
-        return msy_json_next(&items->json, &item->bytes);
+        struct msy_json_span text = {NULL, 0};
+        const bool found = msy_json_next(&items->json, NULL, &text);
+        item->bytes = msy_bytes(text.at, text.len);
+        return found;
     } else if (cell->type.dims_count == 1) {
         msy_element_read(cell->type.kind, cell->bytes.data + at * msy_kind_bytes(cell->type.kind),
                          item);

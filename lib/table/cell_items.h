@@ -4,6 +4,7 @@
 #ifndef MSY_TABLE_CELL_ITEMS_H
 #define MSY_TABLE_CELL_ITEMS_H
 
+#include "base/json_scan.h"
 #include "table/cell_type.h"
 
 /* Returns NULL, or the reason why a cell is malformed. The items of a list are not checked. Unlike
@@ -12,7 +13,7 @@ const char *msy_cell_check(const meshsync_cell *cell);
 
 struct msy_items {
     const meshsync_cell *cell;
-    struct msy_cursor json;
+    struct msy_json_span json;
     size_t count;
     size_t at;
 };

@@ -36,8 +36,6 @@ struct msy_number {
     char digits[MSY_NUMBER_DIGITS_MAX];
 };
 
-/* Returns the length of the JSON number at the start of the text, or 0 if there is none. */
-size_t msy_number_scan(meshsync_bytes text);
 /* Returns false unless the whole text is a JSON number. */
 bool msy_number_parse(meshsync_bytes text, struct msy_number *number);
 /* Gets the value of an integer, a decimal or a finite float. A float gives the fewest digits that

@@ -7,37 +7,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/json_scan.h"
 #include "table/number.h"
 
 /* An exponent saturates here, far beyond any type's range and the number of digits in a value. */
 enum { NUMBER_EXPONENT_MAX = 100000000 };
-
-static size_t number_skip_digits(meshsync_bytes text, size_t at)
-{
-    while (at < text.len && text.data[at] >= '0' && text.data[at] <= '9') {
-        at++;
-    }
-    return at;
-}
-
-size_t msy_number_scan(meshsync_bytes text)
-{
-    size_t start = text.len > 0 && text.data[0] == '-' ? 1 : 0;
-    size_t at = number_skip_digits(text, start);
-    if (at == start || (text.data[start] == '0' && at > start + 1)) {
-        return 0;
-    }
-    if (at < text.len && text.data[at] == '.') {
-        start = at + 1;
-        at = number_skip_digits(text, start);
-    }
-    if (at > start && at < text.len && (text.data[at] | 0x20) == 'e') {
-        bool sign = at + 1 < text.len && (text.data[at + 1] == '+' || text.data[at + 1] == '-');
-        start = at + 1 + sign;
-        at = number_skip_digits(text, start);
-    }
-    return at > start ? at : 0;
-}
 
 /* Reads a number that is known to be well formed. Any bytes between digits are the decimal
  * point. */
@@ -83,7 +57,7 @@ static void number_read(meshsync_bytes text, struct msy_number *number)
 
 bool msy_number_parse(meshsync_bytes text, struct msy_number *number)
 {
-    if (text.len == 0 || msy_number_scan(text) != text.len) {
+    if (!msy_json_is_number((const char *)text.data, text.len)) {
         return false;
     }
     number_read(text, number);

@@ -352,13 +352,14 @@ static meshsync_status value_name(meshsync_bytes name, struct msy_arena *arena, 
                : MESHSYNC_E_TYPE;
 }
 
-static meshsync_status value_json_member(struct msy_cursor *cursor, struct msy_arena *arena,
+static meshsync_status value_json_member(struct msy_json_span *rest, struct msy_arena *arena,
                                          meshsync_cell *cell)
 {
-    meshsync_bytes name;
-    *cell = (meshsync_cell){0};
-    (void)msy_json_next(cursor, &name);
-    (void)msy_json_next(cursor, &cell->bytes);
+    struct msy_json_span quoted;
+    struct msy_json_span value;
+    (void)msy_json_next(rest, &quoted, &value);
+    meshsync_bytes name = msy_bytes(quoted.at, quoted.len);
+    *cell = (meshsync_cell){.bytes = msy_bytes(value.at, value.len)};
     uint8_t *room = msy_arena_take(arena, msy_json_has_escapes(name) ? name.len : 0);
     if (room == NULL || !msy_json_unescape(name, room, &name)) {
         return room == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_E_TYPE;
@@ -375,16 +376,15 @@ static meshsync_status value_json_object(meshsync_bytes text, struct msy_arena *
                                          struct msy_cells *cells, meshsync_error *error)
 {
     struct msy_name_index names = {0};
-    struct msy_cursor cursor;
     meshsync_bytes object;
     if (!msy_json_check(text, &object) || object.data[0] != '{') {
         return msy_fail(error, MESHSYNC_E_TYPE, "the value is not a valid JSON object");
     }
-    meshsync_status status = value_take_cells(msy_json_count(object) / 2, arena, cells, error);
-    msy_json_enter(&cursor, object);
+    meshsync_status status = value_take_cells(msy_json_count(object), arena, cells, error);
+    struct msy_json_span rest = msy_json_span_of(object);
     for (uint32_t i = 0; status == MESHSYNC_OK && i < cells->count; i++) {
         meshsync_cell *cell = &cells->items[i];
-        status = value_json_member(&cursor, arena, cell);
+        status = value_json_member(&rest, arena, cell);
         if (status == MESHSYNC_OK) {
             status = msy_name_index_add(&names, arena->alloc, msy_key_name(cell->name), i);
         }

@@ -221,7 +221,7 @@ static void output(struct memory_io *memory)
     kit_must(escape_span(library, strlen(library)) == strlen(library));
     free(safe);
     free(line);
-    text.len = utf8_prefix(text.data, text.len);
+    text.len = msy_utf8_prefix(text.data, text.len);
     if (text.len > 0) {
         sheet(text, ",;\t "[memory->part % 4]);
     }

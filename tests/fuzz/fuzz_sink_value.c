@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "connect/sink_value.h"
-#include "reader/json_scan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -14,13 +14,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     json_buffer_text(&out, "{");
     sink_add_value(&out, &(meshsync_value){.type = MESHSYNC_VALUE_JSON, .bytes = {data, size}});
     json_buffer_text(&out, "}");
-    struct json_scan scan = {.at = out.data};
-    struct json_span name;
-    struct json_span value;
+    struct msy_json_scan scan = {.at = out.data, .end = out.data + out.len};
+    struct msy_json_span name;
+    struct msy_json_span value;
     bool good = !out.failed && strcspn(out.data, "\r\n") == out.len &&
-                utf8_valid(out.data, out.len) && json_scan_member(&scan, &name, &value);
+                utf8_valid(out.data, out.len) && msy_json_member(&scan, &name, &value);
     good = good && (strcmp(value.at + value.len, ",\"type\":\"json\"}") == 0 ||
-                    (!json_scan_member(&scan, &name, &value) && scan.at == out.data + out.len));
+                    (!msy_json_member(&scan, &name, &value) && scan.at == out.data + out.len));
     if (!good) {
         abort();
     }

@@ -11,16 +11,16 @@
 static void compare_parsers(const char *text, size_t len)
 {
     struct json_syntax_error problem;
-    struct json_span span = {text, len};
+    struct msy_json_span span = {text, len};
     json_t *json = json_read(text, len, &problem);
-    const bool valid = json_scan_valid(&span);
+    const bool valid = msy_json_valid(&span, MSY_JSON_DEPTH_MAX);
     /* The tree parser skips a byte order mark, and refuses some names and lone surrogates. */
     kit_must(valid || json == NULL || text[0] == '\xef');
     kit_must(!valid || json != NULL || strstr(problem.message, "twice") != NULL ||
              strstr(text, "\\u") != NULL);
     char *decoded = valid && span.at[0] == '"' ? malloc(span.len) : NULL;
     if (decoded != NULL) {
-        kit_must(json_scan_string(span, decoded, &len) == (json != NULL));
+        kit_must(msy_json_decode(span, decoded, &len) == (json != NULL));
         kit_must(json == NULL || (len == json_string_length(json) &&
                                   memcmp(decoded, json_string_value(json), len) == 0));
     }

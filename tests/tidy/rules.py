@@ -11,7 +11,7 @@ STATE = (*DATA, "state/state.h", "state/rules_filter.h")
 # Code outside the core library uses the public API, and its own copy of these utilities.
 OUTSIDE = ("ml", "reader")
 UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/calendar.h",
-             "base/byte_size.h", "base/duration.h")
+             "base/byte_size.h", "base/duration.h", "base/json_scan.h", "base/utf8.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own.
 MAY_INCLUDE = {

@@ -1,93 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds values in JSON by skipping over the others. The static functions return the end of what
- * they have read, or NULL. */
+/* Applies the JSON scanner to spans, and decodes the values of the driver protocol. */
 #include <sodium.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "drivers/common/text.h"
-#include "reader/json_scan.h"
-
-static const char *scan_space(const char *at, const char *end)
-{
-    while (at < end && (*at == ' ' || *at == '\n' || *at == '\t' || *at == '\r')) {
-        at++;
-    }
-    return at;
-}
-
-/* Reads one punctuation mark and the white space around it. `at` may be NULL. */
-static const char *scan_mark(const char *at, const char *end, char mark)
-{
-    at = at != NULL ? scan_space(at, end) : end;
-    return at < end && *at == mark ? scan_space(at + 1, end) : NULL;
-}
 
 bool scan_valid(struct span json)
 {
-    struct text copy = {.len = 0}; /* The validator needs a terminator. */
-    text_add(&copy, json.data, json.len);
-    const bool valid = json_scan_valid(&(struct json_span){text_str(&copy), json.len});
-    text_fini(&copy);
-    return valid;
-}
-
-static const char *scan_skip_string(const char *at, const char *end)
-{
-    while ((at = memchr(at + 1, '"', (size_t)(end - at - 1))) != NULL) {
-        const char *run = at;
-        while (run[-1] == '\\') {
-            run--;
-        }
-        if ((at - run) % 2 == 0) {
-            return at + 1;
-        }
-    }
-    return NULL;
-}
-
-static const char *scan_skip(const char *at, const char *end)
-{
-    if (at == NULL || at == end) {
-        return NULL;
-    }
-    if (*at != '"' && *at != '{' && *at != '[') {
-        const char *start = at;
-        while (at<end && * at> ' ' && *at != ',' && *at != '}' && *at != ']') {
-            at++;
-        }
-        return at > start ? at : NULL;
-    }
-    size_t depth = 0;
-    do {
-        depth += *at == '{' || *at == '[';
-        depth -= *at == '}' || *at == ']';
-        at = *at == '"' ? scan_skip_string(at, end) : at + 1;
-    } while (at != NULL && at < end && depth > 0);
-    return depth == 0 ? at : NULL;
+    return msy_json_valid(&(struct msy_json_span){json.data, json.len}, MSY_JSON_DEPTH_MAX);
 }
 
 bool scan_next(struct span *rest, struct span *name, struct span *value)
 {
-    if (rest->len == 0) {
+    struct msy_json_span left = {rest->data, rest->len};
+    struct msy_json_span key;
+    struct msy_json_span item;
+    if (!msy_json_next(&left, name != NULL ? &key : NULL, &item)) {
         return false;
     }
-    const char *end = rest->data + rest->len;
-    const char *at = scan_mark(rest->data, end, ',');
-    at = at != NULL ? at : scan_mark(rest->data, end, name != NULL ? '{' : '[');
     if (name != NULL) {
-        const char *after = at != NULL && at < end && *at == '"' ? scan_skip_string(at, end) : NULL;
-        if (after == NULL) {
-            return false;
-        }
-        *name = (struct span){at, (size_t)(after - at)};
-        at = scan_mark(after, end, ':');
+        *name = (struct span){key.at, key.len};
     }
-    const char *after = scan_skip(at, end);
-    if (at == NULL || after == NULL) {
-        return false;
-    }
-    *value = (struct span){at, (size_t)(after - at)};
-    *rest = (struct span){after, (size_t)(end - after)};
+    *value = (struct span){item.at, item.len};
+    *rest = (struct span){left.at, left.len};
     return true;
 }
 
@@ -131,11 +67,9 @@ bool scan_string(struct span value, struct text *out)
         text_add(out, value.data + 1, value.len - 2);
         return true;
     }
-    memcpy(copy, value.data, value.len);
-    struct json_span string = {copy, value.len};
+    struct msy_json_span string = {value.data, value.len};
     size_t len = 0;
-    copy[value.len] = '\0';
-    if (!json_scan_valid(&string) || !json_scan_string(string, copy, &len)) {
+    if (!msy_json_valid(&string, MSY_JSON_DEPTH_MAX) || !msy_json_decode(string, copy, &len)) {
         return false;
     }
     out->len += len;

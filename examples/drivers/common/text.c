@@ -118,7 +118,7 @@ void text_add_quoted(struct text *text, struct span string)
 {
     text_add(text, "\"", 1);
     for (size_t at = 0; at < string.len; at++) {
-        const size_t good = utf8_prefix(string.data + at, string.len - at);
+        const size_t good = msy_utf8_prefix(string.data + at, string.len - at);
         text_add_escaped(text, string.data + at, good);
         at += good;
         text_add(text, "\xef\xbf\xbd", at < string.len ? 3 : 0);

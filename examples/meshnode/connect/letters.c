@@ -120,7 +120,7 @@ static json_t *letters_text(const char *text)
     char copy[LETTER_TEXT_BYTES];
     const size_t len = strnlen(text, sizeof copy);
     memcpy(copy, text, len);
-    for (size_t at = 0; (at += utf8_prefix(copy + at, len - at)) < len;) {
+    for (size_t at = 0; (at += msy_utf8_prefix(copy + at, len - at)) < len;) {
         copy[at] = '?';
     }
     return json_stringn(copy, len);
@@ -129,7 +129,7 @@ static json_t *letters_text(const char *text)
 static json_t *letters_bytes(meshsync_bytes bytes)
 {
     if (bytes.len > LETTER_MESSAGE_BYTES_MAX) { /* Text stays text if the cut splits a character. */
-        const size_t text_len = utf8_prefix(bytes.data, LETTER_MESSAGE_BYTES_MAX);
+        const size_t text_len = msy_utf8_prefix(bytes.data, LETTER_MESSAGE_BYTES_MAX);
         bytes.len = text_len + 4 > LETTER_MESSAGE_BYTES_MAX ? text_len : LETTER_MESSAGE_BYTES_MAX;
     }
     return bytes.data != NULL ? json_of_bytes(bytes) : json_null();

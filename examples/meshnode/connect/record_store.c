@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "reader/json_scan.h"
+#include "base/json_scan.h"
 
 /* Changes searched for an owner's last write. A running owner repairs each foreign write. */
 enum { RECORD_HISTORY_MAX = 64 };
@@ -86,10 +86,10 @@ static meshsync_status store_no_memory(meshsync_error *error)
 static meshsync_status value_take_position(char *text, struct record_value *value)
 {
     static const char wanted[] = "\"position\"";
-    struct json_scan scan = {.at = text};
-    struct json_span name;
-    struct json_span member;
-    while (json_scan_member(&scan, &name, &member)) {
+    struct msy_json_scan scan = {.at = text, .end = text + strlen(text)};
+    struct msy_json_span name;
+    struct msy_json_span member;
+    while (msy_json_member(&scan, &name, &member)) {
         if (name.len != strlen(wanted) || memcmp(name.at, wanted, name.len) != 0) {
             continue;
         }

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "ml/rules.h"
-#include "reader/json_scan.h"
 
 /* The last write of a dropped row precedes its delete, which several nodes may have made. */
 enum { DROPPED_VERSIONS_MAX = 4 };
@@ -40,42 +40,13 @@ void sink_add_bytes(struct json_buffer *out, meshsync_bytes bytes)
     }
 }
 
-static size_t value_count(meshsync_bytes text, char wanted)
+static bool value_looks_like_bytes(struct msy_json_span object)
 {
-    size_t count = 0;
-    for (size_t i = 0; i < text.len && count <= SINK_EMBED_DEPTH_MAX; count++) {
-        const uint8_t *found = memchr(text.data + i, wanted, text.len - i);
-        if (found == NULL) {
-            break;
-        }
-        i = (size_t)(found - text.data) + 1;
-    }
-    return count;
-}
-
-static bool value_is_shallow(meshsync_bytes json)
-{
-    if (value_count(json, '{') + value_count(json, '[') <= SINK_EMBED_DEPTH_MAX) {
-        return true;
-    }
-    int depth = 0;
-    bool quoted = false;
-    for (size_t i = 0; i < json.len && depth <= SINK_EMBED_DEPTH_MAX; i++) {
-        const uint8_t c = json.data[i];
-        i += c == '\\';
-        quoted = quoted != (c == '"');
-        depth += quoted ? 0 : (c == '[' || c == '{') - (c == ']' || c == '}');
-    }
-    return depth <= SINK_EMBED_DEPTH_MAX;
-}
-
-static bool value_looks_like_bytes(const char *object)
-{
-    struct json_scan scan = {.at = object};
-    struct json_span name;
-    struct json_span value;
-    return json_scan_member(&scan, &name, &value) && name.len == 5 &&
-           memcmp(name.at, "\"b64\"", 5) == 0 && !json_scan_member(&scan, &name, &value);
+    struct msy_json_scan scan = {.at = object.at, .end = object.at + object.len};
+    struct msy_json_span name;
+    struct msy_json_span value;
+    return msy_json_member(&scan, &name, &value) && name.len == 5 &&
+           memcmp(name.at, "\"b64\"", 5) == 0 && !msy_json_member(&scan, &name, &value);
 }
 
 /* Adds a stored object or array as it is. A peer can store any text, so it is validated. */
@@ -86,9 +57,9 @@ static bool value_embed(struct json_buffer *out, meshsync_bytes json)
     if (out->failed) {
         return true;
     }
-    struct json_span span = {out->data + start, json.len};
-    if (!value_is_shallow(json) || !json_scan_valid(&span) ||
-        !(span.at[0] == '[' || (span.at[0] == '{' && !value_looks_like_bytes(span.at)))) {
+    struct msy_json_span span = {out->data + start, json.len};
+    if (!msy_json_valid(&span, SINK_EMBED_DEPTH_MAX) ||
+        !(span.at[0] == '[' || (span.at[0] == '{' && !value_looks_like_bytes(span)))) {
         out->len = start;
         return false;
     }
@@ -123,7 +94,11 @@ static json_t *value_of_field(const meshsync_value *value)
     const char *type = NULL;
     json_t *json = NULL;
     if (value->type == MESHSYNC_VALUE_JSON) {
-        json = value_is_shallow(value->bytes)
+        struct msy_json_span text = {(const char *)value->bytes.data, value->bytes.len};
+        if (text.len >= 3 && memcmp(text.at, "\xef\xbb\xbf", 3) == 0) { /* As json_read() does. */
+            text = (struct msy_json_span){text.at + 3, text.len - 3};
+        }
+        json = msy_json_valid(&text, SINK_EMBED_DEPTH_MAX)
                    ? json_read((const char *)value->bytes.data, value->bytes.len, &problem)
                    : NULL;
         return json != NULL ? json : json_of_bytes(value->bytes);

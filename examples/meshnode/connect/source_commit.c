@@ -246,7 +246,7 @@ static enum outcome build_commit(struct source *source, struct batch *batch)
 /* Returns a commit's position in the compact form, in which commands show the record as JSON. */
 static char *position_text(const struct source_line *line)
 {
-    const struct json_span given = source_member(line, MEMBER_MAIN);
+    const struct msy_json_span given = source_member(line, MEMBER_MAIN);
     json_t *json =
         strpbrk(given.at, " \t\r\\") != NULL ? source_member_json(line, MEMBER_MAIN) : NULL;
     char *text = json != NULL ? json_text(json, JSON_ONE_LINE) : strndup(given.at, given.len);

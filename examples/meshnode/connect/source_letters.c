@@ -14,9 +14,9 @@
 /* Appends a member as text, and returns the end. Only a valid string differs from its JSON. */
 static char *letter_append(char *out, const struct source_line *line, enum source_member member)
 {
-    const struct json_span span = source_member(line, member);
+    const struct msy_json_span span = source_member(line, member);
     size_t len = 0;
-    if (span.at[0] != '"' || !json_scan_string(span, out, &len) || strlen(out) != len) {
+    if (span.at[0] != '"' || !msy_json_decode(span, out, &len) || strlen(out) != len) {
         len = span.len;
         memcpy(out, span.at, len);
         out[len] = '\0';
@@ -37,7 +37,7 @@ bool source_reject(struct source *source, const struct source_line *line)
                                  .reason = writer->error.message,
                                  .message = {(const uint8_t *)line->text, line->len}};
     if (line->kind == SOURCE_REJECT) {
-        const struct json_span given = source_member(line, MEMBER_RAW);
+        const struct msy_json_span given = source_member(line, MEMBER_RAW);
         json_t *json = source_member_json(line, MEMBER_RAW);
         char *reason = letter_append(text, line, MEMBER_MAIN) + 1;
         (void)letter_append(reason, line, MEMBER_REASON);

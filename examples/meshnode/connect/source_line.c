@@ -37,10 +37,10 @@ static const struct {
     {"waiting", 0, 0},
 };
 
-struct json_span source_member(const struct source_line *line, enum source_member member)
+struct msy_json_span source_member(const struct source_line *line, enum source_member member)
 {
     const size_t len = line->members[member].len;
-    return (struct json_span){len > 0 ? line->text + line->members[member].at : "", len};
+    return (struct msy_json_span){len > 0 ? line->text + line->members[member].at : "", len};
 }
 
 bool source_has(const struct source_line *line, enum source_member member)
@@ -53,7 +53,7 @@ bool source_member_is_true(const struct source_line *line, enum source_member me
     return source_has(line, member) && line->text[line->members[member].at] == 't';
 }
 
-static bool span_is(struct json_span span, const char *word)
+static bool span_is(struct msy_json_span span, const char *word)
 {
     size_t i = 0;
     if (span.at[0] != '"') {
@@ -73,7 +73,7 @@ bool source_member_is(const struct source_line *line, enum source_member member,
 json_t *source_member_json(const struct source_line *line, enum source_member member)
 {
     struct json_syntax_error unused;
-    const struct json_span span = source_member(line, member);
+    const struct msy_json_span span = source_member(line, member);
     return span.len > 0 ? json_read(span.at, span.len, &unused) : NULL;
 }
 
@@ -83,8 +83,8 @@ static bool line_fail(char *problem, const char *name, const char *what)
     return false;
 }
 
-static bool line_add(struct source_line *line, struct json_span name, struct json_span value,
-                     unsigned *given, char *problem)
+static bool line_add(struct source_line *line, struct msy_json_span name,
+                     struct msy_json_span value, unsigned *given, char *problem)
 {
     int member = 0;
     while (member < SOURCE_MEMBERS && !span_is(name, member_names[member])) {
@@ -92,7 +92,7 @@ static bool line_add(struct source_line *line, struct json_span name, struct jso
     }
     if (member == MEMBER_MAIN || member == SOURCE_MEMBERS) {
         const bool op = member == MEMBER_MAIN;
-        const struct json_span word = op ? value : name;
+        const struct msy_json_span word = op ? value : name;
         int kind = 0;
         while (kind < SOURCE_KINDS && !span_is(word, kinds[kind].name)) {
             kind++;
@@ -159,12 +159,12 @@ static bool line_check(const struct source_line *line, unsigned given, char *pro
 bool source_line_parse(const char *text, size_t len, struct source_line *line,
                        char problem[JSON_MESSAGE_BYTES])
 {
-    struct json_scan scan = {.at = text};
-    struct json_span name;
-    struct json_span value;
+    struct msy_json_scan scan = {.at = text, .end = text + len};
+    struct msy_json_span name;
+    struct msy_json_span value;
     unsigned given = 0;
     *line = (struct source_line){.text = text, .len = len};
-    while (json_scan_member(&scan, &name, &value)) {
+    while (msy_json_member(&scan, &name, &value)) {
         if (!line_add(line, name, value, &given, problem)) {
             return false;
         }

@@ -4,7 +4,7 @@
 #ifndef MESHNODE_CONNECT_SOURCE_LINE_H
 #define MESHNODE_CONNECT_SOURCE_LINE_H
 
-#include "reader/json_scan.h"
+#include "base/json_scan.h"
 #include "reader/json_text.h"
 
 /* The operations come first. */
@@ -62,7 +62,7 @@ struct source_line {
 bool source_line_parse(const char *text, size_t len, struct source_line *line,
                        char problem[JSON_MESSAGE_BYTES]);
 /* An absent member is empty. */
-struct json_span source_member(const struct source_line *line, enum source_member member);
+struct msy_json_span source_member(const struct source_line *line, enum source_member member);
 bool source_has(const struct source_line *line, enum source_member member);
 bool source_member_is_true(const struct source_line *line, enum source_member member);
 /* Returns true if the member is this string. */

@@ -27,10 +27,10 @@ static bool write_no_memory(struct source_writer *writer)
 }
 
 /* Decodes a string into writer->room. */
-static bool write_decode(struct source_writer *writer, struct json_span *string)
+static bool write_decode(struct source_writer *writer, struct msy_json_span *string)
 {
     char *out = writer->room + writer->room_used;
-    if (!json_scan_string(*string, out, &string->len)) {
+    if (!msy_json_decode(*string, out, &string->len)) {
         return source_error(writer, MESHSYNC_E_INVALID, "a string has an unpaired surrogate");
     }
     string->at = out;
@@ -38,7 +38,7 @@ static bool write_decode(struct source_writer *writer, struct json_span *string)
     return true;
 }
 
-static meshsync_bytes span_bytes(struct json_span span)
+static meshsync_bytes span_bytes(struct msy_json_span span)
 {
     return (meshsync_bytes){(const uint8_t *)span.at, span.len};
 }
@@ -47,7 +47,7 @@ static bool locate_key(struct source_writer *writer, const struct source_line *l
                        enum source_member member, struct table_key *key)
 {
     struct source_target *target = writer->target;
-    struct json_span text = source_member(line, member);
+    struct msy_json_span text = source_member(line, member);
     bool good = true;
     if (text.at[0] == '"') {
         good = write_decode(writer, &text);
@@ -86,7 +86,7 @@ static meshsync_collection_type locate_type(const struct source_line *line)
 
 bool source_locate(struct source_writer *writer, const struct source_line *line)
 {
-    struct json_span name = source_member(line, MEMBER_COLLECTION);
+    struct msy_json_span name = source_member(line, MEMBER_COLLECTION);
     writer->key.bytes = writer->from.bytes = (meshsync_bytes){NULL, 0};
     writer->no_base = writer->torn = false;
     writer->room_used = 0;
@@ -138,12 +138,12 @@ bool source_delete(struct source_writer *writer, meshsync_txn *txn)
 }
 
 /* Gives a cell its column's kind if the value is a string without escapes or a short integer. */
-static void cell_simplify(meshsync_cell *cell, bool text, struct json_span value)
+static void cell_simplify(meshsync_cell *cell, bool text, struct msy_json_span value)
 {
     enum { INTEGER_DIGITS = 18 };
     if (text && value.at[0] == '"' && memchr(value.at, '\\', value.len) == NULL) {
         cell->type.kind = MESHSYNC_KIND_STR;
-        cell->bytes = span_bytes((struct json_span){value.at + 1, value.len - 2});
+        cell->bytes = span_bytes((struct msy_json_span){value.at + 1, value.len - 2});
     } else if (!text && value.len <= INTEGER_DIGITS) {
         int64_t number = 0;
         size_t i = value.at[0] == '-';
@@ -157,12 +157,13 @@ static void cell_simplify(meshsync_cell *cell, bool text, struct json_span value
     }
 }
 
-static bool write_row(struct source_writer *writer, meshsync_txn *txn, const char *object)
+static bool write_row(struct source_writer *writer, meshsync_txn *txn, const char *object,
+                      size_t len)
 {
     const struct source_target *target = writer->target;
-    struct json_scan scan = {.at = object};
-    struct json_span name;
-    struct json_span value;
+    struct msy_json_scan scan = {.at = object, .end = object + len};
+    struct msy_json_span name;
+    struct msy_json_span value;
     meshsync_error error;
     if (writer->cells == NULL) {
         writer->cells = malloc(MESHSYNC_FIELDS_MAX * sizeof *writer->cells);
@@ -172,7 +173,7 @@ static bool write_row(struct source_writer *writer, meshsync_txn *txn, const cha
     }
     meshsync_table_write row = {
         .size = sizeof row, .key = writer->key.bytes, .cells = writer->cells};
-    while (json_scan_member(&scan, &name, &value)) {
+    while (msy_json_member(&scan, &name, &value)) {
         if (row.cells_count == MESHSYNC_FIELDS_MAX) {
             return row_fail(&writer->error, "value", "has more members than a table has columns");
         }
@@ -203,7 +204,7 @@ static bool write_value(struct source_writer *writer, meshsync_txn *txn,
     meshsync_error error;
     if (writer->target->table->typed) {
         return value->type == MESHSYNC_VALUE_JSON && value->bytes.data[0] == '{'
-                   ? write_row(writer, txn, (const char *)value->bytes.data)
+                   ? write_row(writer, txn, (const char *)value->bytes.data, value->bytes.len)
                    : row_fail(&writer->error, writer->target->name,
                               "is a table: give a row as a JSON object");
     }
@@ -212,7 +213,7 @@ static bool write_value(struct source_writer *writer, meshsync_txn *txn,
                      &error);
 }
 
-static bool write_invalid_json(struct source_writer *writer, struct json_span text)
+static bool write_invalid_json(struct source_writer *writer, struct msy_json_span text)
 {
     struct json_syntax_error problem;
     json_t *json = json_read(text.at, text.len, &problem);
@@ -243,7 +244,7 @@ static void value_compact(struct source_writer *writer, struct owned_value *out)
         }
         *to++ = *at;
     }
-    out->value.bytes = span_bytes((struct json_span){begin, (size_t)(to - begin)});
+    out->value.bytes = span_bytes((struct msy_json_span){begin, (size_t)(to - begin)});
     writer->room_used += out->value.bytes.len;
     struct json_syntax_error unused; /* JSON that has no tree keeps its spelling. */
     json_t *json = respell ? json_read(begin, out->value.bytes.len, &unused) : NULL;
@@ -256,8 +257,8 @@ static void value_compact(struct source_writer *writer, struct owned_value *out)
 static bool read_value(struct source_writer *writer, const struct source_line *line,
                        struct owned_value *out)
 {
-    struct json_span text = source_member(line, MEMBER_VALUE);
-    struct json_span type = source_member(line, MEMBER_TYPE);
+    struct msy_json_span text = source_member(line, MEMBER_VALUE);
+    struct msy_json_span type = source_member(line, MEMBER_TYPE);
     const bool typed = source_has(line, MEMBER_TYPE);
     const bool string = text.at[0] == '"';
     const bool plain = text.at[0] == '[' ||
@@ -282,7 +283,8 @@ static bool read_value(struct source_writer *writer, const struct source_line *l
     if (string && !write_decode(writer, &text)) {
         return false;
     }
-    if (string && out->value.type == MESHSYNC_VALUE_JSON && !json_scan_valid(&text)) {
+    if (string && out->value.type == MESHSYNC_VALUE_JSON &&
+        !msy_json_valid(&text, MSY_JSON_DEPTH_MAX)) {
         return write_invalid_json(writer, text);
     }
     out->value.bytes = span_bytes(text);
