@@ -46,37 +46,3 @@ const char *spell_options(const char *message, enum spelling spelling, char *out
     out[at] = '\0';
     return out;
 }
-
-const char *spell_remedies(const char *message, enum spelling spelling, char *out, size_t size)
-{
-    /* The library's words, and then one entry for each enum spelling. */
-    static const char *const remedies[][3] = {
-        {"commit with the option mass", "pass --mass", "load inside space.txn(mass=True)"},
-        {"set add_columns", "add --add-columns", "pass add_columns=True"},
-        {"and set widen", "with meshnode collection SPACE TABLE --columns NAME:TYPE --widen",
-         "with space.table(name, {column: type}, widen=True)"},
-        {"set skip_missing_keys", "add --skip-missing-keys", "pass missing_keys='skip'"},
-        {"set duplicates", "add --duplicates first or --duplicates last",
-         "pass duplicates='first' or duplicates='last'"},
-        {"set mode to update", "add --update", "pass mode='update'"},
-        {"undo load ", "revert them with meshnode undo SPACE --load ",
-         "revert them with space.undo(load=error.load), whose id is "},
-    };
-    size_t at = 0;
-    while (*message != '\0' && at + 1 < size) {
-        size_t i = 0;
-        while (i < sizeof remedies / sizeof remedies[0] &&
-               strncmp(message, remedies[i][0], strlen(remedies[i][0])) != 0) {
-            i++;
-        }
-        if (i == sizeof remedies / sizeof remedies[0]) {
-            out[at++] = *message++;
-            continue;
-        }
-        (void)snprintf(out + at, size - at, "%s", remedies[i][1 + spelling]);
-        at += strlen(out + at);
-        message += strlen(remedies[i][0]);
-    }
-    out[at] = '\0';
-    return out;
-}

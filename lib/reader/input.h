@@ -26,7 +26,5 @@ struct reader_input {
 
 /* Copies a message to `out`, and writes each marked option in the given spelling. Returns out. */
 const char *spell_options(const char *message, enum spelling spelling, char *out, size_t size);
-/* Does the same for a message of meshsync_table_load(), which names its options in C terms. */
-const char *spell_remedies(const char *message, enum spelling spelling, char *out, size_t size);
 
 #endif

@@ -74,6 +74,7 @@ def flags_and_commands(checks, node):
         fails(checks, answer, 2, flag)
         checks.that("option " not in answer.err, "no C option name", answer)
     fails(checks, node.run("restore", "-", data=node.run("backup", "-").raw), 5, "-d DIR")
+    fails(checks, node.run("undo", "s", "2026-07-01T12:00Z"), 2, "--to")
     fails(checks, node.run("sync", "--timeout", "0.1"), 1, "--peer")
     ticket = node.run("space", "invite", "s").out.strip()
     answer = node.run("space", "invite", "s", "--withdraw", ticket)
@@ -84,15 +85,19 @@ def flags_and_commands(checks, node):
 
 
 def fragments_exist(checks):
-    """meshnode recognizes library errors by their text, so a reworded error loses its remedy."""
-    def source(path):
-        return re.sub(r'"\s+"', "", path.read_text(encoding="utf-8"))
-    library = "".join(source(path) for path in pathlib.Path(ROOT, "lib").rglob("*.[ch]"))
-    table = source(pathlib.Path(ROOT, "examples", "meshnode", "remedies.c"))
-    fragments = re.findall(r'\{(?:NULL|"[a-z ]+"),\s+"([^"]+)"', table)
-    checks.that(len(fragments) > 5, "the table was found", fragments)
-    for fragment in fragments:
+    """Library errors are recognized by their text, so a reworded error loses its remedy."""
+    sources = {path: re.sub(r'"\s+"', "", re.sub(r"(?s)/\* .*?\*/", "", path.read_text("utf-8")))
+               for path in pathlib.Path(ROOT, "lib").rglob("*.[ch]")}
+    table = sources.pop(pathlib.Path(ROOT, "lib", "reader", "remedies.c"))
+    library = "".join(sources.values())
+    text = r'"((?:[^"\\]|\\.)*)"'
+    cell = rf",\s+(?:{text}|REMEDY_\w+)"
+    rows = re.findall(rf"\{{(?:NULL|{text}),\s+{text}{cell}{cell}\}}", table)
+    checks.that(5 < len(rows) == table.count("},\n"), "each row fills every column", rows)
+    for _, fragment, _, _ in rows:
         checks.that(fragment in library, "a library message has the fragment", fragment)
+        # The message of a load passes through the table twice on its way to Python.
+        checks.that(all(fragment not in row[3] for row in rows), "it is replaced once", fragment)
 
 
 def test(checks):

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "reader/file_load.h"
+#include "reader/remedies.h"
 
 enum { LOAD_TEXT_LISTS = 5 }; /* Key columns, inputs, notes, comments and missing markers. */
 
@@ -158,12 +159,12 @@ static bool load_parse_file(struct load_call *call, PyObject *source)
 static PyObject *load_raise(meshsync_status status, const meshsync_error *error,
                             const char *message)
 {
-    char spelled[FILE_MESSAGE_BYTES + 128];
+    char spelled[FILE_MESSAGE_BYTES + REMEDY_GROWTH_BYTES];
     if (status == MESHSYNC_OK || PyErr_Occurred()) {
         return NULL;
     }
     (void)spell_remedies(message[0] != '\0' ? message : meshsync_strerror(status),
-                         SPELLING_KEYWORDS, spelled, sizeof spelled);
+                         SPELLING_KEYWORDS, "load", spelled, sizeof spelled);
     PyObject *exception = PyObject_CallFunction(
         core.raise, "isiN", (int)status, meshsync_status_name(status), (int)error->system_errno,
         PyUnicode_DecodeUTF8(spelled, (Py_ssize_t)strlen(spelled), "replace"));

@@ -3,8 +3,11 @@
  * open node. */
 #include "core.h"
 
+#include <string.h>
+
 #include "base/byte_size.h"
 #include "profile.h"
+#include "reader/remedies.h"
 #include "secret.h"
 
 static PyObject *module_setup(PyObject *self, PyObject *args)
@@ -96,6 +99,25 @@ static PyObject *module_size_bytes(PyObject *self, PyObject *args)
                                              : Py_NewRef(Py_None);
 }
 
+/* for_python(message): returns a library message with Python's terms. */
+static PyObject *module_for_python(PyObject *self, PyObject *args)
+{
+    const char *message = NULL;
+    (void)self;
+    if (!PyArg_ParseTuple(args, "s", &message)) {
+        return NULL;
+    }
+    const size_t size = strlen(message) + REMEDY_GROWTH_BYTES;
+    char *out = PyMem_Malloc(size);
+    if (out == NULL) {
+        return PyErr_NoMemory();
+    }
+    (void)spell_remedies(message, SPELLING_KEYWORDS, "", out, size);
+    PyObject *text = PyUnicode_DecodeUTF8(out, (Py_ssize_t)strlen(out), "replace");
+    PyMem_Free(out);
+    return text;
+}
+
 /* column_type(text): returns the canonical name of a column type. */
 static PyObject *module_column_type(PyObject *self, PyObject *args)
 {
@@ -141,6 +163,7 @@ static PyMethodDef module_methods[] = {
     {"time_ms", module_time_ms, METH_VARARGS, NULL},
     {"duration_ms", module_duration_ms, METH_VARARGS, NULL},
     {"size_bytes", module_size_bytes, METH_VARARGS, NULL},
+    {"for_python", module_for_python, METH_VARARGS, NULL},
     {"column_type", module_column_type, METH_VARARGS, NULL},
     {"statuses", module_statuses, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},

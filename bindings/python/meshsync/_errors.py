@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import threading
 
+from ._core import for_python
 from ._escape import escaped
-from ._messages import for_python
 
 
 class Error(Exception):

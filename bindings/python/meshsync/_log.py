@@ -13,7 +13,6 @@ import threading
 import time
 
 from . import _core
-from ._messages import for_python
 
 logger = logging.getLogger("meshsync")
 _LEVELS = {1: logging.ERROR, 2: logging.WARNING, 3: logging.INFO, 4: logging.DEBUG}
@@ -23,7 +22,7 @@ _thread: threading.Thread | None = None
 
 def _forward(line: tuple[int, str, str]) -> None:
     level, component, message = line
-    logger.log(_LEVELS.get(level, logging.INFO), "%s: %s", component, for_python(message))
+    logger.log(_LEVELS.get(level, logging.INFO), "%s: %s", component, _core.for_python(message))
 
 
 def _run() -> None:

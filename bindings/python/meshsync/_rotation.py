@@ -7,7 +7,7 @@ import os
 
 from . import _core
 from ._arguments import flag
-from ._errors import Limit, Locked, WrongState
+from ._errors import Locked
 from ._secrets import Secret, SecretCommand, SecretFile, Source
 
 
@@ -16,10 +16,6 @@ def _change_keys(source: Source, anyway: bool, discard: bool) -> int:
         return _core.rotate(source.folder, source, flag("anyway", anyway), discard)
     except Locked as error:
         error.args = (f"cannot change the keys of {source.folder} while it is open: close it",)
-        raise
-    except (WrongState, Limit) as error:
-        error.args = (str(error).replace("proceed anyway", "pass anyway=True")
-                      .replace("discard the old keys", "call meshsync.discard_keys()"),)
         raise
 
 

@@ -4,18 +4,10 @@
 import time
 import warnings
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 
 import pytest
 
 import meshsync as ms
-from meshsync import _core, _messages
-
-
-@pytest.mark.parametrize("fragment", _messages.REPLACEMENTS)
-def test_each_replaced_fragment_occurs_in_the_library(fragment):
-    found = fragment.encode() in Path(_core.__file__).read_bytes()
-    assert found, "the library's message has changed: update _messages.py"
 
 
 def test_errors_name_python_arguments(space):
@@ -83,6 +75,21 @@ def test_remedies_use_python_terms(node, space):
     with ms.open(node.path, read_only=True) as reader:
         with pytest.raises(ms.ReadOnly, match="without read_only=True"):
             reader.space("lab").table("t")["a"] = 3
+
+
+def test_remedies_name_python_calls(tmp_path):
+    with ms.open(tmp_path) as node:
+        space = node.space("lab")
+        space.table("t")["a"] = 1
+        with pytest.raises(ms.Error, match="force=True"):
+            space.set_rules("t", {"type": "string"})
+        with pytest.raises(ms.Error, match=r"space\.leave\(erase=True\)"):
+            node.join(space.invite(), "other")
+        with pytest.raises(ms.Error, match=r"space\.wait\(peers="):
+            node.sync()
+        node.meter("notes")
+        with pytest.raises(ms.Error, match=r"node\.add_peer\(\)"):
+            node.sync(timeout=0.05)
 
 
 def test_erasing_in_a_space_that_keeps_all_history(node):

@@ -11,6 +11,7 @@
 #include <meshsync/spool.h>
 
 #include "reader/file_load.h"
+#include "reader/remedies.h"
 #include "transfer/import.h"
 
 enum { SPOOL_CHUNK_BYTES = 16 * 1024 };
@@ -175,11 +176,11 @@ static int32_t typed_progress(void *user, uint64_t rows)
 static int typed_fail(struct typed_import *typed, meshsync_status status)
 {
     struct import *import = typed->import;
-    char message[FILE_MESSAGE_BYTES + 128];
+    char message[FILE_MESSAGE_BYTES + REMEDY_GROWTH_BYTES];
     if (import->progress_open) {
         io_raw(&import->ctx->io, IO_ERR, "\r\033[K");
     }
-    (void)spell_remedies(typed->load.message, SPELLING_FLAGS, message, sizeof message);
+    (void)spell_remedies(typed->load.message, SPELLING_FLAGS, "load", message, sizeof message);
     return cli_fail(import->ctx, status, "%s", message);
 }
 

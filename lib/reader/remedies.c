@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The table of remedies, with one column for each interface. */
+#include "reader/remedies.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* A row without a replacement states the reason. */
+#define REMEDY_KEEP NULL      /* The library's text suits the interface. */
+#define REMEDY_UNREACHED NULL /* The row cannot apply to the interface. */
+
+/* Messages are recognized by their text. At each position, the first matching row applies.
+ * tests/e2e/test_remedies.py checks that each fragment still occurs in the library. */
+static const struct remedy {
+    const char *context; /* The only context in which the row applies, or NULL for all. */
+    const char *fragment;
+    const char *meshnode;
+    const char *python;
+} remedy_table[] = {
+    {"load", "commit with the option mass", "pass --mass", "load inside space.txn(mass=True)"},
+    {"load", "set add_columns", "add --add-columns", "pass add_columns=True"},
+    {"load", "and set widen", "with meshnode collection SPACE TABLE --columns NAME:TYPE --widen",
+     "with space.table(name, {column: type}, widen=True)"},
+    {"load", "set skip_missing_keys", "add --skip-missing-keys", "pass missing_keys='skip'"},
+    {"load", "set duplicates", "add --duplicates first or --duplicates last",
+     "pass duplicates='first' or duplicates='last'"},
+    {"load", "set mode to update", "add --update", "pass mode='update'"},
+    {"load", "undo load ", "revert them with meshnode undo SPACE --load ",
+     "revert them with space.undo(load=error.load), whose id is "},
+    {"bundle create", "use a node that is open for writing", "pass --encrypt, or run the node",
+     REMEDY_UNREACHED},
+    {"folder sync", "too few connected peers have the files",
+     "too few connected peers have the files; this covers all files of the space, and 'meshnode "
+     "peers' shows what each peer wants",
+     REMEDY_UNREACHED},
+    {NULL, "commit with the option mass", "pass --mass",
+     "pass mass=True to space.txn() or space.undo()"},
+    {NULL, "grant the label too", "pass --label with that label", "pass label= with that label"},
+    {NULL, "or proceed anyway", "or pass --anyway", "or pass anyway=True"},
+    {NULL, "discard the old keys", "run 'meshnode key discard'", "call meshsync.discard_keys()"},
+    {NULL, "create it as plaintext", "create it with --plaintext", "create it with encrypt=False"},
+    {NULL, "use a node that is open for writing", REMEDY_KEEP,
+     "open the node without read_only=True"},
+    {NULL, "the data, or set force", "the data, or pass --force", "the data, or pass force=True"},
+    {NULL, "or upgrade anyway", "or pass --anyway", "or call space.upgrade(anyway=True)"},
+    {NULL, "use wait to learn", "use 'meshnode wait SPACE --peers N' to learn",
+     "use space.wait(peers=N) to learn"},
+    {NULL, "that this node has its address",
+     "that this node has its address (--peer HOST:PORT, or 'meshnode peer add')",
+     "that its address was given to node.add_peer()"},
+    {NULL, "restore into a new or empty folder",
+     "restore into a new or empty folder (select it with -d DIR)", REMEDY_KEEP},
+    {NULL, "upgrade it to version 3", "run 'meshnode space upgrade SPACE --version 3'",
+     "call space.upgrade(version=3)"},
+    {NULL, "do a space upgrade", "run 'meshnode space upgrade'", "call space.upgrade()"},
+    {NULL, "verify the space to find out", "run 'meshnode verify' to find out",
+     "run the command `meshnode verify` to find out"},
+    {NULL, "with the compactable option",
+     "with 'meshnode space create' (if you pass --version 2, add --compactable)",
+     "with compactable=True"},
+    {NULL, "set it aside and join again", "run 'meshnode repair' and join again",
+     "run the command `meshnode repair` and join again"},
+    {NULL, "move the store aside and join again", "run 'meshnode repair' and join again",
+     "run the command `meshnode repair` and join again"},
+    {NULL, "join without a name, or erase the local copy first",
+     "omit --as, or first run 'meshnode space leave --erase'",
+     "join without a name, or first call space.leave(erase=True)"},
+    {NULL, "raise content_bytes_max", "raise 'meshnode run --content-bytes-max'",
+     "pass a larger content_bytes_max to meshsync.open()"},
+    {NULL, "raise the option content_bytes_max", "raise 'meshnode run --content-bytes-max'",
+     "pass a larger content_bytes_max to meshsync.open()"},
+    {NULL, "open a new one, or raise snapshot_ms_max", "run the command again",
+     "take another snapshot, or raise snapshot_ms_max in meshsync.open()"},
+    {NULL, "reopen it with a larger store_bytes_max", "free space with 'meshnode space compact'",
+     REMEDY_KEEP},
+    {NULL, "pass it as \"to\"", "pass it with --to", "call space.undo(to=...)"},
+    {NULL, "use meshsync_collection_find()", REMEDY_UNREACHED,
+     "pass the result of snapshot.freeze() instead of the table"},
+    {NULL, "question: a path needs a collection", REMEDY_UNREACHED,
+     "key was given without a table: pass table as well"},
+    {NULL, "set that member", REMEDY_UNREACHED, "pass it as a keyword argument instead"},
+    {NULL, "expires_ms is in the past", REMEDY_UNREACHED, "expires is in the past"},
+    {NULL, ": it is a Unix time in milliseconds, not a duration", REMEDY_UNREACHED, ""},
+    {NULL, "with MESHSYNC_MODE_READ", REMEDY_UNREACHED, "with read_only=True"},
+    {NULL, "since it was read: read it again", REMEDY_KEEP,
+     "since table.entry() read it: read it again"},
+    {NULL, "reopen it for writing", REMEDY_UNREACHED, "to write, open it without read_only=True"},
+    {NULL, "there is no collection ", REMEDY_KEEP, "there is no table "},
+};
+
+/* Consumes the fragment at *at and returns its replacement, or returns NULL. */
+static const char *remedy_take(const char **at, enum spelling spelling, const char *context)
+{
+    for (size_t i = 0; i < sizeof remedy_table / sizeof remedy_table[0]; i++) {
+        const struct remedy *row = &remedy_table[i];
+        if (**at == row->fragment[0] && strncmp(*at, row->fragment, strlen(row->fragment)) == 0 &&
+            (row->context == NULL || strcmp(row->context, context) == 0)) {
+            const char *text = spelling == SPELLING_FLAGS ? row->meshnode : row->python;
+            *at += text != NULL ? strlen(row->fragment) : 0;
+            return text;
+        }
+    }
+    return NULL;
+}
+
+const char *spell_remedies(const char *message, enum spelling spelling, const char *context,
+                           char *out, size_t size)
+{
+    size_t at = 0;
+    while (*message != '\0' && at + 1 < size) {
+        const char *text = remedy_take(&message, spelling, context);
+        if (text == NULL) {
+            out[at++] = *message++;
+        } else {
+            (void)snprintf(out + at, size - at, "%s", text);
+            at += strlen(out + at);
+        }
+    }
+    out[at] = '\0';
+    return out;
+}
