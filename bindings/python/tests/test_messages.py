@@ -83,13 +83,15 @@ def test_remedies_name_python_calls(tmp_path):
         space.table("t")["a"] = 1
         with pytest.raises(ms.Error, match="force=True"):
             space.set_rules("t", {"type": "string"})
-        with pytest.raises(ms.Error, match=r"space\.leave\(erase=True\)"):
-            node.join(space.invite(), "other")
         with pytest.raises(ms.Error, match=r"space\.wait\(peers="):
             node.sync()
         node.meter("notes")
         with pytest.raises(ms.Error, match=r"node\.add_peer\(\)"):
             node.sync(timeout=0.05)
+        ticket = space.invite()
+        space.leave()
+        with pytest.raises(ms.Error, match=r"space\.leave\(erase=True\)"):
+            node.join(ticket, "other")
 
 
 def test_erasing_in_a_space_that_keeps_all_history(node):

@@ -156,7 +156,8 @@ static int log_time(struct cli_context *ctx, enum cli_option option, uint64_t no
     if (text == NULL || meshsync_time_parse(text, ms, &error) == MESHSYNC_OK) {
         return CLI_EXIT_DONE;
     }
-    if (meshsync_duration_parse(text, 0, &ago_ms, NULL) != MESHSYNC_OK) {
+    /* A bare 0 could mean 1970 or now. */
+    if (strcmp(text, "0") == 0 || meshsync_duration_parse(text, 0, &ago_ms, NULL) != MESHSYNC_OK) {
         return cli_usage(ctx, "--%s: %s; a duration such as 2h means that long ago",
                          cli_option_name(option), error.message);
     }
