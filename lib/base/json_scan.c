@@ -106,6 +106,14 @@ JSON_INLINE const char *json_quoted(const char *quote, const char *end)
 JSON_INLINE const char *json_digits(const char *begin, const char *end)
 {
     const char *at = begin;
+    for (; end - at >= 8; at += 8) { /* As in json_plain(), one bounds check serves many bytes. */
+#pragma GCC unroll 8
+        for (int i = 0; i < 8; i++) {
+            if (at[i] < '0' || at[i] > '9') {
+                return at + i > begin ? at + i : NULL;
+            }
+        }
+    }
     while (at < end && *at >= '0' && *at <= '9') {
         at++;
     }

@@ -5,6 +5,7 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 /* Returns the length of the first character, or 0 if it is malformed. `left` is at least 1. The
  * ranges of the second byte are those of Unicode 15, table 3-7. */
@@ -31,9 +32,24 @@ static inline size_t msy_utf8_length(const uint8_t *at, size_t left)
 /* Returns the length of the longest prefix that consists of complete, valid characters. */
 static inline size_t msy_utf8_prefix(const void *data, size_t len)
 {
+    const uint8_t *at = data;
     size_t good = 0;
-    for (size_t step = 1; good < len && step > 0; good += step) {
-        step = msy_utf8_length((const uint8_t *)data + good, len - good);
+    for (uint64_t word; len - good >= sizeof word; good += sizeof word) { /* Most text is ASCII. */
+        memcpy(&word, at + good, sizeof word);
+        if ((word & UINT64_C(0x8080808080808080)) != 0) {
+            break;
+        }
+    }
+    while (good < len) {
+        if (at[good] < 0x80) {
+            good++;
+            continue;
+        }
+        const size_t step = msy_utf8_length(at + good, len - good);
+        if (step == 0) {
+            break;
+        }
+        good += step;
     }
     return good;
 }
