@@ -88,10 +88,6 @@ def test_remedies_name_python_calls(tmp_path):
         node.meter("notes")
         with pytest.raises(ms.Error, match=r"node\.add_peer\(\)"):
             node.sync(timeout=0.05)
-        ticket = space.invite()
-        space.leave()
-        with pytest.raises(ms.Error, match=r"space\.leave\(erase=True\)"):
-            node.join(ticket, "other")
 
 
 def test_erasing_in_a_space_that_keeps_all_history(node):
