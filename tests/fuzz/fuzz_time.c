@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fuzzes the parsers of times, durations and sizes. A rejection must have a message, and an accepted value
- * must survive formatting and parsing again.
+ * Fuzzes the parsers of times, durations and sizes. A rejection must have a message, and an
+ * accepted value must survive formatting and parsing again.
  */
 #include <inttypes.h>
 #include <stdio.h>
