@@ -378,7 +378,8 @@ def compatibility(make):
                    for name in ("mixed_mesh", "rolling_upgrade", "undo_with_release")),
                  with_release("tables_with_release", release, goals=["python"],
                               python=tested_python()),
-                 with_release("old_programs", release, "examples", goals=["lib", "ml", "pc"]),
+                 with_release("old_programs", release, "examples",
+                              goals=["lib", "ml", "pc", "drivers"]),
                  released_tests(release, "cli")]
     for release in EARLY_RELEASES:
         jobs += [with_release(f"{feature}_with_release", release) for feature in (

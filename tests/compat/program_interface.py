@@ -127,7 +127,7 @@ def settings(checks: Checks, release: str) -> None:
                            ("relay", "relay create --address unix:r")):
             place.write(f"{name}.ticket", read(node, line)[0]["ticket"])
         place.write("secret", SECRET)
-        answer = command(None, "config", "check", config)
+        answer = command(None, "config", "check", config, program=f"{releases.BUILD}/meshnode")
         checks.that(answer.code == 0, "the release's configuration is valid", answer)
 
 
