@@ -200,6 +200,11 @@ meshsync_status meshsync_options_set(meshsync_options *options, const char *key,
             return msy_fail(error, MESHSYNC_E_INVALID,
                             "option %s: \"%.64s\" is not " MSY_BYTE_SIZE_EXPECTED, key, value);
         }
+        if (strstr(key, "_per_s") != NULL && strchr(value, 'b') != NULL) {
+            return msy_fail(error, MESHSYNC_E_INVALID,
+                            "option %s: \"%.64s\" could mean bits; write bytes with a capital B",
+                            key, value);
+        }
     } else if (!option_parse_decimal(value, &number)) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "option %s: \"%.64s\" is not a decimal number from %llu to %llu", key,

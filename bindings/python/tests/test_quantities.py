@@ -91,3 +91,14 @@ def test_drivers() -> None:
 
 def test_a_bare_zero_is_not_a_time(node: ms.Node) -> None:
     assert "that long ago" in run("meshnode", "-d", node.path, "audit", "log", "--since=0").stderr
+
+
+def test_a_rate_that_could_mean_bits_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(ms.Invalid, match="could mean bits"):
+        ms.open(tmp_path / "node", send_bytes_per_s="10Mb")
+    file = tmp_path / "node.conf"
+    for key in ("rate", "peer-rate"):
+        for text, refused in (("10MB", False), ("10Mb", True), ("64kb", True)):
+            file.write_text(f"[node]\n{key} = {text}\n")
+            done = run("meshnode", "config", "check", file)
+            assert (done.returncode != 0) == ("could mean bits" in done.stderr) == refused, text

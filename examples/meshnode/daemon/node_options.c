@@ -34,7 +34,6 @@ static int node_options_rates(struct cli_context *ctx, meshsync_options *options
     for (size_t i = 0; i < sizeof rates / sizeof rates[0]; i++) {
         const char *text = cli_text(&ctx->args, rates[i].given);
         uint64_t bytes = 0;
-        char number[24];
         if (text == NULL) {
             continue;
         }
@@ -42,8 +41,7 @@ static int node_options_rates(struct cli_context *ctx, meshsync_options *options
             return cli_usage(ctx, "--%s takes " MSY_BYTE_SIZE_EXPECTED ", not '%s'", rates[i].word,
                              text);
         }
-        (void)snprintf(number, sizeof number, "%llu", (unsigned long long)bytes);
-        meshsync_status status = meshsync_options_set(options, rates[i].name, number, &error);
+        meshsync_status status = meshsync_options_set(options, rates[i].name, text, &error);
         if (status != MESHSYNC_OK) {
             /* In the error message, replace the library's prefix "option NAME: " with the
              * command-line flag. */
