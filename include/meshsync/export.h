@@ -8,6 +8,7 @@
 #ifndef MESHSYNC_EXPORT_H
 #define MESHSYNC_EXPORT_H
 
+/** The release of these headers. */
 #define MESHSYNC_VERSION_MAJOR 0
 #define MESHSYNC_VERSION_MINOR 4
 #define MESHSYNC_VERSION_PATCH 0
@@ -17,6 +18,7 @@
     (MESHSYNC_VERSION_MAJOR * 10000 + MESHSYNC_VERSION_MINOR * 100 + MESHSYNC_VERSION_PATCH)
 
 #if defined(__GNUC__)
+/** Mark an exported function, and a result that the caller must check. */
 #define MESHSYNC_API __attribute__((visibility("default")))
 #define MESHSYNC_NODISCARD __attribute__((warn_unused_result))
 #else
@@ -25,6 +27,7 @@
 #endif
 
 #ifdef __cplusplus
+/** Give the declarations between them C linkage in C++. */
 #define MESHSYNC_BEGIN_DECLS extern "C" {
 #define MESHSYNC_END_DECLS }
 #else
