@@ -2,9 +2,9 @@
 /* Reads the mailbox a page at a time. The changes of a page share one commit. */
 #include "courier/receive.h"
 
+#include "archive/bundle_envelope.h"
 #include "courier/admission.h"
 #include "courier/receipt.h"
-#include "node/bundle_envelope.h"
 
 /* A long catch-up stores its position after this many bytes. */
 enum { RECEIVE_SAVE_BYTES = 16 << 20 };

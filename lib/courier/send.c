@@ -2,10 +2,10 @@
 /* Builds an envelope from one view, and streams it to the mailbox. */
 #include "courier/send.h"
 
+#include "archive/bundle_envelope.h"
 #include "courier/admission.h"
 #include "courier/blob_secret.h"
 #include "courier/receipt.h"
-#include "node/bundle_envelope.h"
 
 /* In an envelope with more changes, the size of the note does not matter. */
 enum { SENDER_RUN_CHANGES_MAX = 16 };

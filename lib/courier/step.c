@@ -2,11 +2,11 @@
 /* Decides what a member reads, sends and drops, and when. */
 #include "courier/step.h"
 
+#include "archive/bundle_install.h"
 #include "courier/admission.h"
 #include "courier/blobs.h"
 #include "courier/receive.h"
 #include "courier/send.h"
-#include "node/bundle_install.h"
 #include "node/erasure_driver.h"
 #include "wire/msgpack_check.h"
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public functions for bundles. lib/node writes and applies the changes, and calls back here
  * for the contents. */
+#include "archive/bundle_crypt.h"
 #include "files/archive_select.h"
 #include "files/spaces.h"
-#include "node/bundle_crypt.h"
 #include "node/files_hooks.h"
 #include "wire/message.h"
 

@@ -4,10 +4,10 @@
 
 #include <stdlib.h>
 
+#include "archive/bundle_tags.h"
 #include "base/path_encoding.h"
 #include "files/references.h"
 #include "files/rules.h"
-#include "node/bundle_tags.h"
 
 /* Maximum number of references that are selected for one bundle. Each takes 52 bytes of memory. */
 #define MSY_BUNDLE_CONTENTS_MAX (1u << 25)

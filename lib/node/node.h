@@ -5,9 +5,9 @@
 #ifndef MSY_NODE_NODE_H
 #define MSY_NODE_NODE_H
 
-#include "node/backup_restore.h"
+#include "archive/backup_restore.h"
+#include "archive/bundle.h"
 #include "node/build_info.h"
-#include "node/bundle.h"
 #include "node/collection_create.h"
 #include "node/common.h"
 #include "node/compact_driver.h"

@@ -10,12 +10,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "archive/sealed_file.h"
 #include "base/callback_wrappers.h"
 #include "base/close_on_fork.h"
 #include "base/file_owner.h"
 #include "base/interrupt.h"
 #include "node/common.h"
-#include "node/sealed_file.h"
 #include "secure/aead.h"
 
 enum {

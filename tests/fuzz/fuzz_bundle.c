@@ -16,10 +16,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "archive/sealed_file.h"
 #include "content_store/content_store.h"
 #include "fuzz/kit.h"
 #include "fuzz/node_fixture.h"
-#include "node/sealed_file.h"
 
 enum {
     VALUES_COUNT = 8, /* Written one after the other, from 1. */

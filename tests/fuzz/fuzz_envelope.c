@@ -3,7 +3,7 @@
  * of a valid one, which must fail once any byte of it is changed or it is cut short. */
 #include <stdlib.h>
 
-#include "node/bundle_envelope.h"
+#include "archive/bundle_envelope.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -7,9 +7,9 @@
 
 #include <meshsync/sim.h>
 
+#include "archive/bundle_envelope.h"
 #include "courier/admission.h"
 #include "courier/step.h"
-#include "node/bundle_envelope.h"
 #include "node/control_write.h"
 #include "secure/aead.h"
 #include "sim/fake_mailbox.h"

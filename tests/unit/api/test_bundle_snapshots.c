@@ -10,9 +10,9 @@
 
 #include <meshsync/sim.h>
 
+#include "archive/sealed_file.h"
 #include "encrypted.h"
 #include "node/common.h"
-#include "node/sealed_file.h"
 #include "wire/message_snapshot.h"
 
 enum { HEADER_BYTES = 128, AT_VERSION = 16, AT_LENGTH = 72, FILE_BYTES_MAX = 4 << 20, NODES = 3 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Encrypts and decrypts bundle files. Their plaintext passes only through an encrypted spool. */
-#include "node/bundle_crypt.h"
+#include "archive/bundle_crypt.h"
 
 #include "secure/envelope.h"
 #include "secure/keyring.h"

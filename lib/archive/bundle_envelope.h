@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Puts the messages of a bundle into an envelope, after a preface with the space's id and the
  * sender's note (docs/internals/bundle-format.md). The result is called a parcel. */
-#ifndef MSY_NODE_BUNDLE_ENVELOPE_H
-#define MSY_NODE_BUNDLE_ENVELOPE_H
+#ifndef MSY_ARCHIVE_BUNDLE_ENVELOPE_H
+#define MSY_ARCHIVE_BUNDLE_ENVELOPE_H
 
 #include <meshsync/spool.h>
 
-#include "node/bundle_file.h"
+#include "archive/bundle_file.h"
 #include "secure/envelope.h"
 
 /* Maximum size of the note of an envelope, which lists about 25 bytes for each epoch. */

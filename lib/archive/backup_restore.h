@@ -2,8 +2,8 @@
 /* Backups, which store a whole node in one file (docs/internals/backup-format.md). The file has
  * three parts: a 4,096-byte header, a consistent copy of the store, and a chained hash over both.
  * The header contains the secret seed of the node's key pair. */
-#ifndef MSY_NODE_BACKUP_RESTORE_H
-#define MSY_NODE_BACKUP_RESTORE_H
+#ifndef MSY_ARCHIVE_BACKUP_RESTORE_H
+#define MSY_ARCHIVE_BACKUP_RESTORE_H
 
 #include "node/common.h"
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Writes bundle files from the log. bundle.h describes the layout. */
-#include "node/bundle.h"
+#include "archive/bundle.h"
 
-#include "node/bundle_crypt.h"
-#include "node/bundle_tags.h"
+#include "archive/bundle_crypt.h"
+#include "archive/bundle_tags.h"
 #include "secure/crypto.h"
 #include "state/state.h"
 #include "wire/message_snapshot.h"

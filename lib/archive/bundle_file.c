@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Opens bundle files, and reads and writes their messages. */
-#include "node/bundle_file.h"
+#include "archive/bundle_file.h"
 
-#include "node/bundle_crypt.h"
+#include "archive/bundle_crypt.h"
 #include "secure/crypto.h"
 #include "wire/message.h"
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Encrypted bundle files: an envelope around all bytes of an ordinary bundle
  * (docs/internals/bundle-format.md). */
-#ifndef MSY_NODE_BUNDLE_CRYPT_H
-#define MSY_NODE_BUNDLE_CRYPT_H
+#ifndef MSY_ARCHIVE_BUNDLE_CRYPT_H
+#define MSY_ARCHIVE_BUNDLE_CRYPT_H
 
-#include "node/bundle_file.h"
+#include "archive/bundle_file.h"
 
 /* Starts as zeros. */
 struct msy_bundle_crypt {

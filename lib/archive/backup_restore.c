@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Writes and restores backup files, and moves a damaged store out of the way. */
-#include "node/backup_restore.h"
+#include "archive/backup_restore.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -9,10 +9,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "archive/sealed_file.h"
 #include "base/close_on_fork.h"
 #include "node/keyed_store.h"
 #include "node/private_files.h"
-#include "node/sealed_file.h"
 #include "node/share_client.h"
 #include "secure/aead.h"
 

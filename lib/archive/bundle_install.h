@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Hands the signed snapshots of a bundle to the replica, and waits for its background work. These
  * functions also work in a client process and in a simulation. */
-#ifndef MSY_NODE_BUNDLE_INSTALL_H
-#define MSY_NODE_BUNDLE_INSTALL_H
+#ifndef MSY_ARCHIVE_BUNDLE_INSTALL_H
+#define MSY_ARCHIVE_BUNDLE_INSTALL_H
 
 #include "node/common.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Writes the tags that a bundle's receiver cannot compute, and passes them to the replica. */
-#include "node/bundle_tags.h"
+#include "archive/bundle_tags.h"
 
-#include "node/bundle_install.h"
+#include "archive/bundle_install.h"
 #include "state/state.h"
 
 /* The receiver stores a page of this size in a few milliseconds. */

@@ -3,8 +3,8 @@
  * (docs/internals/bundle-format.md). A bundle consists of a header, the creator's version vector as
  * VECTOR messages, its signed snapshots as SNAPSHOT and IMAGE messages, the changes as CHANGES
  * messages, and a chained hash over all of these. */
-#ifndef MSY_NODE_BUNDLE_H
-#define MSY_NODE_BUNDLE_H
+#ifndef MSY_ARCHIVE_BUNDLE_H
+#define MSY_ARCHIVE_BUNDLE_H
 
 #include <meshsync/bundle.h>
 

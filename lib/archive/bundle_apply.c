@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks a bundle file, and applies its signed snapshots and changes to a space. */
-#include "node/bundle_file.h"
-#include "node/bundle_install.h"
-#include "node/bundle_tags.h"
+#include "archive/bundle_file.h"
+#include "archive/bundle_install.h"
+#include "archive/bundle_tags.h"
 #include "node/space_create_join_leave.h"
 #include "secure/crypto.h"
 #include "wire/message_snapshot.h"

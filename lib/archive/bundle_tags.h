@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Carries tags in bundles, as the TAG messages that a peer would request and send. */
-#ifndef MSY_NODE_BUNDLE_TAGS_H
-#define MSY_NODE_BUNDLE_TAGS_H
+#ifndef MSY_ARCHIVE_BUNDLE_TAGS_H
+#define MSY_ARCHIVE_BUNDLE_TAGS_H
 
-#include "node/bundle_file.h"
+#include "archive/bundle_file.h"
 
 /* Writes a request for each tag that this node must fetch. */
 meshsync_status msy_bundle_put_tag_requests(struct msy_bundle *bundle, struct msy_store_txn *txn,

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The header of a bundle file, and the framing of its messages
  * (docs/internals/bundle-format.md). */
-#ifndef MSY_NODE_BUNDLE_FILE_H
-#define MSY_NODE_BUNDLE_FILE_H
+#ifndef MSY_ARCHIVE_BUNDLE_FILE_H
+#define MSY_ARCHIVE_BUNDLE_FILE_H
 
-#include "node/bundle.h"
-#include "node/sealed_file.h"
+#include "archive/bundle.h"
+#include "archive/sealed_file.h"
 #include "wire/change.h"
 
 enum {

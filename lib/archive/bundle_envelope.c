@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Streams a bundle into an envelope, and buffers a received one until it is verified. */
-#include "node/bundle_envelope.h"
+#include "archive/bundle_envelope.h"
 
 /* How much of a received envelope is kept in memory. The rest goes to an encrypted file. */
 #define MSY_PARCEL_MEMORY_BYTES_MAX (4u << 20)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Drives the adoption and installation of a bundle's snapshots, as sync does for a peer's. */
-#include "node/bundle_install.h"
+#include "archive/bundle_install.h"
 
 #include "secure/crypto.h"
 #include "state/state.h"
