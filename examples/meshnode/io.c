@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "escape.h"
+#include "fs/fs.h"
 
 bool io_init(struct io *io, const struct io_ops *ops, void *self)
 {
@@ -198,19 +199,7 @@ bool io_alive(struct io *io)
 
 bool io_write_all(int fd, const void *data, size_t len)
 {
-    const char *at = data;
-    while (len > 0) {
-        ssize_t n = write(fd, at, len);
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n < 0) {
-            return false;
-        }
-        at += n;
-        len -= (size_t)n;
-    }
-    return true;
+    return msy_fs_write(fd, msy_bytes(data, len)) == 0;
 }
 
 static bool process_write(void *self, enum io_stream stream, const void *data, size_t len)

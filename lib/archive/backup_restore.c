@@ -11,6 +11,7 @@
 
 #include "archive/sealed_file.h"
 #include "base/close_on_fork.h"
+#include "fs/fs.h"
 #include "node/keyed_store.h"
 #include "node/private_files.h"
 #include "node/share_client.h"
@@ -389,7 +390,7 @@ static meshsync_status restore_copy(struct restore *restore)
         }
         at += n;
     }
-    if (status == MESHSYNC_OK && fsync(data.fd) != 0) {
+    if (status == MESHSYNC_OK && msy_fs_sync(data.fd) != 0) {
         status = msy_file_fail(&restore->file, errno, "cannot sync data.mdb", restore->error);
     }
     if (data.fd >= 0 && close(data.fd) != 0 && status == MESHSYNC_OK) {
@@ -497,8 +498,8 @@ static meshsync_status restore_fill(struct restore *restore)
          * node. */
         status = msy_keyring_save(restore->ring, restore->folder, restore->error);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_file_sync_folder(&restore->file, restore->folder, restore->error);
+    if (status == MESHSYNC_OK && msy_fs_sync_dir(restore->folder_fd) != 0) {
+        status = msy_file_fail(&restore->file, errno, "cannot sync the folder", restore->error);
     }
     if (status != MESHSYNC_OK) {
         restore_undo(restore);
@@ -599,9 +600,8 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
     (void)renameat(folder_fd, "journal", folder_fd, name);
     (void)snprintf(name, sizeof name, "journal.encrypted.damaged-%u", number);
     (void)renameat(folder_fd, "journal.encrypted", folder_fd, name);
-    return fsync(folder_fd) == 0 || errno == EINVAL
-               ? MESHSYNC_OK
-               : aside_fail(folder, "cannot sync the folder", error);
+    return msy_fs_sync_dir(folder_fd) == 0 ? MESHSYNC_OK
+                                           : aside_fail(folder, "cannot sync the folder", error);
 }
 
 meshsync_status msy_backup_set_aside(const char *folder, meshsync_error *error)

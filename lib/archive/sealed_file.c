@@ -15,33 +15,23 @@
 
 #include "base/buf.h"
 #include "base/interrupt.h"
+#include "fs/fs.h"
 #include "secure/crypto.h"
 
 enum { FILE_BLOCK_BYTES = 1 << 20, FILE_FOLDER_BYTES_MAX = 2048 };
 /* While a stream is not ready, the interrupt handler is polled at this interval. */
 enum { FILE_WAIT_MS = 50 };
 
-static meshsync_status file_status(int errno_value)
-{
-    return errno_value == ENOSPC || errno_value == EDQUOT || errno_value == EFBIG
-               ? MESHSYNC_E_DISK_FULL
-           : errno_value == EACCES || errno_value == EPERM ? MESHSYNC_E_PERMISSION
-           : errno_value == ENOENT                         ? MESHSYNC_E_NOT_FOUND
-           : errno_value == EEXIST                         ? MESHSYNC_E_EXISTS
-                                                           : MESHSYNC_E_IO;
-}
-
 meshsync_status msy_file_fail(const struct msy_file *file, int errno_value, const char *doing,
                               meshsync_error *error)
 {
-    return msy_fail_errno(error, file_status(errno_value), errno_value, "%s: %s", file->label,
-                          doing);
+    return msy_fs_fail(file->label, errno_value, doing, error);
 }
 
 static meshsync_status file_fail_path(const struct msy_file *file, int errno_value,
                                       const char *verb, const char *path, meshsync_error *error)
 {
-    return msy_fail_errno(error, file_status(errno_value), errno_value, "cannot %s %s \"%.150s\"",
+    return msy_fail_errno(error, msy_fs_status(errno_value), errno_value, "cannot %s %s \"%.150s\"",
                           verb, file->label, path);
 }
 
@@ -53,58 +43,37 @@ static meshsync_status file_truncated(const struct msy_file *file, meshsync_erro
 meshsync_status msy_file_write(const struct msy_file *file, const void *bytes, size_t len,
                                uint64_t at, meshsync_error *error)
 {
-    const uint8_t *from = (const uint8_t *)bytes;
     if (file->cipher != NULL && len > 0) {
         file->cipher->size = at + len > file->cipher->size ? at + len : file->cipher->size;
         return meshsync_spool_write(file->fd,
                                     msy_bytes(file->cipher->key, sizeof file->cipher->key), at,
                                     msy_bytes(bytes, len), error);
     }
-    while (len > 0) {
-        ssize_t wrote = pwrite(file->fd, from, len, (off_t)at);
-        if (wrote < 0 && errno == EINTR) {
-            continue;
-        }
-        if (wrote < 0) {
-            return msy_file_fail(file, errno, "write failed", error);
-        }
-        from += wrote;
-        len -= (size_t)wrote;
-        at += (uint64_t)wrote;
-    }
-    return MESHSYNC_OK;
+    return msy_fs_write_at(file->fd, msy_bytes(bytes, len), at) == 0
+               ? MESHSYNC_OK
+               : msy_file_fail(file, errno, "write failed", error);
 }
 
 meshsync_status msy_file_read(const struct msy_file *file, void *bytes, size_t len, uint64_t at,
                               meshsync_error *error)
 {
-    uint8_t *to = (uint8_t *)bytes;
-    while (len > 0) {
-        if (msy_interrupt_poll(error) != MESHSYNC_OK) {
-            return MESHSYNC_E_CANCELLED;
-        }
-        if (file->cipher != NULL) {
-            return at + len > file->cipher->size
-                       ? file_truncated(file, error)
-                       : meshsync_spool_read(file->fd,
-                                             msy_bytes(file->cipher->key, sizeof file->cipher->key),
-                                             at, to, len, error);
-        }
-        ssize_t got = pread(file->fd, to, len, (off_t)at);
-        if (got < 0 && errno == EINTR) {
-            continue;
-        }
-        if (got < 0) {
-            return msy_file_fail(file, errno, "read failed", error);
-        }
-        if (got == 0) {
-            return file_truncated(file, error);
-        }
-        to += got;
-        len -= (size_t)got;
-        at += (uint64_t)got;
+    size_t got = 0;
+    if (len == 0) {
+        return MESHSYNC_OK;
     }
-    return MESHSYNC_OK;
+    if (msy_interrupt_poll(error) != MESHSYNC_OK) {
+        return MESHSYNC_E_CANCELLED;
+    }
+    if (file->cipher != NULL) {
+        const meshsync_bytes key = msy_bytes(file->cipher->key, sizeof file->cipher->key);
+        return at + len > file->cipher->size
+                   ? file_truncated(file, error)
+                   : meshsync_spool_read(file->fd, key, at, bytes, len, error);
+    }
+    if (msy_fs_read_at(file->fd, bytes, len, at, &got) != 0) {
+        return msy_file_fail(file, errno, "read failed", error);
+    }
+    return got == len ? MESHSYNC_OK : file_truncated(file, error);
 }
 
 meshsync_status msy_file_size(const struct msy_file *file, uint64_t *size, meshsync_error *error)
@@ -352,15 +321,9 @@ meshsync_status msy_file_read_tail(const struct msy_file *file, uint8_t *bytes, 
         *len = left < *len ? (size_t)left : *len;
         return msy_file_read(file, bytes, *len, at, error);
     }
-    for (size_t done = 0; done < *len;) {
-        const ssize_t got = pread(file->fd, bytes + done, *len - done, (off_t)(at + done));
-        if (got < 0 && errno != EINTR) {
-            return msy_file_fail(file, errno, "read failed", error);
-        }
-        done += got > 0 ? (size_t)got : 0;
-        *len = got == 0 ? done : *len;
-    }
-    return MESHSYNC_OK;
+    return msy_fs_read_at(file->fd, bytes, *len, at, len) == 0
+               ? MESHSYNC_OK
+               : msy_file_fail(file, errno, "read failed", error);
 }
 
 /* ---- Writing ---- */
@@ -444,12 +407,10 @@ meshsync_status msy_file_sync(const struct msy_file *file, meshsync_error *error
     if (file->cipher != NULL && file->cipher->sink != NULL) {
         return MESHSYNC_OK; /* The owner of the sink syncs. */
     }
-    /* Sync streams too, because a stream may be redirected to a file. Ignore the errors that pipes
-     * and sockets return from fsync(). */
-    return fsync(file->is_stream ? file->stream_fd : file->fd) == 0 ||
-                   (file->is_stream && (errno == EINVAL || errno == EROFS))
-               ? MESHSYNC_OK
-               : msy_file_fail(file, errno, "sync failed", error);
+    /* Sync streams too, because a stream may be redirected to a file. */
+    const int failure =
+        file->is_stream ? msy_fs_sync_stream(file->stream_fd) : msy_fs_sync(file->fd);
+    return failure == 0 ? MESHSYNC_OK : msy_file_fail(file, failure, "sync failed", error);
 }
 
 meshsync_status msy_file_write_tail(const struct msy_file *file, uint8_t *bytes, size_t len,
@@ -457,41 +418,6 @@ meshsync_status msy_file_write_tail(const struct msy_file *file, uint8_t *bytes,
 {
     return file->is_stream ? file_transfer(file, POLLOUT, bytes, &len, error)
                            : msy_file_write(file, bytes, len, at, error);
-}
-
-meshsync_status msy_file_sync_folder(const struct msy_file *file, const char *folder,
-                                     meshsync_error *error)
-{
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) {
-        return msy_file_fail(file, errno, "cannot open the folder", error);
-    }
-    int result = fsync(fd);
-    int errno_value = errno;
-    (void)close(fd); /* No data was written through this descriptor. */
-    return result == 0 || errno_value == EINVAL
-               ? MESHSYNC_OK
-               : msy_file_fail(file, errno_value, "cannot sync the folder", error);
-}
-
-/* Syncs a file's folder, so that the directory entry survives a power failure. */
-static meshsync_status file_sync_parent(const struct msy_file *file, const char *path,
-                                        meshsync_error *error)
-{
-    char folder[FILE_FOLDER_BYTES_MAX];
-    const char *slash = strrchr(path, '/');
-    size_t len = slash == NULL ? 0 : (size_t)(slash - path);
-    if (len >= sizeof folder) {
-        /* The path is too long for the buffer, so skip syncing the folder. The file itself is
-         * already synced. */
-        return MESHSYNC_OK;
-    }
-    memcpy(folder, path, len);
-    folder[len] = '\0';
-    if (slash == NULL) {
-        return msy_file_sync_folder(file, ".", error);
-    }
-    return msy_file_sync_folder(file, len == 0 ? "/" : folder, error);
 }
 
 meshsync_status msy_file_finish(struct msy_file *file, const char *path, meshsync_status status,
@@ -505,8 +431,8 @@ meshsync_status msy_file_finish(struct msy_file *file, const char *path, meshsyn
         status = msy_file_fail(file, errno, "close failed", error);
     }
     file->fd = -1;
-    if (status == MESHSYNC_OK) {
-        status = file_sync_parent(file, path, error);
+    if (status == MESHSYNC_OK && msy_fs_sync_parent(path) != 0) {
+        status = msy_file_fail(file, errno, "cannot sync the folder", error);
     }
     if (status != MESHSYNC_OK) {
         (void)unlink(path); /* Never leave an incomplete file. */

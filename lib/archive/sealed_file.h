@@ -83,7 +83,5 @@ meshsync_status msy_file_sync(const struct msy_file *file, meshsync_error *error
  * removes the file. Returns status, or the error from closing or syncing. */
 meshsync_status msy_file_finish(struct msy_file *file, const char *path, meshsync_status status,
                                 meshsync_error *error);
-meshsync_status msy_file_sync_folder(const struct msy_file *file, const char *folder,
-                                     meshsync_error *error);
 
 #endif

@@ -14,7 +14,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "base/file_owner.h"
+#include "fs/fs.h"
 #include "store/store.h"
 
 /* Contents leave the smaller of these free, so that commits and other programs keep working. */
@@ -214,7 +214,7 @@ int msy_cs_file_open(const struct msy_cs_disk *disk, uint64_t number, enum msy_c
         return errno;
     }
     if (mode == MSY_CS_CREATE) {
-        msy_owner_match_folder(disk->fd, name);
+        msy_fs_match_owner(disk->fd, name);
     }
     return 0;
 }
@@ -237,15 +237,9 @@ int msy_cs_file_read(const struct msy_cs_file *file, uint64_t offset, void *buff
         }
         return memory_unlock(file->memory, has ? 0 : ENODATA);
     }
-    for (size_t done = 0; done < len;) {
-        const ssize_t got =
-            pread(file->fd, (uint8_t *)buffer + done, len - done, (off_t)(offset + done));
-        if (got == 0 || (got < 0 && errno != EINTR)) {
-            return got == 0 ? ENODATA : errno;
-        }
-        done += got > 0 ? (size_t)got : 0;
-    }
-    return 0;
+    size_t got = 0;
+    const int result = msy_fs_read_at(file->fd, buffer, len, offset, &got);
+    return result == 0 && got < len ? ENODATA : result;
 }
 
 int msy_cs_file_write(const struct msy_cs_file *file, uint64_t offset, meshsync_bytes bytes)
@@ -258,15 +252,7 @@ int msy_cs_file_write(const struct msy_cs_file *file, uint64_t offset, meshsync_
         }
         return memory_unlock(file->memory, result);
     }
-    for (size_t done = 0; done < bytes.len;) {
-        const ssize_t put =
-            pwrite(file->fd, bytes.data + done, bytes.len - done, (off_t)(offset + done));
-        if (put == 0 || (put < 0 && errno != EINTR)) {
-            return put == 0 ? ENOSPC : errno;
-        }
-        done += put > 0 ? (size_t)put : 0;
-    }
-    return 0;
+    return msy_fs_write_at(file->fd, bytes, offset);
 }
 
 int msy_cs_file_zero(const struct msy_cs_file *file, struct msy_cstore_range range)
@@ -323,12 +309,10 @@ int msy_cs_disk_sync(const struct msy_cs_disk *disk, uint64_t number)
         return 0;
     }
     if (number == 0) {
-        return fsync(disk->fd) == 0 || errno == EINVAL ? 0 : errno;
+        return msy_fs_sync_dir(disk->fd);
     }
     int result = msy_cs_file_open(disk, number, MSY_CS_READ, &file);
-    if (result == 0 && fdatasync(file.fd) != 0) {
-        result = errno;
-    }
+    result = result == 0 ? msy_fs_sync_data(file.fd) : result;
     msy_cs_file_close(&file);
     return result == ENOENT ? 0 : result;
 }

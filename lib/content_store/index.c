@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "content_store/clusters.h"
+#include "fs/fs.h"
 #include "secure/crypto.h"
 #include "store/memtable.h"
 #include "store/store.h"
@@ -409,7 +410,7 @@ void msy_cs_begin_update(struct msy_cstore *store)
 int msy_cs_request_rebuild(const struct msy_cstore *store)
 {
     const int fd = openat(store->dir_fd, MSY_CS_REBUILD_NAME, O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
-    return fd >= 0 && close(fd) == 0 && fsync(store->dir_fd) == 0 ? 0 : errno;
+    return fd >= 0 && close(fd) == 0 ? msy_fs_sync_dir(store->dir_fd) : errno;
 }
 
 meshsync_status msy_cs_end(struct msy_cstore *store)

@@ -6,9 +6,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/file_owner.h"
 #include "content_store/clusters.h"
 #include "content_store/recover.h"
+#include "fs/fs.h"
 #include "secure/aead.h"
 #include "store/memtable.h"
 #include "system/thread.h"
@@ -21,8 +21,8 @@
 static int open_child(int parent_fd, const char *name, bool creates)
 {
     if (creates && mkdirat(parent_fd, name, 0700) == 0) {
-        msy_owner_match_folder(parent_fd, name);
-        if (fsync(parent_fd) != 0 && errno != EINVAL) {
+        msy_fs_match_owner(parent_fd, name);
+        if (msy_fs_sync_dir(parent_fd) != 0) {
             return -1;
         }
     } else if (creates && errno != EEXIST) {
@@ -76,9 +76,9 @@ static int open_format(const struct msy_cstore *store)
                      ? ENOKEY
                      : EPROTO;
     } else if (result == 0 && strlen(text) < format.len && !store->options.read_only) {
-        msy_owner_match_folder(store->dir_fd, "format");
+        msy_fs_match_owner(store->dir_fd, "format");
         result = msy_cs_file_write(&file, 0, format);
-        result = result == 0 && fdatasync(file.fd) != 0 ? errno : result;
+        result = result == 0 ? msy_fs_sync_data(file.fd) : result;
     }
     msy_cs_file_close(&file);
     return result;

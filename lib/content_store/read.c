@@ -7,6 +7,7 @@
 
 #include "base/interrupt.h"
 #include "content_store/copies.h"
+#include "fs/fs.h"
 #include "system/thread.h"
 
 enum {
@@ -411,21 +412,6 @@ struct read_saving {
     int result;     /* The errno value of a failed write. */
 };
 
-static int save_stream(int fd, meshsync_bytes bytes)
-{
-    for (size_t done = 0; done < bytes.len;) {
-        const ssize_t put = write(fd, bytes.data + done, bytes.len - done);
-        if (put < 0 && errno != EINTR) {
-            return errno;
-        }
-        done += put > 0 ? (size_t)put : 0;
-        if (done < bytes.len && msy_interrupt_poll(NULL) != MESHSYNC_OK) {
-            return ECANCELED;
-        }
-    }
-    return 0;
-}
-
 /* Saves the span at *offset, and advances. */
 static meshsync_status save_step(struct read_saving *saving, uint64_t *offset)
 {
@@ -445,7 +431,7 @@ static meshsync_status save_step(struct read_saving *saving, uint64_t *offset)
             saving->result = msy_cs_file_resize(&saving->out, *offset);
         }
     } else {
-        saving->result = save_stream(saving->out.fd, bytes);
+        saving->result = msy_fs_write_interruptible(saving->out.fd, bytes);
         *offset += bytes.len;
         if (saving->has_holes && *offset % READ_WRITE_BACK_BYTES < bytes.len) {
             msy_cs_file_write_back(&saving->out);

@@ -8,6 +8,7 @@
 
 #include "content_store/copies.h"
 #include "content_store/ingest.h"
+#include "fs/fs.h"
 #include "system/thread.h"
 
 /* Any entry that starts in the first half of the window ends within it, even an encrypted one. */
@@ -188,7 +189,8 @@ meshsync_status msy_cs_recover(struct msy_cstore *store, bool is_new)
     store->has_updates |= is_new;
     status = msy_cstore_sync(store, NULL);
     if (status == MESHSYNC_OK && is_new && store->dir_fd >= 0 &&
-        (unlinkat(store->dir_fd, MSY_CS_REBUILD_NAME, 0) != 0 || fsync(store->dir_fd) != 0) &&
+        (unlinkat(store->dir_fd, MSY_CS_REBUILD_NAME, 0) != 0 ||
+         msy_fs_sync_dir(store->dir_fd) != 0) &&
         errno != ENOENT) {
         status = msy_cs_status(errno);
     }

@@ -14,6 +14,7 @@
 #include "files/archive.h"
 #include "files/settings.h"
 #include "files/spaces.h"
+#include "fs/fs.h"
 #include "node/files_hooks.h"
 
 static meshsync_status backup_report(struct msy_files_archive *archive, meshsync_backup_info *info)
@@ -219,9 +220,9 @@ static meshsync_status restore_prepare(void *user)
         (access(call->directory, F_OK) != 0 && symlink(call->path, call->directory) != 0)) {
         return msy_files_fail_errno(error, "create", call->content_path);
     }
-    const struct msy_file file = {.label = "the content_path"};
-    strrchr(call->path, '/')[1] = '\0';
-    return msy_file_sync_folder(&file, call->path, error);
+    return msy_fs_sync_parent(call->path) == 0
+               ? MESHSYNC_OK
+               : msy_fs_fail("the content_path", errno, "cannot sync the folder", error);
 }
 
 /* The first failure is the one to report. */

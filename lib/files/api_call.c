@@ -11,6 +11,7 @@
 #include "base/callback_wrappers.h"
 #include "base/interrupt.h"
 #include "files/spaces.h"
+#include "fs/fs.h"
 
 enum {
     CALL_STALL_MS = 30000,
@@ -401,12 +402,6 @@ meshsync_status msy_content_temporary_path(struct msy_content_call *call, const 
 
 meshsync_status msy_content_write_all(int fd, meshsync_bytes bytes, meshsync_error *error)
 {
-    for (size_t at = 0; at < bytes.len;) {
-        const ssize_t wrote = write(fd, bytes.data + at, bytes.len - at);
-        if (wrote < 0 && errno != EINTR) {
-            return msy_files_fail_errno(error, "write", "the file");
-        }
-        at += wrote > 0 ? (size_t)wrote : 0;
-    }
-    return MESHSYNC_OK;
+    return msy_fs_write(fd, bytes) == 0 ? MESHSYNC_OK
+                                        : msy_files_fail_errno(error, "write", "the file");
 }

@@ -12,6 +12,7 @@
 #include "files/api_call.h"
 #include "files/spaces.h"
 #include "files/worker.h"
+#include "fs/fs.h"
 
 enum {
     READ_AHEAD_FIRST_BYTES = 256 << 10,
@@ -398,7 +399,7 @@ static meshsync_status save_copy(struct save *save)
     save->is_missing = status == MESHSYNC_E_NOT_FOUND && !save->streams;
     if (status == MESHSYNC_OK &&
         ((has_metadata && reference->has_mtime && futimens(fd, times) != 0) ||
-         (!save_has(save, MESHSYNC_CONTENT_NO_SYNC) && fsync(fd) != 0))) {
+         (!save_has(save, MESHSYNC_CONTENT_NO_SYNC) && msy_fs_sync(fd) != 0))) {
         status = msy_files_fail_errno(error, "write", save->path);
     }
     if (close(fd) != 0 && status == MESHSYNC_OK) {
@@ -440,16 +441,10 @@ static meshsync_status save_directory(struct save *save, bool must_sync)
     if (slash != NULL) {
         memcpy(save->directory, save->temporary, (size_t)(slash - save->temporary) + 1);
     }
-    const int fd = must_sync ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-    const bool has_failed = must_sync
-                                ? (fd < 0 ? errno != EACCES : fsync(fd) != 0 && errno != EINVAL)
-                                : faccessat(AT_FDCWD, path, W_OK, AT_EACCESS) != 0;
-    const meshsync_status status =
-        has_failed ? msy_files_fail_errno(&save->call->error, "write", save->path) : MESHSYNC_OK;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return status;
+    /* A directory that this user may write but not read cannot be synced. */
+    const bool has_failed = must_sync ? msy_fs_sync_dir_at(AT_FDCWD, path) != 0 && errno != EACCES
+                                      : faccessat(AT_FDCWD, path, W_OK, AT_EACCESS) != 0;
+    return has_failed ? msy_files_fail_errno(&save->call->error, "write", save->path) : MESHSYNC_OK;
 }
 
 static meshsync_status save_run(struct save *save)

@@ -10,6 +10,7 @@
 
 #include "files/files.h"
 #include "files/settings.h"
+#include "fs/fs.h"
 #include "log/log.h"
 #include "node/files_conversion.h"
 
@@ -165,7 +166,7 @@ static meshsync_status convert_each_entry(struct convert *convert, convert_fn vi
         convert->entry = entry->d_name;
         status = visit(convert);
     }
-    if (status == MESHSYNC_OK && fsync(dirfd(directory)) != 0 && errno != EINVAL) {
+    if (status == MESHSYNC_OK && msy_fs_sync_dir(dirfd(directory)) != 0) {
         status = msy_files_fail_errno(convert->error, "sync the contents of", convert->job.folder);
     }
     (void)closedir(directory);
@@ -214,7 +215,6 @@ static meshsync_status convert_prepare(struct convert *convert)
 
 static meshsync_status convert_settle(struct convert *convert)
 {
-    const struct msy_file folder = {.label = "the node's folder"};
     meshsync_status status = convert_each_space(convert, convert_remove_other);
     status = status == MESHSYNC_OK ? convert_each_entry(convert, convert_settle_mark) : status;
     /* A node that has stayed plain opens without its content_path, as it did before. */
@@ -224,9 +224,9 @@ static meshsync_status convert_settle(struct convert *convert)
         status =
             msy_cstore_destroy(convert_path(convert, "frozen", "", convert->path), convert->error);
     }
-    status = status == MESHSYNC_OK
-                 ? msy_file_sync_folder(&folder, convert->job.folder, convert->error)
-                 : status;
+    if (status == MESHSYNC_OK && msy_fs_sync_dir_at(AT_FDCWD, convert->job.folder) != 0) {
+        status = msy_fs_fail("the node's folder", errno, "cannot sync the folder", convert->error);
+    }
     for (size_t i = 0; i < CONVERT_INDEXES && status == MESHSYNC_OK; i++) {
         status = convert_index(convert, convert_indexes[i], convert->job.other, convert->job.key);
         /* A damaged index has prevented the conversion, and must not also keep the node shut. */

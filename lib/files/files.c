@@ -19,6 +19,7 @@
 #include "files/settings.h"
 #include "files/spaces.h"
 #include "files/worker.h"
+#include "fs/fs.h"
 #include "node/files_hooks.h"
 
 /* ---- Opening and closing ---- */
@@ -289,8 +290,9 @@ static void files_leaving(meshsync_space *space)
     /* Failure is ignored, because erasing a space is a way to free a full disk. */
     const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd >= 0) {
-        (void)fsync(fd);
+        (void)msy_fs_sync(fd);
         (void)close(fd);
+        (void)msy_fs_sync_parent(path);
     }
 }
 

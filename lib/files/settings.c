@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/file_owner.h"
 #include "files/pins.h"
 #include "files/rules.h"
+#include "fs/fs.h"
 
 #define SETTINGS_NAME "settings"
 #define SETTINGS_NEW_NAME "settings.new"
@@ -134,25 +134,21 @@ meshsync_status msy_settings_open(struct msy_files_space *own, meshsync_error *e
 static meshsync_status settings_replace(struct msy_files_space *own, int dir_fd)
 {
     struct msy_frames frames;
-    struct msy_file file = {.fd =
-                                openat(dir_fd, SETTINGS_NEW_NAME,
-                                       O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600),
-                            .label = SETTINGS_LABEL,
-                            .alloc = own->alloc};
-    if (file.fd < 0) {
+    struct msy_fs_replacement replacement = {
+        .dir_fd = dir_fd, .name = SETTINGS_NAME, .temporary = SETTINGS_NEW_NAME};
+    if (msy_fs_replace_begin(&replacement) != 0) {
         return msy_files_fail_errno(NULL, "create", SETTINGS_NEW_NAME);
     }
-    msy_owner_match_folder(dir_fd, SETTINGS_NEW_NAME);
+    const struct msy_file file = {
+        .fd = replacement.fd, .label = SETTINGS_LABEL, .alloc = own->alloc};
     msy_frames_init(&frames, &file, 0, NULL);
     msy_frames_encrypt(&frames, msy_node_store_key(own->files->node),
                        msy_bytes(own->space->id, sizeof own->space->id));
     meshsync_status status = msy_settings_write(own, &frames);
     status = status == MESHSYNC_OK ? msy_frames_put(&frames, MSY_FRAME_END) : status;
-    status = status == MESHSYNC_OK ? msy_file_sync(&file, NULL) : status;
     msy_frames_fini(&frames);
-    msy_file_close(&file);
-    if (status == MESHSYNC_OK && (renameat(dir_fd, SETTINGS_NEW_NAME, dir_fd, SETTINGS_NAME) != 0 ||
-                                  (fsync(dir_fd) != 0 && errno != EINVAL))) {
+    const int failure = msy_fs_replace_end(&replacement, status == MESHSYNC_OK ? 0 : ECANCELED);
+    if (status == MESHSYNC_OK && failure != 0) {
         status = msy_files_fail_errno(NULL, "replace", SETTINGS_NAME);
     }
     return status;
@@ -193,7 +189,7 @@ static void settings_open_frames(struct msy_frames *frames, const struct msy_cst
     if (dir_fd >= 0) {
         frames->file.fd = openat(dir_fd, SETTINGS_NAME, flags | O_CLOEXEC | O_NOFOLLOW, 0600);
         const int saved = errno;
-        msy_owner_match_folder(dir_fd, SETTINGS_NAME);
+        msy_fs_match_owner(dir_fd, SETTINGS_NAME);
         (void)close(dir_fd);
         errno = saved;
     }
@@ -221,7 +217,9 @@ meshsync_status msy_settings_convert(const struct msy_cstore_options *from,
     if (status == MESHSYNC_OK || status == MESHSYNC_E_STORE_CORRUPT) {
         status = msy_file_sync(&out.file, error);
     }
-    status = status == MESHSYNC_OK ? msy_file_sync_folder(&out.file, to->path, error) : status;
+    if (status == MESHSYNC_OK && msy_fs_sync_dir_at(AT_FDCWD, to->path) != 0) {
+        status = msy_fs_fail(SETTINGS_LABEL, errno, "cannot sync the folder", error);
+    }
     msy_file_close(&in.file);
     msy_file_close(&out.file);
     msy_frames_fini(&in);
@@ -266,19 +264,10 @@ meshsync_status msy_settings_save_budget(const meshsync_node *node, meshsync_err
          stored == bytes)) {
         return MESHSYNC_OK;
     }
-    struct msy_file folder = {.fd = open(node->options.path, O_PATH | O_DIRECTORY | O_CLOEXEC)};
-    const int dir_fd = folder.fd;
     const int len = snprintf(text, sizeof text, "%llu\n", (unsigned long long)bytes);
-    struct msy_file file = {.fd = openat(dir_fd, BUDGET_NEW_NAME,
-                                         O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
-                                         0600)};
-    const meshsync_status status =
-        file.fd >= 0 && write(file.fd, text, (size_t)len) == len && fsync(file.fd) == 0 &&
-                renameat(dir_fd, BUDGET_NEW_NAME, dir_fd, BUDGET_NAME) == 0
-            ? MESHSYNC_OK
-            : msy_files_fail_errno(error, "store content_bytes_max in", node->options.path);
-    msy_file_close(&file);
-    msy_owner_match_folder(dir_fd, BUDGET_NAME);
-    msy_file_close(&folder);
-    return status;
+    struct msy_fs_replacement file = {
+        .dir_fd = node->folder_fd, .name = BUDGET_NAME, .temporary = BUDGET_NEW_NAME};
+    return msy_fs_replace(&file, msy_bytes(text, (size_t)len)) == 0
+               ? MESHSYNC_OK
+               : msy_files_fail_errno(error, "store content_bytes_max in", node->options.path);
 }

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/dynamic_array.h"
+#include "fs/fs.h"
 #include "secure/crypto.h"
 #include "system/clock.h"
 #include "system/file_writers.h"
@@ -312,11 +313,7 @@ int msy_disk_read(struct msy_disk *disk, const char *path, char *out, size_t siz
     int fd = -1;
     int result = msy_disk_open(disk, path, O_RDONLY, &fd);
     *len = 0;
-    for (ssize_t got = 1; result == 0 && got > 0 && *len < size;) {
-        got = read(fd, out + *len, size - *len);
-        result = disk_result(got);
-        *len += got > 0 ? (size_t)got : 0;
-    }
+    result = result == 0 ? msy_fs_read(fd, out, size, len) : result;
     disk_close(disk, fd);
     return result;
 }
@@ -469,24 +466,12 @@ int msy_disk_prepare(struct msy_disk *disk)
 
 /* ---- Writing ---- */
 
-int msy_disk_write_all(int fd, meshsync_bytes bytes)
-{
-    for (size_t done = 0; done < bytes.len;) {
-        const ssize_t written = write(fd, bytes.data + done, bytes.len - done);
-        if (written <= 0) {
-            return disk_errno();
-        }
-        done += (size_t)written;
-    }
-    return 0;
-}
-
 int msy_disk_write(struct msy_disk *disk, const char *path, const char *text)
 {
     int fd = -1;
     int result = msy_disk_open(disk, path, O_WRONLY | O_CREAT | O_TRUNC, &fd);
-    result = result == 0 ? msy_disk_write_all(fd, msy_key_name(text)) : result;
-    result = result == 0 ? disk_result(fsync(fd)) : result;
+    result = result == 0 ? msy_fs_write(fd, msy_key_name(text)) : result;
+    result = result == 0 ? msy_fs_sync(fd) : result;
     disk_close(disk, fd);
     return result == 0 ? msy_disk_sync_parents(disk, path) : result;
 }
@@ -624,24 +609,17 @@ int msy_disk_sync_parents(struct msy_disk *disk, const char *path)
             continue;
         }
         result = disk_directory(disk, path, at, false, &parent);
-        if (result == 0) {
-            const int fd = openat(parent, ".", O_RDONLY | O_CLOEXEC);
-            result = fd < 0 ? disk_errno() : disk_result(fsync(fd));
-            disk_close(disk, fd);
-        }
+        result = result == 0 ? msy_fs_sync_dir_at(parent, ".") : result;
         disk_close(disk, parent);
     }
-    /* Some network file systems cannot sync a directory, and have no need to. */
-    return result == EACCES                                 ? msy_disk_sync_all(disk)
-           : result == EINVAL || msy_disk_is_absent(result) ? 0
-                                                            : result;
+    return result == EACCES ? msy_disk_sync_all(disk) : msy_disk_is_absent(result) ? 0 : result;
 }
 
 int msy_disk_sync_file(struct msy_disk *disk, const char *path)
 {
     int fd = -1;
     int result = msy_disk_open(disk, path, O_RDONLY, &fd);
-    result = result == 0 ? disk_result(fsync(fd)) : msy_disk_sync_all(disk);
+    result = result == 0 ? msy_fs_sync(fd) : msy_disk_sync_all(disk);
     disk_close(disk, fd);
     return result;
 }

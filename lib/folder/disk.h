@@ -84,7 +84,6 @@ int msy_disk_read_link(struct msy_disk *disk, const char *path, char *out, size_
  * MESHSYNC_FILE_PATH_BYTES_MAX bytes. Only a disk that folds needs this. */
 int msy_disk_spell(struct msy_disk *disk, const char *path, char *out);
 
-int msy_disk_write_all(int fd, meshsync_bytes bytes);
 /* Creates or overwrites a file of .meshsync, durably. */
 int msy_disk_write(struct msy_disk *disk, const char *path, const char *text);
 int msy_disk_make_link(struct msy_disk *disk, const char *path, const char *target);

@@ -10,6 +10,7 @@
 #include "folder/follow.h"
 #include "folder/observe.h"
 #include "folder/stage.h"
+#include "fs/fs.h"
 
 enum {
     EXAMINE_NAMES = 2 * MSY_FOLDER_VERSIONS_MAX, /* Names to try for one version. */
@@ -409,7 +410,7 @@ static void examine_change_mode(struct examine *at, struct msy_folder_copy *foun
         return; /* The file has just changed, so it will be examined again. */
     }
     (void)fchmod(fd, msy_folder_local_mode(at->folder, mode, found)); /* As when staging. */
-    if (fsync(fd) == 0 && msy_disk_stat_at(fd, "", &stamp) == 0 &&
+    if (msy_fs_sync(fd) == 0 && msy_disk_stat_at(fd, "", &stamp) == 0 &&
         msy_disk_same(&stamp, &found->stamp)) {
         found->stamp = stamp;
         found->mode = mode;

@@ -6,6 +6,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "fs/fs.h"
+
 uint32_t msy_folder_local_mode(const struct msy_folder *folder, uint32_t mode,
                                const struct msy_folder_copy *previous)
 {
@@ -65,7 +67,7 @@ static int stage_file(struct msy_folder_batch *batch, struct msy_folder_action *
         return result;
     }
     if (data != NULL) {
-        result = msy_disk_write_all(fd, msy_bytes(data, root->size));
+        result = msy_fs_write(fd, msy_bytes(data, root->size));
     } else if (!action->is_moved_out) {
         const struct msy_cstore_progress progress = msy_folder_long_call(folder, root->size);
         meshsync_error error = {0};

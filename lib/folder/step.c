@@ -17,6 +17,7 @@
 #include "folder/install.h"
 #include "folder/old.h"
 #include "folder/watch.h"
+#include "fs/fs.h"
 #include "secure/crypto.h"
 
 enum {
@@ -164,7 +165,7 @@ static void step_write_serial(struct msy_folder *folder)
     }
     msy_put_be64(serial, folder->progress.next_slot);
     msy_put_be32(serial + 8, step_serial_tag(folder));
-    if (msy_disk_write_all(fd, msy_bytes(serial, sizeof serial)) == 0 && fdatasync(fd) == 0 &&
+    if (msy_fs_write(fd, msy_bytes(serial, sizeof serial)) == 0 && msy_fs_sync_data(fd) == 0 &&
         (folder->progress.serial != 0 ||
          msy_disk_sync_parents(&folder->disk, MSY_FOLDER_SERIAL) == 0)) {
         folder->progress.serial = folder->progress.next_slot;

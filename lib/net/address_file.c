@@ -13,10 +13,11 @@
 
 #include "base/buf.h"
 #include "base/error.h"
-#include "base/file_owner.h"
+#include "fs/fs.h"
 #include "net/address.h"
 #include "secure/aead.h"
 #include "secure/crypto.h"
+#include "system/thread.h"
 
 #define TEMP_NAME MSY_ADDRFILE_NAME ".new"
 
@@ -296,9 +297,7 @@ static bool file_write_line(struct file_sink *sink, const char *keyword, const c
         }
         return true;
     }
-    ssize_t wrote = len > 0 ? write(sink->fd, line, (size_t)len) : 0;
-    errno = wrote < 0 ? errno : ENOSPC; /* A short write means that the disk is full. */
-    return len > 0 && wrote == (ssize_t)len;
+    return len > 0 && msy_fs_write(sink->fd, msy_bytes(line, (size_t)len)) == 0;
 }
 
 static bool file_write_lines(struct file_sink *sink, const char *keyword, address_text *texts,
@@ -342,40 +341,28 @@ static bool file_write_sealed(int fd, struct msy_addrfile *saved)
     memcpy(sealed->line, sealed_keyword, len);
     len += msy_base64url_encode(sealed->line + len, sealed->bytes, padded + MSY_AEAD_EXTRA_BYTES);
     sealed->line[len++] = '\n';
-    const ssize_t wrote = write(fd, sealed->line, len);
-    const int failure = wrote < 0 ? errno : ENOSPC;
+    const int failure = msy_fs_write(fd, msy_bytes(sealed->line, len));
     sealed_free(saved, sealed);
     errno = failure;
-    return wrote == (ssize_t)len;
+    return failure == 0;
 }
 
-/* Writes a temporary file and renames it into place. Returns 0 or an errno. An existing temporary
- * file is removed rather than opened, because it may belong to another user. */
+/* Returns 0 or an errno. */
 static int file_write(struct msy_addrfile *saved, int folder)
 {
-    /* If the removal fails, openat() below reports the error. */
-    (void)unlinkat(folder, TEMP_NAME, 0);
-    int fd = openat(folder, TEMP_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (fd < 0) {
+    struct msy_fs_replacement file = {
+        .dir_fd = folder, .name = MSY_ADDRFILE_NAME, .temporary = TEMP_NAME};
+    if (msy_fs_replace_begin(&file) != 0) {
         return errno;
     }
-    msy_owner_match_folder(folder, TEMP_NAME);
     (void)pthread_mutex_lock(&saved->lock);
-    bool good = saved->key != NULL ? file_write_sealed(fd, saved)
-                                   : file_write_all(&(struct file_sink){.fd = fd}, saved);
+    const bool good = saved->key != NULL
+                          ? file_write_sealed(file.fd, saved)
+                          : file_write_all(&(struct file_sink){.fd = file.fd}, saved);
+    const int failure = good ? 0 : errno;
     saved->changed = false; /* Any later modification sets this flag again. */
     (void)pthread_mutex_unlock(&saved->lock);
-    good = good && fsync(fd) == 0;
-    int failure = good ? 0 : errno;
-    (void)close(fd); /* Already synced. */
-    if (failure == 0 && renameat(folder, TEMP_NAME, folder, MSY_ADDRFILE_NAME) != 0) {
-        failure = errno;
-    }
-    if (failure != 0) {
-        (void)unlinkat(folder, TEMP_NAME, 0); /* The old address file remains in place. */
-        return failure;
-    }
-    return fsync(folder) == 0 || errno == EINVAL ? 0 : errno;
+    return msy_fs_replace_end(&file, failure);
 }
 
 static void file_mark_changed(struct msy_addrfile *saved)
@@ -390,8 +377,11 @@ static meshsync_status file_save(struct msy_addrfile *saved, meshsync_error *err
     if (saved->unreadable != 0 && saved->unreadable != EBADMSG) {
         return file_fail(saved, saved->unreadable, "read", error);
     }
+    struct msy_thread_guard guard;
+    msy_thread_guard_files(&guard);
     int folder = file_open_folder(saved);
     int failure = folder < 0 ? errno : file_write(saved, folder);
+    msy_thread_unguard(&guard);
     if (folder >= 0) {
         (void)close(folder); /* The data is already synced. */
     }

@@ -4,10 +4,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <unistd.h>
 
-#include "base/file_owner.h"
+#include "fs/fs.h"
 #include "secure/aead.h"
 #include "secure/crypto.h"
 
@@ -37,7 +36,8 @@ static int file_read(int folder, const uint8_t *store_key, struct image *image)
     if (fd < 0) {
         return errno;
     }
-    bool good = read(fd, start, len + 1) == (ssize_t)len;
+    size_t got = 0;
+    bool good = msy_fs_read(fd, start, len + 1, &got) == 0 && got == len;
     (void)close(fd);
     if (good && store_key != NULL) {
         uint8_t key[MSY_AEAD_KEY_BYTES];
@@ -59,35 +59,17 @@ static int file_write(int folder, const uint8_t *store_key, struct image *image)
                       key);
         msy_wipe(key, sizeof key);
     }
-    (void)unlinkat(folder, FILE_TEMP_NAME, 0); /* openat() reports a failure. */
-    const int fd = openat(folder, FILE_TEMP_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0) {
-        return errno;
-    }
-    msy_owner_match_folder(folder, FILE_TEMP_NAME);
-    errno = ENOSPC; /* The cause of a short write. */
-    const bool good = write(fd, start, len) == (ssize_t)len && fsync(fd) == 0 &&
-                      renameat(folder, FILE_TEMP_NAME, folder, FILE_NAME) == 0;
-    int failure = good ? 0 : errno;
-    (void)close(fd);
-    if (!good) {
-        (void)unlinkat(folder, FILE_TEMP_NAME, 0);
-        return failure;
-    }
-    const int entries = openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    failure = entries < 0 || (fsync(entries) != 0 && errno != EINVAL) ? errno : 0;
-    if (entries >= 0) {
-        (void)close(entries);
-    }
-    return failure;
+    struct msy_fs_replacement file = {
+        .dir_fd = folder, .name = FILE_NAME, .temporary = FILE_TEMP_NAME};
+    return msy_fs_replace(&file, msy_bytes(start, len));
 }
 
 static meshsync_status file_result(int failure, const char *folder, meshsync_error *error)
 {
-    return failure == 0
-               ? MESHSYNC_OK
-               : msy_fail_errno(error, failure == ENOSPC ? MESHSYNC_E_DISK_FULL : MESHSYNC_E_IO,
-                                failure, "cannot write %.160s/" FILE_NAME, folder);
+    const bool is_full = msy_fs_status(failure) == MESHSYNC_E_DISK_FULL;
+    return failure == 0 ? MESHSYNC_OK
+                        : msy_fail_errno(error, is_full ? MESHSYNC_E_DISK_FULL : MESHSYNC_E_IO,
+                                         failure, "cannot write %.160s/" FILE_NAME, folder);
 }
 
 meshsync_status msy_outlook_file_load(meshsync_node *node, struct msy_outlook_state *state,

@@ -10,11 +10,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "archive/sealed_file.h"
 #include "base/callback_wrappers.h"
 #include "base/close_on_fork.h"
-#include "base/file_owner.h"
 #include "base/interrupt.h"
+#include "fs/fs.h"
 #include "node/common.h"
 #include "secure/aead.h"
 
@@ -27,6 +26,8 @@ enum {
         60000 /* Far longer than it takes to compute and write the largest file. */
 };
 
+static const char private_label[] = "a private file";
+
 struct private_folder {
     int fd;
     const uint8_t *key; /* The store key, or NULL. */
@@ -38,13 +39,12 @@ struct private_folder {
 
 static meshsync_status private_fail(const struct private_folder *at, const char *doing)
 {
-    const struct msy_file file = {.label = "the node's folder \"private\""};
-    return msy_file_fail(&file, errno, doing, at->error);
+    return msy_fs_fail("the node's folder \"private\"", errno, doing, at->error);
 }
 
 static meshsync_status private_sync(const struct private_folder *at, int fd)
 {
-    return fsync(fd) == 0 || errno == EINVAL ? MESHSYNC_OK : private_fail(at, "sync failed");
+    return msy_fs_sync_dir(fd) == 0 ? MESHSYNC_OK : private_fail(at, "sync failed");
 }
 
 /* A plain node uses a key of zeros, which still detects damage. */
@@ -75,7 +75,7 @@ static meshsync_status private_open(struct private_folder *at, int node_fd, bool
     }
     at->fd = openat(node_fd, "private", O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (at->fd >= 0 && made && geteuid() == 0 && fstat(node_fd, &parent) == 0) {
-        (void)!fchown(at->fd, parent.st_uid, parent.st_gid); /* See base/file_owner.h. */
+        (void)!fchown(at->fd, parent.st_uid, parent.st_gid); /* See fs/fs.h. */
     }
     return at->fd >= 0 ? MESHSYNC_OK : private_fail(at, "cannot open it");
 }
@@ -110,28 +110,42 @@ static meshsync_status private_allocate(struct private_folder *at, size_t size)
     return MESHSYNC_OK;
 }
 
+/* Reads a file into at->data, and sets *is_whole, unless its size is invalid. */
+static meshsync_status private_read_file(struct private_folder *at, int fd, bool *is_whole)
+{
+    struct stat file;
+    size_t got = 0;
+    if (fstat(fd, &file) != 0) {
+        return msy_fs_fail(private_label, errno, "stat failed", at->error);
+    }
+    const uint64_t size = (uint64_t)file.st_size;
+    if (size < PRIVATE_EXTRA_BYTES || size - PRIVATE_EXTRA_BYTES > MESHSYNC_PRIVATE_BYTES_MAX) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = private_allocate(at, (size_t)size);
+    status = status == MESHSYNC_OK ? msy_interrupt_poll(at->error) : status;
+    if (status == MESHSYNC_OK && msy_fs_read(fd, at->data, at->size, &got) != 0) {
+        status = msy_fs_fail(private_label, errno, "read failed", at->error);
+    }
+    *is_whole = got == size;
+    return status;
+}
+
 /* Reads and decrypts a file into at->data. */
 static meshsync_status private_load(struct private_folder *at, const char *id)
 {
     uint8_t key[MSY_AEAD_KEY_BYTES];
-    uint64_t size = 0;
-    struct msy_file file = {.fd =
-                                openat(at->fd, id, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC),
-                            .label = "a private file"};
-    meshsync_status status = file.fd >= 0 ? msy_file_size(&file, &size, at->error)
-                                          : private_fail(at, "cannot open a file");
-    const bool fits =
-        size >= PRIVATE_EXTRA_BYTES && size - PRIVATE_EXTRA_BYTES <= MESHSYNC_PRIVATE_BYTES_MAX;
-    if (status == MESHSYNC_OK && fits) {
-        status = private_allocate(at, (size_t)size);
-        status =
-            status == MESHSYNC_OK ? msy_file_read(&file, at->data, at->size, 0, at->error) : status;
+    bool is_whole = false;
+    const int fd = openat(at->fd, id, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0) {
+        return private_fail(at, "cannot open a file");
     }
-    msy_file_close(&file);
+    meshsync_status status = private_read_file(at, fd, &is_whole);
+    (void)close(fd);
     private_derive(at, "private file", meshsync_bytes_of(id), key);
     if (status == MESHSYNC_OK &&
-        (!fits || !msy_aead_open(at->data + MSY_AEAD_NONCE_BYTES, msy_bytes(at->data, at->size),
-                                 msy_bytes(NULL, 0), key))) {
+        (!is_whole || !msy_aead_open(at->data + MSY_AEAD_NONCE_BYTES, msy_bytes(at->data, at->size),
+                                     msy_bytes(NULL, 0), key))) {
         status = MESHSYNC_E_STORE_CORRUPT;
         (void)msy_fail(at->error, status, "the file private/%s in the node's folder is damaged",
                        id);
@@ -153,25 +167,10 @@ static meshsync_status private_store(struct private_folder *at)
     msy_aead_seal(at->data, msy_bytes(plain, at->size - MSY_AEAD_EXTRA_BYTES), msy_bytes(NULL, 0),
                   key);
     msy_wipe(key, sizeof key);
-    (void)unlinkat(at->fd, temporary, 0); /* A killed writer may have left it. */
-    struct msy_file file = {
-        .fd = openat(at->fd, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600),
-        .label = "a private file"};
-    if (file.fd < 0) {
-        return private_fail(at, "cannot create a file");
-    }
-    msy_owner_match_folder(at->fd, temporary);
-    meshsync_status status = msy_file_write(&file, at->data, at->size, 0, at->error);
-    status = status == MESHSYNC_OK ? msy_file_sync(&file, at->error) : status;
-    msy_file_close(&file);
-    if (status == MESHSYNC_OK && renameat(at->fd, temporary, at->fd, id) != 0) {
-        status = private_fail(at, "cannot replace a file");
-    }
-    if (status != MESHSYNC_OK) {
-        (void)unlinkat(at->fd, temporary, 0);
-        return status;
-    }
-    return private_sync(at, at->fd);
+    struct msy_fs_replacement file = {.dir_fd = at->fd, .name = id, .temporary = temporary};
+    return msy_fs_replace(&file, msy_bytes(at->data, at->size)) == 0
+               ? MESHSYNC_OK
+               : private_fail(at, file.is_published ? "sync failed" : "cannot replace a file");
 }
 
 meshsync_status msy_private_read(meshsync_node *node, const char *name, uint8_t *buffer,
@@ -196,18 +195,6 @@ meshsync_status msy_private_read(meshsync_node *node, const char *name, uint8_t 
     return status;
 }
 
-/* Makes the folder itself durable. Its creator may have been killed before it could. */
-static meshsync_status private_sync_parent(const struct private_folder *at)
-{
-    const int fd = openat(at->fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) {
-        return private_fail(at, "cannot open its parent");
-    }
-    const meshsync_status status = private_sync(at, fd);
-    (void)close(fd);
-    return status;
-}
-
 meshsync_status msy_private_write(meshsync_node *node, const char *name, meshsync_bytes bytes,
                                   meshsync_error *error)
 {
@@ -215,7 +202,8 @@ meshsync_status msy_private_write(meshsync_node *node, const char *name, meshsyn
     struct msy_thread_guard guard;
     msy_thread_guard_files(&guard);
     meshsync_status status = private_open(&at, node->folder_fd, true);
-    status = status == MESHSYNC_OK ? private_sync_parent(&at) : status;
+    /* The creator of the folder may have been killed before it made the folder durable. */
+    status = status == MESHSYNC_OK ? private_sync(&at, node->folder_fd) : status;
     status =
         status == MESHSYNC_OK ? private_allocate(&at, bytes.len + PRIVATE_EXTRA_BYTES) : status;
     if (status == MESHSYNC_OK) {
@@ -271,7 +259,7 @@ meshsync_status msy_private_locked(meshsync_node *node, const char *name,
         status = private_fail(&at, "cannot open the lock");
     } else {
         msy_inherit_register(fd);
-        msy_owner_match_folder(at.fd, "lock");
+        msy_fs_match_owner(at.fd, "lock");
         status = private_acquire(&at, fd, &lock);
         if (status == MESHSYNC_OK) {
             msy_call_close(callback, user); /* It has the same signature. */

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
-#include "base/file_owner.h"
+#include "fs/fs.h"
 #include "node/common.h"
 
 enum { SOCKET_RANDOM_BYTES = 16, SOCKET_BACKLOG = 256 };
@@ -93,7 +93,7 @@ int msy_share_listen(int folder_fd, bool as_file, const struct msy_entropy *entr
     if (file_fd < 0) {
         return -1;
     }
-    msy_owner_match_folder(folder_fd, MSY_SHARE_ADDRESS_FILE);
+    msy_fs_match_owner(folder_fd, MSY_SHARE_ADDRESS_FILE);
     /* The random part keeps other users from taking the address first. On a full disk, the file
      * stays empty, so that clients can still connect and delete data. */
     entropy->fill(entropy->user, random, sizeof random);

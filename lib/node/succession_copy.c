@@ -6,7 +6,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "base/file_owner.h"
+#include "fs/fs.h"
 #include "secure/aead.h"
 #include "secure/keyring.h"
 #include "secure/succession.h"
@@ -52,9 +52,9 @@ static void copy_write(meshsync_node *node, const uint8_t *key, struct copy *cop
                   msy_key_name(COPY_LABEL), key);
     const int fd = openat(node->folder_fd, COPY_NAME,
                           O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
-    msy_owner_match_folder(node->folder_fd, COPY_NAME);
-    if (fd < 0 || write(fd, copy, sizeof *copy) != (ssize_t)sizeof *copy || fsync(fd) != 0 ||
-        msy_keyring_sync_folder(node->options.path, NULL) != MESHSYNC_OK) {
+    msy_fs_match_owner(node->folder_fd, COPY_NAME);
+    if (fd < 0 || msy_fs_write(fd, msy_bytes(copy, sizeof *copy)) != 0 || msy_fs_sync(fd) != 0 ||
+        msy_fs_sync_dir(node->folder_fd) != 0) {
         msy_log_write(&node->log, MSY_LOG_WARN, "node",
                       "cannot write the file \"" COPY_NAME "\", which a repair needs: check the "
                       "disk, and open the node again");

@@ -14,7 +14,7 @@
 
 #include "base/close_on_fork.h"
 #include "base/dynamic_array.h"
-#include "base/file_owner.h"
+#include "fs/fs.h"
 #include "node/relay_hooks.h"
 #include "relay/page_delta.h"
 #include "relay/stream.h"
@@ -545,11 +545,9 @@ static int server_find_folder(const meshsync_node *node, const char *folder, boo
     }
     int result = fstatat(fd, SERVER_FOLDER "/data.mdb", &found, 0) == 0 ? 0 : errno;
     if (result == ENOENT && create) {
-        result = (mkdirat(fd, SERVER_FOLDER, 0700) == 0 || errno == EEXIST) &&
-                         (fsync(fd) == 0 || errno == EINVAL)
-                     ? 0
-                     : errno;
-        msy_owner_match_folder(fd, SERVER_FOLDER);
+        result =
+            mkdirat(fd, SERVER_FOLDER, 0700) == 0 || errno == EEXIST ? msy_fs_sync_dir(fd) : errno;
+        msy_fs_match_owner(fd, SERVER_FOLDER);
     }
     if (!node->read_only) {
         (void)close(fd);

@@ -13,7 +13,7 @@
 #include "base/buf.h"
 #include "base/close_on_fork.h"
 #include "base/error.h"
-#include "base/file_owner.h"
+#include "fs/fs.h"
 #include "secure/keyring.h"
 
 enum { KEY_TAG_BYTES = 8, KEY_PATH_MAX = 1500 };
@@ -42,23 +42,6 @@ static meshsync_status key_status(int failure)
                                                                      : MESHSYNC_E_IO;
 }
 
-static bool key_write_all(int fd, const uint8_t *bytes, size_t len)
-{
-    size_t at = 0;
-    while (at < len) {
-        ssize_t wrote = write(fd, bytes + at, len - at);
-        if (wrote == 0) {
-            errno = EIO;
-            return false;
-        }
-        if (wrote < 0 && errno != EINTR) {
-            return false;
-        }
-        at += wrote > 0 ? (size_t)wrote : 0;
-    }
-    return fsync(fd) == 0;
-}
-
 /* `failure` is 0 or an errno. */
 static meshsync_status key_result(int failure, const char *verb, const char *folder,
                                   meshsync_error *error)
@@ -82,17 +65,8 @@ static meshsync_status key_read(int fd, const char *folder, struct msy_key_file 
                         "%.160s/" MSY_KEY_FILE_NAME " is not a file", folder);
     }
     file->mode = info.st_mode & 07777;
-    while (file->len < sizeof file->bytes) {
-        ssize_t got = read(fd, file->bytes + file->len, sizeof file->bytes - file->len);
-        if (got == 0) {
-            break;
-        }
-        if (got < 0 && errno != EINTR) {
-            return key_result(errno, "read", folder, error);
-        }
-        file->len += got > 0 ? (size_t)got : 0;
-    }
-    return MESHSYNC_OK;
+    const int failure = msy_fs_read(fd, file->bytes, sizeof file->bytes, &file->len);
+    return key_result(failure, "read", folder, error);
 }
 
 meshsync_status msy_key_file_read(int folder_fd, const char *folder, struct msy_key_file *file,
@@ -221,35 +195,10 @@ void msy_keyring_tidy(struct msy_keyring *ring, const char *folder)
 
 meshsync_status msy_keyring_sync_folder(const char *folder, meshsync_error *error)
 {
-    const int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    const int failure = fd >= 0 && fsync(fd) == 0 ? 0 : errno;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return key_result(failure, "sync the folder of", folder, error);
+    return key_result(msy_fs_sync_dir_at(AT_FDCWD, folder), "sync the folder of", folder, error);
 }
 
-/* Gives a temporary file its final name. A new file must not replace one, so it uses a hard link,
- * or renameat2() on file systems without them. Returns 0 or an errno. */
-static int key_name(int folder_fd, const char *name, bool is_new)
-{
-    if (!is_new) {
-        return renameat(folder_fd, name, folder_fd, MSY_KEY_FILE_NAME) == 0 ? 0 : errno;
-    }
-    if (linkat(folder_fd, name, folder_fd, MSY_KEY_FILE_NAME, 0) == 0) {
-        (void)unlinkat(folder_fd, name, 0); /* A failure only leaves a second link. */
-        return 0;
-    }
-    if (errno != EPERM && errno != EOPNOTSUPP && errno != ENOSYS) {
-        return errno;
-    }
-    return renameat2(folder_fd, name, folder_fd, MSY_KEY_FILE_NAME, RENAME_NOREPLACE) == 0 ? 0
-                                                                                           : errno;
-}
-
-/* Writes the file under a unique temporary name first, so that a file with the final name is always
- * complete. Returns 0 or an errno. */
-static int key_publish(int folder_fd, const struct msy_key_file *file, bool is_new)
+static meshsync_status key_save(struct msy_keyring *ring, const char *folder, meshsync_error *error)
 {
     char name[sizeof key_temporary + 2 * KEY_TAG_BYTES];
     uint8_t tag[KEY_TAG_BYTES];
@@ -257,27 +206,15 @@ static int key_publish(int folder_fd, const struct msy_key_file *file, bool is_n
     entropy.fill(entropy.user, tag, sizeof tag);
     memcpy(name, key_temporary, sizeof key_temporary);
     msy_hex_encode(name + sizeof key_temporary - 1, tag, sizeof tag);
-    int fd = openat(folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (fd < 0) {
-        return errno;
-    }
-    msy_owner_match_folder(folder_fd, name);
-    int failure = key_write_all(fd, file->bytes, file->len) ? 0 : errno;
-    (void)close(fd); /* The data is already synced. */
-    failure = failure == 0 ? key_name(folder_fd, name, is_new) : failure;
-    if (failure != 0) {
-        (void)unlinkat(folder_fd, name, 0);
-    }
-    return failure;
-}
-
-static meshsync_status key_save(struct msy_keyring *ring, const char *folder, meshsync_error *error)
-{
     const bool is_new = ring->file.len == 0;
     struct msy_key_file file;
     msy_key_file_encode(ring, &file);
-    const int failure = key_publish(ring->lock_fd, &file, is_new);
-    if (failure == 0) {
+    struct msy_fs_replacement replacement = {.dir_fd = ring->lock_fd,
+                                             .name = MSY_KEY_FILE_NAME,
+                                             .temporary = name,
+                                             .is_exclusive = is_new};
+    const int failure = msy_fs_replace(&replacement, msy_bytes(file.bytes, file.len));
+    if (replacement.is_published) {
         ring->file = file;
     }
     msy_wipe(&file, sizeof file);
@@ -285,11 +222,10 @@ static meshsync_status key_save(struct msy_keyring *ring, const char *folder, me
         return msy_fail(error, MESHSYNC_E_EXISTS, "%.160s/" MSY_KEY_FILE_NAME " already exists",
                         folder);
     }
-    if (failure != 0) {
+    if (!replacement.is_published) {
         return key_result(failure, is_new ? "create" : "replace", folder, error);
     }
-    return key_result(fsync(ring->lock_fd) == 0 ? 0 : errno,
-                      "sync the folder, which already has the new", folder, error);
+    return key_result(failure, "sync the folder, which already has the new", folder, error);
 }
 
 meshsync_status msy_keyring_save(struct msy_keyring *ring, const char *folder,

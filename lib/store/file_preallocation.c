@@ -14,6 +14,8 @@
 #include <linux/fs.h>
 #include <linux/magic.h>
 
+#include "fs/fs.h"
+
 #define DISK_LOCK_NAME "lock.mdb"
 #define DISK_NEW_NAME "lock.new"
 
@@ -64,34 +66,30 @@ static bool disk_is_unsupported(int result)
 static int disk_write(int fd, uint64_t bytes)
 {
     for (uint64_t at = 0; at < bytes; at += sizeof msy_disk_zeros) {
-        ssize_t wrote = pwrite(fd, msy_disk_zeros, sizeof msy_disk_zeros, (off_t)at);
-        if (wrote != (ssize_t)sizeof msy_disk_zeros) {
-            return wrote < 0 ? errno : ENOSPC;
+        if (msy_fs_write_at(fd, msy_bytes(msy_disk_zeros, sizeof msy_disk_zeros), at) != 0) {
+            return errno;
         }
     }
-    return fsync(fd) == 0 ? 0 : errno;
+    return msy_fs_sync(fd);
 }
 
 /* Creates LMDB's reader table under a temporary name, and renames the file once it is complete.
  * Otherwise another process could map the file before its disk space is allocated. */
 static int disk_make_lock(int folder_fd, uint64_t bytes, bool replaces)
 {
-    (void)unlinkat(folder_fd, DISK_NEW_NAME, 0); /* A crash may have left this file. */
-    int fd = openat(folder_fd, DISK_NEW_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0) {
+    struct msy_fs_replacement file = {.dir_fd = folder_fd,
+                                      .name = DISK_LOCK_NAME,
+                                      .temporary = DISK_NEW_NAME,
+                                      .is_exclusive = !replaces,
+                                      .skips_syncs = true};
+    if (msy_fs_replace_begin(&file) != 0) {
         return errno;
     }
-    msy_disk_disable_cow(fd);
-    int result = msy_disk_reserve(fd, 0, bytes);
-    result = disk_is_unsupported(result) ? disk_write(fd, bytes) : result;
-    (void)close(fd); /* The file has no data yet. */
-    if (result == 0 && replaces) {
-        result = renameat(folder_fd, DISK_NEW_NAME, folder_fd, DISK_LOCK_NAME) == 0 ? 0 : errno;
-    } else if (result == 0 && linkat(folder_fd, DISK_NEW_NAME, folder_fd, DISK_LOCK_NAME, 0) != 0) {
-        result = errno == EEXIST ? 0 : errno;
-    }
-    (void)unlinkat(folder_fd, DISK_NEW_NAME, 0); /* The temporary name is no longer needed. */
-    return result;
+    msy_disk_disable_cow(file.fd);
+    int result = msy_disk_reserve(file.fd, 0, bytes);
+    result = disk_is_unsupported(result) ? disk_write(file.fd, bytes) : result;
+    result = msy_fs_replace_end(&file, result);
+    return result == EEXIST ? 0 : result; /* Another process has created the table. */
 }
 
 /* Allocates any missing disk space for LMDB's existing reader table, which may be in use. A file

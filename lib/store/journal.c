@@ -20,7 +20,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "base/file_owner.h"
+#include "fs/fs.h"
 #include "secure/aead.h"
 #include "store/file_preallocation.h"
 
@@ -126,13 +126,13 @@ static bool journal_make(struct msy_journal *journal)
 {
     int flags = O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW;
     journal->fd = openat(journal->folder_fd, journal->name, flags, 0600);
-    msy_owner_match_folder(journal->folder_fd, journal->name);
+    msy_fs_match_owner(journal->folder_fd, journal->name);
     journal->filled[0] = journal->filled[1] = journal->half = 0;
     if (journal->fd >= 0) {
         msy_disk_disable_cow(journal->fd);
     }
     if (journal->fd >= 0 && journal_grow(journal, MSY_JOURNAL_BYTES_KEPT) &&
-        fsync(journal->fd) == 0 && (fsync(journal->folder_fd) == 0 || errno == EINVAL)) {
+        msy_fs_sync(journal->fd) == 0 && msy_fs_sync_dir(journal->folder_fd) == 0) {
         return true;
     }
     if (journal->fd >= 0) {
@@ -316,19 +316,10 @@ static bool journal_load(struct journal_reader *reader, uint64_t at, size_t len)
         reader->status = msy_fail(reader->error, MESHSYNC_E_NO_MEMORY, "no memory for the journal");
         return false;
     }
-    while (bytes->len < len) {
-        ssize_t got =
-            pread(reader->fd, bytes->data + bytes->len, len - bytes->len, (off_t)(at + bytes->len));
-        if (got < 0) {
-            reader->status =
-                msy_fail_errno(reader->error, MESHSYNC_E_IO, errno, "read the journal");
-        }
-        if (got <= 0) {
-            return false;
-        }
-        bytes->len += (size_t)got;
+    if (msy_fs_read_at(reader->fd, bytes->data, len, at, &bytes->len) != 0) {
+        reader->status = msy_fail_errno(reader->error, MESHSYNC_E_IO, errno, "read the journal");
     }
-    return true;
+    return bytes->len == len;
 }
 
 static bool journal_read_head(struct journal_reader *reader, uint64_t at)
@@ -419,7 +410,7 @@ static meshsync_status journal_measure(struct journal_reader *reader,
                         "the journal is damaged at byte %zu, before its end", (size_t)end->next);
     }
     /* Rows that become visible must survive a power failure. */
-    if (reader->status == MESHSYNC_OK && fdatasync(reader->fd) != 0) {
+    if (reader->status == MESHSYNC_OK && msy_fs_sync_data(reader->fd) != 0) {
         return msy_fail_errno(reader->error, MESHSYNC_E_IO, errno, "sync the journal");
     }
     return reader->status;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "fs/fs.h"
 #include "store/lmdb_check_file.h"
 #include "store/lmdb_store.h"
 
@@ -25,18 +26,8 @@ struct copy {
 
 static meshsync_status copy_flush(struct copy *copy)
 {
-    size_t done = 0;
-    while (done < copy->len) {
-        ssize_t wrote = write(copy->to, copy->buffer + done, copy->len - done);
-        if (wrote < 0 && errno == EINTR) {
-            continue;
-        }
-        if (wrote <= 0) {
-            int errno_value = wrote < 0 ? errno : EIO;
-            return msy_fail_errno(copy->error, msy_lmdb_status(errno_value), errno_value,
-                                  "writing the copy");
-        }
-        done += (size_t)wrote;
+    if (msy_fs_write(copy->to, msy_bytes(copy->buffer, copy->len)) != 0) {
+        return msy_fail_errno(copy->error, msy_lmdb_status(errno), errno, "writing the copy");
     }
     copy->len = 0;
     return MESHSYNC_OK;
@@ -154,8 +145,7 @@ meshsync_status msy_lmdb_copy(struct msy_store *base, int fd, pthread_mutex_t *t
     }
     meshsync_status status = copy_run(&copy, store, turn);
     msy_free(store->alloc, copy.buffer, COPY_BUFFER_BYTES);
-    /* Ignore EINVAL and EROFS, because fd may be a pipe or socket, which cannot be synced. */
-    if (status == MESHSYNC_OK && fsync(fd) != 0 && errno != EINVAL && errno != EROFS) {
+    if (status == MESHSYNC_OK && msy_fs_sync_stream(fd) != 0) {
         return msy_fail_errno(error, msy_lmdb_status(errno), errno, "syncing the copy");
     }
     return status;

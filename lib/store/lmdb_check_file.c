@@ -9,6 +9,7 @@
 
 #include "base/error.h"
 #include "base/interrupt.h"
+#include "fs/fs.h"
 #include "store/lmdb_page_check.h"
 #include "store/lmdb_small_tables.h"
 
@@ -65,23 +66,14 @@ static meshsync_status check_bad(struct check *at, uint64_t page, const char *wh
 static meshsync_status check_read(int fd, void *bytes, size_t len, uint64_t from,
                                   meshsync_error *error)
 {
-    size_t done = 0;
-    while (done < len) {
-        ssize_t got = pread(fd, (uint8_t *)bytes + done, len - done, (off_t)(from + done));
-        if (got < 0 && errno == EINTR) {
-            continue;
-        }
-        if (got < 0) {
-            return msy_fail_errno(error, MESHSYNC_E_IO, errno, "cannot read the data");
-        }
-        if (got == 0) {
-            const unsigned long long end = from + done;
-            return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the file is truncated at byte %llu",
-                            end);
-        }
-        done += (size_t)got;
+    size_t got = 0;
+    if (msy_fs_read_at(fd, bytes, len, from, &got) != 0) {
+        return msy_fail_errno(error, MESHSYNC_E_IO, errno, "cannot read the data");
     }
-    return MESHSYNC_OK;
+    const unsigned long long end = from + got;
+    return got == len ? MESHSYNC_OK
+                      : msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
+                                 "the file is truncated at byte %llu", end);
 }
 
 /* ---- Meta (root) pages ---- */

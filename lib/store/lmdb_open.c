@@ -13,7 +13,7 @@
 
 #include "base/close_on_fork.h"
 #include "base/error.h"
-#include "base/file_owner.h"
+#include "fs/fs.h"
 #include "store/file_preallocation.h"
 #include "store/journaled.h"
 #include "store/lmdb_check_file.h"
@@ -103,17 +103,9 @@ static meshsync_status open_check_options(const struct msy_store_options *option
 /* Syncs a directory, so that its entries survive a power failure. */
 static meshsync_status open_sync_dir(const struct opening *opening, const char *name)
 {
-    int fd = openat(opening->dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) {
-        return open_fail_errno(opening, errno, "open the folder to sync it");
-    }
-    int synced = fsync(fd);
-    int sync_errno = errno;
-    (void)close(fd); /* Nothing was written, so a close error is harmless. */
-    if (synced != 0 && sync_errno != EINVAL) {
-        return open_fail_errno(opening, sync_errno, "sync the folder");
-    }
-    return MESHSYNC_OK;
+    return msy_fs_sync_dir_at(opening->dir_fd, name) == 0
+               ? MESHSYNC_OK
+               : open_fail_errno(opening, errno, "sync the folder");
 }
 
 static meshsync_status open_folder(struct opening *opening)
@@ -171,11 +163,10 @@ static meshsync_status open_sync_data(const struct opening *opening)
     if (fd < 0) {
         return open_fail_errno(opening, errno, "open " MSY_LMDB_DATA_NAME " to sync it");
     }
-    int synced = fdatasync(fd);
-    int sync_errno = errno;
+    const int failure = msy_fs_sync_data(fd);
     (void)close(fd); /* Nothing was written, so a close error is harmless. */
-    return synced == 0 ? MESHSYNC_OK
-                       : open_fail_errno(opening, sync_errno, "sync " MSY_LMDB_DATA_NAME);
+    return failure == 0 ? MESHSYNC_OK
+                        : open_fail_errno(opening, failure, "sync " MSY_LMDB_DATA_NAME);
 }
 
 /* True if a writer holds a lock on writer.lock at or after this offset. Sets *len to its length. */
@@ -480,7 +471,7 @@ static void open_follow(const struct opening *opening)
 {
     static const char *const names[] = {MSY_LMDB_DATA_NAME, "lock.mdb", OPEN_LOCK_NAME};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        msy_owner_match_folder(opening->dir_fd, names[i]);
+        msy_fs_match_owner(opening->dir_fd, names[i]);
     }
 }
 

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "base/file_owner.h"
+#include "fs/fs.h"
 #include "store/file_preallocation.h"
 #include "store/journaled.h"
 #include "store/lmdb_check_file.h"
@@ -76,16 +76,12 @@ static meshsync_status shrink_copy(struct shrink *at, int fd)
                                       : shrink_fail(at->error, "stat the copy");
 }
 
-static bool shrink_sync_names(const struct shrink *at)
-{
-    return fsync(at->folder_fd) == 0 || errno == EINVAL;
-}
-
 static meshsync_status shrink_switch(struct shrink *at, const char *copy)
 {
     /* Remove the journal. Commit numbers restart in the copy, so the old journal would look
      * corrupt. */
-    if (msy_journal_remove(&at->store->journal) != MESHSYNC_OK || !shrink_sync_names(at)) {
+    if (msy_journal_remove(&at->store->journal) != MESHSYNC_OK ||
+        msy_fs_sync_dir(at->folder_fd) != 0) {
         return shrink_fail(at->error, "remove the journal");
     }
     /* Check again: a reader of an earlier release ignores the lock and may have opened the
@@ -97,7 +93,7 @@ static meshsync_status shrink_switch(struct shrink *at, const char *copy)
     /* Remove LMDB's reader table too, because it records the old file's last commit number. */
     if (unlinkat(at->folder_fd, "lock.mdb", 0) != 0 ||
         renameat(at->folder_fd, copy, at->folder_fd, MSY_LMDB_DATA_NAME) != 0 ||
-        !shrink_sync_names(at)) {
+        msy_fs_sync_dir(at->folder_fd) != 0) {
         return shrink_fail(at->error, "rename the copy to " MSY_LMDB_DATA_NAME);
     }
     return MESHSYNC_OK;
@@ -250,7 +246,7 @@ static meshsync_status convert_copy(struct shrink *at, const char *path)
     if (mkdirat(at->folder_fd, MSY_LMDB_CONVERT_NAME, 0700) != 0) {
         return shrink_fail(at->error, "create the folder " MSY_LMDB_CONVERT_NAME);
     }
-    msy_owner_match_folder(at->folder_fd, MSY_LMDB_CONVERT_NAME);
+    msy_fs_match_owner(at->folder_fd, MSY_LMDB_CONVERT_NAME);
     meshsync_status status = msy_store_open_lmdb(&options, &to, at->error);
     if (status != MESHSYNC_OK) {
         return status;

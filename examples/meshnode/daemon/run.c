@@ -23,6 +23,7 @@
 #include "daemon/services.h"
 #include "daemon/startup_monitor.h"
 #include "daemon/systemd_notify.h"
+#include "fs/fs.h"
 #include "home_paths.h"
 #include "init_rollback.h"
 #include "secret/unlock.h"
@@ -413,6 +414,7 @@ static void run_addresses_restore(const struct run_addresses *saved)
     }
     if (saved->text == NULL) {
         (void)unlink(saved->path);
+        (void)msy_fs_sync_parent(saved->path);
         return;
     }
     if (asprintf(&temporary, "%s.XXXXXX", saved->path) < 0) {
@@ -427,6 +429,7 @@ static void run_addresses_restore(const struct run_addresses *saved)
             (void)unlink(temporary);
         }
         (void)close(fd);
+        (void)msy_fs_sync_parent(saved->path);
     }
     free(temporary);
 }

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "cli.h"
+#include "fs/fs.h"
 
 /* The named temporary file that a signal must delete, or NULL. */
 static const char *volatile output_unfinished;
@@ -87,7 +88,8 @@ bool output_file_finish(struct output_file *file, int fd)
         return false;
     }
     file->named = rename(file->temporary, file->path) != 0;
-    return !file->named;
+    /* A directory that this user may write but not read cannot be synced. */
+    return !file->named && (msy_fs_sync_parent(file->path) == 0 || errno == EACCES);
 }
 
 void output_file_fini(struct output_file *file)

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Transfers a file that root created to the owner of the node's folder. */
-#include "base/file_owner.h"
-
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-void msy_owner_match_folder(int folder_fd, const char *name)
+#include "fs/fs.h"
+
+void msy_fs_match_owner(int folder_fd, const char *name)
 {
     struct stat folder;
     struct stat file;
