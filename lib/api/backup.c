@@ -9,7 +9,7 @@ meshsync_status meshsync_set_aside(const char *folder, meshsync_error *error)
     meshsync_status status = msy_check_given(folder, "folder", error);
     if (status == MESHSYNC_OK) {
         msy_reserve_std_fds();
-        status = msy_backup_set_aside(folder, msy_check_inner(&inner));
+        status = msy_node_set_aside(folder, msy_check_inner(&inner));
         status = msy_check_forward(status, &inner, "set aside", error);
     }
     return status;

@@ -1,192 +1,68 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes and restores backup files, and moves a damaged store out of the way. */
+/* Writes and restores backup files. */
 #include "archive/backup_restore.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "archive/sealed_file.h"
-#include "base/close_on_fork.h"
 #include "fs/fs.h"
+#include "node/backup_copy.h"
 #include "node/keyed_store.h"
 #include "node/private_files.h"
 #include "node/share_client.h"
 #include "secure/aead.h"
 
-enum {
-    BACKUP_VERSION = 1,
-    BACKUP_VERSION_KEYS = 2, /* A key file takes the place of the seed. */
-    BACKUP_VERSION_TAIL = 3, /* Contents follow the checksum. */
-    BACKUP_HEADER_BYTES = MSY_BACKUP_HEADER_BYTES,
-    RESTORE_HEADERS_BYTES = 2 * BACKUP_HEADER_BYTES,
-    BACKUP_BLOCK_BYTES = 1 << 20,
-    BACKUP_MAGIC_BYTES = 16,
-    BACKUP_STORE_ID_BYTES = 16,
-    /* Offsets of the header's fields. All other bytes are zero. */
-    BACKUP_AT_VERSION = 16,
-    BACKUP_AT_STORE_VERSION = 20,
-    BACKUP_AT_LENGTH = 24,
-    BACKUP_AT_STORE_ID = 32,
-    BACKUP_AT_NODE_ID = 48,
-    BACKUP_AT_SEED = 80,
-    /* Layout 2 has these in place of the ids, the seed and the addresses. */
-    BACKUP_AT_HAS_TAIL = 32,
-    BACKUP_AT_KEYS = 40,
-    BACKUP_AT_NONCE = 768,
-    BACKUP_AT_TEXT = BACKUP_AT_NONCE + MSY_AEAD_NONCE_BYTES,
-    BACKUP_TEXT_BYTES = 3280,
-    BACKUP_AT_SETTINGS = 4088, /* How many bytes of the length are the settings of files. */
-    BACKUP_AT_ADDRESSES = 112  /* Saved addresses, as zero-terminated text. Releases 0.1 and 0.2
-                                 ignore this field. */
-};
-
-static const uint8_t backup_magic[BACKUP_MAGIC_BYTES] = "meshsync backup";
-static const char backup_label[] = "the backup";
+enum { RESTORE_HEADERS_BYTES = 2 * MSY_BACKUP_HEADER_BYTES, BACKUP_BLOCK_BYTES = 1 << 20 };
 
 /* ---- Writing ---- */
-
-/* Puts the store's id and format into the header. */
-static meshsync_status backup_store(meshsync_node *node, uint8_t *header, meshsync_error *error)
-{
-    struct msy_store_txn *txn = NULL;
-    meshsync_bytes value;
-    uint32_t format = 0;
-    meshsync_status status = msy_node_begin_read(node, &txn, error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_STORE_ID), &value);
-    if (status == MESHSYNC_OK && value.len == BACKUP_STORE_ID_BYTES) {
-        memcpy(header + BACKUP_AT_STORE_ID, value.data, value.len);
-        status = msy_log_format(txn, &format);
-    } else {
-        status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the store's id cannot be read");
-    }
-    msy_node_end_read(txn);
-    msy_put_be32(header + BACKUP_AT_STORE_VERSION, format);
-    return status;
-}
-
-/* Gets the key file as it is now, because the secret may have changed while the node was open. */
-static meshsync_status backup_keys(const meshsync_node *node, struct msy_key_file *file,
-                                   meshsync_error *error)
-{
-    const struct msy_keyring *ring = node->keyring;
-    struct msy_key_head head = {0};
-    meshsync_status status = msy_key_file_read(node->folder_fd, node->options.path, file, error);
-    status =
-        status == MESHSYNC_OK ? msy_key_file_parse(file, node->options.path, &head, error) : status;
-    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ||
-        (status == MESHSYNC_OK && memcmp(head.salt, ring->head.salt, sizeof head.salt) == 0)) {
-        msy_key_file_encode(ring, file); /* This also rescues the keys if their file is lost. */
-        return MESHSYNC_OK;
-    }
-    if (status == MESHSYNC_OK && ((head.flags ^ ring->head.flags) & ~MSY_KEY_PROTECTED) != 0) {
-        return msy_fail(error, MESHSYNC_E_STATE,
-                        "identity.key no longer matches the open node: restart the node first");
-    }
-    return status;
-}
 
 /* Encrypts or decrypts the addresses in a header of layout 2, and authenticates its other
  * fields. */
 static bool backup_crypt(uint8_t *header, const uint8_t *store_key, bool seals)
 {
     uint8_t key[MSY_AEAD_KEY_BYTES];
-    uint8_t fields[BACKUP_AT_NONCE + sizeof(uint64_t)];
+    uint8_t fields[MSY_BACKUP_AT_NONCE + sizeof(uint64_t)];
     const meshsync_bytes context = {fields, sizeof fields};
     bool good = true;
-    memcpy(fields, header, BACKUP_AT_NONCE);
-    memcpy(fields + BACKUP_AT_NONCE, header + BACKUP_AT_SETTINGS, sizeof(uint64_t));
+    memcpy(fields, header, MSY_BACKUP_AT_NONCE);
+    memcpy(fields + MSY_BACKUP_AT_NONCE, header + MSY_BACKUP_AT_SETTINGS, sizeof(uint64_t));
     msy_derive_key(key, store_key, "meshsync backup header", msy_bytes("", 0));
     if (seals) {
-        msy_aead_seal(header + BACKUP_AT_NONCE,
-                      msy_bytes(header + BACKUP_AT_TEXT, BACKUP_TEXT_BYTES), context, key);
+        msy_aead_seal(header + MSY_BACKUP_AT_NONCE,
+                      msy_bytes(header + MSY_BACKUP_AT_TEXT, MSY_BACKUP_TEXT_BYTES), context, key);
     } else {
         good = msy_aead_open(
-            header + BACKUP_AT_TEXT,
-            msy_bytes(header + BACKUP_AT_NONCE, BACKUP_TEXT_BYTES + MSY_AEAD_EXTRA_BYTES), context,
-            key);
+            header + MSY_BACKUP_AT_TEXT,
+            msy_bytes(header + MSY_BACKUP_AT_NONCE, MSY_BACKUP_TEXT_BYTES + MSY_AEAD_EXTRA_BYTES),
+            context, key);
     }
     msy_wipe(key, sizeof key);
     return good;
 }
 
-static meshsync_status backup_header(meshsync_node *node, uint64_t length, uint8_t *header,
-                                     meshsync_error *error)
-{
-    struct msy_key_file keys;
-    memset(header, 0, BACKUP_HEADER_BYTES);
-    memcpy(header, backup_magic, sizeof backup_magic);
-    msy_put_be64(header + BACKUP_AT_LENGTH, length);
-    meshsync_status status = backup_keys(node, &keys, error);
-    status = status == MESHSYNC_OK ? backup_store(node, header, error) : status;
-    if (status == MESHSYNC_OK && keys.len == MSY_KEY_FILE_BYTES_MAX) {
-        msy_put_be32(header + BACKUP_AT_VERSION, BACKUP_VERSION_KEYS);
-        memset(header + BACKUP_AT_STORE_ID, 0, BACKUP_STORE_ID_BYTES);
-        memcpy(header + BACKUP_AT_KEYS, keys.bytes, keys.len);
-        msy_addrfile_export(node->remember, (char *)header + BACKUP_AT_TEXT, BACKUP_TEXT_BYTES);
-    } else if (status == MESHSYNC_OK) {
-        memcpy(header + BACKUP_AT_NODE_ID, node->id, sizeof node->id);
-        msy_identity_seed(node->identity, header + BACKUP_AT_SEED);
-        msy_addrfile_export(node->remember, (char *)header + BACKUP_AT_ADDRESSES,
-                            BACKUP_AT_SETTINGS - BACKUP_AT_ADDRESSES);
-    }
-    msy_wipe(&keys, sizeof keys);
-    return status;
-}
-
-meshsync_status msy_backup_copy(meshsync_node *node, int fd, uint8_t *header, meshsync_error *error)
-{
-    const struct msy_file opened = {.fd = fd, .label = backup_label};
-    const struct msy_file *file = &opened;
-    uint64_t end = 0;
-    if (lseek(file->fd, BACKUP_HEADER_BYTES, SEEK_SET) < 0) {
-        return msy_file_fail(file, errno, "seek failed", error);
-    }
-    meshsync_error inner = {0};
-    meshsync_status status = msy_store_copy(node->store, file->fd, &inner);
-    if (status == MESHSYNC_E_STORE_CORRUPT) {
-        return msy_fail(error, status,
-                        "the store is damaged: %.120s; set it aside and join again, or "
-                        "restore an earlier backup",
-                        inner.message);
-    }
-    if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "cannot copy the store: %.160s", inner.message);
-    }
-    status = msy_file_size(file, &end, error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    if (end <= BACKUP_HEADER_BYTES) {
-        return msy_fail(error, MESHSYNC_E_IO, "the copy of the store is empty");
-    }
-    return backup_header(node, end - BACKUP_HEADER_BYTES, header, error);
-}
-
 static meshsync_status backup_finish(const struct msy_file *file, const uint8_t *key,
                                      const struct msy_backup_job *job, meshsync_error *error)
 {
-    const uint64_t first = BACKUP_HEADER_BYTES + msy_get_be64(file->header + BACKUP_AT_LENGTH);
+    const uint64_t first =
+        MSY_BACKUP_HEADER_BYTES + msy_get_be64(file->header + MSY_BACKUP_AT_LENGTH);
     uint64_t end = first;
     meshsync_status status = job->settings(job->user, file, &end);
     if (status == MESHSYNC_OK && end > first) { /* Earlier releases take them for unused pages. */
-        end += BACKUP_HEADER_BYTES - end % BACKUP_HEADER_BYTES;
+        end += MSY_BACKUP_HEADER_BYTES - end % MSY_BACKUP_HEADER_BYTES;
         status = msy_file_write(file, "", 1, end - 1, error);
     }
-    if (msy_get_be32(file->header + BACKUP_AT_VERSION) == BACKUP_VERSION_KEYS) {
-        file->header[BACKUP_AT_HAS_TAIL] = job->has_tail ? 1 : 0;
+    if (msy_get_be32(file->header + MSY_BACKUP_AT_VERSION) == MSY_BACKUP_VERSION_KEYS) {
+        file->header[MSY_BACKUP_AT_HAS_TAIL] = job->has_tail ? 1 : 0;
     } else {
-        msy_put_be32(file->header + BACKUP_AT_VERSION,
-                     job->has_tail ? BACKUP_VERSION_TAIL : BACKUP_VERSION);
+        msy_put_be32(file->header + MSY_BACKUP_AT_VERSION,
+                     job->has_tail ? MSY_BACKUP_VERSION_TAIL : MSY_BACKUP_VERSION);
     }
-    msy_put_be64(file->header + BACKUP_AT_LENGTH, end - BACKUP_HEADER_BYTES);
-    msy_put_be64(file->header + BACKUP_AT_SETTINGS, end - first);
+    msy_put_be64(file->header + MSY_BACKUP_AT_LENGTH, end - MSY_BACKUP_HEADER_BYTES);
+    msy_put_be64(file->header + MSY_BACKUP_AT_SETTINGS, end - first);
     if (key != NULL) {
         (void)backup_crypt(file->header, key, true);
     }
@@ -202,7 +78,7 @@ static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *f
     struct msy_client_call call = {.request = {.code = MSY_SHARE_BACKUP},
                                    .fd = &file->fd,
                                    .result = header,
-                                   .result_size = BACKUP_HEADER_BYTES};
+                                   .result_size = MSY_BACKUP_HEADER_BYTES};
     const meshsync_status status = node->client != NULL
                                        ? msy_client_call(node, &call, error)
                                        : msy_backup_copy(node, file->fd, header, error);
@@ -212,22 +88,22 @@ static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *f
 meshsync_status msy_backup_write(meshsync_node *node, const char *path,
                                  const struct msy_backup_job *job, meshsync_error *error)
 {
-    uint8_t *header = (uint8_t *)msy_new(&node->alloc, BACKUP_HEADER_BYTES);
+    uint8_t *header = (uint8_t *)msy_new(&node->alloc, MSY_BACKUP_HEADER_BYTES);
     if (header == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     struct msy_file file = {.fd = -1,
-                            .label = backup_label,
+                            .label = MSY_BACKUP_LABEL,
                             .alloc = &node->alloc,
                             .header = header,
-                            .header_len = BACKUP_HEADER_BYTES};
+                            .header_len = MSY_BACKUP_HEADER_BYTES};
     meshsync_status status = msy_file_create(&file, path, node->options.path, error);
     if (status == MESHSYNC_OK) {
         status = backup_fill(node, &file, job, header, error);
         status = msy_file_finish(&file, path, status, error);
     }
-    msy_wipe(header, BACKUP_HEADER_BYTES);
-    msy_free(&node->alloc, header, BACKUP_HEADER_BYTES);
+    msy_wipe(header, MSY_BACKUP_HEADER_BYTES);
+    msy_free(&node->alloc, header, MSY_BACKUP_HEADER_BYTES);
     return status;
 }
 
@@ -276,16 +152,16 @@ static meshsync_status restore_unlock(struct restore *restore, bool has_keys)
 {
     const meshsync_options *options = restore->job->options;
     struct msy_keyring *ring = restore->ring;
-    uint8_t *header = restore->header + BACKUP_HEADER_BYTES;
+    uint8_t *header = restore->header + MSY_BACKUP_HEADER_BYTES;
     meshsync_error *error = restore->error;
     meshsync_status status = MESHSYNC_OK;
-    memcpy(header, restore->header, BACKUP_HEADER_BYTES);
+    memcpy(header, restore->header, MSY_BACKUP_HEADER_BYTES);
     if (has_keys) {
         ring->file.len = MSY_KEY_FILE_BYTES_MAX;
-        memcpy(ring->file.bytes, header + BACKUP_AT_KEYS, ring->file.len);
+        memcpy(ring->file.bytes, header + MSY_BACKUP_AT_KEYS, ring->file.len);
         status = msy_key_file_parse(&ring->file, "", &ring->head, NULL);
     } else {
-        memcpy(ring->keys.seed, header + BACKUP_AT_SEED, sizeof ring->keys.seed);
+        memcpy(ring->keys.seed, header + MSY_BACKUP_AT_SEED, sizeof ring->keys.seed);
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the backup's key %s",
@@ -308,8 +184,8 @@ static meshsync_status restore_unlock(struct restore *restore, bool has_keys)
         *restore->job->key = key;
     }
     ring->file.len = 0; /* The folder has no key file yet. */
-    header[has_keys ? BACKUP_AT_TEXT + BACKUP_TEXT_BYTES : BACKUP_AT_SETTINGS - 1] = 0;
-    restore->addresses = (char *)header + (has_keys ? BACKUP_AT_TEXT : BACKUP_AT_ADDRESSES);
+    header[has_keys ? MSY_BACKUP_AT_TEXT + MSY_BACKUP_TEXT_BYTES : MSY_BACKUP_AT_SETTINGS - 1] = 0;
+    restore->addresses = (char *)header + (has_keys ? MSY_BACKUP_AT_TEXT : MSY_BACKUP_AT_ADDRESSES);
     return status;
 }
 
@@ -320,23 +196,23 @@ static meshsync_status restore_check(struct restore *restore, const char *path)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (memcmp(restore->header, backup_magic, sizeof backup_magic) != 0) {
+    if (memcmp(restore->header, MSY_BACKUP_MAGIC, sizeof MSY_BACKUP_MAGIC) != 0) {
         return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the file is not a backup");
     }
-    uint32_t version = msy_get_be32(restore->header + BACKUP_AT_VERSION);
-    uint32_t store_version = msy_get_be32(restore->header + BACKUP_AT_STORE_VERSION);
-    const bool has_keys = version == BACKUP_VERSION_KEYS;
-    restore->file.has_tail =
-        has_keys ? restore->header[BACKUP_AT_HAS_TAIL] != 0 : version == BACKUP_VERSION_TAIL;
-    if (version < BACKUP_VERSION || version > BACKUP_VERSION_TAIL ||
+    uint32_t version = msy_get_be32(restore->header + MSY_BACKUP_AT_VERSION);
+    uint32_t store_version = msy_get_be32(restore->header + MSY_BACKUP_AT_STORE_VERSION);
+    const bool has_keys = version == MSY_BACKUP_VERSION_KEYS;
+    restore->file.has_tail = has_keys ? restore->header[MSY_BACKUP_AT_HAS_TAIL] != 0
+                                      : version == MSY_BACKUP_VERSION_TAIL;
+    if (version < MSY_BACKUP_VERSION || version > MSY_BACKUP_VERSION_TAIL ||
         store_version > MSY_SCHEMA_VERSION_MAX) {
         return msy_fail(
             error, MESHSYNC_E_STORE_VERSION,
             "backup format %u, store format %u: this release supports 1 to 3, and up to %d",
             (unsigned)version, (unsigned)store_version, (int)MSY_SCHEMA_VERSION_MAX);
     }
-    const uint64_t length = msy_get_be64(restore->header + BACKUP_AT_LENGTH);
-    restore->length = length - msy_get_be64(restore->header + BACKUP_AT_SETTINGS);
+    const uint64_t length = msy_get_be64(restore->header + MSY_BACKUP_AT_LENGTH);
+    restore->length = length - msy_get_be64(restore->header + MSY_BACKUP_AT_SETTINGS);
     if (restore->length > length) {
         return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the backup is damaged");
     }
@@ -378,7 +254,8 @@ static meshsync_status restore_copy(struct restore *restore)
     for (uint64_t at = 0; at < restore->length && status == MESHSYNC_OK;) {
         uint64_t left = restore->length - at;
         size_t n = left < BACKUP_BLOCK_BYTES ? (size_t)left : (size_t)BACKUP_BLOCK_BYTES;
-        status = msy_file_read(&restore->file, block, n, BACKUP_HEADER_BYTES + at, restore->error);
+        status =
+            msy_file_read(&restore->file, block, n, MSY_BACKUP_HEADER_BYTES + at, restore->error);
         if (status == MESHSYNC_OK) {
             status = msy_file_write(&data, block, n, at, restore->error);
         }
@@ -386,7 +263,7 @@ static meshsync_status restore_copy(struct restore *restore)
                                           their disk space in the temporary file that buffers the
                                           stream. */
             (void)fallocate(restore->file.fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
-                            (off_t)(BACKUP_HEADER_BYTES + at), (off_t)n);
+                            (off_t)(MSY_BACKUP_HEADER_BYTES + at), (off_t)n);
         }
         at += n;
     }
@@ -406,7 +283,7 @@ static meshsync_status restore_new_id(struct restore *restore)
 {
     struct msy_store *store = NULL;
     struct msy_store_txn *txn = NULL;
-    uint8_t id[BACKUP_STORE_ID_BYTES];
+    uint8_t id[MSY_BACKUP_STORE_ID_BYTES];
     struct msy_entropy entropy = msy_crypto_entropy();
     const struct msy_store_options options = {
         .alloc = restore->alloc,
@@ -469,8 +346,9 @@ static void restore_undo(const struct restore *restore)
 static meshsync_status restore_files(const struct restore *restore)
 {
     const struct msy_backup_job *job = restore->job;
-    const uint64_t end = BACKUP_HEADER_BYTES + msy_get_be64(restore->header + BACKUP_AT_LENGTH);
-    uint64_t at = BACKUP_HEADER_BYTES + restore->length;
+    const uint64_t end =
+        MSY_BACKUP_HEADER_BYTES + msy_get_be64(restore->header + MSY_BACKUP_AT_LENGTH);
+    uint64_t at = MSY_BACKUP_HEADER_BYTES + restore->length;
     const meshsync_status status =
         at < end ? job->settings(job->user, &restore->file, &at) : MESHSYNC_OK;
     at = end + MSY_HASH_BYTES;
@@ -514,7 +392,7 @@ meshsync_status msy_backup_restore(const char *file, const char *folder,
     struct restore restore = {.alloc = &alloc,
                               .folder = folder,
                               .job = job,
-                              .file = {.fd = -1, .label = backup_label, .alloc = &alloc},
+                              .file = {.fd = -1, .label = MSY_BACKUP_LABEL, .alloc = &alloc},
                               .folder_fd = -1,
                               .error = error};
     msy_alloc_init(&alloc, NULL, NULL, 0);
@@ -526,7 +404,7 @@ meshsync_status msy_backup_restore(const char *file, const char *folder,
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     restore.file.header = restore.header;
-    restore.file.header_len = BACKUP_HEADER_BYTES;
+    restore.file.header_len = MSY_BACKUP_HEADER_BYTES;
     meshsync_status status = msy_keyring_new(&restore.ring, error);
     status = status == MESHSYNC_OK ? restore_check(&restore, file) : status;
     if (status == MESHSYNC_OK) {
@@ -544,85 +422,5 @@ meshsync_status msy_backup_restore(const char *file, const char *folder,
     }
     msy_wipe(restore.header, RESTORE_HEADERS_BYTES);
     msy_free(&alloc, restore.header, RESTORE_HEADERS_BYTES);
-    return status;
-}
-
-/* ---- Setting a damaged store aside ---- */
-
-enum { ASIDE_COUNT_MAX = 1000, ASIDE_NAME_BYTES = 40 };
-
-static meshsync_status aside_fail(const char *folder, const char *what, meshsync_error *error)
-{
-    int errno_value = errno;
-    return msy_fail_errno(error, errno_value == ENOENT ? MESHSYNC_E_NOT_FOUND : MESHSYNC_E_IO,
-                          errno_value, "%.120s: %s", folder, what);
-}
-
-/* Renames the store's files. Takes the lock on writer.lock first, so that a store that is open for
- * writing is never moved. */
-static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd,
-                                  meshsync_error *error)
-{
-    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
-    struct stat found;
-    char name[ASIDE_NAME_BYTES];
-    unsigned number = 0;
-    int taken = 0;
-    if (lock_fd < 0) {
-        return aside_fail(folder, "cannot open writer.lock", error);
-    }
-    if (fcntl(lock_fd, F_OFD_SETLK, &lock) != 0) {
-        return errno == EAGAIN || errno == EACCES
-                   ? msy_fail(error, MESHSYNC_E_STORE_LOCKED,
-                              "%.120s is open for writing: close the node first", folder)
-                   : aside_fail(folder, "cannot lock writer.lock", error);
-    }
-    while (taken == 0 && number < ASIDE_COUNT_MAX) {
-        number += 1;
-        (void)snprintf(name, sizeof name, "data.mdb.damaged-%u", number);
-        taken = fstatat(folder_fd, name, &found, AT_SYMLINK_NOFOLLOW);
-    }
-    if (taken == 0) {
-        return msy_fail(
-            error, MESHSYNC_E_LIMIT,
-            "%.120s: too many stores were set aside: delete old data.mdb.damaged-* files", folder);
-    }
-    if (errno != ENOENT) { /* fstatat() failed for another reason, so a file with this name may
-                              exist. Do not risk overwriting it. */
-        return aside_fail(folder, "cannot stat data.mdb.damaged-*", error);
-    }
-    if (renameat(folder_fd, "data.mdb", folder_fd, name) != 0) {
-        return aside_fail(folder, "cannot move data.mdb", error);
-    }
-    /* Also move the journal, which holds the newest commits. A failure is ignored, because creating
-     * a new store in this folder deletes any old journal. */
-    (void)snprintf(name, sizeof name, "journal.damaged-%u", number);
-    (void)renameat(folder_fd, "journal", folder_fd, name);
-    (void)snprintf(name, sizeof name, "journal.encrypted.damaged-%u", number);
-    (void)renameat(folder_fd, "journal.encrypted", folder_fd, name);
-    return msy_fs_sync_dir(folder_fd) == 0 ? MESHSYNC_OK
-                                           : aside_fail(folder, "cannot sync the folder", error);
-}
-
-meshsync_status msy_backup_set_aside(const char *folder, meshsync_error *error)
-{
-    struct stat found;
-    int folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (folder_fd < 0) {
-        return aside_fail(folder, "cannot open the folder", error);
-    }
-    meshsync_status status = MESHSYNC_OK;
-    int lock_fd = -1;
-    if (fstatat(folder_fd, "data.mdb", &found, AT_SYMLINK_NOFOLLOW) != 0) {
-        status = aside_fail(folder, "there is no data.mdb", error);
-    } else {
-        lock_fd = openat(folder_fd, "writer.lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-        msy_inherit_register(lock_fd);
-        status = aside_move(folder, folder_fd, lock_fd, error);
-    }
-    if (lock_fd >= 0) {
-        msy_inherit_close(lock_fd); /* Nothing was written to the lock file. */
-    }
-    (void)close(folder_fd); /* No data was written through this descriptor. */
     return status;
 }

@@ -27,14 +27,8 @@ struct msy_backup_job {
 
 meshsync_status msy_backup_write(meshsync_node *node, const char *file,
                                  const struct msy_backup_job *job, meshsync_error *error);
-/* Copies the store into a regular file, after the place of the header, and fills in `header`. */
-enum { MSY_BACKUP_HEADER_BYTES = 4096 };
-meshsync_status msy_backup_copy(meshsync_node *node, int fd, uint8_t *header,
-                                meshsync_error *error);
 /* Restores a backup into folder, which must be empty or not exist. */
 meshsync_status msy_backup_restore(const char *file, const char *folder,
                                    const struct msy_backup_job *job, meshsync_error *error);
-/* Renames the files of a damaged store within their folder, so that a new store can be created. */
-meshsync_status msy_backup_set_aside(const char *folder, meshsync_error *error);
 
 #endif

@@ -11,6 +11,7 @@
 #include <meshsync/encryption.h>
 
 #include "api/options.h"
+#include "archive/backup_restore.h"
 #include "files/archive.h"
 #include "files/settings.h"
 #include "files/spaces.h"

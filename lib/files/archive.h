@@ -4,6 +4,8 @@
 #ifndef MSY_FILES_ARCHIVE_H
 #define MSY_FILES_ARCHIVE_H
 
+#include <meshsync/bundle.h>
+
 #include "files/api_call.h"
 #include "files/archive_import.h"
 #include "files/frames.h"

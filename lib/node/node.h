@@ -5,8 +5,6 @@
 #ifndef MSY_NODE_NODE_H
 #define MSY_NODE_NODE_H
 
-#include "archive/backup_restore.h"
-#include "archive/bundle.h"
 #include "node/build_info.h"
 #include "node/collection_create.h"
 #include "node/common.h"
@@ -47,6 +45,8 @@ meshsync_status msy_node_close_async(meshsync_node *node, meshsync_close_fn call
 /* The last step of closing: stops the writer and frees everything. The network's event loop must
  * have ended. */
 void msy_node_finish(meshsync_node *node);
+/* Renames the files of a damaged store within their folder, so that a new store can be created. */
+meshsync_status msy_node_set_aside(const char *folder, meshsync_error *error);
 
 /*
  * Checks whether the calling thread may block. Returns E_IN_CALLBACK on the writer thread, on the

@@ -8,8 +8,8 @@
 #include <poll.h>
 #include <sys/stat.h>
 
-#include "archive/backup_restore.h"
 #include "base/dynamic_array.h"
+#include "node/backup_copy.h"
 #include "node/compact_driver.h"
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
