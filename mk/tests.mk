@@ -36,6 +36,7 @@ TESTS := \
     tests/fault/test_power_loss.c \
     tests/fault/test_read_fails.c \
     tests/fault/test_repair_log.c \
+    tests/fault/test_replace_file.c \
     tests/fault/test_resource_limits.c \
     tests/fault/test_rotation.c \
     tests/fault/test_shrink.c \

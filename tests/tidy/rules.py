@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The rule tables of tidy.py."""
 
-CORE = ("base", "clock", "wire", "secure", "store", "log", "leaf", "access", "state", "undo",
+CORE = ("base", "fs", "clock", "wire", "secure", "store", "log", "leaf", "access", "state", "undo",
         "verify", "replica", "peer", "presence", "sync", "mesh", "couple", "content", "transfer",
         "outlook")
 TOOLS = ("base", "clock", "wire", "secure")
@@ -12,14 +12,18 @@ STATE = (*DATA, "state/state.h", "state/rules_filter.h")
 OUTSIDE = ("ml", "reader")
 UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/calendar.h",
              "base/byte_size.h", "base/duration.h", "base/json_scan.h", "base/utf8.h")
+# meshnode links the static library, and writes its own files through the same layer.
+MESHNODE_UTILITIES = ("fs/fs.h",)
 
-# Which folders of lib/, or single headers of them, a folder may include besides its own.
+# Which folders of lib/, or single headers of them, a folder may include besides its own. The
+# folders are listed from the bottom up, and none may call a function of a later one.
 MAY_INCLUDE = {
     "base": (),
+    "fs": ("base",),
     "clock": ("base",),
     "wire": ("base", "clock"),
-    "secure": ("base", "clock", "wire"),
-    "store": ("base", "clock", "secure"),
+    "secure": ("base", "fs", "clock", "wire"),
+    "store": ("base", "fs", "clock", "secure"),
     "log": (*TOOLS, "store/store.h"),
     "leaf": DATA,
     "access": (*DATA, "leaf"),
@@ -37,10 +41,10 @@ MAY_INCLUDE = {
     "couple": (*STATE, "replica/replica.h", "mesh/mesh.h"),
     "system": ("base",),
     "outlook": ("base",),
-    "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system"),
+    "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "fs"),
     "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h",
              "replica/step.h", "store/background_flush.h", "store/deferred_commit.h",
-             "store/replayed_rows.h", "outlook/outlook.h"),
+             "store/replayed_rows.h", "outlook/outlook.h", "fs"),
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
             "state/rules_filter.h", "node/key_rotation.h", "node/private_files.h", "node/sampler.h",
             "node/protection.h", "net/net.h", "node/node.h", "node/files_hooks.h"),
@@ -48,15 +52,16 @@ MAY_INCLUDE = {
     "table": (*STATE, "leaf", "state", "system", "node", "api"),
     "content": TOOLS,
     "content_store": (*TOOLS, "store/store.h", "store/memtable.h", "store/resident.h",
-                      "content/content.h", "system"),
+                      "content/content.h", "system", "fs"),
     "transfer": (*TOOLS, "content/content.h", "content_store/content_store.h"),
+    "archive": (*STATE, "fs", "node"),
     "files": (*STATE, "system", "net/net.h", "node", "api", "content/content.h",
-              "content_store/content_store.h", "transfer/transfer.h"),
-    "relay": (*DATA, "system", "net", "node", "api", "content_store/disk.h"),
+              "content_store/content_store.h", "transfer/transfer.h", "fs", "archive"),
+    "relay": (*DATA, "system", "net", "node", "api", "content_store/disk.h", "fs"),
     "folder": (*STATE, "system", "node", "api", "content/content.h", "store/resident.h",
-               "content_store/content_store.h", "files/files.h"),
+               "content_store/content_store.h", "files/files.h", "fs"),
     "courier": (*STATE, "system", "node", "api", "access/relay_record.h", "relay/mailbox.h",
-                "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "files"),
+                "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "archive", "files"),
     "ml": UTILITIES,
     "reader": UTILITIES,
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h",
@@ -156,6 +161,22 @@ MAY_CALL = {
     "lib/base/alloc.c": ("free", "realloc"),
     # Reached in test and simulator builds alone.
     "lib/base/error.c": ("fprintf", "abort"),
+}
+# Calls that sync a file or give it a name. In lib/, only lib/fs makes them.
+FILE_CALLS = ("fsync", "fdatasync", "syncfs", "sync", "msync", "rename", "renameat", "renameat2",
+              "link", "linkat")
+# The other files that may make some of these calls, and why.
+FILE_CALL_EXCEPTIONS = {
+    "lib/store/journal.c": (("fdatasync",), "the journal's commit path"),
+    "lib/store/lmdb_meta_page.c": (("fdatasync",), "undoes a failed LMDB commit"),
+    "lib/store/lmdb_open.c": (("renameat",), "LMDB writes and syncs the new data file"),
+    "lib/store/shrink.c": (("renameat",), "removes the journal between the sync and the rename"),
+    "lib/node/set_aside.c": (("renameat",), "moves existing files, and replaces none"),
+    "lib/content_store/disk.c": (("renameat",), "moves a stored file into a synced folder"),
+    "lib/files/api_read.c": (("link", "rename"),
+                             "saves a user's file, with its own mode and owner or as a hard link"),
+    "lib/folder/disk.c": (("linkat", "renameat", "renameat2", "syncfs"),
+                          "the path-safe operations of a synced folder"),
 }
 # Like Jansson and PCRE2, the code outside the core library takes its memory from the C library.
 OUTSIDE_MAY_CALL = ("malloc", "calloc", "realloc", "free", "strdup", "strndup")

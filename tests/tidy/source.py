@@ -21,6 +21,10 @@ class Source:
         parts = self.path.split("/")
         return parts[1] if parts[0] == "lib" and len(parts) > 2 else None
 
+    def find_in_code(self, pattern):
+        """(line number, match) of each match outside comments and strings."""
+        return find(pattern, "\n".join(self.code))
+
     def includes(self):
         """(line number, '<' or '"', header) of each #include that is not in a comment."""
         found = []
@@ -105,6 +109,15 @@ class Function:
             elif char == "}" and stack:
                 depth -= stack.pop()
         return max(0, deepest - 1)
+
+
+def find(pattern, text):
+    """Yields (line number, match). One search of the text is faster than one for each line."""
+    number, at = 1, 0
+    for match in re.finditer(pattern, text):
+        number += text.count("\n", at, match.start())
+        at = match.start()
+        yield number, match
 
 
 def blank(text):

@@ -57,9 +57,8 @@ def public_api_only(source, paths):
     if not source.path.startswith(("examples/", "bindings/")):
         return
     for number, _, header in source.includes() if source.is_c else ():
-        # meshnode has a folder "files" of its own.
-        ours = f"lib/{header}" in paths and f"examples/meshnode/{header}" not in paths
-        if ours and not may_include("reader", header):
+        shared = source.path.startswith("examples/meshnode/") and header in rules.MESHNODE_UTILITIES
+        if f"lib/{header}" in paths and not shared and not may_include("reader", header):
             yield number, f"{header} is internal to the library: use the public API"
 
 
@@ -208,6 +207,20 @@ def circle(source, paths):
         yield 1, "these files call each other in a cycle: " + " ".join(sorted(both))
 
 
+@gate
+def upward_calls(source, paths):
+    """The include rules miss a call through a public header."""
+    del paths
+    order = list(rules.MAY_INCLUDE)
+    if source.folder() not in order or not source.path.endswith(".c"):
+        return
+    above = tuple(f"lib/{folder}/" for folder in order[order.index(source.folder()) + 1:])
+    homes, _ = files_called()
+    for number, match in source.find_in_code(NAMES):
+        if homes.get(match[0], "").startswith(above):
+            yield number, f"{match[0]}() is in {homes[match[0]]}, above lib/{source.folder()}"
+
+
 # Size and shape.
 
 @gate
@@ -290,6 +303,22 @@ def calls(source, paths):
     for number, line in enumerate(source.code, 1):
         for match in call.finditer(line):
             yield number, f"{match.group(1)}(): {banned[match.group(1)]}"
+
+
+@gate
+def file_calls(source, paths):
+    del paths
+    if source.folder() in (None, "fs"):
+        return
+    names = "|".join(rules.FILE_CALLS)
+    pattern = rf"(?<![\w.>])(?:(?:uv_fs_)?({names})\s*\(|SYS_({names})\b)"
+    made = [(number, match[1] or match[2]) for number, match in source.find_in_code(pattern)]
+    allowed, _ = rules.FILE_CALL_EXCEPTIONS.get(source.path, ((), ""))
+    for number, name in made:
+        if name not in allowed:
+            yield number, f"{name}(): sync and replace files with the functions of fs/fs.h"
+    for name in sorted(set(allowed) - {name for _, name in made}):
+        yield 1, f"the file does not call {name}(): remove it from FILE_CALL_EXCEPTIONS"
 
 
 @gate
