@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """A source file as the gates of tidy.py see it: its lines, and its code without comments."""
 
+import functools
 import re
 
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
 COMPOUND = re.compile(r"[=,(&]\s*\(\s*(?:const\s+)?(?:struct\s+)?\w+\s*(?:\[\w*\])?\s*\)$|"
                       r"\breturn\s*\(\s*(?:struct\s+)?\w+\s*\)$")
+COMMENT_OR_LITERAL = re.compile(r"""/\*.*?(?:\*/|\Z)|//[^\n]*|"(?:\\.|[^"\\\n])*["\n]|"""
+                                r"""'(?:\\.|[^'\\\n])*['\n]""", re.DOTALL)
 
 
 class Source:
@@ -29,7 +32,7 @@ class Source:
         """(line number, '<' or '"', header) of each #include that is not in a comment."""
         found = []
         for number, line in enumerate(self.lines, 1):
-            match = INCLUDE.match(line)
+            match = "include" in line and INCLUDE.match(line)
             if match and self.code[number - 1].lstrip().startswith("#"):
                 found.append((number, match.group(1), match.group(2)))
         return found
@@ -97,12 +100,13 @@ class Function:
         depth = deepest = 0
         stack = []
         text = "\n".join(self.body)
-        for at, char in enumerate(text):
+        for brace in re.finditer("[{}]", text):
+            at, char = brace.start(), brace[0]
             if char == "{":
                 before = text[:at].rstrip()[-1:]
                 # "(struct x){" is a value; after "if (x) {" and "else {" a block begins.
                 is_block = before not in ("=", ",", "{", "(") and not (
-                    before == ")" and COMPOUND.search(text[:at].rstrip()))
+                    before == ")" and COMPOUND.search(text[text.rfind(";", 0, at) + 1:at].rstrip()))
                 stack.append(is_block)
                 depth += is_block
                 deepest = max(deepest, depth)
@@ -122,29 +126,18 @@ def find(pattern, text):
 
 def blank(text):
     """The text with the content of comments, strings and characters replaced by spaces."""
-    out = []
-    at = 0
-    while at < len(text):
-        if text.startswith("/*", at):
-            end = text.find("*/", at + 2)
-            end = len(text) if end < 0 else end + 2
-            out.append(re.sub(r"[^\n]", " ", text[at:end]))
-            at = end
-        elif text.startswith("//", at):
-            end = text.find("\n", at)
-            end = len(text) if end < 0 else end
-            # Kept recognisable for the gate that wants the other kind of comment.
-            out.append("//" + " " * (end - at - 2))
-            at = end
-        elif text[at] in "\"'":
-            quote = text[at]
-            end = at + 1
-            while end < len(text) and text[end] not in (quote, "\n"):
-                end += 2 if text[end] == "\\" else 1
-            end = min(end, len(text) - 1)
-            out.append(quote + re.sub(r"[^\n]", " ", text[at + 1:end]) + text[end])
-            at = end + 1
-        else:
-            out.append(text[at])
-            at += 1
-    return "".join(out)
+    return COMMENT_OR_LITERAL.sub(blank_token, text)
+
+
+def blank_token(match):
+    token = match[0]
+    spaces = "\n".join(" " * len(line) for line in token.split("\n"))
+    if token.startswith("//"):
+        return "//" + spaces[2:]  # Kept for the gate that rejects this kind of comment.
+    return spaces if token.startswith("/*") else token[0] + spaces[1:-1] + token[-1]
+
+
+@functools.cache
+def load(path):
+    with open(path, encoding="utf-8") as file:
+        return Source(path, file.read())

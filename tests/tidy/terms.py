@@ -38,6 +38,8 @@ KEPT = ("a newcomer is not let into",)
 # A space in a term also matches a line break inside a comment.
 PATTERNS = [(re.compile(r"\b(?:" + pattern.replace(" ", r"\s[\s*#]*") + r")\b", re.IGNORECASE),
              standard) for pattern, standard in RETIRED.items()]
+# Most files have no retired term, and one search shows that much faster than one for each term.
+ANY_TERM = re.compile(r"\b(?:" + "|".join(RETIRED).replace(" ", r"\s[\s*#]*") + r")\b")
 C_PROSE = re.compile(r"""("(?:\\.|[^"\\\n])*"|/\*.*?\*/)|'(?:\\.|[^'\\\n])*'|[^"'/\n]+""",
                      re.DOTALL)
 SKIPPED = re.compile(r"`[^`\n]+`|" + "|".join(map(re.escape, KEPT)))
@@ -55,6 +57,8 @@ def retired(path, text):
     if not path.startswith(SCOPE):
         return
     text = prose(path, text)
+    if not ANY_TERM.search(text.lower()):
+        return
     for pattern, standard in PATTERNS:
         for match in pattern.finditer(text):
             start, end = match.span()

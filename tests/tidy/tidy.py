@@ -14,7 +14,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import bindings  # noqa: E402
 import rules  # noqa: E402
 import terms  # noqa: E402
-from source import Source  # noqa: E402
+from source import Source, find, load  # noqa: E402
 
 ROOTS = ("include", "lib", "examples", "tests", "bench", "bindings", "mk", "pkgconfig", ".ci")
 SKIPPED = ("__pycache__", "corpus", "build")
@@ -130,9 +130,7 @@ def headers_of_functions():
     """The headers of lib/ that declare each function, by name."""
     headers = {}
     for path in glob.glob("lib/*/*.h"):
-        with open(path, encoding="utf-8") as file:
-            code = Source(path, file.read()).code
-        for line in code:
+        for line in load(path).code:
             match = re.match(r"(?!static|typedef|#| )[\w ]+[ *](msy_\w+)\(", line)
             if match:
                 headers.setdefault(match.group(1), set()).add(path)
@@ -170,8 +168,7 @@ def files_called():
     homes = {}
     sources = []
     for path in glob.glob("lib/**/*.c", recursive=True):
-        with open(path, encoding="utf-8") as file:
-            sources.append(Source(path, file.read()))
+        sources.append(load(path))
         for function in sources[-1].functions():
             if not function.signature.startswith("static "):
                 homes[function.name()] = path
@@ -202,7 +199,10 @@ def circle(source, paths):
         return
     homes, calls = files_called()
     calls = {**calls, source.path: called_from(source, homes)}
-    both = {path for path in reached(calls, source.path) if source.path in reached(calls, path)}
+    below = reached(calls, source.path)
+    if source.path not in below:
+        return
+    both = {path for path in below if source.path in reached(calls, path)}
     if len(both) > rules.CIRCLE_FILES_MAX:
         yield 1, "these files call each other in a cycle: " + " ".join(sorted(both))
 
@@ -268,9 +268,8 @@ def function_shape(source, paths):
 @gate
 def jumps(source, paths):
     del paths
-    for number, line in enumerate(source.code, 1):
-        match = re.search(r"\bgoto\s+(\w+)", line)
-        if match and match.group(1) != "out":
+    for number, match in source.find_in_code(r"goto(?<!\wgoto)\s+(\w+)"):
+        if match.group(1) != "out":
             yield number, f"goto {match.group(1)}: the one label is out"
 
 
@@ -279,13 +278,16 @@ def macros(source, paths):
     del paths
     inside = False
     for number, line in enumerate(source.code, 1):
-        inside = inside or bool(re.match(r"\s*#\s*define\b", line))
+        inside = inside or ("#" in line and bool(re.match(r"\s*#\s*define\b", line)))
         if inside and re.search(r"\b(return|goto)\b", line):
             yield number, "a macro that leaves its function"
         inside = inside and line.endswith("\\")
 
 
 # Names and calls.
+
+CALL = re.compile(r"(?<![\w.>])(\w+)\b *\(")
+
 
 @gate
 def calls(source, paths):
@@ -299,10 +301,9 @@ def calls(source, paths):
     outside = rules.OUTSIDE_MAY_CALL if folder in rules.OUTSIDE else ()
     for name in (*outside, *rules.MAY_CALL.get(source.path, ())):
         banned.pop(name, None)
-    call = re.compile(r"(?<![\w.>])(" + "|".join(map(re.escape, banned)) + r")\s*\(")
-    for number, line in enumerate(source.code, 1):
-        for match in call.finditer(line):
-            yield number, f"{match.group(1)}(): {banned[match.group(1)]}"
+    for number, match in source.find_in_code(CALL):
+        if match[1] in banned:
+            yield number, f"{match[1]}(): {banned[match[1]]}"
 
 
 @gate
@@ -328,7 +329,7 @@ def reserved_names(source, paths):
         return
     fine = re.compile("|".join(f"(?:{pattern})$" for pattern in rules.RESERVED_OK))
     for number, line in enumerate(source.code, 1):
-        if re.match(r"\s*#\s*include", line):
+        if "_" not in line or re.match(r"\s*#\s*include", line):
             continue
         for name in re.findall(r"(?<![\w.])(?:_\w+|[A-Za-z]\w*__\w*)", line):
             if not fine.match(name):
@@ -372,19 +373,15 @@ def comment_style(source, paths):
 def unfinished(source, paths):
     del paths
     words = "|".join(("TO" + "DO", "FIX" + "ME", "XX" + "X", "HA" + "CK"))
-    for number, line in enumerate(source.lines, 1):
-        match = re.search(rf"\b({words})\b(?!\(#\d+\))", line)
-        if match:
-            yield number, f"{match.group(1)} without the number of an issue"
+    for number, match in find(rf"\b({words})\b(?!\(#\d+\))", source.text):
+        yield number, f"{match.group(1)} without the number of an issue"
 
 
 @gate
 def machine_paths(source, paths):
     del paths
-    for number, line in enumerate(source.lines, 1):
-        match = re.search(r"(?<![\w.])/(?:work|root|home|farm)/\w*", line)
-        if match:
-            yield number, f"{match.group(0)}: a path of one machine"
+    for number, match in find(r"/(?<![\w.]/)(?:work|root|home|farm)/\w*", source.text):
+        yield number, f"{match.group(0)}: a path of one machine"
 
 
 @gate
@@ -508,10 +505,8 @@ def check_tree():
     known = set(paths)
     found = []
     for path in paths:
-        with open(path, encoding="utf-8") as file:
-            source = Source(path, file.read())
         found += [f"{path}:{number}: {name}: {words}"
-                  for name, number, words in complaints_of(source, known)]
+                  for name, number, words in complaints_of(load(path), known)]
     found += tests_listed(known)
     found += bindings.complaints()
     found += retired_terms_elsewhere()
