@@ -358,14 +358,14 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
         status = invites_used(space, txn, &invite, &last_ms);
     }
     msy_node_end_read(txn);
-    meshsync_hex_format(id, 8, text);
+    msy_hex_encode(text, id, 8);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "invitation %s: %s", text, meshsync_strerror(status));
     }
     uint8_t seed[MSY_SIGN_SEED_BYTES];
     const bool rotated = msy_key_old_seed(node, found.author, seed);
     if (!rotated && memcmp(found.author, node->id, sizeof found.author) != 0) {
-        meshsync_hex_format(found.author, 8, text);
+        msy_hex_encode(text, found.author, 8);
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "%s made this ticket, and only that device can withdraw it", text);
     }

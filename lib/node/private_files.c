@@ -61,7 +61,7 @@ static void private_id(const struct private_folder *at, const char *name,
     uint8_t hash[MSY_AEAD_KEY_BYTES];
     private_derive(at, "private name", msy_bytes(name, strnlen(name, MSY_PRIVATE_NAME_BYTES_MAX)),
                    hash);
-    meshsync_hex_format(hash, PRIVATE_ID_CHARS / 2, id);
+    msy_hex_encode(id, hash, PRIVATE_ID_CHARS / 2);
 }
 
 static meshsync_status private_open(struct private_folder *at, int node_fd, bool creates)
@@ -142,7 +142,7 @@ static meshsync_status private_load(struct private_folder *at, const char *id)
     }
     meshsync_status status = private_read_file(at, fd, &is_whole);
     (void)close(fd);
-    private_derive(at, "private file", meshsync_bytes_of(id), key);
+    private_derive(at, "private file", msy_key_name(id), key);
     if (status == MESHSYNC_OK &&
         (!is_whole || !msy_aead_open(at->data + MSY_AEAD_NONCE_BYTES, msy_bytes(at->data, at->size),
                                      msy_bytes(NULL, 0), key))) {
@@ -163,7 +163,7 @@ static meshsync_status private_store(struct private_folder *at)
     const uint8_t *plain = at->data + MSY_AEAD_NONCE_BYTES;
     private_id(at, (const char *)plain, id);
     (void)snprintf(temporary, sizeof temporary, "%s.new", id);
-    private_derive(at, "private file", meshsync_bytes_of(id), key);
+    private_derive(at, "private file", msy_key_name(id), key);
     msy_aead_seal(at->data, msy_bytes(plain, at->size - MSY_AEAD_EXTRA_BYTES), msy_bytes(NULL, 0),
                   key);
     msy_wipe(key, sizeof key);
@@ -207,7 +207,7 @@ meshsync_status msy_private_write(meshsync_node *node, const char *name, meshsyn
     status =
         status == MESHSYNC_OK ? private_allocate(&at, bytes.len + PRIVATE_EXTRA_BYTES) : status;
     if (status == MESHSYNC_OK) {
-        const meshsync_bytes text = meshsync_bytes_of(name);
+        const meshsync_bytes text = msy_key_name(name);
         memcpy(at.data + MSY_AEAD_NONCE_BYTES, text.data, text.len);
         if (bytes.len > 0) {
             memcpy(at.data + PRIVATE_AT_BYTES, bytes.data, bytes.len);
@@ -245,7 +245,7 @@ meshsync_status msy_private_locked(meshsync_node *node, const char *name,
 {
     struct private_folder at = {.error = error};
     uint8_t hash[MSY_AEAD_KEY_BYTES];
-    private_derive(&at, "private lock", meshsync_bytes_of(name), hash);
+    private_derive(&at, "private lock", msy_key_name(name), hash);
     struct flock lock = {.l_type = F_WRLCK,
                          .l_whence = SEEK_SET,
                          .l_start = (off_t)(msy_get_be64(hash) >> 2),
