@@ -17,11 +17,31 @@
 #define OPEN_FORMAT "meshsync contents 1\n"
 #define OPEN_FORMAT_ENCRYPTED "meshsync contents 2\n"
 
-/* Opens a directory, and first creates it durably if needed. Returns -1 with errno on failure. */
-static int open_child(int parent_fd, const char *name, bool creates)
+enum open_creation { OPEN_EXISTING, OPEN_CREATE, OPEN_CREATE_FOR_OWNER };
+
+/* `path` is NODE/content/SPACE. "content" may link to a directory of any user, who must not be
+ * given the contents of root's own node. */
+static enum open_creation open_creation_of(char *path)
 {
+    struct stat node;
+    char *slash = memrchr(path, '/', (size_t)(strrchr(path, '/') - path));
+    if (slash == NULL || geteuid() != 0) {
+        return OPEN_CREATE;
+    }
+    *slash = '\0';
+    const bool is_foreign = stat(path, &node) == 0 && node.st_uid != 0;
+    *slash = '/';
+    return is_foreign ? OPEN_CREATE_FOR_OWNER : OPEN_CREATE;
+}
+
+/* Opens a directory, and first creates it durably if needed. Returns -1 with errno on failure. */
+static int open_child(int parent_fd, const char *name, enum open_creation creation)
+{
+    const bool creates = creation != OPEN_EXISTING;
     if (creates && mkdirat(parent_fd, name, 0700) == 0) {
-        msy_fs_match_owner(parent_fd, name);
+        if (creation == OPEN_CREATE_FOR_OWNER) {
+            msy_fs_match_owner(parent_fd, name);
+        }
         if (msy_fs_sync_dir(parent_fd) != 0) {
             return -1;
         }
@@ -34,19 +54,20 @@ static int open_child(int parent_fd, const char *name, bool creates)
 /* Opens an absolute path, and creates its missing directories. */
 static int open_path(char *path, bool creates)
 {
+    const enum open_creation creation = open_creation_of(path);
     char *const end = path + strlen(path);
     char *cut = end;
-    int fd = open_child(AT_FDCWD, path, false);
+    int fd = open_child(AT_FDCWD, path, OPEN_EXISTING);
     while (fd < 0 && errno == ENOENT && creates && cut > path) {
         while (*--cut != '/') {
         }
         *cut = '\0';
-        fd = open_child(AT_FDCWD, cut > path ? path : "/", false);
+        fd = open_child(AT_FDCWD, cut > path ? path : "/", OPEN_EXISTING);
     }
     for (; cut < end; cut += strlen(cut)) {
         *cut = '/';
         if (fd >= 0 && cut[1] != '\0') {
-            const int child = open_child(fd, cut + 1, true);
+            const int child = open_child(fd, cut + 1, creation);
             const int saved = errno;
             (void)close(fd);
             errno = saved;
@@ -115,11 +136,13 @@ static meshsync_status open_directories(struct msy_cstore *store, meshsync_error
         result = store->dir_fd >= 0 ? open_format(store) : errno;
     }
     if (result == 0) {
-        store->disk.fd = open_child(store->dir_fd, "data", creates);
+        store->disk.fd =
+            open_child(store->dir_fd, "data", creates ? OPEN_CREATE_FOR_OWNER : OPEN_EXISTING);
         result = store->disk.fd >= 0 ? 0 : errno;
     }
     if (result == 0 && creates) {
-        struct msy_cs_file index = {.fd = open_child(store->dir_fd, "index", true)};
+        struct msy_cs_file index = {.fd =
+                                        open_child(store->dir_fd, "index", OPEN_CREATE_FOR_OWNER)};
         result = index.fd >= 0 ? 0 : errno;
         msy_cs_file_close(&index);
     }

@@ -6,11 +6,13 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "folder/install.h"
 #include "folder/old.h"
 #include "folder/step.h"
+#include "fs/fs.h"
 #include "store/store.h"
 
 /* Larger batches have neighbouring keys, so they are faster in the B-tree. */
@@ -287,6 +289,10 @@ static void registry_open(struct msy_folders *folders, struct msy_rows *rows, me
     msy_rows_init(rows, &node->alloc, NULL, MSY_TXN_READ);
     options.path = msy_rows_join(rows, registry_home(rows, node), MSY_FILES_FOLDERS);
     if (folders->store == NULL && msy_rows_ok(rows)) {
+        if (mkdirat(node->folder_fd, MSY_FILES_FOLDERS, 0700) ==
+            0) { /* The store reports errors. */
+            msy_fs_match_owner(node->folder_fd, MSY_FILES_FOLDERS);
+        }
         const meshsync_status status = msy_store_open_lmdb(&options, &folders->store, error);
         if (status == MESHSYNC_E_STORE_CORRUPT) {
             (void)msy_fail(error, status, MSY_ROWS_DAMAGED_TEXT);

@@ -66,9 +66,9 @@ int msy_fs_replace_end(struct msy_fs_replacement *replacement, int failure);
 
 /* ---- Ownership ---- */
 
-/* Gives a file that root created in another user's folder to that user, who could not open it
- * otherwise. Call this after creating a file. The file is opened only with O_PATH, because closing
- * an ordinary descriptor would release this process's locks on the file. */
+/* Gives a file or private directory that root has just created in another user's folder to that
+ * user, who could not open it otherwise. The file is opened only with O_PATH, because closing an
+ * ordinary descriptor would release this process's locks on the file. */
 void msy_fs_match_owner(int folder_fd, const char *name);
 
 #endif

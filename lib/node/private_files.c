@@ -68,15 +68,12 @@ static meshsync_status private_open(struct private_folder *at, int node_fd, bool
 {
     msy_alloc_init(&at->alloc, NULL, NULL, 0);
     at->fd = -1;
-    struct stat parent;
-    const bool made = creates && mkdirat(node_fd, "private", 0700) == 0;
-    if (creates && !made && errno != EEXIST) {
+    if (creates && mkdirat(node_fd, "private", 0700) == 0) {
+        msy_fs_match_owner(node_fd, "private");
+    } else if (creates && errno != EEXIST) {
         return private_fail(at, "cannot create it");
     }
     at->fd = openat(node_fd, "private", O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    if (at->fd >= 0 && made && geteuid() == 0 && fstat(node_fd, &parent) == 0) {
-        (void)!fchown(at->fd, parent.st_uid, parent.st_gid); /* See fs/fs.h. */
-    }
     return at->fd >= 0 ? MESHSYNC_OK : private_fail(at, "cannot open it");
 }
 

@@ -9,6 +9,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 from support import MESHNODE, Place, main
 
@@ -22,8 +23,34 @@ def as_user(binary, folder, *words, seconds=20):
 
 
 def foreign(folder):
-    return [name for name in os.listdir(folder)
-            if os.lstat(os.path.join(folder, name)).st_uid != USER and not name.endswith(".sock")]
+    return [str(path) for path in Path(folder).rglob("*")
+            if path.lstat().st_uid != USER and path.suffix != ".sock"]
+
+
+def contents_as_root(checks, place, node):
+    put = ("put", "s", "c", "file", "--content", "--file", place.write("file", "x" * 100_000))
+    node.run(*put)
+    os.mkdir(place.path("synced"))
+    node.run("folder", "add", "s", place.path("synced"))
+    checks.equal(foreign(node.folder), [], "files of root after it added a content and a folder")
+
+    copy = place.node("home/copy")
+    subprocess.run(["cp", "-a", node.folder, copy.folder], check=True)
+    secret = place.write("secret", "a long enough passphrase")
+    os.chmod(secret, 0o600)
+    copy.run("encrypt", "--secret-file", secret, "--cost", "minimal")
+    checks.equal(foreign(copy.folder), [], "files of root after it encrypted the node")
+
+    disk = Path(place.path("home/disk"))
+    disk.mkdir()
+    os.chown(disk, USER, USER)
+    own = place.node("own")
+    own.run("init", "--content-path", str(disk))
+    own.run("space", "create", "s")
+    own.run("collection", "s", "c", "--type", "register")
+    own.run(*put)
+    checks.equal({path.stat().st_uid for path in disk.rglob("*")}, {0},
+                 "owners of the contents of root's node in a user's directory")
 
 
 def once_as_root(checks, place):
@@ -43,6 +70,7 @@ def once_as_root(checks, place):
         checks.equal(foreign(node.folder), [], f"files of root after signal {end}")
         done = as_user(binary, node.folder, "put", "s", "c", "k", "v")
         checks.equal((done.returncode, done.stderr), (0, ""), "written to by its user again")
+    contents_as_root(checks, place, node)
     os.chown(os.path.join(node.folder, "data.mdb"), 0, 0)
     done = as_user(binary, node.folder, "put", "s", "c", "k", "v")
     checks.equal(done.returncode, 5, "with a file of root's")
