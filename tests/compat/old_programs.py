@@ -148,8 +148,8 @@ def build(tree, sources, program, objects=()):
                      *packages("libuv", "jansson", "inih", "libsodium")]
     compiler += [f"-I{tree}/examples", f"-I{tree}/examples/meshnode"]
     return (run([*compiler, *WARNINGS, "-fsyntax-only", f"-I{ROOT}/include", *sources])
-            and run([*compiler, "-pthread", f"-I{tree}/include", "-o", program, *(objects or sources),
-                     *libraries]))
+            and run([*compiler, "-pthread", f"-I{tree}/include", "-o", program,
+                     *(objects or sources), *libraries]))
 
 
 def examples(release):
