@@ -9,9 +9,9 @@
 
 /* Maximum size of a message. The largest is one full transaction, or one change of a bundle. */
 #define MSY_SHARE_MESSAGE_BYTES_MAX (32u << 20)
-/* The protocol version (1) and the release. Some replies are C structs, which a minor release may
- * extend, so both sides must have the same number. */
-#define MSY_SHARE_VERSION (1u << 16 | MESHSYNC_VERSION_MAJOR << 8 | MESHSYNC_VERSION_MINOR)
+/* Both sides must have the same number. Some replies are C structs, so extending one changes the
+ * protocol: see tests/compat/sharing_with_release.py. */
+#define MSY_SHARE_VERSION 0x10003u
 
 enum msy_share_op {
     MSY_SHARE_HELLO = 1,
