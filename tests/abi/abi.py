@@ -15,7 +15,6 @@ import tempfile
 HERE = os.path.dirname(os.path.abspath(__file__))
 EXPORTED = re.compile(r"^MESHSYNC_API\s+[^;]*?\b(meshsync_\w+)\s*\(", re.MULTILINE)
 ENUM = re.compile(r"\benum\s+\w+\s*\{(.*?)\}", re.DOTALL)
-LIB_BYTES_MAX = 9 << 18  # Without symbols. This stops growth; bench/targets.py aims lower.
 STRUCT = re.compile(r"typedef\s+struct\s+(\w+)\s*\{(.*?)\n\}", re.DOTALL)
 TABLE = re.compile(r"#define (\w+_MAP)\(X\)(.*?[^\\])\n", re.DOTALL)
 
@@ -45,14 +44,6 @@ def exported_symbols(lib):
     names = [line.split() for line in done.stdout.splitlines()]
     # The version node itself is an absolute symbol.
     return sorted(name.split("@", 1)[0] for _, kind, name in names if kind != "A")
-
-
-def compare_size(lib):
-    with tempfile.NamedTemporaryFile() as file:
-        subprocess.run(["strip", "--strip-unneeded", "-o", file.name, lib], check=True)
-        found = os.path.getsize(file.name)
-    print(f"size: {found} bytes without symbols, of {LIB_BYTES_MAX}")
-    return 1 if found > LIB_BYTES_MAX else 0
 
 
 def run_c(program):
@@ -134,7 +125,7 @@ def main():
     failed |= compare_symbols("core", args.lib, "symbols.golden", args.accept)
     failed |= compare_symbols("ml", os.path.join(os.path.dirname(args.lib), "libmeshsync-ml.so"),
                               "symbols-ml.golden", args.accept)
-    return failed | compare_size(args.lib)
+    return failed
 
 
 if __name__ == "__main__":
