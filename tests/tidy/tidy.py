@@ -347,6 +347,29 @@ def kept_variables(source, paths):
             yield number, f"{match.group(1)}: the core has no variables outside functions"
 
 
+def static_variables(source):
+    """The line of each static variable outside a function, by name."""
+    pattern = re.compile(r"(?:static [^(=]*[ *]|\} )(\w+)(?:\[[^\]]*\])*\s*[=;]")
+    return {match[1]: number for number, line in enumerate(source.code, 1)
+            if line.startswith(("static ", "} ")) and (match := pattern.match(line))}
+
+
+@functools.cache
+def static_variables_in(folder):
+    return {path: static_variables(load(path)) for path in glob.glob(f"{folder}/*.c")}
+
+
+@gate
+def merged_variables(source, paths):
+    """A folder is compiled as one unit, in which C silently merges variables of the same name."""
+    del paths
+    if source.path.startswith(("lib/", "examples/meshnode/", "bindings/")) and source.is_c:
+        own = static_variables(source)
+        for path, names in static_variables_in(os.path.dirname(source.path)).items():
+            for name in own.keys() & names.keys() if path != source.path else ():
+                yield own[name], f"{path} also has a variable {name}: rename one"
+
+
 # Comments.
 
 @gate
