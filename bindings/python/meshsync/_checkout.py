@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator
 
 from . import _core
 from ._contents import Contents, prefetched
+from ._directories import sync_directory
 from ._errors import DiskFull, Error, Invalid, NotFound, ReadOnly
 from ._file_io import LINK, NO_SYNC
 from ._file_paths import File, encoded, key_of, key_prefix
@@ -130,8 +131,11 @@ def write_tree(space: SpaceBase, files: dict[str, File], read: Read, root: str, 
         with _replacing(os.path.join(root, name)) as temporary:
             os.symlink(target, temporary)
     for directory in [root] if flags & NO_SYNC else [root, *directories]:
-        with _opened(directory) as fd:
-            (_core.syncfs if flags & NO_SYNC else os.fsync)(fd)
+        if flags & NO_SYNC:
+            with _opened(directory) as fd:
+                _core.syncfs(fd)
+        else:
+            sync_directory(directory)
 
 
 def _fingerprint(root: str, files: dict[str, File]) -> bytes:
@@ -162,8 +166,7 @@ def _publish(parent: str, name: str, staged: str, files: dict[str, File]) -> Non
         recorded.write(_fingerprint(f"{parent}/{staged}", files))
         os.fsync(recorded.fileno())
     os.rename(f"{parent}/{staged}", f"{parent}/{name}")
-    with _opened(parent) as fd:
-        os.fsync(fd)
+    sync_directory(parent)
 
 
 def _directory_mark(table: str, files: dict[str, File]) -> str:

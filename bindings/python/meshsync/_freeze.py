@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from . import _core
 from ._buffers import DTYPES, Buffers
 from ._temporary import check_destination
+from ._directories import sync_directory
 from ._errors import Invalid, NotFound, Unsupported, WrongType
 from ._frozen import TEXTS, Frozen
 from ._frozen_folders import FORMAT, prefix_of, staging, sweep
@@ -259,12 +260,14 @@ def _write(snapshot: SnapshotBase, table: TableBase, base: str) -> Frozen:
             except NotFound:
                 export.finish({"table": table.name, "space": snapshot.space.name,
                                "space_digest": snapshot.digest, "version": snapshot.version})
+                sync_directory(folder)
                 try:
                     os.rename(folder, path)
                 except OSError as error:  # Another process may have been faster.
                     if error.errno not in (errno.ENOTEMPTY, errno.EEXIST) or (
                             not os.path.exists(f"{path}/meta.json") and os.path.exists(path)):
                         raise
+                sync_directory(base)
                 continue
             if list(found) == list(export.kinds) or path != plain:
                 return found

@@ -252,3 +252,12 @@ def test_ctrl_c_leaves_nothing(space, tmp_path, monkeypatch):
         freeze(table, tmp_path / "f")
     signal.signal(signal.SIGINT, before)
     assert os.listdir(tmp_path / "f") == []
+
+
+def test_a_frozen_folder_is_synced_around_its_rename(space, monkeypatch):
+    space.table("t").load({"id": [1], "v": [2]}, key="id")
+    synced = []
+    monkeypatch.setattr(os, "fsync", lambda fd: synced.append(os.readlink(f"/proc/self/fd/{fd}")))
+    frozen = space.snapshot().freeze("t")
+    meta, staged, base = synced[-3:]
+    assert meta == f"{staged}/meta.json" and os.path.samefile(base, os.path.dirname(frozen.path))
