@@ -126,8 +126,8 @@ SCRIPT_TARGETS = {"e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("e
                   "operate/test_diagnosis": ("python",), "operate/test_packages": ("lib", "ml"),
                   "operate/test_operating": ("lib", "ml")}
 # The Python tests that need more packages than NumPy, and those that also run with the newest ones.
-PYTHON_WHEEL_ONLY = ("batches captured_tables feast* files_torch fsspec* load_slices oracle_* "
-                     "round_trips")
+PYTHON_WHEEL_ONLY = ("batches captured_tables feast* files_torch fsspec* load_slices load_sources "
+                     "oracle_* round_trips")
 PYTHON_NEW = "columns fsspec* integrations lineage load_* round_trip* rows sites"
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
