@@ -24,7 +24,7 @@ PACKAGE_LAYERS = (
     ("_values",),
     ("_cells", "_outlook", "_times"),
     ("_arguments",),
-    ("_secrets", "_temporary _directories"),
+    ("_secrets", "_temporary", "_directories"),
     ("_encryption", "_rotation"),
     ("_archives",),
     ("_buffers", "_file_paths", "_frozen_folders", "_options", "_policy", "_progress"),
