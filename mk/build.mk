@@ -63,12 +63,12 @@ benches: $(BENCHES) $(O)/unaudited/meshnode
 UI_FILES := $(sort $(wildcard $(addprefix examples/meshnode/ui/web/*.,html css js svg)))
 $(O)/obj/examples/meshnode/ui_assets.c: mk/embed.sh examples/meshnode/ui/web $(UI_FILES)
 	@mkdir -p $(@D)
-	@sh mk/embed.sh $(UI_FILES) >$@
+	@sh mk/embed.sh $(UI_FILES) >$(PUBLISH)
 
 # The JSON samples for the OpenAPI document.
 $(O)/obj/examples/meshnode/shapes.c: mk/shapes.awk docs/reference/cli.md
 	@mkdir -p $(@D)
-	@awk -f mk/shapes.awk docs/reference/cli.md >$@
+	@awk -f mk/shapes.awk docs/reference/cli.md >$(PUBLISH)
 
 # Libraries.
 $(STATIC): $(LIB_OBJECTS)
@@ -79,15 +79,20 @@ $(O)/bench/libsupport.a: $(call objects,$(BENCH_SUPPORT_SOURCES))
 $(O)/tests/fuzz/libsupport.a: $(call objects,$(FUZZ_SUPPORT_SOURCES))
 # meshnode as a library, for the fuzz targets of its parsers.
 $(O)/libmeshnode.a: $(filter-out %/main.o,$(MESHNODE_OBJECTS))
-$(O)/%.a:
+$(O)/%.a: $(O)/members
 	@mkdir -p $(@D)
-	@rm -f $@
-	$(call say,AR)$(AR) rcsD $@ $^
+	@rm -f $@.tmp
+	$(call say,AR)$(AR) rcsD $@.tmp $(filter %.o,$^) && mv -f $@.tmp $@
+# Deleting a source makes no object newer, so the libraries also depend on this list.
+MEMBERS := $(LIB_OBJECTS) $(ML_OBJECTS) $(MESHNODE_OBJECTS) $(TEST_SUPPORT) \
+    $(BENCH_SUPPORT_SOURCES) $(FUZZ_SUPPORT_SOURCES) $(sort $(wildcard examples/drivers/*/*.c))
+MEMBERS := $(MEMBERS:$(O)/%=%)
+$(eval $(call stamp,$(O)/members,MEMBERS))
 
-$(O)/$(SHARED_FILE): $(LIB_OBJECTS) lib/api/meshsync.map
+$(O)/$(SHARED_FILE): $(LIB_OBJECTS) $(O)/members lib/api/meshsync.map
 	$(call say,LD)$(LINK) -shared -Wl,-soname,$(SONAME) -Wl,--version-script=lib/api/meshsync.map \
 	    -Wl,-z,defs -Wl,--as-needed -Wl,--gc-sections -Wl,-Bsymbolic-functions \
-	    -o $@ $(LIB_OBJECTS) $(DEP_LIBS)
+	    $(LIB_OBJECTS) $(DEP_LIBS) -o $(PUBLISH)
 $(SHARED): $(O)/$(SHARED_FILE)
 	@ln -sf $(SHARED_FILE) $(O)/$(SONAME)
 	@ln -sf $(SONAME) $@
@@ -95,7 +100,7 @@ $(SHARED): $(O)/$(SHARED_FILE)
 $(O)/$(ML_SHARED_FILE): $(ML_OBJECTS) $(SHARED) lib/ml/meshsync-ml.map
 	$(call say,LD)$(LINK) -shared -Wl,-soname,$(ML_SONAME) \
 	    -Wl,--version-script=lib/ml/meshsync-ml.map -Wl,-z,defs -Wl,--as-needed -Wl,--gc-sections \
-	    -Wl,-Bsymbolic-functions -o $@ $(ML_OBJECTS) $(SHARED) $(ML_LIBS)
+	    -Wl,-Bsymbolic-functions $(ML_OBJECTS) $(SHARED) $(ML_LIBS) -o $(PUBLISH)
 $(ML_SHARED): $(O)/$(ML_SHARED_FILE)
 	@ln -sf $(ML_SHARED_FILE) $(O)/$(ML_SONAME)
 	@ln -sf $(ML_SONAME) $@
@@ -111,12 +116,12 @@ $(O)/unaudited/meshnode: $(O)/obj/bench/unaudited.o
 $(O)/meshnode $(O)/linked/meshnode $(O)/unaudited/meshnode: $(MESHNODE_OBJECTS) $(ML_STATIC) \
     $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $(MESHNODE_OBJECTS) $(ML_STATIC) $(STATIC) $(MESHNODE_LIBS) \
-	    $(HTTP_LIBS)
+	$(call say,LD)$(LINK) $(MESHNODE_OBJECTS) $(ML_STATIC) $(STATIC) $(MESHNODE_LIBS) \
+	    $(HTTP_LIBS) -o $(PUBLISH)
 
 $(EXAMPLES): $(O)/examples/%: $(O)/obj/examples/%.o $(ML_STATIC) $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $^ $(ML_LIBS)
+	$(call say,LD)$(LINK) $^ $(ML_LIBS) -o $(PUBLISH)
 
 # bench_steps times internal functions, which it lists in WRAP() lines.
 $(O)/bench/bench_steps: BENCH_WRAPS = \
@@ -124,7 +129,7 @@ $(O)/bench/bench_steps: BENCH_WRAPS = \
 $(BENCHES): $(O)/bench/%: $(O)/obj/bench/%.o $(O)/bench/libsupport.a $(ML_STATIC) $(SIM_STATIC) \
     $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $^ $(BENCH_WRAPS) $(ML_LIBS)
+	$(call say,LD)$(LINK) $^ $(BENCH_WRAPS) $(ML_LIBS) -o $(PUBLISH)
 
 # The folder tests replace the calls that their shim lists in WRAP() lines.
 $(O)/tests/unit/folder/test_folder%: TEST_WRAPS = \
@@ -138,11 +143,11 @@ $(O)/tests/unit/content_store/test_content_store: TEST_WRAPS = \
 $(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(ML_STATIC) \
     $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK_TEST) $(TEST_WRAPS) -o $@ $^ $(CMOCKA_LIBS) $(ML_LIBS)
+	$(call say,LD)$(LINK_TEST) $(TEST_WRAPS) $^ $(CMOCKA_LIBS) $(ML_LIBS) -o $(PUBLISH)
 
 $(TEST_PROGRAMS_CXX): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK_CXX) -o $@ $^ $(JANSSON_LIBS) $(DEP_LIBS)
+	$(call say,LD)$(LINK_CXX) $^ $(JANSSON_LIBS) $(DEP_LIBS) -o $(PUBLISH)
 
 $(patsubst %.c,$(O)/%,$(TESTS_INTERPOSED)): $(call objects,$(TEST_INTERPOSE))
 ifeq ($(FLAVOUR),tsan)
@@ -155,14 +160,14 @@ endif
 $(FUZZERS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/fuzz/libsupport.a $(O)/libdrivers.a \
     $(O)/libmeshnode.a $(ML_STATIC) $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -fsanitize=fuzzer -o $@ $^ $(MESHNODE_LIBS)
+	$(call say,LD)$(LINK) -fsanitize=fuzzer $^ $(MESHNODE_LIBS) -o $(PUBLISH)
 
 # The same targets without the fuzzer: they replay the corpus once.
 $(FUZZ_REPLAYS): $(O)/tests/replay/%: $(O)/obj/tests/fuzz/%.o $(O)/obj/tests/fuzz/replay.o \
     $(O)/tests/fuzz/libsupport.a $(O)/libdrivers.a $(O)/libmeshnode.a $(ML_STATIC) $(SIM_STATIC) \
     $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK_TEST) -o $@ $^ $(MESHNODE_LIBS)
+	$(call say,LD)$(LINK_TEST) $^ $(MESHNODE_LIBS) -o $(PUBLISH)
 
 -include $(patsubst %.o,%.d,$(LIB_OBJECTS) $(SIM_OBJECTS) $(ML_OBJECTS) $(MESHNODE_OBJECTS) \
     $(call objects,$(EXAMPLE_SOURCES) $(BENCH_SOURCES) $(BENCH_SUPPORT_SOURCES) $(TESTS) \

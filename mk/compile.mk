@@ -43,12 +43,15 @@ ifneq ($(ERRORS),)
 $(patsubst %.warnings,%.o,$(shell find $(O)/obj -name '*.warnings' -size +0 2>/dev/null)): FORCE
 endif
 
+# A target appears by a rename, because a killed make cannot delete a half-written one.
+PUBLISH = $@.tmp && mv -f $@.tmp $@
+
 # Without the checkout's path in the objects, ccache can serve every clone.
 define compile
 @mkdir -p $(@D)
 $(call say,CC)$(CCACHE) $(1) $(ERRORS) -Iinclude $(OWN_FLAGS) -Ilib $(DEP_CFLAGS) \
-    $(JANSSON_CFLAGS) -fdebug-prefix-map="$$PWD"=. -MMD -MP -c $< -o $@ 2>$(@:.o=.warnings); \
-    status=$$?; cat $(@:.o=.warnings) >&2; exit $$status
+    $(JANSSON_CFLAGS) -fdebug-prefix-map="$$PWD"=. -MMD -MP -MT $@ -MF $(@:.o=.d) -c $< \
+    2>$(@:.o=.warnings) -o $(PUBLISH); status=$$?; cat $(@:.o=.warnings) >&2; exit $$status
 endef
 
 $(O)/obj/lib/%.o: private OWN_FLAGS = $(LIB_STACK)
@@ -73,8 +76,6 @@ members = $(call united,$(filter-out $(HTTP_OMITTED),$(sort $(wildcard $(1)/*.c)
 .SECONDEXPANSION:
 $(O)/obj/%/unity.c: $$(call members,$$*) %/. $(O)/flags
 	@mkdir -p $(@D)
-	@awk 'FNR == 1 { print "#line 1 \"" FILENAME "\"" } { print }' $(filter %.c,$^) >$@
+	@awk 'FNR == 1 { print "#line 1 \"" FILENAME "\"" } { print }' $(filter %.c,$^) >$(PUBLISH)
 $(O)/obj/examples/meshnode/http/unity.c: $(O)/http-setting
-
-# Keep intermediate files, so that relinking a test does not recompile them.
-.SECONDARY:
+.PRECIOUS: $(O)/obj/%/unity.c

@@ -39,8 +39,8 @@ $(O)/libdrivers.a: $(filter-out %/main.o,$(DRIVER_OBJECTS))
 define driver_rules
 $(O)/obj/examples/drivers/$(1)/%.o: private DEP_CFLAGS += $(CLIENT_CFLAGS_$(call client,$(1)))
 $(O)/meshnode-$(1): $(call driver_objects,$(1)) $(O)/libdriver-common.a
-	$$(call say,LD)$$(LINK) -o $$@ $$^ -Wl,--as-needed $(CLIENT_LIBS_$(call client,$(1))) \
-	    $$(JANSSON_LIBS) $$(SODIUM_LIBS) -lm
+	$$(call say,LD)$$(LINK) $$^ -Wl,--as-needed $(CLIENT_LIBS_$(call client,$(1))) \
+	    $$(JANSSON_LIBS) $$(SODIUM_LIBS) -lm -o $$(PUBLISH)
 endef
 $(foreach name,$(DRIVERS_BUILT),$(eval $(call driver_rules,$(name))))
 

@@ -1,6 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # pkg-config and CMake files, install, uninstall, dist.
 
+# make would split such a path, and install or delete files under each part.
+ifneq ($(filter install% uninstall,$(MAKECMDGOALS)),)
+$(foreach name,DESTDIR PREFIX bindir libdir includedir mandir docdir pkgconfigdir, \
+    $(if $(word 2,$($(name))),$(error $(name) contains a space; use a symbolic link to it)))
+endif
+
 # The files that tell a program's build where the library is, and with what.
 FILL = sed -e 's|@PREFIX@|$(abspath $(PREFIX))|' -e 's|@LIBDIR@|$(abspath $(libdir))|' \
     -e 's|@INCLUDEDIR@|$(abspath $(includedir))|' -e 's|@VERSION@|$(VERSION)|' \

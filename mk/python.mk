@@ -3,7 +3,7 @@
 # uses the limited API, so one build works with every Python from 3.11 on.
 
 PYTHON_CORE_SOURCES := $(sort $(wildcard bindings/python/core/*.c))
-PYTHON_FILES := $(sort $(wildcard bindings/python/meshsync/*))
+PYTHON_FILES := $(sort $(wildcard bindings/python/meshsync/*.*))
 PYTHON_FOLDER := $(O)/python/meshsync
 PYTHON_CORE := $(PYTHON_FOLDER)/_core.abi3.so
 PYTHON_INCLUDE = $(shell $(PYTHON) -c 'import sysconfig; print(sysconfig.get_path("include"))')
@@ -13,6 +13,7 @@ PYTHON_WARNINGS := -Wno-pedantic -Wno-cast-function-type -Wno-cast-align -Wno-ca
 .PHONY: python
 python: $(PYTHON_CORE) $(patsubst bindings/python/meshsync/%,$(PYTHON_FOLDER)/%,$(PYTHON_FILES)) \
     $(O)/python/pymeshsync.dist-info/entry_points.txt
+	@rm -f $(filter-out $^,$(wildcard $(PYTHON_FOLDER)/*.py $(PYTHON_FOLDER)/*.pyi))
 
 # fsspec and MLflow find the package through its entry points, as if it were installed.
 $(O)/python/pymeshsync.dist-info/entry_points.txt: pyproject.toml
@@ -54,9 +55,9 @@ $(O)/venv-bench/packages: bench/ml/requirements.txt
 .PHONY: wheel
 wheel: python meshnode drivers $(O)/linked/meshnode $(PYTHON_TOOLS)/packages
 	@rm -rf $(O)/wheel build/lib.*
-	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_TOOLS)/bin/pip wheel -q --no-build-isolation \
+	@MESHSYNC_BUILD="$(abspath $(O))" $(PYTHON_TOOLS)/bin/pip wheel -q --no-build-isolation \
 	    --no-deps -w $(O)/wheel/plain .
-	@PATH=$(abspath $(PYTHON_TOOLS)/bin):$$PATH auditwheel repair -w $(O)/wheel/bundled \
+	@PATH="$(abspath $(PYTHON_TOOLS)/bin):$$PATH" auditwheel repair -w $(O)/wheel/bundled \
 	    $(O)/wheel/plain/*.whl 2>$(O)/wheel.log || { cat $(O)/wheel.log; exit 1; }
 	@$(PYTHON_TOOLS)/bin/python mk/wheel_licenses.py $(O)/wheel/bundled/*.whl $(O)/wheel \
 	    $(PYTHON_CORE) $(O)/linked/meshnode
@@ -78,18 +79,19 @@ python-sdist: $(PYTHON_TOOLS)/packages
 python-git: python drivers $(O)/linked/meshnode
 	@rm -rf $(O)/venv-git
 	@$(PYTHON_TESTED) -m venv $(O)/venv-git
-	@MESHSYNC_BUILD=$(abspath $(O)) $(O)/venv-git/bin/pip install -q git+file://$(CURDIR)
-	@cd $(O)/venv-git && bin/python $(CURDIR)/examples/hello.py
+	@MESHSYNC_BUILD="$(abspath $(O))" $(O)/venv-git/bin/pip install -q \
+	    "git+file://$(subst $() ,%20,$(CURDIR))"
+	@cd $(O)/venv-git && bin/python "$(CURDIR)/examples/hello.py"
 
 $(O)/obj/bindings/%.o: private OWN_FLAGS = $(PYTHON_WARNINGS) -iquote bindings/python/core \
     -isystem $(PYTHON_INCLUDE) -DPy_LIMITED_API=0x030B0000
 
 $(PYTHON_CORE): $(call objects,$(PYTHON_CORE_SOURCES) $(READER_SOURCES)) $(ML_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -shared -Wl,--exclude-libs,ALL -Wl,--as-needed -o $@ $^ $(ML_LIBS)
+	$(call say,LD)$(LINK) -shared -Wl,--exclude-libs,ALL -Wl,--as-needed $^ $(ML_LIBS) -o $(PUBLISH)
 
 $(PYTHON_FOLDER)/%: bindings/python/meshsync/%
 	@mkdir -p $(@D)
-	@cp $< $@
+	@cp $< $(PUBLISH)
 
 -include $(patsubst %.o,%.d,$(call objects,$(PYTHON_CORE_SOURCES)))

@@ -65,6 +65,35 @@ def test_a_moved_file_leaves_its_old_unit():
     assert subprocess.check_output(["nm", LIBRARY], text=True).count(" T second") == 1
 
 
+def test_a_separate_file_is_added_and_deleted():
+    compiled()
+    write("lib/base/fourth.c")
+    os.utime("lib/base/fourth.c", (1, 1))
+    assert compiled() == ["base"]
+    os.remove("lib/base/fourth.c")
+    assert compiled() == []
+    assert "fourth" not in subprocess.check_output(["nm", LIBRARY], text=True)
+
+
+def test_a_deleted_header_fails_the_build():
+    Path("lib/log/log.h").touch()
+    write("lib/net/third.c", '#include "log/log.h"')
+    compiled()
+    os.remove("lib/log/log.h")
+    assert "log/log.h" in make().stderr
+
+
+def test_a_killed_build_leaves_no_empty_object():
+    Path("killer").write_text('while [ "$1" != -o ]; do shift; done; : >"$2"; kill -9 0')
+    killed = subprocess.run(["make", LIBRARY, "CCACHE=sh killer"], start_new_session=True)
+    assert killed.returncode == -9
+    assert compiled() == ["log", "net"]
+
+
+def test_a_prefix_with_a_space_is_refused(tmp_path):
+    assert "PREFIX contains a space" in make("install-lib", f"PREFIX={tmp_path}/a b").stderr
+
+
 def test_an_earlier_warning_fails_the_checks():
     write("lib/log/second.c", "#define UNUSED 1")
     assert compiled() == ["log", "net"]
