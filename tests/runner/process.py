@@ -1,10 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs one job in its own process group and temporary directory."""
 
-import contextlib
 import os
-import shutil
-import signal
 import subprocess
 import tempfile
 import time
@@ -15,7 +12,8 @@ from .jobs import Job
 from .results import Result, Status
 
 SKIPPED_CODE = 77  # The exit code of a test that cannot run here. Its last line says why.
-TERMINATE_S = 5
+# Cleans up after a job once its input closes, which also happens if the runner is killed.
+WATCHDOG = 'read -r _; kill -s KILL -- "-$1"; rm -rf "$2" || { sleep 1; rm -rf "$2"; }'
 # Removed from the environment, so that a make started here does not act as a sub-make.
 MAKE_VARIABLES = ("MAKEFLAGS", "MFLAGS", "MAKELEVEL", "MAKEOVERRIDES", "GNUMAKEFLAGS")
 
@@ -37,32 +35,27 @@ class Process:
             os.rmdir(self.folder)
             raise
         self.descriptor = os.pidfd_open(self.child.pid)
+        self.watchdog = subprocess.Popen(
+            ["sh", "-c", WATCHDOG, "sh", str(self.child.pid), self.folder], stdin=subprocess.PIPE,
+            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
 
     def fileno(self) -> int:
         """For select(): the descriptor becomes readable when the job exits."""
         return self.descriptor
 
-    def has_exited(self, wait_s: float = 0) -> bool:
-        return bool(select([self], [], [], wait_s)[0])
+    def has_exited(self) -> bool:
+        return bool(select([self], [], [], 0)[0])
 
     def is_over(self) -> bool:
         return self.has_exited() or time.monotonic() - self.begun > self.job.timeout_s
 
-    def send(self, number: int) -> None:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self.child.pid, number)
-
     def end(self) -> Result:
         """Ends the job and all its children, even after success, and removes its directory."""
         exited = self.has_exited()
-        if not exited:
-            self.send(signal.SIGTERM)  # Lets make delete a half-written target.
-            self.has_exited(TERMINATE_S)
-        self.send(signal.SIGKILL)
+        self.watchdog.communicate()
         _, wait_status, usage = os.wait4(self.child.pid, 0)
         code = self.child.returncode = os.waitstatus_to_exitcode(wait_status)
         os.close(self.descriptor)
-        shutil.rmtree(self.folder, ignore_errors=True)
         status, reason = Status.FAILED, ""
         if not exited:
             reason = f"timed out after {self.job.timeout_s:.0f} s"

@@ -40,7 +40,8 @@ class Result:
 
 
 def fingerprint(variables: Iterable[str]) -> str:
-    """A hash of the sources and of the settings that change a job's result."""
+    """A hash of the sources and of the settings that change a job's result. It covers the
+    modification times, because a job may have tested an edit that was then reverted."""
     settings = sorted(item for item in os.environ.items()
                       if item[0] in SETTINGS or item[0].startswith(("MESHSYNC_", "FUZZ_")))
     digest = hashlib.sha256(repr((sorted(variables), settings)).encode())
@@ -48,7 +49,7 @@ def fingerprint(variables: Iterable[str]) -> str:
     for path in sorted(path for top in tops for path in (top, *top.rglob("*"))):
         if (path.is_file() and path != DURATIONS
                 and not any(part.endswith(GENERATED) for part in path.parts)):
-            digest.update(repr((str(path), os.access(path, os.X_OK))).encode())
+            digest.update(repr((str(path), path.stat().st_mtime_ns)).encode())
             digest.update(hashlib.sha256(path.read_bytes()).digest())
     return digest.hexdigest()
 

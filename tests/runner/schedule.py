@@ -55,26 +55,25 @@ class Scheduler:
         self.report.add(job, result)
         if self.fail_fast and result.status == Status.FAILED:
             self.stopped = "stopped at the first failure"
+        if result.status != Status.PASSED:
+            inherited = Status.SKIPPED if result.status == Status.SKIPPED else Status.BLOCKED
+            for other in list(self.waiting):
+                if any(need.name == job.name for need in other.needs) and other in self.waiting:
+                    self.waiting.remove(other)
+                    self.record(other, Result(inherited, result.reason))
 
     def start(self, job: Job) -> None:
-        unmet = {result.status: result for need in job.needs
-                 if (result := self.done[need.name]).status != Status.PASSED}
-        if set(unmet) == {Status.SKIPPED}:
-            self.record(job, Result(Status.SKIPPED, unmet[Status.SKIPPED].reason))
-        elif unmet:
-            self.record(job, Result(Status.BLOCKED))
-        else:
-            try:
-                self.running.append(Process(job, self.report.log_path(job)))
-            except OSError as error:
-                self.record(job, Result(Status.FAILED, f"cannot be started: {error}"))
+        self.waiting.remove(job)
+        try:
+            self.running.append(Process(job, self.report.log_path(job)))
+        except OSError as error:
+            self.record(job, Result(Status.FAILED, f"cannot be started: {error}"))
 
     def start_ready(self) -> None:
         for job in list(self.waiting):
             if self.stopped or len(self.running) >= self.slots:
                 return
-            if all(need.name in self.done for need in job.needs):
-                self.waiting.remove(job)
+            if job.name not in self.done and all(need.name in self.done for need in job.needs):
                 self.start(job)
 
     def run(self, jobs: Sequence[Job], deadline: float = math.inf) -> int:

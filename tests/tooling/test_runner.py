@@ -137,6 +137,29 @@ def test_fail_fast_does_not_wait_for_other_jobs():
     assert code == 1 and "| the cause" in output and not {"two", "client"} & set(ran)
 
 
+def test_a_build_that_stopped_the_run_is_remembered():
+    Path("broken").touch()
+    assert run("check", "--fail-fast")[0] == run("check", "--failed")[0] == 1
+
+
+def test_resume_does_not_trust_a_reverted_edit():
+    Path("one").write_text("printf 2 >lib/source.c")
+    run("check")
+    Path("lib/source.c").write_text("1")
+    assert "one" in run("check", "--resume")[2]
+
+
+def test_a_killed_runner_leaves_no_process():
+    os.mkfifo("pipe")
+    Path("server").write_text("(echo $TMPDIR; sleep 30; echo survived) >pipe & wait")
+    with start("check") as process, open("pipe") as pipe:
+        folder = pipe.readline().strip()
+        next(line for line in process.stdout if line.startswith("ok    one"))
+        process.kill()
+        assert pipe.read() == ""
+    wait_until(lambda: not os.path.exists(folder))
+
+
 def test_time_limits_and_missing_programs_fail():
     Path("hang").write_text("sleep 100")
     code, output, _ = run("other")
