@@ -13,7 +13,7 @@ PYTHON_WARNINGS := -Wno-pedantic -Wno-cast-function-type -Wno-cast-align -Wno-ca
 .PHONY: python
 python: $(PYTHON_CORE) $(patsubst bindings/python/meshsync/%,$(PYTHON_FOLDER)/%,$(PYTHON_FILES)) \
     $(O)/python/pymeshsync.dist-info/entry_points.txt
-	@rm -f $(filter-out $^,$(wildcard $(PYTHON_FOLDER)/*.py $(PYTHON_FOLDER)/*.pyi))
+	@rm -f $(filter-out $(addprefix %/,$(^F)),$(wildcard $(PYTHON_FOLDER)/*.py*))
 
 # fsspec and MLflow find the package through its entry points, as if it were installed.
 $(O)/python/pymeshsync.dist-info/entry_points.txt: pyproject.toml

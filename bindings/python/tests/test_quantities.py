@@ -18,9 +18,10 @@ DURATIONS: dict[str, int | None] = VECTORS["durations"]
 
 
 def run(*argv: str | Path, data: str = "") -> subprocess.CompletedProcess[str]:
-    if shutil.which(argv[0]) is None:
-        pytest.skip(f"{argv[0]} is not on PATH")
-    return subprocess.run(argv, input=data, capture_output=True, text=True, timeout=60, check=False)
+    # A wheel has its drivers in the package's folder.
+    program = shutil.which(argv[0]) or Path(ms.__file__).with_name(str(argv[0]))
+    return subprocess.run([program, *argv[1:]], input=data, capture_output=True, text=True,
+                          timeout=60, check=False)
 
 
 @pytest.mark.parametrize("name,cases", [("content_bytes_max", SIZES),
