@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, BinaryIO, Literal, NamedTuple, TypeVar, cast
 
 from . import _core
-from ._arguments import U32_MAX, U64_MAX, flag, integer, text, warn
+from ._arguments import U32_MAX, U64_MAX, flag, integer, size, text, warn
 from ._errors import Busy, Invalid, ReadOnly, Refused
 from ._file_io import DROP_CACHE, DROP_REPLACED, HOLDERS, Reader
 from ._progress import Meter, Reporter
@@ -120,8 +120,8 @@ def _encoded(rule: Rule) -> tuple[Any, ...]:
         raise Invalid(f"invalid want={rule.want!r}: expected all, ask or none")
     return (_WANTS.index(rule.want), "" if rule.table is None else text("table", rule.table),
             b"" if rule.match is None else os.fsencode(text("match", rule.match)),
-            integer("bytes_min", rule.bytes_min, 0, U64_MAX),
-            0 if rule.bytes_max is None else integer("bytes_max", rule.bytes_max, 1, U64_MAX),
+            size("bytes_min", rule.bytes_min, 0, U64_MAX),
+            0 if rule.bytes_max is None else size("bytes_max", rule.bytes_max, 1, U64_MAX),
             integer("until", rule.until, 0, U32_MAX))
 
 
@@ -247,7 +247,7 @@ class Contents:
     # Rules and pins.
 
     def want(self, want: Want, table: str | None = None, *, match: str | None = None,
-             bytes_min: int = 0, bytes_max: int | None = None, until: int = 0) -> None:
+             bytes_min: int | str = 0, bytes_max: int | str | None = None, until: int = 0) -> None:
         """Set a rule of this node. It is stored, and is not replicated.
 
         The rule replaces one that has the same conditions. Otherwise it goes last, but before any
@@ -258,11 +258,12 @@ class Contents:
                 they are read, or "none" never to fetch them.
             table: Match only the files of this table.
             match: Match only paths that fit this .gitignore pattern, such as "*.jpg" or "train/".
-            bytes_min: Match only files of at least this size.
+            bytes_min: Match only files of at least this size, in bytes or as in "50MB".
             bytes_max: Match only files of at most this size.
             until: With "ask" or "none", remove this node's copy once `until` peers retain one.
         """
-        rule = Rule(want, table, match, bytes_min, bytes_max, until)
+        rule = Rule(want, table, match, size("bytes_min", bytes_min, 0, U64_MAX),
+                    None if bytes_max is None else size("bytes_max", bytes_max, 1, U64_MAX), until)
         _encoded(rule)
         rules = self.rules()
         at = next((at for at, one in enumerate(rules) if _covers(one, rule)), len(rules))

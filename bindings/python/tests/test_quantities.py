@@ -46,6 +46,13 @@ def test_python_sizes(node: ms.Node) -> None:
             assert node.mailboxes()[0].quota_bytes == value, text
 
 
+def test_content_rules(space: ms.Space) -> None:
+    space.contents.want("none", bytes_min="1KiB", bytes_max="50GB")
+    space.contents.want("ask", bytes_min=1024, bytes_max="50000MB")
+    rule, = space.contents.rules()
+    assert (rule.want, rule.bytes_min, rule.bytes_max) == ("ask", 1024, 50 * 10**9)
+
+
 def test_python_durations() -> None:
     for text, value in {**DURATIONS, "0": 0}.items():
         if value is None:
