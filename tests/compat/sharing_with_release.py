@@ -18,7 +18,7 @@ from support import MESHNODE, Checks, Place, main  # noqa: E402
 SERVERS = ("lib/node/share_requests.c", "lib/files/requests.c", "lib/folder/remote.c")
 CLIENT = """
 import sys, meshsync as ms
-with ms.open(sys.argv[1]) as node:
+with ms.open(sys.argv[1], client=True) as node:
     assert node.client and node.owner() and node.stats() and node.peers() == []
     space = node.space("lab")
     space.table("notes")["key"] = "value"
