@@ -54,6 +54,8 @@ REWORDED = {
                                          ("no whole number", "not a whole number")],
     # Every interface now accepts the sizes and durations that any of them accepted.
     ("0.3", "tests/e2e/test_cli.py"): [('"1 d"', '"1 day"')],
+    ("0.3", "bindings/python/tests/test_signatures.py"): [
+        ('1.5, "1"]', '1.5, "1M" if parameter.name.startswith("bytes_") else "1"]')],
     ("0.3", "bindings/python/tests/test_times.py"): [
         (' "1 h",', ""), (' "1h ", ".5h", "1.h",', "")],
     ("0.3", "bindings/python/tests/test_messages.py"): [

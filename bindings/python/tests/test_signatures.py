@@ -498,7 +498,7 @@ def nonsense(parameter):
     if types & {"bool", "Progress", "Reporter"}:
         found += ["false", ["a"]]
     if "int" in types:
-        found += [-2, 1.5, "1"]
+        found += [-2, 1.5, "1M" if parameter.name.startswith("bytes_") else "1"]  # "1" is a size.
     if types & {"float", "Span", "History"}:
         found += [math.nan, "soon"]
     if "datetime" in types:
