@@ -46,8 +46,8 @@ all:
 # Dependencies are probed into $(O)/config.mk, once and again after packages are installed. The
 # goals below skip the probe, because they must work before any dependency is installed.
 PYTHON_GOALS := python-check python-campaign python-released python-tables-released
-BARE_GOALS := help deps check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint tidy \
-    format clean dist uninstall abi-accept packaging bench bench-% $(PYTHON_GOALS) $(O)/venv-%
+BARE_GOALS := help deps% check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint \
+    tidy format clean dist uninstall abi-accept packaging bench bench-% $(PYTHON_GOALS) $(O)/venv-%
 # The core library needs no Jansson, PCRE2 or inih, and only tests need cmocka.
 LIB_GOALS := lib pc install-lib
 ML_GOALS := $(LIB_GOALS) ml install-ml

@@ -24,6 +24,12 @@ demo:
 	@+$(call build,meshnode)
 	@$(O)/meshnode demo
 
+# Torch is installed before the run, because an interrupted run would kill dpkg.
+.PHONY: deps-python
+campaign python-campaign: deps-python
+deps-python:
+	@sh mk/deps.sh python
+
 check campaign packaging:
 	@sh mk/deps.sh $@
 	@$(RUN) $@

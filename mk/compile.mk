@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # How sources become objects. Every goal shares the objects in $(O)/obj.
 
-# The files of a folder are compiled as one translation unit, which saves 40% of the time. Their
-# static names must therefore differ.
+# The files of a folder are compiled as one translation unit, so their headers are parsed once.
+# Their static names must therefore differ.
 UNITY := lib/% examples/meshnode/% bindings/python/core/%
 # The exceptions: files that some program links without the rest of their folder,
 SEPARATE := lib/base/% lib/fs/% lib/reader/json_% examples/meshnode/main.c

@@ -43,11 +43,11 @@ PYTHON_TOOLS := $(O)/venv-tools
 # Compiling the bytecode would take minutes, and the tests import few of the modules.
 PIP_INSTALL = $(@D)/bin/pip install -q --no-compile
 $(O)/venv-%/packages: mk/python.mk
-	@$(PYTHON_TESTED) -m venv $(@D)
+	@$(PYTHON_TESTED) -m venv --clear $(@D)
 	@$(PIP_INSTALL) $(PACKAGES_$*) && touch $@
 $(O)/venv-old/packages: mk/python.mk
 	@sh mk/deps.sh python
-	@$(PYTHON_TESTED) -m venv --system-site-packages $(@D)
+	@$(PYTHON_TESTED) -m venv --clear --system-site-packages $(@D)
 	@$(PIP_INSTALL) $(PACKAGES_old) && $(PIP_INSTALL) --no-deps torchdata && touch $@
 $(O)/venv-bench/packages: bench/ml/requirements.txt
 
