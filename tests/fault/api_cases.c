@@ -169,7 +169,7 @@ static int32_t case_cancel(void *user)
     return 1;
 }
 
-/* A backup that is cancelled, or that fails earlier, leaves no file. */
+/* A backup that is cancelled, or that fails earlier, leaves no file unless its removal fails. */
 static meshsync_status case_interrupt(struct api_world *world)
 {
     case_unlink(world, world->files[1]);
@@ -177,7 +177,10 @@ static meshsync_status case_interrupt(struct api_world *world)
     meshsync_status status = meshsync_node_backup(world->nodes[0], world->files[1], &world->error);
     meshsync_set_interrupt(NULL, NULL);
     assert_int_not_equal(status, MESHSYNC_OK);
-    assert_int_equal(access(world->files[1], F_OK), -1);
+    const struct api_source *source = world->source;
+    const bool removal_failed = world->hurt && source->words != NULL && source->fired() &&
+                                strstr(source->words(), "unlink") != NULL;
+    assert_true(access(world->files[1], F_OK) == -1 || removal_failed);
     return status == MESHSYNC_E_CANCELLED ? MESHSYNC_OK : status;
 }
 
