@@ -2,6 +2,7 @@
 /* Tests that folders on real nodes follow their users and each other, and lose no saved version. */
 #include "unit/folder/folder_kit.h"
 
+#include <pthread.h>
 #include <time.h>
 
 #include <meshsync/content.h>
@@ -217,8 +218,11 @@ static _Atomic bool saves_by_renaming;
 
 static void save_meanwhile(bool is_after)
 {
+    /* The folder threads of both nodes call this, but one user makes one save at a time. */
+    static pthread_mutex_t user = PTHREAD_MUTEX_INITIALIZER;
     char text[32];
     (void)is_after;
+    (void)pthread_mutex_lock(&user);
     if (--saves_at <= 0 && saves_left-- > 0) {
         shim.on_rename = saves_left > 0 ? save_meanwhile : NULL;
         (void)snprintf(text, sizeof text, "save %d", ++saves_made);
@@ -228,6 +232,7 @@ static void save_meanwhile(bool is_after)
             user_rename(B, "../temporary", "x");
         }
     }
+    (void)pthread_mutex_unlock(&user);
 }
 
 static void test_saving_during_every_exchange(void **state)
