@@ -452,8 +452,10 @@ def python_campaign(make):
         return script(f"python {name}", "-m", *arguments, python=f"{BUILD}/venv-old/bin/python",
                       needs=[with_wheel(make, "old")], **more)
 
-    from_git = make.argv("python-git") if os.path.exists(".git") else [
-        "sh", "-c", "echo this is not a git clone; exit 77"]
+    # pip makes a partial clone, which never finishes if its source is shallow.
+    is_full_clone = os.path.exists(".git") and not os.path.exists(".git/shallow")
+    from_git = make.argv("python-git") if is_full_clone else [
+        "sh", "-c", "echo this is not a full git clone; exit 77"]
     elsewhere = python_files("feast* fsspec* oracle_*")
     # Importing the optional packages takes seconds, so a job has many files.
     return [*(on_wheel("old", f"python/test_{letters}*",
