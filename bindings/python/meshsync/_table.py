@@ -223,7 +223,8 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
     def view(self, key: Key) -> memoryview:
         """Return a zero-copy memoryview of a bytes or str value.
 
-        The view keeps its snapshot open. Call release() on it before closing the node.
+        The view keeps its snapshot open. Call release() on it before closing the node. The view
+        keeps its bytes in forked processes, which share one copy that is made at the first fork.
         """
         return _core.view(self, self._pack(key, True))
 
