@@ -414,13 +414,18 @@ static PyObject *node_spaces(struct core_node *self, PyObject *args)
         return NULL;
     }
     PyObject *all = PyList_New(0);
-    for (uint32_t i = 0; all != NULL && meshsync_space_at(self->handle, i, &space) == MESHSYNC_OK;
-         i++) {
-        meshsync_space_info info = {.size = sizeof info};
-        if (meshsync_space_get_info(space, &info, NULL) != MESHSYNC_OK) {
+    for (uint32_t i = 0; all != NULL; i++) {
+        const meshsync_status status = meshsync_space_at(self->handle, i, &space);
+        if (status == MESHSYNC_E_END) {
+            break;
+        }
+        const char *text = meshsync_space_name(space);
+        if (status == MESHSYNC_OK && text == NULL) {
             continue; /* The node has left the space in the meantime. */
         }
-        PyObject *name = PyUnicode_FromString(info.name);
+        PyObject *name = status == MESHSYNC_OK
+                             ? PyUnicode_FromString(text)
+                             : core_raise_message(status, "the node's spaces cannot be listed");
         if (name == NULL || PyList_Append(all, name) != 0) {
             Py_CLEAR(all);
         }
