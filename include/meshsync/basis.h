@@ -22,9 +22,8 @@ typedef struct meshsync_basis {
     uint64_t lsn;           /**< The last position in this node's log that the snapshot includes. */
     uint64_t writes;        /**< Number of uncommitted writes, at any path. */
     uint64_t writes_bytes;  /**< Their encoded size. */
-    meshsync_token version; /**< The committed version. If it has too many heads for a token, this
-                                 names the one that arrived last, which identifies the same state on
-                                 this node only. */
+    meshsync_token version; /**< The committed version. If it has too many heads for a token, only
+                                 this node accepts it. */
     uint32_t first_len;     /**< Length of `first`, or 0 if nothing was written there. */
     uint32_t last_len;      /**< Length of `last`. */
     uint8_t first[MESHSYNC_PATH_BYTES_MAX]; /**< The lowest encoded path with an uncommitted write,

@@ -197,9 +197,11 @@ typedef struct meshsync_snapshot_info {
  * meshsync_space_digest(). For a transaction's snapshot, the result describes the state without the
  * transaction's uncommitted writes.
  *
+ * More than ten heads are merged as by meshsync_space_version(). If the space has changed since the
+ * snapshot was opened, other nodes can then wait for the version, but refuse to read at it. To avoid
+ * that, call meshsync_space_version() just before opening the snapshot.
+ *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_LIMIT        The version ends in more than ten concurrent changes (heads),
- *     which is too many for a token. info->version is empty, and all other members are set.
  * @retval MESHSYNC_E_UNSUPPORTED  The snapshot shows an earlier version, for which no digest is
  *     stored.
  * @retval MESHSYNC_E_EXPIRED

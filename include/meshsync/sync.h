@@ -419,11 +419,15 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_sync(meshsync_node
                                                                    meshsync_error *error);
 
 /**
- * Get a token for the current version of a space, which covers all changes that this node has. The
- * token is valid on every node of the space. Returns MESHSYNC_E_LIMIT if the version ends in more
- * than ten concurrent changes (heads), which is too many for a token.
+ * Get a token for the current version of a space, which covers all data that this node has. The
+ * token is valid on every node of the space.
  *
- * @threads Any. Reads the store.
+ * If the version ends in more than ten concurrent changes (heads), the node first commits an empty
+ * change that depends on them. If it cannot commit, for example because it is read-only or the call
+ * comes from a callback, the token is valid on this node only. Other nodes refuse such a token with
+ * MESHSYNC_E_NOT_FOUND.
+ *
+ * @threads Any. Reads the store, and may wait for one commit.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_version(meshsync_space *space,

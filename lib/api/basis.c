@@ -3,32 +3,7 @@
 #include <meshsync/basis.h>
 
 #include "api/read.h"
-
-static meshsync_status basis_version(const meshsync_snapshot *snapshot, meshsync_token *version)
-{
-    const uint32_t space = msy_space_in(snapshot->txn, snapshot->space->number);
-    struct msy_vector heads;
-    uint64_t latest = 0;
-    msy_vector_init(&heads, &snapshot->space->node->alloc);
-    meshsync_status status = msy_history_heads(snapshot->txn, space, &heads);
-    const bool fits =
-        status == MESHSYNC_OK && msy_token_make(heads.tips, heads.count, version) == MESHSYNC_OK;
-    for (uint32_t i = 0; !fits && i < heads.count && status == MESHSYNC_OK; i++) {
-        const struct msy_tip *tip = &heads.tips[i];
-        uint64_t lsn = 0;
-        status = msy_history_find(snapshot->txn, space, &tip->actor, tip->seq, tip->hash, &lsn);
-        if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN) {
-            status = MESHSYNC_OK; /* A compacted head is older than any stored one. */
-            lsn = 0;
-        }
-        if (status == MESHSYNC_OK && lsn >= latest) {
-            latest = lsn;
-            status = msy_token_make(tip, 1, version);
-        }
-    }
-    msy_vector_fini(&heads);
-    return status;
-}
+#include "state/version_name.h"
 
 /* Copies the first or last path at or below `path` that the overlay holds, if there is one. */
 static meshsync_status basis_edge(const struct msy_view *view, meshsync_bytes path, bool last,
@@ -82,9 +57,12 @@ static void basis_since(const struct msy_request *request, const char *collectio
 static meshsync_status basis_read(meshsync_snapshot *snapshot, meshsync_bytes path,
                                   meshsync_basis *basis)
 {
+    const struct msy_version_state state = {snapshot->txn, &snapshot->space->node->alloc,
+                                            msy_space_in(snapshot->txn, snapshot->space->number)};
+    uint64_t heads = 0;
     meshsync_status status = msy_history_last_lsn(snapshot->txn, &basis->lsn);
     if (status == MESHSYNC_OK) {
-        status = basis_version(snapshot, &basis->version);
+        status = msy_version_name(&state, &basis->version, &heads);
     }
     if (status != MESHSYNC_OK || !snapshot->of_txn) {
         return status;

@@ -144,15 +144,6 @@ meshsync_status msy_check_path(const meshsync_path *path, uint8_t *encoded, mesh
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_check_token(const meshsync_token *token, struct msy_tip *tips, uint32_t *count,
-                                meshsync_error *error)
-{
-    *count = 0;
-    return token == NULL || token->len == 0 || msy_token_read(token, tips, count) == MESHSYNC_OK
-               ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_INVALID, "the token is malformed");
-}
-
 meshsync_status msy_check_failed(meshsync_status status, const meshsync_error *inner,
                                  const char *what, meshsync_error *error)
 {

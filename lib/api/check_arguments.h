@@ -7,9 +7,6 @@
 #include "base/sized.h"
 #include "node/node.h"
 
-/* Maximum number of changes that a version token can name. */
-enum { MSY_TOKEN_TIPS_MAX = 10 };
-
 /* Fails with E_INVALID if pointer is NULL. */
 static inline meshsync_status msy_check_given(const void *pointer, const char *what,
                                               meshsync_error *error)
@@ -34,10 +31,6 @@ meshsync_status msy_check_space_here(const meshsync_space *space, meshsync_error
  * E_INVALID or E_LIMIT. */
 meshsync_status msy_check_path(const meshsync_path *path, uint8_t *encoded, meshsync_bytes *out,
                                meshsync_error *error);
-/* Decodes a version token into `tips`, an array of MSY_TOKEN_TIPS_MAX elements that each identify
- * one change. A NULL or empty token yields no elements. Returns E_INVALID for a malformed token. */
-meshsync_status msy_check_token(const meshsync_token *token, struct msy_tip *tips, uint32_t *count,
-                                meshsync_error *error);
 /* Prepares a temporary error struct for an internal function that may fail without setting a
  * message. Afterwards, msy_check_forward() copies the message to the application's error struct. If
  * there is no message, it builds one from `what` and the status. */

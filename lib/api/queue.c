@@ -10,6 +10,7 @@
 
 #include "api/check_arguments.h"
 #include "api/feed.h"
+#include "node/portable_version.h"
 #include "system/clock.h"
 
 struct meshsync_queue {
@@ -315,22 +316,6 @@ meshsync_status meshsync_txn_commit_queued(meshsync_txn *txn,
     return status;
 }
 
-/* Gets the changes to wait for from a version token. If the token is empty, uses the current
- * version. */
-static meshsync_status queue_tips(meshsync_space *space, const meshsync_token *token,
-                                  struct msy_tip *tips, uint32_t *count, meshsync_error *error)
-{
-    meshsync_token now;
-    meshsync_status status = msy_check_token(token, tips, count, error);
-    if (status == MESHSYNC_OK && *count == 0) {
-        status = meshsync_space_version((meshsync_space *)space->handle, &now, error);
-        status = status == MESHSYNC_OK ? msy_check_token(&now, tips, count, error) : status;
-    }
-    return status == MESHSYNC_OK && *count == 0
-               ? msy_fail(error, MESHSYNC_E_STATE, "\"%s\" has no version yet", space->name)
-               : status;
-}
-
 /* Starts an asynchronous wait for the token's version. The result arrives as a REACHED event. */
 static meshsync_status queue_expect_version(meshsync_space *space, const meshsync_token *token,
                                             struct msy_wait wait, meshsync_queue *queue,
@@ -349,7 +334,7 @@ static meshsync_status queue_expect_version(meshsync_space *space, const meshsyn
     if (space->node != queue->node) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the queue belongs to another node");
     }
-    status = queue_tips(space, token, tips, &wait.count, error);
+    status = msy_version_awaited(space, token, tips, &wait.count, error);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "api/read.h"
+#include "node/portable_version.h"
+#include "state/version_name.h"
 
 meshsync_status meshsync_snapshot_open(meshsync_space *space, meshsync_snapshot **snapshot,
                                        meshsync_error *error)
@@ -144,20 +146,6 @@ static meshsync_status snapshot_has_digest(meshsync_snapshot *snapshot, const ch
                           "the snapshot of an earlier version has no digest: %s", instead);
 }
 
-static meshsync_status snapshot_version(meshsync_snapshot *snapshot, meshsync_snapshot_info *info)
-{
-    struct msy_vector heads;
-    msy_vector_init(&heads, &snapshot->space->node->alloc);
-    meshsync_status status = msy_history_heads(
-        snapshot->txn, msy_space_in(snapshot->txn, snapshot->space->number), &heads);
-    info->heads = heads.count;
-    if (status == MESHSYNC_OK) {
-        status = msy_token_make(heads.tips, heads.count, &info->version);
-    }
-    msy_vector_fini(&heads);
-    return status;
-}
-
 static meshsync_status snapshot_info(meshsync_snapshot *snapshot, meshsync_snapshot_info *info,
                                      meshsync_error *error)
 {
@@ -176,17 +164,14 @@ static meshsync_status snapshot_info(meshsync_snapshot *snapshot, meshsync_snaps
     full.changes = digest.changes;
     full.entries = digest.entries;
     memcpy(full.digest, digest.digest, sizeof full.digest);
-    status = snapshot_version(snapshot, &full);
-    if (status != MESHSYNC_OK && status != MESHSYNC_E_LIMIT) {
-        return msy_fail(error, status, "heads of the snapshot: %s", meshsync_strerror(status));
-    }
-    meshsync_status written = msy_check_write_sized(info, &full, sizeof full, "info", error);
-    return written != MESHSYNC_OK || status == MESHSYNC_OK
-               ? written
-               : msy_fail(error, status,
-                          "the snapshot has %llu concurrent heads, too many for a token; its "
-                          "digest is valid",
-                          (unsigned long long)full.heads);
+    const struct msy_version_state state = {snapshot->txn, &snapshot->space->node->alloc,
+                                            msy_space_in(snapshot->txn, snapshot->space->number)};
+    status = msy_version_name(&state, &full.version, &full.heads);
+    status = status == MESHSYNC_OK
+                 ? msy_version_make_portable(snapshot->space, &full.version, error)
+                 : msy_fail(error, status, "heads of the snapshot: %s", meshsync_strerror(status));
+    return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", error)
+                                 : status;
 }
 
 meshsync_status meshsync_snapshot_get_info(meshsync_snapshot *snapshot,

@@ -113,14 +113,15 @@ static meshsync_status undo_parse_commit(struct undo_run *run, meshsync_error *e
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "commit cannot be combined with to, device, since, until or load");
     }
-    if (meshsync_token_parse(selection->commit, &token, NULL) != MESHSYNC_OK || token.len == 0) {
+    if (meshsync_token_parse(selection->commit, &token, NULL) != MESHSYNC_OK || token.len == 0 ||
+        msy_token_read(&token, run->tips, &run->choice.commits_count) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "\"%.64s\" is not the version token of a commit; to revert to a version or "
                         "a time, pass it as \"to\"",
                         selection->commit);
     }
     run->choice.commits = run->tips;
-    return msy_check_token(&token, run->tips, &run->choice.commits_count, error);
+    return MESHSYNC_OK;
 }
 
 /* These records count by their author, and an undo would write them again as this device. */

@@ -6,12 +6,13 @@
 
 #include "api/check_arguments.h"
 #include "base/buf.h"
+#include "node/portable_version.h"
+#include "state/version_name.h"
 #include "system/clock.h"
 
 meshsync_status meshsync_space_version(meshsync_space *space, meshsync_token *token,
                                        meshsync_error *error)
 {
-    struct msy_vector heads;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_given(token, "token", error);
@@ -20,20 +21,7 @@ meshsync_status meshsync_space_version(meshsync_space *space, meshsync_token *to
         return status;
     }
     token->len = 0;
-    msy_vector_init(&heads, &space->node->alloc);
-    status = msy_wait_heads(space, &heads, error);
-    if (status == MESHSYNC_OK && heads.count > MSY_TOKEN_TIPS_MAX) {
-        status = msy_fail(error, MESHSYNC_E_LIMIT,
-                          "\"%s\" has %u concurrent heads, a token holds at most %d", space->name,
-                          (unsigned)heads.count, MSY_TOKEN_TIPS_MAX);
-    }
-    if (status == MESHSYNC_OK && heads.count > 0 &&
-        msy_token_make(heads.tips, heads.count, token) != MESHSYNC_OK) {
-        status = msy_fail(error, MESHSYNC_E_LIMIT, "the heads of \"%s\" do not fit in a token",
-                          space->name);
-    }
-    msy_vector_fini(&heads);
-    return status;
+    return msy_version_current(space, token, error);
 }
 
 /* Waits until wait.k peers, or the peer in wait.peer, hold the token's version. */
@@ -43,7 +31,7 @@ static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *to
     struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_token(token, tips, &wait.count, error);
+        status = msy_version_awaited(space, token, tips, &wait.count, error);
     }
     if (status == MESHSYNC_OK && timeout_ms > 0) { /* A timeout of 0 only polls. */
         status = msy_node_may_wait(space->node, true, error);
@@ -111,7 +99,8 @@ meshsync_status meshsync_token_parse(const char *text, meshsync_token *token, me
     size_t text_len = strnlen(text, (size_t)2 * MESHSYNC_TOKEN_BYTES_MAX);
     bool good = msy_base64url_decode(text, text_len, token->bytes, sizeof token->bytes, &len);
     token->len = good ? (uint32_t)len : 0;
-    if (!good || (len > 0 && msy_token_read(token, tips, &count) != MESHSYNC_OK)) {
+    if (!good || (!msy_local_token_read(token, NULL) &&
+                  msy_token_read(token, tips, &count) != MESHSYNC_OK)) {
         memset(token, 0, sizeof *token);
         return msy_fail(error, MESHSYNC_E_INVALID, "\"%.64s\" is not a version token", text);
     }

@@ -350,16 +350,22 @@ meshsync_status msy_wait_progress(meshsync_node *node, enum msy_progress_kind ki
     return msy_progress_closing(&node->progress) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
 }
 
-meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
-                               meshsync_error *error)
+/* Makes a wait without changes wait for the current heads, which it then borrows from `heads`. */
+static meshsync_status wait_default_to_heads(meshsync_space *space, struct msy_wait *wait,
+                                             struct msy_vector *heads, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
+    if (wait->count > 0) {
+        return MESHSYNC_OK;
+    }
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_history_heads(txn, msy_space_in(txn, space->number), heads);
     msy_node_end_read(txn);
+    wait->tips = heads->tips;
+    wait->count = heads->count;
     return status == MESHSYNC_OK ? MESHSYNC_OK
                                  : msy_fail(error, status, "cannot read the heads of \"%s\": %s",
                                             space->name, meshsync_strerror(status));
@@ -457,11 +463,7 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
         return msy_fail(error, status, "the node is closing");
     }
     msy_vector_init(&heads, &node->alloc);
-    if (wait->count == 0) {
-        status = msy_wait_heads(space, &heads, error);
-        full.tips = heads.tips;
-        full.count = heads.count;
-    }
+    status = wait_default_to_heads(space, &full, &heads, error);
     if (status == MESHSYNC_OK) {
         status = node->client != NULL && full.k > 0
                      ? wait_in_owner(node, space->number, &full, error)
@@ -472,8 +474,8 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
     return status;
 }
 
-meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wait,
-                               meshsync_commit_fn callback, void *user, meshsync_error *error)
+static meshsync_status wait_start(meshsync_space *space, const struct msy_wait *wait,
+                                  meshsync_commit_fn callback, void *user, meshsync_error *error)
 {
     meshsync_node *node = space->node;
     meshsync_status status = msy_node_not_simulated(
@@ -507,6 +509,22 @@ meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wai
         return msy_fail(error, status, "wait: %s", meshsync_strerror(status));
     }
     return MESHSYNC_OK;
+}
+
+meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wait,
+                               meshsync_commit_fn callback, void *user, meshsync_error *error)
+{
+    struct msy_wait full = *wait;
+    struct msy_vector heads;
+    msy_vector_init(&heads, &space->node->alloc);
+    meshsync_status status = wait_default_to_heads(space, &full, &heads, error);
+    if (status == MESHSYNC_OK) {
+        status = full.count > 0
+                     ? wait_start(space, &full, callback, user, error)
+                     : msy_fail(error, MESHSYNC_E_STATE, "\"%s\" has no version yet", space->name);
+    }
+    msy_vector_fini(&heads);
+    return status;
 }
 
 meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, meshsync_error *error)

@@ -54,9 +54,8 @@ struct msy_wait {
  * peers are needed and the node is not started. */
 meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
                              meshsync_error *error);
-/* The asynchronous form of msy_wait_for(). wait->count must be at least 1. If this function returns
- * OK, callback is called exactly once on the network thread. Returns E_BUSY if too many waits are
- * pending. */
+/* The asynchronous form of msy_wait_for(). If this function returns OK, callback is called exactly
+ * once on the network thread. Returns E_BUSY if too many waits are pending. */
 meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wait,
                                meshsync_commit_fn callback, void *user, meshsync_error *error);
 /* Waits for the initial sync of a joined space. Fails with E_TIMEOUT, E_UNREACHABLE or
@@ -67,9 +66,6 @@ meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_r
 /* If this device knows why it is not admitted, sets error to E_TIMEOUT with that reason and returns
  * true. */
 bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error);
-/* Reads the current heads of a space. */
-meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
-                               meshsync_error *error);
 /* Blocks until the node makes progress. Returns OK, E_TIMEOUT or E_CANCELLED. A read-only node is
  * never signalled and must poll. For such a node, this function returns OK after a short sleep. */
 meshsync_status msy_wait_progress(meshsync_node *node, enum msy_progress_kind kind,

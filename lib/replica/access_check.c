@@ -185,7 +185,8 @@ meshsync_status msy_permit_check(const struct msy_commit *at, const struct msy_i
     if (control && msy_control_is(intent->path, "upgrade")) {
         return check_upgrade(at, error);
     }
-    if (control && msy_control_is(intent->path, "access")) {
+    if (control &&
+        (msy_control_is(intent->path, "access") || msy_control_is(intent->path, "merge"))) {
         return at->rights.member ? MESHSYNC_OK : check_not_member(at, error);
     }
     struct msy_exact exact;

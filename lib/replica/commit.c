@@ -502,28 +502,13 @@ static meshsync_status commit_merge_some(struct msy_replica *replica, struct msy
 {
     struct msy_commit at;
     struct msy_tip tip;
-    struct msy_ws_leaf *leaf = NULL;
     uint8_t path[32];
-    size_t len = 0;
+    struct msy_intent intent = {.type = MSY_INTENT_DELETE, .path.data = path};
+    (void)msy_path_append(path, &intent.path.len, sizeof path, msy_key_name("merge"));
     meshsync_status status = commit_begin(&at, replica, space);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name("merge"));
-    status = commit_use_collection(&at, msy_bytes(NULL, 0), true);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_commit_leaf(&at, msy_bytes(path, len), &leaf);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status =
-        msy_commit_op(&at, leaf, MSY_OP_ERASE, msy_bytes(path, len), msy_bytes(msy_commit_nil, 1));
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    return commit_finish(&at, &tip);
+    status = status == MESHSYNC_OK ? commit_use_collection(&at, intent.collection, true) : status;
+    status = status == MESHSYNC_OK ? msy_commit_intent(&at, &intent) : status;
+    return status == MESHSYNC_OK ? commit_finish(&at, &tip) : status;
 }
 
 /* Commits merge changes until the remaining heads fit in the header of one change. */

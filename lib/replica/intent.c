@@ -428,8 +428,21 @@ static meshsync_status intent_erase(struct msy_commit *at, const struct msy_inte
     return intent_erase_selected(at, leaf, intent->path, &selection);
 }
 
+/* Writes the op of a merge change, although no record is ever stored at its path. */
+static meshsync_status intent_merge_heads(struct msy_commit *at, meshsync_bytes path)
+{
+    struct msy_ws_leaf *leaf = NULL;
+    const meshsync_status status = msy_commit_leaf(at, path, &leaf);
+    return status == MESHSYNC_OK
+               ? msy_commit_op(at, leaf, MSY_OP_ERASE, path, msy_bytes(msy_commit_nil, 1))
+               : status;
+}
+
 static meshsync_status intent_delete(struct msy_commit *at, const struct msy_intent *intent)
 {
+    if (intent->collection.len == 0 && msy_control_is(intent->path, "merge")) {
+        return intent_merge_heads(at, intent->path);
+    }
     if (at->collection->type == MESHSYNC_SET || at->collection->type == MESHSYNC_MAP) {
         if (intent->condition != MESHSYNC_WITH_CONTEXT) {
             meshsync_status cleared = intent_clear(at, intent);

@@ -12,9 +12,9 @@
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "state/history_available.h"
-#include "state/state.h"
+#include "state/version_name.h"
 
-enum { RESOLVE_TIPS_MAX = 10, HLC_COUNTER_BITS = 16 };
+enum { HLC_COUNTER_BITS = 16 };
 
 /* A time below this value was probably given in seconds instead of milliseconds. As a Unix time,
  * the value means the year 1973 in milliseconds, but the year 5138 in seconds. */
@@ -169,16 +169,31 @@ static meshsync_status resolve_check(struct msy_store_txn *txn, uint32_t space, 
                      "give a version token, or use a node that joined earlier");
 }
 
-static bool resolve_read_token(const char *version, struct msy_tip tips[RESOLVE_TIPS_MAX],
-                               uint32_t *count)
+static bool resolve_decode(const char *version, meshsync_token *token)
 {
-    meshsync_token token;
     size_t len = 0;
     const size_t text_len = strnlen(version, (size_t)2 * MESHSYNC_TOKEN_BYTES_MAX);
     const bool good =
-        msy_base64url_decode(version, text_len, token.bytes, sizeof token.bytes, &len);
-    token.len = (uint32_t)len;
-    return good && msy_token_read(&token, tips, count) == MESHSYNC_OK && *count > 0;
+        msy_base64url_decode(version, text_len, token->bytes, sizeof token->bytes, &len);
+    token->len = (uint32_t)len;
+    return good;
+}
+
+/* A local token gives its last change, which marks its position in its own store only. */
+static bool resolve_read_token(const char *version, struct msy_tip tips[MSY_TOKEN_TIPS_MAX],
+                               uint32_t *count)
+{
+    meshsync_token token;
+    struct msy_local_token local;
+    if (!resolve_decode(version, &token)) {
+        return false;
+    }
+    if (msy_local_token_read(&token, &local)) {
+        tips[0] = local.last;
+        *count = 1;
+        return true;
+    }
+    return msy_token_read(&token, tips, count) == MESHSYNC_OK && *count > 0;
 }
 
 /* Raises *lsn to a position at which the stored changes are those up to the discarded change `tip`.
@@ -216,7 +231,7 @@ static meshsync_status resolve_token(struct msy_store_txn *txn, uint32_t space,
                                      const struct msy_tip *tips, uint32_t count, uint64_t *lsn,
                                      meshsync_error *error)
 {
-    bool discarded[RESOLVE_TIPS_MAX] = {false};
+    bool discarded[MSY_TOKEN_TIPS_MAX] = {false};
     *lsn = 0;
     for (uint32_t i = 0; i < count; i++) {
         uint64_t at = 0;
@@ -261,7 +276,7 @@ static bool resolve_looks_like_time(const char *text)
 
 bool msy_resolve_is_reserved(const char *text)
 {
-    struct msy_tip tips[RESOLVE_TIPS_MAX];
+    struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     uint32_t count = 0;
     return resolve_looks_like_time(text) || resolve_read_token(text, tips, &count);
 }
@@ -278,8 +293,16 @@ bool msy_resolve_is_tag(struct msy_store_txn *txn, uint32_t space, const char *v
 static meshsync_status resolve_by_token(struct msy_store_txn *txn, uint32_t space,
                                         const char *version, uint64_t *lsn, meshsync_error *error)
 {
-    struct msy_tip tips[RESOLVE_TIPS_MAX];
+    struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     uint32_t count = 0;
+    meshsync_token token;
+    struct msy_local_token local;
+    if (resolve_decode(version, &token) && msy_local_token_read(&token, &local)) {
+        const meshsync_status status = msy_local_token_check(txn, space, &local, error);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
     return resolve_read_token(version, tips, &count)
                ? resolve_token(txn, space, tips, count, lsn, error)
                : msy_fail(error, MESHSYNC_E_INVALID,
@@ -389,7 +412,7 @@ static meshsync_status locate_compacted(struct msy_store_txn *txn, uint32_t spac
                                         const char *version, uint64_t past,
                                         meshsync_version_position *at)
 {
-    struct msy_tip tips[RESOLVE_TIPS_MAX];
+    struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     uint32_t count = 0;
     meshsync_status status = MESHSYNC_OK;
     at->first = 0;

@@ -328,9 +328,10 @@ void msy_diff_end(struct msy_diff *diff);
 meshsync_status msy_diff_next(struct msy_diff *diff, meshsync_difference *difference,
                               meshsync_error *error);
 
+enum { MSY_TOKEN_TIPS_MAX = 10 };
 /* Encodes a version token: u8 1, then a 16-byte actor and a varint seq for each tip. */
 meshsync_status msy_token_make(const struct msy_tip *tips, uint32_t count, meshsync_token *token);
-/* Decodes a version token. tips must have capacity for 10 entries. */
+/* Decodes a version token. tips must have capacity for MSY_TOKEN_TIPS_MAX entries. */
 meshsync_status msy_token_read(const meshsync_token *token, struct msy_tip *tips, uint32_t *count);
 
 #endif

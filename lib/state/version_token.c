@@ -3,13 +3,13 @@
  * in state/state.h. */
 #include "state/state.h"
 
-enum { TOKEN_VERSION = 1, TOKEN_TIPS_MAX = 10 };
+enum { TOKEN_VERSION = 1 };
 
 meshsync_status msy_token_make(const struct msy_tip *tips, uint32_t count, meshsync_token *token)
 {
     size_t len = 1;
     memset(token, 0, sizeof *token);
-    if (count > TOKEN_TIPS_MAX) {
+    if (count > MSY_TOKEN_TIPS_MAX) {
         return MESHSYNC_E_LIMIT;
     }
     if (count == 0) {
@@ -40,7 +40,7 @@ meshsync_status msy_token_read(const meshsync_token *token, struct msy_tip *tips
     if (!msy_cursor_u8(&cursor, &version) || version != TOKEN_VERSION) {
         return MESHSYNC_E_INVALID;
     }
-    while (msy_cursor_left(&cursor) > 0 && *count < TOKEN_TIPS_MAX) {
+    while (msy_cursor_left(&cursor) > 0 && *count < MSY_TOKEN_TIPS_MAX) {
         struct msy_tip *tip = &tips[*count];
         memset(tip, 0, sizeof *tip);
         if (!msy_cursor_copy(&cursor, tip->actor.id, sizeof tip->actor.id) ||

@@ -399,9 +399,11 @@ static PyObject *snapshot_info(struct core_snapshot *self, PyObject *args)
     if (core_snapshot_lock(self) != 0) {
         return NULL;
     }
+    PyThreadState *state = core_release_gil(self->space->node);
     const meshsync_status status = meshsync_snapshot_get_info(self->handle, &info, &error);
+    core_acquire_gil(self->space->node, state);
     core_snapshot_unlock(self);
-    if (status != MESHSYNC_OK && status != MESHSYNC_E_LIMIT) {
+    if (status != MESHSYNC_OK) {
         return core_raise(status, &error);
     }
     meshsync_token_format(&info.version, version);

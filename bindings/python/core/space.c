@@ -178,7 +178,9 @@ static PyObject *space_version(struct core_space *self, PyObject *args)
     if (core_check(self->node) != 0) {
         return NULL;
     }
+    PyThreadState *state = core_release_gil(self->node);
     const meshsync_status status = meshsync_space_version(self->handle, &token, &error);
+    core_acquire_gil(self->node, state);
     if (status != MESHSYNC_OK) {
         return core_raise(status, &error);
     }

@@ -460,9 +460,15 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
 
     def snapshot(self) -> Snapshot:
         """Return a consistent, read-only view of the current data."""
+        self._version()  # Merges many heads now, so that the snapshot has a portable version.
+        snapshot = self._unnamed_snapshot()
+        snapshot.version, snapshot.digest = snapshot._info()
+        return snapshot
+
+    def _unnamed_snapshot(self) -> Snapshot:
+        """Return a snapshot without a version and a digest, which never costs a commit."""
         snapshot = Snapshot(self)
         snapshot.space = self
-        snapshot.version, snapshot.digest = snapshot._info()
         return snapshot
 
     def at(self, version: str | datetime) -> Snapshot:
@@ -506,7 +512,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
 
     def conflicts(self) -> Iterator[Contested]:
         """Iterate over the keys that have unresolved concurrent values."""
-        return self.snapshot().conflicts()
+        return self._unnamed_snapshot().conflicts()
 
     # Membership.
 

@@ -230,7 +230,7 @@ class MeshOnlineStore(OnlineStore):
         if _pinned(table) is None:  # Release 0.2 stored all versions of a view in one table.
             names.append(_table_name(config, table, 0))
         if store.read_only or store.space in node.spaces():
-            with node.space(store.space, create=False).snapshot() as now:
+            with node.space(store.space, create=False)._unnamed_snapshot() as now:
                 for name in names:
                     try:
                         stored = now[name]

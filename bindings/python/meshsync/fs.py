@@ -335,7 +335,7 @@ class MeshFileSystem(AbstractFileSystem):
     def _snapshot(self, name: str) -> Snapshot:
         space, tag = self._space(name), self._split(name)[1]
         try:
-            return space.snapshot() if tag is None else space.at(tag)
+            return space._unnamed_snapshot() if tag is None else space.at(tag)
         except (NotFound, Invalid) as error:
             raise _missing(Path(name, "", ""), str(error)) from None
 

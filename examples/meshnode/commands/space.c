@@ -216,12 +216,11 @@ int cmd_space_info(struct cli_context *ctx, int argc, char **argv)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_token token = {.len = 0};
     meshsync_status status = meshsync_space_version(space, &token, &error);
-    if (status != MESHSYNC_OK && status != MESHSYNC_E_LIMIT) {
+    if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
     json_t *line = space_json(&info);
-    json_t *version = status == MESHSYNC_OK ? json_of_token(&token) : json_null();
-    if (line == NULL || !json_put(line, "version", version)) {
+    if (line == NULL || !json_put(line, "version", json_of_token(&token))) {
         json_decref(line);
         return no_memory(ctx);
     }

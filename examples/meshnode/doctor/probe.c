@@ -198,7 +198,9 @@ void probe_init(struct probe *probe, const struct subject *subject, meshsync_spa
         probe_peers(probe);
         probe_sessions(probe);
     }
-    if (meshsync_space_version(space, &probe->version, NULL) != MESHSYNC_OK) {
+    /* Naming a version with more heads would commit a change. */
+    if (probe->info.heads > 10 ||
+        meshsync_space_version(space, &probe->version, NULL) != MESHSYNC_OK) {
         probe->version.len = 0;
     }
     probe_rights(probe);

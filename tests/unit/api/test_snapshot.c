@@ -7,6 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <meshsync/bundle.h>
+#include <meshsync/version.h>
+
 enum { KEYS = 100, ROUNDS = 10 };
 
 static meshsync_node *space_node;
@@ -417,11 +420,88 @@ static void test_resume(void **state)
     api_remove(folder);
 }
 
+static void carry(meshsync_space *from, meshsync_space *to, const char *file)
+{
+    meshsync_error error = {0};
+    API_OK(meshsync_bundle_create(from, file, NULL, NULL, &error));
+    API_OK(meshsync_bundle_apply(meshsync_space_node(to), file, NULL, &error));
+    assert_int_equal(remove(file), 0);
+}
+
+/* Returns the number of keys at a version, or 0 if the node refuses the version. */
+static uint64_t keys_at(meshsync_space *space, const meshsync_token *version)
+{
+    meshsync_error error = {0};
+    char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_snapshot *snapshot = NULL;
+    uint64_t keys = 0;
+    meshsync_token_format(version, text);
+    if (meshsync_snapshot_open_at(space, text, &snapshot, &error) != MESHSYNC_E_NOT_FOUND) {
+        API_OK(meshsync_snapshot_count(snapshot, "r", &keys, &error));
+    }
+    meshsync_snapshot_close(snapshot);
+    return keys;
+}
+
+static void test_info_with_many_heads(void **state)
+{
+    enum { WRITERS = 11 };
+    meshsync_error error = {0};
+    char folder[API_PATH_BYTES_MAX];
+    char path[API_PATH_BYTES_MAX];
+    char file[API_PATH_BYTES_MAX];
+    char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    meshsync_space *writers[WRITERS];
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_snapshot_info early = {.size = sizeof early};
+    meshsync_snapshot_info late = {.size = sizeof late};
+    (void)state;
+    api_folder(folder);
+    api_join(file, folder, "bundle");
+    meshsync_space *hub = api_space(api_open(folder));
+    API_OK(meshsync_space_invite(hub, 0, ticket, &error));
+    for (int i = 0; i < WRITERS; i++) {
+        const char name[] = {(char)('a' + i), 0};
+        api_join(path, folder, name);
+        API_OK(meshsync_space_join(api_open(path), ticket, NULL, &writers[i], &error));
+        carry(hub, writers[i], file);
+        api_put(writers[i], name, "1");
+    }
+    for (int i = 0; i < WRITERS; i++) {
+        carry(writers[i], hub, file);
+    }
+    API_OK(meshsync_snapshot_open(hub, &snapshot, &error));
+    API_OK(meshsync_snapshot_get_info(snapshot, &early, &error));
+    api_put(hub, "later", "2");
+    API_OK(meshsync_snapshot_get_info(snapshot, &late, &error));
+    meshsync_snapshot_close(snapshot);
+    assert_int_equal(late.heads, WRITERS);
+    assert_int_equal(keys_at(hub, &early.version), WRITERS);
+    assert_int_equal(keys_at(hub, &late.version), WRITERS);
+    meshsync_space *last = writers[WRITERS - 1];
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_wait(last, &early.version, 0, 0, &error));
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_wait(last, &late.version, 0, 0, &error));
+    carry(hub, last, file);
+    API_OK(meshsync_wait(last, &late.version, 0, 0, &error));
+    assert_int_equal(keys_at(last, &early.version), WRITERS);
+    assert_int_equal(keys_at(last, &late.version), 0);
+    for (int i = 0; i < WRITERS; i++) {
+        API_OK(meshsync_node_close(meshsync_space_node(writers[i])));
+    }
+    API_OK(meshsync_node_close(meshsync_space_node(hub)));
+    api_remove(folder);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_info),  cmocka_unit_test(test_hold), cmocka_unit_test(test_renew),
-        cmocka_unit_test(test_share), cmocka_unit_test(test_take), cmocka_unit_test(test_resume),
+        cmocka_unit_test(test_info),
+        cmocka_unit_test(test_hold),
+        cmocka_unit_test(test_renew),
+        cmocka_unit_test(test_share),
+        cmocka_unit_test(test_take),
+        cmocka_unit_test(test_resume),
+        cmocka_unit_test(test_info_with_many_heads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
