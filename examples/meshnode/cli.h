@@ -97,6 +97,7 @@ enum cli_option {
     CLI_OPT_VERSION,
     CLI_OPT_PEERS,
     CLI_OPT_AGREED,
+    CLI_OPT_ASSUME,
     CLI_OPT_RELAY,
     CLI_OPT_MESH,
     CLI_OPT_CACHED,

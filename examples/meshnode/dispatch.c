@@ -105,6 +105,8 @@ static bool dispatch_reads(const struct cli_context *ctx)
         return !cli_given(&ctx->args, CLI_OPT_CONTENT) && !cli_given(&ctx->args, CLI_OPT_RELAY);
     }
     return (ctx->command->flags & CLI_WRITES) == 0 || cmd_rules_reads(ctx) ||
+           (ctx->command->handler == cmd_space_caught_up &&
+            !cli_given(&ctx->args, CLI_OPT_ASSUME)) ||
            cmd_profile_reads(ctx) || cmd_branch_reads(ctx) || cmd_rollout_reads(ctx) ||
            cmd_budget_reads(ctx) || cmd_text_reads(ctx) ||
            (ctx->command->handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||

@@ -34,6 +34,7 @@
 #include <meshsync/access.h>
 #include <meshsync/array.h>
 #include <meshsync/bundle.h>
+#include <meshsync/catch_up.h>
 #include <meshsync/cell.h>
 #include <meshsync/compact.h>
 #include <meshsync/content.h>

@@ -307,6 +307,10 @@ static meshsync_status restore_new_id(struct restore *restore)
                                    msy_bytes("\1", 1), MSY_PUT_ANY);
         }
         if (status == MESHSYNC_OK) {
+            status =
+                msy_gap_open_all(restore->alloc, txn, MESHSYNC_GAP_RESTORED, msy_clock_unix_ms());
+        }
+        if (status == MESHSYNC_OK) {
             status = msy_store_commit(txn);
         } else {
             msy_store_abort(txn);

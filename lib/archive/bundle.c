@@ -2,6 +2,7 @@
 /* Writes bundle files from the log. bundle.h describes the layout. */
 #include "archive/bundle.h"
 
+#include "archive/bundle_catch_up.h"
 #include "archive/bundle_crypt.h"
 #include "archive/bundle_tags.h"
 #include "secure/crypto.h"
@@ -432,6 +433,7 @@ static meshsync_status bundle_fill(struct msy_bundle *bundle, meshsync_space *sp
     if (status == MESHSYNC_OK) {
         meshsync_digest digest = {.size = sizeof digest};
         status = msy_space_digest(txn, stream.space, &digest);
+        status = status == MESHSYNC_OK ? msy_bundle_date(bundle, space, txn, base) : status;
         status = status == MESHSYNC_OK ? status : bundle_unreadable(bundle, status);
         memcpy(bundle->info.digest, digest.digest, sizeof digest.digest);
     }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks a bundle file, and applies its signed snapshots and changes to a space. */
+#include "archive/bundle_catch_up.h"
 #include "archive/bundle_file.h"
 #include "archive/bundle_install.h"
 #include "archive/bundle_tags.h"
@@ -449,6 +450,7 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
                                 "bundle that is not incremental");
     }
     status = status == MESHSYNC_OK ? bundle_apply_all(&bundle, space) : status;
+    status = status == MESHSYNC_OK ? msy_bundle_report(&bundle, space) : status;
     status = status == MESHSYNC_OK ? job->applied(job->user, &bundle, space) : status;
     if (status == MESHSYNC_OK && bundle.info.rejected > 0) {
         status = msy_fail(error, MESHSYNC_E_PROTOCOL,

@@ -23,6 +23,9 @@ enum {
     BUNDLE_AT_MAKER = 40,
     BUNDLE_AT_LENGTH = 72,
     BUNDLE_AT_CHANGES = 80,
+    BUNDLE_AT_CREATED = 88,
+    BUNDLE_AT_GAP = 96,
+    BUNDLE_AT_BASE_GAP = 104,
     BUNDLE_CHANNEL = 0 /* Messages need a channel number; bundles do not use it. */
 };
 

@@ -52,6 +52,7 @@ struct msy_courier {
     uint64_t allowed;                /* Fingerprint of the list that the relay has got, or 0. */
     uint64_t requested;              /* Fingerprint of the last join request, or 0. */
     bool announced;                  /* True once MESHSYNC_EVENT_SYNCED was raised. */
+    bool heard_other;                /* True once another member's envelope was read. */
     struct msy_backoff send, repair, reread, move;
     meshsync_error send_error; /* Why the last upload failed. */
     struct msy_vector scanned; /* The changes that are known not to be critical. */

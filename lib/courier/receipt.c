@@ -89,6 +89,8 @@ static meshsync_status receipt_book(struct msy_courier *courier, const struct ms
     if (status != MESHSYNC_OK || replayed || !msy_relay_view_may(view, item.sender, 0)) {
         return status;
     }
+    courier->heard_other =
+        courier->heard_other || memcmp(item.sender, courier->node->id, sizeof receipt->sender) != 0;
     msy_blob_secret_take(courier, &item, members == receipt->recipients_count);
     if (!item.for_all) {
         return status;

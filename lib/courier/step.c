@@ -7,6 +7,7 @@
 #include "courier/blobs.h"
 #include "courier/receive.h"
 #include "courier/send.h"
+#include "node/catch_up.h"
 #include "node/erasure_driver.h"
 #include "wire/msgpack_check.h"
 
@@ -126,6 +127,21 @@ static meshsync_status step_hurry(struct msy_courier *courier, meshsync_error *e
                                                           : status;
 }
 
+/* Reports that this node has all that the mailbox holds. This precedes any upload, which would make
+ * an empty mailbox look intact. */
+static meshsync_status step_caught_up(struct msy_courier *courier, meshsync_error *error)
+{
+    const struct msy_ledger_numbers *at = &courier->ledger.at;
+    struct msy_gap_report report = {.route = MESHSYNC_ROUTE_RELAY, .source = MSY_SOURCE_UNDATED};
+    if (at->root_bytes + at->tail_bytes == 0 || at->broken != MSY_FAULT_NONE) {
+        report.source = MSY_SOURCE_INCOMPLETE;
+        courier->heard_other = false;
+    } else if (courier->heard_other) {
+        report.source = MSY_SOURCE_COMPLETE;
+    }
+    return at->stuck == 0 ? msy_catch_up_report(courier->view.space, &report, error) : MESHSYNC_OK;
+}
+
 /* Rules 1 and 2. Returns E_END if the budget is used up. */
 static meshsync_status step_read(struct msy_courier *courier, bool first, meshsync_error *error)
 {
@@ -136,11 +152,14 @@ static meshsync_status step_read(struct msy_courier *courier, bool first, meshsy
     if (status != MESHSYNC_OK || !courier->view.member) {
         return status == MESHSYNC_OK ? msy_courier_request(courier, error) : status;
     }
+    status = step_caught_up(courier, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     if (!courier->announced && courier->ledger.at.stuck == 0) {
         courier->announced = true;
         msy_node_notice(courier->node, MESHSYNC_EVENT_SYNCED, space,
                         courier->ledger.place.relay_key, NULL);
-        msy_spaces_synced(courier->node, space);
     }
     /* No event would tell an administrator that an erasure has ended in the background. */
     const bool erases = courier->view.admin && courier->view.erasing;

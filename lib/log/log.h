@@ -9,6 +9,7 @@
 #include "log/compact_sweep.h"
 #include "log/excluded.h"
 #include "log/history.h"
+#include "log/history_gap.h"
 #include "log/pins.h"
 #include "log/schema.h"
 #include "log/space_copy.h"

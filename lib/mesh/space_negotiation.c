@@ -175,6 +175,7 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
         memcpy(space->id, row.id, sizeof space->id);
         memcpy(space->discovery, row.discovery, sizeof space->discovery);
         memcpy(space->invite_seed, row.invite_seed, sizeof space->invite_seed);
+        status = msy_catch_up_load(mesh, txn, space);
     }
     msy_wipe(&row, sizeof row);
     msy_store_abort(txn);
@@ -392,6 +393,7 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
     }
     msy_channel_open_dir(channel, MSY_DIR_OUT);
     msy_presence_opened(mesh, link);
+    msy_catch_up_advertise(mesh, link, channel);
     msy_serve_snapshots_open(mesh, link, channel);
     msy_clock_advertise(mesh, link, channel);
     msy_mesh_link_wake(mesh, &link->addresses_at_ms, mesh->now_ms);

@@ -6,6 +6,7 @@
 #define MSY_NODE_NODE_H
 
 #include "node/build_info.h"
+#include "node/catch_up.h"
 #include "node/collection_create.h"
 #include "node/common.h"
 #include "node/compact_driver.h"

@@ -10,6 +10,7 @@
 
 #include "base/dynamic_array.h"
 #include "node/backup_copy.h"
+#include "node/catch_up.h"
 #include "node/compact_driver.h"
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
@@ -315,6 +316,21 @@ static meshsync_status call_wait_synced(struct call *call)
                                  : status;
 }
 
+static meshsync_status call_caught_up(struct call *call)
+{
+    const meshsync_bytes data = call->request->data;
+    struct msy_gap_report report = {.route = MESHSYNC_ROUTE_NONE};
+    meshsync_space *space = NULL;
+    if (data.len == sizeof report) {
+        memcpy(&report, data.data, sizeof report);
+    }
+    if (report.route != MESHSYNC_ROUTE_BUNDLE && report.route != MESHSYNC_ROUTE_ASSUMED) {
+        return call_malformed(call);
+    }
+    const meshsync_status status = call_space(call, &space);
+    return status == MESHSYNC_OK ? msy_catch_up_report(space, &report, &call->error) : status;
+}
+
 /* ---- Status and peers ---- */
 
 static uint32_t call_index(const struct call *call)
@@ -450,6 +466,7 @@ static meshsync_status call_dispatch(struct call *call)
     case MSY_SHARE_COMPACT: return call_compact(call);
     case MSY_SHARE_SPACE_RELAY:
     case MSY_SHARE_FILES: return call_files(call);
+    case MSY_SHARE_CAUGHT_UP: return call_caught_up(call);
     case MSY_SHARE_WAIT: return call_wait(call);
     case MSY_SHARE_WAIT_SYNCED: return call_wait_synced(call);
     case MSY_SHARE_OWNER:

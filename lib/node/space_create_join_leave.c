@@ -3,6 +3,7 @@
 #include "node/space_create_join_leave.h"
 
 #include "base/interrupt.h"
+#include "node/catch_up.h"
 #include "node/files_hooks.h"
 #include "node/maintenance_throttle.h"
 #include "node/share_client.h"
@@ -160,7 +161,8 @@ __attribute__((noinline)) static meshsync_status
 admin_join_ticket(meshsync_node *node, const struct msy_ticket *ticket, const char *name,
                   struct msy_answer *answer, meshsync_error *error)
 {
-    const struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = ticket};
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_JOIN, .ticket = ticket, .gap = msy_catch_up_join_cause(node)};
     const uint32_t count = node->remember != NULL ? ticket->addresses_count : 0;
     bool added[MSY_TICKET_ADDRESSES_MAX];
     for (uint32_t i = 0; i < count; i++) {
@@ -230,7 +232,10 @@ static meshsync_status admin_sweep(meshsync_node *node, struct msy_answer *answe
 meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_error *error)
 {
     const struct msy_replica_event event = {
-        .type = MSY_REPLICA_LEAVE, .space = space->number, .erase = erase ? 1 : 0};
+        .type = MSY_REPLICA_LEAVE,
+        .space = space->number,
+        .erase = erase ? 1 : 0,
+        .gap = space->node->simulation == NULL ? MESHSYNC_GAP_REJOINED : MESHSYNC_GAP_NONE};
     struct msy_answer answer = {.space = 0};
     struct msy_client_call call = {
         .request = {.code = MSY_SHARE_LEAVE, .space = space->number, .a = erase ? 1 : 0}};

@@ -93,10 +93,15 @@ static meshsync_space *spaces_find(const struct msy_spaces *spaces, uint32_t num
     return at < spaces->count && spaces->items[at]->number == number ? spaces->items[at] : NULL;
 }
 
-static meshsync_status spaces_add(meshsync_node *node, uint32_t number,
+static meshsync_status spaces_add(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
                                   const struct msy_space_row_descriptor *row)
 {
     struct msy_spaces *spaces = &node->spaces;
+    struct msy_history_gap gap;
+    const meshsync_status status = msy_gap_read(txn, row->id, &gap);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     if (!msy_array_grow(&node->alloc, &spaces->items, &spaces->cap, spaces->count + 1,
                         sizeof *spaces->items)) {
         return MESHSYNC_E_NO_MEMORY;
@@ -115,9 +120,11 @@ static meshsync_status spaces_add(meshsync_node *node, uint32_t number,
     space->local = row->local;
     memcpy(space->id, row->id, sizeof space->id);
     memcpy(space->name, row->name, sizeof space->name);
-    bool earlier = !row->joining && row->created_lsn <= spaces->lsn_opened;
+    const bool earlier = !row->joining && row->created_lsn <= spaces->lsn_opened;
     atomic_store(&space->synced,
-                 earlier || memcmp(row->founder, node->id, sizeof row->founder) == 0);
+                 gap.cause != MESHSYNC_GAP_NONE && !row->detached
+                     ? !row->joining && (gap.flags & MSY_GAP_HAS_DATA) != 0
+                     : earlier || memcmp(row->founder, node->id, sizeof row->founder) == 0);
     const uint32_t at = spaces_place(spaces, number);
     memmove(&spaces->items[at + 1], &spaces->items[at],
             (spaces->count - at) * sizeof(struct meshsync_space *));
@@ -166,7 +173,7 @@ static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error
         status = msy_history_next_space(txn, &copy, &row);
         status = status == MESHSYNC_OK ? msy_space_first(txn, copy, &first) : status;
         if (status == MESHSYNC_OK && spaces_find(spaces, first) == NULL) {
-            status = spaces_add(node, first, &row);
+            status = spaces_add(node, txn, first, &row);
         }
     }
     msy_wipe(&row, sizeof row); /* The row may contain a ticket's secret. */
@@ -250,16 +257,19 @@ void msy_spaces_synced(meshsync_node *node, uint32_t number)
     meshsync_space *space = NULL;
     struct msy_store_txn *txn = NULL;
     struct msy_access access = {.member = false};
+    uint64_t genesis = 0;
     if (msy_spaces_by_number(node, number, &space, NULL) != MESHSYNC_OK ||
-        atomic_load(&space->synced) || msy_node_begin_read(node, &txn, NULL) != MESHSYNC_OK) {
+        atomic_load(&space->heard) || msy_node_begin_read(node, &txn, NULL) != MESHSYNC_OK) {
         return;
     }
     /* The initial sync is complete only if this node has received the records that make it a
      * member. A peer that has only just joined may not have those records yet. If the membership
      * check fails, it is repeated after the next sync with a peer. */
     (void)msy_spaces_may(node, txn, msy_space_in(txn, number), node->id, &access);
+    (void)msy_access_genesis(txn, msy_space_in(txn, number), &genesis);
     msy_node_end_read(txn);
-    if (access.member) {
+    if (access.member && genesis != 0) {
+        atomic_store(&space->heard, true);
         atomic_store(&space->synced, true);
         msy_progress_signal(&node->progress, MSY_PROGRESS_PEERS);
     }

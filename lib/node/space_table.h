@@ -29,6 +29,7 @@ struct meshsync_space {
     bool local;          /* True for a local space, which lookups by name and index skip. */
     _Atomic bool synced; /* True if the initial sync is complete, that is, this node has caught up
                             with a peer once. */
+    _Atomic bool heard;  /* True once this process has synced the space. */
     _Atomic bool erased; /* True if the space was erased. The object is kept, so that later calls
                             get an error. */
     struct msy_space_cursor cursor; /* Guarded by the table's lock. */

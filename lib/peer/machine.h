@@ -39,6 +39,7 @@ enum msy_channel_dir { MSY_DIR_ANY = 0, MSY_DIR_IN = 1, MSY_DIR_OUT = 2, MSY_DIR
 
 struct msy_channel {
     enum msy_channel_state state;
+    bool told_incomplete, peer_incomplete; /* The last INCOMPLETE that was sent, and received. */
     uint32_t space;
     uint32_t ours;   /* Channel number in our messages, if has_ours is set. */
     uint32_t theirs; /* Channel number in the peer's messages, if has_theirs is set. */
@@ -188,9 +189,10 @@ struct msy_mesh_space {
     uint32_t needs;  /* Feature bits that a peer must have before we send it data. */
     uint32_t ticket; /* Incremented whenever the ticket that we present changes. */
     bool joining;
-    bool labelled; /* True if the space requires a label. */
-    bool newcomer; /* True if this node joined the space and has not yet caught up. */
-    bool seen;     /* True if the last reload of the space list found this space. */
+    bool labelled;   /* True if the space requires a label. */
+    bool newcomer;   /* True if this node joined the space and has not yet caught up. */
+    bool incomplete; /* True while the history has an open gap (sync/catch_up.h). */
+    bool seen;       /* True if the last reload of the space list found this space. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     uint8_t discovery[32];
     uint8_t invite_seed[32];

@@ -7,7 +7,7 @@
 #include "peer/machine.h"
 #include "wire/message.h"
 
-enum { MSY_EVENT_TYPES = 32, MSY_MESSAGE_TYPES = MSY_MESSAGE_TAG + 1 };
+enum { MSY_EVENT_TYPES = 32, MSY_MESSAGE_TYPES = MSY_MESSAGE_INCOMPLETE + 1 };
 
 typedef void (*msy_on_event)(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 /* Handles a message. `content` is borrowed for the call. A status other than OK closes the

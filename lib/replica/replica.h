@@ -86,6 +86,8 @@ enum msy_replica_event_type {
     /* `bytes` is a page of a tag of `space` (wire/tag_item.h). Answered by DONE if this node has
      * computed it. For a peer's page, a SNAPSHOTS effect reports the progress. */
     MSY_REPLICA_TAG = 19,
+    /* `bytes` is a struct msy_gap_report about `space`. Answered by DONE. */
+    MSY_REPLICA_CAUGHT_UP = 23,
     /* Store a local row about the relay of `space`. `bytes` is its enum msy_relay_row and its value
      * (access/relay_record.h). With no bytes, admit the waiting guests now. Answered by DONE. */
     MSY_REPLICA_RELAY = 24
@@ -144,6 +146,7 @@ struct msy_replica_event {
     uint64_t seal_lsn; /* COMPACT: if greater than `lsn`, the LSN up to which to seal. */
     union {
         int32_t version;     /* CREATE: the space version; 2, 3, or else 1. */
+        meshsync_gap gap;    /* JOIN, LEAVE: the gap to record, if any. */
         uint32_t collection; /* COMPACT: selects the watermark (log/compact_collections.h). */
     };
     const struct msy_terms *terms; /* CREATE of a version 2 space: its fixed settings, or NULL for

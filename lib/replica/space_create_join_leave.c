@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "base/path_encoding.h"
 #include "replica/access_update.h"
+#include "replica/catch_up.h"
 #include "replica/commit.h"
 #include "replica/common.h"
 #include "replica/drop_space.h"
@@ -330,12 +331,16 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
                              "this space is already here under another name: join without a name, "
                              "or erase the local copy first");
     }
+    const bool returns = space->row.left && event->gap != MESHSYNC_GAP_NONE;
     space->row.left = false;
     msy_replica_space_changed(replica, space);
     if (space->row.joining) {
         memcpy(space->row.invite_seed, event->ticket->invite_seed, sizeof space->row.invite_seed);
     }
     status = msy_replica_put_row(replica, space);
+    if (status == MESHSYNC_OK && returns) {
+        status = msy_replica_open_gap(replica, space, MESHSYNC_GAP_REJOINED, true);
+    }
     if (status == MESHSYNC_OK && space->row.joining) {
         status = spaces_apply(replica, space, event->ticket, &tip);
     }
@@ -383,6 +388,11 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
     row.joining = memcmp(row.founder, device, sizeof row.founder) != 0;
     row.detached = event->detached;
     meshsync_status status = spaces_new(replica, &row, &space);
+    if (status == MESHSYNC_OK) { /* A founder can only join a space that it once had. */
+        const bool returns = event->gap == MESHSYNC_GAP_JOINED && !row.joining;
+        status = msy_replica_open_gap(replica, space, returns ? MESHSYNC_GAP_REJOINED : event->gap,
+                                      false);
+    }
     if (status == MESHSYNC_OK && !row.detached) {
         status = spaces_apply(replica, space, ticket, &tip);
     }
@@ -501,6 +511,9 @@ meshsync_status msy_spaces_leave(struct msy_replica *replica, const struct msy_r
     msy_wipe(space->row.invite_seed, sizeof space->row.invite_seed);
     meshsync_status status =
         event->erase != 0 ? spaces_erase(replica, space) : msy_replica_put_row(replica, space);
+    if (status == MESHSYNC_OK && event->erase != 0 && !space->row.joining) {
+        status = msy_replica_open_gap(replica, space, event->gap, false);
+    }
     uint32_t left = event->erase != 0 ? replica->sweep.space : space->number;
     return status == MESHSYNC_OK
                ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, left, NULL, NULL)

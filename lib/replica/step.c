@@ -7,6 +7,7 @@
 #include "replica/access_admit.h"
 #include "replica/access_update.h"
 #include "replica/background.h"
+#include "replica/catch_up.h"
 #include "replica/clock_held.h"
 #include "replica/clock_recover.h"
 #include "replica/combine_commits.h"
@@ -326,6 +327,9 @@ static meshsync_status replica_event(struct msy_replica *replica,
     case MSY_REPLICA_RELAY:
         return open ? msy_relay_event(replica, space, &events[0])
                     : replica_no_space(replica, events, 1);
+    case MSY_REPLICA_CAUGHT_UP:
+        return open ? msy_replica_caught_up(replica, space, &events[0])
+                    : replica_no_space(replica, events, 1);
     case MSY_REPLICA_ERASURE:
         return open ? msy_erasure_event(replica, space, &events[0])
                     : replica_no_space(replica, events, 1);
@@ -369,6 +373,7 @@ bool msy_replica_frees_space(const struct msy_replica_event *events, uint32_t co
         removes =
             events[i].type == MSY_REPLICA_SWEEP || events[i].type == MSY_REPLICA_COMPACT ||
             events[i].type == MSY_REPLICA_ERASURE || events[i].type == MSY_REPLICA_OFFER ||
+            events[i].type == MSY_REPLICA_CAUGHT_UP ||
             (events[i].type == MSY_REPLICA_LEAVE && events[i].erase != 0) ||
             (events[i].type == MSY_REPLICA_CHANGES && replica_only_control(events[i].bytes)) ||
             (events[i].type == MSY_REPLICA_COMMIT && replica_commit_frees_space(events[i].request));

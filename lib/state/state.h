@@ -15,6 +15,7 @@
 #include <meshsync/space.h>
 #include <meshsync/watch.h>
 
+#include "access/catch_up.h"
 #include "access/device_name.h"
 #include "access/membership.h"
 #include "access/permissions_cache.h"

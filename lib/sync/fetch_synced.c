@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides when this node has caught up with a peer in a space. Declared in fetch_missing.h. */
+#include "sync/catch_up.h"
 #include "sync/fetch.h"
 #include "sync/fetch_gaps.h"
 #include "sync/fetch_image.h"
@@ -87,6 +88,7 @@ void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space)
         synced = !msy_fetch_tags_awaited(mesh, space, link, channel) && synced &&
                  !want_awaits_snapshot(mesh, space, link, channel);
         if (synced && !channel->fetch->synced) {
+            msy_catch_up_synced(mesh, space, link, channel);
             struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_SYNCED);
             if (effect != NULL) {
                 effect->link = link->number;

@@ -382,6 +382,7 @@ const struct msy_subsystem msy_sync_subsystem = {
             [MSY_MESSAGE_GET_IMAGE] = msy_serve_on_get_image,
             [MSY_MESSAGE_IMAGE] = msy_fetch_on_image,
             [MSY_MESSAGE_TAG] = msy_fetch_on_tag,
+            [MSY_MESSAGE_INCOMPLETE] = msy_catch_up_on_incomplete,
             [MSY_MESSAGE_MEND] = msy_fetch_repair_on_request,
             [MSY_MESSAGE_MENDED] = msy_fetch_repair_on_reply,
             [MSY_MESSAGE_TERMS] = msy_pace_round_on_terms,

@@ -6,6 +6,7 @@
 #define MSY_SYNC_SYNC_H
 
 #include "peer/peer.h"
+#include "sync/catch_up.h"
 #include "sync/compare_acks.h"
 #include "sync/compare_content_digest.h"
 #include "sync/compare_start.h"

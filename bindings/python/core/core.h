@@ -438,6 +438,7 @@ int core_add_compact(PyObject *module);
 int core_add_rules(PyObject *module);
 int core_add_erase(PyObject *module);
 int core_add_text(PyObject *module);
+int core_add_catch_up(PyObject *module);
 int core_add_space_relay(PyObject *module);
 int core_add_content(PyObject *module);
 int core_add_folder(PyObject *module);

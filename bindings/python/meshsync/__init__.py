@@ -75,6 +75,7 @@ from ._text import List, Lists, Text, Texts
 from ._txn import Txn
 from ._undo import Undone
 from ._values import Content, Extension
+from ._wait import CatchUp
 from ._watch import Event, Watch
 
 _core.setup(_errors.of_status, _values.encode, _values.decode, _cells)
@@ -83,7 +84,8 @@ __version__ = _core.version
 
 __all__ = [
     "Access", "ArgumentWarning", "Availability", "BackupReport", "Branch", "Budget", "BundleReport",
-    "Busy", "ByColumn", "Change", "ClockWrong", "Closed", "ColumnDrift", "ColumnProfile", "Columns",
+    "Busy", "ByColumn", "CatchUp", "Change", "ClockWrong", "Closed",
+    "ColumnDrift", "ColumnProfile", "Columns",
     "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport", "ContentStatus", "Contents",
     "Contested", "Corrupt", "Counters", "Decision", "Difference", "DiskFull", "DriftReport",
     "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields",

@@ -5,15 +5,39 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from datetime import datetime, timezone
 from threading import Event
+from typing import NamedTuple
 
-from . import _arguments
+from . import _arguments, _core
 from ._arguments import U32_MAX, flag, integer
 from ._errors import Timeout
 from ._space_relay import RelayMixin
 
 _SLICE_S = 0.1
 _RELAY_READY = ("live", "paused")
+_CAUSES = (None, "joined", "rejoined", "restored", "repaired")
+_ROUTES = (None, "peer", "relay", "bundle", "alone", "assumed")
+
+
+class CatchUp(NamedTuple):
+    """Whether a node has caught up since it joined a space, was restored or was repaired.
+
+    Attributes:
+        caught_up: False while other members may have changes that this node has lost or never got.
+        has_data: True after the first sync, even with an outdated source.
+        cause: "joined", "rejoined", "restored" or "repaired", even after catching up.
+        route: How the node caught up: "peer", "relay", "bundle", "alone" or "assumed".
+        since: The time of the cause.
+        message: The cause and the remedy, unless the node has caught up.
+    """
+
+    caught_up: bool
+    has_data: bool
+    cause: str | None
+    route: str | None
+    since: datetime | None
+    message: str | None
 
 
 class WaitMixin(RelayMixin):
@@ -33,6 +57,8 @@ class WaitMixin(RelayMixin):
                     why = refusal["message"]
                 elif (relay := self.relay()) is not None and relay.problem is not None:
                     why = relay.problem
+                elif (state := self.catch_up_state()).has_data and state.message:
+                    why += f"; {state.message}"
                 raise Timeout(f"{failure} after {timeout:g} s: {why}")
 
     def wait(self, version: str | None = None, *, timeout: float = 30, peers: int = 0,
@@ -71,21 +97,34 @@ class WaitMixin(RelayMixin):
             late.version = version
             raise
 
+    def catch_up_state(self) -> CatchUp:
+        """Return whether this node has caught up since it joined, was restored or was repaired."""
+        caught_up, has_data, cause, route, since_ms, message = _core.catch_up(self, False)
+        since = datetime.fromtimestamp(since_ms / 1000, timezone.utc) if since_ms else None
+        return CatchUp(bool(caught_up), bool(has_data), _CAUSES[cause], _ROUTES[route], since,
+                       message or None)
+
+    def assume_caught_up(self) -> None:
+        """Declare that this node has caught up, because the other members are gone for good."""
+        _core.catch_up(self, True)
+
     def catch_up(self, timeout: float = 30) -> None:
         """Wait until this node is connected to peers and has received all their changes.
 
-        If the space has a relay and no peer is connected, this is wait_relay(). Raises Timeout
-        after `timeout` seconds.
+        If the space has a relay and no peer is connected, this is wait_relay(). Either way,
+        catch_up_state() must agree. Raises Timeout after `timeout` seconds.
         """
         timeout = _arguments.timeout("timeout", timeout)
         relayed, until = self.relay() is not None, time.monotonic() + timeout
 
         def ready(wait_ms: int) -> bool:
             peers = [peer for peer in self.node.peers() if peer["spaces"]]
-            if peers and all(peer["state"] == "live" and not peer["behind"] for peer in peers):
-                return True
+            synced = bool(peers) and all(peer["state"] == "live" and not peer["behind"]
+                                         for peer in peers)
             if relayed and not peers and (relay := self.relay()) and relay.state in _RELAY_READY:
                 self.wait_relay(max(0.0, until - time.monotonic()))
+                synced = True
+            if synced and self.catch_up_state().caught_up:
                 return True
             time.sleep(min(wait_ms, 20) / 1000)
             return False

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "commands/catch_up.h"
 #include "commands/compact_blocker.h"
 #include "commands/mailbox.h"
 #include "commands/outlook.h"
@@ -301,6 +302,9 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
         if (status == MESHSYNC_OK) {
             status = meshsync_space_refusal(space, &refusal, &error);
         }
+        meshsync_catch_up state = {.size = sizeof state};
+        status =
+            status == MESHSYNC_OK ? meshsync_space_catch_up_get(space, &state, &error) : status;
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
@@ -334,8 +338,8 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
                           info.clashes);
             }
         }
-        const bool good = status_install(ctx, &info, item) && status_previous(ctx, &info, item) &&
-                          status_outdated(ctx, &info, item) &&
+        const bool good = catch_up_report(ctx, &state, item) && status_install(ctx, &info, item) &&
+                          status_previous(ctx, &info, item) && status_outdated(ctx, &info, item) &&
                           space_relay_report(ctx, space, item) &&
                           status_compaction(ctx, space, item) && summary_of_space(ctx, space, item);
         json_decref(item);

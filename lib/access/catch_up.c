@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which sources close a gap in a space's history. */
+#include "access/catch_up.h"
+
+#include "access/membership.h"
+#include "access/relay_record.h"
+#include "secure/crypto.h"
+
+static bool gap_has_heard(const struct msy_history_gap *gap, const uint8_t *device)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < gap->heard_count && !found; i++) {
+        found = memcmp(gap->heard[i], device, sizeof gap->heard[i]) == 0;
+    }
+    return found;
+}
+
+/* Returns OK if there is a member that this node has not heard from, and E_END if not. */
+static meshsync_status gap_find_member(const struct msy_gap_space *space,
+                                       const struct msy_history_gap *gap)
+{
+    uint8_t device[32] = {0};
+    uint8_t self[sizeof device] = {0};
+    meshsync_bytes owner = {NULL, 0};
+    meshsync_status status =
+        msy_store_get(space->txn, MSY_TABLE_META, msy_key_name(MSY_META_IDENTITY), &owner);
+    if (status == MESHSYNC_OK && owner.len == sizeof self) {
+        memcpy(self, owner.data, sizeof self);
+    }
+    status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    while (status == MESHSYNC_OK &&
+           (status = msy_access_next(space->txn, space->number, device)) == MESHSYNC_OK) {
+        struct msy_access access = {.member = false};
+        if (memcmp(device, self, sizeof self) != 0 && !gap_has_heard(gap, device)) {
+            status = msy_perms_cache_may(space->perms, space->txn, space->number, device, &access);
+        }
+        if (access.member && access.why != MSY_ACCESS_RECOVERY) {
+            break;
+        }
+    }
+    return status;
+}
+
+/* Returns OK if the space has a relay, and E_END if not. */
+static meshsync_status gap_find_relay(const struct msy_gap_space *space)
+{
+    struct msy_relay_place place = {.address = ""};
+    struct msy_perms *perms = NULL;
+    uint32_t first = 0;
+    bool recorded = false;
+    meshsync_status status = msy_space_first(space->txn, space->number, &first);
+    if (status == MESHSYNC_OK) {
+        status = msy_perms_cache_get(space->perms, space->txn, space->number, &perms);
+    }
+    if (status == MESHSYNC_OK) {
+        status =
+            msy_relay_place_of(space->perms->alloc, space->txn, first, perms, &place, &recorded);
+    }
+    return status == MESHSYNC_OK && place.address[0] == '\0' ? MESHSYNC_E_END : status;
+}
+
+/* Closes the gap if no source is left that could have more. Damaged records leave it open. */
+static meshsync_status gap_settle(const struct msy_gap_space *space, struct msy_history_gap *gap,
+                                  uint8_t route)
+{
+    if (!msy_gap_is_open(gap) || (gap->flags & MSY_GAP_HAS_DATA) == 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = gap_find_member(space, gap);
+    if (status == MESHSYNC_E_END && (gap->flags & MSY_GAP_MAILBOX_LOST) == 0) {
+        status = gap_find_relay(space);
+    }
+    gap->route = status == MESHSYNC_E_END ? route : gap->route;
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_gap_get(const struct msy_gap_space *space, struct msy_history_gap *gap)
+{
+    uint64_t genesis = 1;
+    *gap = (struct msy_history_gap){.flags = MSY_GAP_HAS_DATA};
+    if (space->row->detached) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_gap_read(space->txn, space->row->id, gap);
+    /* Earlier releases and simulations join without a row. */
+    if (status == MESHSYNC_OK && gap->cause == MESHSYNC_GAP_NONE && space->row->joining) {
+        status = msy_access_genesis(space->txn, space->number, &genesis);
+    }
+    if (genesis == 0) {
+        *gap = (struct msy_history_gap){.cause = MESHSYNC_GAP_JOINED};
+    }
+    return status == MESHSYNC_OK ? gap_settle(space, gap, MESHSYNC_ROUTE_ALONE) : status;
+}
+
+meshsync_status msy_gap_open(const struct msy_gap_space *space, meshsync_gap cause,
+                             uint64_t unix_ms, bool keeps_data)
+{
+    struct msy_history_gap gap;
+    if (cause == MESHSYNC_GAP_NONE || space->row->detached) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        keeps_data ? msy_gap_get(space, &gap) : msy_gap_read(space->txn, space->row->id, &gap);
+    const uint8_t flags = keeps_data ? gap.flags & MSY_GAP_HAS_DATA : 0;
+    if (cause == MESHSYNC_GAP_JOINED && gap.cause != MESHSYNC_GAP_NONE) {
+        cause = MESHSYNC_GAP_REJOINED;
+    }
+    gap = (struct msy_history_gap){.cause = (uint8_t)cause, .flags = flags};
+    msy_put_be64(gap.since_ms, unix_ms);
+    status = status == MESHSYNC_OK ? gap_settle(space, &gap, MESHSYNC_ROUTE_ALONE) : status;
+    return status == MESHSYNC_OK ? msy_gap_write(space->txn, space->row->id, &gap) : status;
+}
+
+meshsync_status msy_gap_open_all(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                 meshsync_gap cause, uint64_t unix_ms)
+{
+    struct msy_perms_cache perms;
+    struct msy_space_row_descriptor row;
+    struct msy_gap_space space = {&perms, txn, 0, &row};
+    meshsync_status status = MESHSYNC_OK;
+    msy_perms_cache_init(&perms, alloc, NULL);
+    while (status == MESHSYNC_OK &&
+           (status = msy_history_next_space(txn, &space.number, &row)) == MESHSYNC_OK) {
+        status = msy_gap_open(&space, cause, unix_ms, true);
+    }
+    msy_perms_cache_fini(&perms);
+    msy_wipe(&row, sizeof row);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Accounts for a source whose data has arrived. */
+static void gap_count(struct msy_history_gap *gap, const struct msy_gap_report *report)
+{
+    const bool relayed = report->route == MESHSYNC_ROUTE_RELAY;
+    const bool needs_no_date =
+        gap->cause == MESHSYNC_GAP_JOINED || (relayed && (gap->flags & MSY_GAP_MAILBOX_LOST) == 0);
+    gap->flags |= MSY_GAP_HAS_DATA;
+    if (report->source == MSY_SOURCE_COMPLETE ||
+        (report->source == MSY_SOURCE_UNDATED && needs_no_date)) {
+        gap->route = report->route;
+    } else if (report->source == MSY_SOURCE_INCOMPLETE && !relayed &&
+               gap->heard_count < MSY_GAP_HEARD_MAX && !gap_has_heard(gap, report->device)) {
+        memcpy(gap->heard[gap->heard_count++], report->device, sizeof report->device);
+    }
+}
+
+meshsync_status msy_gap_apply(const struct msy_gap_space *space,
+                              const struct msy_gap_report *report, struct msy_history_gap *gap,
+                              bool *changed)
+{
+    uint64_t genesis = 0;
+    meshsync_status status = msy_gap_read(space->txn, space->row->id, gap);
+    *changed = false;
+    if (status != MESHSYNC_OK || !msy_gap_is_open(gap) || space->row->detached) {
+        return status;
+    }
+    const struct msy_history_gap before = *gap;
+    if (report->route == MESHSYNC_ROUTE_RELAY && report->source == MSY_SOURCE_INCOMPLETE) {
+        gap->flags |= MSY_GAP_MAILBOX_LOST;
+    }
+    status = msy_access_genesis(space->txn, space->number, &genesis);
+    /* Only through bundles can a device get all data and never learn of its admission. */
+    if (status == MESHSYNC_OK && genesis != 0 &&
+        !(space->row->joining && report->route == MESHSYNC_ROUTE_PEER)) {
+        gap_count(gap, report);
+        status = gap_settle(space, gap, report->route);
+    }
+    *changed = status == MESHSYNC_OK && memcmp(&before, gap, sizeof before) != 0;
+    return status;
+}

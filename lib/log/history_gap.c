@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes the row that records a gap in a space's history. */
+#include "log/history_gap.h"
+
+#include <stddef.h>
+
+#include "secure/crypto.h"
+
+enum { GAP_KEY_BYTES = 3 + 16 };
+
+/* The id is hashed, because an erased space must leave no readable trace. */
+static meshsync_bytes gap_key(uint8_t key[GAP_KEY_BYTES], const uint8_t *id)
+{
+    const meshsync_bytes parts[] = {msy_key_name("gap"), {id, MESHSYNC_SPACE_ID_BYTES}};
+    memcpy(key, parts[0].data, parts[0].len);
+    msy_hash(key + parts[0].len, GAP_KEY_BYTES - parts[0].len, parts, 2);
+    return msy_bytes(key, GAP_KEY_BYTES);
+}
+
+static size_t gap_bytes(const struct msy_history_gap *gap)
+{
+    return offsetof(struct msy_history_gap, heard) + gap->heard_count * sizeof gap->heard[0];
+}
+
+meshsync_status msy_gap_read(struct msy_store_txn *txn, const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
+                             struct msy_history_gap *gap)
+{
+    uint8_t key[GAP_KEY_BYTES];
+    meshsync_bytes value = {NULL, 0};
+    const meshsync_status status = msy_store_get(txn, MSY_TABLE_META, gap_key(key, id), &value);
+    *gap = (struct msy_history_gap){.flags = MSY_GAP_HAS_DATA};
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (status == MESHSYNC_OK && value.len > 0 && value.len <= sizeof *gap) {
+        memcpy(gap, value.data, value.len);
+    }
+    if (gap->cause == MESHSYNC_GAP_NONE || gap->cause > MESHSYNC_GAP_REPAIRED ||
+        gap->route > MESHSYNC_ROUTE_ASSUMED || gap_bytes(gap) != value.len) {
+        *gap = (struct msy_history_gap){.cause = MESHSYNC_GAP_REPAIRED, .flags = MSY_GAP_HAS_DATA};
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_gap_write(struct msy_store_txn *txn, const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
+                              const struct msy_history_gap *gap)
+{
+    uint8_t key[GAP_KEY_BYTES];
+    return msy_store_put(txn, MSY_TABLE_META, gap_key(key, id), msy_bytes(gap, gap_bytes(gap)),
+                         MSY_PUT_ANY);
+}

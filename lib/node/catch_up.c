@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Answers whether a node has caught up in a space, and passes reports to the writer. */
+#include "node/catch_up.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "node/private_files.h"
+#include "node/share_client.h"
+
+/* Gets the space's gap. With a report, also finds out whether that would change it. */
+static meshsync_status catch_up_read(meshsync_space *space, const struct msy_gap_report *report,
+                                     struct msy_history_gap *gap, bool *changes,
+                                     meshsync_error *error)
+{
+    struct msy_spaces *spaces = &space->node->spaces;
+    struct msy_space_row_descriptor row;
+    struct msy_gap_space at = {.perms = &spaces->perms_cache, .row = &row};
+    meshsync_status status = msy_node_begin_read(space->node, &at.txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    at.number = msy_space_in(at.txn, space->number);
+    status = msy_space_descriptor(at.txn, at.number, &row);
+    if (status == MESHSYNC_OK) {
+        (void)pthread_mutex_lock(&spaces->perms_lock);
+        spaces->perms_cache.alloc = &space->node->alloc;
+        status = report != NULL ? msy_gap_apply(&at, report, gap, changes) : msy_gap_get(&at, gap);
+        (void)pthread_mutex_unlock(&spaces->perms_lock);
+    }
+    msy_wipe(&row, sizeof row);
+    msy_node_end_read(at.txn);
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status, "space \"%s\": %s", space->name,
+                                            meshsync_strerror(status));
+}
+
+meshsync_status msy_catch_up_get(meshsync_space *space, meshsync_catch_up *state,
+                                 meshsync_error *error)
+{
+    static const char *const causes[] = {"", "joined", "joined again", "was restored",
+                                         "was repaired"};
+    struct msy_history_gap gap = {.cause = MESHSYNC_GAP_NONE};
+    *state = (meshsync_catch_up){.size = sizeof *state, .heard = atomic_load(&space->heard)};
+    const meshsync_status status = catch_up_read(space, NULL, &gap, NULL, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    /* A wait for the first sync can return before the writer has stored the report. */
+    state->has_data = (gap.flags & MSY_GAP_HAS_DATA) != 0 || state->heard != 0;
+    state->caught_up = gap.cause == MESHSYNC_GAP_JOINED ? state->has_data : !msy_gap_is_open(&gap);
+    state->cause = gap.cause;
+    state->route = gap.route;
+    state->since_ms = msy_get_be64(gap.since_ms);
+    if (state->caught_up == 0) {
+        (void)snprintf(state->message, sizeof state->message,
+                       "this node has not caught up since it %s: sync with %s, or apply a new "
+                       "bundle%s",
+                       causes[gap.cause],
+                       gap.heard_count > 0 || (gap.flags & MSY_GAP_MAILBOX_LOST) != 0
+                           ? "a member that has lost nothing"
+                           : "a peer or relay",
+                       state->has_data != 0 ? "; if the other members are gone, run 'meshnode "
+                                              "space caught-up SPACE --assume'"
+                                            : "");
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status catch_up_store(meshsync_space *space, meshsync_bytes report,
+                                      meshsync_error *error)
+{
+    struct msy_answer answer;
+    struct msy_client_call call = {
+        .request = {.code = MSY_SHARE_CAUGHT_UP, .space = space->number, .data = report}};
+    if (space->node->client != NULL) {
+        return msy_client_call(space->node, &call, error);
+    }
+    struct msy_work *work = msy_work_new(space->node);
+    if (work == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    work->event = (struct msy_replica_event){
+        .type = MSY_REPLICA_CAUGHT_UP, .space = space->number, .bytes = report};
+    const meshsync_status status = msy_writer_call(&space->node->writer, work, &answer);
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", answer.error.message);
+}
+
+meshsync_status msy_catch_up_report(meshsync_space *space, const struct msy_gap_report *report,
+                                    meshsync_error *error)
+{
+    struct msy_history_gap gap;
+    bool changes = false;
+    meshsync_status status = catch_up_read(space, report, &gap, &changes, error);
+    if (changes) {
+        status = catch_up_store(space, msy_bytes(report, sizeof *report), error);
+    }
+    if (status == MESHSYNC_OK) {
+        msy_spaces_synced(space->node, space->number);
+    }
+    return status;
+}
+
+meshsync_gap msy_catch_up_join_cause(const meshsync_node *node)
+{
+    struct stat found;
+    if (node->simulation != NULL) {
+        return MESHSYNC_GAP_NONE;
+    }
+    if (fstatat(node->folder_fd, "data.mdb.damaged-1", &found, AT_SYMLINK_NOFOLLOW) == 0) {
+        return MESHSYNC_GAP_REPAIRED;
+    }
+    return fstatat(node->folder_fd, MSY_RESTORED_FILE, &found, AT_SYMLINK_NOFOLLOW) == 0
+               ? MESHSYNC_GAP_RESTORED
+               : MESHSYNC_GAP_JOINED;
+}
