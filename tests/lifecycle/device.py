@@ -1,0 +1,127 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A device: one real node behind its three public interfaces, and the model's record of it."""
+
+import contextlib
+import http.client
+import shlex
+import signal
+import subprocess
+from pathlib import Path
+from typing import Any
+
+from model import Fact
+from shell import Mismatch, Reply, Shell, expect
+
+SECRET = "msk_" + "lifecycle0" * 4 + "abc"  # The operator's API token, and the secret of stores.
+DISK_BYTES = 96 << 20
+
+
+class Device:
+    def __init__(self, shell: Shell, name: str, role: str) -> None:
+        self.shell, self.name, self.role = shell, name, role
+        self.id = ""
+        self.disk = f"{name}/disk"
+        self.home = f"{self.disk}/node"
+        self.config = f"{name}/conf"
+        self.log = Path(name, "log")
+        self.address, self.http_address = shell.reserve_address(), shell.reserve_address()
+        self.process: subprocess.Popen[bytes] | None = None
+        self.encrypted = False
+
+        self.knows: set[Fact] = set()  # It certainly has these. After a sync, it has no others.
+        self.lost: set[Fact] = set()  # It had these before its store was replaced.
+        self.exposed = False  # It has been online since the last sync.
+        self.recovering = False  # It is new, restored, repaired or rejoining, and has not synced.
+        self.inviter: Device | None = None  # Set until it has been admitted.
+        self.old_id = ""  # Set from a key rotation until the old key is revoked.
+        self.backup: tuple[set[Fact], bool] | None = None  # `knows` and `encrypted` at that time.
+
+        shell.run("mkdir", "-p", self.disk)
+        if shell.can_mount:
+            shell.run("mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES},mode=700", name, self.disk)
+            shell.callback(subprocess.run, ["umount", "--lazy", self.disk])
+        shell.append(self.config, f"[http]\nlisten = {self.http_address}\ntoken_file = ../secret\n")
+        shell.callback(self._end)
+
+    def __repr__(self) -> str:
+        return self.name
+
+    @property
+    def writes(self) -> bool:
+        return self.role != "reader"
+
+    @property
+    def manages(self) -> bool:
+        """Whether it may also tag, invite and erase."""
+        return self.role in ("member", "admin")
+
+    def _argv(self, line: str) -> list[str]:
+        unlock = ["--secret-file", "secret"] if self.encrypted and not self.process else []
+        return ["meshnode", "-d", self.home, "--json", *shlex.split(line), *unlock]
+
+    def cli(self, line: str, stdin: str = "", check: bool = True) -> Reply:
+        return self.shell.run(*self._argv(line), stdin=stdin, check=check)
+
+    def python(self, statements: str) -> Any:
+        """Runs statements on `space` with the Python package, and returns their `result`."""
+        options = "client=True" if self.process else "network=False"
+        options += ', secret_file="secret"' if self.encrypted else ""
+        program = (f'import meshsync\nwith meshsync.open("{self.home}", {options}) as node:\n'
+                   f'    space = node.space("lab")\n    {statements}')
+        self.shell.note(f"python3 -c {shlex.quote(program)}")
+        names: dict[str, Any] = {}
+        exec(program, names)
+        return names.get("result")
+
+    def http(self, path: str, method: str = "GET", body: str | None = None, token: str = SECRET,
+             check: bool = True) -> Reply:
+        """Sends a request about the space. The transcript omits reads."""
+        self._require_alive()
+        path = f"/v1/spaces/lab/{path}"
+        if method != "GET":
+            self.shell.note(shlex.join(["curl", "--oauth2-bearer", token, "-X", method,
+                                        *(["--json", body] if body else []),
+                                        self.http_address + path]))
+        link = http.client.HTTPConnection(self.http_address, timeout=3 * self.shell.patience_s)
+        with contextlib.closing(link):
+            link.request(method, path, body, {"Authorization": f"Bearer {token}",
+                                              "Content-Type": "application/json"})
+            response = link.getresponse()
+            reply = Reply(response.status, response.read())
+        if check and reply.code != 200:
+            raise Mismatch(f"{self}: {method} {path}: {reply.code} {reply.text}")
+        return reply
+
+    def scan(self, collection: str, at: str = "") -> dict[str, Any]:
+        reply = self.http(f"collections/{collection}/keys" + (f"?at={at}" if at else ""))
+        return {row["key"]: row["value"] for row in reply.rows}
+
+    def start(self, options: str = "") -> None:
+        argv = self._argv(f"run --config {self.config} --no-remember --exchange none {options}")
+        self.shell.note(f"{shlex.join(argv)} & {self}=$!; sleep 1")
+        output = Path(self.name, "output")
+        with output.open("w") as out, self.log.open("a") as log:
+            self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=out, stderr=log)
+
+        def is_ready() -> None:
+            self._require_alive()
+            expect(f"{self} is ready", '"ready"' in output.read_text(), True)
+
+        self.shell.until(is_ready)
+
+    def _require_alive(self) -> None:
+        if self.process and self.process.poll() is not None:
+            raise ChildProcessError(f"{self} has ended with status {self.process.returncode}")
+
+    def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
+        if self.process:
+            self.shell.note(f"kill -{how.name[3:]} ${self}; wait ${self}")
+            self.process.send_signal(how)
+            status = self.process.wait(3 * self.shell.patience_s)
+            self.process = None
+            expect(f"the exit status of {self}", status, 0 if how == signal.SIGTERM else -how)
+
+    def _end(self) -> None:
+        if self.process:
+            self.process.kill()
+            self.process.wait()

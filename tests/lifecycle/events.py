@@ -1,0 +1,225 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The events in a device's life, each done as the manual describes it. An event syncs first only if
+its outcome would otherwise be uncertain, so several events can overlap before the next sync."""
+
+import signal
+from collections.abc import Callable
+
+from device import DISK_BYTES, Device
+from model import Fact
+from shell import Mismatch, expect
+from world import World
+
+LARGE_VALUE_BYTES = 4_000_000
+
+
+def work(world: World, count: int, device: Device | None = None) -> None:
+    """Uses random features, on one device or on any."""
+    weights = [feature.weight for feature in world.features]
+    for feature in world.random.choices(world.features, weights, k=count):
+        able = [d for d in world.devices
+                if device in (None, d) and not d.inviter and feature.can_act(d)]
+        if able:
+            actor = world.random.choice(able)
+            world.say(f"{feature.name}: {actor}")
+            feature.act(actor)
+
+
+def notify(world: World, step: str, device: Device) -> None:
+    for feature in world.features:
+        feature.after(step, device)
+
+
+def back_up(world: World, device: Device) -> None:
+    world.say(f"backup: {device}")
+    world.shell.remove(f"{device}/backup")
+    device.cli(f"backup {device}/backup" + world.random.choice(("", " --content")))
+    device.backup = set(device.knows), device.encrypted
+    notify(world, "backup", device)
+
+
+def is_inviting(world: World, device: Device) -> bool:
+    return any(other.inviter is device for other in world.devices)
+
+
+def prepare_loss(world: World, device: Device) -> Device:
+    """Makes sure that others have a device's changes. Returns a member that can invite it again."""
+    if device is world.route.hub or world.only_at(device):
+        world.sync(world.devices)
+    return world.pick(lambda other: other.manages and other is not device)
+
+
+def lose_store(device: Device, kept: set[Fact]) -> None:
+    device.lost, device.knows, device.recovering = device.knows, set(kept), True
+
+
+def kill(world: World) -> None:
+    device = world.pick()
+    world.start(device)
+    work(world, 3, device)
+    world.begin("kill", device)
+    device.stop(signal.SIGKILL)
+
+
+def full_disk(world: World) -> None:
+    """A full node refuses writes, still sends its changes, and resumes without a restart."""
+    shell, hub = world.shell, world.route.hub
+    if not all(world.is_current(device, "access") for device in world.devices) or any(
+            device.recovering for device in world.devices):
+        world.sync(world.devices)  # A full node cannot store the records of unknown peers.
+    device = world.pick(lambda device: device.writes)
+    witness = world.pick(lambda other: other is not device and (hub in (None, device, other)))
+    word = world.word()
+    if world.chance(0.5):
+        device.stop()
+    work(world, 2, device)
+    world.start(witness)
+    work(world, 2, witness)
+    device.cli(f"put lab scratch {word} sent")
+    if shell.can_mount:
+        world.begin("full disk", device)
+        fill_disk(device)
+    witness.cli(f"put lab scratch incoming {word}")
+    world.start(device)
+    shell.until(lambda: witness.http(f"collections/scratch/keys/{word}"),
+                lambda: world.route.send(device, witness))
+    expect("a read on a full disk", device.cli(f"get lab scratch {word}")["value"], "sent")
+    shell.remove(f"{device.disk}/ballast")
+    shell.until(lambda: device.cli(f"del lab scratch {word}"))
+
+
+def fill_disk(device: Device) -> None:
+    shell = device.shell
+    shell.run("sh", "-c", f"head -c {LARGE_VALUE_BYTES} /dev/urandom > large")
+    for _ in range(DISK_BYTES // LARGE_VALUE_BYTES):
+        shell.run("sh", "-c", f"cat /dev/zero >> {device.disk}/ballast", check=False)
+        reply = device.cli("put lab scratch large --file large", check=False)
+        if reply.code != 0:
+            break
+    if "E_DISK_FULL" not in reply.text:
+        raise Mismatch(f"a write to the full disk of {device} gave: {reply.text}")
+
+
+def restore(world: World) -> None:
+    device = world.pick(lambda device: not device.old_id)
+    if not device.backup:
+        back_up(world, device)
+        work(world, 4, device)
+    prepare_loss(world, device)
+    world.begin("restore", device)
+    device.stop()
+    assert device.backup
+    known, device.encrypted = device.backup
+    world.shell.run("rm", "-r", device.home)
+    device.cli(f"restore {device}/backup")
+    lose_store(device, known)
+    notify(world, "restore", device)
+    if world.route_name != "relay" and world.chance(0.4):
+        world.say(f"{device} runs without reaching anybody")
+        device.start()
+        device.cli("folder sync lab --timeout 0.3", check=False)
+        device.stop()
+
+
+def repair(world: World) -> None:
+    device = world.pick()
+    inviter = prepare_loss(world, device)
+    world.begin("repair", device)
+    device.stop()
+    world.shell.run("truncate", "--size", "10000", f"{device.home}/data.mdb")
+    device.cli("repair")
+    world.shell.run("sh", "-c", f"rm -r {device.home}/*.damaged-*")
+    lose_store(device, set())
+    world.join(device, inviter)
+    notify(world, "repair", device)
+
+
+def compaction(world: World) -> None:
+    """Most devices compact, and a newcomer joins."""
+    if world.chance(0.5):
+        world.sync(world.devices)  # No offline peer delays this compaction.
+    world.has_snapshots = True
+    inviter = world.pick(lambda device: device.manages)
+    for device in world.devices:
+        if device is inviter or (not device.recovering and world.chance(0.7)):
+            world.begin("compaction", device)
+            device.cli("space compact lab")
+    add_newcomer(world, world.random.choice(("member", "writer", "reader")), inviter)
+
+
+def add_newcomer(world: World, role: str, inviter: Device) -> None:
+    world.say(f"a new {role} joins")
+    notify(world, "newcomer", world.add_device(f"new{next(world.numbers)}", role, inviter))
+
+
+def undo(world: World) -> None:
+    device = world.pick(lambda device: device.writes)
+    world.begin("undo", device)
+    for feature in world.features:
+        feature.undo(device)
+
+
+def erasure(world: World) -> None:
+    device = world.pick(lambda device: device.manages)
+    world.begin("erasure", device)
+    world.has_snapshots = world.is_erasing = True
+    for feature in world.features:
+        feature.erase(device)
+
+
+def revocation(world: World) -> None:
+    """The founder revokes a device, whose unsent changes must never take effect."""
+    admin = world.founder
+    device = world.pick(lambda device: device not in (admin, world.route.hub))
+    own = {fact for fact in device.knows if fact.author == device.name}
+    if (own - admin.knows or world.only_at(device) or admin.recovering or admin.old_id
+            or not world.is_current(admin, "access")):
+        world.sync([admin, device])
+    device.stop()
+    count = len(world.model.facts)
+    work(world, 4, device)
+    world.model.facts[count:] = [f for f in world.model.facts[count:] if f.author != device.name]
+    world.begin("revocation", admin)
+    admin.cli(f"access revoke lab {device.id}")
+    world.record(admin, "access", device.name, None)
+    world.devices.remove(device)
+    world.revoked.append(device)
+    if device.manages or len(world.devices) < 3:
+        add_newcomer(world, "member", admin)
+
+
+def rotation(world: World) -> None:
+    """The next sync revokes the old key. That ends its tickets and makes its backup useless."""
+    device = world.pick(lambda device: not device.old_id and not is_inviting(world, device))
+    world.begin("rotation", device)
+    device.stop()
+    device.old_id, device.id, device.backup = device.id, device.cli("key rotate")["id"], None
+    world.record(device, "access", f"key of {device}", "rotated")
+
+
+def encryption(world: World) -> None:
+    device = world.random.choice(world.devices)
+    world.begin("encryption", device)
+    device.stop()
+    cost = "" if device.encrypted else "--cost minimal"
+    device.encrypted = True
+    device.cli(f"encrypt {cost}")
+
+
+def rejoin(world: World) -> None:
+    device = world.pick()
+    inviter = prepare_loss(world, device)
+    world.begin("rejoin", device)
+    step = "leave --erase" if world.chance(0.7) else "leave"
+    device.cli(f"space {step} lab")
+    device.stop()
+    lose_store(device, device.knows if step == "leave" else set())
+    notify(world, step, device)
+    world.join(device, inviter)
+    notify(world, "rejoin", device)
+
+
+EVENTS: dict[str, Callable[[World], None]] = {
+    event.__name__.replace("_", " "): event
+    for event in (kill, full_disk, restore, repair, compaction, undo, erasure, revocation, rotation,
+                  encryption, rejoin)}

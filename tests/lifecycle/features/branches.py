@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Branches: a copy is independent of its source, and an erasure names every copy, even a deleted
+one. A key of the model is "collection/key"."""
+
+from device import Device
+from feature import Feature
+from shell import expect
+
+
+class Branches(Feature):
+    def set_up(self, founder: Device) -> None:
+        founder.cli("collection lab trunk --type register")
+        for key in ("k1", "k2", "k3"):
+            self.put(founder, "trunk", key)
+
+    def put(self, device: Device, collection: str, key: str) -> None:
+        word = self.world.word()
+        device.cli(f"put lab {collection} {key} {word}")
+        self.record(device, f"{collection}/{key}", word)
+
+    def names(self, device: Device) -> list[str]:
+        return [key for key in self.view(device) if "/" not in key]
+
+    def rows(self, device: Device, collection: str) -> dict[str, str]:
+        return {path.partition("/")[2]: word for path, word in self.view(device).items()
+                if path.startswith(f"{collection}/")}
+
+    def has_state(self, device: Device) -> bool:
+        return bool(self.names(device))
+
+    def can_act(self, device: Device) -> bool:
+        return device.manages and not device.recovering and self.is_current(device)
+
+    def act(self, device: Device) -> None:
+        name = f"branch-{next(self.world.numbers)}-x"
+        device.cli(f"branch lab trunk {name}")
+        for key, word in self.rows(device, "trunk").items():
+            self.record(device, f"{name}/{key}", word)
+        for old in self.names(device):  # The base tag of the new branch retains the old one.
+            device.cli(f"branch lab {old} --delete")
+            for path in (old, *(f"{old}/{key}" for key in self.rows(device, old))):
+                self.record(device, path, None)
+        self.record(device, name, True)
+        for collection in ("trunk", name):
+            self.put(device, collection, f"k{self.random.randint(1, 4)}")
+
+    def undo(self, device: Device) -> None:
+        """An undo in a branch restores the copied value."""
+        for name in self.names(device) if self.is_current(device) else ():
+            if rows := list(self.rows(device, name).items()):
+                key, word = self.random.choice(rows)
+                version = device.cli(f"put lab {name} {key} mistake")["version"]
+                if not self.try_undo(device, version):
+                    device.cli(f"put lab {name} {key} {word}")
+                self.record(device, f"{name}/{key}", word)
+
+    def erase(self, device: Device) -> None:
+        """Erases a key in the trunk, and wherever the command says. No copy may be left."""
+        if self.can_act(device) and (keys := list(self.rows(device, "trunk"))):
+            key = self.random.choice(keys)
+            advice = self.erase_key(device, "trunk", key).text
+            self.record_erasure(device, f"trunk/{key}")
+            for name in (fact.key for fact in self.model.about(self.name) if fact.value is True):
+                is_live = name in self.names(device)
+                if is_live or name in advice:
+                    self.erase_key(device, name, key)
+                if is_live:
+                    self.record_erasure(device, f"{name}/{key}")
+
+    def check(self, device: Device) -> None:
+        bases = [row["name"] for row in device.http("tags").rows if row["name"].endswith(".base")]
+        expect("the base tags", bases, [f"{name}.base" for name in self.names(device)])
+        for name in ("trunk", *self.names(device)):
+            expect(f"the rows of {name}", device.scan(name), self.rows(device, name))

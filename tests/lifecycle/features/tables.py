@@ -1,0 +1,39 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Typed rows, written through all three interfaces. Of concurrent rows, the last one wins."""
+
+import json
+import time
+
+from device import Device
+from feature import Keyed
+
+
+class Tables(Keyed):
+    weight = 3
+
+    def set_up(self, founder: Device) -> None:
+        founder.cli("collection lab tables --columns word:str")
+        for key in self.keys[:2]:
+            self.put(founder, key, self.world.word())
+
+    def act(self, device: Device) -> None:
+        if self.world.chance(0.3):
+            time.sleep(0.002)  # Timestamps count milliseconds, and this write must be the latest.
+            self.put(device, self.random.choice(self.keys), self.world.word())
+        else:
+            super().act(device)
+
+    def write(self, device: Device, key: str, word: str | None) -> str:
+        row = json.dumps({"word": word})
+        interface = ("python", "http", "cli")[len(self.model.facts) % 3]
+        if word is None:
+            return str(device.cli(f"del lab tables {key}")["version"])
+        if interface == "python":
+            return str(device.python(f'with space.txn() as txn: space.table("tables")["{key}"] = '
+                                     f"{row}\n    result = txn.version"))
+        if interface == "http" and device.process:
+            return str(device.http(f"collections/tables/keys/{key}", "PUT", row)["version"])
+        return str(device.cli(f"put lab tables {key} '{row}'")["version"])
+
+    def read(self, device: Device, at: str = "") -> dict[str, str]:
+        return {key: row["word"] for key, row in device.scan("tables", at).items()}

@@ -1,0 +1,49 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tags: the tagged rows and files stay readable on every device, until they are erased."""
+
+import dataclasses
+from functools import partial
+
+from device import Device
+from feature import Feature, Keyed
+from model import Fact
+from shell import expect
+
+
+@dataclasses.dataclass
+class Tag:
+    facts: set[Fact]
+    uncertain: set[tuple[str, str]]  # Topics and keys whose changes may have been on their way.
+
+
+class Tags(Feature):
+    def can_act(self, device: Device) -> bool:
+        return device.manages and not device.recovering
+
+    def act(self, device: Device) -> None:
+        names = [name for name in self.view(device) if self.is_current(device, name)]
+        if len(names) > 1:
+            name = self.random.choice(names)
+            device.cli(f"tag lab {name} --delete")
+            self.record(device, name, None)
+        name = f"v{next(self.world.numbers)}"
+        device.cli(f"tag lab {name}")
+        unknown = set(self.model.facts) - device.knows if device.exposed else set()
+        self.record(device, name, Tag(set(device.knows), {(f.topic, f.key) for f in unknown}))
+
+    def check(self, device: Device) -> None:
+        names = {row["name"] for row in device.http("tags").rows if row["name"].startswith("v")}
+        expect("the tags", names, set(self.view(device)))
+        for name, tag in self.view(device).items():
+            for feature in self.world.features:
+                if isinstance(feature, Keyed) and feature.name in ("tables", "files"):
+                    self.world.eventually(partial(self.compare, device, feature, name, tag))
+
+    def compare(self, device: Device, feature: Keyed, name: str, tag: Tag) -> None:
+        found = feature.read(device, name)
+        expected = self.model.view(feature.name, device.knows, tag.facts)
+        # An erasure reaches tags only once every administrator has acknowledged it.
+        tagged = self.model.view(feature.name, tag.facts) if self.world.is_erasing else expected
+        for key in feature.keys:
+            if (feature.name, key) not in tag.uncertain and found.get(key) != tagged.get(key):
+                expect(f"{key} of {feature.name} at {name}", found.get(key), expected.get(key))

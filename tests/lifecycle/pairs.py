@@ -1,0 +1,33 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reports which pairs of features, events and routes the passing sequences have covered."""
+
+from collections import Counter
+
+from events import EVENTS
+from feature import discover
+from routes import ROUTES
+
+
+def report(counts: Counter[tuple[str, str]], can_mount: bool) -> bool:
+    """Prints the number of seeds for each pair. Returns whether no possible pair is missing."""
+    features = [feature.name for feature in discover()]
+    reasons = {(feature.name, other): reason
+               for feature in discover() for other, reason in feature.inapplicable.items()}
+    applicable = []
+    for rows, columns in ((features, [*EVENTS]), ([*features, *EVENTS], [*ROUTES])):
+        print("\n" + " " * 10, *columns, sep="  ")
+        for row in rows:
+            cells = (f"{'-' if (row, column) in reasons else counts[row, column]:>{len(column)}}"
+                     for column in columns)
+            print(row.ljust(10), *cells, sep="  ")
+            applicable += [(row, column) for column in columns if (row, column) not in reasons]
+    print()
+    for pair, reason in reasons.items():
+        print(f"inapplicable: {' x '.join(pair)}: {reason}")
+    missing = [pair for pair in applicable if not counts[pair]]
+    if missing:
+        print("not covered:", ", ".join(map(" x ".join, missing)))
+    if not can_mount:
+        print("a full disk is not covered, because this user cannot mount a tmpfs in a namespace")
+    print(f"{len(applicable) - len(missing)} of {len(applicable)} applicable pairs covered")
+    return all("full disk" in pair and not can_mount for pair in missing)

@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The four ways in which the devices of a sequence reach each other."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from device import Device
+from model import Fact
+
+if TYPE_CHECKING:
+    from world import World
+
+
+class Route:
+    hub: Device | None = None  # A member that takes part in every sync.
+    group_min = 2  # The fewest devices that can sync.
+
+    def __init__(self, world: World) -> None:
+        self.world = world
+        self.stored: set[Fact] = set()  # The facts that the route itself delivers to any device.
+
+    def set_up(self) -> None:
+        """Runs once the founder has created the space."""
+
+    def start(self, device: Device) -> None:
+        device.start()
+
+    def send(self, sender: Device, receiver: Device) -> None:
+        """Moves changes in one direction, unless running nodes do that by themselves."""
+
+    def exchange(self, group: list[Device]) -> None:
+        for other in group[1:]:
+            self.send(other, group[0])
+        for other in group[1:]:
+            self.send(group[0], other)
+
+    def flush(self, group: list[Device]) -> None:
+        """Waits until the devices have received from the route, and sent to it, all they can."""
+
+
+class Direct(Route):
+    def start(self, device: Device) -> None:
+        peers = (f" --peer {other.address}" for other in self.world.devices if other.process)
+        device.start(f"--listen {device.address}" + "".join(peers))
+
+
+class Hub(Route):
+    def set_up(self) -> None:
+        self.hub = self.world.add_device("hub", "member", self.world.founder)
+
+    def start(self, device: Device) -> None:
+        assert self.hub
+        device.start(f"{'--listen' if device is self.hub else '--peer'} {self.hub.address}")
+        for other in self.world.devices:
+            if device is self.hub and other is not device and other.process:
+                for verb in ("remove", "add"):  # This only shortens the delay before it redials.
+                    other.cli(f"peer {verb} {device.address}")
+
+
+class Relay(Route):
+    group_min = 1
+
+    def set_up(self) -> None:
+        self.host = Device(self.world.shell, "relay", "")
+        ticket = self.host.cli(f"relay create lab --address {self.host.address}")["ticket"]
+        self.host.start(f"--listen {self.host.address}")
+        self.world.founder.cli(f"relay add lab {ticket}")
+
+    def flush(self, group: list[Device]) -> None:
+        for device in group:
+            device.cli("wait lab --relay --timeout 5")
+            self.stored |= device.knows
+
+
+class Bundles(Route):
+    def send(self, sender: Device, receiver: Device) -> None:
+        # A sender can encrypt only for the keys that it knows.
+        is_known = not sender.recovering and self.world.is_current(sender, "access")
+        plain = "--plaintext" if sender.encrypted and (receiver.inviter or not is_known) else ""
+        for name in ("request", "bundle"):
+            self.world.shell.remove(name)
+        receiver.cli("bundle request lab request")
+        sender.cli(f"bundle create lab bundle --since request --content {plain}")
+        receiver.cli("bundle apply bundle --trust")
+
+
+ROUTES: dict[str, type[Route]] = {"direct": Direct, "hub": Hub, "relay": Relay, "bundles": Bundles}

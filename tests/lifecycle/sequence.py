@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Turns a seed into a sequence: rounds of work and events, each followed by a partial sync."""
+
+from pathlib import Path
+
+from events import EVENTS, back_up, work
+from shell import expect
+from world import World
+
+ROUNDS = 3
+
+
+def play(world: World) -> None:
+    world.set_up()
+    if world.chance(0.6):
+        device = world.pick(lambda device: device.role == "member")
+        role = world.random.choice(("admin --level 2", "signer"))
+        world.founder.cli(f"access grant lab {device.id} {role}")
+    for feature in world.features:
+        device = world.pick(feature.can_act)
+        world.say(f"{feature.name}: {device}")
+        feature.act(device)
+    world.sync(world.devices)
+    for number in range(1, ROUNDS + 1):
+        play_round(world)
+        world.sync(world.devices if number == ROUNDS else [world.pick()])
+    if world.revoked:
+        return_of_the_revoked(world)
+    inspect_stores(world)
+
+
+def play_round(world: World) -> None:
+    world.say("some devices go offline")
+    for device in world.devices:
+        if world.chance(0.5):
+            device.stop()
+            device.exposed = False
+    for device in world.devices:
+        if not device.backup and world.chance(0.6):
+            back_up(world, device)
+    work(world, 5)
+    for event in world.random.choices(list(EVENTS.values()), k=world.random.randint(1, 3)):
+        event(world)
+        work(world, 2)
+
+
+def return_of_the_revoked(world: World) -> None:
+    """Revoked devices come online, and also hand in their excluded changes as bundles."""
+    world.say(f"the revoked devices return: {world.revoked}")
+    for device in world.revoked:
+        device.cli(f"bundle create lab {device}/bundle {'--plaintext' if device.encrypted else ''}")
+        world.start(device)
+        world.pick().cli(f"bundle apply {device}/bundle --trust", check=False)
+    world.founder.cli("put lab scratch news confidential")
+    world.sync(world.devices)
+    for device in world.revoked:
+        expect(f"the exit code of a read of new data on {device}",
+               device.cli("get lab scratch news", check=False).code, 1)
+        device.stop()
+
+
+def inspect_stores(world: World) -> None:
+    """Every store passes verification, and holds neither erased nor unencrypted values."""
+    world.say("inspect the stores")
+    erased = [fact.value for fact in world.model.facts if fact.erased_by and fact.value]
+    for device in world.devices:
+        device.stop()
+        device.cli("verify lab")
+        if hidden := ["value-"] if device.encrypted else erased:
+            device.cli("shrink")
+            for path in filter(Path.is_file, Path(device.home).rglob("*")):
+                content = path.read_bytes()
+                expect(f"values in {path}", [w for w in hidden if w.encode() in content], [])

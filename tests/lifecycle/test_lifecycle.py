@@ -1,0 +1,134 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Shows that features stay correct through the events of a device's life, over every route. Each
+seed drives real nodes through a random sequence, and compares them with a plain model."""
+
+import argparse
+import dataclasses
+import logging
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+import warnings
+import zlib
+from collections import Counter
+from concurrent.futures import ProcessPoolExecutor, as_completed
+from pathlib import Path
+
+import pairs
+from routes import ROUTES
+from sequence import play
+from shell import Mismatch, Shell
+from world import World
+
+LOG_LINES = 8  # Of each node, after a failure.
+
+
+@dataclasses.dataclass
+class Outcome:
+    text: str
+    covered: set[tuple[str, str]] | None  # None after a failure.
+
+
+def describe(error: Exception) -> str:
+    """The end of each node's log and the failure, as shell comments."""
+    lines = [f"{log}: {line}" for log in sorted(Path().glob("*/log"))
+             for line in log.read_text(errors="replace").splitlines()[-LOG_LINES:]]
+    if not isinstance(error, Mismatch):
+        lines += "".join(traceback.format_exception(error)).splitlines()
+    return "".join(f"\n# {line}" for line in lines)
+
+
+def run_seed(seed: int, args: argparse.Namespace) -> Outcome:
+    os.environ["PATH"] = f"{args.build}:{os.defpath}"
+    sys.path.insert(0, str(args.build / "python"))
+    logging.disable()
+    warnings.simplefilter("ignore")
+    route, begin = [*ROUTES][seed % len(ROUTES)], time.monotonic()
+    with Shell(args.patience, args.in_namespace) as shell:
+        folder = shell.enter_context(tempfile.TemporaryDirectory(prefix="lifecycle-"))
+        shell.callback(os.chdir, os.getcwd())
+        os.chdir(folder)
+        world = World(shell, seed, route)
+        try:
+            play(world)
+        except Exception as error:
+            if args.keep:
+                subprocess.run(["cp", "-a", folder, args.keep / str(seed)])
+            replay = shlex.join(["python3", sys.argv[0], f"--build={args.build}", f"--seed={seed}"])
+            return Outcome("\n".join([f"# The commands of seed {seed}:", *shell.transcript,
+                                      describe(error), f"FAILED seed {seed} ({route}): {error}",
+                                      f"replay: {replay}"]), None)
+    steps = [line for line in shell.transcript if line.startswith("\n#")]
+    summary = (f"ok seed {seed} ({route}): {len(steps)} steps with checksum "
+               f"{zlib.crc32(''.join(steps).encode()):08x}, {time.monotonic() - begin:.0f} s")
+    return Outcome("\n".join([*(shell.transcript if args.verbose else ()), summary]), world.covered)
+
+
+def enter_namespace() -> None:
+    """Restarts the test in a private mount namespace, if it can mount small disks there."""
+    unshare = ["unshare", "-m" if os.geteuid() == 0 else "-rm"]
+    with tempfile.TemporaryDirectory() as folder:
+        probe = [*unshare, "mount", "-t", "tmpfs", "probe", folder]
+        if not shutil.which("unshare") or subprocess.run(probe, capture_output=True).returncode:
+            return
+    os.execvp("unshare", [*unshare, sys.executable, *sys.argv, "--in-namespace"])
+
+
+def parse_arguments() -> argparse.Namespace:
+    def absolute(text: str) -> Path:
+        return Path(text).resolve()
+
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("--build", type=absolute, default=os.environ.get("MESHSYNC_BUILD", "build"),
+        help="the folder with the meshnode and python/ to test")
+    add("--seed", type=int, default=os.environ.get("MESHSYNC_SEED", "1"), help="the first seed")
+    add("--seeds", type=int, default=1, help="the number of consecutive seeds")
+    add("--jobs", type=int, default=4, help="the number of seeds that run at once")
+    add("--patience", type=float, default=120, help="the seconds after which a wait fails")
+    add("--all-pairs", action="store_true", help="fail unless every applicable pair is covered")
+    add("--keep", type=absolute, help="copy the nodes of failing seeds into this folder")
+    add("--verbose", action="store_true", help="print the commands of passing seeds too")
+    add("--in-namespace", action="store_true", help=argparse.SUPPRESS)
+    args = parser.parse_args()
+    if not all((args.build / name).exists() for name in ("meshnode", "python/meshsync")):
+        parser.error(f"{args.build} is incomplete; run 'make meshnode python'")
+    if args.seeds < 1 or args.jobs < 1:
+        parser.error("--seeds and --jobs must be at least 1")
+    return args
+
+
+def main() -> int:
+    args = parse_arguments()
+    if not args.in_namespace:
+        enter_namespace()
+    if args.keep:
+        args.keep.mkdir(parents=True, exist_ok=True)
+    counts: Counter[tuple[str, str]] = Counter()
+    failed = []
+    with ProcessPoolExecutor(min(args.jobs, args.seeds)) as pool:
+        seeds = {pool.submit(run_seed, seed, args): seed
+                 for seed in range(args.seed, args.seed + args.seeds)}
+        try:
+            for future in as_completed(seeds):
+                outcome = future.result()
+                print(outcome.text, flush=True)
+                counts.update(outcome.covered)
+                if outcome.covered is None:
+                    failed.append(seeds[future])
+        finally:
+            pool.shutdown(cancel_futures=True)
+    is_complete = bool(counts) and pairs.report(counts, args.in_namespace)
+    print(f"{args.seeds - len(failed)} of {args.seeds} seeds passed"
+          + (f"; failed: {sorted(failed)}" if failed else ""))
+    return 1 if failed or (args.all_pairs and not is_complete) else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
