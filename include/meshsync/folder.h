@@ -94,7 +94,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_verify(meshsync_
 typedef enum meshsync_folder_state {
     MESHSYNC_FOLDER_IDLE = 0,      /**< No known work remains. */
     MESHSYNC_FOLDER_SYNCING = 1,   /**< Files are being scanned, fetched or written. */
-    MESHSYNC_FOLDER_WAITING = 2,   /**< Local changes wait for the first sync with a peer. */
+    MESHSYNC_FOLDER_WAITING = 2,   /**< The folder waits until the node has caught up. */
     MESHSYNC_FOLDER_UNMOUNTED = 3, /**< The directory or its .meshsync/id file is missing. */
     MESHSYNC_FOLDER_FAILED = 4     /**< An error interrupted the work, which will be retried. */
 } meshsync_folder_state;
@@ -184,7 +184,7 @@ meshsync_folder_list(meshsync_space *space, const char *collection, uint32_t kin
 /**
  * Scan the directory, and wait until its changes are committed and it has all wanted files that
  * this node knows of. The call does not wait for peers to receive anything. Conflicts, problems and
- * held deletions do not make it fail; see meshsync_folder_get_info().
+ * held files or deletions do not make it fail; see meshsync_folder_get_info().
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TIMEOUT    Work remains, and @p error says which. The work continues.
@@ -258,6 +258,25 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_restore(meshsync
  * @since 0.3
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_approve(meshsync_space *space,
+                                                                        const char *collection,
+                                                                        const char *pattern,
+                                                                        uint64_t *count,
+                                                                        meshsync_error *error);
+
+/**
+ * Commit files that are held because they may be stale: they were, or may have been, deleted,
+ * replaced or erased elsewhere. Held files are listed as problems, and the `reason` of an idle
+ * folder has their number. A file whose key has another value becomes a conflict. Held deletions
+ * stay held.
+ *
+ * @param[out] count  Receives the number of files. May be NULL.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_REFUSED  The folder is receive-only.
+ * @threads Any. Blocks on the disk.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_publish(meshsync_space *space,
                                                                         const char *collection,
                                                                         const char *pattern,
                                                                         uint64_t *count,

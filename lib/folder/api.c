@@ -344,3 +344,9 @@ meshsync_status meshsync_folder_approve(meshsync_space *space, const char *colle
 {
     return msy_folder_run_command(space, collection, MSY_FOLDER_APPROVE, pattern, count, error);
 }
+
+meshsync_status meshsync_folder_publish(meshsync_space *space, const char *collection,
+                                        const char *pattern, uint64_t *count, meshsync_error *error)
+{
+    return msy_folder_run_command(space, collection, MSY_FOLDER_PUBLISH, pattern, count, error);
+}

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Gets, releases and restores files, approves deletions, and lists notable paths. */
+/* Gets, releases and restores files, approves held changes, and lists notable paths. */
 #include "folder/commands.h"
 
 #include <stdio.h>
@@ -61,6 +61,12 @@ static bool commands_mark(struct msy_folder *folder, enum msy_folder_command com
         record->choice = MSY_CHOICE_GET;
         break;
     case MSY_FOLDER_APPROVE: break;
+    case MSY_FOLDER_PUBLISH:
+        if (record->wait != MSY_WAIT_OUTDATED) {
+            return false;
+        }
+        record->hold = MSY_HOLD_APPROVED;
+        break;
     }
     msy_folder_record_put(&folder->rows, record, &folder->progress.totals);
     msy_folder_enqueue(folder, MSY_ROW_CHANGED, record,
@@ -73,11 +79,17 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
 {
     struct msy_row row = {.kind = command == MSY_FOLDER_GET       ? MSY_ROW_ABSENT
                                   : command == MSY_FOLDER_RELEASE ? MSY_ROW_RECORD
+                                  : command == MSY_FOLDER_PUBLISH ? MSY_ROW_PROBLEM
                                                                   : MSY_ROW_HELD};
     uint64_t count = 0;
     if (command == MSY_FOLDER_APPROVE && !folder->may_delete) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_REFUSED,
                        "this folder may not delete keys: restore the files instead");
+        return 0;
+    }
+    if (command == MSY_FOLDER_PUBLISH && !folder->may_write) {
+        (void)msy_fail(&folder->reason, MESHSYNC_E_REFUSED,
+                       "the folder is receive-only: move or delete the files instead");
         return 0;
     }
     while (msy_folder_next(folder, &row)) {

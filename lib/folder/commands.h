@@ -9,7 +9,8 @@ enum msy_folder_command {
     MSY_FOLDER_GET,
     MSY_FOLDER_RELEASE,
     MSY_FOLDER_RESTORE,
-    MSY_FOLDER_APPROVE
+    MSY_FOLDER_APPROVE,
+    MSY_FOLDER_PUBLISH
 };
 /* Implements the public function of that name. On failure, see folder->reason. */
 meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_entry *entry,

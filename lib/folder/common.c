@@ -35,6 +35,9 @@ static void folder_code_progress(struct msy_row_codec *codec, struct msy_folder_
     progress->generation = (uint32_t)msy_row_number(codec, progress->generation);
     progress->needs_setup = msy_row_number(codec, progress->needs_setup) != 0;
     progress->awaits_peer = msy_row_number(codec, progress->awaits_peer) != 0;
+    if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) { /* Since release 0.4. */
+        progress->gap_ms = msy_row_number(codec, progress->gap_ms);
+    }
 }
 
 static void folder_code_settings(struct msy_row_codec *codec, struct msy_folder *folder)

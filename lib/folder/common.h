@@ -15,9 +15,12 @@ enum {
     MSY_FOLDER_CLOSED_MS = 200,       /* A closed file has settled after this time, */
     MSY_FOLDER_IDLE_MS = 1000,        /* and any file after this time without a write. */
     MSY_FOLDER_COPYING_MS = 60000,    /* An old copy is complete after this time without a file. */
+    MSY_FOLDER_COPY_PAUSE_MS = 2000,  /* The same, for files that look new by their mtimes. */
     MSY_FOLDER_FEW_DELETIONS = 16,    /* A number that is far below any delete guard. */
     MSY_FOLDER_GROUP_FILES_MAX = 1000 /* Larger transactions are installed file by file. */
 };
+
+#define MSY_FOLDER_PUBLISH_TEXT "or run 'meshnode folder approve --publish'"
 
 /* The stored part of a folder that can change while it runs. */
 struct msy_folder_progress {
@@ -26,8 +29,9 @@ struct msy_folder_progress {
     uint64_t erasure;    /* Identifies the last erasure that was carried out here. */
     uint64_t next_slot;  /* Names the files in .meshsync. Its upper bits are a Unix time. */
     uint64_t serial;     /* The value of `next_slot` that .meshsync/serial has at least. */
-    uint64_t merge_ms;   /* The Unix time at which the first scan began, or 0 after its end. */
-    uint64_t copy_ms;    /* The Unix time at which the directory was last synced before it, or 0. */
+    uint64_t merge_ms;   /* The Unix time at which the merge began, or 0 after its end. */
+    uint64_t copy_ms;    /* In a merge, files that were written after this Unix time are new. */
+    uint64_t gap_ms;     /* Identifies the last loss of history that has voided the records. */
     uint32_t generation; /* Increases when the content store has forgotten the files. */
     bool needs_setup;    /* The collection and its guard may not exist yet. */
     bool awaits_peer;    /* The directory may be newer than the node's store. */
@@ -82,6 +86,14 @@ struct msy_folder {
     uint64_t copying_ms;  /* Until when an old copy may still be arriving, or 0. */
     uint64_t released;    /* Number of files released so far. */
     uint64_t directories; /* The next position for MSY_ROW_DIRECTORY. */
+
+    /* What folder/stale.h goes by. */
+    uint64_t erased_ms;  /* The Unix time of the collection's last erasure, or 0, */
+    uint64_t erased_lsn; /* among the erasures up to this one. */
+    bool is_compacted;   /* The history may lack versions of the collection. */
+    bool has_new_mtimes; /* The directory was copied without its mtimes since the last scan. */
+    bool has_held;       /* There may be hints of held files. */
+    bool has_worked;     /* Since the node was opened. */
 
     /* See meshsync_folder_info. Other threads read these two. */
     _Atomic uint64_t work_done_bytes, work_total_bytes;

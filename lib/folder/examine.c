@@ -10,6 +10,7 @@
 #include "folder/follow.h"
 #include "folder/observe.h"
 #include "folder/stage.h"
+#include "folder/stale.h"
 #include "fs/fs.h"
 
 enum {
@@ -85,7 +86,16 @@ static bool examine_file(struct examine *at, const char *local)
         !msy_folder_content_info(at->folder, &known->content.root).is_complete) {
         known->generation = 0;
     }
+    /* A file that stays held need not be hashed again. */
+    if (known == NULL && at->waited == MSY_WAIT_OUTDATED && at->record->hold != MSY_HOLD_APPROVED &&
+        msy_folder_version_find(at->facts, &at->record->held.content) < 0) {
+        seen.known = &at->record->held;
+    }
     const enum msy_observed result = msy_folder_observe(at->folder, &seen);
+    seen.known = known;
+    if ((result == MSY_SEEN_OPEN || result == MSY_SEEN_PROBLEM) && known == NULL) {
+        msy_stale_defer(at->folder, at->record, &seen.found);
+    }
     if (result == MSY_SEEN_UNSETTLED) {
         msy_folder_postpone(at->folder, at->record, at->flags, MSY_FOLDER_CLOSED_MS);
         at->is_postponed = true;
@@ -499,66 +509,6 @@ static bool examine_is_ignored(struct examine *at)
                                      : examine_directory_version(at) >= 0);
 }
 
-/* True if the file was in the directory at its last sync, and compaction may have discarded the
- * version since. A file that has just been renamed is as old, but is no copy. */
-static bool examine_predates(struct examine *at, const struct msy_folder_copy *found)
-{
-    struct msy_folder *folder = at->folder;
-    uint8_t prefix[MSY_FOLDER_HINT_BYTES];
-    uint64_t horizon_ms = 0;
-    if (folder->progress.copy_ms == 0 || S_ISDIR(found->stamp.mode) ||
-        found->stamp.mtime_ns / 1000000 > (int64_t)folder->progress.copy_ms) {
-        return false;
-    }
-    folder->copying_ms = folder->copying_ms != 0 ? msy_clock_mono_ms() + MSY_FOLDER_COPYING_MS : 0;
-    struct msy_row hint = {.kind = MSY_ROW_HINT,
-                           .prefix = msy_folder_hint(&found->content, prefix)};
-    const struct msy_view *view = msy_folder_view(folder);
-    return view != NULL &&
-           msy_rows_check(&folder->rows, msy_limit_horizon_ms(view->txn, view->space, &horizon_ms),
-                          NULL) &&
-           horizon_ms != 0 && !msy_rows_next(&folder->rows, &hint);
-}
-
-/* The files of an old copy must not undo later changes. Returns false to leave a file alone,
- * because the user may have no other copy of it. */
-static bool examine_outdated(struct examine *at)
-{
-    struct msy_folder_file *file = &at->facts->files[0];
-    const struct msy_folder_copy *found = &at->entry->found[0];
-    const bool was_outdated = at->waited == MSY_WAIT_OUTDATED;
-    if (at->facts->files_count == 0 || !file->is_present ||
-        (was_outdated ? at->record->wait_time != (uint64_t)found->stamp.mtime_ns
-                      : at->folder->progress.merge_ms == 0) ||
-        (file->has_base && at->folder->copying_ms == 0)) {
-        return true;
-    }
-    const bool is_suspect = was_outdated || examine_predates(at, found);
-    if (msy_folder_version_find(at->facts, &file->now) >= 0 ||
-        (file->has_base && msy_folder_content_equal(&file->base, &file->now))) {
-        return true;
-    }
-    const bool is_earlier = msy_folder_is_earlier_version(at->folder, at->record->key, found);
-    if (!is_earlier && !is_suspect) {
-        return true;
-    }
-    if (!is_earlier || (at->facts->versions_count == 0 && file->now.kind == MSY_CONTENT_FILE)) {
-        examine_problem(
-            at,
-            is_earlier ? "this file was deleted elsewhere: delete it, or touch it to sync it again"
-                       : "this file of an old copy seems deleted or replaced: delete it, or touch "
-                         "it to sync it",
-            false);
-        at->record->wait = MSY_WAIT_OUTDATED;
-        at->record->wait_time = (uint64_t)found->stamp.mtime_ns;
-        msy_folder_copy_drop(at->record, file->local); /* Deleting it must not delete the key. */
-        return false;
-    }
-    file->has_base = true;
-    file->base = file->now;
-    return true;
-}
-
 static void examine_compare(struct examine *at)
 {
     struct msy_folder_record *record = at->record;
@@ -574,7 +524,7 @@ static void examine_compare(struct examine *at)
         (void)examine_name(at, i);
         at->facts->files_count = 0;
     }
-    if (!examine_files(at) || !examine_outdated(at)) {
+    if (!examine_files(at) || msy_stale_check(at->folder, at->entry)) {
         return;
     }
     if (record->choice == MSY_CHOICE_IGNORED || at->facts->versions_count == 0) {

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/date.h"
+#include "folder/observe.h"
 #include "folder/versions.h"
 
 enum {
@@ -106,6 +107,23 @@ static bool old_is_written(struct msy_folder *folder, const struct msy_folder_ol
     return *result == 0 && !msy_disk_same(&stamp, &old->copy.stamp);
 }
 
+/* A copy of the directory may give a file another mtime. Rescuing it would publish it again. */
+static bool old_is_only_copied(struct msy_folder *folder, struct msy_folder_old *old,
+                               const char *file)
+{
+    struct msy_observation seen = {.found.local = file};
+    if (old->copy.stamp.mode == 0 || msy_disk_stat(&folder->disk, file, &seen.found.stamp) != 0 ||
+        seen.found.stamp.size != old->copy.stamp.size ||
+        msy_folder_ingest(folder, &seen) != MSY_SEEN_PRESENT ||
+        !msy_folder_content_equal(&seen.found.content, &old->copy.content)) {
+        return false;
+    }
+    old->copy.stamp = seen.found.stamp;
+    folder->progress.totals.old_bytes -= old->copy.stamp.size;
+    msy_folder_old_add(folder, old);
+    return true;
+}
+
 static void old_visit(struct msy_folder *folder, const struct msy_row *row, bool removes)
 {
     struct msy_folder_old old;
@@ -116,7 +134,7 @@ static void old_visit(struct msy_folder *folder, const struct msy_row *row, bool
         return;
     }
     int result = 0;
-    if (old_is_written(folder, &old, file, &result)) {
+    if (old_is_written(folder, &old, file, &result) && !old_is_only_copied(folder, &old, file)) {
         result = old_rescue(folder, &old, file);
     } else if (result == 0 && removes && old_hand_over(folder, &old, file)) {
         result = msy_disk_remove(&folder->disk, file, false);

@@ -58,6 +58,15 @@ static void record_code(struct msy_row_codec *codec, struct msy_folder_record *r
     for (uint32_t i = 0; i < record->copies_count; i++) {
         msy_folder_copy_code(codec, &record->copies[i], record->path);
     }
+    /* Release 0.3 ignores the rest, and holds a file by `wait` alone. */
+    if (codec->is_decoding ? msy_cursor_left(&codec->cursor) > 0 : record->hold != MSY_HOLD_NONE) {
+        record->hold = (enum msy_folder_hold)msy_row_number(codec, record->hold);
+        msy_folder_copy_code(codec, &record->held, record->path);
+    } else if (codec->is_decoding && record->wait == MSY_WAIT_OUTDATED) {
+        record->hold = MSY_HOLD_UNKNOWN;
+        record->held = (struct msy_folder_copy){.local = record->path,
+                                                .stamp.mtime_ns = (int64_t)record->wait_time};
+    }
 }
 
 static void record_decode(struct msy_rows *rows, meshsync_bytes key, meshsync_bytes value,
@@ -132,6 +141,8 @@ static uint32_t record_count(struct msy_rows *rows, const struct msy_folder_reco
     totals->problems += record->note == MESHSYNC_FOLDER_PROBLEM ? one : 0;
     totals->open +=
         record->note == MESHSYNC_FOLDER_PROBLEM && record->wait == MSY_WAIT_OPEN ? one : 0;
+    totals->stale +=
+        record->note == MESHSYNC_FOLDER_PROBLEM && record->wait == MSY_WAIT_OUTDATED ? one : 0;
     totals->held += record->note == MESHSYNC_FOLDER_HELD ? one : 0;
     totals->absent += record->note == MESHSYNC_FOLDER_ABSENT ? one : 0;
     if (record->note == MESHSYNC_FOLDER_PENDING) {
@@ -146,7 +157,8 @@ void msy_folder_record_put(struct msy_rows *rows, struct msy_folder_record *reco
 {
     struct msy_folder_record before;
     struct msy_row_codec codec = msy_row_encoder(rows);
-    if (record->copies_count > 0 || record->note != 0 || record->choice != MSY_CHOICE_RULES) {
+    if (record->copies_count > 0 || record->note != 0 || record->choice != MSY_CHOICE_RULES ||
+        record->hold != MSY_HOLD_NONE) {
         record_code(&codec, record);
     }
     if (msy_bytes_equal(msy_buf_bytes(&rows->value), record->stored)) {

@@ -31,6 +31,16 @@ enum msy_folder_wait {
     MSY_WAIT_OUTDATED = 2 /* For the user. `wait_time` is the file's mtime in ns. */
 };
 
+/* Why a file is not committed (folder/stale.h). These numbers are stored. */
+enum msy_folder_hold {
+    MSY_HOLD_NONE = 0,
+    MSY_HOLD_UNKNOWN = 1, /* The history that would tell is missing. */
+    MSY_HOLD_DELETED = 2, /* The file is a version of a deleted key. */
+    MSY_HOLD_ERASED = 3,  /* The key was erased. */
+    MSY_HOLD_UNREAD = 4,  /* The file could not be read during the merge. */
+    MSY_HOLD_APPROVED = 5
+};
+
 struct msy_folder_record {
     meshsync_bytes key;
     const char *path; /* Only for display, unless it is safe and `key` is its key. */
@@ -43,13 +53,16 @@ struct msy_folder_record {
     bool is_retried;                 /* The note may end without a change to the file or key. */
     enum msy_folder_wait wait;
     uint64_t wait_time;
-    meshsync_bytes stored; /* The row as it was read, or empty. */
+    enum msy_folder_hold hold;   /* Outlasts the note, as while the file is open or ignored. */
+    struct msy_folder_copy held; /* The file to which `hold` applies. */
+    meshsync_bytes stored;       /* The row as it was read, or empty. */
 };
 
 struct msy_folder_totals {
     uint64_t records, copies, files, bytes, conflicts, renamed;
     uint64_t problems, held, pending, pending_bytes, absent, old_bytes;
-    uint64_t open; /* The problems with MSY_WAIT_OPEN. */
+    uint64_t open;  /* The problems with MSY_WAIT_OPEN. */
+    uint64_t stale; /* The problems with MSY_WAIT_OUTDATED. Not stored. */
 };
 
 void msy_folder_copy_code(struct msy_row_codec *codec, struct msy_folder_copy *copy,

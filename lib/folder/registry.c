@@ -13,6 +13,7 @@
 #include "folder/old.h"
 #include "folder/step.h"
 #include "fs/fs.h"
+#include "node/catch_up.h"
 #include "store/store.h"
 
 /* Larger batches have neighbouring keys, so they are faster in the B-tree. */
@@ -22,6 +23,7 @@ enum { REGISTRY_MEMTABLE_BYTES = 256 << 10 };
 #define REGISTRY_PINNED_BYTES_MAX (UINT64_C(64) << 20) /* Encrypted, it caches a quarter of this. */
 
 enum { REGISTRY_OWNER_BYTES = 8 }; /* A folder's id starts like the id of its node. */
+enum { REGISTRY_TICK_MS = 11 };    /* The kernel dates files in steps of up to 10 ms. */
 enum { REGISTRY_READERS = 126, REGISTRY_DIRECT_COMMITS = 16 };
 
 bool msy_folders_exist(meshsync_node *node)
@@ -523,6 +525,8 @@ static int registry_mark(struct msy_folder *folder, size_t existing)
     result = result == 0 ? msy_disk_write(disk, REGISTRY_GITIGNORE, "*\n") : result;
     result = result == 0 ? msy_disk_write(disk, MSY_FOLDER_MARKER, marker) : result;
     msy_disk_detach(disk);
+    /* Files that the caller writes next must be younger than the marker. */
+    (void)msy_progress_sleep(&folder->space->node->progress, REGISTRY_TICK_MS);
     return result;
 }
 
@@ -554,10 +558,11 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
                            folders->slots[i]->folder->collection);
         }
     }
-    if (msy_folder_ok(folder) &&
+    meshsync_catch_up state = {.size = sizeof state};
+    if (msy_rows_check(&folder->rows, msy_catch_up_get(request->space, &state, NULL), NULL) &&
         msy_rows_check_errno(&folder->rows, registry_mark(folder, existing),
                              "write to the directory") &&
-        atomic_load(&request->space->synced) && !folder->progress.awaits_peer &&
+        state.has_data && state.caught_up && !folder->progress.awaits_peer &&
         !folder->receive_only) {
         msy_folder_set_up(folder);
     }

@@ -260,7 +260,7 @@ static meshsync_status remote_serve_command(meshsync_space *space, struct msy_fo
 {
     const char *pattern = remote_take_text(&call->data);
     uint64_t count = 0;
-    if (call->number > MSY_FOLDER_APPROVE || call->data.len > 0) {
+    if (call->number > MSY_FOLDER_PUBLISH || call->data.len > 0) {
         return MESHSYNC_E_PROTOCOL;
     }
     const meshsync_status status =

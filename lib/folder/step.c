@@ -3,21 +3,20 @@
 #include "folder/step.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include <meshsync/access.h>
 #include <meshsync/erase.h>
-#include <meshsync/sync.h>
 
 #include "folder/examine.h"
 #include "folder/follow.h"
 #include "folder/ignore.h"
 #include "folder/install.h"
 #include "folder/old.h"
+#include "folder/serial.h"
+#include "folder/stale.h"
 #include "folder/watch.h"
-#include "fs/fs.h"
+#include "node/catch_up.h"
 #include "secure/crypto.h"
 
 enum {
@@ -30,6 +29,9 @@ enum {
     STEP_RETRY_MS = 60 * 1000,
     STEP_OLD_MS = 3600 * 1000
 };
+
+#define STEP_FIRST_SYNC_TEXT                                                                       \
+    "waiting for the first sync with a peer: start the node and connect one"
 
 struct msy_folder *msy_folder_new(struct msy_alloc *alloc, struct msy_store *store,
                                   const _Atomic bool *is_stopping)
@@ -103,109 +105,25 @@ void msy_folder_set_up(struct msy_folder *folder)
     }
 }
 
-/* A node that gets only bundles never meets a peer, and may never learn of its admission. */
-static bool step_has_first_sync(struct msy_folder *folder)
-{
-    struct msy_cstore *contents = NULL;
-    return atomic_load(&folder->space->synced) ||
-           (msy_files_store(folder->space, false, &contents, NULL) == MESHSYNC_OK &&
-            msy_cstore_row_get(contents, msy_key_name(MSY_FILES_BUNDLED_ROW),
-                               &folder->rows.value) == MESHSYNC_OK);
-}
-
-/* True if this node has caught up with a peer, or has none. */
-static bool step_has_met_peer(struct msy_folder *folder)
+/* Returns why the node may know less than the directory, or NULL. */
+static const char *step_why_behind(struct msy_folder *folder, const meshsync_catch_up *state)
 {
     meshsync_space_info info = {.size = sizeof info};
-    meshsync_peer_info peer = {.size = sizeof peer};
-    meshsync_token version;
-    void *space = folder->space->handle;
-    if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.members <= 1) {
-        return true;
+    if (!state->caught_up && state->cause != MESHSYNC_GAP_JOINED) {
+        return state->message;
     }
-    for (uint32_t i = 0; meshsync_peer_at(folder->space->node->handle, i, &peer) == MESHSYNC_OK;
-         i++) {
-        if (peer.state == MESHSYNC_PEER_LIVE && peer.behind_changes == 0 &&
-            meshsync_space_version(space, &version, NULL) == MESHSYNC_OK &&
-            meshsync_wait_peer(space, &version, peer.id, 0, NULL) == MESHSYNC_OK) {
-            return true;
-        }
+    if (!state->has_data) {
+        return STEP_FIRST_SYNC_TEXT;
     }
-    return false;
-}
-
-/* Follows the serial, which says nothing about another collection. */
-static uint32_t step_serial_tag(const struct msy_folder *folder)
-{
-    return msy_crc32c(msy_get_be32(folder->space_id), folder->collection,
-                      strlen(folder->collection));
-}
-
-/* Returns 0 if the directory has no serial for this collection. */
-static uint64_t step_read_serial(struct msy_folder *folder)
-{
-    uint8_t serial[12] = {0};
-    size_t len = 0;
-    const int result =
-        msy_disk_read(&folder->disk, MSY_FOLDER_SERIAL, (char *)serial, sizeof serial, &len);
-    (void)msy_rows_check_errno(&folder->rows, result == ENOENT ? 0 : result,
-                               "read " MSY_FOLDER_SERIAL);
-    return msy_get_be32(serial + 8) == step_serial_tag(folder) ? msy_get_be64(serial) : 0;
-}
-
-/* Notes in the directory how far it has been synced. The rows must never get ahead of that. */
-static void step_write_serial(struct msy_folder *folder)
-{
-    uint8_t serial[12];
-    int fd = -1;
-    if (folder->progress.serial == folder->progress.next_slot ||
-        step_read_serial(folder) < folder->progress.serial || !msy_folder_ok(folder) ||
-        msy_disk_open(&folder->disk, MSY_FOLDER_SERIAL, O_WRONLY | O_CREAT, &fd) != 0) {
-        return;
+    /* A node that was put back by copying its files knows of no gap. Only the directory shows it. */
+    if (!folder->progress.awaits_peer || state->heard ||
+        (state->caught_up && state->since_ms > msy_serial_read(folder) >> MSY_FOLDER_SLOT_SHIFT) ||
+        (meshsync_space_get_info(folder->space->handle, &info, NULL) == MESHSYNC_OK &&
+         info.members <= 1)) {
+        return NULL;
     }
-    msy_put_be64(serial, folder->progress.next_slot);
-    msy_put_be32(serial + 8, step_serial_tag(folder));
-    if (msy_fs_write(fd, msy_bytes(serial, sizeof serial)) == 0 && msy_fs_sync_data(fd) == 0 &&
-        (folder->progress.serial != 0 ||
-         msy_disk_sync_parents(&folder->disk, MSY_FOLDER_SERIAL) == 0)) {
-        folder->progress.serial = folder->progress.next_slot;
-        msy_folder_put_settings(folder);
-    }
-    (void)close(fd);
-}
-
-/* If an older copy has replaced the directory, what it lacks must not count as deleted here. */
-static void step_check_serial(struct msy_folder *folder)
-{
-    if (step_read_serial(folder) < folder->progress.serial && msy_folder_ok(folder)) {
-        /* A running node can see the serial long before the last file of the copy. */
-        folder->copying_ms = msy_clock_mono_ms() + MSY_FOLDER_COPYING_MS;
-        folder->progress.copy_ms = folder->progress.serial >> MSY_FOLDER_SLOT_SHIFT;
-        folder->progress.serial = 0;
-        folder->progress.store_id = 0; /* Voids the records. */
-        msy_folder_restart(folder);
-        msy_folder_notify(folder,
-                          "the directory is an older copy, and is being brought up to date");
-    }
-}
-
-/* If the node's store was replaced, what it lacks must not count as deleted by peers. */
-static void step_check_store(struct msy_folder *folder, uint64_t store_id)
-{
-    struct msy_folder_progress *progress = &folder->progress;
-    if (progress->store_id == store_id) {
-        return;
-    }
-    for (enum msy_row_kind kind = MSY_ROW_RECORD; kind < MSY_ROW_KINDS; kind++) {
-        msy_folder_clear(folder, kind);
-    }
-    progress->totals = (struct msy_folder_totals){.old_bytes = progress->totals.old_bytes};
-    progress->awaits_peer |= progress->store_id != 0;
-    progress->store_id = store_id;
-    progress->merge_ms = msy_clock_unix_ms();
-    const uint64_t serial = step_read_serial(folder);
-    progress->copy_ms = serial != 0 ? serial >> MSY_FOLDER_SLOT_SHIFT : progress->copy_ms;
-    msy_folder_put_settings(folder);
+    return "the directory may be newer than this node: sync with a peer, a relay or a bundle, or, "
+           "if none is left, remove the folder and add it again";
 }
 
 static bool step_check_space(struct msy_folder *folder)
@@ -213,7 +131,12 @@ static bool step_check_space(struct msy_folder *folder)
     meshsync_node *node = folder->space->node;
     meshsync_collection_info info = {.size = sizeof info};
     struct msy_access access = {.member = false};
+    meshsync_catch_up state = {.size = sizeof state};
+    meshsync_error error = {0};
     bool is_unreconciled = false;
+    if (!msy_rows_check(&folder->rows, msy_catch_up_get(folder->space, &state, &error), &error)) {
+        return false;
+    }
     const struct msy_view *view = msy_folder_view(folder);
     if (view == NULL ||
         !msy_rows_check(&folder->rows,
@@ -222,11 +145,13 @@ static bool step_check_space(struct msy_folder *folder)
                         msy_history_unreconciled(view->txn, view->space, &is_unreconciled), NULL)) {
         return false;
     }
-    step_check_store(folder, msy_get_be64(view->store_id) | 1);
-    if (is_unreconciled || !step_has_first_sync(folder) ||
-        (folder->progress.awaits_peer && !step_has_met_peer(folder))) {
-        return step_pause(folder, MESHSYNC_FOLDER_WAITING,
-                          "waiting for the first sync with a peer: start the node and connect one");
+    if (msy_serial_check(folder, msy_get_be64(view->store_id) | 1,
+                         state.cause == MESHSYNC_GAP_REPAIRED ? state.since_ms : 0)) {
+        msy_folder_restart(folder);
+    }
+    const char *behind = is_unreconciled ? STEP_FIRST_SYNC_TEXT : step_why_behind(folder, &state);
+    if (behind != NULL) {
+        return step_pause(folder, MESHSYNC_FOLDER_WAITING, behind);
     }
     const bool may_write = !folder->receive_only && (access.actions & MESHSYNC_ACTION_WRITE) != 0;
     folder->scan_ms = may_write == folder->may_write ? folder->scan_ms : 0;
@@ -277,11 +202,13 @@ static void step_recover(struct msy_folder *folder)
     }
     msy_cstore_limit_resident(folder->contents);
     step_check_contents(folder);
+    msy_stale_recount(folder);
     msy_folder_recover(folder);
     msy_folder_old_expire(folder); /* A full disk may be why the folder has restarted. */
     msy_folder_clear(folder, MSY_ROW_DIRECTORY);
     msy_folder_watch_open(folder);
     folder->is_recovered = true;
+    folder->has_worked = true;
     folder->has_leftovers = true;
     folder->later_ms = 0;
     folder->pending_ms = 0;
@@ -354,7 +281,6 @@ bool msy_folder_begin(struct msy_folder *folder)
     if (device != folder->disk.device || inode != folder->disk.inode) {
         msy_folder_restart(folder);
     }
-    step_check_serial(folder);
     if (!step_check_space(folder)) {
         return false;
     }
@@ -436,6 +362,17 @@ static bool step_recount(struct msy_folder *folder)
     return true;
 }
 
+/* The hints of held files stay while one of them may appear under another name. */
+static void step_clear_hints(struct msy_folder *folder)
+{
+    folder->has_held &=
+        folder->progress.totals.stale > 0 || folder->is_settling || folder->later_ms != UINT64_MAX;
+    for (struct msy_row row = {.kind = MSY_ROW_HINT};
+         msy_folder_next(folder, &row) && (row.bytes[0] != MSY_STALE_HINT || !folder->has_held);) {
+        msy_rows_delete(&folder->rows, row.kind, row.key);
+    }
+}
+
 /* Queues the keys that had to wait for empty queues. Returns true if there may be any. */
 static bool step_requeue(struct msy_folder *folder)
 {
@@ -446,7 +383,7 @@ static bool step_requeue(struct msy_folder *folder)
         folder->missing = 0;
         /* A held deletion may still turn out to be a rename. */
         if (folder->progress.totals.held == 0) {
-            msy_folder_clear(folder, MSY_ROW_HINT);
+            step_clear_hints(folder);
         }
     }
     folder->is_guard_known = false;
@@ -495,6 +432,26 @@ static void step_clean(struct msy_folder *folder, uint64_t erasure)
     }
 }
 
+/* Ends the merge once each file that came with the directory has been examined. */
+static void step_end_merge(struct msy_folder *folder)
+{
+    struct msy_folder_progress *progress = &folder->progress;
+    const bool is_settled = folder->later_ms == UINT64_MAX && !folder->is_settling;
+    if (folder->has_new_mtimes && is_settled) {
+        folder->has_new_mtimes = false;
+        msy_serial_write(folder, progress->serial != 0);
+    }
+    if (progress->merge_ms != 0 && msy_clock_mono_ms() >= folder->copying_ms &&
+        (is_settled || msy_clock_unix_ms() > progress->merge_ms + MSY_FOLDER_COPYING_MS)) {
+        /* Erased files may have arrived in .meshsync/old since the merge began. */
+        progress->erasure = folder->copying_ms != 0 ? 0 : progress->erasure;
+        folder->copying_ms = 0;
+        progress->copy_ms = 0;
+        progress->merge_ms = 0;
+        msy_folder_put_settings(folder);
+    }
+}
+
 static void step_explain(struct msy_folder *folder, bool is_settling)
 {
     const struct msy_folder_totals *totals = &folder->progress.totals;
@@ -515,6 +472,11 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
             (void)msy_fail(&folder->reason, MESHSYNC_OK,
                            "no files are added while the deletion of " MSY_FOLDER_IGNORE_FILE
                            " is held");
+        } else if (totals->stale > 0) {
+            (void)msy_fail(&folder->reason, MESHSYNC_OK,
+                           "files that may be stale are held (%llu): delete them, %s",
+                           (unsigned long long)totals->stale,
+                           folder->may_write ? MSY_FOLDER_PUBLISH_TEXT : "or move them away");
         }
     }
 }
@@ -526,33 +488,31 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     if (erasure != folder->progress.erasure && !folder->is_erasing) {
         folder->is_erasing = true;
         msy_folder_enqueue_index(folder, MSY_ROW_PENDING, false);
+        msy_folder_enqueue_index(folder, MSY_ROW_PROBLEM, false);
     }
     uint64_t due_ms = msy_folder_watch_step(folder);
     folder->is_settling = due_ms != UINT64_MAX;
     folder->has_queued = msy_folder_follow(folder, entry);
     step_poll_pending(folder, entry);
     msy_folder_poll_handovers(folder);
+    msy_stale_read_gaps(folder);
     msy_batch_init(&batch, folder);
     folder->has_queued |= folder->feed != NULL && msy_batch_plan(&batch, entry);
     /* If an old copy has arrived meanwhile, the next step starts again. */
-    if (batch.count > 0 && step_read_serial(folder) >= folder->progress.serial) {
+    if (batch.count > 0 && msy_serial_read(folder) >= folder->progress.serial) {
         msy_batch_run(&batch);
     } else if (batch.count > 0) {
         folder->has_ignore = false; /* Causes both scans. */
     }
     msy_batch_fini(&batch);
-    step_write_serial(folder);
+    msy_serial_write(folder, false);
     folder->has_queued = folder->has_queued || step_requeue(folder);
     if (!folder->has_queued) {
         step_clean(folder, erasure);
         folder->has_queued = folder->scan_ms == 0;
     }
-    if (!folder->has_queued && folder->progress.merge_ms != 0 &&
-        msy_clock_mono_ms() >= folder->copying_ms) {
-        folder->copying_ms = 0;
-        folder->progress.copy_ms = 0;
-        folder->progress.merge_ms = 0;
-        msy_folder_put_settings(folder);
+    if (!folder->has_queued) {
+        step_end_merge(folder);
     }
     msy_folder_due(&due_ms, folder->later_ms);
     step_explain(folder, due_ms != UINT64_MAX && !folder->has_queued);
@@ -588,8 +548,10 @@ uint64_t msy_folder_step(struct msy_folder *folder, struct msy_folder_entry *ent
         step_notify(folder, &folder->reported.conflicts, totals->conflicts, "conflict copies");
         step_notify(folder, &folder->reported.held, totals->held,
                     "deletions that are held until they are approved or restored");
-        step_notify(folder, &folder->reported.problems, totals->problems - totals->open,
-                    "paths that cannot be synced");
+        step_notify(folder, &folder->reported.stale, totals->stale,
+                    "files that may be stale are held (delete them, " MSY_FOLDER_PUBLISH_TEXT ")");
+        step_notify(folder, &folder->reported.problems,
+                    totals->problems - totals->open - totals->stale, "paths that cannot be synced");
     }
     msy_folder_due(&due_ms, msy_clock_mono_ms() + (folder->state == MESHSYNC_FOLDER_WAITING
                                                        ? MSY_FOLDER_CLOSED_MS

@@ -7,8 +7,6 @@
 #include "base/path_encoding.h"
 #include "secure/crypto.h"
 
-enum { VERSIONS_ROUNDING_NS = 2000000000 }; /* Archives and file systems round mtimes down. */
-
 struct msy_view *msy_folder_view(struct msy_folder *folder)
 {
     meshsync_error error;
@@ -286,34 +284,4 @@ bool msy_folder_is_in_history(struct msy_folder *folder, const char *path,
     meshsync_history_close(history);
     (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_END ? MESHSYNC_OK : status, NULL);
     return is_found;
-}
-
-bool msy_folder_is_earlier_version(struct msy_folder *folder, meshsync_bytes key,
-                                   const struct msy_folder_copy *copy)
-{
-    const uint64_t merge_ms = folder->progress.merge_ms;
-    meshsync_history_change change = {.size = sizeof change};
-    meshsync_history *history = NULL;
-    bool is_found = false;
-    bool is_own = false;
-    meshsync_status status = meshsync_history_open(folder->space->handle, folder->collection,
-                                                   &(meshsync_path){&key, 1}, &history, NULL);
-    while (status == MESHSYNC_OK &&
-           (status = meshsync_history_next(history, &change, NULL)) == MESHSYNC_OK) {
-        is_own |= merge_ms != 0 && change.local && change.hlc >> 16 > merge_ms;
-        for (size_t i = 0; i < change.ops_count && !change.excluded; i++) {
-            struct msy_folder_version version;
-            meshsync_bytes data;
-            is_found |=
-                change.ops[i].type == MESHSYNC_EVENT_PUT &&
-                msy_folder_decode(folder, &change.ops[i].value, change.hlc, &version, &data) &&
-                msy_folder_content_equal(&version.content, &copy->content) &&
-                (copy->content.kind != MSY_CONTENT_FILE || folder->copying_ms != 0 ||
-                 (uint64_t)version.mtime_ns - (uint64_t)copy->stamp.mtime_ns <
-                     VERSIONS_ROUNDING_NS);
-        }
-    }
-    meshsync_history_close(history);
-    (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_END ? MESHSYNC_OK : status, NULL);
-    return is_found && !is_own;
 }

@@ -46,11 +46,6 @@ bool msy_folder_is_live(struct msy_folder *folder, const char *path,
  * committed this very file since that Unix time. */
 bool msy_folder_is_in_history(struct msy_folder *folder, const char *path,
                               const struct msy_folder_copy *copy, uint64_t since_ms);
-/* True if a file is a version in the history of its path, by content and modification time, and
- * this node has not written the key during the folder's first scan. In a known old copy, the
- * content alone counts. */
-bool msy_folder_is_earlier_version(struct msy_folder *folder, meshsync_bytes key,
-                                   const struct msy_folder_copy *copy);
 /* Computes the root that identifies bytes in a struct msy_folder_content. */
 void msy_folder_identify(struct msy_folder *folder, meshsync_bytes bytes,
                          struct msy_content_root *root);

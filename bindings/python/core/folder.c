@@ -155,7 +155,7 @@ static PyObject *folder_command(PyObject *module, PyObject *args)
     static meshsync_status (*const commands[])(meshsync_space *, const char *, const char *,
                                                uint64_t *, meshsync_error *) = {
         meshsync_folder_get, meshsync_folder_release, meshsync_folder_restore,
-        meshsync_folder_approve};
+        meshsync_folder_approve, meshsync_folder_publish};
     meshsync_error error = {.status = 0};
     struct core_space *space = NULL;
     const char *table = NULL, *pattern = NULL;

@@ -21,7 +21,7 @@ from ._space_base import SpaceBase
 # These are in the order of the enums of the library and the extension.
 _STATES = ("idle", "syncing", "waiting", "unmounted", "failed")
 _KINDS = ("conflict", "problem", "held", "pending", "absent", "renamed", "old")
-_GET, _RELEASE, _RESTORE, _APPROVE = range(4)
+_GET, _RELEASE, _RESTORE, _APPROVE, _PUBLISH = range(5)
 _SLICE_MS = 200
 _STALL_S = 30
 
@@ -30,7 +30,7 @@ class FolderStatus(NamedTuple):
     """The state of a synced folder."""
 
     state: str
-    """"idle", "syncing", "waiting" (for the first sync with a peer), "unmounted" or "failed"."""
+    """"idle", "syncing", "waiting" (until the node has caught up), "unmounted" or "failed"."""
     reason: str
     files: int
     size: int
@@ -124,6 +124,10 @@ class Folder:
                              fetching.sources, reason)
             status = self.status()
             meter.report(status.size, status.size, status.files, status.files, 0, "")
+        if status.state == "idle" and status.reason:
+            reason = status.reason.replace("run 'meshnode folder approve --publish'",
+                                           "call approve(publish=True)")
+            _arguments.warn(f"{self.directory!r} is not synced completely: {reason}")
         return status
 
     def _command(self, command: int, pattern: str | None) -> int:
@@ -157,9 +161,9 @@ class Folder:
         """Cancel held deletions, bring back deleted files, or revert the file with this path."""
         return self._command(_RESTORE, pattern)
 
-    def approve(self, pattern: str | None = None) -> int:
-        """Commit deletions that the delete guard holds back."""
-        return self._command(_APPROVE, pattern)
+    def approve(self, pattern: str | None = None, *, publish: bool = False) -> int:
+        """Commit held deletions or, with `publish`, the files that are held as possibly stale."""
+        return self._command(_PUBLISH if flag("publish", publish) else _APPROVE, pattern)
 
     def remove(self) -> None:
         """Stop syncing. The files stay in the directory and in the table."""

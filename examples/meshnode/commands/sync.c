@@ -12,6 +12,7 @@
 #include "commands.h"
 #include "commands/space_relay.h"
 #include "commit.h"
+#include "files/folder.h"
 #include "files/progress.h"
 #include "home_paths.h"
 #include "values/values.h"
@@ -211,7 +212,8 @@ static bool sync_folders(struct progress *progress, bool warns)
     for (uint32_t s = 0; meshsync_space_at(ctx->node, s, &space) == MESHSYNC_OK; s++) {
         for (uint32_t i = 0; meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK; i++) {
             const bool done = sync_folder(progress, space, &info);
-            if (!done && warns && meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK) {
+            if (warns && meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK &&
+                (!done || folder_holds_files(&info))) {
                 cli_warn(ctx, "%s is not synced: %s", info.directory, info.reason);
             }
             synced = synced && done && sync_commits(ctx->node) == commits;

@@ -7,6 +7,7 @@
 #include <sys/statvfs.h>
 
 #include "commands/rotation.h"
+#include "files/folder.h"
 
 enum {
     CHECK_FREE_BYTES_MIN = 8 << 20, /* With less, a commit of the largest value may fail. */
@@ -227,7 +228,7 @@ static void check_folder(struct probe *probe, const meshsync_folder_info *folder
                    "the folder '%s' cannot be synced%s", folder->collection,
                    stopped ? "" : " completely");
     }
-    if (stopped) {
+    if (stopped || (folder->problems > 0 && folder_holds_files(folder))) {
         report_evidence(report, "%s", folder->reason);
     }
     if (folder->held_deletions > 0) {

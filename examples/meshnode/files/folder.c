@@ -431,6 +431,15 @@ int cmd_folder_sync(struct cli_context *ctx, int argc, char **argv)
             meshsync_content_wait(ctx->space, NULL, peers, progress_options(&progress), &error);
         code = progress_end(&progress, status, &error);
     }
+    for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders.count; i++) {
+        const meshsync_folder_info *info = &folders.infos[i];
+        if (folder_holds_files(info) && peers > 0) {
+            code = cli_fail(ctx, MESHSYNC_E_STATE, "the peers lack files of %s: %s",
+                            info->directory, info->reason);
+        } else if (folder_holds_files(info)) {
+            cli_warn(ctx, "%s is not synced completely: %s", info->directory, info->reason);
+        }
+    }
     code = code == CLI_EXIT_DONE ? folders_print(ctx, &folders) : code;
     free(folders.infos);
     return code;
@@ -570,5 +579,8 @@ int cmd_folder_approve(struct cli_context *ctx, int argc, char **argv)
 {
     static const struct folder_action action = {meshsync_folder_approve, "approved", "deletion",
                                                 "held deletion", false};
-    return folder_act(ctx, argc, argv, &action);
+    static const struct folder_action publish = {meshsync_folder_publish, "published", "file",
+                                                 "held file", false};
+    return folder_act(ctx, argc, argv,
+                      cli_given(&ctx->args, CLI_OPT_PUBLISH_HELD) ? &publish : &action);
 }

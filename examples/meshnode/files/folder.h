@@ -19,6 +19,11 @@ int folders_select(struct cli_context *ctx, const char *space, const char *direc
 /* Warns if a folder is empty while another collection holds files. The usual cause is that
  * the directory has a different name on each node. */
 void folder_warn_of_name(struct cli_context *ctx, const char *collection);
+/* True if the folder has done its work, except for the files that info->reason describes. */
+static inline bool folder_holds_files(const meshsync_folder_info *info)
+{
+    return info->state == MESHSYNC_FOLDER_IDLE && info->reason[0] != '\0';
+}
 /* Prints the folders of ctx->space with their notable paths. */
 int folders_print(struct cli_context *ctx, const struct folders *folders);
 /* Prints a folder's state and totals on one line. */

@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Recognizes a directory or a node that was restored, and dates the directory's files. */
+#include "folder/serial.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "fs/fs.h"
+#include "secure/crypto.h"
+
+/* The file's mtime is set this far before the time in it, which no copy does by chance. Archives
+ * and file systems may round it down by as much again. */
+enum { SERIAL_BACKDATED_MS = 2000 };
+
+/* Follows the serial, which says nothing about another collection. */
+static uint32_t serial_tag(const struct msy_folder *folder)
+{
+    return msy_crc32c(msy_get_be32(folder->space_id), folder->collection,
+                      strlen(folder->collection));
+}
+
+uint64_t msy_serial_read(struct msy_folder *folder)
+{
+    uint8_t serial[12] = {0};
+    size_t len = 0;
+    const int result =
+        msy_disk_read(&folder->disk, MSY_FOLDER_SERIAL, (char *)serial, sizeof serial, &len);
+    (void)msy_rows_check_errno(&folder->rows, result == ENOENT ? 0 : result,
+                               "read " MSY_FOLDER_SERIAL);
+    return msy_get_be32(serial + 8) == serial_tag(folder) ? msy_get_be64(serial) : 0;
+}
+
+/* The stored `serial` must never exceed the file's, nor the file's the stored `next_slot`. */
+void msy_serial_write(struct msy_folder *folder, bool renews)
+{
+    struct msy_folder_progress *progress = &folder->progress;
+    uint8_t serial[12];
+    int fd = -1;
+    if ((progress->serial == progress->next_slot && !renews) ||
+        msy_serial_read(folder) < progress->serial) {
+        return;
+    }
+    if (folder->saved.next_slot != progress->next_slot) {
+        msy_folder_put_settings(folder);
+        (void)msy_folder_save(folder);
+    }
+    if (!msy_folder_ok(folder) ||
+        msy_disk_open(&folder->disk, MSY_FOLDER_SERIAL, O_WRONLY | O_CREAT, &fd) != 0) {
+        return;
+    }
+    const uint64_t ms = (progress->next_slot >> MSY_FOLDER_SLOT_SHIFT) - SERIAL_BACKDATED_MS;
+    const struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, msy_clock_timespec(ms)};
+    msy_put_be64(serial, progress->next_slot);
+    msy_put_be32(serial + 8, serial_tag(folder));
+    const int result = msy_fs_write(fd, msy_bytes(serial, sizeof serial));
+    (void)futimens(fd, times); /* After a failure, a merge only holds more files. */
+    if (result == 0 && msy_fs_sync_data(fd) == 0 &&
+        (progress->serial != 0 || msy_disk_sync_parents(&folder->disk, MSY_FOLDER_SERIAL) == 0)) {
+        progress->serial = progress->next_slot;
+        msy_folder_put_settings(folder);
+    }
+    (void)close(fd);
+}
+
+/* Returns the Unix time at which the directory was last synced, or copied with its mtimes. Returns
+ * 0 if its mtimes may be those of a copy. */
+static uint64_t serial_date(struct msy_folder *folder, uint64_t serial)
+{
+    struct msy_disk_stamp stamp;
+    if (serial == 0 || msy_disk_stat(&folder->disk, MSY_FOLDER_SERIAL, &stamp) != 0) {
+        return 0;
+    }
+    const uint64_t age_ms =
+        (serial >> MSY_FOLDER_SLOT_SHIFT) - (uint64_t)(stamp.mtime_ns / 1000000);
+    return age_ms - SERIAL_BACKDATED_MS <= SERIAL_BACKDATED_MS
+               ? (uint64_t)(stamp.ctime_ns / 1000000)
+               : 0;
+}
+
+/* Returns the Unix time after which a file must have been written to count as new. */
+static uint64_t serial_new_from(struct msy_folder *folder, uint64_t serial, uint64_t now_ms)
+{
+    const struct msy_folder_progress *progress = &folder->progress;
+    const uint64_t date_ms = serial_date(folder, serial);
+    struct msy_disk_stamp marker;
+    if (date_ms != 0 || msy_disk_stat(&folder->disk, MSY_FOLDER_MARKER, &marker) != 0) {
+        return date_ms != 0 ? date_ms : now_ms;
+    }
+    const uint64_t marked_ms = (uint64_t)(marker.mtime_ns / 1000000);
+    if (progress->store_id == 0) {
+        return marked_ms; /* The folder was added then. */
+    }
+    const bool is_arriving = folder->has_worked && serial < progress->serial &&
+                             marked_ms > serial >> MSY_FOLDER_SLOT_SHIFT;
+    return now_ms + (is_arriving ? MSY_FOLDER_COPY_PAUSE_MS : 0);
+}
+
+bool msy_serial_check(struct msy_folder *folder, uint64_t store_id, uint64_t gap_ms)
+{
+    struct msy_folder_progress *progress = &folder->progress;
+    const uint64_t serial = msy_serial_read(folder);
+    /* What an older directory lacks was not deleted here, and what an older node lacks was not
+     * deleted by peers. */
+    const bool is_old_copy = serial < progress->serial;
+    const bool is_old_node =
+        progress->store_id != 0 &&
+        (progress->store_id != store_id || (gap_ms != 0 && gap_ms != progress->gap_ms) ||
+         (progress->serial != 0 && serial > progress->next_slot));
+    if (!folder->is_recovered) {
+        folder->has_new_mtimes |= serial != 0 && serial_date(folder, serial) == 0;
+    }
+    if (!msy_folder_ok(folder) || (!is_old_copy && !is_old_node && progress->store_id != 0)) {
+        return false;
+    }
+    const uint64_t now_ms = msy_clock_unix_ms();
+    const uint64_t now_slot = now_ms << MSY_FOLDER_SLOT_SHIFT;
+    for (enum msy_row_kind kind = MSY_ROW_RECORD; kind < MSY_ROW_KINDS; kind++) {
+        msy_folder_clear(folder, kind);
+    }
+    progress->totals = (struct msy_folder_totals){.old_bytes = progress->totals.old_bytes};
+    progress->copy_ms = serial_new_from(folder, serial, now_ms);
+    progress->merge_ms = now_ms;
+    progress->awaits_peer |= is_old_node;
+    progress->store_id = store_id;
+    progress->gap_ms = gap_ms;
+    progress->erasure = 0; /* The directory may have brought erased files in .meshsync/old. */
+    progress->serial = 0;
+    progress->next_slot = serial > progress->next_slot ? serial : progress->next_slot;
+    progress->next_slot = now_slot > progress->next_slot ? now_slot : progress->next_slot + 1;
+    msy_folder_put_settings(folder);
+    if (is_old_copy) {
+        /* A running node can see the serial long before the last file of the copy. */
+        folder->copying_ms = msy_clock_mono_ms() + MSY_FOLDER_COPYING_MS;
+        msy_folder_notify(folder,
+                          "the directory is an older copy, and is being brought up to date");
+    }
+    return true;
+}

@@ -1,0 +1,319 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides whether a file is new, is obsolete, or must be held because the node cannot tell. */
+#include "folder/stale.h"
+
+#include <meshsync/version.h>
+
+#include "log/compact_collections.h"
+#include "state/erasure_list.h"
+
+#define STALE_CONFLICT_LABEL " (conflict 2"
+
+/* ---- The history of the collection ---- */
+
+/* Updates folder->erased_ms from the erasures that it does not cover yet. */
+static meshsync_status stale_read_erasures(struct msy_folder *folder, const struct msy_view *view)
+{
+    struct msy_erased erased;
+    meshsync_status status = msy_erased_init(&erased, folder->alloc, view->txn, view->space);
+    const uint64_t newest = status == MESHSYNC_OK ? erased.next : 0;
+    while (status == MESHSYNC_OK && erased.next > folder->erased_lsn &&
+           (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
+        const struct msy_pathlog_change *change = erased.change;
+        for (uint32_t i = 0; i < change->collections_count && status == MESHSYNC_OK; i++) {
+            struct msy_change_header *header = &erased.pathlog.parsed->header;
+            const uint8_t *signature = NULL;
+            meshsync_bytes head;
+            meshsync_bytes body;
+            if (msy_bytes_equal(change->collections[i], msy_key_name(folder->collection)) &&
+                (status = msy_change_parse_header(change->bytes, header, &head, &signature,
+                                                  &body)) == MESHSYNC_OK &&
+                header->hlc >> 16 > folder->erased_ms) {
+                folder->erased_ms = header->hlc >> 16;
+            }
+        }
+    }
+    msy_erased_fini(&erased);
+    folder->erased_lsn = status == MESHSYNC_OK ? newest : 0;
+    return status;
+}
+
+void msy_stale_read_gaps(struct msy_folder *folder)
+{
+    const struct msy_view *view = msy_folder_view(folder);
+    struct msy_rows *rows = &folder->rows;
+    struct msy_watermark watermark;
+    struct msy_schema schema;
+    if (view == NULL || !msy_rows_check(rows, stale_read_erasures(folder, view), NULL) ||
+        !msy_rows_check(
+            rows,
+            msy_schema_find(view->txn, view->space, msy_key_name(folder->collection), &schema),
+            NULL) ||
+        !msy_rows_check(rows,
+                        msy_watermarks_read(view->txn, view->space, schema.collection, &watermark),
+                        NULL)) {
+        return;
+    }
+    const bool is_younger =
+        (schema.flags & MSY_SCHEMA_AFTER_DROP) == 0 &&
+        (schema.born != 0 ? schema.born > watermark.hlc : schema.lsn >= watermark.past);
+    folder->is_compacted = watermark.past != 0 && !is_younger;
+}
+
+/* ---- The history of one key ---- */
+
+struct stale_history {
+    bool has_content;
+    bool has_erased;
+    bool is_erased_conflict; /* The file is named after an erased version, and is no younger. */
+    bool has_own;            /* This node has committed the content during the merge. */
+};
+
+static struct stale_history stale_read_history(struct msy_folder *folder, meshsync_bytes key,
+                                               const struct msy_folder_copy *copy)
+{
+    const char *label = strstr(msy_file_name(copy->local), STALE_CONFLICT_LABEL);
+    const uint64_t merge_ms = folder->progress.merge_ms;
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    struct stale_history found = {.has_content = false};
+    meshsync_status status = meshsync_history_open(folder->space->handle, folder->collection,
+                                                   &(meshsync_path){&key, 1}, &history, NULL);
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_history_next(history, &change, NULL)) == MESHSYNC_OK) {
+        for (size_t i = 0; i < change.ops_count; i++) {
+            struct msy_folder_version version;
+            meshsync_bytes data;
+            found.has_erased |= change.ops[i].type == MESHSYNC_EVENT_ERASED;
+            found.is_erased_conflict |=
+                change.ops[i].type == MESHSYNC_EVENT_ERASED && label != NULL &&
+                copy->stamp.mtime_ns / 1000000 <= (int64_t)(change.hlc >> 16) &&
+                strstr(label, msy_folder_time_text(folder, change.hlc >> 16)) != NULL;
+            if (change.ops[i].type == MESHSYNC_EVENT_PUT && !change.excluded &&
+                msy_folder_decode(folder, &change.ops[i].value, 0, &version, &data) &&
+                msy_folder_content_equal(&version.content, &copy->content)) {
+                found.has_content = true;
+                found.has_own |= merge_ms != 0 && change.local && change.hlc >> 16 > merge_ms;
+            }
+        }
+    }
+    meshsync_history_close(history);
+    (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_END ? MESHSYNC_OK : status, NULL);
+    return found;
+}
+
+/* ---- One file ---- */
+
+/* The ctime exposes an mtime that lies in the future. */
+static bool stale_is_written_after(const struct msy_disk_stamp *stamp, uint64_t unix_ms)
+{
+    return stamp->mtime_ns / 1000000 > (int64_t)unix_ms &&
+           stamp->ctime_ns / 1000000 > (int64_t)unix_ms;
+}
+
+/* True if the file may have come with the directory. While a copy is arriving, each such file
+ * extends the time in which more are expected. */
+static bool stale_is_inherited(struct msy_folder *folder, const struct msy_disk_stamp *stamp)
+{
+    struct msy_folder_progress *progress = &folder->progress;
+    if (progress->merge_ms == 0 || stale_is_written_after(stamp, progress->copy_ms)) {
+        return false;
+    }
+    const uint64_t now_ms = msy_clock_unix_ms();
+    folder->copying_ms = folder->copying_ms != 0 ? msy_clock_mono_ms() + MSY_FOLDER_COPYING_MS : 0;
+    if (progress->copy_ms > progress->merge_ms && folder->copying_ms != 0 &&
+        now_ms < progress->merge_ms + MSY_FOLDER_COPYING_MS) {
+        const uint64_t next_ms = (uint64_t)(stamp->ctime_ns / 1000000) + MSY_FOLDER_COPY_PAUSE_MS;
+        progress->copy_ms = next_ms > progress->copy_ms ? next_ms : progress->copy_ms;
+    }
+    return true;
+}
+
+/* True if the file is a synced one that has just been renamed. */
+static bool stale_is_renamed(struct msy_folder *folder, const struct msy_folder_content *content)
+{
+    uint8_t prefix[MSY_FOLDER_HINT_BYTES];
+    struct msy_row hint = {.kind = MSY_ROW_HINT, .prefix = msy_folder_hint(content, prefix)};
+    return msy_rows_next(&folder->rows, &hint);
+}
+
+/* A former conflict copy was a version of the key that its name has without the label. */
+static struct stale_history stale_read_original(struct msy_folder *folder,
+                                                const struct msy_folder_copy *found)
+{
+    const char *name = msy_file_name(found->local);
+    const char *label = strstr(name, STALE_CONFLICT_LABEL);
+    label = label != NULL ? label : strstr(name, " (name clash ");
+    const char *end = label != NULL ? strrchr(label, ')') : NULL;
+    char *path =
+        end != NULL && label > name ? msy_rows_take(&folder->rows, strlen(found->local)) : NULL;
+    struct msy_file_key key;
+    if (path == NULL) {
+        return (struct stale_history){.has_content = false};
+    }
+    const size_t len = (size_t)(label - found->local);
+    memcpy(path, found->local, len);
+    memcpy(path + len, end + 1, strlen(end));
+    return stale_read_history(folder, msy_file_key_of(msy_key_name(path), &key), found);
+}
+
+/* Identifies a held file under any name. */
+static meshsync_bytes stale_hint(const struct msy_disk_stamp *stamp, uint8_t key[17])
+{
+    key[0] = MSY_STALE_HINT;
+    msy_put_be64(key + 1, stamp->inode);
+    msy_put_be64(key + 9, (uint64_t)stamp->mtime_ns);
+    return msy_bytes(key, 17);
+}
+
+/* Returns the earlier decision about the file, unless the user has saved the file since. */
+static enum msy_folder_hold stale_earlier_hold(struct msy_folder *folder,
+                                               const struct msy_folder_record *record,
+                                               const struct msy_folder_copy *found)
+{
+    uint8_t key[17];
+    meshsync_bytes value;
+    if (record->hold == MSY_HOLD_NONE && folder->has_held &&
+        msy_rows_get(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key), &value)) {
+        return value.data[0] == MSY_HOLD_ERASED ? MSY_HOLD_ERASED : MSY_HOLD_UNKNOWN;
+    }
+    const bool is_copied =
+        msy_folder_content_equal(&record->held.content, &found->content) &&
+        (folder->has_new_mtimes || record->held.stamp.inode != found->stamp.inode);
+    /* An edited file may still contain the erased data. */
+    return record->hold == MSY_HOLD_ERASED || is_copied ||
+                   record->held.stamp.mtime_ns == found->stamp.mtime_ns
+               ? record->hold
+               : MSY_HOLD_NONE;
+}
+
+/* Classifies a file that differs from its record and from every live version. Sets *is_obsolete
+ * if the file can go instead of being held. */
+static enum msy_folder_hold stale_classify(struct msy_folder *folder,
+                                           const struct msy_folder_entry *entry, bool is_inherited,
+                                           bool *is_obsolete)
+{
+    const struct msy_folder_record *record = &entry->record;
+    const struct msy_folder_file *file = &entry->facts.files[0];
+    const struct msy_folder_copy *found = &entry->found[0];
+    const enum msy_folder_hold earlier = stale_earlier_hold(folder, record, found);
+    const bool is_merged = earlier != MSY_HOLD_NONE ||
+                           (folder->progress.merge_ms != 0 &&
+                            (record->hold == MSY_HOLD_NONE || record->hold == MSY_HOLD_UNREAD) &&
+                            (!file->has_base || folder->copying_ms != 0));
+    const bool predates_erasure =
+        folder->erased_ms != 0 && !stale_is_written_after(&found->stamp, folder->erased_ms);
+    if (!is_merged && !predates_erasure) {
+        return MSY_HOLD_NONE;
+    }
+    const struct stale_history history = stale_read_history(folder, record->key, found);
+    if (history.has_content) {
+        if (!is_merged || (history.has_own && earlier == MSY_HOLD_NONE)) {
+            return MSY_HOLD_NONE;
+        }
+        /* The user may have no other copy of a deleted file. */
+        *is_obsolete = entry->facts.versions_count > 0 || file->now.kind != MSY_CONTENT_FILE;
+        return MSY_HOLD_DELETED;
+    }
+    if (file->now.kind == MSY_CONTENT_DIRECTORY) {
+        return MSY_HOLD_NONE;
+    }
+    if (history.has_erased && (!file->has_base || is_inherited || predates_erasure)) {
+        *is_obsolete = earlier == MSY_HOLD_DELETED &&
+                       msy_folder_content_equal(&record->held.content, &file->now);
+        return MSY_HOLD_ERASED;
+    }
+    const struct stale_history original = stale_read_original(folder, found);
+    if (!file->has_base && (original.has_content ? is_merged : original.has_erased)) {
+        *is_obsolete = !original.has_content && original.is_erased_conflict;
+        return original.has_content ? MSY_HOLD_DELETED : MSY_HOLD_ERASED;
+    }
+    if (earlier != MSY_HOLD_NONE && earlier != MSY_HOLD_UNREAD) {
+        return earlier;
+    }
+    /* An erased file may have had another name. */
+    const bool has_gap = folder->is_compacted || predates_erasure;
+    return is_merged && (is_inherited || earlier == MSY_HOLD_UNREAD) && has_gap &&
+                   !stale_is_renamed(folder, &file->now)
+               ? MSY_HOLD_UNKNOWN
+               : MSY_HOLD_NONE;
+}
+
+static void stale_hold(struct msy_folder *folder, struct msy_folder_record *record,
+                       const struct msy_folder_copy *found)
+{
+    const uint8_t hold = (uint8_t)record->hold;
+    uint8_t key[17];
+    folder->has_held = true;
+    record->held = *found;
+    record->note = MESHSYNC_FOLDER_PROBLEM;
+    record->detail =
+        hold == MSY_HOLD_DELETED
+            ? "held, as it was deleted elsewhere: delete it, " MSY_FOLDER_PUBLISH_TEXT
+        : hold == MSY_HOLD_ERASED
+            ? "held, as it may contain erased data: delete it, " MSY_FOLDER_PUBLISH_TEXT
+            : "held, as it may have been deleted or replaced elsewhere: delete "
+              "it, " MSY_FOLDER_PUBLISH_TEXT;
+    record->subject = found->content.root;
+    record->wait = MSY_WAIT_OUTDATED;
+    record->wait_time = (uint64_t)found->stamp.mtime_ns;
+    msy_folder_copy_drop(record, found->local); /* Deleting it must not delete the key. */
+    msy_folder_unshare(folder, found, found->local);
+    if (!msy_rows_get(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key), NULL)) {
+        msy_rows_put(&folder->rows, MSY_ROW_HINT, msy_bytes(key, sizeof key), msy_bytes(&hold, 1));
+    }
+}
+
+bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
+{
+    struct msy_folder_record *record = &entry->record;
+    struct msy_folder_file *file = &entry->facts.files[0];
+    const struct msy_folder_copy *found = &entry->found[0];
+    bool is_obsolete = false;
+    uint8_t key[17];
+    if (entry->facts.files_count == 0 || !file->is_present) {
+        record->hold = MSY_HOLD_NONE;
+        return false;
+    }
+    const bool is_inherited =
+        !S_ISDIR(found->stamp.mode) && stale_is_inherited(folder, &found->stamp);
+    if (msy_folder_version_find(&entry->facts, &file->now) >= 0 ||
+        (file->has_base && msy_folder_content_equal(&file->base, &file->now))) {
+        record->hold = MSY_HOLD_NONE;
+    } else if (record->hold == MSY_HOLD_APPROVED) {
+        msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key));
+        return false; /* The approval lasts until the commit. */
+    } else {
+        record->hold = stale_classify(folder, entry, is_inherited, &is_obsolete);
+    }
+    if (is_obsolete) {
+        /* Repeating the erasure removes the file from .meshsync/old. */
+        folder->progress.erasure = record->hold == MSY_HOLD_ERASED ? 0 : folder->progress.erasure;
+        record->hold = MSY_HOLD_NONE;
+        file->has_base = true;
+        file->base = file->now;
+    } else if (record->hold != MSY_HOLD_NONE) {
+        stale_hold(folder, record, found);
+    }
+    return record->hold != MSY_HOLD_NONE;
+}
+
+void msy_stale_defer(struct msy_folder *folder, struct msy_folder_record *record,
+                     const struct msy_folder_copy *found)
+{
+    if (record->hold == MSY_HOLD_NONE && stale_is_inherited(folder, &found->stamp)) {
+        record->hold = MSY_HOLD_UNREAD;
+        record->held = (struct msy_folder_copy){.local = found->local, .stamp = found->stamp};
+    }
+}
+
+void msy_stale_recount(struct msy_folder *folder)
+{
+    folder->progress.totals.stale = 0;
+    for (struct msy_row row = {.kind = MSY_ROW_PROBLEM}; msy_folder_next(folder, &row);) {
+        struct msy_folder_record record;
+        msy_folder_record_get(&folder->rows, row.key, &record);
+        folder->progress.totals.stale += record.wait == MSY_WAIT_OUTDATED;
+    }
+    folder->has_held = true; /* Until the hints are cleared. */
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps a stale directory from undoing later changes (docs/internals/folders.md).
+ *
+ * A folder that cannot rely on its records *merges* the directory with the collection. It then
+ * commits a file only on evidence that the file is new, and otherwise holds it.
+ */
+#ifndef MSY_FOLDER_STALE_H
+#define MSY_FOLDER_STALE_H
+
+#include "folder/versions.h"
+
+/* Starts the hints of held files. Other hints start with 0 or a kind of content. */
+enum { MSY_STALE_HINT = 0xFF };
+
+/* Finds out what the history of the collection lacks. Call this before a step examines keys. */
+void msy_stale_read_gaps(struct msy_folder *folder);
+/* Checks the entry's first file, and updates record.hold. Returns true if the file is held. A file
+ * that is known to be obsolete is marked as unchanged instead, so that it is replaced. */
+bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry);
+/* Keeps a file that cannot be read now from passing as new after the merge. */
+void msy_stale_defer(struct msy_folder *folder, struct msy_folder_record *record,
+                     const struct msy_folder_copy *found);
+/* Counts the held files again. Their total is not stored. */
+void msy_stale_recount(struct msy_folder *folder);
+
+#endif

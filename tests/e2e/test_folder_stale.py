@@ -1,0 +1,320 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that a stale directory undoes no deletion, edit or erasure, whatever history its node
+lacks, and that folders resume over every route. Arguments select cases by name."""
+
+import os
+import shutil
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import support
+
+CURRENT = {"edited": "new", "same": "old"}
+TICK_S = 0.03  # Exceeds the resolution of file times.
+
+
+def do(node: support.Node, *words: object) -> support.Answer:
+    answer = node.run(*words)
+    assert answer.code == 0, (words, answer)
+    return answer
+
+
+def write(path: Path, text: str) -> None:
+    time.sleep(TICK_S)
+    path.parent.mkdir(exist_ok=True)
+    path.write_text(f"{text} {path.name}-data\n" * 50)
+
+
+def tree(root: Path) -> dict[str, str]:
+    return {path.name: path.read_text().split()[0] for path in root.iterdir() if path.is_file()}
+
+
+def copy(source: object, target: object, flag: str = "-a") -> None:
+    shutil.rmtree(str(target), ignore_errors=True)
+    subprocess.run(["cp", flag, str(source), str(target)], check=True)
+
+
+class Lab:
+    """Node a has the current files in `here`. Node b and its directory `there` go stale."""
+
+    def __init__(self, checks: support.Checks, place: support.Place, name: str) -> None:
+        self.checks, self.place, self.name = checks, place, name
+        self.a, self.b = place.node("a"), place.node("b")
+        self.here, self.there, self.old, self.backup = (
+            Path(place.path(name)) for name in ("here", "there", "old", "backup"))
+        do(self.a, "space", "create", "s")
+        for file in ("deleted", "edited", "erased", "same"):
+            write(self.here / file, "old")
+        do(self.a, "folder", "add", "s", self.here, "--collection", "f")
+
+    def equal(self, got: object, wanted: object, what: str) -> None:
+        self.checks.equal(got, wanted, f"{self.name}: {what}")
+
+    def join(self, *options: str) -> None:
+        do(self.b, "space", "join", do(self.a, "space", "invite", "s", *options).out.strip())
+
+    def add(self, *options: str) -> None:
+        do(self.b, "folder", "add", "s", self.there, "--collection", "f", *options)
+
+    def begin(self) -> None:
+        self.a.start()
+        self.join()
+        self.add()
+        self.settle()
+        write(self.here / "erased", "second")  # Leaves a version in b's .meshsync/old.
+        self.settle()
+        copy(self.there, self.old)
+
+    def settle(self) -> Any:
+        if self.b.process is None:
+            self.b.start(peers=[self.a.address()])
+        for source, target in ((self.a, self.b), (self.b, self.a)):
+            status = do(source, "--json", "folder", "sync", "s").one()
+            do(target, "wait", "s", "--version", status["version"])
+        do(self.a, "folder", "sync", "s")
+        return status["folders"][0]
+
+    def move_on(self, compacts: bool) -> None:
+        (self.here / "deleted").unlink()
+        write(self.here / "edited", "new")
+        do(self.a, "folder", "sync", "s")
+        do(self.a, "erase", "s", "f", "erased")
+        if self.b.process is not None:
+            self.settle()
+        if compacts:
+            self.compact()
+
+    def compact(self) -> None:
+        for node in (self.a, self.b):
+            if node.process is not None:
+                do(node, "space", "compact", "s")
+
+    def expect(self, what: str, held: str, **files: str) -> None:
+        items = self.settle()["items"]
+        self.equal(tree(self.here), {**CURRENT, **files}, what)
+        self.equal([item["path"] for item in items if item["detail"].startswith("held")],
+                   held.split(), f"{what}: the held files")
+
+    def expect_no_trace(self) -> None:
+        do(self.b, "erase", "s")
+        found = subprocess.run(["grep", "-rl", "erased-data", self.there, self.b.folder],
+                               capture_output=True, text=True, check=False).stdout.splitlines()
+        self.equal(set(found) - {str(self.there / "erased")}, set(), "copies of the erased file")
+
+    def lose_node(self, event: str, *options: str) -> None:
+        self.b.stop()
+        if event == "restore":
+            shutil.rmtree(self.b.folder)
+            do(self.b, "restore", self.backup)
+        elif event == "repair":
+            os.truncate(Path(self.b.folder, "data.mdb"), 10000)
+            do(self.b, "repair")
+        else:
+            do(self.b, "space", "leave", "s", "--erase")
+        if event != "restore":
+            self.join(*options)
+        if event != "repair":
+            self.add()
+
+
+def old_directory(lab: Lab, compacts: bool) -> None:
+    lab.begin()
+    lab.move_on(compacts)
+    for flag, has_state in (("-a", True), ("-r", True), ("-a", False), ("-r", False)):
+        lab.b.stop()
+        copy(lab.old, lab.there, flag)
+        if not has_state:
+            shutil.rmtree(lab.there / ".meshsync")
+            do(lab.b, "folder", "remove", "s")
+            lab.add()
+        lab.expect(f"cp {flag}, state {has_state}",
+                   "deleted edited erased" if compacts else "deleted erased")
+        lab.expect_no_trace()
+
+
+def old_node(lab: Lab, event: str) -> None:
+    lab.begin()
+    do(lab.b, "backup", lab.backup)
+    lab.b.stop()
+    lab.move_on(False)
+    (lab.there / "erased").rename(lab.there / "renamed")
+    write(lab.there / "offline", "new")
+    lab.lose_node(event)
+    lab.expect("only the new file is published", "deleted renamed", offline="new")
+
+
+def offline_work_after_compaction(lab: Lab) -> None:
+    lab.begin()
+    lab.move_on(True)
+    lab.b.stop()
+    write(lab.there / "offline", "new")
+    lab.lose_node("repair")
+    lab.expect("the directory dates its files", "", offline="new")
+    write(lab.old.with_name("first") / "file", "1")
+    do(lab.b, "folder", "add", "s", lab.old.with_name("first"))
+    status = do(lab.b, "--json", "folder", "sync", "s", "--collection", "first").one()
+    lab.equal(status["folders"][0]["files"], 1, "a first folder needs no approval")
+
+
+def copied_node(lab: Lab, with_directory: bool) -> None:
+    lab.begin()
+    lab.b.stop()
+    copy(lab.b.folder, lab.backup)
+    write(lab.here / "edited", "interim")
+    write(lab.here / "interim", "1")
+    lab.settle()
+    lab.b.stop()
+    (lab.here / "interim").unlink()
+    lab.move_on(with_directory)
+    copy(lab.backup, lab.b.folder)
+    if with_directory:
+        copy(lab.old, lab.there, "-r")
+    lab.b.run("folder", "sync", "s")
+    lab.expect("nothing returns", "" if with_directory else "deleted erased interim")
+    lab.expect_no_trace()
+
+
+def newcomer(lab: Lab) -> None:
+    lab.a.start()
+    for name in ("extra", "more"):
+        write(lab.here / name, "old")
+    do(lab.a, "folder", "sync", "s")
+    copy(lab.here, lab.old)
+    shutil.rmtree(lab.old / ".meshsync")
+    for name in ("extra", "more"):
+        (lab.here / name).unlink()
+    lab.move_on(True)
+    lab.join()
+    copy(lab.old, lab.there, "-r")
+    lab.add("--receive-only")
+    held = "deleted edited erased extra more"
+    lab.expect("added before the first sync", held)
+    lab.equal("receive-only" in lab.b.run("folder", "approve", "s", "--publish").err, True,
+              "a receive-only folder publishes nothing")
+    lab.add()
+    do(lab.b, "folder", "approve", "s")
+    lab.b.kill()
+    copy(lab.there, lab.old)
+    copy(lab.old, lab.there, "-r")
+    lab.expect("after plain approval, a kill and another copy", held)
+    waited = lab.b.run("folder", "sync", "s", "--peers", "1")
+    lab.equal(waited.code != 0, True, "a wait for peers fails")
+    for text in (waited.err, do(lab.b, "folder", "sync", "s").err, lab.b.run("doctor").out,
+                 do(lab.b, "folder", "status", "s").out, Path(lab.b.log).read_text()):
+        lab.checks.that("--publish" in text, "the remedy is named", text)
+    (lab.there / "deleted").rename(lab.there / "moved")
+    (lab.there / "edited").unlink()
+    write(lab.there / "extra", "mine")
+    lab.expect("renamed, deleted and edited", "erased more moved", extra="mine")
+    lab.equal(tree(lab.there)["edited"], "new", "the current version arrives")
+    lab.equal(do(lab.b, "--json", "folder", "approve", "s", "mo*", "--publish").one()["count"], 2,
+              "a pattern selects held files")
+    lab.expect("approved", "erased", extra="mine", more="old", moved="old")
+
+
+def conflicts_and_erasure(lab: Lab) -> None:
+    lab.begin()
+    lab.b.stop()
+    for name in ("erased", "same"):
+        write(lab.there / name, "loser")
+    do(lab.b, "folder", "sync", "s")
+    for name in ("erased", "same"):
+        write(lab.here / name, "winner")
+    lab.equal(lab.settle()["conflicts"], 2, "both keys conflict")
+    do(lab.b, "folder", "remove", "s")
+    lab.b.stop()
+    resolved, = lab.here.glob("same (*")
+    resolved.unlink()
+    lab.move_on(False)
+    do(lab.b, "sync")
+    lab.add()
+    lab.settle()
+    lab.expect_no_trace()
+    lab.equal(sorted(tree(lab.here)), ["edited", "same"], "no conflict copy becomes a key")
+    (lab.there / resolved.name).unlink()
+    write(lab.there / "erased", "changed")
+    do(lab.a, "erase", "s", "f", "deleted")
+    lab.settle()
+    do(lab.b, "erase", "s")
+    lab.expect("an erasure reaches a held file, and outlasts an edit", "erased", same="winner")
+    (lab.there / "erased").unlink()
+    lab.settle()
+    shutil.copy2(lab.old / "deleted", lab.there)
+    write(lab.there / "erased", "unrelated")
+    lab.expect("erased names", "deleted", same="winner", erased="unrelated")
+
+
+def dropped(lab: Lab) -> None:
+    lab.a.start()
+    do(lab.a, "folder", "sync", "s")
+    do(lab.a, "folder", "remove", "s")
+    do(lab.a, "collection", "s", "f", "--drop")
+    lab.compact()
+    do(lab.a, "folder", "add", "s", lab.here, "--collection", "f")
+    status, = do(lab.a, "--json", "folder", "sync", "s").one()["folders"]
+    lab.equal((status["files"], status["problems"]), (0, 4), "the files of a dropped collection")
+
+
+def indirect(lab: Lab, route: str, role: str) -> None:
+    def has_arrived(*paths: Path) -> bool:
+        for source, target in ((lab.b, lab.a), (lab.a, lab.b)):
+            if route == "relay":
+                source.run("sync", "--timeout", "3")
+            else:
+                lab.old.unlink(missing_ok=True)
+                source.run("bundle", "create", "s", lab.old, "--content")
+                target.run("bundle", "apply", lab.old, "--trust")
+        return all(path.exists() for path in paths)
+
+    if route == "relay":
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            address = f"127.0.0.1:{probe.getsockname()[1]}"
+        hub = lab.place.node("hub")
+        mailbox = do(hub, "relay", "create", "s", "--address", address).out.strip()
+        hub.start(listen=[address])
+        do(lab.a, "relay", "add", "s", mailbox)
+    lab.join("--role", role)
+    do(lab.a, "access", "grant", "s", do(lab.b, "id").out.strip(), role)
+    lab.add()
+    assert support.until(lambda: has_arrived(lab.there / "same"), 60)
+    do(lab.b, "backup", lab.backup)
+    (lab.here / "deleted").unlink()
+    for event in ("restore", "repair", "rejoin"):
+        lab.lose_node(event, "--role", role)
+        write(lab.here / event, "1")
+        paths = [lab.there / event]
+        if role != "reader":
+            write(lab.there / f"{event}-reply", "1")
+            paths.append(lab.here / f"{event}-reply")
+        lab.checks.that(support.until(lambda paths=paths: has_arrived(*paths), 60),
+                        f"{lab.name}: resumes after {event}", lab.b.run("folder", "sync", "s"))
+        lab.equal((lab.here / "deleted").exists(), False, f"the deleted file after {event}")
+
+
+CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
+    *((case, (flag,)) for case in (old_directory, copied_node) for flag in (False, True)),
+    *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
+    *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
+                              dropped)),
+    *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
+
+
+def test(checks: support.Checks) -> None:
+    for case, arguments in CASES:
+        name = "-".join([case.__name__, *map(str, arguments)])
+        if name.startswith(tuple(sys.argv[1:]) or ""):
+            with support.Place("folder-stale") as place:
+                try:
+                    case(Lab(checks, place, name), *arguments)
+                except AssertionError as failure:
+                    checks.that(False, f"{name} runs to its end", failure)
+
+
+if __name__ == "__main__":
+    support.main(test)
