@@ -377,6 +377,10 @@ class folder
     {
         return apply(meshsync_folder_approve, pattern);
     }
+    result<std::uint64_t> publish(const std::string &pattern = {})
+    {
+        return apply(meshsync_folder_publish, pattern);
+    }
 
   private:
     result<std::uint64_t> apply(decltype(meshsync_folder_get) *action, const std::string &pattern)

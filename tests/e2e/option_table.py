@@ -361,7 +361,8 @@ COMMANDS = {
     "folder get": Command("folder get s", {**FOLDER, **FETCHING}),
     "folder release": Command("folder release s", {**FOLDER, "verbose": PROGRESS}),
     "folder restore": Command("folder restore s", {**FOLDER, **FETCHING}),
-    "folder approve": Command("folder approve s", FOLDER),
+    "folder approve": Command("folder approve s", {
+        **FOLDER, "publish": Option(shown_by="tests/e2e/test_folder_stale.py")}),
     "content want": Command("content want s r ask", {
         "match": Option("a", "b", ""), "min-size": Option("1kB", "2kB", "small"),
         "max-size": Option("1MB", "2MB", "0"), "until": Option("2", "3", "0"),

@@ -59,6 +59,7 @@ content_wait:token content_wait:options content_verify:options content_clean:opt
 mailbox_create:address mailbox_create:ticket mailbox_ticket:address space_relay_add:label
 folder_add:options folder_get:pattern folder_get:count folder_release:pattern folder_release:count
 folder_restore:pattern folder_restore:count folder_approve:pattern folder_approve:count
+folder_publish:pattern folder_publish:count
 profile_new:options profile_take:options profile_free:profile lineage_open:version
 lineage_close:walk rollout_status:each rollout_report:why list_free:list text_free:text
 txn_text_write:base task_open:budget task_close:task budget_set:spent task_submit:receipt

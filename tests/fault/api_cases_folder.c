@@ -33,6 +33,7 @@ meshsync_status case_folder(struct api_world *world)
     THEN(meshsync_folder_get(space, "synced", NULL, NULL, error));
     THEN(meshsync_folder_restore(space, "synced", "d", NULL, error));
     THEN(meshsync_folder_approve(space, "synced", NULL, NULL, error));
+    THEN(meshsync_folder_publish(space, "synced", NULL, NULL, error));
     THEN(meshsync_folder_list(space, "synced", 127, count_item, &conflicts, error));
     THEN(meshsync_folder_verify(world->nodes[0], error));
     THEN(meshsync_folder_at(space, 0, &info, error));

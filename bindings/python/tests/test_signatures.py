@@ -425,7 +425,8 @@ CALLS = {
     "Folder.list": lambda w: dict(kinds=["old"]),
     "Folder.sync": lambda w: WAIT,
     **{f"Folder.{name}": lambda w: dict(pattern="*")
-       for name in ("get", "restore", "approve")},
+       for name in ("get", "restore")},
+    "Folder.approve": lambda w: dict(pattern="*", publish=True),
     "Folder.release": lambda w: dict(pattern="*", progress=False),
     "TorchFiles": lambda w: dict(SELECT, files=w.Files, transform=len, label=len, timeout=5),
     "TorchFiles.batch_sampler": lambda w: dict(batch=1, seed=1, rank=0, world=1, shuffle=True),
