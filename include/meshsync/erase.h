@@ -62,6 +62,10 @@ typedef struct meshsync_erase_report {
  * administrator has acknowledged the change. If a peer is connected, the call waits up to 3 seconds
  * for the acknowledgements. After that, the node completes the erasure in the background.
  *
+ * Each node also deletes the derived files in its folder: frozen tables of the collection,
+ * checkouts, old journal records, and the stores that meshsync_set_aside() has moved. To find copies
+ * under other keys, first call meshsync_erasure_copies().
+ *
  * Freed pages of the store file keep their old bytes until they are reused or meshsync_shrink() is
  * called.
  *
@@ -101,6 +105,27 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_erase(meshsync_space *s
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_erased(
     meshsync_snapshot *snapshot, meshsync_token *version, meshsync_error *error);
+
+/** A collection whose values can be erased. */
+typedef struct meshsync_erasable {
+    size_t size;       /**< Set this to the sizeof of the struct. */
+    int32_t type;      /**< MESHSYNC_REGISTER or MESHSYNC_MAP. */
+    int32_t dropped;   /**< 1 if only tags and the history still have the collection. */
+    int32_t compacted; /**< 1 if tags may have values that this node's history lacks. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The name, zero-terminated. */
+    uint8_t reserved[3];                    /**< Always 0. */
+} meshsync_erasable;
+
+/**
+ * Iterate over the registers and maps of a space in order of name, including dropped ones. Start
+ * with a zeroed @p collection that has its size set, and pass each result to the next call. Returns
+ * MESHSYNC_E_END after the last one.
+ *
+ * @threads Any. Reads the store.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_erasable_next(meshsync_space *space, meshsync_erasable *collection, meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

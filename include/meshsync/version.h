@@ -211,6 +211,7 @@ typedef struct meshsync_history_change {
     const char *const *collections; /**< In the history of a space, the names of the collections
                                          that the change wrote. Since 0.3. */
     size_t collections_count;       /**< Number of names. Since 0.3. */
+    uint64_t erasure; /**< In the history of a path, 1 if the change is an erasure. Since 0.4. */
 } meshsync_history_change;
 
 /**

@@ -82,3 +82,50 @@ meshsync_status meshsync_erase(meshsync_space *space, const meshsync_erasure *er
                ? msy_check_write_sized(report, &done, sizeof done, "report", error)
                : status;
 }
+
+static meshsync_status erase_next(struct msy_store_txn *txn, uint32_t space,
+                                  meshsync_erasable *found)
+{
+    struct msy_schema schema = {.type = 0};
+    meshsync_status status = MESHSYNC_OK;
+    found->name[MESHSYNC_NAME_BYTES_MAX] = '\0';
+    do {
+        status = msy_schema_next(txn, space, msy_key_name(found->name), &schema);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        memcpy(found->name, schema.name, sizeof found->name);
+    } while ((schema.type != MESHSYNC_REGISTER && schema.type != MESHSYNC_MAP) ||
+             msy_collection_is_hidden(msy_key_name(schema.name)));
+    struct msy_watermark watermark = {.past = 0};
+    status = msy_watermark_read(txn, space, &watermark);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_schema_check_exists(txn, space, &schema);
+    found->type = schema.type;
+    found->dropped = status == MESHSYNC_E_NOT_FOUND ? 1 : 0;
+    found->compacted = watermark.past > 0 ? 1 : 0;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status meshsync_erasable_next(meshsync_space *space, meshsync_erasable *collection,
+                                       meshsync_error *error)
+{
+    meshsync_erasable found = {.size = sizeof found};
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_check_space(space, &space, error);
+    status = status == MESHSYNC_OK ? msy_check_given(collection, "collection", error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_check_read_sized(collection, &found, sizeof found, "collection", error);
+    }
+    status = status == MESHSYNC_OK ? msy_node_begin_read(space->node, &txn, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = erase_next(txn, msy_space_in(txn, space->number), &found);
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(collection, &found, sizeof found, "collection", error)
+               : msy_fail(error, status, "listing the collections: %s", meshsync_strerror(status));
+}

@@ -21,7 +21,6 @@
 #define DISK_RESERVE_BYTES (UINT64_C(2) << 30)
 enum { DISK_RESERVE_PERCENT = 5 };
 enum { DISK_MEMORY_FILE_BYTES_MAX = 1 << 30 }; /* Files in memory have no holes. */
-enum { DISK_TREE_DEPTH_MAX = 256 };            /* Each level holds a descriptor. */
 
 struct memory_file {
     struct memory_file *next;
@@ -408,31 +407,4 @@ int msy_cs_disk_list(const struct msy_cs_disk *disk, struct msy_buf *numbers)
     }
     (void)closedir(directory);
     return result;
-}
-
-/* NOLINTNEXTLINE(misc-no-recursion): the depth is limited. */
-static int disk_remove(int dir_fd, const char *name, int depth)
-{
-    if (unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT) {
-        return 0;
-    }
-    if (errno != EISDIR || depth == DISK_TREE_DEPTH_MAX) {
-        return errno;
-    }
-    DIR *directory = disk_open_directory(dir_fd, name);
-    if (directory == NULL) {
-        return errno;
-    }
-    int result = 0;
-    (void)fchmod(dirfd(directory), 0700); /* Checkouts are read-only. */
-    for (const char *child; (child = disk_next_name(directory, &result)) != NULL;) {
-        result = disk_remove(dirfd(directory), child, depth + 1);
-    }
-    (void)closedir(directory);
-    return result != 0 || unlinkat(dir_fd, name, AT_REMOVEDIR) == 0 ? result : errno;
-}
-
-int msy_cs_remove_tree(int dir_fd, const char *name)
-{
-    return disk_remove(dir_fd, name, 0);
 }

@@ -53,7 +53,4 @@ int64_t msy_cs_disk_spare(const struct msy_cs_disk *disk);
 int msy_cs_disk_list(const struct msy_cs_disk *disk, struct msy_buf *numbers);
 struct msy_store *msy_cs_disk_index(struct msy_cstore_disk *memory);
 
-/* Removes a file or directory tree, if it exists, without following links. */
-int msy_cs_remove_tree(int dir_fd, const char *name);
-
 #endif

@@ -9,6 +9,7 @@
 #include "content_store/clusters.h"
 #include "content_store/recover.h"
 #include "fs/fs.h"
+#include "fs/tree.h"
 #include "secure/aead.h"
 #include "store/memtable.h"
 #include "system/thread.h"
@@ -226,7 +227,7 @@ static meshsync_status open_store(const struct msy_cstore_options *options, bool
     } else {
         status = open_directories(store, error);
         if (status == MESHSYNC_OK && discards_index) {
-            const int result = msy_cs_remove_tree(store->dir_fd, "index");
+            const int result = msy_fs_remove_tree(store->dir_fd, "index");
             status = msy_cs_explain(store, msy_cs_status(result), error);
         }
         status = status == MESHSYNC_OK ? msy_cs_open_index(store, error) : status;
@@ -298,7 +299,7 @@ void msy_cstore_close(struct msy_cstore *store)
 
 meshsync_status msy_cstore_destroy(const char *path, meshsync_error *error)
 {
-    const int result = msy_cs_remove_tree(AT_FDCWD, path);
+    const int result = msy_fs_remove_tree(AT_FDCWD, path);
     return result == 0 ? MESHSYNC_OK
                        : msy_fail_errno(error, msy_cs_status(result), result,
                                         "cannot remove the content store %.150s", path);

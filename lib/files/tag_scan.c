@@ -156,6 +156,10 @@ static meshsync_status tag_scan_slice(struct msy_files_space *own, const struct 
         memcpy(tags->id, bytes, sizeof tags->id);
         memset(&tags->scan, 0, sizeof tags->scan);
     }
+    if (snapshot->rewind != NULL) { /* A revocation may still cancel an unfinished erasure. */
+        msy_erasure_mask_free(snapshot->rewind->mask);
+        snapshot->rewind->mask = NULL;
+    }
     status = msy_references_scan(&tags->scan, &snapshot->view, tag_scan_visit, own);
     msy_snapshot_free(snapshot);
     msy_transfer_gained(own->files->transfer, own->space->number);

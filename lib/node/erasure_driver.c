@@ -5,12 +5,15 @@
 
 #include "base/interrupt.h"
 #include "node/compact_driver.h"
+#include "node/derived_copies.h"
 #include "node/files_hooks.h"
 #include "node/maintenance_throttle.h"
 
 /* Maximum number of keys erased by one change. The limit is low because each key needs a large
  * CLEAR op, which lists every device that has written. */
 enum { ERASURE_CHANGE_KEYS = 32 };
+/* Closing a node runs at most this many steps, of about 10 ms each, per space. */
+enum { ERASURE_CLOSING_STEPS = 500 };
 
 meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, int32_t *type,
                                  meshsync_error *error)
@@ -154,8 +157,51 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
                 msy_compact_wait(space->node, &waited_ms);
     }
     status = status == MESHSYNC_OK ? msy_files_hooks.erase(space, error) : status;
+    status = status == MESHSYNC_OK ? msy_derived_check(space, error) : status;
+    atomic_store(&space->has_new_erasure, false);
     report->values = answer.received.accepted - before;
     return status == MESHSYNC_OK && answer.received.pending != 0
                ? erasure_report_blocker(space, report, error)
                : status;
+}
+
+static void erasure_settle_space(meshsync_space *space)
+{
+    struct msy_throttle steps;
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_ERASURE, .space = space->number, .limiter = &steps.brake};
+    struct msy_answer answer = {.space = space->number};
+    meshsync_error error;
+    meshsync_status status = MESHSYNC_OK;
+    msy_throttle_init(&steps, space->node);
+    for (int i = 0; i < ERASURE_CLOSING_STEPS && status == MESHSYNC_OK && answer.space != 0; i++) {
+        msy_throttle_begin(&steps);
+        status = msy_compact_step(space->node, &event, &answer, &error);
+        msy_throttle_end(&steps, 0);
+    }
+    status = status == MESHSYNC_OK ? msy_files_hooks.erase(space, &error) : status;
+    if (status != MESHSYNC_OK || answer.space != 0) {
+        msy_log_write(&space->node->log, MSY_LOG_WARN, "erasure",
+                      "an erasure in space %u is unfinished, and continues when the node runs",
+                      (unsigned)space->number);
+    }
+}
+
+void msy_erasure_settle(meshsync_node *node)
+{
+    if (msy_progress_enter(&node->progress) != MESHSYNC_OK) {
+        return;
+    }
+    for (uint32_t i = 0;; i++) {
+        (void)pthread_mutex_lock(&node->spaces.lock);
+        meshsync_space *space = i < node->spaces.count ? node->spaces.items[i] : NULL;
+        (void)pthread_mutex_unlock(&node->spaces.lock);
+        if (space == NULL) {
+            break;
+        }
+        if (atomic_load(&space->has_new_erasure) && !atomic_load(&space->erased)) {
+            erasure_settle_space(space);
+        }
+    }
+    msy_progress_leave(&node->progress);
 }

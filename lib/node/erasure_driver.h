@@ -21,5 +21,8 @@ meshsync_status msy_erasure_steps(meshsync_space *space, struct msy_answer *answ
 meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *erasure,
                                 meshsync_bytes keys, meshsync_erase_report *report,
                                 meshsync_error *error);
+/* Carries out the erasures that have arrived, before the node closes. A node that was opened only
+ * for a bundle or one sync would otherwise keep the bytes until its next run. */
+void msy_erasure_settle(meshsync_node *node);
 
 #endif

@@ -212,7 +212,8 @@ static meshsync_status snapshot_apply_cut(meshsync_snapshot *snapshot, meshsync_
         msy_rewind_init(snapshot->rewind, alloc, snapshot->txn, space) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    const meshsync_status status = msy_cut_open(&snapshot->cut, snapshot->rewind);
+    meshsync_status status = msy_cut_open(&snapshot->cut, snapshot->rewind);
+    status = status == MESHSYNC_OK ? msy_erasure_mask_open(snapshot->rewind) : status;
     if (status != MESHSYNC_OK && status != MESHSYNC_E_FORGOTTEN) {
         return msy_fail(error, status, "the version cannot be read");
     }

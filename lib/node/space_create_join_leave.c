@@ -4,6 +4,7 @@
 
 #include "base/interrupt.h"
 #include "node/catch_up.h"
+#include "node/derived_copies.h"
 #include "node/files_hooks.h"
 #include "node/maintenance_throttle.h"
 #include "node/share_client.h"
@@ -241,6 +242,7 @@ meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_erro
         .request = {.code = MSY_SHARE_LEAVE, .space = space->number, .a = erase ? 1 : 0}};
     if (erase && !space->local) {
         msy_files_hooks.leaving(space);
+        (void)msy_derived_remove_space(space, false, NULL); /* In case of a crash below. */
     }
     meshsync_status status = space->node->client != NULL
                                  ? msy_client_call(space->node, &call, error)
@@ -250,5 +252,6 @@ meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_erro
     }
     atomic_store(&space->erased, true);
     status = space->local ? MESHSYNC_OK : msy_files_hooks.left(space, error);
-    return status == MESHSYNC_OK ? admin_sweep(space->node, &answer, error) : status;
+    status = status == MESHSYNC_OK ? admin_sweep(space->node, &answer, error) : status;
+    return status == MESHSYNC_OK ? msy_derived_remove_space(space, true, error) : status;
 }

@@ -32,6 +32,8 @@ struct meshsync_space {
     _Atomic bool heard;  /* True once this process has synced the space. */
     _Atomic bool erased; /* True if the space was erased. The object is kept, so that later calls
                             get an error. */
+    _Atomic bool has_new_erasure;   /* True if no call has waited for the last erasure. */
+    _Atomic int derived_status;     /* See msy_derived_check(). */
     struct msy_space_cursor cursor; /* Guarded by the table's lock. */
 };
 

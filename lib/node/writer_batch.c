@@ -4,6 +4,7 @@
 
 #include "couple/couple.h"
 #include "node/common.h"
+#include "node/derived_copies.h"
 
 void msy_writer_batch_init(struct msy_writer_batch *batch, meshsync_node *node)
 {
@@ -152,6 +153,9 @@ bool msy_writer_batch_can_wait(const struct msy_writer_batch *batch)
 
 void msy_writer_batch_perform(struct msy_writer_batch *batch, bool changed)
 {
+    if (batch->has_erasures) {
+        msy_derived_sweep(batch->node);
+    }
     meshsync_node *node = batch->node;
     for (uint32_t i = 0; i < batch->effects.count; i++) {
         batch_perform_one(batch, &batch->effects.items[i]);

@@ -14,6 +14,7 @@ struct msy_writer_batch {
     uint32_t count;
     uint64_t id_first; /* works[i] has the id id_first + i. */
     uint64_t ticket;   /* For msy_store_await(), or 0 if the commit was not deferred. */
+    bool has_erasures; /* See msy_replica_take_erasures(). */
     struct msy_replica_effects effects;
     struct msy_replica_stats stats; /* The node's totals as of this batch. */
 };

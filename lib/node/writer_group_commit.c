@@ -126,6 +126,7 @@ static meshsync_status writer_step(struct msy_writer *writer,
     if (defers) {
         writer_resize(writer, built_us - start_us, msy_clock_mono_us() - built_us);
     }
+    batch->has_erasures = msy_replica_take_erasures(writer->replica);
     msy_replica_get_stats(writer->replica, &batch->stats);
     writer_add_stats(&batch->stats, &writer->base);
     return status;

@@ -22,6 +22,7 @@
 #include "replica/erasure_copies.h"
 #include "replica/install_erase.h"
 #include "replica/snapshot_seal.h"
+#include "replica/step.h"
 #include "replica/tag_pin.h"
 
 enum {
@@ -155,6 +156,7 @@ static meshsync_status erasure_plan(struct msy_erasure *job, struct msy_erased *
 {
     meshsync_status status = erasure_list(job, erased);
     job->first = job->lsns_count;
+    job->replica->erasures_moved = true;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -412,6 +414,7 @@ static meshsync_status erasure_finish(struct msy_erasure *job)
 {
     meshsync_status status = MESHSYNC_OK;
     job->replica->compacted = true;
+    job->replica->erasures_moved = true;
     for (uint32_t i = job->lsns_count; i > job->first && status == MESHSYNC_OK; i--) {
         status = msy_apply_flags(job->replica, job->lsns[i - 1], MSY_RECORD_ERASED, 0);
     }
@@ -467,6 +470,13 @@ static meshsync_status erasure_slice(struct msy_replica *replica, struct msy_spa
 }
 
 /* ---- Scheduling ---- */
+
+bool msy_replica_take_erasures(struct msy_replica *replica)
+{
+    const bool moved = replica->erasures_moved;
+    replica->erasures_moved = false;
+    return moved;
+}
 
 meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
 {

@@ -364,6 +364,7 @@ struct msy_replica {
     struct msy_compaction *compaction; /* State of the running compaction, or NULL. Owned. */
     struct msy_erasure *erasure;       /* State of the erasures in progress, or NULL. Owned. */
     uint32_t erased;                   /* Number of values redacted since the store was opened. */
+    bool erasures_moved;               /* See msy_replica_take_erasures(). */
     struct msy_repair *repair;         /* State of the running state repair, or NULL. Owned. */
     uint32_t repair_pass_max; /* Defaults to MSY_REPAIR_PASS_MAX; tests lower this and the next
                                  limit. */

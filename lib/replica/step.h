@@ -16,5 +16,7 @@ meshsync_status msy_replica_finish(struct msy_replica *replica, msy_replica_earl
                                    void *user, uint64_t *ticket);
 /* Returns true while WORK events only build a hidden copy (replica/install.h). */
 bool msy_replica_is_installing(const struct msy_replica *replica);
+/* Returns true if an erasure may have arrived or finished since the last call. */
+bool msy_replica_take_erasures(struct msy_replica *replica);
 
 #endif

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/limits.h"
 #include "base/path_encoding.h"
+#include "state/erasure_mask.h"
 #include "state/point_read.h"
 
 /* Maximum number of paths that a diff holds in memory, at 24 bytes each. A diff with more paths
@@ -47,6 +48,7 @@ static meshsync_status diff_init_rewind(struct msy_diff *diff, size_t place, uin
         status = msy_cut_retained(diff->cuts[place], diff->txn, diff->space, collection);
     }
     status = status == MESHSYNC_OK ? msy_cut_open(diff->cuts[place], rewind) : status;
+    status = status == MESHSYNC_OK ? msy_erasure_mask_open(rewind) : status;
     const bool altered = rewind->pinned != NULL || rewind->flipped_count > 0;
     diff->whole = diff->whole || altered;
     /* A cut that contains the whole log needs no rewind. */

@@ -43,6 +43,14 @@ void msy_erased_fini(struct msy_erased *erased)
     msy_pathlog_fini(&erased->pathlog);
 }
 
+bool msy_erased_is(const struct msy_pathlog_change *change)
+{
+    const struct msy_pathlog_op *ops = NULL;
+    uint32_t count = 0;
+    msy_pathlog_ops(change, msy_key_name(""), erased_path(), &ops, &count);
+    return count > 0;
+}
+
 uint64_t msy_erased_before(const struct msy_pathlog_change *change)
 {
     const struct msy_pathlog_op *ops = NULL;

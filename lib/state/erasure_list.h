@@ -17,6 +17,7 @@ meshsync_status msy_erased_add(struct msy_request *request);
 meshsync_status msy_erased_newest(struct msy_store_txn *txn, struct msy_alloc *alloc,
                                   uint32_t space, uint64_t *lsn);
 
+bool msy_erased_is(const struct msy_pathlog_change *change);
 /* Gets the LSN of the erasure before the one in `change`, or 0 if there is none. */
 uint64_t msy_erased_before(const struct msy_pathlog_change *change);
 

@@ -10,6 +10,7 @@
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "log/log.h"
+#include "state/erasure_list.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
@@ -315,6 +316,7 @@ static meshsync_status keylog_fill(struct msy_keylog *keylog, struct msy_store_t
     memcpy(change->actor, header->actor.id, sizeof change->actor);
     memcpy(change->device, epoch.device, sizeof change->device);
     change->local = found->local ? 1 : 0;
+    change->erasure = found->ops_count > 0 && msy_erased_is(found) ? 1 : 0;
     change->excluded = found->authorized ? 0 : 1;
     return msy_token_make(&tip, 1, &change->version);
 }

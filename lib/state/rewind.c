@@ -10,6 +10,7 @@
 #include "base/dynamic_array.h"
 #include "leaf/control.h"
 #include "log/log.h"
+#include "state/erasure_mask.h"
 #include "state/rewind_clear.h"
 #include "state/rewind_counter.h"
 #include "wire/counter_ranges.h"
@@ -47,6 +48,7 @@ meshsync_status msy_rewind_init(struct msy_rewind *rewind, struct msy_alloc *all
 void msy_rewind_fini(struct msy_rewind *rewind)
 {
     struct msy_alloc *alloc = rewind->pathlog.alloc;
+    msy_erasure_mask_free(rewind->mask);
     msy_free(alloc, rewind->pinned, sizeof *rewind->pinned);
     msy_free(alloc, rewind->flipped, rewind->flipped_cap * sizeof *rewind->flipped);
     msy_free(alloc, rewind->header, sizeof *rewind->header);
@@ -634,8 +636,17 @@ meshsync_status msy_rewind_some(struct msy_rewind *rewind, meshsync_bytes key,
 meshsync_status msy_rewind(struct msy_rewind *rewind, meshsync_bytes key, struct msy_leaf *leaf)
 {
     struct msy_rewind_scan whole = {.left = UINT64_MAX};
-    return rewind->pinned != NULL ? rewind->read_pinned(rewind, key, leaf)
-                                  : msy_rewind_some(rewind, key, leaf, &whole);
+    uint8_t copy[MSY_KEY_BYTES_MAX]; /* Reading a pinned tag may overwrite `key`. */
+    meshsync_bytes kept = key;
+    if (rewind->mask != NULL && key.len <= sizeof copy) {
+        kept.data = (const uint8_t *)memcpy(copy, key.data, key.len);
+    }
+    const meshsync_status status = rewind->pinned != NULL
+                                       ? rewind->read_pinned(rewind, key, leaf)
+                                       : msy_rewind_some(rewind, key, leaf, &whole);
+    return status == MESHSYNC_OK && rewind->mask != NULL
+               ? msy_erasure_mask_apply(rewind->mask, kept, leaf)
+               : status;
 }
 
 void msy_rewind_drop_vectors(struct msy_rewind *rewind)

@@ -115,7 +115,8 @@ struct msy_rewind {
     struct msy_tag_reader *pinned;
     meshsync_status (*read_pinned)(struct msy_rewind *rewind, meshsync_bytes key,
                                    struct msy_leaf *leaf);
-    uint64_t horizon;   /* Changes before this LSN may be discarded; 0 if none are. */
+    struct msy_erasure_mask *mask; /* Owned, or NULL. See state/erasure_mask.h. */
+    uint64_t horizon;              /* Changes before this LSN may be discarded; 0 if none are. */
     uint64_t watermark; /* Compaction may have removed changes before this LSN and deleted empty
                            leaves. */
     struct msy_writers writers; /* Index of the writes that precede the LSN in the `horizon`

@@ -36,6 +36,7 @@
 #include "state/compact_stability.h"
 #include "state/cut.h"
 #include "state/erasure_list.h"
+#include "state/erasure_mask.h"
 #include "state/folded_counter.h"
 #include "state/history_available.h"
 #include "state/image_read.h"

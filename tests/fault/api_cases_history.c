@@ -234,7 +234,9 @@ static meshsync_status past_erase(struct api_world *world, meshsync_space *space
                                       .why = "asked"};
     meshsync_snapshot *snapshot = NULL;
     meshsync_token version;
+    meshsync_erasable first = {.size = sizeof first};
     meshsync_status status = meshsync_erase(space, &erasure, NULL, &world->error);
+    status = status == MESHSYNC_OK ? meshsync_erasable_next(space, &first, &world->error) : status;
     if (status == MESHSYNC_OK) {
         status = meshsync_snapshot_open(space, &snapshot, &world->error);
     }

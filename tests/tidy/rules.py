@@ -44,7 +44,7 @@ MAY_INCLUDE = {
     "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "fs"),
     "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h",
              "replica/step.h", "store/background_flush.h", "store/deferred_commit.h",
-             "store/replayed_rows.h", "outlook/outlook.h", "fs"),
+             "store/journal_wipe.h", "store/replayed_rows.h", "outlook/outlook.h", "fs"),
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
             "state/rules_filter.h", "node/key_rotation.h", "node/private_files.h", "node/sampler.h",
             "node/protection.h", "net/net.h", "node/node.h", "node/files_hooks.h"),

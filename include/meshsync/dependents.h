@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file dependents.h
+ * @brief Finding the copies that an erasure does not reach, and the state that outlives a drop.
+ *
+ * These functions only read, and are in libmeshsync-ml. See docs/guides/dependent-state.md.
+ *
+ * Threads: the functions in this header may be called from any thread except the network thread.
+ */
+#ifndef MESHSYNC_DEPENDENTS_H
+#define MESHSYNC_DEPENDENTS_H
+
+#include <meshsync/erase.h>
+#include <meshsync/interrupt.h>
+
+MESHSYNC_BEGIN_DECLS
+
+/** A copy of a value, or a setting of a collection. It is valid only during the callback. */
+typedef struct meshsync_dependent {
+    const char *kind;       /**< One of the words that each function lists. */
+    const char *space;      /**< This node's name for its space. */
+    const char *collection; /**< Its collection. */
+    meshsync_path path;     /**< The path to erase. It has no parts for a setting. */
+    const char *reason;     /**< Why it is listed, as a sentence. */
+    const char *command;    /**< The command that removes it, quoted for a POSIX shell. */
+} meshsync_dependent;
+
+/** Receives a result. Returns 0 to continue, or else cancels the call. */
+typedef int32_t (*meshsync_dependent_fn)(void *user, const meshsync_dependent *dependent);
+
+/** Options for the functions in this header. */
+typedef struct meshsync_dependents_options {
+    size_t size;                     /**< Set this to the sizeof of the struct. */
+    const char *folder;              /**< The node's folder, for the commands, or NULL. */
+    meshsync_dependent_fn found;     /**< Receives each result. Required. */
+    meshsync_interrupt_fn interrupt; /**< Can cancel the call, or NULL. */
+    void *user;                      /**< Passed to both functions. */
+} meshsync_dependents_options;
+
+/**
+ * List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys
+ * the values to compare. The kinds are "branch", "copy", "dropped" and "profile"; see
+ * docs/guides/erasure.md.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  There is no register or map of this name.
+ * @retval MESHSYNC_E_LIMIT      There are more than a million values or copies.
+ * @threads Any. Reads the store. If the keys held files, it reads the whole space.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_erasure_copies(meshsync_space *space, const meshsync_erasure *erasure,
+                        const meshsync_dependents_options *options, meshsync_error *error);
+
+/**
+ * List the state that refers to a collection by name, and stays when the collection is dropped. The
+ * kinds are "branch", "rules", "policy", "folder" and "content_rule".
+ *
+ * @threads Any. Reads the store.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_collection_dependents(meshsync_space *space, const char *collection,
+                               const meshsync_dependents_options *options, meshsync_error *error);
+
+MESHSYNC_END_DECLS
+
+#endif

@@ -1,0 +1,537 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Searches for copies of the values that an erasure will destroy. Erasing cannot be undone, so a
+ * collection that merely has the same key is not listed. */
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <meshsync/branch.h>
+#include <meshsync/profile.h>
+
+#include "ml/dependents/versions.h"
+
+enum {
+    COPIES_MAX = 1 << 20,           /* Bounds the memory for results and for hashes of values. */
+    COPIES_VALUE_BYTES_MIN = 16,    /* Shorter values are often equal by chance. */
+    COPIES_SAMPLE_BYTES = 64 << 10, /* Enough erased rows to contain the names of their columns. */
+    COPIES_PROFILE_GAP = 1000,      /* A search for profiles ends after this many other values. */
+    COPIES_HASH_BYTES = 16
+};
+
+/* If a path is found twice, the first of these kinds is reported. */
+enum copies_kind { COPIES_EQUAL, COPIES_PROFILE, COPIES_SAME_KEY };
+
+struct copies_collection {
+    meshsync_erasable info; /* First, so that a visitor can cast its pointer. */
+    meshsync_space *space;
+    struct copies_collection *next;
+    struct copies_collection *family;       /* Leads to the representative of related branches. */
+    const struct copies_collection *source; /* The collection that it was branched from, or NULL. */
+    size_t order;
+};
+
+struct copies_hit {
+    struct copies_collection *collection;
+    meshsync_path path;
+    enum copies_kind kind;
+};
+
+struct copies {
+    struct msy_command call;
+    struct msy_ml_arena arena;
+    struct copies_collection *all, *erased; /* `all` is the list for all spaces. */
+    meshsync_path *paths;                   /* The erased ones, sorted. */
+    size_t paths_count;
+    uint8_t (*hashes)[COPIES_HASH_BYTES]; /* Of the erased values. */
+    size_t hashes_count, hashes_capacity;
+    struct copies_hit *hits;
+    size_t hits_count, hits_capacity;
+    bool has_files, has_dropped;
+    meshsync_table_info table;
+    size_t gap;
+    size_t sample_len;
+    uint8_t sample[COPIES_SAMPLE_BYTES];
+};
+
+/* ---- Collections and their relations ---- */
+
+static meshsync_status copies_list(struct copies *search, meshsync_space *space)
+{
+    meshsync_erasable info = {.size = sizeof info};
+    meshsync_status status = MESHSYNC_OK;
+    while ((status = meshsync_erasable_next(space, &info, search->call.error)) == MESHSYNC_OK) {
+        struct copies_collection *one = msy_ml_arena_alloc(&search->arena, sizeof *one);
+        if (one == NULL) {
+            return msy_ml_no_memory(search->call.error);
+        }
+        *one = (struct copies_collection){.info = info, .space = space, .next = search->all};
+        one->order = one->next != NULL ? one->next->order + 1 : 0;
+        search->all = one;
+    }
+    return msy_versions_ended(status);
+}
+
+/* Call it only while the list has the erased space alone. */
+static struct copies_collection *copies_named(const struct copies *search, const char *name)
+{
+    struct copies_collection *one = search->all;
+    while (one != NULL && strcmp(one->info.name, name) != 0) {
+        one = one->next;
+    }
+    return one;
+}
+
+static struct copies_collection *copies_family(struct copies_collection *one)
+{
+    while (one->family != NULL) {
+        one = one->family;
+    }
+    return one;
+}
+
+static void copies_relate(const struct copies *search, const char *name, const char *source_name)
+{
+    struct copies_collection *branch = copies_named(search, name);
+    struct copies_collection *source = copies_named(search, source_name);
+    if (branch != NULL && source != NULL && copies_family(branch) != copies_family(source)) {
+        copies_family(branch)->family = copies_family(source);
+        branch->source = source;
+    }
+}
+
+/* The commits that fill a branch have the input "SPACE/SOURCE@VERSION". */
+static void copies_read_lineage(const struct copies *search, const char *name,
+                                const meshsync_lineage *lineage)
+{
+    if (lineage == NULL || lineage->inputs_count != 1 || lineage->job == NULL ||
+        strcmp(lineage->job, "branch") != 0) {
+        return;
+    }
+    const char *slash = strchr(lineage->inputs[0], '/');
+    if (slash != NULL) {
+        char source[MESHSYNC_NAME_BYTES_MAX + 1];
+        (void)snprintf(source, sizeof source, "%.*s", (int)strcspn(slash + 1, "@"), slash + 1);
+        copies_relate(search, name, source);
+    }
+}
+
+static meshsync_status copies_relate_branches(struct copies *search)
+{
+    meshsync_space *space = search->erased->space;
+    meshsync_error *error = search->call.error;
+    meshsync_branch branch = {.size = sizeof branch};
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    while ((status = meshsync_branch_next(space, NULL, &branch, error)) == MESHSYNC_OK) {
+        copies_relate(search, branch.name, branch.source);
+    }
+    if (status == MESHSYNC_E_END && search->has_dropped) { /* A deleted branch has no tag. */
+        status = meshsync_history_open(space, NULL, NULL, &history, error);
+    }
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_history_next(history, &change, error)) == MESHSYNC_OK) {
+        for (size_t i = 0; i < change.collections_count; i++) {
+            copies_read_lineage(search, change.collections[i], change.lineage);
+        }
+    }
+    meshsync_history_close(history);
+    return msy_versions_ended(status);
+}
+
+/* ---- Results ---- */
+
+static int copies_path_order(const void *a, const void *b)
+{
+    const meshsync_path *left = a, *right = b;
+    for (size_t i = 0; i < left->parts_count && i < right->parts_count; i++) {
+        const int order = msy_bytes_compare(left->parts[i], right->parts[i]);
+        if (order != 0) {
+            return order;
+        }
+    }
+    return (int)left->parts_count - (int)right->parts_count;
+}
+
+static int copies_hit_order(const void *a, const void *b)
+{
+    const struct copies_hit *left = a, *right = b;
+    if (left->collection != right->collection) {
+        return left->collection->order < right->collection->order ? -1 : 1;
+    }
+    const int order = copies_path_order(&left->path, &right->path);
+    return order != 0 ? order : (int)left->kind - (int)right->kind;
+}
+
+static meshsync_status copies_grow(const struct copies *search, void *array, size_t *capacity,
+                                   size_t count, size_t item_bytes)
+{
+    return count < COPIES_MAX
+               ? msy_ml_reserve(array, capacity, count + 1, item_bytes, search->call.error)
+               : msy_fail(search->call.error, MESHSYNC_E_LIMIT,
+                          "there are too many values to compare: give fewer keys at a time");
+}
+
+/* `bytes` has room for key.len bytes. */
+static meshsync_path copies_decode(meshsync_bytes key, meshsync_bytes *parts, uint8_t *bytes)
+{
+    uint8_t part[MESHSYNC_PATH_BYTES_MAX];
+    uint32_t count = 0;
+    for (size_t len = 0; count < MESHSYNC_PATH_PARTS_MAX &&
+                         meshsync_entry_part(key, count, part, &len) == MESHSYNC_OK;
+         bytes += len) {
+        parts[count++] = msy_bytes(memcpy(bytes, part, len), len);
+    }
+    return (meshsync_path){parts, count};
+}
+
+static bool copies_is_erased(const struct copies *search, meshsync_path path)
+{
+    while (path.parts_count > 0 && bsearch(&path, search->paths, search->paths_count, sizeof path,
+                                           copies_path_order) == NULL) {
+        path.parts_count--;
+    }
+    return path.parts_count > 0;
+}
+
+/* Records the path that is being visited, or else the path `key`. */
+static meshsync_status copies_add(const struct msy_versions *at, meshsync_bytes key,
+                                  enum copies_kind kind)
+{
+    struct copies *search = at->user;
+    meshsync_bytes parts[MESHSYNC_PATH_PARTS_MAX];
+    uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
+    struct copies_hit hit = {(struct copies_collection *)(uintptr_t)at->collection,
+                             at->paths != NULL ? *at->path : copies_decode(key, parts, bytes),
+                             kind};
+    if ((hit.collection == search->erased && copies_is_erased(search, hit.path)) ||
+        (search->hits_count > 0 &&
+         copies_hit_order(&hit, &search->hits[search->hits_count - 1]) == 0)) {
+        return MESHSYNC_OK;
+    }
+    const size_t count = hit.path.parts_count;
+    meshsync_bytes *kept = msy_ml_arena_alloc(&search->arena, count * sizeof *kept + key.len);
+    if (kept == NULL) {
+        return msy_ml_no_memory(search->call.error);
+    }
+    (void)copies_decode(key, parts, (uint8_t *)(kept + count));
+    hit.path.parts = memcpy(kept, parts, count * sizeof *kept);
+    const meshsync_status status =
+        copies_grow(search, &search->hits, &search->hits_capacity, search->hits_count, sizeof hit);
+    if (status == MESHSYNC_OK) {
+        search->hits[search->hits_count++] = hit;
+    }
+    return status;
+}
+
+/* Returns the public kind of a hit, or NULL if it is no copy. */
+static const char *copies_explain(const struct copies *search, const struct copies_hit *hit,
+                                  char reason[MSY_REASON_BYTES])
+{
+    const struct copies_collection *one = hit->collection, *erased = search->erased;
+    const char *kind = NULL, *text = "";
+    if (copies_family(hit->collection) == copies_family(search->erased) &&
+        copies_is_erased(search, hit->path)) {
+        const struct copies_collection *other = one->source != NULL ? one->source : erased;
+        (void)snprintf(reason, MSY_REASON_BYTES, "\"%s\" %s of \"%s\"", one->info.name,
+                       one->source == NULL ? "is the origin"
+                       : one->info.dropped ? "was a branch"
+                                           : "is a branch",
+                       other->info.name);
+        return "branch";
+    }
+    if (hit->kind == COPIES_EQUAL) {
+        kind = "copy";
+        text = "has or had the same file or value";
+    } else if (hit->kind == COPIES_PROFILE) {
+        kind = "profile";
+        text = "has a profile of the same columns, which may contain the values";
+    } else if ((one->info.dropped || erased->info.dropped) && one->info.compacted) {
+        kind = "dropped";
+        text = "has the same key, and the compacted history cannot rule out a deleted branch";
+    }
+    (void)snprintf(reason, MSY_REASON_BYTES, "\"%s\" %s", one->info.name, text);
+    return kind;
+}
+
+static meshsync_status copies_report(struct copies *search)
+{
+    meshsync_status status = MESHSYNC_OK;
+    if (search->hits_count > 1) {
+        qsort(search->hits, search->hits_count, sizeof *search->hits, copies_hit_order);
+    }
+    for (size_t i = 0; i < search->hits_count && status == MESHSYNC_OK; i++) {
+        const struct copies_hit *hit = &search->hits[i];
+        char reason[MSY_REASON_BYTES];
+        const meshsync_dependent copy = {.kind = copies_explain(search, hit, reason),
+                                         .space = meshsync_space_name(hit->collection->space),
+                                         .collection = hit->collection->info.name,
+                                         .path = hit->path,
+                                         .reason = reason};
+        if (copy.kind != NULL && copy.space != NULL &&
+            (i == 0 || hit[-1].collection != hit->collection ||
+             copies_path_order(&hit[-1].path, &hit->path) != 0)) {
+            msy_command_erase(&search->call, hit->collection->space, &copy);
+            status = msy_command_report(&search->call, copy);
+        }
+    }
+    return status;
+}
+
+/* ---- Equal keys and equal values ---- */
+
+static struct msy_versions copies_walk(struct copies *search, const struct copies_collection *one)
+{
+    return (struct msy_versions){
+        .call = &search->call, .space = one->space, .collection = &one->info, .user = search};
+}
+
+static bool copies_is_profile(const meshsync_value *value)
+{
+    return value->type == MESHSYNC_VALUE_BYTES && value->bytes.len > 4 &&
+           memcmp(value->bytes.data, "\x89MSP", 4) == 0;
+}
+
+/* Small files that fsspec wrote are plain bytes. */
+static bool copies_is_file(const meshsync_value *value)
+{
+    return value->type == MESHSYNC_VALUE_CONTENT || value->type == MESHSYNC_VALUE_BYTES;
+}
+
+/* Returns false for a value that is too common to identify a copy. */
+static bool copies_hash(const meshsync_value *value, uint8_t hash[COPIES_HASH_BYTES])
+{
+    meshsync_content_description file = {.size = sizeof file};
+    if (value->type == MESHSYNC_VALUE_CONTENT &&
+        meshsync_content_describe(value, &file, NULL) == MESHSYNC_OK) {
+        memcpy(hash, file.id, COPIES_HASH_BYTES);
+        return file.bytes > 0;
+    }
+    return value->bytes.len >= COPIES_VALUE_BYTES_MIN &&
+           crypto_generichash(hash, COPIES_HASH_BYTES, value->bytes.data, value->bytes.len, NULL,
+                              0) == 0;
+}
+
+static int copies_hash_order(const void *a, const void *b)
+{
+    return memcmp(a, b, COPIES_HASH_BYTES);
+}
+
+static bool copies_is_equal(const struct copies *search, const meshsync_value *value)
+{
+    uint8_t hash[COPIES_HASH_BYTES];
+    return search->hashes_count > 0 && copies_hash(value, hash) &&
+           bsearch(hash, search->hashes, search->hashes_count, sizeof hash, copies_hash_order) !=
+               NULL;
+}
+
+static void copies_sample(struct copies *search, meshsync_bytes bytes)
+{
+    const size_t room = sizeof search->sample - search->sample_len;
+    const size_t len = bytes.len < room ? bytes.len : room;
+    if (len > 0) {
+        memcpy(search->sample + search->sample_len, bytes.data, len);
+        search->sample_len += len;
+    }
+}
+
+static meshsync_status copies_visit_key(const struct msy_versions *at, meshsync_bytes key,
+                                        const meshsync_value *value)
+{
+    struct copies *search = at->user;
+    copies_read_lineage(search, at->collection->name, at->lineage);
+    search->has_dropped = search->has_dropped || at->collection->dropped;
+    if (at->collection != &search->erased->info) {
+        return copies_add(at, key, copies_is_equal(search, value) ? COPIES_EQUAL : COPIES_SAME_KEY);
+    }
+    if (value->type != MESHSYNC_VALUE_CONTENT && !copies_is_profile(value)) {
+        copies_sample(search, at->collection->type == MESHSYNC_MAP ? key : value->bytes);
+    }
+    const meshsync_status status = copies_grow(search, &search->hashes, &search->hashes_capacity,
+                                               search->hashes_count, COPIES_HASH_BYTES);
+    if (status == MESHSYNC_OK && copies_hash(value, search->hashes[search->hashes_count])) {
+        search->hashes_count++;
+        search->has_files = search->has_files || copies_is_file(value);
+    }
+    return status;
+}
+
+static meshsync_status copies_find_keys(struct copies *search)
+{
+    struct msy_versions at = copies_walk(search, search->erased);
+    at.paths = search->paths;
+    at.paths_count = search->paths_count;
+    at.visit = copies_visit_key;
+    meshsync_status status = msy_versions_of_paths(&at);
+    if (search->hashes_count > 1) {
+        qsort(search->hashes, search->hashes_count, COPIES_HASH_BYTES, copies_hash_order);
+    }
+    if (status == MESHSYNC_OK) { /* Reading the histories has validated the paths. */
+        qsort(search->paths, search->paths_count, sizeof *search->paths, copies_path_order);
+    }
+    for (const struct copies_collection *one = search->all; one != NULL && status == MESHSYNC_OK;
+         one = one->next) {
+        at.collection = &one->info;
+        status = one != search->erased ? msy_versions_of_paths(&at) : MESHSYNC_OK;
+    }
+    return status;
+}
+
+static meshsync_status copies_visit_file(const struct msy_versions *at, meshsync_bytes key,
+                                         const meshsync_value *value)
+{
+    return copies_is_file(value) && copies_is_equal(at->user, value)
+               ? copies_add(at, key, COPIES_EQUAL)
+               : MESHSYNC_OK;
+}
+
+static meshsync_status copies_find_files(struct copies *search)
+{
+    const meshsync_feed_options from_start = {.size = sizeof from_start};
+    struct msy_versions at = copies_walk(search, search->erased);
+    meshsync_event event = {.size = sizeof event};
+    meshsync_feed *feed = NULL;
+    meshsync_status status = meshsync_feed_open(at.space, &from_start, &feed, search->call.error);
+    for (uint8_t i = 1; status == MESHSYNC_OK; i++) {
+        const struct copies_collection *one = NULL;
+        status = meshsync_feed_next(feed, 0, &event, search->call.error);
+        if (status == MESHSYNC_OK && event.type == MESHSYNC_EVENT_PUT &&
+            (one = copies_named(search, event.collection)) != NULL) {
+            at.collection = &one->info;
+            status = copies_visit_file(&at, event.key, &event.value);
+        }
+        status = status == MESHSYNC_OK && i == 0 ? msy_versions_poll(&search->call) : status;
+    }
+    meshsync_feed_close(feed);
+    status = status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : msy_versions_ended(status);
+    at.visit = copies_visit_file;
+    for (const struct copies_collection *one = search->all; one != NULL && status == MESHSYNC_OK;
+         one = one->next) {
+        at.collection = &one->info;
+        status = msy_versions_retained(&at);
+    }
+    return status;
+}
+
+/* ---- Profiles ---- */
+
+static bool copies_has_column(const struct copies *search, const char *name)
+{
+    const meshsync_table_info *table = &search->table;
+    for (size_t i = 0; i < table->columns_count; i++) {
+        if (strcmp(table->columns[i].name, name) == 0) {
+            return true;
+        }
+    }
+    return table->columns_count == 0 &&
+           memmem(search->sample, search->sample_len, name, strlen(name)) != NULL;
+}
+
+/* A profile does not record its source, so a column in common counts. */
+static meshsync_status copies_visit_profile(const struct msy_versions *at, meshsync_bytes key,
+                                            const meshsync_value *value)
+{
+    struct copies *search = at->user;
+    meshsync_profile *profile = NULL;
+    const char *name = NULL;
+    search->gap = copies_is_profile(value) ? 0 : search->gap + 1;
+    if (search->gap > 0) {
+        return search->gap < COPIES_PROFILE_GAP ? MESHSYNC_OK : MESHSYNC_E_END;
+    }
+    const meshsync_status status = meshsync_profile_unpack(value->bytes, &profile, NULL);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NO_MEMORY ? msy_ml_no_memory(search->call.error) : MESHSYNC_OK;
+    }
+    bool shares = false;
+    for (size_t i = 0; !shares && (name = meshsync_profile_name_at(profile, i)) != NULL; i++) {
+        shares = copies_has_column(search, name);
+    }
+    meshsync_profile_free(profile);
+    return shares ? copies_add(at, key, COPIES_PROFILE) : MESHSYNC_OK;
+}
+
+/* Profiles are usually published in another space. */
+static meshsync_status copies_find_profiles(struct copies *search)
+{
+    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
+    meshsync_space *own = search->erased->space, *space = NULL;
+    meshsync_error *error = search->call.error;
+    meshsync_table *table = NULL;
+    search->table.size = sizeof search->table;
+    meshsync_status status =
+        meshsync_table_open(own, search->erased->info.name, &options, &table, error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_get_info(table, NULL, &search->table, error);
+    }
+    for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
+        status = meshsync_space_at(meshsync_space_node(own), i, &space);
+        status = status == MESHSYNC_OK && space != own ? copies_list(search, space) : status;
+    }
+    status = msy_versions_ended(status);
+    for (const struct copies_collection *one = search->all; one != NULL && status == MESHSYNC_OK;
+         one = one->next) {
+        struct msy_versions at = copies_walk(search, one);
+        at.visit = copies_visit_profile;
+        search->gap = 0;
+        status = one->info.dropped ? MESHSYNC_OK : msy_versions_at(&at, NULL);
+    }
+    meshsync_table_close(table);
+    return status;
+}
+
+/* ---- The search ---- */
+
+static meshsync_status copies_search(struct copies *search, const meshsync_erasure *erasure)
+{
+    meshsync_error *error = search->call.error;
+    search->erased = copies_named(search, erasure->collection);
+    if (search->erased == NULL) {
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no register or map \"%s\"",
+                        erasure->collection);
+    }
+    if (erasure->paths_count == 0 || erasure->paths == NULL) {
+        return erasure->paths_count == 0 ? MESHSYNC_OK : msy_ml_given(NULL, "paths", error);
+    }
+    search->paths_count = erasure->paths_count;
+    search->paths = calloc(search->paths_count, sizeof *search->paths);
+    if (search->paths == NULL) {
+        return msy_ml_no_memory(error);
+    }
+    memcpy(search->paths, erasure->paths, search->paths_count * sizeof *search->paths);
+    meshsync_status status = copies_find_keys(search);
+    status = status == MESHSYNC_OK ? copies_relate_branches(search) : status;
+    status = status == MESHSYNC_OK && search->has_files ? copies_find_files(search) : status;
+    status = status == MESHSYNC_OK ? copies_find_profiles(search) : status;
+    /* After a failure, the copies that were found are still worth knowing. */
+    const meshsync_status reported =
+        status != MESHSYNC_E_CANCELLED ? copies_report(search) : status;
+    return reported != MESHSYNC_OK ? reported : status;
+}
+
+meshsync_status meshsync_erasure_copies(meshsync_space *space, const meshsync_erasure *erasure,
+                                        const meshsync_dependents_options *options,
+                                        meshsync_error *error)
+{
+    meshsync_erasure full = {.size = sizeof full};
+    struct copies *search = calloc(1, sizeof *search);
+    if (search == NULL) {
+        return msy_ml_no_memory(error);
+    }
+    meshsync_status status = msy_command_init(&search->call, options, error);
+    status = status == MESHSYNC_OK ? msy_ml_given(erasure, "erasure", error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_check_read_sized(erasure, &full, sizeof full, "erasure", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_ml_check_name(full.collection, "collection", error);
+    }
+    status = status == MESHSYNC_OK ? copies_list(search, space) : status;
+    status = status == MESHSYNC_OK ? copies_search(search, &full) : status;
+    msy_ml_arena_fini(&search->arena);
+    free(search->call.text);
+    free(search->paths);
+    free(search->hashes);
+    free(search->hits);
+    free(search);
+    return status;
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Removes the files in a node's folder that may hold copies of erased values: frozen tables, old
+ * journal records, and stores that a repair set aside. Only the folder's owner does this, so it
+ * does not matter which process or route brought the erasure.
+ */
+#ifndef MSY_NODE_DERIVED_COPIES_H
+#define MSY_NODE_DERIVED_COPIES_H
+
+#include "node/common.h"
+
+/* Handles the erasures that have arrived or finished since the last call, also in an earlier
+ * process. Call it between the writer's transactions. A failure raises an alarm. */
+void msy_derived_sweep(meshsync_node *node);
+/* Returns the failure of the last sweep of a space, if it had one. */
+meshsync_status msy_derived_check(meshsync_space *space, meshsync_error *error);
+/* Removes the copies of a whole space. Unless `is_final`, only caches go. */
+meshsync_status msy_derived_remove_space(meshsync_space *space, bool is_final,
+                                         meshsync_error *error);
+
+#endif

@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Indexes the CLEAR ops of unfinished erasures by path, and applies them to leaves. */
+#include "state/erasure_mask.h"
+
+#include <stdlib.h>
+
+#include "base/arena.h"
+#include "base/dynamic_array.h"
+#include "base/path_encoding.h"
+#include "leaf/control.h"
+#include "state/erasure_list.h"
+
+struct mask_clear {
+    meshsync_bytes key, vector; /* Stored in the arena. */
+};
+
+struct msy_erasure_mask {
+    const struct msy_pathlog *log;
+    struct msy_arena arena;
+    struct mask_clear *clears; /* Sorted by key. */
+    uint32_t count, cap;
+    struct msy_vector vector;
+};
+
+static int mask_order(const void *a, const void *b)
+{
+    return msy_bytes_compare(((const struct mask_clear *)a)->key,
+                             ((const struct mask_clear *)b)->key);
+}
+
+void msy_erasure_mask_free(struct msy_erasure_mask *mask)
+{
+    if (mask != NULL) {
+        msy_vector_fini(&mask->vector);
+        msy_arena_fini(&mask->arena);
+        msy_free(mask->log->alloc, mask->clears, mask->cap * sizeof *mask->clears);
+        msy_free(mask->log->alloc, mask, sizeof *mask);
+    }
+}
+
+static meshsync_status mask_add(struct msy_rewind *rewind, meshsync_bytes key,
+                                meshsync_bytes vector)
+{
+    struct msy_alloc *alloc = rewind->pathlog.alloc;
+    struct msy_erasure_mask *mask = rewind->mask;
+    if (mask == NULL) {
+        mask = rewind->mask = msy_new(alloc, sizeof *mask);
+        if (mask == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        mask->log = &rewind->pathlog;
+        msy_arena_init(&mask->arena, alloc);
+        msy_vector_init(&mask->vector, alloc);
+    }
+    uint8_t *bytes = msy_arena_take(&mask->arena, key.len + vector.len);
+    if (bytes == NULL ||
+        !msy_array_grow(alloc, &mask->clears, &mask->cap, mask->count + 1, sizeof *mask->clears)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memcpy(bytes, key.data, key.len);
+    memcpy(bytes + key.len, vector.data, vector.len);
+    mask->clears[mask->count++] =
+        (struct mask_clear){{bytes, key.len}, {bytes + key.len, vector.len}};
+    return MESHSYNC_OK;
+}
+
+static meshsync_status mask_add_change(struct msy_rewind *rewind,
+                                       const struct msy_pathlog_change *change)
+{
+    const struct msy_pathlog *log = &rewind->pathlog;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
+        const meshsync_bytes name = change->collections[change->ops[i].collection];
+        struct msy_pathlog_decoded op;
+        uint8_t key[MSY_KEY_BYTES_MAX];
+        uint32_t number = 0;
+        msy_pathlog_read(change, &change->ops[i], &op);
+        if (op.kind == MSY_OP_CLEAR && name.len > 0 &&
+            (status = msy_control_number(log->txn, log->space, name, &number)) == MESHSYNC_OK) {
+            status = mask_add(rewind, msy_key_state(key, log->space, number, op.path), op.payload);
+        }
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    return status;
+}
+
+meshsync_status msy_erasure_mask_open(struct msy_rewind *rewind)
+{
+    const struct msy_pathlog *log = &rewind->pathlog;
+    struct msy_erased erased = {.done = false};
+    meshsync_status status = msy_erased_init(&erased, log->alloc, log->txn, log->space);
+    while (status == MESHSYNC_OK && (status = msy_erased_next(&erased)) == MESHSYNC_OK &&
+           !erased.done) {
+        status = erased.change->authorized ? mask_add_change(rewind, erased.change) : status;
+    }
+    msy_erased_fini(&erased);
+    if (rewind->mask != NULL && rewind->mask->count > 1) {
+        qsort(rewind->mask->clears, rewind->mask->count, sizeof(struct mask_clear), mask_order);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status mask_hide(struct msy_erasure_mask *mask, meshsync_bytes vector,
+                                 struct msy_leaf *leaf)
+{
+    meshsync_status status = msy_clear_read_vector(vector, &mask->vector);
+    for (uint32_t i = leaf->entries_count; i > 0 && status == MESHSYNC_OK; i--) {
+        const struct msy_leaf_entry *entry = &leaf->entries[i - 1];
+        struct msy_sibling_order origin;
+        bool covers = false;
+        if (entry->kind == MSY_OP_VALUE &&
+            (status = msy_control_order(mask->log->txn, entry, &origin)) == MESHSYNC_OK) {
+            status = msy_history_includes(mask->log->txn, mask->log->space, &mask->vector,
+                                          &origin.actor, origin.seq, &covers);
+        }
+        if (status == MESHSYNC_OK && covers) {
+            msy_leaf_remove(leaf, i - 1);
+        }
+    }
+    return status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_NOT_FOUND
+               ? MESHSYNC_E_STORE_CORRUPT
+               : status;
+}
+
+meshsync_status msy_erasure_mask_apply(struct msy_erasure_mask *mask, meshsync_bytes key,
+                                       struct msy_leaf *leaf)
+{
+    struct mask_clear sought = {.key = {key.data, MSY_STATE_PREFIX_BYTES}};
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t part = 1; sought.key.len < key.len && part > 0;) {
+        uint32_t at = 0;
+        part = msy_path_first_bytes(msy_bytes(key.data + sought.key.len, key.len - sought.key.len));
+        sought.key.len += part;
+        (void)msy_array_find(mask->clears, mask->count, sizeof sought, &sought, mask_order, &at);
+        while (status == MESHSYNC_OK && at < mask->count &&
+               mask_order(&mask->clears[at], &sought) == 0) {
+            status = mask_hide(mask, mask->clears[at++].vector, leaf);
+        }
+    }
+    return status;
+}
