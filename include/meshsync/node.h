@@ -103,6 +103,23 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_share(meshsync_nod
                                                                     int32_t containers,
                                                                     meshsync_error *error);
 
+/**
+ * Check that a node can still store its data, files and mailboxes, as for a liveness probe. A full
+ * disk or store passes, because a restart would not help. A client reports on the folder's owner.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_IO           The disk is failing. The node resumes when the disk works again.
+ * @retval MESHSYNC_E_STATE        The node must be closed and opened again. For example, its files
+ *                                 were deleted or replaced, or the disk has failed for 30 seconds.
+ * @retval MESHSYNC_E_READ_ONLY    The node is read-only.
+ * @retval MESHSYNC_E_UNSUPPORTED  The owner runs release 0.3.
+ *
+ * @threads Any. May wait for the disk or, in a client, for the owner.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_check(meshsync_node *node,
+                                                                    meshsync_error *error);
+
 /** The size of a program's name, including the terminating zero. */
 #define MESHSYNC_PROGRAM_BYTES_MAX 20
 

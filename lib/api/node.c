@@ -190,6 +190,12 @@ meshsync_status meshsync_node_share(meshsync_node *node, int32_t containers, mes
     return status == MESHSYNC_OK ? msy_share_start(node, containers != 0, error) : status;
 }
 
+meshsync_status meshsync_node_check(meshsync_node *node, meshsync_error *error)
+{
+    const meshsync_status status = msy_check_node(node, &node, error);
+    return status == MESHSYNC_OK ? msy_node_check_health(node, error) : status;
+}
+
 meshsync_status meshsync_node_owner(meshsync_node *node, meshsync_owner_info *info,
                                     meshsync_error *error)
 {

@@ -9,6 +9,7 @@
 
 #include "content_store/clusters.h"
 #include "fs/fs.h"
+#include "fs/identity.h"
 #include "secure/crypto.h"
 #include "store/memtable.h"
 #include "store/store.h"
@@ -24,6 +25,7 @@ enum {
     INDEX_SMALL_CONTENTS = 16384,
     INDEX_BATCH_RECORDS = 2048,
     INDEX_DIRECT_BYTES = 256 << 10, /* A larger batch is not copied into a second memtable. */
+    INDEX_CHECK_MS = 10,            /* Operations are too short for a check of the files in each. */
     INDEX_NUMBERS_MAX = 24
 };
 /* Address space of the index, beyond twice its size at opening: room for five million files. */
@@ -54,6 +56,9 @@ meshsync_status msy_cs_explain(const struct msy_cstore *store, meshsync_status s
 {
     if (status == MESHSYNC_OK) {
         return status;
+    }
+    if (status == MESHSYNC_E_IO && store->health >= MSY_HEALTH_BROKEN) {
+        return msy_health_explain(store->health, "the content store", error);
     }
     const char *text = meshsync_strerror(status);
     if (status == MESHSYNC_E_STORE_FULL) {
@@ -175,15 +180,46 @@ meshsync_status msy_cs_open_index(struct msy_cstore *store, meshsync_error *erro
     return status;
 }
 
-static bool index_is_open(struct msy_cstore *store)
+static void index_check_health(struct msy_cstore *store)
 {
-    return msy_cs_ok(store) &&
-           (store->index != NULL || msy_cs_check(store, msy_cs_open_index(store, NULL)));
+    if (store->disk.memory != NULL || store->options.read_only) {
+        return;
+    }
+    enum msy_health own = MSY_HEALTH_GOOD;
+    if (store->health == MSY_HEALTH_FILES_LOST ||
+        msy_fs_is_replaced(store->dir_fd, "data", store->disk.fd)) {
+        own = MSY_HEALTH_FILES_LOST;
+    } else if (store->sync_errno == ENOTRECOVERABLE) {
+        own = MSY_HEALTH_BROKEN;
+    } else if (msy_cs_status(store->sync_errno) == MESHSYNC_E_IO) {
+        own = MSY_HEALTH_DISK_FAILING;
+    }
+    const enum msy_health index = msy_store_health(store->index);
+    /* The worker's next sync then makes the index resume. */
+    store->has_updates = store->has_updates || index == MSY_HEALTH_DISK_FAILING;
+    store->health = index > own ? index : own;
+    store->check_at_ms = msy_clock_mono_ms() + INDEX_CHECK_MS;
+}
+
+enum msy_health msy_cstore_health(struct msy_cstore *store)
+{
+    if (pthread_mutex_trylock(&store->lock) == 0) {
+        index_check_health(store);
+        (void)pthread_mutex_unlock(&store->lock);
+    }
+    return store->health;
+}
+
+static bool index_refuses_updates(const struct msy_cstore *store)
+{
+    return store->sync_errno != 0 || msy_health_is_lost(store->health);
 }
 
 static bool index_can_read(struct msy_cstore *store)
 {
-    if (index_is_open(store) && store->txn == NULL) {
+    if (msy_cs_check(store,
+                     store->health == MSY_HEALTH_OVERWRITTEN ? MESHSYNC_E_IO : MESHSYNC_OK) &&
+        store->txn == NULL) {
         (void)msy_cs_check(store, msy_store_begin(store->index, MSY_TXN_READ, &store->txn));
     }
     return msy_cs_ok(store);
@@ -384,12 +420,15 @@ void msy_cs_begin(struct msy_cstore *store)
     store->meta_before = store->meta;
     store->obsolete_before = store->obsolete.len;
     store->created = 0;
+    if (store->disk.memory == NULL && msy_clock_mono_ms() >= store->check_at_ms) {
+        index_check_health(store);
+    }
 }
 
 void msy_cs_begin_update(struct msy_cstore *store)
 {
     msy_cs_begin(store);
-    if (store->sync_errno != 0) { /* Recovery calls this while it holds the sync lock. */
+    if (index_refuses_updates(store)) { /* Recovery calls this while it holds the sync lock. */
         (void)msy_cs_check(store, MESHSYNC_E_IO);
     } else if (msy_memtable_bytes(store->batch) >= INDEX_BATCH_BYTES_MAX ||
                (store->batch_records >= INDEX_BATCH_RECORDS &&
@@ -431,7 +470,8 @@ meshsync_status msy_cs_end(struct msy_cstore *store)
             (void)msy_cs_disk_unlink(&store->disk, store->created); /* Else at the next opening. */
         }
     }
-    if (status == MESHSYNC_E_STORE_CORRUPT && !store->options.read_only && store->dir_fd >= 0) {
+    if (status == MESHSYNC_E_STORE_CORRUPT && !store->options.read_only && store->dir_fd >= 0 &&
+        !msy_health_is_lost(store->health)) {
         (void)msy_cs_request_rebuild(store); /* Repeated when the damage is next met. */
     }
     /* Only the writer knows when its snapshot becomes outdated. */
@@ -513,14 +553,7 @@ static void index_commit(struct msy_cstore *store)
     struct msy_store_txn *txn = NULL;
     struct msy_memtable *empty = msy_memtable_new(store->options.alloc);
     msy_cs_end_reading(store);
-    /* After an I/O error, the index refuses commits until it is reopened. The batch may or may
-     * not have reached it, and writing it twice is harmless. */
-    if (store->must_reopen && msy_cs_ok(store)) {
-        msy_store_close(store->index);
-        store->index = NULL;
-    }
-    if (!index_is_open(store) ||
-        !msy_cs_check(store, empty != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY) ||
+    if (!msy_cs_check(store, empty != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY) ||
         !msy_cs_check(store, msy_store_begin(store->index, MSY_TXN_WRITE, &txn)) ||
         !msy_cs_check(store, index_write_batch(store, txn))) {
         msy_store_abort(txn);
@@ -535,7 +568,6 @@ static void index_commit(struct msy_cstore *store)
     if (!msy_cs_ok(store)) {
         msy_cs_slots_free(store);
     }
-    store->must_reopen = store->status == MESHSYNC_E_IO && store->disk.memory == NULL;
     msy_memtable_release(empty);
 }
 
@@ -561,7 +593,8 @@ meshsync_status msy_cstore_sync(struct msy_cstore *store, meshsync_error *error)
 {
     (void)pthread_mutex_lock(&store->sync_lock);
     msy_cs_begin(store);
-    (void)msy_cs_check_errno(store, store->sync_errno != 0 ? EIO : 0);
+    index_check_health(store);
+    (void)msy_cs_check_errno(store, index_refuses_updates(store) ? EIO : 0);
     if (msy_cs_ok(store) && (store->has_updates || store->obsolete.len > 0)) {
         struct msy_thread_guard guard;
         msy_thread_guard_files(&guard);

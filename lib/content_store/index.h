@@ -68,7 +68,7 @@ struct msy_cstore {
 
     pthread_mutex_t sync_lock; /* Taken before `lock`. */
     pthread_mutex_t lock;      /* Guards all that follows. */
-    struct msy_store *index;   /* NULL if reopening it has failed. */
+    struct msy_store *index;
     struct msy_store_txn *txn; /* Reads the synced rows, or is NULL. */
     struct msy_store_iter *iter;
     struct msy_memtable *batch;
@@ -83,7 +83,9 @@ struct msy_cstore {
     uint64_t batch_records, last_record; /* Counts changed records, except immediate repeats. */
     uint64_t reserved_bytes;             /* Written by unfinished writers. */
     uint64_t refused_bytes;
-    bool has_updates, must_reopen;
+    bool has_updates;
+    _Atomic(enum msy_health) health; /* Readable without the lock. */
+    uint64_t check_at_ms;
     bool has_flusher, is_flushing; /* The thread has yet to be joined, and yet to finish. */
     pthread_t flusher;
     int sync_errno; /* After a failed sync the kernel may have dropped data, so updates stop. */

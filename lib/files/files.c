@@ -378,10 +378,26 @@ static meshsync_status files_tagged(meshsync_space *space, meshsync_error *error
                           meshsync_strerror(status));
 }
 
+static enum msy_health files_health(meshsync_node *node)
+{
+    enum msy_health worst = MSY_HEALTH_GOOD;
+    (void)pthread_mutex_lock(&node->files->lock);
+    for (const struct msy_files_space *own = node->files->spaces; own != NULL; own = own->next) {
+        const enum msy_health health = msy_cstore_health(own->store);
+        worst = health > worst && !atomic_load(&own->space->erased) ? health : worst;
+    }
+    (void)pthread_mutex_unlock(&node->files->lock);
+    if (worst == MSY_HEALTH_DISK_FAILING) {
+        msy_files_wake(node->files);
+    }
+    return worst;
+}
+
 const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .open = files_open,
                                                 .stop = files_stop,
                                                 .fini = files_fini,
+                                                .health = files_health,
                                                 .committed = msy_worker_committed,
                                                 .link = msy_worker_post,
                                                 .remain = files_remain,

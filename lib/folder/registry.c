@@ -301,6 +301,7 @@ static void registry_open(struct msy_folders *folders, struct msy_rows *rows, me
         }
         if (msy_rows_check(rows, status, error)) {
             msy_store_limit_memtable(folders->store, REGISTRY_MEMTABLE_BYTES);
+            node->health.folder_index = folders->store;
         }
     }
     rows->store = folders->store;

@@ -189,6 +189,7 @@ static void thread_free(struct msy_folders *folders)
         msy_folder_free(folders->slots[i]->folder);
         msy_free(alloc, folders->slots[i], sizeof *folders->slots[i]);
     }
+    folders->node->health.folder_index = NULL;
     msy_store_close(folders->store);
     if (folders->mailbox != NULL) {
         msy_events_close(folders->mailbox);

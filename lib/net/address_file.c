@@ -413,6 +413,13 @@ meshsync_status msy_addrfile_save(struct msy_addrfile *saved, meshsync_error *er
     return status;
 }
 
+void msy_addrfile_abandon(struct msy_addrfile *saved)
+{
+    (void)pthread_mutex_lock(&saved->file_lock);
+    saved->unreadable = ESTALE;
+    (void)pthread_mutex_unlock(&saved->file_lock);
+}
+
 void msy_addrfile_export(struct msy_addrfile *saved, char *text, size_t size)
 {
     (void)pthread_mutex_lock(&saved->lock);

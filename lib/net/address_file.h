@@ -68,6 +68,8 @@ struct msy_addrfile *msy_addrfile_new(struct msy_alloc *alloc, const char *folde
 /* Writes the address file durably if the lists have changed. Blocks on disk I/O. After a failure,
  * the next call retries. Only the first of consecutive failures is logged. */
 meshsync_status msy_addrfile_save(struct msy_addrfile *remember, meshsync_error *error);
+/* Stops all saving, because the folder no longer belongs to this node. */
+void msy_addrfile_abandon(struct msy_addrfile *saved);
 /* Exports the lines of the address file to `text`, a zeroed buffer of `size` bytes. Lines that do
  * not fit are omitted. Listening addresses come first, then peers from newest to oldest. */
 void msy_addrfile_export(struct msy_addrfile *remember, char *text, size_t size);

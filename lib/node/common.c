@@ -114,6 +114,9 @@ meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **
                                     meshsync_error *error)
 {
     meshsync_status status = msy_store_begin(node->store, MSY_TXN_READ, txn);
+    if (status == MESHSYNC_E_IO && msy_node_check_folder(node, error) != MESHSYNC_OK) {
+        return status;
+    }
     return status == MESHSYNC_OK
                ? MESHSYNC_OK
                : msy_fail(error, status, "cannot read the store: %s", meshsync_strerror(status));

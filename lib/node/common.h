@@ -16,6 +16,7 @@
 #include "log/log.h"
 #include "net/net.h"
 #include "node/handle_table.h"
+#include "node/health.h"
 #include "node/notifications.h"
 #include "node/progress_monitor.h"
 #include "node/simulation.h"
@@ -73,6 +74,7 @@ struct meshsync_node {
     struct msy_notices notices;
     struct msy_spaces spaces;
     struct msy_writer writer;
+    struct msy_node_health health;
     struct msy_network *network;   /* Owned. */
     struct msy_files *files;       /* Owned by lib/files. See node/files_hooks.h. */
     struct msy_folders *folders;   /* Owned by lib/folder, or NULL. */

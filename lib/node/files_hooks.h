@@ -4,6 +4,7 @@
 #define MSY_NODE_FILES_HOOKS_H
 
 #include "node/share_protocol.h"
+#include "store/health.h"
 #include "wire/content_link.h"
 
 struct msy_files_usage {
@@ -20,6 +21,8 @@ struct msy_files_hooks {
      * if `init` has failed or was not reached. */
     void (*stop)(meshsync_node *node);
     void (*fini)(meshsync_node *node);
+    /* Returns the worst state of the open content stores. */
+    enum msy_health (*health)(meshsync_node *node);
     /* These two never block. */
     void (*committed)(meshsync_node *node);
     meshsync_status (*link)(meshsync_node *node, const struct msy_content_link *event);

@@ -489,6 +489,9 @@ void msy_node_finish(meshsync_node *node)
     msy_client_close(node);
     msy_inherit_close(node->folder_fd);
     msy_network_free(node->network);
+    if (node->remember != NULL && msy_node_check_folder(node, NULL) != MESHSYNC_OK) {
+        msy_addrfile_abandon(node->remember);
+    }
     msy_store_close(node->simulation == NULL ? node->store : NULL);
     msy_identity_free(node->identity);
     msy_addrfile_free(node->remember, &node->alloc);

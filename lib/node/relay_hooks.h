@@ -4,6 +4,7 @@
 #define MSY_NODE_RELAY_HOOKS_H
 
 #include "net/net.h"
+#include "store/health.h"
 
 struct msy_relay_hooks {
     /* Sets node->relay if the node hosts mailboxes. */
@@ -11,6 +12,7 @@ struct msy_relay_hooks {
     /* The `mailbox` callback of struct msy_net_port. */
     void (*adopt)(void *node, int fd, const struct msy_mesh_effect *effect);
     void (*close)(meshsync_node *node);
+    enum msy_health (*health)(meshsync_node *node);
 };
 extern const struct msy_relay_hooks msy_relay_hooks;
 

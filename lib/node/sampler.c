@@ -50,7 +50,8 @@ static void sampler_save(meshsync_node *node)
 {
     struct msy_sampler *sampler = node->sampler;
     meshsync_error error = {0};
-    const bool failed = msy_outlook_file_save(node, &sampler->state, &error) != MESHSYNC_OK;
+    const bool failed = msy_node_check_folder(node, &error) != MESHSYNC_OK ||
+                        msy_outlook_file_save(node, &sampler->state, &error) != MESHSYNC_OK;
     if (failed && !sampler->save_failed) {
         msy_log_write(&node->log, MSY_LOG_WARN, "node",
                       "%s: a restart will lose the latest samples and the count of timed syncs",

@@ -37,7 +37,8 @@ enum msy_share_op {
     MSY_SHARE_SPACE_PEER_AT = 21,
     MSY_SHARE_CAUGHT_UP = 23,
     MSY_SHARE_SPACE_RELAY = 24,
-    MSY_SHARE_OUTLOOK = 25
+    MSY_SHARE_OUTLOOK = 25,
+    MSY_SHARE_CHECK = 30
 };
 
 /* A request or a reply. The meaning of the arguments depends on the operation. */

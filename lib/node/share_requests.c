@@ -478,6 +478,7 @@ static meshsync_status call_dispatch(struct call *call)
     case MSY_SHARE_MEMBER_AT:
     case MSY_SHARE_LISTEN_AT: return call_query(call);
     case MSY_SHARE_DIAL: return call_dial(call);
+    case MSY_SHARE_CHECK: return msy_node_check_health(call->node, &call->error);
     case MSY_SHARE_METER: return call_meter(call);
     case MSY_SHARE_ROUND: return call_round(call);
     case MSY_SHARE_BACKUP: return call_backup(call);

@@ -49,7 +49,8 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
         }
         const meshsync_status full = (meshsync_status)atomic_load(&node->writer.receive_refused);
         if (full != MESHSYNC_OK) {
-            return round_storage_full(full, error);
+            return full == MESHSYNC_E_IO ? msy_node_check_folder(node, error)
+                                         : round_storage_full(full, error);
         }
         if (status != MESHSYNC_OK && begun) {
             return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the network was restarted: sync again");

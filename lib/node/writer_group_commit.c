@@ -247,12 +247,15 @@ static bool writer_loses_received(const struct msy_writer *writer)
 /*
  * Handles a failed batch by closing the replica state machine, which is later reopened from the
  * store. Peers may already know of changes that were lost with the batch, so all sessions are
- * restarted. The exception is a full store: if no changes from peers were lost, the sessions
+ * restarted. The exception is a full or lost store: if no changes from peers were lost, the sessions
  * continue.
  */
 static void writer_failed(struct msy_writer *writer, meshsync_status status, meshsync_error *error)
 {
     const bool loses_received = writer_loses_received(writer);
+    const enum msy_health health =
+        status == MESHSYNC_E_IO ? msy_store_health(writer->node->store) : MSY_HEALTH_GOOD;
+    (void)msy_health_explain(health, "the store", error);
     msy_node_explain_full(writer->node, status, error);
     msy_log_write(&writer->node->log, MSY_LOG_WARN, "writer",
                   "a store transaction failed, restarting the writer: %s",
@@ -263,8 +266,9 @@ static void writer_failed(struct msy_writer *writer, meshsync_status status, mes
     if (status == MESHSYNC_E_INTERNAL && writer->frozen == MESHSYNC_OK) {
         writer_freeze(writer, status);
     }
-    writer->refused_full = writer_is_full(status) && writer->batch.count > 0;
-    if (!writer_is_full(status)) {
+    writer->refused_full =
+        (writer_is_full(status) && writer->batch.count > 0) || health == MSY_HEALTH_DISK_FAILING;
+    if (!writer_is_full(status) && !msy_health_is_lost(health)) {
         msy_network_restart(writer->node->network);
     } else if (loses_received) {
         atomic_store(&writer->receive_refused, status);
@@ -497,6 +501,7 @@ static void writer_tick(struct msy_writer *writer)
         return;
     }
     writer_drain(writer);
+    msy_node_watch_health(writer->node);
     if (now_ms >= writer->sweep_at_ms) {
         writer->sweep_at_ms = now_ms + MSY_WRITER_SWEEP_MS;
         (void)msy_store_sweep_readers(writer->node->store, &freed); /* If this fails, the next sweep

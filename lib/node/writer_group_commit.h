@@ -65,7 +65,7 @@ struct msy_writer {
     atomic_bool ended; /* True if the thread has finished its work and is exiting. */
     atomic_int
         receive_refused; /* E_STORE_FULL or E_DISK_FULL if changes from peers could not be stored
-                            for lack of space. Reset when a sync round starts. */
+                            for lack of space, or E_IO for a lost store. A sync round resets it. */
     bool checked; /* True once the state machine has been opened successfully. Reopening it then
                      skips the check of the store's content. */
     _Atomic(pthread_t) self;         /* The thread that runs the state machine or ran it last, or
@@ -82,7 +82,7 @@ struct msy_writer {
     uint64_t sweep_at_ms;
     bool quiet;        /* True if no batch has run since the last tick. */
     bool refused_full; /* True if the most recent failure was a batch that failed because the store
-                          or disk was full. */
+                          or disk was full, or was a disk error. */
     struct msy_clock_trust ticking;
     struct msy_background_pace pace;
     uint32_t last_count; /* Number of work items in the last batch. last_us is that batch's

@@ -71,7 +71,9 @@ static meshsync_status server_open_storage(struct msy_relay *relay, enum msy_txn
                                               .read_only = mode == MSY_TXN_READ,
                                               .key = msy_node_store_key(node)};
     meshsync_error error;
-    const meshsync_status status = msy_store_open_lmdb(&options, &relay->storage.index, &error);
+    meshsync_status status = msy_node_check_folder(node, &error);
+    status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &relay->storage.index, &error)
+                                   : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -81,6 +83,26 @@ static meshsync_status server_open_storage(struct msy_relay *relay, enum msy_txn
     }
     msy_inherit_register(relay->storage.disk.fd);
     return msy_relay_storage_recover(&relay->storage, mode);
+}
+
+/* A lost index stays open, because opening it again would silently adopt the replacement. */
+static bool server_check_lost(struct msy_relay *relay)
+{
+    const enum msy_health health = msy_store_health(relay->storage.index);
+    if (msy_health_is_lost(health)) {
+        relay->loss = health;
+    }
+    return relay->loss != MSY_HEALTH_GOOD;
+}
+
+static enum msy_health server_health(meshsync_node *node)
+{
+    struct msy_relay *relay = atomic_load(&node->relay);
+    if (relay != NULL && pthread_mutex_trylock(&relay->lock) == 0) {
+        (void)server_check_lost(relay);
+        (void)pthread_mutex_unlock(&relay->lock);
+    }
+    return relay != NULL ? relay->loss : MSY_HEALTH_GOOD;
 }
 
 static void server_begin(struct msy_relay *relay)
@@ -107,6 +129,10 @@ static meshsync_status server_commit(struct msy_relay *relay, meshsync_error *er
 {
     const meshsync_status status = msy_relay_commit(&relay->storage);
     relay->in_round = false;
+    if (server_check_lost(relay)) {
+        relay->purges = false;
+        return msy_health_explain(relay->loss, "the mailboxes", error);
+    }
     if (status != MESHSYNC_OK || relay->storage.unwritable != MESHSYNC_OK) {
         server_close_storage(relay); /* The next round recovers as after a crash. */
     }
@@ -626,4 +652,5 @@ static void server_close(meshsync_node *node)
     }
 }
 
-const struct msy_relay_hooks msy_relay_hooks = {server_open, server_adopt, server_close};
+const struct msy_relay_hooks msy_relay_hooks = {server_open, server_adopt, server_close,
+                                                server_health};

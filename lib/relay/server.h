@@ -24,6 +24,7 @@ struct msy_relay {
     uint8_t source_key[16];
     int event_fd;
     _Atomic bool stops;
+    _Atomic(enum msy_health) loss; /* Set once the mailboxes were deleted or replaced. */
     _Atomic(struct msy_relay_session *) arrivals; /* From the network thread. */
     _Atomic uint32_t arrivals_count;
     bool has_thread; /* It starts with the first session. */

@@ -223,8 +223,12 @@ meshsync_status msy_journal_write(const struct msy_journal *journal)
             journal_context(head), journal->key);
     }
     msy_put_be32(head + 4, msy_crc32c(0, head + JOURNAL_CRC_FROM, len - JOURNAL_CRC_FROM));
-    if (journal_put(journal, head, blocks)) {
+    const ssize_t wrote = pwrite(journal->fd, head, blocks, (off_t)journal->next);
+    if (wrote == (ssize_t)blocks && fdatasync(journal->fd) == 0) {
         return MESHSYNC_OK;
+    }
+    if (wrote < 0 && msy_disk_is_full(errno)) { /* After a snapshot, overwriting needs space. */
+        return MESHSYNC_E_RESOURCE;
     }
     /* The write failed. Zero the record, so that it is not replayed after a crash. */
     return journal_put(journal, msy_disk_zeros, sizeof msy_disk_zeros) ? MESHSYNC_E_RESOURCE

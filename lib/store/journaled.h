@@ -15,9 +15,12 @@
 #ifndef MSY_STORE_JOURNALED_H
 #define MSY_STORE_JOURNALED_H
 
+#include <limits.h>
 #include <pthread.h>
 
+#include "fs/identity.h"
 #include "store/background_flush.h"
+#include "store/health.h"
 #include "store/journal.h"
 #include "store/memtable.h"
 #include "store/replayed_rows.h"
@@ -115,6 +118,19 @@ struct journaled_tail {
     bool used;     /* True if a snapshot has needed many rows since the last such call. */
 };
 
+/* This much of a record's header identifies it. */
+enum { JOURNALED_WATCHED_BYTES = 32 };
+
+/* What the owner expects to find in its folder. Changed under `turn`. */
+struct journaled_watch {
+    _Atomic(enum msy_health) loss;
+    struct msy_fs_identity root; /* The root directory in which `path` is valid. */
+    bool has_last;               /* True while the last record is needed. */
+    uint64_t last_at;
+    uint8_t first[JOURNALED_WATCHED_BYTES], last[JOURNALED_WATCHED_BYTES];
+    char path[PATH_MAX]; /* Of the folder, or empty. */
+};
+
 struct journaled_store {
     struct msy_store head;
     struct msy_alloc *alloc;     /* Borrowed. */
@@ -142,7 +158,11 @@ struct journaled_store {
     uint64_t skips_count;         /* Atomic. Number of deleted rows that cursors had to skip. */
     bool large;                   /* True if the last transaction was large. The next one is then
                                     probably large too. */
-    bool distrusted;              /* True if an I/O error left a commit's outcome unknown. */
+    /* True if an I/O error left a commit's outcome unknown. The journal is not used again until a
+     * complete flush has made all its records obsolete. */
+    bool distrusted;
+    atomic_bool failing; /* The same, unless that flush only lacks space. */
+    struct journaled_watch watch;
 
     pthread_mutex_t lock;          /* Guards the members below. */
     struct msy_memtable *memtable; /* Owned. Changes that are not in the B-tree yet. */
@@ -169,7 +189,8 @@ extern const struct msy_store_ops msy_journaled_ops;
 /* The next two are for the writer. True if a complete flush would have nothing to do. */
 static inline bool journaled_is_flushed(const struct journaled_store *store)
 {
-    return !store->checkpointed && msy_memtable_committed(store->memtable) == 0;
+    return !store->checkpointed && !store->distrusted &&
+           msy_memtable_committed(store->memtable) == 0;
 }
 
 static inline uint64_t journaled_bytes(const struct journaled_store *store)
@@ -177,6 +198,32 @@ static inline uint64_t journaled_bytes(const struct journaled_store *store)
     return msy_memtable_bytes(store->memtable) +
            (store->frozen != NULL ? msy_memtable_bytes(store->frozen) : 0);
 }
+
+/* Records the result of a write to the disk. */
+static inline void journaled_note(struct journaled_store *store, meshsync_status status)
+{
+    if (status == MESHSYNC_E_IO) {
+        store->distrusted = true;
+        store->failing = true;
+    } else if (status == MESHSYNC_E_DISK_FULL) {
+        store->failing = false;
+    }
+}
+
+static inline bool journaled_is_lost(const struct journaled_store *store)
+{
+    return store->watch.loss != MSY_HEALTH_GOOD;
+}
+
+/* health.c. These need `turn`. */
+void msy_journaled_watch(struct journaled_store *store, const char *path);
+/* Call it for a durable record, before the journal advances. */
+void msy_journaled_watch_record(struct journaled_store *store);
+/* True if the store's files were overwritten or, with `checks_names`, deleted or replaced. */
+bool msy_journaled_check_lost(struct journaled_store *store, bool checks_names);
+/* For a lost store: saves its commits in its own data file if that is intact, and removes its
+ * journal if that would keep a replacement from opening. */
+void msy_journaled_retire(struct journaled_store *store, bool closes);
 
 /* journaled_checkpoint.c */
 meshsync_status msy_journaled_last_commit(struct journaled_store *store, uint64_t *commit);

@@ -33,7 +33,7 @@ static uint64_t flush_min(uint64_t a, uint64_t b)
 /* Keeps out all processes that would ignore a checkpoint. Returns false if it cannot. */
 static bool flush_allow_checkpoints(struct journaled_store *store)
 {
-    if (msy_lmdb_has_readers(store->tree)) {
+    if (journaled_is_lost(store) || msy_lmdb_has_readers(store->tree)) {
         return false;
     }
     store->checkpointed = true;
@@ -163,7 +163,7 @@ void msy_journaled_flush_wait(struct journaled_store *store)
     }
     (void)pthread_join(flusher->thread, NULL);
     flusher->running = false;
-    store->distrusted = store->distrusted || flusher->status == MESHSYNC_E_IO;
+    journaled_note(store, flusher->status);
     if (flusher->status == MESHSYNC_OK) {
         store->journal.kept = flusher->after.from;
         (void)pthread_mutex_lock(&store->lock);
@@ -223,23 +223,20 @@ meshsync_status msy_journaled_flush_begin(struct journaled_store *store, struct 
                                       __atomic_load_n(&store->early_flushes, __ATOMIC_RELAXED) > 0};
     struct msy_store_txn *tree = NULL;
     msy_journaled_flush_wait(store);
-    if (store->complete_at != UINT64_MAX) {
-        /* A flush ended with E_IO. Readers would take the next B-tree commit for its last one. */
-        return MESHSYNC_E_IO;
-    }
+    (void)msy_journaled_check_lost(store, true); /* A lost store leaves the journal alone. */
     meshsync_status status =
         flush_has_spare(store) ? flush_begin_slice(store, &pass, &tree) : MESHSYNC_E_NO_MEMORY;
     status = status == MESHSYNC_OK ? flush_memtable(store, store->frozen, &pass, &tree) : status;
     status = status == MESHSYNC_OK ? flush_memtable(store, store->memtable, &pass, &tree) : status;
     status = status == MESHSYNC_OK ? msy_write_back_uncommitted(store->memtable, tree) : status;
-    if (status == MESHSYNC_OK && store->checkpointed) {
+    if (status == MESHSYNC_OK && (store->checkpointed || store->distrusted)) {
         /* The put ensures that the B-tree commits and the series ends, even if no row changes. */
         msy_store_fail(tree, msy_journaled_put_checkpoint(tree, &store->flusher.after));
         status = msy_store_del(tree, MSY_TABLE_META, msy_key_name(MSY_META_JOURNAL));
     }
     if (status != MESHSYNC_OK) {
         msy_store_abort(tree);
-        store->distrusted = store->distrusted || status == MESHSYNC_E_IO;
+        journaled_note(store, status);
         return status;
     }
     ((struct msy_lmdb_txn *)msy_encrypted_below(tree))->room_bytes = 0;
@@ -254,27 +251,29 @@ meshsync_status msy_journaled_flush_commit(struct journaled_store *store,
     struct msy_memtable *frozen = store->frozen;
     store->complete_at = msy_lmdb_txn_id(msy_encrypted_below(tree));
     const meshsync_status status = msy_store_commit(tree);
-    if (status == MESHSYNC_E_IO) {
-        /* The commit may still have reached the disk. The next open would then ignore the journal,
-         * so stop writing to the journal. */
-        store->distrusted = true;
-        return status;
-    }
     if (status != MESHSYNC_OK) {
+        /* After E_IO the commit may be on the disk, and the next open would ignore the journal. */
+        journaled_note(store, status);
         store->complete_at = UINT64_MAX;
         return status;
     }
-    bytes += journaled_bytes(store);
+    /* Other processes may know this commit's number from a failed one, so another must follow. */
+    const bool settles =
+        store->distrusted || bytes + journaled_bytes(store) >= JOURNALED_LARGE_BYTES;
+    store->distrusted = store->watch.has_last = false;
+    store->failing = false;
     flush_replace(store, NULL);
     flush_recycle(store, active);
     msy_memtable_release(frozen);
     if (store->checkpointed) {
         store->checkpointed = false;
-        msy_journal_shrink(&store->journal, MSY_JOURNAL_BYTES_MAX);
+        if (!journaled_is_lost(store)) {
+            msy_journal_shrink(&store->journal, MSY_JOURNAL_BYTES_MAX);
+        }
         msy_lmdb_admit_old_readers(store->tree);
     }
-    if (bytes >= JOURNALED_LARGE_BYTES && msy_write_back_settle(store->tree) == MESHSYNC_E_IO) {
-        store->distrusted = true;
+    if (settles) {
+        journaled_note(store, msy_write_back_settle(store->tree));
     }
     return MESHSYNC_OK;
 }
@@ -286,10 +285,9 @@ meshsync_status msy_journaled_flush(struct journaled_store *store)
     if (journaled_is_flushed(store)) {
         return MESHSYNC_OK;
     }
-    const bool trusted = !store->distrusted;
     meshsync_status status = msy_journaled_flush_begin(store, &tree);
     status = status == MESHSYNC_OK ? msy_journaled_flush_commit(store, tree, 0) : status;
-    return trusted && store->distrusted ? MESHSYNC_E_IO : status;
+    return status == MESHSYNC_OK && store->distrusted ? MESHSYNC_E_IO : status;
 }
 
 /* ---- When to flush ---- */

@@ -98,7 +98,7 @@ meshsync_status msy_journaled_settle(struct journaled_store *store)
         deferred->durable_count += 1;
     } else {
         msy_memtable_abort_sealed(store->memtable);
-        store->distrusted = store->distrusted || deferred->syncer->status == MESHSYNC_E_IO;
+        journaled_note(store, deferred->syncer->status);
         deferred->failed = MESHSYNC_E_IO;
         deferred->suspended = true;
     }
@@ -108,6 +108,7 @@ meshsync_status msy_journaled_settle(struct journaled_store *store)
 
 void msy_journaled_publish(struct journaled_store *store, uint64_t version)
 {
+    msy_journaled_watch_record(store);
     msy_journal_advance(&store->journal);
     store->shown.behind = !msy_journaled_show_records(store);
     msy_memtable_publish(store->memtable, version);

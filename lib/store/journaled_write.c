@@ -19,6 +19,8 @@ enum { JOURNALED_ROOM_BYTES_MIN = 128 << 10 };
 /* Disk space for flushing the memtable is reserved in steps of this size, multiplied by this
  * factor. Without the reservation, a flush could fail after other programs fill the disk. */
 enum { JOURNALED_RESERVE_BYTES = 512 << 10, JOURNALED_RESERVE_SHARE = 3 };
+/* A busy store looks up its files' names only this often. msy_store_health() covers a slow one. */
+enum { JOURNALED_NAME_CHECK_COMMITS = 16 };
 
 /* Switches a transaction to writing the B-tree directly (spilling). The memtable's rows, including
  * those of this transaction, are written first. */
@@ -48,7 +50,13 @@ static uint64_t writer_budget(const struct journaled_store *store, struct msy_st
 
 static meshsync_status writer_start(struct journaled_store *store, struct journaled_txn *txn)
 {
-    meshsync_status status = store->distrusted ? MESHSYNC_E_IO : msy_journaled_make_room(store);
+    if (msy_journaled_check_lost(store, store->commits_count % JOURNALED_NAME_CHECK_COMMITS == 0 ||
+                                            !store->watch.has_last)) {
+        msy_journaled_retire(store, false);
+        return MESHSYNC_E_IO;
+    }
+    meshsync_status status =
+        store->distrusted ? msy_journaled_flush(store) : msy_journaled_make_room(store);
     if (status == MESHSYNC_OK) {
         status = msy_store_begin(store->rows, MSY_TXN_READ, &txn->tree);
     }
@@ -223,7 +231,7 @@ static meshsync_status writer_commit(struct journaled_txn *txn)
     }
     if (status != MESHSYNC_OK) {
         writer_discard(store);
-        store->distrusted = store->distrusted || status == MESHSYNC_E_IO;
+        journaled_note(store, status);
     }
     return status;
 }

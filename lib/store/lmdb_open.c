@@ -17,6 +17,7 @@
 #include "store/file_preallocation.h"
 #include "store/journaled.h"
 #include "store/lmdb_check_file.h"
+#include "store/lmdb_private_table.h"
 
 #define OPEN_LOCK_NAME "writer.lock"
 /* A file with at most this many pages is fully checked whenever it is opened. The check takes a few
@@ -462,6 +463,7 @@ static int open_fill_file(struct msy_lmdb_store *store)
     if (fstat(fd, &data) != 0 || (data.st_size < need && ftruncate(fd, need) != 0)) {
         return errno;
     }
+    msy_lmdb_remember_file(store, info.me_last_txnid);
     return MDB_SUCCESS;
 }
 
@@ -546,9 +548,15 @@ static meshsync_status open_writer(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
     int result = MDB_SUCCESS;
-    store->env = open_env_with_readers(opening, 0, &result);
-    if (store->env != NULL) {
-        result = open_free_slots(opening);
+    struct msy_private_table table;
+    if (msy_private_table_create(&table, opening->dir_fd, opening->options->readers_max)) {
+        store->has_private_table = msy_lmdb_bar_table(store, opening->dir_fd);
+        store->env = store->has_private_table ? open_env(opening, table.path, 0, &result) : NULL;
+        msy_private_table_remove(&table);
+    }
+    if (!store->has_private_table) {
+        store->env = open_env_with_readers(opening, 0, &result);
+        result = store->env != NULL ? open_free_slots(opening) : result;
     }
     open_follow(opening); /* Do this even after a failure, which may have left files behind. */
     if (result == MDB_SUCCESS) {
@@ -598,7 +606,7 @@ static meshsync_status open_data(struct opening *opening)
     msy_tree_map(store);
     if (store->shows) {
         msy_lmdb_announce_opened(store);
-    } else if (!msy_lmdb_hold_table(store, opening->dir_fd)) {
+    } else if (!store->has_private_table && !msy_lmdb_hold_table(store, opening->dir_fd)) {
         return open_fail_errno(opening, errno, "lock lock.mdb");
     }
     return MESHSYNC_OK;
@@ -660,6 +668,9 @@ static meshsync_status open_journaled(struct opening *opening, struct msy_store 
     meshsync_status status = msy_store_open_journaled(&opening->store->head, opening->options,
                                                       opening->dir_fd, out, &why);
     opening->dir_fd = -1;
+    if (status == MESHSYNC_OK && !opening->options->read_only) {
+        msy_journaled_watch(journaled_store(*out), opening->options->path);
+    }
     return status == MESHSYNC_OK ? MESHSYNC_OK
                                  : msy_fail(opening->error, status, "store %.120s: %s",
                                             opening->options->path, why.message);

@@ -171,6 +171,11 @@ bool msy_lmdb_has_any_readers(const struct msy_store *base)
     return readers_hold(store->data_fd, READERS_FOLLOWING_AT, 1) || msy_lmdb_has_readers(base);
 }
 
+bool msy_lmdb_is_read(const struct msy_lmdb_store *store, uint64_t commit)
+{
+    return readers_hold(store->data_fd, READERS_COMMITS_AT + (int64_t)commit, 1);
+}
+
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store)
 {
     struct flock lock = readers_range(F_WRLCK, READERS_OPEN_AT, READERS_OLD_AT - READERS_OPEN_AT);
@@ -251,6 +256,19 @@ bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd)
            readers_take_over(store->readers_fd, getpid());
 }
 
+bool msy_lmdb_bar_table(struct msy_lmdb_store *store, int folder_fd)
+{
+    struct flock process_ids = readers_range(F_RDLCK, 1, 0);
+    const int fd = openat(folder_fd, "lock.mdb", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    msy_inherit_register(fd);
+    if (fd < 0 || fcntl(fd, F_OFD_SETLK, &process_ids) != 0 || readers_hold(fd, 0, 1)) {
+        msy_inherit_close(fd);
+        return false;
+    }
+    store->readers_fd = fd;
+    return true;
+}
+
 /* A reader of release 0.1 needs the byte of its process id in lock.mdb. */
 static bool readers_lock_old(const struct msy_lmdb_store *store, bool locks)
 {
@@ -258,8 +276,9 @@ static bool readers_lock_old(const struct msy_lmdb_store *store, bool locks)
     struct flock below = readers_range(locks ? F_RDLCK : F_UNLCK, 1, getpid() - 1);
     struct flock above = readers_range(below.l_type, getpid() + 1, 0);
     return fcntl(store->barring_fd, F_OFD_SETLK, &old) == 0 &&
-           (below.l_len == 0 || fcntl(store->readers_fd, F_OFD_SETLK, &below) == 0) &&
-           fcntl(store->readers_fd, F_OFD_SETLK, &above) == 0;
+           (store->has_private_table ||
+            ((below.l_len == 0 || fcntl(store->readers_fd, F_OFD_SETLK, &below) == 0) &&
+             fcntl(store->readers_fd, F_OFD_SETLK, &above) == 0));
 }
 
 bool msy_lmdb_bar_old_readers(struct msy_store *base, int folder_fd)

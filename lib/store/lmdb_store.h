@@ -99,12 +99,16 @@ struct msy_lmdb_txn {
 /* LMDB name of each table, or NULL if the table never has its own tree. */
 extern const char *const msy_lmdb_table_names[MSY_TABLE_COUNT];
 
+/* A copy of the LMDB meta page that the next commit will overwrite. */
+struct msy_lmdb_root {
+    uint8_t bytes[MSY_PAGE_ROOT_BYTES];
+    uint64_t commit; /* The number of that commit. */
+};
+
 struct msy_lmdb_store {
     struct msy_store head;
-    struct msy_alloc *alloc; /* Borrowed. */
-    MDB_env *env;            /* Owned. */
-    MDB_env *
-        fallback_env; /* Atomic, owned. Read-only fallback after `env` failed fatally, else NULL. */
+    struct msy_alloc *alloc;         /* Borrowed. */
+    MDB_env *env;                    /* Owned. */
     MDB_dbi tables[MSY_TABLE_COUNT]; /* The small tables have handles only if `apart` is true. */
     bool apart;                      /* True if each small table has its own tree (formats 1 and
                                         2). */
@@ -139,8 +143,13 @@ struct msy_lmdb_store {
     uint8_t *covered;              /* Owned. Scratch memory for page checks; NULL in a read-only
                                    store. */
     uint64_t validated[MSY_LMDB_VALIDATED]; /* Pages validated in the current write transaction. */
-    bool distrusted;                        /* Writer only. True if a commit failed with a disk
-                                               error. */
+    struct msy_lmdb_root root_before;       /* Writer only. */
+    atomic_bool root_failed;                /* True until `root_before` is on the disk again. */
+    /* The low 32 bits of the last commit's number above its meta page's checksum, or 0. */
+    _Atomic uint64_t own_commit;
+    _Atomic uint64_t own_bytes; /* The length of the data file after that commit. */
+    atomic_bool overwritten;
+    bool has_private_table; /* True if LMDB's reader table is in memory instead of lock.mdb. */
     bool broken; /* Atomic. True if a write was interrupted, so the store must never write again. */
 
     struct msy_lmdb_checksum_cache
@@ -199,28 +208,18 @@ int msy_lmdb_table_open(MDB_txn *txn, const char *name, unsigned flags, MDB_dbi 
 int msy_lmdb_drop(MDB_txn *txn, MDB_dbi table);
 int msy_lmdb_commit(MDB_txn *txn);
 
-/* A copy of the LMDB meta page that the next commit will overwrite. `len` is 0 if the page could
- * not be read. */
-struct msy_lmdb_root {
-    uint8_t bytes[MSY_PAGE_ROOT_BYTES];
-    size_t len;
-    off_t at;
-    int fd;
-};
-void msy_lmdb_root_keep(const struct msy_lmdb_txn *txn, struct msy_lmdb_root *kept);
-/* Restores the entire old meta page after a failed write. LMDB restores only the commit number and
- * leaves the new table roots, which makes the page look corrupt. */
-void msy_lmdb_root_put_back(const struct msy_lmdb_root *kept);
-/* Diagnoses a failed write of a meta page. LMDB reports both a full disk and a faulty disk as EIO.
- * To tell them apart, this function tries to append a page to the file. */
-int msy_lmdb_root_why(const struct msy_lmdb_root *kept, int result);
+/* lmdb_meta_page.c. Commits or aborts the writer's transaction. Returns an LMDB result, which is EIO
+ * if the commit may be on the disk although it failed. */
+int msy_lmdb_commit_checked(struct msy_lmdb_txn *txn);
+/* Durably undoes such a commit, if there is one. No transaction may write until this returns 0. */
+int msy_lmdb_root_restore(struct msy_lmdb_store *store);
+/* Makes LMDB accept transactions again after it has failed to write a meta page. */
+void msy_lmdb_clear_panic(struct msy_lmdb_store *store);
+/* Records the data file's state after the writer has opened or changed it. */
+void msy_lmdb_remember_file(struct msy_lmdb_store *store, uint64_t commit);
+/* True if another program has changed that state. Safe on any thread, and reads no mapped page. */
+bool msy_lmdb_is_overwritten(struct msy_lmdb_store *store);
 
-/* True if LMDB failed to write a meta page. LMDB then refuses all new transactions, even read-only
- * ones. */
-bool msy_lmdb_root_failed(const struct msy_lmdb_store *store);
-/* Opens a second, read-only LMDB environment on the same file after the first has failed. No reader
- * table is needed, because nothing is written any more. */
-int msy_lmdb_open_fallback(struct msy_lmdb_store *store);
 /* Opens all tables in a transaction of its own. Sets *apart if the small tables have their own
  * trees. */
 int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool *apart);
@@ -310,6 +309,10 @@ void msy_lmdb_unpin_all(struct msy_lmdb_store *store);
 /* Replaces LMDB's process locks on its reader table with open file description locks. Call this
  * after the first transaction. */
 bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd);
+/* Keeps all users of lock.mdb out until the store closes. Returns false if there is one. */
+bool msy_lmdb_bar_table(struct msy_lmdb_store *store, int folder_fd);
+/* True if another process has a snapshot of this commit. */
+bool msy_lmdb_is_read(const struct msy_lmdb_store *store, uint64_t commit);
 /* True if another process has the store open for reading. */
 bool msy_lmdb_has_any_readers(const struct msy_store *store);
 /* True if such a process needs each commit in the B-tree, as those of earlier releases do. */

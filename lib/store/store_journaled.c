@@ -69,7 +69,7 @@ static meshsync_status journaled_rest(struct msy_store *base)
     msy_memtable_trim(store->memtable);
     msy_journaled_stop_syncer(store);
     msy_journal_trim(&store->journal);
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !msy_journaled_check_lost(store, true)) {
         rest_journal(store);
         rest_reserve(store);
     }
@@ -109,7 +109,9 @@ static void journaled_close(struct msy_store *base)
     }
     msy_journaled_stop_syncer(store);
     /* If the flush fails, the next open replays the journal. */
-    if (!base->read_only && !store->distrusted && msy_journaled_flush(store) == MESHSYNC_OK) {
+    if (!base->read_only && msy_journaled_check_lost(store, true)) {
+        msy_journaled_retire(store, true);
+    } else if (!base->read_only && msy_journaled_flush(store) == MESHSYNC_OK) {
         msy_journaled_show_nothing(store);
         (void)msy_journal_remove(&store->journal);
         rest_reserve(store);

@@ -152,13 +152,8 @@ static int lmdb_remap(struct msy_lmdb_store *store)
 
 static int lmdb_renew(struct msy_lmdb_txn *txn)
 {
-    MDB_env *again = __atomic_load_n(&txn->store->fallback_env, __ATOMIC_ACQUIRE);
-    MDB_env *env = again != NULL ? again : txn->store->env;
-    if (txn->txn != NULL && mdb_txn_env(txn->txn) != env) {
-        lmdb_empty_reader(txn);
-    }
     return txn->txn != NULL ? mdb_txn_renew(txn->txn)
-                            : mdb_txn_begin(env, NULL, MDB_RDONLY, &txn->txn);
+                            : mdb_txn_begin(txn->store->env, NULL, MDB_RDONLY, &txn->txn);
 }
 
 /*
@@ -197,7 +192,7 @@ static int lmdb_renew_consistent(struct msy_lmdb_txn *txn)
 
 /* Begins or renews a read transaction. After a failure, applies the matching remedy and retries
  * once. The remedies are freeing the reader slots of dead processes, growing the memory map, and
- * reopening LMDB read-only. */
+ * clearing LMDB's fatal flag. */
 static int lmdb_start_reader(struct msy_lmdb_txn *txn)
 {
     MDB_env *env = txn->store->env;
@@ -212,7 +207,9 @@ static int lmdb_start_reader(struct msy_lmdb_txn *txn)
             if (mapped != MDB_SUCCESS) {
                 return mapped;
             }
-        } else if (result != MDB_PANIC || msy_lmdb_open_fallback(txn->store) != MDB_SUCCESS) {
+        } else if (result == MDB_PANIC) {
+            msy_lmdb_clear_panic(txn->store);
+        } else {
             return result;
         }
     }
@@ -259,6 +256,9 @@ static struct msy_lmdb_txn *lmdb_take_reader(struct msy_lmdb_store *store, bool 
 
 static meshsync_status lmdb_begin_read(struct msy_lmdb_store *store, struct msy_store_txn **out)
 {
+    if (store->overwritten) {
+        return MESHSYNC_E_IO;
+    }
     bool unmapped = false;
     struct msy_lmdb_txn *txn = lmdb_take_reader(store, &unmapped);
     if (unmapped) {
@@ -306,11 +306,8 @@ static meshsync_status lmdb_begin_write(struct msy_lmdb_store *store, struct msy
     if (busy) {
         return MESHSYNC_E_BUSY;
     }
-    if (store->distrusted) {
-        lmdb_stop_writing(store);
-        return MESHSYNC_E_IO;
-    }
-    meshsync_status status = msy_lmdb_pin_readers(store);
+    meshsync_status status = msy_lmdb_status(msy_lmdb_root_restore(store));
+    status = status == MESHSYNC_OK ? msy_lmdb_pin_readers(store) : status;
     if (status != MESHSYNC_OK) {
         lmdb_stop_writing(store);
         return status;
@@ -405,29 +402,12 @@ static meshsync_status lmdb_commit(struct msy_store_txn *base)
         lmdb_end_read(txn);
         return MESHSYNC_OK;
     }
-    struct msy_lmdb_root kept;
     lmdb_close_writer_iters(txn);
-    msy_lmdb_root_keep(txn, &kept);
-    int result = msy_lmdb_commit(txn->txn);
+    const int result = msy_lmdb_commit_checked(txn);
     if (result == MSY_LMDB_ASSERTED) {
         __atomic_store_n(&txn->store->broken, true, __ATOMIC_RELEASE);
     } else {
         txn->txn = NULL;
-    }
-    if (result != MDB_SUCCESS) {
-        msy_lmdb_root_put_back(&kept);
-        result = msy_lmdb_root_why(&kept, result);
-        if (result != MSY_LMDB_ASSERTED && msy_lmdb_root_failed(txn->store)) {
-            /* LMDB now refuses all commits. Report EIO whatever the cause, so that the journal
-             * stops accepting commits too. */
-            __atomic_store_n(&txn->store->unsure, true, __ATOMIC_RELEASE);
-            result = EIO;
-        } else if (result != MSY_LMDB_ASSERTED) {
-            result = msy_lmdb_disk_why(txn->store, result);
-        }
-        /* After a disk error the page cache may differ from the disk, so no new commit may build on
-         * it. The outcome of this commit is known only after the next open. */
-        txn->store->distrusted = txn->store->distrusted || msy_lmdb_status(result) == MESHSYNC_E_IO;
     }
     if (result == EIO || result == MDB_PANIC) {
         __atomic_store_n(&txn->store->unsure, true, __ATOMIC_RELEASE);
@@ -733,7 +713,6 @@ void msy_lmdb_close(struct msy_store *base)
     lmdb_free_iters(store->alloc, &store->writer.spare);
     if (store->env != NULL) {
         int fd = lmdb_keep_file(store);
-        mdb_env_close(store->fallback_env); /* Accepts NULL. */
         mdb_env_close(store->env);
         lmdb_mark(store, fd);
     }

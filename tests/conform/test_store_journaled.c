@@ -893,7 +893,7 @@ static void what_the_journal_refuses_goes_to_the_tree(void **state)
     writes_lost = 2;
     assert_int_equal(msy_store_commit(txn), MESHSYNC_E_IO);
     fixture_expect_one(fixture, "a", "3");
-    assert_int_equal(msy_store_begin(fixture->store, MSY_TXN_WRITE, &txn), MESHSYNC_E_IO);
+    fixture_put_one(fixture, "b", "resumed");
     fixture_close(fixture);
     fixture_open(fixture);
     fixture_expect_one(fixture, "a", "3"); /* It was not written at all. */

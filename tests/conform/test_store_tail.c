@@ -353,11 +353,11 @@ static void a_disk_error_in_the_background_loses_nothing(void **state)
     for (int at = 1; at <= 16; at++) {
         msy_store_flush_in_background(owner.store, MEMORY_BYTES, msy_thread_start);
         flush_fails_at = at;
-        while (commit_number(number + 1)) {
-            assert_true(++number < 10000);
+        while (flush_fails_at > 0) {
+            assert_true(commit_number(++number) && number < 10000);
         }
-        assert_int_equal(flush_fails_at, 0);
-        assert_int_equal(msy_store_flush_idle(owner.store), MESHSYNC_E_IO);
+        assert_int_equal(msy_store_flush(owner.store), MESHSYNC_OK);
+        assert_true(commit_number(++number));
         assert_int_equal(check_number(fixture_begin(&owner, MSY_TXN_READ)), number);
         assert_int_equal(check_number(fixture_begin(&reader, MSY_TXN_READ)), number);
         fixture_close(&owner);

@@ -188,7 +188,43 @@ def relay(checks):
         subprocess.run(["umount", folder], check=True)
 
 
+def shared_blocks(checks, kind):
+    """After a snapshot or a reflink copy, even overwriting the store's files needs space."""
+    with Place("full-shared") as place:
+        disk = mount(place, kind)
+        if disk is None:
+            print(f"{kind}: not available")
+            return
+        node = place.node(f"{kind}/node")
+        node.log = place.path("log")
+        node.run("space", "create", "s")
+        node.run("collection", "s", "c", "--type", "register")
+        assert node.start() and node.run("relay", "create").code == 0
+        kept = [f"before {i}" for i in range(6)]
+        assert all(node.run("put", "s", "c", key, "v").code == 0 for key in kept)
+        with open(f"/proc/{node.process.pid}/maps", encoding="utf-8") as maps:
+            checks.equal([line for line in maps if " rw-s " in line and disk in line], [],
+                         f"{kind}: no writable map on the disk")
+        copy = ["btrfs", "subvolume", "snapshot", "-r", disk] if kind == "btrfs" else [
+            "cp", "-a", "--reflink=always", node.folder]
+        subprocess.run([*copy, f"{disk}/copy"], check=True, capture_output=True)
+        for key in "abcdef":
+            fill(f"{disk}/filler")
+            kept += [key] * (node.run("put", "s", "c", key, "v" * 50000).code == 0)
+            checks.equal(node.run("get", "s", "c", kept[0]).code, 0, f"{kind}: a read")
+        os.unlink(f"{disk}/filler")
+        subprocess.run(["sync", "-f", disk], check=True)
+        checks.that(until(lambda: node.run("put", "s", "c", "after", "v").code == 0, 90, 0.5),
+                    f"{kind}: writing resumes")
+        checks.equal(node.kill(), -9, f"{kind}: the process has lived")
+        checks.equal([key for key in (*kept, "after") if node.run("get", "s", "c", key).code], [],
+                     f"{kind}: no write is lost")
+        subprocess.run(["umount", disk], check=True)
+
+
 def test(checks):
+    shared_blocks(checks, "btrfs")
+    shared_blocks(checks, "xfs")
     relay(checks)
     with Place("full") as place:
         output(checks, place)

@@ -204,6 +204,7 @@ static meshsync_status case_share(struct api_world *world)
         status = meshsync_node_share(node, 0, &world->error);
     }
     if (status == MESHSYNC_OK) {
+        assert_int_equal(meshsync_node_check(node, NULL), MESHSYNC_OK);
         status = meshsync_node_owner(node, &info, &world->error);
     }
     assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
@@ -833,7 +834,8 @@ const struct api_case api_cases[] = {
     {"meshsync_node_backup", case_backup},
     {"meshsync_restore", case_restore},
     {"meshsync_known_peers", case_known_peers},
-    {"meshsync_node_share meshsync_node_owner meshsync_node_set_log_level", case_share},
+    {"meshsync_node_share meshsync_node_owner meshsync_node_check meshsync_node_set_log_level",
+     case_share},
     {"meshsync_shrink", case_shrink},
     {"meshsync_key_protect meshsync_key_unprotect meshsync_encrypt meshsync_shrink_with "
      "meshsync_known_peers_with meshsync_node_key_info meshsync_node_unlock_key "

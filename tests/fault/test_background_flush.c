@@ -280,10 +280,6 @@ static void a_failed_flush_is_repeated(void **state)
     assert_int_not_equal(commit(), MESHSYNC_OK);
     assert_int_equal(check(&fixture), commits);
     interpose_make_room();
-    if (store->distrusted) { /* The failed write was that of a meta page. */
-        fixture_close(&fixture);
-        open_store();
-    }
     lacks_threads = true;
     while (flushes < 5) {
         OK(commit());

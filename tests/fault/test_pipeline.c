@@ -103,12 +103,12 @@ static void store_check(struct msy_store *store, int failures)
     assert_true(store_has(store, MSY_TXN_READ, "before"));
     assert_int_equal(store_has(store, MSY_TXN_READ, "deferred"), failures == 0);
     assert_int_equal(store_has(store, MSY_TXN_READ, "top"), failures == 0);
-    assert_int_equal(store_has(store, MSY_TXN_READ, "after"), failures < 2);
+    assert_true(store_has(store, MSY_TXN_READ, "after"));
 }
 
 enum top { TOP_DEFERRED, TOP_PLAIN, TOP_SPILLED, TOP_AFTER_FLUSH, TOP_COUNT };
 
-/* The second failure hits the sync that erases the failed record, which stops all writing. */
+/* The second failure hits the sync that erases the failed record, which forces a flush. */
 static void store_run(const char *folder, enum top top, int failures)
 {
     const meshsync_status expected = failures == 0 ? MESHSYNC_OK : MESHSYNC_E_IO;
@@ -130,8 +130,7 @@ static void store_run(const char *folder, enum top top, int failures)
     assert_int_equal(msy_store_await(store, tickets[0]), expected);
     assert_int_equal(tickets[1] != 0, top == TOP_DEFERRED && failures == 0);
     assert_int_equal(msy_store_await(store, tickets[1]), MESHSYNC_OK);
-    assert_int_equal(store_write(store, "after", false, NULL),
-                     failures < 2 ? MESHSYNC_OK : MESHSYNC_E_IO);
+    assert_int_equal(store_write(store, "after", false, NULL), MESHSYNC_OK);
     store_check(store, failures);
 }
 

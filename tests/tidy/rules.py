@@ -44,7 +44,7 @@ MAY_INCLUDE = {
     "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "fs"),
     "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h",
              "replica/step.h", "store/background_flush.h", "store/deferred_commit.h",
-             "store/journal_wipe.h", "store/replayed_rows.h", "outlook/outlook.h", "fs"),
+             "store/journal_wipe.h", "store/replayed_rows.h", "store/health.h", "outlook/outlook.h", "fs"),
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
             "state/rules_filter.h", "node/key_rotation.h", "node/private_files.h", "node/sampler.h",
             "node/protection.h", "net/net.h", "node/node.h", "node/files_hooks.h"),
@@ -52,7 +52,7 @@ MAY_INCLUDE = {
     "table": (*STATE, "leaf", "state", "system", "node", "api"),
     "content": TOOLS,
     "content_store": (*TOOLS, "store/store.h", "store/memtable.h", "store/resident.h",
-                      "content/content.h", "system", "fs"),
+                      "store/health.h", "content/content.h", "system", "fs"),
     "transfer": (*TOOLS, "content/content.h", "content_store/content_store.h"),
     "archive": (*STATE, "fs", "node"),
     "files": (*STATE, "system", "net/net.h", "node", "api", "content/content.h",
@@ -168,7 +168,6 @@ FILE_CALLS = ("fsync", "fdatasync", "syncfs", "sync", "msync", "rename", "rename
 # The other files that may make some of these calls, and why.
 FILE_CALL_EXCEPTIONS = {
     "lib/store/journal.c": (("fdatasync",), "the journal's commit path"),
-    "lib/store/lmdb_meta_page.c": (("fdatasync",), "undoes a failed LMDB commit"),
     "lib/store/lmdb_open.c": (("renameat",), "LMDB writes and syncs the new data file"),
     "lib/store/shrink.c": (("renameat",), "removes the journal between the sync and the rename"),
     "lib/node/set_aside.c": (("renameat",), "moves existing files, and replaces none"),

@@ -41,6 +41,25 @@ static void doctor_check_process(struct doctor *doctor)
     }
 }
 
+/* Returns false if the node must be restarted. Its store may then be unreadable. */
+static bool doctor_check_writing(struct doctor *doctor)
+{
+    const struct finding_origin origin = {.node = doctor->subject.id, .dir = doctor->subject.dir};
+    meshsync_error error = {0};
+    const meshsync_status status = meshsync_node_check(doctor->ctx->node, &error);
+    if (status == MESHSYNC_E_STATE) {
+        report_add(&doctor->report, &origin, FINDING_RESTART_NEEDED, NULL,
+                   "the node cannot write, and needs a restart");
+    } else if (status == MESHSYNC_E_IO) {
+        report_add(&doctor->report, &origin, FINDING_DISK_FAILING, NULL,
+                   "the node cannot write while its disk fails");
+    } else {
+        return true; /* doctor_check_process() reports an owner that cannot be asked. */
+    }
+    report_evidence(&doctor->report, "%s", error.message);
+    return status != MESHSYNC_E_STATE;
+}
+
 static void doctor_add_space(struct doctor *doctor, meshsync_space *space)
 {
     struct probe *grown = realloc(doctor->probes, (doctor->count + 1) * sizeof *grown);
@@ -179,12 +198,20 @@ int cmd_doctor(struct cli_context *ctx, int argc, char **argv)
     meshsync_space *space = NULL;
     struct patience patience;
     int code = survey_patience(ctx, &patience);
-    code = code == CLI_EXIT_DONE && argc > 0 ? find_space(ctx, argv[0], &space) : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     subject_of_command(&doctor.subject, ctx);
     report_init(&doctor.report);
+    if (!doctor_check_writing(&doctor)) {
+        code = doctor_print(&doctor);
+    } else if (argc > 0) {
+        code = find_space(ctx, argv[0], &space);
+    }
+    if (code != CLI_EXIT_DONE) {
+        report_fini(&doctor.report);
+        return code;
+    }
     doctor_check_process(&doctor);
     if (space != NULL) {
         doctor_add_space(&doctor, space);

@@ -25,6 +25,8 @@ static const struct kind {
 } kinds[] = {
     [FINDING_STORE_UNREADABLE] = {"store-unreadable", KIND_ERROR | KIND_LOCAL, "errors",
                                   "M repair"},
+    [FINDING_RESTART_NEEDED] = {"restart-needed", KIND_ERROR | KIND_LOCAL, "errors", "ls -l D"},
+    [FINDING_DISK_FAILING] = {"disk-failing", KIND_ERROR | KIND_LOCAL, "errors", "df -h D"},
     [FINDING_NOT_RUNNING] = {"not-running", KIND_ERROR | KIND_LOCAL, "node-down",
                              "M run --no-create"},
     [FINDING_NOT_RESPONDING] = {"not-responding", KIND_ERROR | KIND_LOCAL, "node-down",

@@ -12,6 +12,8 @@ enum { FINDING_TEXT_BYTES_MAX = 400 }; /* Holds a library message and its introd
 /* In the order of the output: causes come before their effects. */
 enum finding_kind {
     FINDING_STORE_UNREADABLE,
+    FINDING_RESTART_NEEDED,
+    FINDING_DISK_FAILING,
     FINDING_NOT_RUNNING,
     FINDING_NOT_RESPONDING,
     FINDING_NETWORK_OFF,

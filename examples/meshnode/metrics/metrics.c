@@ -81,6 +81,17 @@ static void serve_text(struct http_page *page, unsigned status, const char *text
     *page = (struct http_page){status, "text/plain; charset=utf-8", strdup(text), strlen(text)};
 }
 
+/* A passing disk error makes the node unready, but is no reason to restart it. */
+static void serve_health(struct daemon *daemon, bool must_write, struct http_page *page)
+{
+    meshsync_error error = {0};
+    char reason[sizeof error.message + 1];
+    const meshsync_status status = meshsync_node_check(daemon->node, &error);
+    const bool passes = status == MESHSYNC_OK || (status == MESHSYNC_E_IO && !must_write);
+    (void)snprintf(reason, sizeof reason, "%s\n", passes ? "ok" : error.message);
+    serve_text(page, passes ? 200 : 503, reason);
+}
+
 static void serve_readiness(struct daemon *daemon, struct http_page *page)
 {
     char reason[CLI_MESSAGE_BYTES_MAX] = "";
@@ -95,7 +106,11 @@ static void serve_readiness(struct daemon *daemon, struct http_page *page)
         }
     }
     daemon_settings_release(settings);
-    serve_text(page, reason[0] == '\0' ? 200 : 503, reason[0] == '\0' ? "ok\n" : reason);
+    if (reason[0] != '\0') {
+        serve_text(page, 503, reason);
+    } else {
+        serve_health(daemon, true, page);
+    }
 }
 
 static void metrics_serve(void *user, const char *path, const char *accept, struct http_page *page)
@@ -104,7 +119,7 @@ static void metrics_serve(void *user, const char *path, const char *accept, stru
     if (strcmp(path, "/metrics") == 0) {
         serve_metrics(metrics, accept, page);
     } else if (strcmp(path, "/livez") == 0) {
-        serve_text(page, 200, "ok\n");
+        serve_health(metrics->daemon, false, page);
     } else if (strcmp(path, "/readyz") == 0) {
         serve_readiness(metrics->daemon, page);
     } else {
