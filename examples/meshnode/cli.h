@@ -140,6 +140,7 @@ enum cli_option {
     CLI_OPT_RETENTION,
     CLI_OPT_TRUST,
     CLI_OPT_FIELD,
+    CLI_OPT_HEX,
     CLI_OPT_IGNORE,
     CLI_OPT_LINKS,
     CLI_OPT_MODES,

@@ -11,6 +11,7 @@
 #include "audit/audit.h"
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "connect/letters_erase.h"
 #include "daemon/control.h"
 #include "home_paths.h"
 #include "init_rollback.h"
@@ -191,6 +192,9 @@ static int dispatch_on_store(struct cli_context *ctx)
 {
     int code = cli_run(ctx);
     audit_direct(ctx, code);
+    if (ctx->node != NULL && !dispatch_reads(ctx) && code == CLI_EXIT_DONE) {
+        letters_erase(ctx); /* A sync or a bundle may have brought an erasure. */
+    }
     meshsync_status status = meshsync_node_close(ctx->node);
     ctx->node = NULL;
     return code != CLI_EXIT_DONE || status == MESHSYNC_OK ? code : cli_error(ctx, status, NULL);

@@ -179,6 +179,8 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_SECRET_COMMAND] = {"secret-command", "COMMAND",
                                 "run this shell command, which prints the node's secret", 0},
     [CLI_OPT_TRUST] = {"trust", NULL, "accept the bundle's claim that values in it were erased", 0},
+    [CLI_OPT_HEX] = {"hex", NULL, "each KEY is a stored path in hex, with dots between its parts",
+                     0},
     [CLI_OPT_FIELD] = {"field", "FIELD", "erase only this field of each key in a map", 0},
     [CLI_OPT_WHY] = {"why", "TEXT", "record a reason, which 'history' shows", 0},
     [CLI_OPT_JOB] = {"job", "NAME", "record the name of the program or pipeline that writes", 0},

@@ -348,6 +348,7 @@ COMMANDS = {
         "load": Option("{load}", "0" * 32, "nothing", base="undo s"),
         "mass": Option(base="undo s {guarded}")}),
     "erase": Command("erase v1 m k", probe="history v1 m k --limit 1", options={
+        "hex": Option(base="erase v1 m 6b"),
         "field": Option("f", "g", "a..b"), "why": Option("a", "b", "\udcff")}),
     "folder add": Command("folder add s data", {
         **FOLDER, "ignore": Option("a", "b", "", shown_by=FILES), "modes": ON_FILES,

@@ -21,7 +21,7 @@ from ._contents import Availability, ContentPeer, ContentReport, Contents, Conte
 from ._counters_sets_maps import Elements, Fields
 from ._diff import Difference
 from ._encryption import Protection, encrypt, protect, protection, unprotect
-from ._erasure import Erased
+from ._erasure import Dependent, Erased
 from ._errors import (
                         Busy,
                         ClockWrong,
@@ -87,7 +87,8 @@ __all__ = [
     "Busy", "ByColumn", "CatchUp", "Change", "ClockWrong", "Closed",
     "ColumnDrift", "ColumnProfile", "Columns",
     "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport", "ContentStatus", "Contents",
-    "Contested", "Corrupt", "Counters", "Decision", "Difference", "DiskFull", "DriftReport",
+    "Contested", "Corrupt", "Counters", "Decision", "Dependent",
+    "Difference", "DiskFull", "DriftReport",
     "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields",
     "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten", "Forked",
     "Frozen", "Invalid", "Invitation", "Limit", "LineageStep", "LineageSteps", "List", "Lists",

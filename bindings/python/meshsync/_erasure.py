@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from typing import Any, NamedTuple
 
 from . import _core
@@ -13,10 +14,25 @@ from ._file_paths import encoded
 from ._files import Files
 from ._history import converter
 
+_WARNED_MAX = 10
 
-class Erased(NamedTuple):
-    """The result of Space.erase(): the progress of erasure on this node."""
 
+class Dependent(NamedTuple):
+    """A copy that an erasure does not reach."""
+
+    kind: str
+    """One of "branch", "copy", "dropped" and "profile"."""
+    space: str
+    """The name of its space."""
+    table: str
+    """The name of its table."""
+    reason: str
+    """Why it is listed."""
+    command: str
+    """The shell command that removes it."""
+
+
+class _Progress(NamedTuple):
     values: int
     """The number of values that this node destroyed."""
     version: str
@@ -25,6 +41,28 @@ class Erased(NamedTuple):
     """The ID of an administrator whose confirmation is missing, or None if this node is done."""
     name: str
     """The name of that administrator's device."""
+
+
+class Erased(_Progress):
+    """The result of Space.erase(): the progress of erasure on this node."""
+
+    copies: tuple[Dependent, ...] = ()
+    """The copies that remain. This is not an item of the tuple."""
+
+
+def dependents(space: Any, table: str, *keys: Any) -> tuple[tuple[Dependent, ...], list[str]]:
+    """Return the copies of keys, or else the state that names a table, and sentences about them."""
+    rows: list[tuple[str, str, str, str, str]] = []
+    failure = []
+    try:
+        _core.dependents(space, table, keys, os.fsencode(space.node.path), rows)
+    except Error as error:  # A failed search must not prevent an erasure.
+        failure = [f"more may remain, because the search failed: {error}"]
+    found = tuple(Dependent(*row) for row in rows)
+    notes = [f"{one.reason}; to remove that, run: {one.command}" for one in found]
+    if keys and len(notes) > _WARNED_MAX:
+        notes[_WARNED_MAX:] = [f"`copies` of the result lists all {len(found)} copies"]
+    return found, notes + failure
 
 
 def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]:
@@ -52,7 +90,8 @@ class ErasureMixin(_core.Space):
         """Delete keys and irreversibly destroy all their past values, on all nodes.
 
         The values also disappear from histories and tags. Without arguments, the call only reports
-        whether an erasure is still waiting for an administrator.
+        whether an erasure is still waiting for an administrator. The result's `copies` lists the
+        branches, renamed files and profiles that still have the values.
 
         Args:
             table: The name of the table.
@@ -68,10 +107,15 @@ class ErasureMixin(_core.Space):
         if table:
             of = converter(self, table)
             keys = tuple(of._pack(key, True) for key in _file_keys(self, table, keys))
+        found, notes = dependents(self, table, *keys) if table else ((), [])
         _core.sweep()  # An open snapshot would keep the erased pages.
         values, version, held_by, device, name = _core.erase(self, table, keys, why)
         related = _core.branches(self, table) if table else []
         if copies := sorted({one for branch in related for one in branch[:2]} - {table}):
             warn("an erasure does not reach the copies that branching made: erase the keys also in "
                  + ", ".join(map(repr, copies)))
-        return Erased(values, version, device if held_by else None, name)
+        for note in notes:
+            warn(note)
+        erased = Erased(values, version, device if held_by else None, name)
+        erased.copies = found
+        return erased

@@ -16,9 +16,9 @@ from . import _core
 from ._buffers import DTYPES, Buffers
 from ._temporary import check_destination
 from ._directories import sync_directory
-from ._errors import Invalid, NotFound, Unsupported, WrongType
+from ._errors import Error, Invalid, NotFound, Unsupported, WrongType
 from ._frozen import TEXTS, Frozen
-from ._frozen_folders import FORMAT, prefix_of, staging, sweep
+from ._frozen_folders import FORMAT, _evict, prefix_of, staging, sweep
 from ._space_base import SnapshotBase
 from ._table import TableBase
 
@@ -305,11 +305,27 @@ def freeze(snapshot: SnapshotBase, table: TableBase, folder: str | None) -> Froz
     frozen._old_digests = old
     with contextlib.suppress(OSError):  # The folder may belong to another user.
         os.utime(frozen.path)
-        with contextlib.suppress(FileExistsError):
-            os.mkdir(f"{frozen.path}/sources")
+        for name in ("sources", "sources/spaces"):
+            with contextlib.suppress(FileExistsError):
+                os.mkdir(f"{frozen.path}/{name}")
+        # The node finds the tables of an erasure by this mark (lib/node/derived_copies.c).
+        open(f"{frozen.path}/sources/spaces/{snapshot.space.id}", "a").close()
         for name in filter(None, [source, old and f"0.2-{old[0]}"]):
             open(f"{frozen.path}/sources/{name}", "a").close()
+    if base == _default_folder(snapshot) and _misses_erasure(snapshot, table.name, frozen):
+        _evict(frozen.path)
     return frozen
+
+
+def _misses_erasure(snapshot: SnapshotBase, table: str, frozen: Frozen) -> bool:
+    """Return whether rows of a frozen table were erased after its snapshot was opened."""
+    space: Any = snapshot.space
+    with space.snapshot() as now:
+        if now._erased() == snapshot._erased():
+            return False
+    with contextlib.suppress(Error), space.at(snapshot.tag or snapshot.version) as again:
+        return content_digest(again[table]) != frozen.digest
+    return True
 
 
 def _canonical(value: Any) -> str:

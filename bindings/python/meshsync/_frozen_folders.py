@@ -92,6 +92,8 @@ class Folder:
         if name not in self._arrays:
             import numpy as np
 
+            if not os.path.isdir(self.path):
+                raise NotFound(f"{self.path} was deleted, for example by an erasure: freeze again")
             # Map copy-on-write, because torch warns about read-only arrays.
             self._arrays[name] = np.asarray(np.load(f"{self.path}/{name}.npy", mmap_mode="c"))
         return self._arrays[name]

@@ -784,7 +784,9 @@ class MeshFileSystem(AbstractFileSystem):
         # The manifests go last, because repeating an interrupted call needs them.
         values = space.erase(at.table, *parts, why=why).values if parts else 0
         erased = space.erase(at.table, at.stored_key, why=why)
-        return erased._replace(values=erased.values + values)
+        total = erased._replace(values=erased.values + values)
+        total.copies = erased.copies
+        return total
 
     def _rm(self, path: str) -> None:
         if self._type(path) in (None, "directory"):

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'erase' command, which permanently removes the current and past values of keys. */
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "commands.h"
+#include "connect/letters_erase.h"
 #include "lookup.h"
-#include "ml/branch.h"
+#include "ml/dependents.h"
 #include "print.h"
 #include "tables/tables.h"
 
-static json_t *erase_json(const meshsync_erase_report *report)
+static json_t *erase_json(const meshsync_erase_report *report, const struct dependents *copies)
 {
     const bool held = report->held_by != MESHSYNC_HELD_BY_NOTHING;
     json_t *line = json_object();
@@ -18,6 +20,9 @@ static json_t *erase_json(const meshsync_erase_report *report)
         json_put(line, "version",
                  report->version.len > 0 ? json_of_token(&report->version) : json_null()) &&
         json_put(line, "held_by", held ? json_string("administrator") : json_null()) &&
+        (copies->list == NULL ||
+         (json_put(line, "copies", json_incref(copies->list)) &&
+          json_put(line, "searched_all", json_boolean(copies->status == MESHSYNC_OK)))) &&
         (!held || json_put(line, "device", json_of_hex(report->device, sizeof report->device))) &&
         (report->name[0] == '\0' ||
          json_put(line, "name", json_of_bytes(meshsync_bytes_of(report->name))));
@@ -54,19 +59,79 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    meshsync_status status = meshsync_erase(space, erasure, &report, &error);
+    struct dependents copies = {.ctx = ctx};
+    if (erasure != NULL) {
+        dependents_find(ctx, erasure->collection, erasure, &copies);
+    }
+    const meshsync_status status = copies.status == MESHSYNC_E_CANCELLED && !io_alive(&ctx->io)
+                                       ? copies.status
+                                       : meshsync_erase(space, erasure, &report, &error);
+    /* A failed erasure may have destroyed the values, so a second search would find less. */
+    if (status == MESHSYNC_OK || json_array_size(copies.list) > 0) {
+        dependents_warn(&copies);
+    }
     if (status != MESHSYNC_OK) {
+        json_decref(copies.list);
         return cli_error(ctx, status, &error);
     }
+    letters_erase(ctx);
     if (erasure != NULL) {
-        branch_warn_of_copies(ctx, erasure->collection);
+        letters_warn_of_keyless(ctx);
     }
+    code = report.held_by == MESHSYNC_HELD_BY_NOTHING ? CLI_EXIT_DONE : CLI_EXIT_NEGATIVE;
     if (!ctx->json) {
         erase_print(ctx, &report);
-    } else if (!json_line(ctx, erase_json(&report))) {
-        return no_memory(ctx);
+    } else if (!json_line(ctx, erase_json(&report, &copies))) {
+        code = no_memory(ctx);
     }
-    return report.held_by == MESHSYNC_HELD_BY_NOTHING ? CLI_EXIT_DONE : CLI_EXIT_NEGATIVE;
+    json_decref(copies.list);
+    return code;
+}
+
+struct erase_stored {
+    meshsync_bytes parts[MESHSYNC_PATH_PARTS_MAX];
+    uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
+};
+
+static bool erase_parse_hex(const char *text, struct erase_stored *stored, meshsync_path *path)
+{
+    size_t used = 0;
+    *path = (meshsync_path){stored->parts, 0};
+    do {
+        const size_t digits = strcspn(text, ".");
+        if (path->parts_count == MESHSYNC_PATH_PARTS_MAX ||
+            sodium_hex2bin(stored->bytes + used, sizeof stored->bytes - used, text, digits, NULL,
+                           NULL, NULL) != 0) {
+            return false;
+        }
+        stored->parts[path->parts_count++] = (meshsync_bytes){stored->bytes + used, digits / 2};
+        used += digits / 2;
+        text += digits;
+    } while (*text++ != '\0');
+    return true;
+}
+
+static int erase_hex(struct cli_context *ctx, size_t count, char **argv)
+{
+    struct erase_stored *stored = calloc(count, sizeof *stored);
+    meshsync_path *paths = calloc(count, sizeof *paths);
+    const meshsync_erasure erasure = {.size = sizeof erasure,
+                                      .collection = argv[1],
+                                      .paths = paths,
+                                      .paths_count = count,
+                                      .why = cli_text(&ctx->args, CLI_OPT_WHY)};
+    const bool allocated = stored != NULL && paths != NULL;
+    int code = allocated ? CLI_EXIT_DONE : no_memory(ctx);
+    for (size_t i = 0; allocated && i < count && code == CLI_EXIT_DONE; i++) {
+        if (!erase_parse_hex(argv[2 + i], &stored[i], &paths[i])) {
+            code = cli_usage(ctx, "--hex: '%.64s' is not a path in hex, such as 6b or 6b.66",
+                             argv[2 + i]);
+        }
+    }
+    code = code == CLI_EXIT_DONE ? erase_run(ctx, argv[0], &erasure) : code;
+    free(paths);
+    free(stored);
+    return code;
 }
 
 /* Erases every combination of a key and a field path. */
@@ -110,11 +175,17 @@ static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
 int cmd_erase(struct cli_context *ctx, int argc, char **argv)
 {
     const struct cli_args *args = &ctx->args;
-    if (argc == 1 && !cli_given(args, CLI_OPT_FIELD) && !cli_given(args, CLI_OPT_WHY)) {
+    if (argc == 1 && !cli_given(args, CLI_OPT_HEX) && !cli_given(args, CLI_OPT_FIELD) &&
+        !cli_given(args, CLI_OPT_WHY)) {
         return erase_run(ctx, argv[0], NULL);
     }
     if (argc < 3) {
         return cli_usage(ctx, "too few arguments: give the collection and the keys to erase");
+    }
+    if (cli_given(args, CLI_OPT_HEX)) {
+        return cli_given(args, CLI_OPT_FIELD)
+                   ? cli_usage(ctx, "--hex and --field do not combine: write KEY.FIELD in hex")
+                   : erase_hex(ctx, (size_t)argc - 2, argv);
     }
     struct field_path *fields = calloc(CLI_GIVEN_MAX, sizeof *fields);
     if (fields == NULL) {

@@ -14,7 +14,6 @@
 #include "doctor/findings.h"
 #include "values/values.h"
 
-#define LETTERS_PREFIX "letter/"
 enum { LETTER_TIME_DIGITS = 20, LETTER_TEXT_BYTES = 2048 };
 
 static void letters_key(const char *label, const char *id, char key[STATE_KEY_BYTES])
@@ -97,6 +96,12 @@ void letters_fini(struct letters *list)
     }
     free(list->items);
     *list = (struct letters){.count = 0};
+}
+
+json_t *letters_decode(meshsync_bytes value)
+{
+    const size_t skip = value.len > LETTER_TIME_DIGITS ? LETTER_TIME_DIGITS : 0;
+    return json_loadb((const char *)value.data + skip, value.len - skip, JSON_ALLOW_NUL, NULL);
 }
 
 meshsync_status letters_read(meshsync_node *node, const struct letter_ref *ref, json_t **letter,
@@ -214,9 +219,7 @@ static json_t *index_child(json_t *parent, const char *name)
 static meshsync_status index_add(void *user, const char *stored, meshsync_bytes value)
 {
     struct letters_batch *batch = user;
-    const size_t skip = value.len > LETTER_TIME_DIGITS ? LETTER_TIME_DIGITS : 0;
-    json_t *letter =
-        json_loadb((const char *)value.data + skip, value.len - skip, JSON_ALLOW_NUL, NULL);
+    json_t *letter = letters_decode(value);
     const char *collection = json_text_at(letter, "collection");
     char *key = json_dumps(json_object_get(letter, "key"), JSON_ENCODE_ANY);
     const bool good =

@@ -17,6 +17,7 @@
 #include "commands/rotation.h"
 #include "config/reload.h"
 #include "config/spaces.h"
+#include "connect/letters_erase.h"
 #include "daemon/control.h"
 #include "daemon/log.h"
 #include "daemon/node_options.h"
@@ -262,6 +263,22 @@ static int run_start(struct cli_context *ctx, meshsync_queue **queue)
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
+/* No event tells when an erasure has finished. Returns the time until the next check. */
+static int run_follow_erasures(meshsync_node *node, uint64_t now_ms, uint64_t *due_ms)
+{
+    enum { CHECK_MS = 1000, RETRY_MS = 60000 };
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (now_ms >= *due_ms) {
+        *due_ms = now_ms + CHECK_MS;
+        if (letters_follow_erasures(node, &error) != MESHSYNC_OK) {
+            daemon_log(MESHSYNC_LOG_WARN, "connector",
+                       "cannot search dead letters for erased values: %s", error.message);
+            *due_ms = now_ms + RETRY_MS;
+        }
+    }
+    return CHECK_MS;
+}
+
 static int run_until_signal(struct cli_context *ctx, meshsync_queue *queue, const sigset_t *signals)
 {
     sigset_t awaited = *signals;
@@ -277,6 +294,7 @@ static int run_until_signal(struct cli_context *ctx, meshsync_queue *queue, cons
     struct signalfd_siginfo taken = {.ssi_signo = 0};
     const uint64_t check_ms = monotonic_ms() + RUN_CONNECT_MS;
     bool checked = false;
+    uint64_t erasures_ms = 0;
     while (taken.ssi_signo == 0 || taken.ssi_signo == SIGHUP) {
         meshsync_event event = {.size = sizeof event};
         while (meshsync_queue_next(queue, 0, &event, NULL) == MESHSYNC_OK) {
@@ -287,7 +305,7 @@ static int run_until_signal(struct cli_context *ctx, meshsync_queue *queue, cons
             run_warn_if_unconnected(ctx->node);
             checked = true;
         }
-        if (poll(fds, 2, checked ? -1 : (int)(check_ms - now_ms)) > 0 &&
+        if (poll(fds, 2, run_follow_erasures(ctx->node, now_ms, &erasures_ms)) > 0 &&
             (fds[0].revents & POLLIN) != 0 &&
             read(fd, &taken, sizeof taken) == (ssize_t)sizeof taken && taken.ssi_signo == SIGHUP) {
             (void)config_reload(ctx->daemon, NULL); /* It logs the outcome. */

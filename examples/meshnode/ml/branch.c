@@ -25,23 +25,6 @@ bool cmd_branch_reads(const struct cli_context *ctx)
     return ctx->command->handler == cmd_branch && ctx->args.argc == 1;
 }
 
-void branch_warn_of_copies(struct cli_context *ctx, const char *collection)
-{
-    meshsync_branch branch = {.size = sizeof branch};
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status = MESHSYNC_OK;
-    while ((status = meshsync_branch_next(ctx->space, collection, &branch, &error)) ==
-           MESHSYNC_OK) {
-        cli_warn(ctx,
-                 "\"%s\" is a branch of \"%s\", and an erasure does not reach copies: erase the "
-                 "keys in both",
-                 branch.name, branch.source);
-    }
-    if (status != MESHSYNC_E_END) {
-        cli_warn(ctx, "branches may hold copies, and cannot be listed: %s", error.message);
-    }
-}
-
 static int branch_show(struct cli_context *ctx, const char *name, const char *source, bool complete)
 {
     if (ctx->json) {

@@ -11,7 +11,5 @@ int cmd_branch(struct cli_context *ctx, int argc, char **argv);
 int cmd_merge(struct cli_context *ctx, int argc, char **argv);
 /* Returns true if the command is a 'branch' that only lists. */
 bool cmd_branch_reads(const struct cli_context *ctx);
-/* Names the copies of a collection of ctx->space, which an erasure does not reach. */
-void branch_warn_of_copies(struct cli_context *ctx, const char *collection);
 
 #endif

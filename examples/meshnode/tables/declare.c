@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ml/dependents.h"
 #include "print.h"
 #include "tables/tables.h"
 
@@ -110,7 +111,13 @@ int declare_drop(struct cli_context *ctx, const char *name)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_token token = {.len = 0};
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    struct dependents left;
+    dependents_find(ctx, name, NULL, &left);
     meshsync_status status = meshsync_table_drop(ctx->space, name, &options, &token, &error);
+    if (status == MESHSYNC_OK) {
+        dependents_warn(&left);
+    }
+    json_decref(left.list);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }

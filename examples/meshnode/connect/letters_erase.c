@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Compares dead letters with the histories of their keys, whenever a space's last erasure or the
+ * list of spaces has changed. */
+#include "connect/letters_erase.h"
+
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "connect/letters.h"
+#include "connect/service.h"
+#include "connect/state.h"
+#include "daemon/daemon.h"
+#include "doctor/findings.h"
+#include "tables/tables.h"
+
+#define ERASING_MARK_KEY "erasures"
+enum { ERASING_MARK_BYTES = 16, ERASING_SPACE_CHARS = 2 * MESHSYNC_SPACE_ID_BYTES + 1 };
+
+struct erasing {
+    meshsync_node *node;
+    json_t *names; /* Of the spaces, by id. */
+    json_t *found; /* A set of stored keys, or of connectors. */
+    meshsync_error *error;
+};
+
+static meshsync_status erasing_add_space(struct erasing *at, meshsync_space *space,
+                                         char id[ERASING_SPACE_CHARS])
+{
+    meshsync_space_info info = {.size = sizeof info};
+    const meshsync_status status = meshsync_space_get_info(space, &info, at->error);
+    meshsync_hex_format(info.id, sizeof info.id, id);
+    return status != MESHSYNC_OK || json_put(at->names, id, json_string(info.name))
+               ? status
+               : daemon_fail(at->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+}
+
+/* Lists the spaces, and hashes their ids and last erasures. */
+static meshsync_status erasing_mark(struct erasing *at, char mark[2 * ERASING_MARK_BYTES + 1])
+{
+    uint8_t hash[ERASING_MARK_BYTES];
+    crypto_generichash_state state;
+    meshsync_space *space = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    (void)crypto_generichash_init(&state, NULL, 0, sizeof hash);
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && (status = meshsync_space_at(at->node, i, &space)) == MESHSYNC_OK;
+         i++) {
+        char id[ERASING_SPACE_CHARS];
+        meshsync_snapshot *snapshot = NULL;
+        meshsync_token last = {.len = 0};
+        status = erasing_add_space(at, space, id);
+        status =
+            status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, at->error) : status;
+        status =
+            status == MESHSYNC_OK ? meshsync_snapshot_erased(snapshot, &last, at->error) : status;
+        meshsync_snapshot_close(snapshot);
+        (void)crypto_generichash_update(&state, (const uint8_t *)id, sizeof id);
+        (void)crypto_generichash_update(&state, last.bytes, last.len);
+    }
+    (void)crypto_generichash_final(&state, hash, sizeof hash);
+    meshsync_hex_format(hash, sizeof hash, mark);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Sets *erased if the letter's key has an erasure that is not older than the letter. */
+static meshsync_status erasing_check(const struct erasing *at, const char *space,
+                                     const json_t *letter, bool *erased)
+{
+    const char *collection = json_text_at(letter, "collection");
+    const uint64_t time_ms = (uint64_t)json_integer_value(json_object_get(letter, "time_ms"));
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    struct tables tables = {.space = NULL};
+    struct owned_bytes text = {.memory = NULL};
+    struct table_key key;
+    if (bytes_from_json(json_object_get(letter, "key"), &text) != NULL) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = meshsync_space_find(at->node, space, &tables.space, at->error);
+    if (status == MESHSYNC_OK &&
+        key_from_text(&tables, collection, text.bytes, KEY_WHOLE, &key) == MESHSYNC_OK) {
+        const meshsync_path path = {&key.bytes, 1};
+        status = meshsync_history_open(tables.space, collection, &path, &history, at->error);
+    }
+    while (history != NULL && !*erased &&
+           (status = meshsync_history_next(history, &change, at->error)) == MESHSYNC_OK) {
+        *erased = change.erasure != 0 && change.excluded == 0 && change.hlc >> 16 >= time_ms;
+    }
+    meshsync_history_close(history);
+    tables_close(&tables);
+    free(text.memory);
+    /* The message may have been rejected for its collection or key. */
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND ||
+                   status == MESHSYNC_E_INVALID || status == MESHSYNC_E_LIMIT
+               ? MESHSYNC_OK
+               : status;
+}
+
+static meshsync_status erasing_visit(void *user, const char *stored, meshsync_bytes value)
+{
+    struct erasing *at = user;
+    json_t *letter = letters_decode(value);
+    const char *space = json_text_at(at->names, json_text_at(letter, "space_id"));
+    meshsync_status status = letter != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    bool erased = false;
+    if (letter != NULL && !json_is_null(json_object_get(letter, "message"))) {
+        erased = space[0] == '\0';
+        status = erased ? MESHSYNC_OK : erasing_check(at, space, letter, &erased);
+    }
+    json_decref(letter);
+    return erased && !json_put(at->found, stored, json_true()) ? MESHSYNC_E_NO_MEMORY : status;
+}
+
+static meshsync_status erasing_keeps(void *found, const char *stored, meshsync_bytes value)
+{
+    (void)value;
+    return json_object_get(found, stored) != NULL ? MESHSYNC_E_NOT_FOUND : MESHSYNC_OK;
+}
+
+static meshsync_status erasing_notice(void *any, const char *stored, meshsync_bytes value)
+{
+    (void)stored;
+    (void)value;
+    *(bool *)any = true;
+    return MESHSYNC_E_END;
+}
+
+static meshsync_status erasing_purge(struct erasing *at, const char *mark)
+{
+    meshsync_status status = state_scan(at->node, LETTERS_PREFIX, erasing_visit, at, at->error);
+    /* This also destroys the history, which still has the letters that were retried. */
+    if (status == MESHSYNC_OK) {
+        status = state_purge(at->node, erasing_keeps, at->found, at->error);
+    }
+    for (struct connector_status one = {.pid = 0};
+         status == MESHSYNC_OK && json_object_size(at->found) > 0 && connectors_next(&one);) {
+        meshsync_error gone;
+        (void)connectors_act(one.label, CONNECTOR_DO_RECOUNT, &gone);
+    }
+    return status == MESHSYNC_OK ? state_put(at->node, ERASING_MARK_KEY, mark, at->error) : status;
+}
+
+meshsync_status letters_follow_erasures(meshsync_node *node, meshsync_error *error)
+{
+    char mark[2 * ERASING_MARK_BYTES + 1];
+    char *handled = NULL;
+    /* The mark exists once the node has had a letter of a source. */
+    meshsync_status status = state_get(node, ERASING_MARK_KEY, &handled, error);
+    bool any = handled != NULL;
+    if (status == MESHSYNC_OK && !any) {
+        status = state_scan(node, LETTERS_PREFIX "source/", erasing_notice, &any, error);
+    }
+    if (status == MESHSYNC_OK && any) {
+        struct erasing at = {node, json_object(), json_object(), error};
+        status = erasing_mark(&at, mark);
+        if (status == MESHSYNC_OK && (handled == NULL || strcmp(handled, mark) != 0)) {
+            status = erasing_purge(&at, mark);
+        }
+        json_decref(at.names);
+        json_decref(at.found);
+    }
+    free(handled);
+    return status;
+}
+
+void letters_erase(struct cli_context *ctx)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (letters_follow_erasures(ctx->node, &error) != MESHSYNC_OK) {
+        cli_warn(ctx, "dead letters may still hold erased values: %s", error.message);
+    }
+}
+
+static meshsync_status erasing_visit_keyless(void *user, const char *stored, meshsync_bytes value)
+{
+    struct erasing *at = user;
+    json_t *letter = letters_decode(value);
+    const bool counts = json_object_get(at->names, json_text_at(letter, "space_id")) != NULL &&
+                        json_is_null(json_object_get(letter, "key"));
+    const bool good =
+        letter != NULL &&
+        (!counts || json_put(at->found, json_text_at(letter, "connector"), json_true()));
+    (void)stored;
+    json_decref(letter);
+    return good ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+}
+
+void letters_warn_of_keyless(struct cli_context *ctx)
+{
+    char id[ERASING_SPACE_CHARS];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    struct erasing at = {ctx->node, json_object(), json_object(), &error};
+    if (erasing_add_space(&at, ctx->space, id) != MESHSYNC_OK ||
+        state_scan(at.node, LETTERS_PREFIX "source/", erasing_visit_keyless, &at, &error) !=
+            MESHSYNC_OK) {
+        cli_warn(ctx, "dead letters cannot be searched: %s", error.message);
+    }
+    for (void *it = json_object_iter(at.found); it != NULL;
+         it = json_object_iter_next(at.found, it)) {
+        cli_warn(ctx,
+                 "dead letters without a key may hold the values; to remove them, run: meshnode "
+                 "connector discard %s",
+                 json_object_iter_key(it));
+    }
+    json_decref(at.names);
+    json_decref(at.found);
+}
