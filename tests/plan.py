@@ -388,6 +388,7 @@ def compatibility(make):
     for release in without(RELEASES, EARLY_RELEASES):
         jobs += [released_tests(release, "python"), released_tests(release, "services"),
                  with_release("program_interface", release, goals=["drivers", "python"]),
+                 with_release("tokens_with_release", release),
                  with_release("sharing_with_release", release, goals=["python"]),
                  with_release("stores_with_release", release, goals=["python"])]
     return jobs

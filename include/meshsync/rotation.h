@@ -94,6 +94,33 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_previous_at(
     meshsync_space *space, const uint8_t device[MESHSYNC_NODE_ID_BYTES], uint32_t index,
     uint8_t previous[MESHSYNC_NODE_ID_BYTES], meshsync_error *error);
 
+/**
+ * Like meshsync_access_previous_at(), but get only the ids whose references now apply to @p device.
+ * Use it to match a device against stored ids.
+ *
+ * A thief can rotate a key too. Once either key of a rotation is revoked, the new key therefore
+ * inherits only if an administrator has granted a role to it or to a successor, as
+ * meshsync_access_replace() and meshsync_access_recover() do.
+ *
+ * @threads Any. Reads the store.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_inherited_at(
+    meshsync_space *space, const uint8_t device[MESHSYNC_NODE_ID_BYTES], uint32_t index,
+    uint8_t previous[MESHSYNC_NODE_ID_BYTES], meshsync_error *error);
+
+/**
+ * Get the id that a device has now: the last key that inherits from @p device, or else @p device.
+ * If two copies of a key were rotated, the old key stays current until an administrator replaces
+ * it. The result may be a revoked key. Both arguments may be the same buffer.
+ *
+ * @threads Any. Reads the store.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_access_current(meshsync_space *space, const uint8_t device[MESHSYNC_NODE_ID_BYTES],
+                        uint8_t current[MESHSYNC_NODE_ID_BYTES], meshsync_error *error);
+
 MESHSYNC_END_DECLS
 
 #endif

@@ -69,6 +69,10 @@ typedef struct meshsync_space_info {
                                  otherwise 0. Since 0.3. */
     char label[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The required label, or "". Since 0.3. */
     uint8_t reserved2[7];                    /**< Always 0. */
+    uint64_t
+        rights; /**< This device's enum meshsync_action flags. While it is joining, the rights that its ticket states, or 0 if unknown. Since 0.4. */
+    uint64_t
+        first_lsn; /**< The position in this node's log at which the node created or joined the space. Since 0.4. */
 } meshsync_space_info;
 
 /**
@@ -156,6 +160,17 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_local_at(meshsync_node 
  * @since 0.2
  */
 MESHSYNC_API const char *meshsync_space_name(const meshsync_space *space);
+
+/**
+ * Get the id of a space without reading the store. Store the id to refer to a space, because
+ * another space can take the name of an erased one.
+ *
+ * @return MESHSYNC_SPACE_ID_BYTES bytes that are valid until the node is closed, or NULL if the
+ *     handle is invalid.
+ * @threads Any. Does not block.
+ * @since 0.4
+ */
+MESHSYNC_API const uint8_t *meshsync_space_id(const meshsync_space *space);
 
 /**
  * Get the node that a space belongs to, or NULL if the handle is invalid.

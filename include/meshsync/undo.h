@@ -26,7 +26,7 @@ typedef struct meshsync_undo_selection {
     const char *to;         /**< Select the changes that reached this node after this version, given
                                  in any form that meshsync_snapshot_open_at() accepts. */
     const uint8_t *device;  /**< Select the changes written by this device (MESHSYNC_NODE_ID_BYTES
-                                 bytes). */
+                                 bytes), under any of its keys. */
     const char *since;      /**< Select the changes with a timestamp at or after this time, given in
                                  a format of meshsync_time_parse(). */
     const char *until;      /**< Select the changes with a timestamp before this time. */

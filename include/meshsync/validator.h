@@ -66,17 +66,24 @@ typedef int32_t (*meshsync_checker_compare_fn)(void *checker, const meshsync_can
                                                const meshsync_candidate *b);
 
 /**
+ * Returns 1 if the rules rank devices but do not list this id, and otherwise 0. If they list an id
+ * from which the writer inherits (see meshsync_access_inherited_at()), `compare` receives that id.
+ */
+typedef int32_t (*meshsync_checker_unlisted_fn)(void *checker, const uint8_t *device);
+
+/**
  * The functions of a validator. They run on the threads that read and write, must be deterministic,
  * and must not call functions that take a handle. A node reuses a checker for as long as the rules
  * stay the same, on one thread at a time.
  */
 typedef struct meshsync_validator {
-    size_t size;                         /**< Set this to the sizeof of the struct. */
-    void *user;                          /**< Passed to `open`. */
-    meshsync_checker_open_fn open;       /**< Compiles rules. */
-    meshsync_checker_check_fn check;     /**< Checks a value. */
-    meshsync_checker_compare_fn compare; /**< Ranks siblings. May be NULL. */
-    void (*close)(void *checker);        /**< Frees a checker. */
+    size_t size;                           /**< Set this to the sizeof of the struct. */
+    void *user;                            /**< Passed to `open`. */
+    meshsync_checker_open_fn open;         /**< Compiles rules. */
+    meshsync_checker_check_fn check;       /**< Checks a value. */
+    meshsync_checker_compare_fn compare;   /**< Ranks siblings. May be NULL. */
+    void (*close)(void *checker);          /**< Frees a checker. */
+    meshsync_checker_unlisted_fn unlisted; /**< May be NULL. Since 0.4. */
 } meshsync_validator;
 
 /**

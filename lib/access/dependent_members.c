@@ -4,6 +4,7 @@
  * device that joined with that ticket. */
 #include "access/dependent_members.h"
 
+#include "access/key_lineage.h"
 #include "access/permissions_data.h"
 
 /*
@@ -107,10 +108,49 @@ static meshsync_status guests_close(struct guests *at)
     return status;
 }
 
+/* Adds the members that joined with a ticket of a device in the set, where either device has rotated
+ * its key since. */
+static meshsync_status guests_add_rotated(struct guests *at, bool *added)
+{
+    struct msy_perms *perms = at->perms;
+    const struct msy_key_source keys = {at->txn, at->space, perms};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {
+        const uint32_t joined = i != perms->input.founder ? perms->answers[i].joined : 0;
+        const uint32_t made =
+            joined != 0 ? perms->tickets[perms->records[joined - 1].subject].made : 0;
+        uint32_t index = made != 0 ? msy_perms_author(perms, made - 1) : 0;
+        uint8_t key[32];
+        memcpy(key, perms->devices[index], sizeof key);
+        /* While the issuer's old key is valid, the new key may be a thief's. */
+        if (made != 0 && !guests_in(at, index) && !perms->answers[index].now.member) {
+            status = msy_keys_current(&keys, key);
+        }
+        if (made == 0 || status != MESHSYNC_OK || msy_perms_find(perms, key, &index) == NULL ||
+            !guests_in(at, index)) {
+            continue;
+        }
+        memcpy(key, perms->devices[i], sizeof key);
+        status = perms->answers[i].now.member ? MESHSYNC_OK : msy_keys_current(&keys, key);
+        if (msy_perms_find(perms, key, &index) != NULL && perms->answers[index].now.member &&
+            !guests_in(at, index)) {
+            perms->answers[index].sets |= at->bit;
+            *added = true;
+        }
+    }
+    return status;
+}
+
 static meshsync_status guests_find_dependent(struct guests *at)
 {
+    meshsync_status status = MESHSYNC_OK;
     at->perms->answers[at->root].sets |= at->bit;
-    meshsync_status status = guests_close(at);
+    for (bool added = true; added && status == MESHSYNC_OK;) {
+        added = false;
+        status = guests_close(at);
+        at->perms->answers[at->root].sets |= at->bit; /* The device may be revoked already. */
+        status = status == MESHSYNC_OK ? guests_add_rotated(at, &added) : status;
+    }
     at->perms->answers[at->root].sets &= (uint8_t)~at->bit;
     return status;
 }

@@ -405,10 +405,8 @@ meshsync_status msy_access_may_join(struct msy_store_txn *txn, uint32_t space,
 
 /* ---- Lists ---- */
 
-/* Finds the next device, other than the founder, that has a record of the given type. */
-static meshsync_status access_next_record(struct msy_store_txn *txn, uint32_t space,
-                                          const char *word, const uint8_t founder[32],
-                                          uint8_t device[32])
+meshsync_status msy_access_next_record(struct msy_store_txn *txn, uint32_t space, const char *word,
+                                       const uint8_t except[32], uint8_t device[32])
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     uint8_t prefix[MSY_KEY_BYTES_MAX];
@@ -431,7 +429,7 @@ static meshsync_status access_next_record(struct msy_store_txn *txn, uint32_t sp
             msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
         meshsync_bytes part;
         if (!msy_path_next(&rest, scratch, &part) || rest.len != 0 || part.len != 32 ||
-            memcmp(part.data, device, 32) == 0 || memcmp(part.data, founder, 32) == 0) {
+            memcmp(part.data, device, 32) == 0 || memcmp(part.data, except, 32) == 0) {
             continue;
         }
         memcpy(device, part.data, 32);
@@ -451,7 +449,7 @@ static meshsync_status access_next_decided(struct msy_store_txn *txn, uint32_t s
     struct msy_access_terms terms;
     uint8_t other[32];
     memcpy(other, after, sizeof other);
-    meshsync_status status = access_next_record(txn, space, "access", founder, other);
+    meshsync_status status = msy_access_next_record(txn, space, "access", founder, other);
     if (status == MESHSYNC_OK && (!*found || memcmp(other, device, sizeof other) < 0)) {
         memcpy(device, other, sizeof other);
         *found = true;
@@ -489,7 +487,7 @@ meshsync_status msy_access_next(struct msy_store_txn *txn, uint32_t space, uint8
         memset(device, 0, sizeof founder);
     }
     memcpy(after, device, sizeof after);
-    status = access_next_record(txn, space, "member", founder, device);
+    status = msy_access_next_record(txn, space, "member", founder, device);
     bool found = status == MESHSYNC_OK;
     if (is_v2 && (found || status == MESHSYNC_E_END)) {
         status = access_next_decided(txn, space, founder, after, device, &found);
@@ -782,6 +780,6 @@ meshsync_status msy_access_previous(struct msy_store_txn *txn, uint32_t space, u
 {
     struct access_rotation at = {.txn = txn, .space = space, .device = device};
     const meshsync_status status =
-        access_each(txn, space, "member", device, access_see_rotation, &at);
+        access_ever(txn, space, "member", device, access_see_rotation, &at);
     return status == MESHSYNC_OK && !at.found ? MESHSYNC_E_END : status;
 }

@@ -190,6 +190,15 @@ static bool records_member(const struct records_at *at, meshsync_bytes array,
                            struct msy_records_entry *record)
 {
     uint8_t proof[64];
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    uint64_t role = 0;
+    msy_cursor_init(&cursor, array);
+    if (msy_mp_array(&cursor, &count) && msy_mp_uint(&cursor, &version) &&
+        msy_mp_uint(&cursor, &role)) {
+        record->stated = (uint8_t)(role & MSY_ACTIONS_ALL);
+    }
     return memcmp(record->author, at->key, sizeof at->key) == 0 &&
            msy_access_read_member(array, record->subject, proof) &&
            msy_ticket_check_cached(at->from->verified, at->from->id, record->subject, at->key,
@@ -258,6 +267,7 @@ static meshsync_status records_value(struct records_at *at, const struct msy_pat
     case MSY_RULES_INVITATION: good = records_invitation(array, &record); break;
     case MSY_RULES_MEMBER:
         good = records_member(at, array, &record);
+        record.retries = said->kills_count > 0;
         status = msy_control_timestamp(at->from->txn, change->lsn, &hlc);
         record.time_ms = hlc >> 16;
         break;

@@ -22,9 +22,11 @@ struct msy_records_entry {
     bool own;
     bool signer;
     bool stolen;
-    bool labelled; /* True if the decision lists the label that the space requires. */
-    bool compared; /* True once the `late` field has been computed (access/dependent_members.c). */
-    bool late;     /* True if this join is concurrent with its ticket's withdrawal, or later. */
+    bool labelled;  /* True if the decision lists the label that the space requires. */
+    bool compared;  /* True once the `late` field has been computed (access/dependent_members.c). */
+    bool late;      /* True if this join is concurrent with its ticket's withdrawal, or later. */
+    bool retries;   /* True if this member record supersedes one, because a ticket was refused. */
+    uint8_t stated; /* The rights that a member record's ticket states, or 0. */
     uint32_t actions;
     uint32_t level;
     uint8_t author[32];

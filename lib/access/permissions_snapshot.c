@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "access/permissions_data.h"
+#include "access/replaced_ticket.h"
 #include "base/dynamic_array.h"
 
 /* ---- Keys ---- */
@@ -716,7 +717,7 @@ void msy_perms_why(struct msy_perms *perms, const uint8_t device[32], struct msy
         return;
     }
     const struct msy_rules_why why = msy_rules_why(perms->rules, index);
-    access->actions = found->now.member ? found->now.actions : 0;
+    access->actions = found->now.member ? found->now.actions & msy_guests_limit(perms, device) : 0;
     access->member = found->now.member;
     access->signer = found->now.signer;
     access->level = found->now.level;

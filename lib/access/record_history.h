@@ -6,8 +6,10 @@
 #define MSY_ACCESS_RECORD_HISTORY_H
 
 #include "access/dependent_members.h"
+#include "access/key_lineage.h"
 #include "access/permissions_snapshot.h"
 #include "access/record_encoding.h"
+#include "access/replaced_ticket.h"
 #include "leaf/commit_request.h"
 #include "log/log.h"
 #include "wire/change.h"

@@ -6,6 +6,7 @@
 
 #include "api/check_arguments.h"
 #include "api/options.h"
+#include "node/device_keys.h"
 #include "node/key_rotation.h"
 #include "system/thread.h"
 
@@ -82,4 +83,42 @@ meshsync_status meshsync_access_previous_at(meshsync_space *space,
     }
     memmove(previous, device, MESHSYNC_NODE_ID_BYTES);
     return msy_rotation_previous(space, index, previous, error);
+}
+
+static meshsync_status rotation_key_at(meshsync_space *space, const uint8_t *device,
+                                       enum msy_keys_from from, uint64_t index, uint8_t *key,
+                                       meshsync_error *error)
+{
+    struct msy_key_chain chain;
+    meshsync_status status = msy_check_space(space, &space, error);
+    status = status == MESHSYNC_OK ? msy_check_given(device, "device", error) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_check_given(key, index == 0 ? "current" : "previous", error)
+                 : status;
+    status = status == MESHSYNC_OK
+                 ? msy_device_keys(space->node, space->number, device, from, &chain, error)
+                 : status;
+    if (status != MESHSYNC_OK || index >= chain.count) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
+    }
+    memcpy(key, chain.keys[index], MESHSYNC_NODE_ID_BYTES);
+    return MESHSYNC_OK;
+}
+
+meshsync_status meshsync_access_inherited_at(meshsync_space *space,
+                                             const uint8_t device[MESHSYNC_NODE_ID_BYTES],
+                                             uint32_t index,
+                                             uint8_t previous[MESHSYNC_NODE_ID_BYTES],
+                                             meshsync_error *error)
+{
+    return rotation_key_at(space, device, MSY_KEYS_FROM_GIVEN, (uint64_t)index + 1, previous,
+                           error);
+}
+
+meshsync_status meshsync_access_current(meshsync_space *space,
+                                        const uint8_t device[MESHSYNC_NODE_ID_BYTES],
+                                        uint8_t current[MESHSYNC_NODE_ID_BYTES],
+                                        meshsync_error *error)
+{
+    return rotation_key_at(space, device, MSY_KEYS_FROM_CURRENT, 0, current, error);
 }

@@ -124,6 +124,13 @@ const char *meshsync_space_name(const meshsync_space *space)
     return own != NULL ? own->name : NULL; /* Names never change. */
 }
 
+const uint8_t *meshsync_space_id(const meshsync_space *space)
+{
+    meshsync_status status = MESHSYNC_OK;
+    const meshsync_space *own = msy_handle_get(space, MSY_HANDLE_SPACE, &status, NULL);
+    return own != NULL ? own->id : NULL;
+}
+
 meshsync_node *meshsync_space_node(const meshsync_space *space)
 {
     meshsync_status status = MESHSYNC_OK;

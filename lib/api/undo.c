@@ -10,6 +10,7 @@
 
 #include "api/check_arguments.h"
 #include "base/callback_wrappers.h"
+#include "node/device_keys.h"
 #include "node/files_hooks.h"
 #include "undo/undo.h"
 
@@ -23,6 +24,7 @@ struct undo_run {
     meshsync_undo_selection selection;
     msy_undone_fn finish;
     struct msy_undo_filter choice;
+    struct msy_key_chain keys; /* Of selection.device. */
     struct msy_cut cut; /* The version given by the field selection.to, as a set of changes. */
     struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     struct msy_undo undo;
@@ -217,6 +219,11 @@ static meshsync_status undo_choose(struct undo_run *run, meshsync_error *error)
     if (status == MESHSYNC_OK && run->selection.to != NULL) {
         run->choice.cut = &run->cut;
         status = msy_resolve_version(txn, run->undo.space, run->selection.to, &run->cut, &inner);
+    }
+    if (status == MESHSYNC_OK && run->selection.device != NULL) {
+        status = msy_device_keys_in(space->node, txn, run->undo.space, run->selection.device,
+                                    MSY_KEYS_FROM_CURRENT, &run->keys);
+        run->choice.keys = msy_bytes(run->keys.keys, run->keys.count * sizeof run->keys.keys[0]);
     }
     if (status == MESHSYNC_OK) {
         status = msy_undo_select(&run->undo, txn, &run->choice, &inner);

@@ -88,3 +88,9 @@ int32_t msy_call_rules_compare(const meshsync_validator *validator, void *checke
 {
     return validator->compare(checker, a, b);
 }
+
+int32_t msy_call_rules_unlisted(const meshsync_validator *validator, void *checker,
+                                const uint8_t *device)
+{
+    return validator->unlisted != NULL ? validator->unlisted(checker, device) : 0;
+}

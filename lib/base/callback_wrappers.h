@@ -43,5 +43,7 @@ meshsync_status msy_call_rules_check(const meshsync_validator *validator, void *
                                      const meshsync_candidate *value, meshsync_error *reason);
 int32_t msy_call_rules_compare(const meshsync_validator *validator, void *checker,
                                const meshsync_candidate *a, const meshsync_candidate *b);
+int32_t msy_call_rules_unlisted(const meshsync_validator *validator, void *checker,
+                                const uint8_t *device);
 
 #endif

@@ -287,7 +287,8 @@ void msy_node_alarm(meshsync_node *node, uint32_t space, const meshsync_error *e
     }
     msy_node_notice(node, MESHSYNC_EVENT_ALARM, space, NULL, error->message);
     const struct msy_log_ids ids = {.space = msy_node_space_id(node, space)};
-    msy_log_about(&node->log, MSY_LOG_ERROR, "replica", &ids, "%s", error->message);
+    msy_log_about(&node->log, error->status == MESHSYNC_OK ? MSY_LOG_WARN : MSY_LOG_ERROR,
+                  "replica", &ids, "%s", error->message);
 }
 
 void msy_node_explain_full(const meshsync_node *node, meshsync_status status, meshsync_error *error)

@@ -371,7 +371,7 @@ static meshsync_status decide_signer(struct decide *decide, const uint8_t device
     if (spec->actions != 0) {
         return MESHSYNC_OK;
     }
-    spec->actions = now.actions;
+    spec->actions = now.actions & msy_guests_limit(decide->perms, device);
     spec->level = now.level;
     return now.member ? MESHSYNC_OK
                       : msy_fail(decide->error, MESHSYNC_E_NOT_FOUND,
@@ -461,8 +461,11 @@ static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t f
     meshsync_status status = decide_init(&decide, space, NULL, error);
     if (status == MESHSYNC_OK) {
         const struct msy_rules_answer now = msy_perms_now(decide.perms, from);
-        const struct decide_spec spec = {
-            .actions = now.actions, .signer = now.signer, .level = now.level, .label = label};
+        const struct decide_spec spec = {.actions =
+                                             now.actions & msy_guests_limit(decide.perms, from),
+                                         .signer = now.signer,
+                                         .level = now.level,
+                                         .label = label};
         if (!now.member || memcmp(from, to, 32) == 0) {
             status = msy_fail(error, now.member ? MESHSYNC_E_INVALID : MESHSYNC_E_NOT_FOUND,
                               now.member ? "%s cannot replace itself"

@@ -183,6 +183,7 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
     }
     if (status == MESHSYNC_OK) {
         invites_ticket(node, &facts.row, spec.expires_ms, &ticket);
+        ticket.role = facts.row.version >= 2 && facts.row.label[0] == 0 ? spec.actions : 0;
         msy_sign_public(id, ticket.invite_seed);
         status = invites_addresses(node, &ticket, error);
         status = status == MESHSYNC_OK ? msy_courier_hooks.invite(space, &ticket, error) : status;

@@ -91,6 +91,23 @@ static meshsync_status admin_install(meshsync_node *node, struct msy_store_txn *
     return status;
 }
 
+static meshsync_status admin_rights(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
+                                    meshsync_space_info *info)
+{
+    struct msy_perms *perms = NULL;
+    struct msy_access own = {.actions = MSY_ACTIONS_ALL}; /* Version 1 has no roles. */
+    const meshsync_status status = msy_spaces_borrow_perms(node, txn, space, &perms);
+    if (status == MESHSYNC_OK && perms != NULL) {
+        msy_perms_why(perms, node->id, &own);
+        if (info->joined == 0 && own.why == MSY_ACCESS_STRANGER && info->label[0] == 0) {
+            own.actions = msy_guests_joins(perms, node->id).actions;
+        }
+    }
+    msy_spaces_return_perms(node);
+    info->rights = own.actions | (own.signer ? MESHSYNC_ACTION_SIGN : 0U);
+    return status;
+}
+
 static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_txn *txn,
                                        struct msy_vector *vector, meshsync_space_info *info,
                                        meshsync_error *error)
@@ -108,8 +125,12 @@ static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_t
     info->joined = row.joining ? 0 : 1;
     info->left = row.left || row.detached ? 1 : 0;
     info->space_version = row.version;
+    info->first_lsn = row.created_lsn;
     msy_wipe(&row, sizeof row);
     status = msy_space_digest(txn, msy_space_in(txn, space->number), &digest);
+    if (status == MESHSYNC_OK) {
+        status = admin_rights(space->node, txn, msy_space_in(txn, space->number), info);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }

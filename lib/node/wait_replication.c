@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "node/common.h"
+#include "node/device_keys.h"
 #include "node/share_client.h"
 #include "system/clock.h"
 
@@ -141,9 +142,18 @@ static meshsync_status wait_held(meshsync_node *node, uint32_t space, const stru
         *held = k == 0 || (agreement.agree >= k && !agreement.differs);
         return status;
     }
+    struct msy_key_chain peer = {.count = 0};
+    if (wait->peer != NULL && k > 0) {
+        status = msy_device_keys(node, space, wait->peer, MSY_KEYS_FROM_CURRENT, &peer, NULL);
+        k = memcmp(peer.keys[0], node->id, sizeof node->id) == 0 ? 0 : k;
+    }
     for (uint32_t i = 0; i < wait->count && k > 0 && *held && status == MESHSYNC_OK; i++) {
         uint32_t holders = 0;
         status = msy_network_holders(node->network, space, &wait->tips[i], wait->peer, &holders);
+        if (status == MESHSYNC_OK && holders < k && peer.count > 1) {
+            status =
+                msy_network_holders(node->network, space, &wait->tips[i], peer.keys[0], &holders);
+        }
         *held = holders >= k;
     }
     if (status == MESHSYNC_OK && *held && k > 0) {

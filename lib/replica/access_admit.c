@@ -33,9 +33,15 @@ static meshsync_status admit_owner(struct msy_replica *replica, uint32_t space, 
     struct msy_query query;
     struct msy_query_invite invite;
     meshsync_status status = MESHSYNC_OK;
+    const struct msy_key_source keys = {replica->txn, space,
+                                        msy_track_latest_perms(msy_replica_space(replica, space))};
+    struct msy_key_chain chain;
     msy_query_init(&query, replica->alloc);
     for (uint32_t i = 0; i < ADMIT_LINKS_MAX && status == MESHSYNC_OK; i++) {
-        status = msy_query_read(&query, replica->txn, space, device);
+        status = msy_keys_inherited(&keys, device, &chain);
+        memcpy(device, chain.keys[chain.count - 1], sizeof chain.keys[0]);
+        status =
+            status == MESHSYNC_OK ? msy_query_read(&query, replica->txn, space, device) : status;
         if (status != MESHSYNC_OK || !query.own || !query.has_invite) {
             break;
         }
@@ -73,6 +79,7 @@ struct admit_guest {
     struct msy_query_invite invite;
     uint32_t actions; /* Actions to grant to the guest. */
     bool rejoined;    /* True if the record for a closed ticket already makes it a member. */
+    bool issued;      /* True if this device issued the ticket, under any of its keys. */
     bool narrows;     /* True if a decision of this node replaces that ticket's role. */
     bool counts;      /* True if admitting it takes one of the ticket's uses. */
     bool may;         /* True if this node may admit the joining device, now or later. */
@@ -106,6 +113,15 @@ static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_sp
     if (status == MESHSYNC_OK && invite->own) {
         status = admit_same_owner(replica, space->number, self, invite->author, &same);
     }
+    guest->issued = memcmp(self, invite->author, sizeof invite->author) == 0;
+    if (status == MESHSYNC_OK && open && !guest->issued) {
+        const struct msy_key_source keys = {replica->txn, space->number,
+                                            msy_track_latest_perms(space)};
+        uint8_t current[32];
+        memcpy(current, invite->author, sizeof current);
+        status = msy_keys_current(&keys, current);
+        guest->issued = memcmp(self, current, sizeof current) == 0;
+    }
     const bool own_may = own.member && (invite->own || (own.actions & MSY_ACTION_INVITE) != 0);
     /* Only an administrator's decision takes away what the closed ticket gave. */
     guest->narrows = guest->rejoined && own.level < MSY_RULES_LEVELS;
@@ -128,6 +144,7 @@ static meshsync_status admit_check(struct msy_replica *replica, struct msy_space
     if (status == MESHSYNC_OK && access.member &&
         msy_guests_replaced_ticket(msy_track_latest_perms(space), device, replica->now_ms)) {
         msy_perms_why(msy_track_latest_perms(space), device, &access);
+        access.actions = msy_perms_now(msy_track_latest_perms(space), device).actions;
         guest->rejoined = access.why == MSY_ACCESS_INVITED || access.why == MSY_ACCESS_ADMITTED;
     }
     if (status != MESHSYNC_OK || (access.member && !guest->rejoined) ||
@@ -175,7 +192,15 @@ static meshsync_status admit_grant(struct msy_replica *replica, struct msy_space
     return status;
 }
 
-/* Gives a rejoined device the role of its new ticket. Its earlier changes stay authorized. */
+/* True if this node may have treated the device as a member before this batch. */
+static bool admit_knew(const struct msy_space_state *space, const uint8_t device[32])
+{
+    return space->perms == NULL || space->perms_unsure ||
+           msy_perms_now(space->perms, device).member;
+}
+
+/* Gives a rejoined device the role of its new ticket. If its old ticket was refused, the role also
+ * applies to its earlier changes, unless this node may have acknowledged them in a checkpoint. */
 static meshsync_status admit_narrow(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct admit_guest *guest)
 {
@@ -186,7 +211,9 @@ static meshsync_status admit_narrow(struct msy_replica *replica, struct msy_spac
     msy_query_init(&query, replica->alloc);
     msy_request_init(&request, replica->alloc);
     meshsync_status status = msy_query_read(&query, replica->txn, space->number, guest->device);
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK &&
+        (admit_knew(space, guest->device) ||
+         !msy_guests_joins(msy_track_latest_perms(space), guest->device).refused)) {
         status = msy_query_cutoff(&query, replica->txn, space->number,
                                   msy_track_latest_perms(space), guest->device);
     }
@@ -218,7 +245,7 @@ static uint64_t admit_due_ms(const struct msy_replica *replica, const struct adm
 {
     const uint8_t *self = msy_identity_public(replica->identity);
     const uint64_t turn = (msy_get_be64(self) ^ msy_get_be64(guest->device)) % ADMIT_SLOTS;
-    return guest->rejoined || memcmp(self, guest->invite.author, sizeof guest->invite.author) == 0
+    return guest->rejoined || guest->issued
                ? replica->now_ms
                : replica->now_ms + ADMIT_HEAD_START_MS + turn * ADMIT_SLOT_MS;
 }
@@ -260,8 +287,7 @@ static meshsync_status admit_revoke(struct msy_replica *replica, struct msy_spac
     /* If the device first appeared in this batch, the revocation excludes all of its changes. If
      * this node already treated the device as a member, the device's existing changes stay
      * authorized. This node may have acknowledged those changes in a checkpoint. */
-    if (status == MESHSYNC_OK && (space->perms == NULL || space->perms_unsure ||
-                                  msy_perms_now(space->perms, device).member)) {
+    if (status == MESHSYNC_OK && admit_knew(space, device)) {
         status = msy_query_cutoff(&query, replica->txn, space->number,
                                   msy_track_latest_perms(space), device);
     }

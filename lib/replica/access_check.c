@@ -49,7 +49,12 @@ meshsync_status msy_permit_begin(struct msy_commit *at)
      * these changes are authorized is decided later. */
     if (status == MESHSYNC_E_STORE_CORRUPT ||
         (status == MESHSYNC_OK && joining && at->rights.why != MSY_ACCESS_REMOVED)) {
+        struct msy_perms *perms = msy_track_latest_perms(at->space);
         at->rights = unrestricted;
+        if (perms != NULL) {
+            at->rights.actions = msy_guests_limit(perms, device);
+            at->rights.level = at->rights.actions == MSY_ACTIONS_ALL ? 0 : MSY_RULES_LEVEL_OTHERS;
+        }
         status = MESHSYNC_OK;
     }
     return status == MESHSYNC_OK ? check_refusal_note(at) : status;

@@ -225,6 +225,41 @@ static bool update_is_revoked(struct msy_perms *perms, const uint8_t device[32])
     return access.why == MSY_ACCESS_REMOVED;
 }
 
+/* Returns the rights of a member that has joined more than once, and 0 for any other device. */
+static uint32_t update_rejoined_rights(struct msy_perms *perms, const uint8_t device[32])
+{
+    struct msy_access access = {.actions = 0};
+    if (perms != NULL && msy_guests_joins(perms, device).count > 1) {
+        msy_perms_why(perms, device, &access);
+    }
+    return access.actions;
+}
+
+/* Reports this device's role after it has joined again, since its tickets may differ. */
+static meshsync_status update_report_role(struct msy_access_scan *scan)
+{
+    const uint8_t *self = msy_identity_public(scan->replica->identity);
+    const uint32_t rights = update_rejoined_rights(scan->after, self);
+    if (rights == 0 ||
+        (scan->before != NULL ? update_rejoined_rights(scan->before, self) != 0
+                              : !scan->space->row.joining && !scan->space->admitted)) {
+        return MESHSYNC_OK;
+    }
+    /* Nothing has failed, so this event is left out of the count of alarms. */
+    struct msy_replica_effect *effect = msy_replica_effect(scan->replica, MSY_REPLICA_ALARM);
+    if (effect == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    effect->space = scan->space->number;
+    (void)msy_fail(&effect->error, MESHSYNC_E_STATE,
+                   "this device has joined \"%s\" again, with the role %s", scan->space->row.name,
+                   rights == MSY_ACTIONS_ALL          ? "member"
+                   : (rights & MSY_ACTION_WRITE) != 0 ? "writer"
+                                                      : "reader");
+    effect->error.status = MESHSYNC_OK;
+    return MESHSYNC_OK;
+}
+
 /* Finds the changes that have gained or lost authorization. */
 static meshsync_status update_scan_all(struct msy_access_scan *scan, bool renewed)
 {
@@ -250,6 +285,7 @@ static meshsync_status update_scan_all(struct msy_access_scan *scan, bool renewe
         scan->before = all ? NULL : before;
         status = msy_access_scan_old(scan);
         scan->before = before;
+        status = status == MESHSYNC_OK ? update_report_role(scan) : status;
         scan->old_done = status == MESHSYNC_OK;
         scan->lost = scan->lost && !all;
         scan->space->admitted = scan->space->admitted && status == MESHSYNC_E_BUSY;
@@ -454,7 +490,7 @@ meshsync_status msy_authz_now(struct msy_replica *replica, struct msy_space_stat
         const struct msy_rules_answer now = msy_perms_now(perms, device);
         *access =
             (struct msy_access){.member = now.member, .actions = now.actions, .level = now.level};
-        if (now.member && now.actions == MSY_ACTIONS_ALL) {
+        if (now.member && (now.actions & msy_guests_limit(perms, device)) == MSY_ACTIONS_ALL) {
             return MESHSYNC_OK; /* The lookup below only explains missing rights, so skip it. */
         }
     }

@@ -27,9 +27,8 @@ struct msy_ticket {
     uint8_t discovery[MSY_SPACE_SECRET_BYTES]; /* Discovery secret; grants no access. */
     uint8_t invite_seed[MSY_SIGN_SEED_BYTES];  /* Seed of the invite key pair. */
     uint64_t expires_ms;                       /* Expiry time in Unix ms, or 0 for never. */
-    uint32_t role;                             /* Always 0: the invitation record holds the
-                                                  rights. */
-    uint32_t uses_max;                         /* Always 0: the invitation record holds the use
+    uint32_t role;     /* The rights, or 0. Only the invitation record grants them. */
+    uint32_t uses_max; /* Always 0: the invitation record holds the use
                                                   limit. */
     uint32_t addresses_count;
     char addresses[MSY_TICKET_ADDRESSES_MAX][MSY_TICKET_ADDRESS_BYTES_MAX]; /* "host:port" */

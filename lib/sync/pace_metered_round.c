@@ -39,10 +39,25 @@ static struct msy_mesh_link *round_link(struct msy_mesh *mesh)
     return link != NULL && link->state == MSY_LINK_LIVE ? link : NULL;
 }
 
+/* In a space with a label, a peer serves us only once it has the grants, which it may need from us. */
+static bool round_awaits_grant(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        const struct msy_channel *channel = link->channels[i];
+        const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+        if (space != NULL && space->labelled && channel->state == MSY_CHANNEL_OUTBOUND &&
+            channel->refused != MESHSYNC_REFUSAL_NONE &&
+            channel->refused != MESHSYNC_REFUSAL_REMOVED) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static uint64_t round_idle_ms(struct msy_mesh *mesh)
 {
     const struct msy_mesh_link *link = round_link(mesh);
-    return link != NULL && msy_content_link_is_up(link)
+    return link != NULL && (msy_content_link_is_up(link) || round_awaits_grant(mesh, link))
                ? MSY_PACE_ROUND_CONTENT_IDLE_MS + 2 * link->rtt_us / 1000
                : MSY_PACE_ROUND_IDLE_MS;
 }
@@ -70,7 +85,8 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
     round->in_bytes += link->pace->terms.got_bytes - round->in_before;
     round->out_bytes += link->pace->terms.sent_bytes - round->out_before;
     round->link = 0;
-    round->more = round->more || link->pace->terms.cut || round_is_transferring(mesh);
+    round->more = round->more || link->pace->terms.cut || round_is_transferring(mesh) ||
+                  round_awaits_grant(mesh, link);
     for (uint32_t i = 0; i < link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i];
         const bool one_way = channel->state == MSY_CHANNEL_INBOUND ||      /* We cannot send. */
@@ -139,7 +155,7 @@ static struct msy_mesh_link *round_next(struct msy_mesh *mesh, uint64_t *soon_ms
             (link->features & MSY_FEATURE_TERMS) == 0) {
             continue;
         }
-        bool common = false;
+        bool common = round_awaits_grant(mesh, link);
         for (uint32_t k = 0; k < link->channels_count; k++) {
             const struct msy_channel *channel = link->channels[k];
             common = common || (msy_channel_is(channel, MSY_DIR_IN) && channel->vector_known) ||

@@ -4,6 +4,7 @@
 
 #include "base/callback_wrappers.h"
 #include "base/path_encoding.h"
+#include "node/device_keys.h"
 #include "state/point_read.h"
 #include "table/key_encoding.h"
 #include "table/row_encoding.h"
@@ -13,12 +14,19 @@
 /* Maximum number of compiled rules that a node keeps while no snapshot or transaction uses them.
  * The least recently used go first, which also frees outdated versions. */
 enum { CHECKERS_IDLE_MAX = 256 };
+/* Writers whose listed id a checker remembers, because finding it verifies signatures. */
+enum { CHECKER_WRITERS_MAX = 16 };
+
+struct checker_writer {
+    uint8_t device[MESHSYNC_NODE_ID_BYTES], listed[MESHSYNC_NODE_ID_BYTES];
+};
 
 /* A decoded value. */
 struct checker_slot {
     struct msy_row_reader reader;
     struct msy_arena nearest; /* Holds the JSON of a value that has no exact cells. */
     meshsync_candidate candidate;
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
     meshsync_cell cell;
     meshsync_cell key[MESHSYNC_KEY_COLUMNS_MAX];
     uint8_t key_bytes[MESHSYNC_PATH_BYTES_MAX];
@@ -34,12 +42,15 @@ struct checker {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     struct msy_catalog catalog;
     struct checker_slot slots[2];
+    struct checker_writer writers[CHECKER_WRITERS_MAX]; /* A ring, valid for one view. */
+    size_t writers_count;
     size_t rules_len;
     uint8_t rules[];
 };
 
 struct checker_port {
     struct msy_rules_port base; /* Must be the first member. */
+    meshsync_node *node;
     struct msy_alloc *alloc;
     meshsync_validator validator;
     pthread_mutex_t lock;                    /* Guards the members below. */
@@ -147,6 +158,7 @@ static meshsync_status checker_acquire(const struct msy_view *view, meshsync_byt
         checker_release(&checker->base);
     } else if (checker != NULL) {
         checker->base.reason.message[0] = '\0';
+        checker->writers_count = 0;
         *out = &checker->base;
     }
     return status;
@@ -281,6 +293,39 @@ static meshsync_status checker_check(struct msy_checker *base, struct msy_view *
     return status == MESHSYNC_OK ? checker_call(checker, reason) : status;
 }
 
+/* Replaces the id of a writer with the id under which the rules list it. */
+static meshsync_status checker_listed_id(struct checker *checker, const struct msy_view *view,
+                                         uint8_t device[MESHSYNC_NODE_ID_BYTES])
+{
+    const struct checker_port *port = (const struct checker_port *)(void *)checker->base.port;
+    struct msy_key_chain chain;
+    if (msy_call_rules_unlisted(checker->validator, checker->compiled, device) == 0) {
+        return MESHSYNC_OK;
+    }
+    for (size_t i = 0; i < checker->writers_count && i < CHECKER_WRITERS_MAX; i++) {
+        if (memcmp(checker->writers[i].device, device, MESHSYNC_NODE_ID_BYTES) == 0) {
+            memcpy(device, checker->writers[i].listed, MESHSYNC_NODE_ID_BYTES);
+            return MESHSYNC_OK;
+        }
+    }
+    const meshsync_status status =
+        msy_device_keys_in(port->node, view->txn, view->space, device, MSY_KEYS_FROM_GIVEN, &chain);
+    if (status != MESHSYNC_OK) {
+        return checker_status(status);
+    }
+    struct checker_writer *writer =
+        &checker->writers[checker->writers_count++ % CHECKER_WRITERS_MAX];
+    memcpy(writer->device, device, sizeof writer->device);
+    for (uint32_t i = 1; i < chain.count; i++) {
+        if (msy_call_rules_unlisted(checker->validator, checker->compiled, chain.keys[i]) == 0) {
+            memcpy(device, chain.keys[i], MESHSYNC_NODE_ID_BYTES);
+            break;
+        }
+    }
+    memcpy(writer->listed, device, sizeof writer->listed);
+    return MESHSYNC_OK;
+}
+
 static meshsync_status checker_compare(struct msy_checker *base, struct msy_view *view,
                                        meshsync_bytes path, const meshsync_sibling pair[2],
                                        int32_t *order)
@@ -291,7 +336,9 @@ static meshsync_status checker_compare(struct msy_checker *base, struct msy_view
     for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
         status =
             checker_decode(&slots[i], (struct msy_table_view){view, NULL}, path, &pair[i], NULL);
-        slots[i].candidate.device = pair[i].device;
+        memcpy(slots[i].device, pair[i].device, sizeof slots[i].device);
+        status = status == MESHSYNC_OK ? checker_listed_id(checker, view, slots[i].device) : status;
+        slots[i].candidate.device = slots[i].device;
     }
     *order = status == MESHSYNC_OK && checker->validator->compare != NULL
                  ? msy_call_rules_compare(checker->validator, checker->compiled,
@@ -450,6 +497,7 @@ struct msy_rules_port *msy_checker_port_new(meshsync_node *node,
     }
     port->base = (struct msy_rules_port){checker_acquire, checker_release,   checker_check,
                                          checker_compare, checker_check_put, checker_port_free};
+    port->node = node;
     port->alloc = &node->alloc;
     port->validator = *validator;
     return &port->base;

@@ -111,6 +111,9 @@ static meshsync_status select_matches_device(struct selector *at, bool *is)
             .actor = *actor,
             .known = true,
             .is = memcmp(epoch.device, at->choice->device, sizeof epoch.device) == 0};
+        for (size_t i = 0; i < at->choice->keys.len && !device->is; i += sizeof epoch.device) {
+            device->is = memcmp(epoch.device, at->choice->keys.data + i, sizeof epoch.device) == 0;
+        }
     }
     *is = device->is;
     return MESHSYNC_OK;

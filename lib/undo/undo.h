@@ -22,6 +22,7 @@ struct msy_undo_filter {
     uint32_t commits_count;
     const struct msy_cut *cut; /* Only changes outside this cut; NULL for any. */
     const uint8_t *device;     /* Only changes by this device; NULL for any. */
+    meshsync_bytes keys;       /* Other keys of that device, 32 bytes each. */
     meshsync_bytes load;       /* Only changes of the load with this id; empty for any. */
     uint64_t since_ms;         /* Only changes with a timestamp at or after this time. */
     uint64_t until_ms;         /* Only changes with a timestamp before this time; UINT64_MAX for

@@ -224,6 +224,11 @@ def spaces(checks, place):
     node.must("space", "create", "s")
     checks.that(wait(lambda: node.values("c")), "a new space of that name starts over")
     node.wait_state("follower", "running")
+    node.must("space", "leave", "s", "--erase")
+    node.join(founder).restart()
+    waits("is now another space")
+    node.must("connector", "resync", "follower")
+    node.wait_state("follower", "running")
     checks.equal(node.stop(), 0, "stop")
 
 

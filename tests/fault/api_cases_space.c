@@ -80,6 +80,7 @@ meshsync_status case_space_look(struct api_world *world)
     meshsync_status status = meshsync_space_find(world->nodes[0], "s", &space, &world->error);
     if (status == MESHSYNC_OK) {
         assert_string_equal(meshsync_space_name(space), "s");
+        assert_non_null(meshsync_space_id(space));
         assert_non_null(meshsync_space_node(space));
         status = meshsync_space_get_info(world->spaces[0], &info, &world->error);
     }
@@ -125,6 +126,12 @@ static meshsync_status decide_about(struct api_world *world, meshsync_space *spa
         status = meshsync_rotation_step_at(space, 0, &step, &world->error);
         if (status == MESHSYNC_E_END) {
             status = meshsync_access_previous_at(space, second, 0, step.old_device, &world->error);
+        }
+        if (status == MESHSYNC_E_END) {
+            status = meshsync_access_inherited_at(space, second, 0, step.old_device, &world->error);
+        }
+        if (status == MESHSYNC_E_END) {
+            status = meshsync_access_current(space, second, step.old_device, &world->error);
         }
         status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }

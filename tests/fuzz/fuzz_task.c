@@ -18,10 +18,10 @@ static void must(bool good)
 /* Whatever can be created can be opened. */
 static void take_definition(meshsync_bytes bytes)
 {
-    static const meshsync_access members[] = {
-        {.device = {1}, .name = "a", .rights = MESHSYNC_ROLE_WRITER},
-        {.device = {2}, .name = "b", .rights = MESHSYNC_ROLE_WRITER},
-        {.device = {3}, .name = "c", .rights = MESHSYNC_ROLE_WRITER}};
+    static const struct msy_fed_member members[] = {
+        {{1}, {.device = {1}, .name = "a", .rights = MESHSYNC_ROLE_WRITER}},
+        {{2}, {.device = {2}, .name = "b", .rights = MESHSYNC_ROLE_WRITER}},
+        {{3}, {.device = {3}, .name = "c", .rights = MESHSYNC_ROLE_WRITER}}};
     static struct msy_fed_definition definition;
     meshsync_error error = {0};
     char *text = NULL;
@@ -29,8 +29,7 @@ static void take_definition(meshsync_bytes bytes)
         must(definition.minimum >= 2 && definition.minimum <= definition.contributors_count);
     }
     error.message[0] = '\0';
-    if (msy_fed_definition_make(bytes, members[0].device, members, 3, &text, &error) ==
-        MESHSYNC_OK) {
+    if (msy_fed_definition_make(bytes, members[0].key, members, 3, &text, &error) == MESHSYNC_OK) {
         must(msy_fed_definition_parse(msy_key_name(text), &definition, &error) == MESHSYNC_OK);
     } else {
         must(error.message[0] != '\0');

@@ -358,6 +358,28 @@ static PyObject *access_recover(PyObject *module, PyObject *args)
     return access_done(status, &error);
 }
 
+/* previous_id(space, device, index): returns an earlier id, or None past the first one. */
+static PyObject *access_previous_id(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *text = NULL;
+    unsigned index = 0;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!sI", core.space, &space, &text, &index) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    meshsync_status status = meshsync_hex_parse(text, id, sizeof id, &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_access_previous_at(space->handle, id, index, id, &error);
+    }
+    return status == MESHSYNC_OK
+               ? core_hex(id, sizeof id)
+               : access_done(status == MESHSYNC_E_END ? MESHSYNC_OK : status, &error);
+}
+
 /* rotation_step(space, index): returns (old id, action), or None past the last step. */
 static PyObject *access_rotation_step(PyObject *module, PyObject *args)
 {
@@ -431,6 +453,7 @@ static PyMethodDef access_functions[] = {
     {"access_grant", access_grant, METH_VARARGS, NULL},
     {"access_revoke", access_revoke, METH_VARARGS, NULL},
     {"access_replace", access_replace, METH_VARARGS, NULL},
+    {"previous_id", access_previous_id, METH_VARARGS, NULL},
     {"rotation_step", access_rotation_step, METH_VARARGS, NULL},
     {"access_recover", access_recover, METH_VARARGS, NULL},
     {"access_invite", access_invite, METH_VARARGS, NULL},

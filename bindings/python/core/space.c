@@ -101,15 +101,19 @@ static PyObject *space_info(struct core_space *self, PyObject *args)
     if (status != MESHSYNC_OK) {
         return core_raise(status, &error);
     }
+    const char *role = (info.rights & MESHSYNC_ROLE_MEMBER) == MESHSYNC_ROLE_MEMBER ? "member"
+                       : (info.rights & MESHSYNC_ACTION_WRITE) != 0                 ? "writer"
+                       : info.rights != 0                                           ? "reader"
+                                                                                    : NULL;
     return Py_BuildValue(
-        "{s:s,s:N,s:N,s:K,s:K,s:K,s:K,s:N,s:N,s:K,s:N,s:N,s:N,s:z}", "name", info.name, "id",
+        "{s:s,s:N,s:N,s:K,s:K,s:K,s:K,s:N,s:N,s:K,s:N,s:N,s:N,s:z,s:z}", "name", info.name, "id",
         core_hex(info.id, sizeof info.id), "founder", core_hex(info.founder, sizeof info.founder),
         "changes", (unsigned long long)info.changes, "entries", (unsigned long long)info.entries,
         "members", (unsigned long long)info.members, "clashes", (unsigned long long)info.clashes,
         "joined", PyBool_FromLong(info.joined), "left", PyBool_FromLong(info.left), "space_version",
         (unsigned long long)info.space_version, "install", space_install(&info), "needs_update",
         space_outdated(&info), "previous_copy", PyBool_FromLong(info.previous_copy != 0), "label",
-        info.label[0] != '\0' ? info.label : NULL);
+        info.label[0] != '\0' ? info.label : NULL, "role", role);
 }
 
 static PyObject *space_refusal(struct core_space *self, PyObject *args)

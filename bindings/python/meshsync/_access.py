@@ -300,8 +300,9 @@ class AccessMixin(SpaceBase):
         if not _ADMIN_LEVEL <= level <= _LEVEL_MAX:
             raise Invalid(f"level={level} is out of range: it must be from {_ADMIN_LEVEL} to "
                           f"{_LEVEL_MAX}")
-        _core.access_grant(self, device_of(self, device), _GRANTS[role],
-                           level if role == "admin" else 0, label)
+        device = device_of(self, device)
+        _core.access_grant(self, device, _GRANTS[role], level if role == "admin" else 0, label)
+        self._warn_of_keys(device)
 
     def revoke(self, device: str | Access, *, with_invited: bool = False,
                withdraw_tickets: bool = False, dry_run: bool = False,
@@ -331,6 +332,7 @@ class AccessMixin(SpaceBase):
         invited = _core.access_invited(self, device) if with_invited else []
         if not dry_run:
             _core.access_revoke(self, device, what)
+            self._warn_of_keys(device)
         targets = [explain(self, one, "read", None, None)
                  for one in (device, *(found[0] for found in invited))]
         if dry_run:
@@ -346,8 +348,9 @@ class AccessMixin(SpaceBase):
         pass `label` as in grant().
         """
         withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
-        old = device_of(self, old)
-        _core.access_replace(self, old, device_of(self, new), label)
+        old, new = device_of(self, old), device_of(self, new)
+        _core.access_replace(self, old, new, label)
+        self._warn_of_keys(old, new)
         return self._check_tickets([explain(self, old, "read", None, None)], withdraw_tickets)
 
     def recover(self, key: str, instead: str | Access | None = None, *, label: str | None = None,
@@ -363,6 +366,8 @@ class AccessMixin(SpaceBase):
         withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
         old = None if instead is None else device_of(self, instead)
         _core.access_recover(self, str(key), old, label)
+        if old is not None:
+            self._warn_of_keys(old, self.node.id)
         targets = [] if old is None else [explain(self, old, "read", None, None)]
         return self._check_tickets(targets, withdraw_tickets)
 
@@ -380,6 +385,21 @@ class AccessMixin(SpaceBase):
                 break
             steps[step[0]] = _ROTATION_ACTIONS[step[1] - 1]
         return steps
+
+    def _earlier_ids(self, device: str) -> list[str]:
+        found: list[str] = []
+        while (key := _core.previous_id(self, device, len(found))) is not None:
+            found.append(key)
+        return found
+
+    def _warn_of_keys(self, key: str, kept: str | None = None) -> None:
+        """Name the other valid keys of a device, because a decision applies to one key."""
+        earlier = self._earlier_ids(key)
+        for other in (one.device for one in self.access() if one and one.device != kept):
+            if other in earlier or key in self._earlier_ids(other):
+                logger.warning("the device has rotated its key, and its %s key %s keeps its "
+                               "rights; call revoke() or grant() on that key to decide about it",
+                               "earlier" if other in earlier else "later", other[:_SHORT_CHARS])
 
     def _check_revoke(self, targets: list[Access], may_be_revoked: bool) -> None:
         """For a dry run, raise the error that the real revocation would raise."""

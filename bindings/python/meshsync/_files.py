@@ -131,7 +131,8 @@ class Files:
 
     def __reduce__(self) -> tuple[Callable[..., Files], tuple[Any, ...]]:
         node = self._space.node
-        return node._reopen_files, (node._location, self._space.name, self.name, self._version())
+        return node._reopen_files, (node._location, (self._space.name, self._space.id), self.name,
+                                    self._version())
 
     def _at(self, version: str | None) -> Files:
         """Return the files at a version, or as they are committed now."""

@@ -578,7 +578,7 @@ class Table(TableBase):
         if self._snapshot is not None:
             raise TypeError("cannot pickle a table of a snapshot: use snapshot.freeze()")
         node = self.space.node
-        return node._reopen_table, (node._location, self.space.name, self.name,
+        return node._reopen_table, (node._location, (self.space.name, self.space.id), self.name,
                                     dict(self._given) or None)
 
 

@@ -17,7 +17,7 @@ from . import _archives, _arguments, _core, _encryption, _log, _options, _secret
 from ._arguments import DEFAULT, flag, warn
 from ._errors import Error, Locked, NotFound, ReadOnly, Refused, WrongState, mark_exiting
 from ._files import Files
-from ._node import Node, Table
+from ._node import Node, Space, Table
 from ._node_base import NodeBase
 from ._progress import Meter, Reporter
 from ._secrets import Location, Secret, SecretCommand, SecretFile, Source
@@ -268,12 +268,25 @@ def _open_auto(wanted: _Settings) -> Node:
     return node
 
 
-def _reopen_table(path: str | Location, space: str, name: str, *args: Any) -> Table:
+def _pickled_space(node: Node, space: str | tuple[str, str]) -> Space:
+    """Find a space by its name and ID. Earlier releases pickled only the name."""
+    if isinstance(space, str):
+        return node.space(space, create=False)
+    for name in sorted(node.spaces(), key=lambda name: name != space[0]):
+        if (found := node.space(name, create=False)).id == space[1]:
+            return found
+    raise NotFound(f"the space {space[0]!r} of this pickle is no longer on the node: join it "
+                   "again, or open the table in another space")
+
+
+def _reopen_table(path: str | Location, space: str | tuple[str, str], name: str,
+                  *args: Any) -> Table:
     """Unpickle a table. The node is opened read-only, because another process may be writing."""
-    return open(path, read_only=True).space(space).table(name, *args)
+    return _pickled_space(open(path, read_only=True), space).table(name, *args)
 
 
-def _reopen_files(path: str | Location, name: str, table: str, version: str | None) -> Files:
+def _reopen_files(path: str | Location, name: str | tuple[str, str], table: str,
+                  version: str | None) -> Files:
     """Unpickle files. Fetching needs the owner, and without one the stored files can be read."""
     node = _find(os.fspath(path), "owner", "auto", "client")
     if node is None:
@@ -283,7 +296,7 @@ def _reopen_files(path: str | Location, name: str, table: str, version: str | No
             node = open(path, client=True)
         except Refused:
             node = open(path, read_only=True)
-    space = node.space(name, create=False)
+    space = _pickled_space(node, name)
     return Files(space, table, None if version is None else space.at(version))._inheritable()
 
 

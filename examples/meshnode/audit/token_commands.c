@@ -13,12 +13,12 @@
 
 static json_t *token_json(const struct token *token, const char *secret)
 {
-    return json_pack("{s:s,s:s*,s:s,s:s?,s:o,s:o,s:b}", "name", token->name, "token", secret,
-                     "role", token_role_name(token->role), "space",
-                     token->space[0] != '\0' ? token->space : NULL, "created_ms",
-                     json_of_u64(token->created_ms), "expires_ms",
-                     token->expires_ms != 0 ? json_of_u64(token->expires_ms) : json_null(),
-                     "expired", token_expired(token));
+    return json_pack(
+        "{s:s,s:s*,s:s,s:s?,s:o,s:o,s:b,s:o*}", "name", token->name, "token", secret, "role",
+        token_role_name(token->role), "space", token->space[0] != '\0' ? token->space : NULL,
+        "created_ms", json_of_u64(token->created_ms), "expires_ms",
+        token->expires_ms != 0 ? json_of_u64(token->expires_ms) : json_null(), "expired",
+        token_expired(token), "space_erased", token->orphaned ? json_true() : NULL);
 }
 
 static int token_read_options(struct cli_context *ctx, struct token *token)
@@ -36,7 +36,12 @@ static int token_read_options(struct cli_context *ctx, struct token *token)
         return code;
     }
     (void)snprintf(token->space, sizeof token->space, "%s", name);
-    return find_space(ctx, name, &space);
+    const int found = find_space(ctx, name, &space);
+    const uint8_t *id = found == CLI_EXIT_DONE ? meshsync_space_id(space) : NULL;
+    if (id != NULL) {
+        memcpy(token->space_id, id, sizeof token->space_id);
+    }
+    return found;
 }
 
 int cmd_token_create(struct cli_context *ctx, int argc, char **argv)
@@ -72,8 +77,9 @@ int cmd_token_create(struct cli_context *ctx, int argc, char **argv)
 
 static void token_print(struct cli_context *ctx, const struct token *token)
 {
-    io_printf(&ctx->io, "%-20s  %-5s  %s%s, ", token->name, token_role_name(token->role),
-              token->space[0] != '\0' ? "space " : "all spaces", token->space);
+    io_printf(&ctx->io, "%-20s  %-5s  %s%s%s, ", token->name, token_role_name(token->role),
+              token->space[0] != '\0' ? "space " : "all spaces", token->space,
+              token->orphaned ? " (erased)" : "");
     io_text(&ctx->io, token->expires_ms == 0 ? "never expires"
                       : token_expired(token) ? "expired "
                                              : "expires ");

@@ -20,7 +20,10 @@
 
 enum {
     TOKEN_HASH_BYTES = 32,
-    TOKEN_HEAD_BYTES = 17,      /* Role, creation time and expiry. The name and the space follow. */
+    TOKEN_HEAD_BYTES = 17, /* Role, creation time and expiry. The name and the space follow. */
+    /* Release 0.3 stores and reads this much. The id of the space follows. */
+    TOKEN_NAMED_BYTES = TOKEN_HEAD_BYTES + 2 * (MESHSYNC_NAME_BYTES_MAX + 1),
+    TOKEN_BYTES = TOKEN_NAMED_BYTES + MESHSYNC_SPACE_ID_BYTES,
     TOKEN_FILE_BYTES_MIN = 16,  /* A shorter secret could be guessed. */
     TOKEN_FILE_BYTES_MAX = 512, /* A longer text is probably the wrong file. */
     TOKENS_COUNT_MAX = 4096,    /* Creating a token reads all others. */
@@ -65,10 +68,55 @@ static void token_hash(const char *secret, uint8_t hash[TOKEN_HASH_BYTES])
                              0);
 }
 
-static meshsync_status token_decode(meshsync_bytes bytes, struct token *token)
+/* Finds the space of a token of release 0.3, which stored only a name. The space with that name is
+ * the right one if it precedes the token in the node's log. Otherwise the id stays zero. */
+static meshsync_status token_infer_space(meshsync_node *node, meshsync_snapshot *snapshot,
+                                         struct token *token)
 {
-    if (bytes.len < TOKEN_HEAD_BYTES + sizeof token->name + sizeof token->space ||
-        bytes.data[0] < TOKEN_READ || bytes.data[0] > TOKEN_ADMIN) {
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_space *space = NULL;
+    meshsync_sibling stored;
+    meshsync_status status = meshsync_sibling_at(snapshot, 0, &stored, NULL);
+    status = status == MESHSYNC_OK ? meshsync_space_find(node, token->space, &space, NULL) : status;
+    status = status == MESHSYNC_OK ? meshsync_space_get_info(space, &info, NULL) : status;
+    if (status == MESHSYNC_OK && info.first_lsn <= stored.lsn) {
+        memcpy(token->space_id, info.id, sizeof info.id);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static bool token_is_for(const struct token *token, const meshsync_space *space)
+{
+    const uint8_t *id = meshsync_space_id(space);
+    return id != NULL && memcmp(id, token->space_id, sizeof token->space_id) == 0;
+}
+
+/* Sets token->space to the name that the token's space has now, or marks the token as orphaned. */
+static meshsync_status token_locate_space(meshsync_node *node, struct token *token)
+{
+    meshsync_space *space = NULL;
+    meshsync_status status = meshsync_space_find(node, token->space, &space, NULL);
+    if (status == MESHSYNC_OK && token_is_for(token, space)) {
+        return MESHSYNC_OK;
+    }
+    for (uint32_t i = 0; (status = meshsync_space_at(node, i, &space)) == MESHSYNC_OK; i++) {
+        const char *name = meshsync_space_name(space);
+        if (name != NULL && token_is_for(token, space)) {
+            (void)snprintf(token->space, sizeof token->space, "%s", name);
+            return MESHSYNC_OK;
+        }
+    }
+    token->orphaned = status == MESHSYNC_E_END;
+    return token->orphaned ? MESHSYNC_OK : status;
+}
+
+/* Decodes `bytes`, which are the value that the snapshot has read last. */
+static meshsync_status token_decode(meshsync_node *node, meshsync_snapshot *snapshot,
+                                    meshsync_bytes bytes, struct token *token)
+{
+    meshsync_status status = MESHSYNC_OK;
+    if (bytes.len < TOKEN_NAMED_BYTES || bytes.data[0] < TOKEN_READ ||
+        bytes.data[0] > TOKEN_ADMIN) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     *token = (struct token){.role = (enum token_role)bytes.data[0],
@@ -77,7 +125,15 @@ static meshsync_status token_decode(meshsync_bytes bytes, struct token *token)
     memcpy(token->name, bytes.data + TOKEN_HEAD_BYTES, MESHSYNC_NAME_BYTES_MAX);
     memcpy(token->space, bytes.data + TOKEN_HEAD_BYTES + sizeof token->name,
            MESHSYNC_NAME_BYTES_MAX);
-    return MESHSYNC_OK;
+    if (token->space[0] == '\0') {
+        return MESHSYNC_OK;
+    }
+    if (bytes.len >= TOKEN_BYTES) {
+        memcpy(token->space_id, bytes.data + TOKEN_NAMED_BYTES, sizeof token->space_id);
+    } else {
+        status = token_infer_space(node, snapshot, token);
+    }
+    return status == MESHSYNC_OK ? token_locate_space(node, token) : status;
 }
 
 /* Returns E_NOT_FOUND if the node has never had a token. */
@@ -107,7 +163,8 @@ static meshsync_status token_find(meshsync_node *node, meshsync_bytes hash, stru
     status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, NULL) : status;
     if (status == MESHSYNC_OK) {
         status = meshsync_get(snapshot, TOKENS_BY_HASH, &(meshsync_path){&hash, 1}, &entry, NULL);
-        status = status == MESHSYNC_OK ? token_decode(entry.value.bytes, token) : status;
+        status =
+            status == MESHSYNC_OK ? token_decode(node, snapshot, entry.value.bytes, token) : status;
     }
     meshsync_snapshot_close(snapshot);
     return status;
@@ -124,7 +181,9 @@ meshsync_status token_check(meshsync_node *node, const char *secret, struct toke
     (void)pthread_mutex_unlock(&shared.lock);
     const meshsync_status status =
         provisioned ? MESHSYNC_OK : token_find(node, (meshsync_bytes){hash, sizeof hash}, token);
-    return status == MESHSYNC_E_NOT_FOUND || token_expired(token) ? MESHSYNC_E_AUTH : status;
+    return status == MESHSYNC_E_NOT_FOUND || token_expired(token) || token->orphaned
+               ? MESHSYNC_E_AUTH
+               : status;
 }
 
 static int token_compare(const void *a, const void *b)
@@ -156,7 +215,7 @@ meshsync_status token_list(meshsync_node *node, struct token **tokens, size_t *c
                  : status;
     while (status == MESHSYNC_OK && *count < stored &&
            (status = meshsync_scan_next(scan, &entry, error)) == MESHSYNC_OK) {
-        status = token_decode(entry.value.bytes, &(*tokens)[(*count)++]);
+        status = token_decode(node, snapshot, entry.value.bytes, &(*tokens)[(*count)++]);
         meshsync_snapshot_release(snapshot);
     }
     meshsync_scan_close(scan);
@@ -186,6 +245,54 @@ static meshsync_status tokens_commit(meshsync_space *space, meshsync_txn *txn,
         (void)compacted; /* The next compaction makes up for a failure. */
     }
     return status;
+}
+
+/* Adds to *txn, which it begins if necessary, a token of release 0.3 with the id of its space. */
+static meshsync_status token_migrate(meshsync_space *local, meshsync_snapshot *snapshot,
+                                     const meshsync_entry *entry, meshsync_txn **txn)
+{
+    uint8_t bytes[TOKEN_BYTES];
+    uint8_t hash[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes key = {hash, 0};
+    struct token token;
+    meshsync_status status =
+        token_decode(meshsync_space_node(local), snapshot, entry->value.bytes, &token);
+    if (status != MESHSYNC_OK || token.space[0] == '\0') {
+        return status;
+    }
+    memcpy(bytes, entry->value.bytes.data, TOKEN_NAMED_BYTES);
+    memcpy(bytes + TOKEN_NAMED_BYTES, token.space_id, sizeof token.space_id);
+    const meshsync_value value = meshsync_value_bytes(bytes, sizeof bytes);
+    const meshsync_condition unchanged = {.context = entry->context, .kind = MESHSYNC_IF_CONTEXT};
+    status = meshsync_entry_part(entry->key, 0, hash, &key.len);
+    status = status == MESHSYNC_OK && *txn == NULL ? meshsync_txn_begin(local, txn, NULL) : status;
+    return status == MESHSYNC_OK ? meshsync_txn_put(*txn, TOKENS_BY_HASH, &(meshsync_path){&key, 1},
+                                                    &value, &unchanged, NULL)
+                                 : status;
+}
+
+void tokens_migrate(meshsync_node *node)
+{
+    meshsync_space *space = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_txn *txn = NULL;
+    meshsync_entry entry;
+    meshsync_status status = tokens_space(node, &space);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, NULL) : status;
+    status = status == MESHSYNC_OK ? meshsync_scan_open(snapshot, TOKENS_BY_HASH, NULL, &scan, NULL)
+                                   : status;
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_scan_next(scan, &entry, NULL)) == MESHSYNC_OK) {
+        status = entry.value.bytes.len < TOKEN_BYTES ? token_migrate(space, snapshot, &entry, &txn)
+                                                     : status;
+        meshsync_snapshot_release(snapshot);
+    }
+    meshsync_scan_close(scan);
+    meshsync_snapshot_close(snapshot);
+    if (txn != NULL) {
+        (void)tokens_commit(space, txn, status == MESHSYNC_E_END ? MESHSYNC_OK : status, NULL);
+    }
 }
 
 /* Deletes a token. If `if_expired`, one that is valid is kept. */
@@ -261,13 +368,13 @@ static meshsync_status token_store(meshsync_space *space, const struct token *to
                                    const char *secret, meshsync_error *error)
 {
     uint8_t hash[TOKEN_HASH_BYTES];
-    uint8_t bytes[TOKEN_HEAD_BYTES + sizeof token->name + sizeof token->space] = {
-        (uint8_t)token->role};
+    uint8_t bytes[TOKEN_BYTES] = {(uint8_t)token->role};
     token_hash(secret, hash);
     local_put_u64(bytes + 1, token->created_ms);
     local_put_u64(bytes + 9, token->expires_ms);
     memcpy(bytes + TOKEN_HEAD_BYTES, token->name, strlen(token->name) + 1);
     memcpy(bytes + TOKEN_HEAD_BYTES + sizeof token->name, token->space, strlen(token->space) + 1);
+    memcpy(bytes + TOKEN_NAMED_BYTES, token->space_id, sizeof token->space_id);
     const char *const collections[] = {TOKENS_BY_NAME, TOKENS_BY_HASH};
     const meshsync_bytes keys[] = {meshsync_bytes_of(token->name), {hash, sizeof hash}};
     const meshsync_value values[] = {meshsync_value_bytes(hash, sizeof hash),
@@ -338,6 +445,7 @@ static meshsync_status tokens_apply_settings(struct daemon *daemon, const struct
     if (text != NULL && !token_role_parse(settings->http.token_role, &token.role)) {
         return daemon_fail(error, MESHSYNC_E_INVALID, "token_role must be read, write or admin");
     }
+    tokens_migrate(daemon->node);
     (void)pthread_mutex_lock(&shared.lock);
     token_hash(text != NULL ? text : "", shared.hash);
     shared.provisioned = token;

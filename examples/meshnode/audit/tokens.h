@@ -14,13 +14,15 @@ enum { TOKEN_SECRET_BYTES = 48 /* Including the terminating zero. */ };
 struct token {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     char space[MESHSYNC_NAME_BYTES_MAX + 1]; /* Name of the only permitted space, or "" for all. */
+    uint8_t space_id[MESHSYNC_SPACE_ID_BYTES]; /* Identifies that space, whatever its name. */
+    bool orphaned;                             /* True if the node no longer has that space. */
     enum token_role role;
     uint64_t created_ms;
     uint64_t expires_ms; /* Unix time, or 0 for never. */
 };
 
 /* Looks up a secret with one hash and one read, so a revocation applies at once. Returns E_AUTH if
- * the secret is unknown (token->name is then "") or has expired. Other errors are the store's. */
+ * the secret is unknown (token->name is then ""), has expired or is orphaned. Other errors are the store's. */
 meshsync_status token_check(meshsync_node *node, const char *secret, struct token *token);
 
 /* Stores a new token, and sets its created_ms. Returns E_EXISTS if a token that has not expired has
@@ -32,6 +34,9 @@ meshsync_status token_revoke(meshsync_node *node, const char *name, meshsync_err
 /* Gets all tokens in order of name. The caller frees *tokens, even on failure. */
 meshsync_status token_list(meshsync_node *node, struct token **tokens, size_t *count,
                            meshsync_error *error);
+/* Stores the id of the space in the tokens of release 0.3. A failure is harmless, because reading
+ * such a token infers the id. */
+void tokens_migrate(meshsync_node *node);
 const char *token_role_name(enum token_role role);
 bool token_role_parse(const char *name, enum token_role *role);
 bool token_expired(const struct token *token);

@@ -96,6 +96,42 @@ static int grant_read_options(struct cli_context *ctx, const char *role, meshsyn
     return CLI_EXIT_DONE;
 }
 
+/* True if `key` came from `old` by rotations. */
+static bool grant_succeeds(meshsync_space *space, const uint8_t *key, const uint8_t *old)
+{
+    uint8_t earlier[MESHSYNC_NODE_ID_BYTES];
+    for (uint32_t age = 0;
+         meshsync_access_previous_at(space, key, age, earlier, NULL) == MESHSYNC_OK; age++) {
+        if (memcmp(earlier, old, sizeof earlier) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A decision applies to one key, because another key of the device may be a thief's. This names the
+ * valid keys that it did not cover, apart from `kept`, which may be NULL. */
+static void grant_warn_of_keys(struct cli_context *ctx, meshsync_space *space, const uint8_t *key,
+                               const uint8_t *kept)
+{
+    meshsync_access other = {.size = sizeof other};
+    char id[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    while (meshsync_access_next(space, &other, NULL) == MESHSYNC_OK) {
+        if (other.rights == 0 ||
+            (kept != NULL && memcmp(other.device, kept, sizeof other.device) == 0)) {
+            continue;
+        }
+        const bool later = grant_succeeds(space, other.device, key);
+        if (later || grant_succeeds(space, key, other.device)) {
+            meshsync_hex_format(other.device, sizeof other.device, id);
+            cli_warn(ctx,
+                     "the device has rotated its key, and its %s key %.16s keeps its rights; use "
+                     "'access revoke' or 'access grant' on that key to decide about it",
+                     later ? "later" : "earlier", id);
+        }
+    }
+}
+
 int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
 {
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
@@ -115,6 +151,7 @@ int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
+    grant_warn_of_keys(ctx, space, device, NULL);
     if (!ctx->json) {
         print_hex(ctx, device, 8);
         io_printf(&ctx->io, " is now %s of '%s'\n",
@@ -286,6 +323,7 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
                        "both nodes, and revoke it again");
     }
     if (code == CLI_EXIT_DONE) {
+        grant_warn_of_keys(ctx, space, device, NULL);
         code = open_tickets_report(ctx, space, argv[0], &removed);
     }
     free(removed.items);
@@ -331,6 +369,7 @@ static int grant_report_replacement(struct cli_context *ctx, meshsync_space *spa
     if (code != CLI_EXIT_DONE || old == NULL) {
         return code;
     }
+    grant_warn_of_keys(ctx, space, old, device);
     meshsync_status status = grant_explain(space, old, &access, &error);
     return status == MESHSYNC_OK ? open_tickets_report(ctx, space, name, &removed)
                                  : cli_error(ctx, status, &error);

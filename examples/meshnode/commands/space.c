@@ -4,7 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "audit/tokens.h"
 #include "commands.h"
+#include "commands/access.h"
 #include "commands/pasted_ticket.h"
 #include "connect/service.h"
 #include "init_rollback.h"
@@ -54,6 +56,8 @@ static int space_print_result(struct cli_context *ctx, meshsync_space *space, co
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    const bool has_role =
+        ctx->command->handler == cmd_space_join && info.rights != 0 && info.space_version >= 2;
     if (!ctx->json) {
         if (ctx->created) {
             const bool kept = creation_kept_key(ctx);
@@ -65,6 +69,11 @@ static int space_print_result(struct cli_context *ctx, meshsync_space *space, co
         io_text(&ctx->io, "', id ");
         print_hex(ctx, info.id, sizeof info.id);
         io_text(&ctx->io, "\n");
+        if (has_role) {
+            io_printf(&ctx->io, "%s the role %s\n",
+                      info.joined != 0 ? "this device keeps" : "the ticket gives",
+                      role_name(info.rights));
+        }
         meshsync_refusal refusal = {.size = sizeof refusal};
         if (info.label[0] != '\0' && meshsync_space_refusal(space, &refusal, NULL) == MESHSYNC_OK &&
             refusal.reason != MESHSYNC_REFUSAL_NONE) {
@@ -84,6 +93,7 @@ static int space_print_result(struct cli_context *ctx, meshsync_space *space, co
     if (!json_put(line, "name", json_string(info.name)) ||
         !json_put(line, "id", json_of_hex(info.id, sizeof info.id)) ||
         (info.label[0] != '\0' && !json_put(line, "label", json_string(info.label))) ||
+        (has_role && !json_put(line, "role", json_string(role_name(info.rights)))) ||
         (ctx->created && !json_put(line, "new_node", json_true())) ||
         (key[0] != '\0' && !json_put(line, "recovery_key", json_string(key)))) {
         json_decref(line);
@@ -192,6 +202,9 @@ static void space_print(struct cli_context *ctx, const meshsync_space_info *info
               "\ntips     %" PRIu64 "\nheads    %" PRIu64 "\nkind     version %" PRIu64 "\n",
               info->changes, info->entries, info->members, info->tips, info->heads,
               info->space_version);
+    if (info->rights != 0) {
+        io_printf(&ctx->io, "role     %s\n", role_name(info->rights));
+    }
     if (info->label[0] != '\0') {
         io_printf(&ctx->io, "label    %s\n", info->label);
     }
@@ -258,6 +271,7 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     bool erase = cli_given(&ctx->args, CLI_OPT_ERASE);
+    tokens_migrate(ctx->node);
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status =
         meshsync_space_leave(space, erase ? MESHSYNC_LEAVE_ERASE : MESHSYNC_LEAVE_KEEP, &error);

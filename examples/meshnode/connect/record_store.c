@@ -46,14 +46,18 @@ bool record_same_node(const struct connector *connector, const char *id, const c
 size_t record_rank(const struct connector *connector, const char *id)
 {
     const struct connector_settings *settings = connector->settings;
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    uint8_t key[sizeof device];
     char found[RECORD_ID_BYTES];
-    for (uint32_t age = 0; settings->nodes.count > 0 && record_id_at(connector, id, age, found);
-         age++) {
+    meshsync_status status = meshsync_hex_parse(id, device, sizeof device, NULL);
+    for (uint32_t age = 0; settings->nodes.count > 0 && status == MESHSYNC_OK; age++) {
+        meshsync_hex_format(age == 0 ? device : key, sizeof key, found);
         for (size_t i = 0; i < settings->nodes.count; i++) {
             if (strncmp(found, settings->nodes.items[i], strlen(settings->nodes.items[i])) == 0) {
                 return i;
             }
         }
+        status = meshsync_access_inherited_at(connector->space, device, age, key, NULL);
     }
     return CONNECTOR_NODES_MAX;
 }

@@ -395,7 +395,7 @@ static uint64_t supervisor_attempt(struct supervisor *own)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space_info info;
     connector->space = supervisor_space(connector, &info, &error);
-    if (connector->space == NULL) {
+    if (connector->space == NULL || supervisor_bind_space(own, &info, &error) != MESHSYNC_OK) {
         if (strcmp(own->status.error, error.message) != 0) {
             connector_log(connector, MESHSYNC_LOG_WARN, "waiting: %s", error.message);
         }

@@ -77,6 +77,10 @@ void supervisor_sweep(struct supervisor *own);
 
 /* For the connector's thread. `error` replaces the shown error, unless it is NULL. */
 void supervisor_show(struct supervisor *own, enum connector_state state, const char *error);
+/* Binds the connector to the space. Fails if a space that this device has joined took the name of
+ * the connector's earlier space, until the operator asks for a resync. */
+meshsync_status supervisor_bind_space(struct supervisor *own, const meshsync_space_info *info,
+                                      meshsync_error *error);
 bool supervisor_load_resync(struct supervisor *own);
 void supervisor_drop_retries(struct supervisor *own);
 

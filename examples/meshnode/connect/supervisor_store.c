@@ -56,14 +56,51 @@ static const char *store_resync_key(const struct supervisor *own, char key[STATE
     return key;
 }
 
+static const char *store_binding_key(const struct supervisor *own, char key[STATE_KEY_BYTES])
+{
+    const struct connector_settings *settings = own->connector.settings;
+    (void)snprintf(key, STATE_KEY_BYTES, "space/%s/%s", settings->label, settings->space);
+    return key;
+}
+
 meshsync_status supervisor_store_resync(struct supervisor *own, meshsync_error *error)
 {
     char key[STATE_KEY_BYTES];
     (void)pthread_mutex_lock(&own->store_lock);
-    const meshsync_status status =
-        state_put(own->connector.node, store_resync_key(own, key), "1", error);
+    meshsync_status status = state_put(own->connector.node, store_resync_key(own, key), "1", error);
     own->resyncs += status == MESHSYNC_OK;
+    status = status == MESHSYNC_OK
+                 ? state_put(own->connector.node, store_binding_key(own, key), NULL, error)
+                 : status;
     (void)pthread_mutex_unlock(&own->store_lock);
+    return status;
+}
+
+meshsync_status supervisor_bind_space(struct supervisor *own, const meshsync_space_info *info,
+                                      meshsync_error *error)
+{
+    meshsync_node *node = own->connector.node;
+    uint8_t self[MESHSYNC_NODE_ID_BYTES];
+    char id[2 * MESHSYNC_SPACE_ID_BYTES + 1];
+    char key[STATE_KEY_BYTES];
+    char *bound = NULL;
+    meshsync_hex_format(info->id, sizeof info->id, id);
+    meshsync_status status = state_get(node, store_binding_key(own, key), &bound, error);
+    if (status == MESHSYNC_OK && (bound == NULL || strcmp(bound, id) != 0)) {
+        const bool founded = meshsync_node_id(node, self) == MESHSYNC_OK &&
+                             memcmp(self, info->founder, sizeof self) == 0;
+        if (bound != NULL && !founded) {
+            status = daemon_fail(error, MESHSYNC_E_STATE,
+                                 "'%s' is now another space than the one that this connector used; "
+                                 "to use it, run 'meshnode connector resync %s'",
+                                 info->name, own->connector.settings->label);
+        } else if (state_put(node, key, id, error) != MESHSYNC_OK) {
+            /* A full store must not stop a sink. The next attempt stores the id. */
+            connector_log(&own->connector, MESHSYNC_LOG_WARN,
+                          "cannot store the id of the space yet: %s", error->message);
+        }
+    }
+    free(bound);
     return status;
 }
 

@@ -126,6 +126,12 @@ bool request_authenticate(struct request *request)
     if (request->token.name[0] == '\0') {
         request->token = token;
     }
+    if (token.orphaned ||
+        (status == MESHSYNC_OK && strcmp(token.space, request->token.space) != 0)) {
+        return request_refuse(request, 401,
+                              "the token's space was erased from this node; create a token with "
+                              "'meshnode token create'");
+    }
     if (status == MESHSYNC_E_AUTH) {
         return request_refuse(request, 401, "the token %s; create one with 'meshnode token create'",
                               token.name[0] != '\0' ? "has expired"

@@ -53,3 +53,14 @@ meshsync_status msy_ml_rights(meshsync_space *space, const uint8_t *device, uint
     *rights = access.rights;
     return status;
 }
+
+meshsync_status msy_ml_device(meshsync_space *space, const uint8_t *key, meshsync_access *now,
+                              meshsync_error *error)
+{
+    uint8_t current[MESHSYNC_NODE_ID_BYTES];
+    const meshsync_access_question question = {
+        .size = sizeof question, .device = current, .action = MESHSYNC_ACTION_READ};
+    const meshsync_status status = meshsync_access_current(space, key, current, error);
+    *now = (meshsync_access){.size = sizeof *now};
+    return status == MESHSYNC_OK ? meshsync_access_explain(space, &question, now, error) : status;
+}

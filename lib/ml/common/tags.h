@@ -13,5 +13,8 @@ meshsync_status msy_ml_tag_follow(meshsync_space *space, meshsync_tag *tag, mesh
 /* Gets the rights of a device, or of this device if `device` is NULL. */
 meshsync_status msy_ml_rights(meshsync_space *space, const uint8_t *device, uint64_t *rights,
                               meshsync_error *error);
+/* Describes the device that has or had `key`, under its current id. */
+meshsync_status msy_ml_device(meshsync_space *space, const uint8_t *key, meshsync_access *now,
+                              meshsync_error *error);
 
 #endif

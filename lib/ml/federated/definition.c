@@ -192,7 +192,7 @@ meshsync_status msy_fed_definition_parse(meshsync_bytes text, struct msy_fed_def
 }
 
 /* Replaces a name or an abbreviated id by the whole id. */
-static meshsync_status definition_resolve(json_t *item, const meshsync_access *members,
+static meshsync_status definition_resolve(json_t *item, const struct msy_fed_member *members,
                                           size_t members_count, meshsync_error *error)
 {
     char id[2 * MESHSYNC_NODE_ID_BYTES + 1];
@@ -205,13 +205,14 @@ static meshsync_status definition_resolve(json_t *item, const meshsync_access *m
         return MESHSYNC_OK; /* definition_devices() reports it. */
     }
     for (size_t i = 0; i < members_count; i++) {
-        meshsync_hex_format(members[i].device, MESHSYNC_NODE_ID_BYTES, id);
+        meshsync_hex_format(members[i].key, MESHSYNC_NODE_ID_BYTES, id);
         /* A device chooses its own name, which must not pass for another's id. */
         if ((len >= DEFINITION_PREFIX_CHARS && strncasecmp(id, text, len) == 0) ||
-            (len < sizeof id - 1 && strcmp(members[i].name, text) == 0)) {
+            (len < sizeof id - 1 && strcmp(members[i].now.name, text) == 0)) {
+            meshsync_hex_format(members[i].now.device, MESHSYNC_NODE_ID_BYTES, id);
+            matches += strcmp(found, id) != 0 ? 1 : 0;
             memcpy(found, id, sizeof id);
-            rights = members[i].rights;
-            matches++;
+            rights = members[i].now.rights;
         }
     }
     if (matches != 1) {
@@ -273,7 +274,7 @@ static meshsync_status definition_complete(json_t *root, const uint8_t *space, c
 }
 
 meshsync_status msy_fed_definition_make(meshsync_bytes json, const uint8_t *space,
-                                        const meshsync_access *members, size_t members_count,
+                                        const struct msy_fed_member *members, size_t members_count,
                                         char **text, meshsync_error *error)
 {
     json_t *root = NULL;

@@ -30,9 +30,15 @@ struct msy_fed_definition {
     uint8_t contributors[MESHSYNC_TASK_CONTRIBUTORS_MAX][MESHSYNC_NODE_ID_BYTES];
 };
 
+/* A present or earlier key of a member. */
+struct msy_fed_member {
+    uint8_t key[MESHSYNC_NODE_ID_BYTES];
+    meshsync_access now;
+};
+
 /* Turns a user's JSON into a stored definition, which the caller frees. */
 meshsync_status msy_fed_definition_make(meshsync_bytes json, const uint8_t *space,
-                                        const meshsync_access *members, size_t members_count,
+                                        const struct msy_fed_member *members, size_t members_count,
                                         char **text, meshsync_error *error);
 meshsync_status msy_fed_definition_parse(meshsync_bytes text, struct msy_fed_definition *out,
                                          meshsync_error *error);

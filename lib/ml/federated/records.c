@@ -62,7 +62,7 @@ meshsync_status msy_fed_find(meshsync_space *space, const uint8_t *device, meshs
                 return MESHSYNC_OK;
             }
         }
-        status = meshsync_access_previous_at(space, device, age, id, error);
+        status = meshsync_access_inherited_at(space, device, age, id, error);
     }
     *index = MSY_FED_NOBODY;
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "ml/common/tags.h"
+
 static const char task_field[] = "definition";
 
 static meshsync_status task_define(meshsync_space *space, const char *json, char **text,
@@ -12,15 +14,18 @@ static meshsync_status task_define(meshsync_space *space, const char *json, char
 {
     meshsync_space_info info = {.size = sizeof info};
     meshsync_access access = {.size = sizeof access};
-    meshsync_access *members = NULL;
+    struct msy_fed_member *members = NULL;
     size_t count = 0;
     size_t capacity = 0;
     meshsync_status status = meshsync_space_get_info(space, &info, error);
     while (status == MESHSYNC_OK) {
         status = msy_ml_reserve(&members, &capacity, count + 1, sizeof *members, error);
         status = status == MESHSYNC_OK ? meshsync_access_next(space, &access, error) : status;
-        if (status == MESHSYNC_OK && access.allowed != 0) {
-            members[count++] = access;
+        if (status == MESHSYNC_OK) {
+            struct msy_fed_member *member = &members[count];
+            memcpy(member->key, access.device, sizeof member->key);
+            status = msy_ml_device(space, access.device, &member->now, error);
+            count += status == MESHSYNC_OK && member->now.rights != 0 ? 1 : 0;
         }
     }
     if (status == MESHSYNC_E_END) {

@@ -44,13 +44,13 @@ static meshsync_status plan_visit(struct msy_rollout *rollout, uint32_t index)
     struct msy_plan *plan = &rollout->plan;
     struct msy_plan other;
     meshsync_sibling sibling;
-    uint64_t rights = 0;
+    meshsync_access author;
     meshsync_status status =
         meshsync_sibling_at(rollout->snapshot, index, &sibling, rollout->error);
     status = status == MESHSYNC_OK
-                 ? msy_ml_rights(rollout->space, sibling.device, &rights, rollout->error)
+                 ? msy_ml_device(rollout->space, sibling.device, &author, rollout->error)
                  : status;
-    if (status != MESHSYNC_OK || (rights & MESHSYNC_ACTION_TAG) == 0) {
+    if (status != MESHSYNC_OK || (author.rights & MESHSYNC_ACTION_TAG) == 0) {
         return status;
     }
     status = msy_plan_read(&sibling.value, &other);
@@ -157,12 +157,52 @@ static meshsync_status report_load(const struct msy_rollout *rollout, const uint
                                            : status;
 }
 
+/* Finds out whether the plan selects a device under any of its keys, and loads its latest report.
+ * The share is drawn by the first key, so that a rotation moves no device in or out. */
+static meshsync_status report_of_device(const struct msy_rollout *rollout,
+                                        const meshsync_access *access, bool *selected,
+                                        struct msy_report *report)
+{
+    uint8_t key[MESHSYNC_NODE_ID_BYTES];
+    bool any = false;
+    bool first = false;
+    meshsync_status status = MESHSYNC_OK;
+    memcpy(key, access->device, sizeof key);
+    for (uint32_t age = 0; status == MESHSYNC_OK && !any; age++) {
+        any = msy_plan_selects(&rollout->plan, key);
+        status =
+            meshsync_access_previous_at(rollout->space, access->device, age, key, rollout->error);
+    }
+    if (any && (status == MESHSYNC_OK || status == MESHSYNC_E_END)) {
+        status = meshsync_access_current(rollout->space, access->device, key, rollout->error);
+    }
+    if (status != MESHSYNC_OK || memcmp(key, access->device, sizeof key) != 0) {
+        return status == MESHSYNC_E_END ? MESHSYNC_OK : status; /* A successor counts instead. */
+    }
+    for (uint32_t age = 0; status == MESHSYNC_OK; age++) {
+        status =
+            report->state == MESHSYNC_TRIAL_WAITING ? report_load(rollout, key, report) : status;
+        first = msy_plan_selects(&rollout->plan, key);
+        /* Release 0.3 draws by the current key, and its reports must count. */
+        *selected = *selected || msy_plan_lists(&rollout->plan, key) ||
+                    (first && report->state != MESHSYNC_TRIAL_WAITING);
+        status = status == MESHSYNC_OK
+                     ? meshsync_access_inherited_at(rollout->space, access->device, age, key,
+                                                    rollout->error)
+                     : status;
+    }
+    *selected = *selected || first || report->state == MESHSYNC_TRIAL_FAILED;
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 static meshsync_status report_count(struct msy_rollout *rollout, const meshsync_access *access)
 {
     struct msy_report report = {.state = MESHSYNC_TRIAL_WAITING};
-    const meshsync_status status = report_load(rollout, access->device, &report);
+    bool selected = false;
+    const meshsync_status status = report_of_device(rollout, access, &selected, &report);
     /* Revoking a device that failed must not restart the roll-out. */
-    if (status != MESHSYNC_OK || (access->rights == 0 && report.state != MESHSYNC_TRIAL_FAILED)) {
+    if (status != MESHSYNC_OK || !selected ||
+        (access->rights == 0 && report.state != MESHSYNC_TRIAL_FAILED)) {
         return status;
     }
     rollout->info.counts[report.state] += 1;
@@ -187,7 +227,7 @@ static meshsync_status report_count_all(struct msy_rollout *rollout)
     while (status == MESHSYNC_OK) {
         status = meshsync_access_next(rollout->space, &access, rollout->error);
         if (status == MESHSYNC_OK && access.reason != MESHSYNC_ACCESS_RECOVERY &&
-            msy_plan_selects(&rollout->plan, access.device)) {
+            access.reason != MESHSYNC_ACCESS_UNLABELLED) {
             status = report_count(rollout, &access);
         }
     }

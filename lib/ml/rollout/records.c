@@ -123,15 +123,20 @@ bool msy_plan_add(struct msy_plan *plan, const uint8_t *device)
     return true;
 }
 
+bool msy_plan_lists(const struct msy_plan *plan, const uint8_t *device)
+{
+    size_t at = 0;
+    return plan_lists(plan, device, &at);
+}
+
 bool msy_plan_selects(const struct msy_plan *plan, const uint8_t *device)
 {
     uint8_t input[MSY_PLAN_ID_BYTES + MESHSYNC_NODE_ID_BYTES];
     uint8_t hash[16];
-    size_t at = 0;
     memcpy(input, plan->id, MSY_PLAN_ID_BYTES);
     memcpy(input + MSY_PLAN_ID_BYTES, device, MESHSYNC_NODE_ID_BYTES);
     (void)crypto_generichash(hash, sizeof hash, input, sizeof input, NULL, 0);
-    return record_big_endian(hash) % MSY_PLAN_SHARES < plan->share || plan_lists(plan, device, &at);
+    return record_big_endian(hash) % MSY_PLAN_SHARES < plan->share || msy_plan_lists(plan, device);
 }
 
 static meshsync_status plan_members(const json_t *root, struct msy_plan *plan)

@@ -36,6 +36,7 @@ char *msy_report_write(const struct msy_report *report);
 void msy_plan_fini(struct msy_plan *plan);
 /* Lists a device unless it is listed. Returns false if out of memory. */
 bool msy_plan_add(struct msy_plan *plan, const uint8_t *device);
+bool msy_plan_lists(const struct msy_plan *plan, const uint8_t *device);
 bool msy_plan_selects(const struct msy_plan *plan, const uint8_t *device);
 /* Sets the reason from any text. */
 void msy_report_explain(struct msy_report *report, const char *why);

@@ -96,11 +96,11 @@ static meshsync_status plan_check(const meshsync_rollout_plan *given, meshsync_e
     return msy_ml_check_name(given->tag, "tag", error);
 }
 
-static bool plan_matches(const char *pattern, const meshsync_access *access)
+static bool plan_matches(const char *pattern, const uint8_t *key, const meshsync_access *access)
 {
     char id[2 * MESHSYNC_NODE_ID_BYTES + 1];
     const size_t len = strlen(pattern);
-    meshsync_hex_format(access->device, sizeof access->device, id);
+    meshsync_hex_format(key, MESHSYNC_NODE_ID_BYTES, id);
     return len > 0 && access->rights != 0 && access->reason != MESHSYNC_ACCESS_RECOVERY &&
            ((len >= ID_DIGITS_MIN && strncasecmp(pattern, id, len) == 0) ||
             strcmp(pattern, access->name) == 0 || fnmatch(pattern, access->name, 0) == 0);
@@ -110,14 +110,18 @@ static meshsync_status plan_add_devices(struct msy_rollout *rollout,
                                         const meshsync_rollout_plan *given)
 {
     bool matched[MESHSYNC_ROLLOUT_DEVICES_MAX] = {false};
+    meshsync_access now;
     meshsync_access access = {.size = sizeof access};
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK) {
         status = meshsync_access_next(rollout->space, &access, rollout->error);
+        status = status == MESHSYNC_OK
+                     ? msy_ml_device(rollout->space, access.device, &now, rollout->error)
+                     : status;
         for (size_t i = 0; i < given->devices_count && status == MESHSYNC_OK; i++) {
-            if (plan_matches(given->devices[i], &access)) {
+            if (plan_matches(given->devices[i], access.device, &now)) {
                 matched[i] = true;
-                status = msy_plan_add(&rollout->plan, access.device)
+                status = msy_plan_add(&rollout->plan, now.device)
                              ? status
                              : msy_ml_no_memory(rollout->error);
             }

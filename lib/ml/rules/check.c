@@ -510,6 +510,11 @@ static size_t prefer_rank(const struct msy_ruleset *set, const uint8_t *device)
     return rank;
 }
 
+bool msy_ruleset_unlisted(const struct msy_ruleset *set, const uint8_t *device)
+{
+    return set->devices_count > 0 && prefer_rank(set, device) == set->devices_count;
+}
+
 /* Reads the preferred column. A missing or unreadable cell is null, which ranks lowest. */
 static void prefer_read(const struct msy_ruleset *set, const meshsync_candidate *row,
                         struct cell_memory *memory, struct msy_datum *datum)

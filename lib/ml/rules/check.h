@@ -9,5 +9,6 @@ meshsync_status msy_ruleset_check(struct msy_ruleset *set, const meshsync_candid
                                   meshsync_error *reason);
 int32_t msy_ruleset_compare(const struct msy_ruleset *set, const meshsync_candidate *a,
                             const meshsync_candidate *b);
+bool msy_ruleset_unlisted(const struct msy_ruleset *set, const uint8_t *device);
 
 #endif

@@ -30,6 +30,11 @@ static int32_t rules_compare(void *checker, const meshsync_candidate *a,
     return msy_ruleset_compare(checker, a, b);
 }
 
+static int32_t rules_unlisted(void *checker, const uint8_t *device)
+{
+    return msy_ruleset_unlisted(checker, device) ? 1 : 0;
+}
+
 static void rules_close(void *checker)
 {
     msy_ruleset_free(checker);
@@ -41,7 +46,8 @@ meshsync_status meshsync_rules_enable(meshsync_node *node, meshsync_error *error
                                           .open = rules_open,
                                           .check = rules_check,
                                           .compare = rules_compare,
-                                          .close = rules_close};
+                                          .close = rules_close,
+                                          .unlisted = rules_unlisted};
     return meshsync_validator_register(node, &validator, error);
 }
 
