@@ -129,7 +129,6 @@ typedef struct meshsync_branch {
  * pass each result to the next call. Returns MESHSYNC_E_END after the last branch.
  *
  * @param[in] related  A collection, to list only the branches with the same origin, or NULL.
- *     meshsync_erase() does not reach copies, so repeat an erasure in these and their sources.
  *
  * @threads Any. Reads the store.
  * @since 0.3

@@ -26,7 +26,7 @@ from ._compaction import CompactionMixin
 from ._conflicts import Contested, Written
 from ._contents import Contents
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
-from ._erasure import ErasureMixin
+from ._erasure import ErasureMixin, dependents
 from ._errors import (
     Exists,
     Invalid,
@@ -406,7 +406,11 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         if self._in_txn():
             raise WrongState("drop() commits by itself: call it outside `with space.txn()`")
         table = _core.Table(self, _arguments.text("name", name), None, None, None)
-        return table._drop(why, flag("mass", mass))
+        _, notes = dependents(self, name)
+        version = table._drop(why, flag("mass", mass))
+        for note in notes:
+            _arguments.warn(note)
+        return version
 
     def counters(self, name: str) -> Counters:
         """Open a collection of counters, creating it if necessary."""

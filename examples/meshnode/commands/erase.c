@@ -50,6 +50,19 @@ static void erase_print(struct cli_context *ctx, const meshsync_erase_report *re
     }
 }
 
+/* A drop also removes the type of the key, without which the arguments name other keys. */
+static void erase_warn_if_dropped(struct cli_context *ctx, const char *collection)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    if (!cli_given(&ctx->args, CLI_OPT_HEX) &&
+        meshsync_collection_find(ctx->space, collection, &info, NULL) == MESHSYNC_E_NOT_FOUND) {
+        cli_warn(ctx,
+                 "\"%s\" was dropped; if it had a typed key, nothing was erased: create it with "
+                 "the same --key, and erase again",
+                 collection);
+    }
+}
+
 static int erase_run(struct cli_context *ctx, const char *name, const meshsync_erasure *erasure)
 {
     meshsync_erase_report report = {.size = sizeof report};
@@ -73,6 +86,9 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     if (status != MESHSYNC_OK) {
         json_decref(copies.list);
         return cli_error(ctx, status, &error);
+    }
+    if (erasure != NULL && report.values == 0) {
+        erase_warn_if_dropped(ctx, erasure->collection);
     }
     letters_erase(ctx);
     if (erasure != NULL) {

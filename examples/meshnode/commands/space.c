@@ -8,6 +8,7 @@
 #include "commands.h"
 #include "commands/access.h"
 #include "commands/pasted_ticket.h"
+#include "connect/letters_erase.h"
 #include "connect/service.h"
 #include "init_rollback.h"
 #include "input.h"
@@ -279,6 +280,7 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
         return cli_error(ctx, status, &error);
     }
     connectors_check_spaces();
+    letters_erase(ctx);
     if (!ctx->json) {
         io_printf(&ctx->io, "left space '%s'; its data %s\n", argv[0],
                   erase ? "is erased here" : "stays readable here");

@@ -22,6 +22,20 @@ meshsync_status msy_command_init(struct msy_command *command,
                : status;
 }
 
+meshsync_status msy_dependents_columns(meshsync_space *space, const char *name,
+                                       meshsync_table **table, meshsync_table_info *info,
+                                       meshsync_error *error)
+{
+    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_status status = meshsync_table_open(space, name, &options, table, error);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, error) : status;
+    status =
+        status == MESHSYNC_OK ? meshsync_table_get_info(*table, snapshot, info, error) : status;
+    meshsync_snapshot_close(snapshot);
+    return status;
+}
+
 void msy_command_raw(struct msy_command *command, const char *text)
 {
     const size_t len = strlen(text);
@@ -87,15 +101,12 @@ static bool command_is_text(meshsync_bytes bytes)
 /* Gets the argument that meshnode reads as this key. Returns false if there is no simple one. */
 static bool command_key(meshsync_space *space, const meshsync_dependent *copy, char *word)
 {
-    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
     const meshsync_bytes key = copy->path.parts[0];
     meshsync_table_info info = {.size = sizeof info};
     meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
     meshsync_table *table = NULL;
     size_t count = 0, len = COMMAND_WORD_BYTES - 1;
-    bool has =
-        meshsync_table_open(space, copy->collection, &options, &table, NULL) == MESHSYNC_OK &&
-        meshsync_table_get_info(table, NULL, &info, NULL) == MESHSYNC_OK;
+    bool has = msy_dependents_columns(space, copy->collection, &table, &info, NULL) == MESHSYNC_OK;
     if (has && info.key_count > 0) {
         has = meshsync_table_key_read(table, key, cells, &count, NULL) == MESHSYNC_OK &&
               count == 1 && meshsync_cell_text(cells, word, &len, NULL) == MESHSYNC_OK;

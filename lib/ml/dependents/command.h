@@ -19,6 +19,10 @@ struct msy_command {
 
 meshsync_status msy_command_init(struct msy_command *command,
                                  const meshsync_dependents_options *options, meshsync_error *error);
+/* Gets the current columns of a collection. Close *table afterwards, also after a failure. */
+meshsync_status msy_dependents_columns(meshsync_space *space, const char *name,
+                                       meshsync_table **table, meshsync_table_info *info,
+                                       meshsync_error *error);
 /* Appends shell syntax as it is. */
 void msy_command_raw(struct msy_command *command, const char *text);
 /* Appends "meshnode", the folder and the verb. */

@@ -453,16 +453,12 @@ static meshsync_status copies_visit_profile(const struct msy_versions *at, meshs
 /* Profiles are usually published in another space. */
 static meshsync_status copies_find_profiles(struct copies *search)
 {
-    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
     meshsync_space *own = search->erased->space, *space = NULL;
     meshsync_error *error = search->call.error;
     meshsync_table *table = NULL;
     search->table.size = sizeof search->table;
     meshsync_status status =
-        meshsync_table_open(own, search->erased->info.name, &options, &table, error);
-    if (status == MESHSYNC_OK) {
-        status = meshsync_table_get_info(table, NULL, &search->table, error);
-    }
+        msy_dependents_columns(own, search->erased->info.name, &table, &search->table, error);
     for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
         status = meshsync_space_at(meshsync_space_node(own), i, &space);
         status = status == MESHSYNC_OK && space != own ? copies_list(search, space) : status;

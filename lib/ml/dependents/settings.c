@@ -71,7 +71,8 @@ static meshsync_status settings_policy(struct settings *at)
     msy_command_verb(&at->command, "collection --guard off --ttl off --history off");
     msy_command_arguments(&at->command, at->space_name, at->name, NULL);
     return settings_report(
-        at, "policy", "the guard, TTL and retention period also apply to a new table of this name");
+        at, "policy",
+        "a new table of this name gets the old policy, which can be removed only then");
 }
 
 static meshsync_status settings_folder(struct settings *at)
