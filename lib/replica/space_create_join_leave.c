@@ -287,8 +287,10 @@ static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_sp
         status = msy_refusal_now(replica, space, &refusal);
     }
     msy_query_fini(&query);
-    /* A refusal does not come back through a relay, so a new ticket always replaces the old. */
-    *reason = refusal.reason == MESHSYNC_REFUSAL_NOT_SYNCED && ticket->has_mailbox
+    /* A refusal does not come back through a relay or a bundle. A new ticket therefore replaces the
+     * old if it names a mailbox, or if the old one could give rights that it withholds. */
+    const bool limits = ticket->role != 0 && ticket->role != MSY_ACTIONS_ALL;
+    *reason = refusal.reason == MESHSYNC_REFUSAL_NOT_SYNCED && (ticket->has_mailbox || limits)
                   ? MESHSYNC_REFUSAL_UNSPECIFIED
                   : refusal.reason;
     return status;

@@ -46,7 +46,7 @@ def folders(place, checks):
     (directory / "note").write_text("text")
     do(node, "space", "leave", "s", "--erase")
     found(node)
-    checks.equal(do(node, "folder", "status", "s"), [], "a new space does not get the folder")
+    checks.equal(do(node, "folder", "status", "s")[0]["folders"], [], "a new space has no folder")
     checks.that((directory / "note").exists(), "the files stay")
 
 
@@ -56,7 +56,6 @@ def a_second_ticket(place, checks):
     do(guest, "space", "join", ticket(founder))
     first = do(founder, "space", "invite", "s", "--list")[0]["id"]
     do(founder, "space", "invite", "s", "--withdraw", first)
-    do(guest, "space", "leave", "s")
     joined = do(guest, "space", "join", ticket(founder, "--role", "reader"))[0]
     checks.equal(joined["role"], "reader", "join names the role")
     assert founder.start()

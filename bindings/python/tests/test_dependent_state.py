@@ -149,7 +149,6 @@ def test_a_second_ticket_sets_the_role(team, caplog, uses):
     time.sleep(0.005)
     team[0].withdraw(next(one for one in team[0].invitations() if one.id not in known))
     team.send(0, 1)
-    late.leave()
     late = team.nodes[3].join(team[1].invite(role="reader", uses=uses))
     for step in ((3, 1), (1, 3), (1, 0), (0, 1, 3)):
         assert late.info()["role"] == "reader"
