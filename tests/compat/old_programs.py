@@ -56,6 +56,9 @@ REWORDED = {
     ("0.3", "tests/e2e/test_cli.py"): [('"1 d"', '"1 day"')],
     ("0.3", "bindings/python/tests/test_signatures.py"): [
         ('1.5, "1"]', '1.5, "1M" if parameter.name.startswith("bytes_") else "1"]')],
+    # A restored node took a missing ledger entry as proof that nothing was spent.
+    ("0.3", "bindings/python/tests/test_federated.py"): [
+        ('set_budget("other", **NOISE)', 'set_budget("other", **NOISE, spent=0)')],
     ("0.3", "bindings/python/tests/test_times.py"): [
         (' "1 h",', ""), (' "1h ", ".5h", "1.h",', "")],
     ("0.3", "bindings/python/tests/test_messages.py"): [

@@ -340,6 +340,52 @@ def test_a_restored_node_continues_from_the_published_total(sites):
     assert spend(sites, ids[2]) and not spend(sites, ids[3])
 
 
+@pytest.mark.parametrize("published", [False, True])
+def test_a_restored_budget_counts_a_space_that_the_backup_lacks(sites, published):
+    ids = open_tasks(sites, 1)
+    assert not published or spend(sites, ids[0])
+    sites.nodes[2].backup(sites.folder / "backup")
+    other = sites.nodes[2].space("other")
+    sites.nodes[0].join(other.invite()).create_bundle(sites.folder / "joined", encrypt=False)
+    sites.nodes[2].apply_bundle(sites.folder / "joined")
+    task = other.create_task("t", size=2, clip=1, rounds=3, contributors=sites.ids[::2],
+                             aggregators=sites.ids[2:], **NOISE)
+    task.aggregate(once=True)
+    other.task(task.id, budget="people").submit(1, [1, 1])
+    before = sites.nodes[2].budget("people")
+    sites.sync()
+    sites.restore(2)
+    sites.sync()
+    if published:
+        assert sites.nodes[2].set_budget("people", **NOISE) == before
+    else:
+        assert sites[0].ledger() == []
+        with pytest.raises(ms.Refused, match="current total"):
+            sites.nodes[2].set_budget("people", **NOISE)
+
+
+@pytest.mark.parametrize("event", ["undo", "delete", "leave", "assume"])
+def test_a_restored_budget_trusts_only_a_current_total(sites, event):
+    ids = open_tasks(sites, 2)
+    assert spend(sites, ids[0])
+    sites.nodes[2].backup(sites.folder / "backup")
+    early = sites[2].version
+    assert spend(sites, ids[1])
+    before = sites.nodes[2].budget("people")
+    if event == "undo":
+        sites[2].undo(to=early)
+    elif event == "delete":
+        del sites[2].maps("meshsync.budgets")[sites.ids[2]]
+    sites.sync()
+    sites.restore(2)
+    {"leave": sites[2].leave, "assume": sites[2].assume_caught_up}.get(event, sites.sync)()
+    if event == "undo":
+        assert sites.nodes[2].set_budget("people", **NOISE) == before
+    else:
+        with pytest.raises(ms.Refused, match="current total"):
+            sites.nodes[2].set_budget("people", **NOISE)
+
+
 @pytest.mark.parametrize("had_synced", [False, True])
 def test_a_repair_does_not_hide_a_restore(sites, had_synced):
     def damage_and_repair(folder):
@@ -354,7 +400,7 @@ def test_a_repair_does_not_hide_a_restore(sites, had_synced):
     online = {"network": True, "peers": sites.nodes[0].addresses, "lan": False}
     if had_synced:
         sites.reopen(2, **online)
-        sites.nodes[2].set_budget("other", **NOISE)
+        sites.nodes[2].set_budget("other", **NOISE, spent=0)
     sites.reopen(2, damage_and_repair)
     with pytest.raises(ms.Refused, match="has no space"):
         sites.nodes[2].set_budget("people", **NOISE)

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Privacy budgets. A private file decides what may be spent. The replicated ledger, which any
  * writer can delete, can only add to what the file has counted. */
+#include <poll.h>
 #include <stdio.h>
 
 #include "ml/federated/task.h"
 
-enum { BUDGET_SYNC_MS = 10000 }; /* Peers confirm a state after 2 seconds without writes. */
-/* This private file exists once a restored node has been in sync. */
-static const char budget_synced[] = "meshsync.synced";
+enum { BUDGET_SYNC_MS = 10000, BUDGET_POLL_MS = 20 }; /* The wait for one space to catch up. */
+enum { BUDGET_HISTORY_MAX = 256 }; /* Changes of an entry that are searched for an undone total. */
 
 struct budget {
     meshsync_node *node;
@@ -16,6 +16,7 @@ struct budget {
     struct msy_fed_account *account;
     double epsilon, delta; /* The arguments of meshsync_budget_set(). */
     const double *spent;
+    uint32_t entries;         /* Counts the ledger entries that were merged. */
     struct msy_fed_view view; /* The arguments of msy_fed_put_charged(). */
     const struct msy_fed_draft *input;
     meshsync_status status;
@@ -58,6 +59,7 @@ static meshsync_status budget_merge_entry(struct budget *at, meshsync_space *spa
                             " of space \"%s\"; delete it",
                             id, at->name, meshsync_space_name(space));
         }
+        at->entries += 1;
         if (takes_limit) {
             at->account->epsilon = other.epsilon;
             at->account->delta = other.delta;
@@ -67,27 +69,111 @@ static meshsync_status budget_merge_entry(struct budget *at, meshsync_space *spa
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
 }
 
-/* Merges what this device has published in any space, under any of its keys. */
+/* Merges the totals that an undo or a delete has removed from a device's entry. */
+static meshsync_status budget_merge_history(struct budget *at, meshsync_space *space,
+                                            const uint8_t *device)
+{
+    char id[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    struct msy_fed_account other;
+    meshsync_history *history = NULL;
+    meshsync_hex_format(device, MESHSYNC_NODE_ID_BYTES, id);
+    const meshsync_bytes parts[] = {meshsync_bytes_of(id), meshsync_bytes_of(at->name)};
+    meshsync_status status = meshsync_history_open(
+        space, MSY_FED_LEDGER, &(meshsync_path){parts, 2}, &history, &at->error);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < BUDGET_HISTORY_MAX; i++) {
+        meshsync_history_change change = {.size = sizeof change};
+        status = meshsync_history_next(history, &change, &at->error);
+        if (status != MESHSYNC_OK || change.ops_count == 0 ||
+            memcmp(change.device, device, sizeof change.device) != 0) {
+            continue;
+        }
+        const meshsync_value *value = &change.ops[change.ops_count - 1].value;
+        if (value->type == MESHSYNC_VALUE_BYTES && msy_fed_account_parse(value->bytes, &other) &&
+            !msy_fed_account_merge(at->account, &other)) {
+            status = msy_fail(
+                &at->error, MESHSYNC_E_LIMIT,
+                "budget \"%s\" was restored too often; state what the budget has spent", at->name);
+        }
+    }
+    meshsync_history_close(history);
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_TYPE
+               ? MESHSYNC_OK
+               : status;
+}
+
+/* Merges what this device has published in a space, under any of its keys. */
+static meshsync_status budget_merge_space(struct budget *at, meshsync_space *space, bool history)
+{
+    uint8_t self[MESHSYNC_NODE_ID_BYTES] = {0};
+    uint8_t id[sizeof self];
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_status status = meshsync_node_id(at->node, self);
+    memcpy(id, self, sizeof id);
+    at->entries = 0;
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, &at->error) : status;
+    for (uint32_t age = 0; status == MESHSYNC_OK; age++) {
+        status = budget_merge_entry(at, space, snapshot, id);
+        status = status == MESHSYNC_OK && history ? budget_merge_history(at, space, id) : status;
+        status = status == MESHSYNC_OK
+                     ? meshsync_access_previous_at(space, self, age, id, &at->error)
+                     : status;
+    }
+    meshsync_snapshot_close(snapshot);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 static meshsync_status budget_merge_ledgers(struct budget *at)
 {
-    uint8_t self[MESHSYNC_NODE_ID_BYTES];
     meshsync_space *space = NULL;
-    meshsync_status status = meshsync_node_id(at->node, self);
+    meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0;
          status == MESHSYNC_OK && (status = meshsync_space_at(at->node, i, &space)) == MESHSYNC_OK;
          i++) {
-        uint8_t id[sizeof self];
-        meshsync_snapshot *snapshot = NULL;
-        memcpy(id, self, sizeof id);
-        status = meshsync_snapshot_open(space, &snapshot, &at->error);
-        for (uint32_t age = 0; status == MESHSYNC_OK; age++) {
-            status = budget_merge_entry(at, space, snapshot, id);
-            status = status == MESHSYNC_OK
-                         ? meshsync_access_previous_at(space, self, age, id, &at->error)
-                         : status;
+        status = budget_merge_space(at, space, false);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Like budget_merge_space(). Sets *follows if the space has an entry that each charge updates. */
+static meshsync_status budget_find_entry(struct budget *at, meshsync_space *space, bool history,
+                                         bool *follows)
+{
+    uint8_t self[MESHSYNC_NODE_ID_BYTES];
+    const meshsync_access_question question = {.size = sizeof question,
+                                               .device = self,
+                                               .collection = MSY_FED_LEDGER,
+                                               .action = MESHSYNC_ACTION_WRITE};
+    meshsync_access access = {.size = sizeof access};
+    meshsync_status status = meshsync_node_id(at->node, self);
+    status = status == MESHSYNC_OK ? budget_merge_space(at, space, history) : status;
+    if (status == MESHSYNC_OK && at->entries > 0) {
+        status = meshsync_access_explain(space, &question, &access, &at->error);
+    }
+    *follows = status == MESHSYNC_OK && access.allowed != 0;
+    return status;
+}
+
+/* Updates the budget's entries in the other spaces, since a backup may know only one of them. A
+ * space without an entry learns nothing. */
+static meshsync_status budget_spread(struct budget *at, meshsync_bytes entry)
+{
+    uint8_t self[MESHSYNC_NODE_ID_BYTES] = {0};
+    char id[2 * sizeof self + 1];
+    const meshsync_value value = meshsync_value_bytes(entry.data, entry.len);
+    meshsync_space *space = NULL;
+    meshsync_status status = meshsync_node_id(at->node, self);
+    meshsync_hex_format(self, sizeof self, id);
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && (status = meshsync_space_at(at->node, i, &space)) == MESHSYNC_OK;
+         i++) {
+        bool follows = false;
+        if (space != at->view.task->space) {
+            status = budget_find_entry(at, space, false, &follows);
         }
-        meshsync_snapshot_close(snapshot);
-        status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+        if (follows) {
+            status = meshsync_put_field(space, MSY_FED_LEDGER, meshsync_bytes_of(id),
+                                        meshsync_bytes_of(at->name), &value, NULL, &at->error);
+        }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
@@ -160,7 +246,8 @@ static void budget_charge_locked(void *user)
         uint8_t entry[MSY_FED_ACCOUNT_BYTES_MAX];
         struct msy_fed_draft input = *at->input;
         input.account = msy_fed_account_encode(account, entry);
-        at->status = msy_fed_put(&at->view, &input);
+        at->status = budget_spread(at, input.account);
+        at->status = at->status == MESHSYNC_OK ? msy_fed_put(&at->view, &input) : at->status;
     }
 }
 
@@ -177,52 +264,64 @@ meshsync_status msy_fed_put_charged(const struct msy_fed_view *view,
     return budget_update(&at, budget_charge_locked, view->error);
 }
 
-/* A restored node learns only from its peers what it spent after the backup. */
-static meshsync_status budget_require_sync(struct budget *at)
+/* Waits for a space to catch up. Sets *informed if it has done so with another member's help. */
+static meshsync_status budget_await(struct budget *at, meshsync_space *space, bool *informed)
+{
+    meshsync_catch_up state = {.size = sizeof state};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t waited_ms = 0;
+         (status = meshsync_space_catch_up_get(space, &state, &at->error)) == MESHSYNC_OK &&
+         state.caught_up == 0;
+         waited_ms += BUDGET_POLL_MS) {
+        if (waited_ms >= BUDGET_SYNC_MS ||
+            meshsync_wait(space, NULL, 1, 0, NULL) == MESHSYNC_E_UNREACHABLE) {
+            return msy_fail(
+                &at->error, MESHSYNC_E_REFUSED,
+                "this node was restored from a backup, and space \"%s\" is not in sync with "
+                "another member; sync and try again, or state what the budget has spent",
+                meshsync_space_name(space));
+        }
+        (void)poll(NULL, 0, BUDGET_POLL_MS);
+    }
+    /* A restore by release 0.3 has recorded no gap. */
+    *informed = state.route == MESHSYNC_ROUTE_NONE
+                    ? state.heard != 0
+                    : state.route != MESHSYNC_ROUTE_ALONE && state.route != MESHSYNC_ROUTE_ASSUMED;
+    return status;
+}
+
+/* A restored node learns only from a current ledger entry what it has spent. Without one, it may
+ * have spent anything: in a space that it no longer knows, or before the entry was erased. */
+static meshsync_status budget_recover(struct budget *at)
 {
     int32_t lost = 0;
-    bool has_space = false;
-    uint8_t none = 0;
-    size_t len = 0;
+    bool known = false;
     meshsync_space *space = NULL;
     meshsync_status status = meshsync_private_lost(at->node, &lost, &at->error);
-    /* An earlier sync does not count after a repair, which discards the ledgers. */
-    if (status != MESHSYNC_OK || lost == 0 ||
-        (lost == 1 &&
-         meshsync_private_read(at->node, budget_synced, &none, 0, &len, NULL) == MESHSYNC_OK)) {
+    if (status != MESHSYNC_OK || lost == 0) {
         return status;
     }
     for (uint32_t i = 0;
          status == MESHSYNC_OK && (status = meshsync_space_at(at->node, i, &space)) == MESHSYNC_OK;
          i++) {
         meshsync_space_info info = {.size = sizeof info};
+        bool informed = false;
+        bool follows = false;
         status = meshsync_space_get_info(space, &info, &at->error);
         if (status == MESHSYNC_OK && info.left == 0) {
-            has_space = true;
-            status = meshsync_wait_agreed(space, NULL, 1, BUDGET_SYNC_MS, &at->error);
+            status = budget_await(at, space, &informed);
         }
-        if (status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_UNREACHABLE) {
-            return msy_fail(
-                &at->error, MESHSYNC_E_REFUSED,
-                "this node was restored from a backup, and space \"%s\" is not in sync with a "
-                "peer; run the node and try again, or state what the budget has spent",
-                info.name);
-        }
+        status = status == MESHSYNC_OK ? budget_find_entry(at, space, true, &follows) : status;
+        known = known || (informed && follows);
     }
-    if (status == MESHSYNC_E_END && !has_space) {
+    if (status == MESHSYNC_E_END && !known) {
         return msy_fail(&at->error, MESHSYNC_E_REFUSED,
-                        "this node was restored from a backup, and has no space; join all its "
-                        "spaces again, or state what the budget has spent");
+                        "this node was restored from a backup, and has no space with a current "
+                        "total of budget \"%s\"; join its spaces again, or state what the budget "
+                        "has spent",
+                        at->name);
     }
-    return status == MESHSYNC_E_END
-               ? meshsync_private_write(at->node, budget_synced, msy_bytes(NULL, 0), &at->error)
-               : status;
-}
-
-static void budget_sync_locked(void *user)
-{
-    struct budget *at = user;
-    at->status = budget_require_sync(at);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 static void budget_set_locked(void *user)
@@ -234,10 +333,7 @@ static void budget_set_locked(void *user)
         (status == MESHSYNC_E_STORE_CORRUPT && at->spent != NULL)) {
         account->lives_count = 1;
         randombytes_buf(&account->lives[0].id, sizeof account->lives[0].id);
-        status = at->spent != NULL ? MESHSYNC_OK
-                                   : meshsync_private_locked(at->node, budget_synced,
-                                                             budget_sync_locked, at, &at->error);
-        status = status == MESHSYNC_OK ? at->status : status;
+        status = at->spent != NULL ? MESHSYNC_OK : budget_recover(at);
     }
     status = status == MESHSYNC_OK ? budget_merge_ledgers(at) : status;
     if (status == MESHSYNC_OK && at->spent != NULL && *at->spent > 0) {
