@@ -20,11 +20,26 @@ void warn_if_not_admitted(struct cli_context *ctx, meshsync_space *space)
     }
 }
 
+/* These commands build on earlier decisions, which a restored node may have forgotten. */
+static void warn_if_not_caught_up(struct cli_context *ctx)
+{
+    static const char *const commands[] = {"access ", "space invite", "rollout", "undo", "erase"};
+    meshsync_catch_up state = {.size = sizeof state};
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        if (strncmp(ctx->command->name, commands[i], strlen(commands[i])) == 0 &&
+            meshsync_space_catch_up_get(ctx->space, &state, NULL) == MESHSYNC_OK &&
+            state.caught_up == 0 && state.has_data != 0) {
+            cli_warn(ctx, "%s", state.message);
+        }
+    }
+}
+
 void warn_if_write_stays_local(struct cli_context *ctx)
 {
     const struct cli_args *args = &ctx->args;
     const cli_handler handler = ctx->command->handler;
     const bool local = handler == cmd_space_leave || handler == cmd_space_compact ||
+                       handler == cmd_space_caught_up ||
                        strncmp(ctx->command->name, "content ", strlen("content ")) == 0;
     const bool reads = (ctx->command->flags & CLI_WRITES) == 0 ||
                        cli_given(args, CLI_OPT_DRY_RUN) || cli_given(args, CLI_OPT_INVITES) ||
@@ -33,6 +48,7 @@ void warn_if_write_stays_local(struct cli_context *ctx)
                        (handler == cmd_erase && args->argc == 1);
     if (ctx->space != NULL && !local && !reads) {
         warn_if_not_admitted(ctx, ctx->space);
+        warn_if_not_caught_up(ctx);
     }
 }
 

@@ -102,7 +102,7 @@ meshsync_status msy_gap_open(const struct msy_gap_space *space, meshsync_gap cau
     meshsync_status status =
         keeps_data ? msy_gap_get(space, &gap) : msy_gap_read(space->txn, space->row->id, &gap);
     const uint8_t flags = keeps_data ? gap.flags & MSY_GAP_HAS_DATA : 0;
-    if (cause == MESHSYNC_GAP_JOINED && gap.cause != MESHSYNC_GAP_NONE) {
+    if (!keeps_data && gap.cause != MESHSYNC_GAP_NONE) { /* An earlier copy was erased. */
         cause = MESHSYNC_GAP_REJOINED;
     }
     gap = (struct msy_history_gap){.cause = (uint8_t)cause, .flags = flags};

@@ -257,12 +257,6 @@ static meshsync_status bundle_applied(void *user, struct msy_bundle *bundle, mes
                      ? msy_files_archive_index(archive, space, &archive->counts.missing)
                      : status;
     }
-    if (status == MESHSYNC_OK && has_files && bundle->info.changes + bundle->info.snapshots > 0 &&
-        bundle->info.pending == 0 && !atomic_load(&space->synced)) {
-        static const struct msy_files_request request = {.op = MSY_FILES_BUNDLED,
-                                                         .flags = MSY_FILES_DURABLE};
-        status = msy_requests_call(space, &request, NULL, 0, error);
-    }
     if (status == MESHSYNC_OK && has_files) { /* Folders install the files, also while offline. */
         status = msy_files_hooks.commit_folders(space, error);
     }

@@ -16,8 +16,6 @@ struct msy_cstore;
 #define MSY_FILES_FOLDERS "folders"
 /* The prefix of the content store's rows with the settings of folders, which backups include. */
 #define MSY_FILES_FOLDER_ROWS "s"
-/* This row exists once a bundle has brought what a first sync would. */
-#define MSY_FILES_BUNDLED_ROW "b"
 
 /* How lib/files calls lib/folder, in the owning process only. */
 struct msy_folder_hooks {

@@ -21,6 +21,7 @@
 #include "files/spaces.h"
 #include "files/tag_scan.h"
 #include "files/worker.h"
+#include "node/catch_up.h"
 #include "node/share_client.h"
 
 enum {
@@ -509,8 +510,9 @@ static meshsync_status call_import(struct call *call)
 
 static meshsync_status requests_bundled(struct call *call)
 {
-    const meshsync_bytes key = msy_key_name(MSY_FILES_BUNDLED_ROW);
-    return msy_cstore_row_put(call->own->store, key, key);
+    const struct msy_gap_report report = {.route = MESHSYNC_ROUTE_BUNDLE,
+                                          .source = MSY_SOURCE_UNDATED};
+    return msy_catch_up_report(call->space, &report, call->error);
 }
 
 /* ---- Dispatch ---- */

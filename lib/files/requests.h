@@ -33,7 +33,7 @@ enum msy_files_op {
     MSY_FILES_IMPORT,    /* data (records of a bundle): struct msy_files_archive_counts. */
     MSY_FILES_SECURE,  /* wait_ms: state, which is done once tagged files of folders are copied. */
     MSY_FILES_ABANDON, /* Roots. */
-    MSY_FILES_BUNDLED, /* Writes MSY_FILES_BUNDLED_ROW. */
+    MSY_FILES_BUNDLED, /* A client of release 0.3 has applied a bundle. */
     MSY_FILES_FOLDER,  /* Completes erasures in the folders or, with number 1, commits them. */
     MSY_FILES_OPS
 };

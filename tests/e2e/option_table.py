@@ -174,6 +174,9 @@ COMMANDS = {
     "space info": Command("space info s"),
     "space join": Command("space join {ticket}", {"as": Option("a", "b", ""),
                                                   **creating("space join {ticket}")}),
+    "space caught-up": Command("space caught-up s", {
+        "assume": Option(shown_by="tests/connect/test_lifecycle.py"),
+        "timeout": replace(SECONDS, shown_by="tests/connect/test_lifecycle.py")}),
     "space leave": Command("space leave s", {"erase": FLAG}, "space list"),
     "space compact": Command("space compact v1", {
         "keep": SPAN, "dry-run": FLAG,

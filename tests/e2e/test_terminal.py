@@ -173,6 +173,7 @@ def cases(world):
         "access revoke": [Case(SPACE, other, "--dry-run"), Case(SPACE, other)],
         "access replace": [quiet(SPACE, other, world["here"])],
         "access recover": [quiet(SPACE, data=EVIL.encode())],
+        "space caught-up": [quiet(SPACE)],
         "space leave": [Case(SPACE)],
         "key status": [quiet()],
         "key protect": [Case("--secret-file", EVIL, "--secret-file", "other")],

@@ -24,7 +24,7 @@ LINES = {
     "diff": "s", "tag": "s new", "undo": "s --dry-run", "collection": "s policy --type register",
     "lineage": "s r", "profile": "s r",
     "rules": "s r", "quarantine": "s r",
-    "branch": "s r copy",
+    "branch": "s r copy", "space caught-up": "s",
     "task aggregate": f"s {0:064}", "task submit": f"s {0:064} -", "task result": f"s {0:064} 1",
     "space compact": "s --dry-run", "space invite": "s", "content info": "s files k",
     "content pin": "s p files", "folder sync": "f", "folder get": "f", "folder restore": "f"}

@@ -254,7 +254,15 @@ meshsync_status case_version(struct api_world *world)
 {
     meshsync_token token = {0};
     char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_catch_up state = {.size = sizeof state};
     meshsync_status status = meshsync_space_wait_synced(world->spaces[0], 0, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_space_assume_caught_up(world->spaces[0], &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_space_catch_up_get(world->spaces[0], &state, &world->error);
+        assert_int_equal(state.caught_up, status == MESHSYNC_OK);
+    }
     if (status == MESHSYNC_OK) {
         status = meshsync_space_version(world->spaces[0], &token, &world->error);
     }

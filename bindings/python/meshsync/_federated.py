@@ -355,8 +355,8 @@ class BudgetMixin(_core.Node):
                    spent: float | None = None) -> Budget:
         """Create a privacy budget or change its limit. This never lowers what it has spent.
 
-        A node that was restored from a backup must be in sync with its peers, unless `spent` gives
-        the epsilon that the budget is known to have used.
+        A node that was restored from a backup must have caught up and find a published total,
+        unless `spent` gives the epsilon that the budget is known to have used.
         """
         known = () if spent is None else (_real("spent", spent),)
         return Budget(*_core.budget(self, text("name", name), _real("epsilon", epsilon),

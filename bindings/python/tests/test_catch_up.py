@@ -87,7 +87,7 @@ def test_only_a_new_and_complete_bundle_counts(lab):
     lab["a"].name_device("office")
     base = lab.bundle("a")
     lab.restore("b")
-    for useless in (old, lab.bundle("a", base=base), lab.bundle("b")):
+    for useless in (old, lab.bundle("a", since=base), lab.bundle("b")):
         lab.nodes["b"].apply_bundle(useless)
         assert lab.state("b") == (False, "restored", None)
     lab.send("a", "b")

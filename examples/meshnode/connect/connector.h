@@ -65,6 +65,7 @@ struct connector {
     const struct connector_settings *settings;
     meshsync_space *space; /* Joined and not left when the attempt began. */
     char space_id[2 * MESHSYNC_SPACE_ID_BYTES + 1];
+    meshsync_catch_up catch_up; /* When the attempt began. */
     bool resync; /* Stays set, even across restarts of the node, until connector_resync_done(). */
     struct supervisor *supervisor;
 };
@@ -131,8 +132,9 @@ void connector_blocked(struct connector *connector, const char *reason);
 /* Says whether work is waiting. The lag counts from `since_ms` (Unix time), and keeps growing
  * between attempts. 0 means that the connector has caught up. */
 void connector_behind(struct connector *connector, uint64_t since_ms);
-/* Shows the connector as a standby until connector_spawn(). `owner` is hexadecimal, or NULL. */
-void connector_standby(struct connector *connector, const char *owner);
+/* Shows the connector as a standby until connector_spawn(). `owner` is hexadecimal, or NULL.
+ * `problem` says why it cannot take over, or is "". */
+void connector_standby(struct connector *connector, const char *owner, const char *problem);
 void connector_log(const struct connector *connector, int32_t level, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 

@@ -7,11 +7,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "audit/local.h"
+#include "connect/failover_nodes.h"
+#include "connect/record_copy.h"
+
 #define OVERLAP_REASON "the connector has run in two places at once"
 
 enum {
-    FAILOVER_GRACE_MS = 10000, /* Lets an owner restart without losing the connector. */
-    FAILOVER_SYNC_MS = 30000   /* How long a starting node waits to hear from its peers. */
+    FAILOVER_GRACE_MS = 10000,  /* Lets an owner restart without losing the connector. */
+    FAILOVER_REDIAL_MS = 30000, /* How long an owner may take to return to a restarted relay. */
+    FAILOVER_SYNC_MS = 30000    /* How long a starting node waits to hear from its peers. */
 };
 
 struct standby {
@@ -24,9 +29,15 @@ struct standby {
     bool acquired;
     uint64_t vacant_ms; /* Since when `vacant_of` has been unavailable, or 0. */
     char vacant_of[RECORD_ID_BYTES];
-    uint64_t loss_ms;        /* The last loss of a member that needs no further probe. */
-    uint64_t probed;         /* The serial in the last probe, or 0. */
-    uint64_t receipt_ms;     /* When the next receipt may be written. */
+    uint64_t loss_ms;    /* The last loss of a member that needs no further probe. */
+    uint64_t probed;     /* The serial in the last probe, or 0. */
+    uint64_t receipt_ms; /* When the next receipt may be written. */
+    struct {
+        uint64_t serial, seen_ms; /* The record's serial, and when it last changed. */
+        uint64_t probe_unix_ms;   /* When the last probe was written. */
+        uint64_t silent_ms;       /* When an owner that has not answered counts as dead. */
+        bool answered;            /* A write of the owner has come through the relay. */
+    } relayed;
     meshsync_cursor scanned; /* No data lies between the last receipt and this cursor. */
 };
 
@@ -53,55 +64,6 @@ static void failover_disturbed(struct failover *own)
     meshsync_queue_close(own->queue);
     own->queue = NULL;
     failover_due(own, own->looked_ms + FAILOVER_LOOK_MS);
-}
-
-static bool failover_may_write(struct failover *own, const uint8_t *id, bool *allowed)
-{
-    const meshsync_access_question question = {.size = sizeof question,
-                                               .device = id,
-                                               .collection = RECORD_COLLECTION,
-                                               .action = MESHSYNC_ACTION_WRITE};
-    meshsync_access access = {.size = sizeof access};
-    const meshsync_status status =
-        meshsync_access_explain(own->connector->space, &question, &access, &own->error);
-    *allowed = access.allowed != 0;
-    return failover_check(own, status);
-}
-
-static bool member_is_live(const meshsync_member_info *member)
-{
-    return member->state == MESHSYNC_MEMBER_ALIVE || member->state == MESHSYNC_MEMBER_SUSPECT;
-}
-
-static bool failover_list_nodes(struct failover *own)
-{
-    const struct connector *connector = own->connector;
-    meshsync_member_info member = {.size = sizeof member};
-    for (size_t i = 0; i < CONNECTOR_NODES_MAX; i++) {
-        own->nodes[i].live = false;
-    }
-    for (uint32_t i = 0; meshsync_member_at(connector->node, i, &member) == MESHSYNC_OK; i++) {
-        struct failover_node node = {.live = false};
-        memcpy(node.id, member.id, sizeof node.id);
-        meshsync_hex_format(node.id, sizeof node.id, node.hex);
-        const size_t rank = record_rank(connector, node.hex);
-        if (!member_is_live(&member) && member.since_ms > own->loss_ms) {
-            own->loss_ms = member.since_ms;
-        }
-        if (rank == CONNECTOR_NODES_MAX) {
-            continue;
-        }
-        if (member_is_live(&member) && !failover_may_write(own, node.id, &node.live)) {
-            return false;
-        }
-        if (!own->nodes[rank].live || record_same_node(connector, node.hex, own->nodes[rank].hex)) {
-            own->nodes[rank] = node;
-        } else if (node.live && !record_same_node(connector, own->nodes[rank].hex, node.hex)) {
-            return connector_fail(own->connector, "nodes: %s matches two nodes; give more digits",
-                                  connector->settings->nodes.items[rank]);
-        }
-    }
-    return true;
 }
 
 bool failover_look(struct failover *own)
@@ -151,21 +113,15 @@ bool failover_wait(struct failover *own, bool lines, struct pollfd *fds, size_t 
 static bool standby_remember(struct standby *standby, bool owned, bool replaced)
 {
     struct failover *own = standby->own;
-    meshsync_cursor end;
-    char cursor[2 * MESHSYNC_CURSOR_BYTES_MAX];
-    char text[sizeof cursor + 48];
+    char text[48];
     if (standby->remembered && standby->owned == owned && standby->replaced == replaced) {
         return true;
-    }
-    if (!failover_check(own, meshsync_space_cursor(own->connector->space, &end, &own->error))) {
-        return false;
     }
     standby->remembered = true;
     standby->owned = owned;
     standby->replaced = replaced;
-    meshsync_cursor_format(&end, cursor);
-    (void)snprintf(text, sizeof text, "[%" PRIu64 ",%d,%d,\"%s\"]",
-                   own->connector->daemon->started_unix_ms, owned, replaced, cursor);
+    (void)snprintf(text, sizeof text, "[%" PRIu64 ",%d,%d]",
+                   own->connector->daemon->started_unix_ms, owned, replaced);
     return connector_save(own->connector, "failover", text);
 }
 
@@ -187,8 +143,6 @@ static bool standby_recall(struct standby *standby)
 {
     struct connector *connector = standby->own->connector;
     char *text = NULL;
-    const char *cursor = NULL;
-    meshsync_cursor parsed;
     json_int_t started_ms = 0;
     int owned = 0;
     int replaced = 0;
@@ -196,14 +150,12 @@ static bool standby_recall(struct standby *standby)
         return false;
     }
     json_t *json = text != NULL ? json_loads(text, 0, NULL) : NULL;
-    const bool known = json_unpack(json, "[I,i,i,s]", &started_ms, &owned, &replaced, &cursor) == 0;
+    const bool known = json_unpack(json, "[I,i,i]", &started_ms, &owned, &replaced) == 0;
     const bool current = known && (uint64_t)started_ms == connector->daemon->started_unix_ms;
-    /* The peers of a restored node may hold later positions of its own sources. */
-    const bool restored = known && !cursor_parse(connector, cursor, &parsed);
     standby->remembered = current;
     standby->owned = current && owned != 0;
     standby->replaced = current && replaced != 0;
-    standby->synced = current || (connector->settings->nodes.count == 0 && !restored);
+    standby->synced = current || connector->settings->nodes.count == 0;
     json_decref(json);
     free(text);
     return true;
@@ -247,12 +199,15 @@ bool failover_has_peer(const struct failover *own, const char *id)
     return false;
 }
 
+/* Another node may have taken over while this one was down. */
 static bool standby_is_synced(const struct failover *own)
 {
     const struct connector *connector = own->connector;
     meshsync_space_info info = {.size = sizeof info};
-    return own->looked_ms >= connector->daemon->started_ms + FAILOVER_SYNC_MS ||
-           failover_has_peer(own, NULL) ||
+    meshsync_catch_up state = {.size = sizeof state};
+    return own->looked_ms >= connector->daemon->started_ms + FAILOVER_SYNC_MS || own->route.none ||
+           (meshsync_space_catch_up_get(connector->space, &state, NULL) == MESHSYNC_OK &&
+            state.heard != 0) ||
            (meshsync_space_get_info(connector->space, &info, NULL) == MESHSYNC_OK &&
             info.members <= 1);
 }
@@ -295,6 +250,35 @@ static bool standby_may_doubt(const struct failover *own)
     return !connected || failover_has_peer(own, NULL);
 }
 
+/* Returns the owner if only the relay can show whether it is alive. */
+static const struct failover_node *standby_relayed_owner(const struct failover *own)
+{
+    const size_t rank = record_rank(own->connector, own->view.value.owner);
+    return rank < CONNECTOR_NODES_MAX && own->nodes[rank].relayed ? &own->nodes[rank] : NULL;
+}
+
+/* Silence counts only while a probe is in the mailbox, and the owner has had time to read it. */
+static bool standby_relayed_is_live(struct standby *standby, const struct failover_node *owner)
+{
+    const struct failover *own = standby->own;
+    const uint64_t serial = own->view.value.serial;
+    if (standby->relayed.serial != serial) {
+        standby->relayed.answered = standby->relayed.serial != 0;
+        standby->relayed.serial = serial;
+        standby->relayed.seen_ms = own->looked_ms;
+        standby->relayed.silent_ms = 0;
+    }
+    if (!own->route.relay_works) {
+        standby->relayed.silent_ms = own->looked_ms + FAILOVER_REDIAL_MS + FAILOVER_PROBE_MS;
+        return !owner->listed || standby->relayed.answered; /* Otherwise membership decides. */
+    }
+    if ((standby->probed != serial || own->route.exchanged_ms < standby->relayed.probe_unix_ms) &&
+        standby->relayed.silent_ms < own->looked_ms + FAILOVER_PROBE_MS) {
+        standby->relayed.silent_ms = own->looked_ms + FAILOVER_PROBE_MS;
+    }
+    return own->looked_ms < standby->relayed.silent_ms;
+}
+
 static bool standby_send_receipt(struct standby *standby)
 {
     struct failover *own = standby->own;
@@ -312,7 +296,11 @@ static bool standby_send_receipt(struct standby *standby)
                               ? receipt.serial != own->view.value.serial &&
                                     !failover_has_peer(own, own->view.value.owner)
                               : receipt.lsn == 0 || standby_has_new_data(standby, &receipt.cursor);
-    if (standby->loss_ms != own->loss_ms) {
+    const bool silent = standby_relayed_owner(own) != NULL &&
+                        standby->probed != own->view.value.serial &&
+                        own->looked_ms >= standby->relayed.seen_ms + FAILOVER_PROBE_MS;
+    if (standby->loss_ms != own->loss_ms || silent) {
+        standby->relayed.probe_unix_ms = local_now_us() / 1000;
         standby->loss_ms = own->loss_ms;
         standby->probed = own->view.value.serial;
     } else if (!outdated) {
@@ -424,7 +412,7 @@ static bool standby_misses_third_node(const struct failover *own)
     const struct connector_settings *settings = own->connector->settings;
     for (size_t i = 0; i < settings->nodes.count; i++) {
         if (i != own->rank && i != record_rank(own->connector, own->view.value.owner) &&
-            !(own->nodes[i].live && failover_has_peer(own, NULL))) {
+            !(own->nodes[i].live && !own->nodes[i].relayed && failover_has_peer(own, NULL))) {
             return true;
         }
     }
@@ -481,13 +469,18 @@ static bool standby_prepare_source(struct failover *own, bool takeover, bool *di
         value->applied = 0;
         value->rewound = false;
         *dirty = true;
-        return !rewinds || standby_mark_or_rewind(own);
+        return record_copy_drop(own) && (!rewinds || standby_mark_or_rewind(own));
     }
+    if (!record_copy_recall(own)) {
+        return false;
+    }
+    *dirty = *dirty || own->view.altered;
     if (own->view.altered && value->serial == 0) {
-        return connector_fail(own->connector,
-                              "the position at " RECORD_COLLECTION "/%s is damaged; start from the "
-                              "beginning with 'meshnode connector resync'",
-                              own->key);
+        return connector_fail(
+            own->connector,
+            "the position at " RECORD_COLLECTION
+            "/%s is damaged or lost; start from the beginning with 'meshnode connector resync'",
+            own->key);
     }
     return ((rewinds && own->view.overlap) || standby_inherit(own, dirty)) &&
            (!rewinds || !(takeover || own->view.overlap) || standby_mark_or_rewind(own));
@@ -528,6 +521,15 @@ static bool standby_claim(struct standby *standby, bool mine)
     bool written = false;
     bool dirty = own->view.altered || own->view.overlap || value->released ||
                  (strcmp(value->owner, own->self) != 0 && connector->settings->nodes.count > 0);
+    /* A resync would repeat every increment. PostgreSQL's takes a snapshot, which does no harm. */
+    if (own->view.overlap && !own->view.rivals && standby->adopt == NULL &&
+        connector->settings->nodes.count <= 1 &&
+        strcmp(connector->settings->driver, "postgres") != 0) {
+        connector_log(connector, MESHSYNC_LOG_WARN,
+                      "commits that this node had lost have arrived, so their messages were read "
+                      "twice; continuing at the latest position");
+        own->view.overlap = false;
+    }
     if (own->view.overlap && !connector->resync && !source_rewinds(connector->settings) &&
         strcmp(source_start(connector->settings), "now") != 0) {
         return connector_resync(connector, OVERLAP_REASON);
@@ -548,13 +550,20 @@ static bool standby_claim(struct standby *standby, bool mine)
            (!written || standby->adopt != NULL || connector_resync_done(connector));
 }
 
-static bool standby_owner_is_live(const struct standby *standby)
+static bool standby_owner_is_live(struct standby *standby)
 {
     const struct failover *own = standby->own;
     const struct record_value *value = &own->view.value;
     const size_t rank = record_rank(own->connector, value->owner);
     meshsync_member_info member = {.size = sizeof member};
     char hex[RECORD_ID_BYTES];
+    const struct failover_node *relayed = standby_relayed_owner(own);
+    if (!value->released && relayed != NULL) {
+        const bool live = standby_relayed_is_live(standby, relayed);
+        standby->vacant_ms = live ? 0 : standby->vacant_ms;
+        return live;
+    }
+    memset(&standby->relayed, 0, sizeof standby->relayed);
     if (value->released || rank < CONNECTOR_NODES_MAX) {
         return !value->released && own->nodes[rank].live &&
                !(standby->probed == value->serial && standby_may_doubt(own));
@@ -569,7 +578,7 @@ static bool standby_owner_is_live(const struct standby *standby)
             return member_is_live(&member);
         }
     }
-    return false;
+    return standby->replaced && own->route.has_relay;
 }
 
 /* Each live node that is listed earlier gets one period to act, as it may lack the connector. */
@@ -613,9 +622,16 @@ static bool standby_decide(struct standby *standby)
     if (standby->owned && !mine && value->serial != 0 && !standby_give_way(standby)) {
         return false;
     }
-    connector_standby(connector, value->serial != 0 && !value->released ? value->owner : NULL);
+    connector_standby(connector, value->serial != 0 && !value->released ? value->owner : NULL,
+                      own->route.none ? FAILOVER_NO_ROUTE : "");
     if (!listed) {
         return standby_unlisted(standby, mine);
+    }
+    /* Without a route, silence says nothing about a listed owner, or about the first node. */
+    if (own->route.none && !value->released &&
+        (value->serial != 0 ? record_rank(connector, value->owner) < CONNECTOR_NODES_MAX
+                            : own->rank > 0)) {
+        return true;
     }
     if (failover_has_peer(own, value->owner)) {
         standby->probed = 0;
@@ -623,12 +639,14 @@ static bool standby_decide(struct standby *standby)
     }
     if (standby_owner_is_live(standby)) {
         standby->vacant_ms = standby->probed == value->serial ? standby->vacant_ms : 0;
-        if (connector->resync) {
+        /* The request may be this node's own, from a takeover that has to probe again. */
+        const bool refused =
+            connector->resync && (standby_relayed_owner(own) == NULL || standby->relayed.answered);
+        if (refused) {
             connector_log(connector, MESHSYNC_LOG_WARN,
                           "a standby cannot resync; run the command on node %.16s", value->owner);
         }
-        return (!connector->resync || connector_resync_done(connector)) &&
-               standby_send_receipt(standby);
+        return (!refused || connector_resync_done(connector)) && standby_send_receipt(standby);
     }
     /* A takeover that needs a resync takes two attempts, and waits only in the first. */
     const uint64_t turn_ms = connector->resync ? 0 : standby_turn_ms(standby);
@@ -666,7 +684,7 @@ static bool standby_inspect(struct standby *standby)
     }
     standby->synced = standby->synced || standby_is_synced(own);
     if (!standby->synced) {
-        connector_standby(own->connector, NULL);
+        connector_standby(own->connector, NULL, "");
         failover_due(own, own->looked_ms + FAILOVER_LOOK_MS);
         return true;
     }

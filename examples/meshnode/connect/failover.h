@@ -7,14 +7,26 @@
 
 enum {
     FAILOVER_LOOK_MS = 250,    /* Least time between two inspections of a busy space. */
+    FAILOVER_PROBE_MS = 10000, /* Through a relay: the silence before a probe, and after it. */
     FAILOVER_RECEIPT_MS = 5000 /* Least time between two receipts of a standby. */
 };
 
 /* An entry of `nodes`. */
 struct failover_node {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
-    char hex[RECORD_ID_BYTES]; /* Empty if membership has never listed the node. */
-    bool live;                 /* Alive or suspect, and allowed to write. */
+    char hex[RECORD_ID_BYTES]; /* Empty if the node is unknown. */
+    bool live;                 /* Alive, suspect or relayed, and allowed to write. */
+    bool relayed; /* Only its writes, which come through the relay, show whether it is alive. */
+    bool listed;  /* Membership lists it, in any state. */
+};
+
+/* How this node reaches the nodes that membership does not show as alive. */
+struct failover_route {
+    uint64_t due_ms; /* Of the next update. */
+    bool has_relay, relay_works;
+    uint64_t exchanged_ms; /* Unix time of the last complete exchange with the relay. */
+    bool none;             /* Only bundles or occasional sync rounds carry changes. */
+    struct failover_node nodes[CONNECTOR_NODES_MAX]; /* With a relay, the listed writers. */
 };
 
 struct failover {
@@ -24,7 +36,9 @@ struct failover {
     char key[RECORD_KEY_BYTES];
     struct record_view view;
     struct failover_node nodes[CONNECTOR_NODES_MAX];
-    uint64_t loss_ms;      /* When any member of the mesh last died or left, in Unix time. */
+    uint64_t loss_ms; /* When any member of the mesh last died or left, in Unix time. */
+    struct failover_route route;
+    uint64_t kept_serial;  /* Of the local copy of a source's record (record_copy.h). */
     meshsync_queue *queue; /* Open only until something happens. */
     uint64_t looked_ms;
     uint64_t due_ms; /* Of the next inspection, or UINT64_MAX. */

@@ -7,8 +7,11 @@
 #include <string.h>
 
 #include "connect/failover.h"
+#include "connect/record_copy.h"
 
 enum { RECORD_SILENCE_MS = 60000 }; /* A standby that works writes 12 receipts in this time. */
+/* Behind a relay, a standby writes after each commit and each silence. */
+enum { RECORD_RELAYED_SILENCE_MS = FAILOVER_PROBE_MS * 5 / 2 };
 
 /* A source's commit that is not yet acknowledged upstream, unless `position` is NULL. */
 struct record_ack {
@@ -29,8 +32,9 @@ struct record {
     struct record_ack waiting, newest, ready;
     char *taken;
     struct record_receipt receipts[CONNECTOR_NODES_MAX];
-    uint64_t heard_ms[CONNECTOR_NODES_MAX];
+    uint64_t heard_ms[CONNECTOR_NODES_MAX], heard_lsn[CONNECTOR_NODES_MAX];
     bool warned;
+    bool acquired, committed;
     json_t *echoes; /* Sink: the highest serial of each source that has its name. */
 };
 
@@ -59,13 +63,22 @@ static bool ack_add(struct record *record, const meshsync_token *token)
     return true;
 }
 
+static bool record_reaches(const struct record *record, size_t rank)
+{
+    const struct failover *own = &record->failover;
+    return own->nodes[rank].live &&
+           (!own->nodes[rank].relayed ||
+            own->looked_ms < record->heard_ms[rank] + RECORD_RELAYED_SILENCE_MS);
+}
+
 static bool ack_is_held(struct record *record, const struct record_ack *ack)
 {
     const struct failover *own = &record->failover;
     const struct connector *connector = own->connector;
     for (size_t i = 0; ack->position != NULL && i < connector->settings->nodes.count; i++) {
         const struct failover_node *node = &own->nodes[i];
-        if (i == own->rank || !node->live || record->receipts[i].serial >= ack->serial ||
+        if (i == own->rank || !record_reaches(record, i) ||
+            record->receipts[i].serial >= ack->serial ||
             meshsync_wait_peer(connector->space, &ack->token, node->id, 0, NULL) == MESHSYNC_OK) {
             continue;
         }
@@ -112,9 +125,11 @@ static void record_take_receipt(struct record *record, size_t rank,
     struct record_receipt *kept = &record->receipts[rank];
     char cursor[2 * MESHSYNC_CURSOR_BYTES_MAX];
     record->dirty = record->dirty || (receipt->probe && receipt->serial == own->view.value.serial);
+    if (receipt->lsn != record->heard_lsn[rank]) {
+        record->heard_lsn[rank] = receipt->lsn;
+        record->heard_ms[rank] = own->looked_ms;
+    }
     if (own->connector->settings->role == CONNECTOR_SOURCE) {
-        record->heard_ms[rank] =
-            receipt->lsn != kept->lsn ? own->looked_ms : record->heard_ms[rank];
         *kept = *receipt;
         return;
     }
@@ -133,7 +148,7 @@ static bool record_follow_standbys(struct record *record)
     for (size_t i = 0; i < own->connector->settings->nodes.count; i++) {
         const struct failover_node *node = &own->nodes[i];
         struct record_receipt receipt;
-        unreached |= i == own->rank || node->live ? 0 : UINT64_C(1) << i;
+        unreached |= i == own->rank || record_reaches(record, i) ? 0 : UINT64_C(1) << i;
         if (i == own->rank || node->hex[0] == '\0') {
             continue;
         }
@@ -251,6 +266,7 @@ struct record *record_open(struct connector *connector, record_adopt_fn adopt)
     }
     memcpy(own->view.value.owner, own->self, sizeof own->self);
     failover_due(own, 0);
+    record->acquired = true;
     return record;
 }
 
@@ -258,6 +274,11 @@ void record_close(struct record *record)
 {
     if (record == NULL) {
         return;
+    }
+    struct failover *own = &record->failover;
+    if (record->acquired && own->connector->settings->role == CONNECTOR_SOURCE &&
+        own->view.value.serial != own->kept_serial) {
+        (void)record_copy_save(own, record->staged.serial == 0); /* The attempt ends anyway. */
     }
     meshsync_queue_close(record->failover.queue);
     record_view_fini(&record->failover.view);
@@ -320,7 +341,10 @@ bool record_committed(struct record *record, const meshsync_token *token)
     *value = record->staged;
     record->staged = (struct record_value){.serial = 0};
     record->dirty = false;
-    return record_refresh(record) && (value->partial || ack_add(record, token));
+    const bool first = !record->committed;
+    record->committed = true;
+    return (!first || record_copy_save(&record->failover, false)) && record_refresh(record) &&
+           (value->partial || ack_add(record, token));
 }
 
 const char *record_take_ack(struct record *record)

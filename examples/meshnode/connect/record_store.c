@@ -225,6 +225,7 @@ static void view_merge(const struct connector *connector, struct record_view *vi
     const uint64_t before = view->value.serial;
     const uint64_t highest = value->serial > before ? value->serial : before;
     view->overlap = before != 0;
+    view->rivals = view->rivals || (before != 0 && strcmp(value->owner, view->value.owner) != 0);
     if (before == 0 || value_order(connector, value) <= value_order(connector, &view->value)) {
         record_value_fini(&view->value);
         view->value = *value;
@@ -261,7 +262,9 @@ static meshsync_status view_recover(meshsync_history *history, const char *key,
         if (status == MESHSYNC_OK && change.excluded == 0 && change.ops_count > 0) {
             status = view_parse(key, &change.ops[change.ops_count - 1].value, change.device, &value,
                                 error);
+            view->altered = view->altered || view->value.serial == 0; /* It may be erased. */
         }
+        view->excluded = view->excluded || change.excluded != 0;
         steps = value.serial != 0 && value.serial + 1 == later ? steps + 1 : 0;
         later = value.serial;
         if (value.serial > view->value.serial) {

@@ -23,8 +23,10 @@ struct record_value {
 struct record_view {
     struct record_value value; /* The value that counts. */
     uint64_t hlc;
-    bool overlap; /* Several owners wrote concurrently. */
-    bool altered; /* The key does not hold exactly what its owners wrote last. */
+    bool overlap;  /* Several owners wrote concurrently. */
+    bool rivals;   /* They are different devices, not one before and after a restore. */
+    bool excluded; /* A recent write has lost its authorization, together with its data. */
+    bool altered;  /* The key does not hold exactly what its owners wrote last. */
     uint8_t *context;
     size_t context_len;
 };

@@ -152,7 +152,8 @@ static bool position_awaited(const struct connector *connector, bool note, bool 
     return good && (!note || *awaited || connector_save(&any, "space", space));
 }
 
-/* Stores the first position for start = now. All of a space that appeared later is new. */
+/* Stores the first position for start = now. All of a space that appeared later is new, unless
+ * this node may have had the space before. An invalid position then causes a reset. */
 static bool position_start_now(struct connector *connector)
 {
     meshsync_cursor cursor = {.len = 0};
@@ -161,11 +162,15 @@ static bool position_start_now(struct connector *connector)
     bool awaited = false;
     bool good = connector_load(connector, RECORD_CURSOR_KEY, &text);
     if (good && text == NULL) {
-        good =
-            position_awaited(connector, false, &awaited) &&
-            (awaited || meshsync_space_cursor(connector->space, &cursor, &error) == MESHSYNC_OK ||
-             connector_retry(connector, "%s", error.message)) &&
-            sink_position_adopt(connector, &cursor, false);
+        meshsync_catch_up state = {.size = sizeof state};
+        good = position_awaited(connector, false, &awaited) &&
+               ((meshsync_space_catch_up_get(connector->space, &state, &error) == MESHSYNC_OK &&
+                 (awaited ||
+                  meshsync_space_cursor(connector->space, &cursor, &error) == MESHSYNC_OK)) ||
+                connector_retry(connector, "%s", error.message));
+        const bool returns = state.cause > MESHSYNC_GAP_JOINED && (awaited || state.has_data == 0);
+        good = good && (returns ? connector_save(connector, RECORD_CURSOR_KEY, "{}")
+                                : sink_position_adopt(connector, &cursor, false));
     }
     free(text);
     return good;

@@ -108,7 +108,7 @@ void connector_behind(struct connector *connector, uint64_t since_ms)
     (void)pthread_mutex_unlock(&own->lock);
 }
 
-void connector_standby(struct connector *connector, const char *owner)
+void connector_standby(struct connector *connector, const char *owner, const char *problem)
 {
     struct supervisor *own = connector->supervisor;
     (void)pthread_mutex_lock(&own->lock);
@@ -116,7 +116,7 @@ void connector_standby(struct connector *connector, const char *owner)
     own->behind_ms = 0;
     own->trouble_ms = 0;
     (void)pthread_mutex_unlock(&own->lock);
-    supervisor_show(own, CONNECTOR_STANDBY, "");
+    supervisor_show(own, CONNECTOR_STANDBY, problem);
 }
 
 __attribute__((format(printf, 3, 0))) static void supervisor_end(struct supervisor *own,
@@ -389,20 +389,39 @@ static uint64_t supervisor_conclude(struct supervisor *own)
     return pause_ms;
 }
 
+/* With an incomplete history, a source would repeat messages, and a sink's reset would remove newer
+ * rows. A sink with start = now only passes on the changes that arrive. */
+static bool supervisor_has_caught_up(struct connector *connector, meshsync_error *error)
+{
+    const struct connector_settings *settings = connector->settings;
+    meshsync_catch_up *state = &connector->catch_up;
+    const bool follows =
+        settings->role == CONNECTOR_SINK && settings->start_now && settings->nodes.count == 0;
+    state->size = sizeof *state;
+    if (meshsync_space_catch_up_get(connector->space, state, error) != MESHSYNC_OK) {
+        return false;
+    }
+    (void)daemon_fail(error, MESHSYNC_E_STATE, "%s", state->message);
+    return (follows ? state->has_data : state->caught_up) != 0;
+}
+
 static uint64_t supervisor_attempt(struct supervisor *own)
 {
     struct connector *connector = &own->connector;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space_info info;
     connector->space = supervisor_space(connector, &info, &error);
-    if (connector->space == NULL || supervisor_bind_space(own, &info, &error) != MESHSYNC_OK) {
+    const bool usable =
+        connector->space != NULL && supervisor_bind_space(own, &info, &error) == MESHSYNC_OK;
+    if (!usable || !supervisor_has_caught_up(connector, &error)) {
         if (strcmp(own->status.error, error.message) != 0) {
             connector_log(connector, MESHSYNC_LOG_WARN, "waiting: %s", error.message);
         }
-        supervisor_show(own, CONNECTOR_WAITING, error.message);
+        supervisor_show(own, usable ? CONNECTOR_STANDBY : CONNECTOR_WAITING, error.message);
         return SUPERVISOR_SPACE_MS;
     }
-    if (own->status.state == CONNECTOR_WAITING || own->status.state == CONNECTOR_FAILED) {
+    if (own->status.state == CONNECTOR_WAITING || own->status.state == CONNECTOR_FAILED ||
+        own->status.state == CONNECTOR_STANDBY) {
         connector_progress(connector, 0);
         supervisor_show(own, CONNECTOR_STARTING, "");
     }

@@ -11,7 +11,6 @@
 #include "audit/audit.h"
 #include "commands/space_relay.h"
 #include "connect/service.h"
-#include "metrics/first_sync.h"
 #include "secret/unlock.h"
 
 /* Maximum number of values of the metric label `peer`. The last, "other", stands for all further
@@ -390,7 +389,8 @@ static void collect_space(struct scrape *scrape, meshsync_space *space)
     exposition_count(page, "space_changes", info.changes, "changes that this node has");
     exposition_count(page, "space_entries", info.entries, "live values and control records");
     exposition_count(page, "space_devices", info.members, "admitted devices, including this one");
-    exposition_count(page, "space_synced", first_sync_is_done(scrape->daemon, space),
+    exposition_count(page, "space_synced",
+                     meshsync_space_wait_synced(space, 0, NULL) == MESHSYNC_OK,
                      "1 once the first sync is complete");
     exposition_count(page, "space_install_bytes", info.install_bytes,
                      "downloaded bytes of a signed snapshot that is not yet installed");

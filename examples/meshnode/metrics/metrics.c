@@ -8,7 +8,6 @@
 
 #include "http/listener.h"
 #include "metrics/collect.h"
-#include "metrics/first_sync.h"
 
 /* More than the API's routes times its status codes. */
 enum { REQUEST_SERIES_MAX = 1024 };
@@ -100,7 +99,7 @@ static void serve_readiness(struct daemon *daemon, struct http_page *page)
         const char *name = settings->spaces[i].name;
         meshsync_space *space = NULL;
         if (meshsync_space_find(daemon->node, name, &space, NULL) != MESHSYNC_OK ||
-            !first_sync_is_done(daemon, space)) {
+            meshsync_space_wait_synced(space, 0, NULL) != MESHSYNC_OK) {
             (void)snprintf(reason, sizeof reason,
                            "space '%s' has not had its first sync; run 'meshnode doctor'\n", name);
         }
@@ -155,7 +154,6 @@ static meshsync_status metrics_start(struct daemon *daemon, const struct setting
     if (settings->metrics == NULL) {
         return MESHSYNC_OK;
     }
-    first_sync_begin(daemon);
     struct metrics *metrics = malloc(sizeof *metrics);
     daemon->metrics = metrics;
     if (metrics != NULL) {
@@ -177,8 +175,6 @@ static void metrics_event(struct daemon *daemon, const meshsync_event *event)
 {
     if (daemon->metrics != NULL && event->type == MESHSYNC_EVENT_MEMBER) {
         latency_note_member(daemon->metrics->latency, event);
-    } else if (event->type == MESHSYNC_EVENT_SYNCED && event->space != NULL) {
-        first_sync_end(daemon, event->space);
     }
 }
 

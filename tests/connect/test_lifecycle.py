@@ -1,0 +1,192 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Connectors draw no conclusions from lost history, and fail over through a relay. The cases wait
+for the real timeouts, all at the same time."""
+
+import os
+import shutil
+import sys
+from pathlib import Path
+
+from harness import Place, concurrently, main, wait
+from test_failover import DRIVER, RECORDS, Outside, expect, expect_roles, mesh, states
+
+
+def carry(place, sender, receiver):
+    path = place.path(f"{sender.id}.bundle")
+    sender.must("bundle", "create", "s", path)
+    receiver.must("bundle", "apply", path)
+    os.unlink(path)
+
+
+def offline(place, name):
+    """Two members that have met only through bundles."""
+    a, b = mesh(place, name, 2)
+    b.peers = []
+    carry(place, b, a)
+    carry(place, a, b)
+    return a, b, Outside(place, name)
+
+
+def add_relay(place, a, b):
+    relay = place.node(f"relay{a.id[:8]}", None)
+    ticket = relay.must("relay", "create", "s", "--address", relay.listen).one()["ticket"]
+    relay.start()
+    a.must("relay", "add", "s", ticket)
+    a.must("sync")
+    carry(place, a, b)
+    b.must("sync")
+    return relay
+
+
+def restore(node):
+    shutil.rmtree(node.folder)
+    node.must("restore", node.folder + ".backup")
+
+
+def caught_up(node):
+    return node.must("status").one()["spaces"][0]["catch_up"]["caught_up"]
+
+
+def expect_held(checks, node, *names):
+    expect(checks, "connectors wait and say why", lambda: all(
+        "not caught up" in (node.connector(name).get("error") or "") for name in names), node)
+
+
+def failover_through_relay(checks, place):
+    a, b, outside = offline(place, "relayed")
+    add_relay(place, a, b)
+    outside.put("1")
+    for node in (a, b):
+        node.configure(*outside.both([a, b])).start(listen=[])
+    expect_roles(checks, a, b)
+    expect(checks, "the source is acknowledged", outside.acked, a, b)
+    serial = a.values(RECORDS)["source/in"]["serial"]
+    expect(checks, "an idle owner answers probes",
+           lambda: b.values(RECORDS)["source/in"]["serial"] >= serial + 3, a, b)
+    checks.equal(outside.read("starts"), [None], "the owner keeps the source")
+    a.kill()
+    outside.put("2")
+    expect(checks, "the standby takes over",
+           lambda: outside.acked() and outside.replica() == outside.state, b)
+    a.start(listen=[])
+    expect_roles(checks, b, a)
+    checks.equal(outside.read("starts"), [None, 1], "at the owner's position")
+
+
+def no_failover_through_bundles(checks, place):
+    a, b, outside = offline(place, "carried")
+    outside.put("1")
+    a.configure(outside.section("source", "in", [a, b])).start(listen=[])
+    b.configure(outside.section("source", "in", [a, b])).start()
+    expect(checks, "the standby says that it cannot take over",
+           lambda: "bundles" in (b.connector("in").get("error") or ""), b)
+    expect(checks, "the first node runs the source", outside.acked, a)
+    a.configure(outside.section("source", "in", [b])).must("reload")
+    assert wait(lambda: a.values(RECORDS)["source/in"].get("released"))
+    carry(place, a, b)
+    expect(checks, "a handover works", lambda: outside.read("starts") == [None, 1], a, b)
+
+
+def restore_through_relay(checks, place):
+    a, b, outside = offline(place, "mailbox")
+    relay = add_relay(place, a, b)
+    b.must("backup", b.folder + ".backup")  # It is older than both connectors.
+    outside.put("1", "2")
+    b.configure(*outside.both([])).start(listen=[])
+    expect(checks, "both run", lambda: outside.replica() == outside.state, b)
+    b.must("wait", "s", "--relay")
+    b.stop()
+    relay.stop()
+    restore(b)
+    expect_held(checks, b.start(listen=[]), "in", "out")
+    checks.equal(outside.replica(), outside.state, "no reset removes newer rows")
+    relay.start()
+    b.must("space", "caught-up", "s", "--timeout", "150")
+    expect(checks, "the source continues", lambda: outside.read("starts") == [None, 2], b)
+
+
+def empty_mailbox(checks, place):
+    a, b, _ = offline(place, "empty")
+    a.must("backup", a.folder + ".backup")
+    b.must("put", "s", "c", "later", "x")
+    restore(a)
+    relay = place.node("empty-relay", None)
+    ticket = relay.must("relay", "create", "s", "--address", relay.listen).one()["ticket"]
+    relay.start()
+    a.must("relay", "add", "s", ticket)
+    for _ in range(2):
+        a.must("sync")
+        checks.that(not caught_up(a), "a mailbox that the node has filled itself proves nothing")
+    carry(place, a, b)
+    b.must("sync")
+    a.must("sync")
+    checks.that(caught_up(a) and a.values("c"), "another member's envelope does")
+
+
+def lost_commits_return(checks, place):
+    a, b, outside = offline(place, "assumed")
+    outside.put("1")
+    b.configure(outside.section("source", "in")).start()
+    expect(checks, "the source runs", outside.acked, b)
+    b.must("backup", b.folder + ".backup")
+    outside.put("2")
+    expect(checks, "the source continues", outside.acked, b)
+    carry(place, b, a)
+    b.stop()
+    restore(b)
+    outside.put("3")
+    expect_held(checks, b.start(), "in")
+    b.must("space", "caught-up", "s", "--assume")
+    expect(checks, "the operator lets it go on", outside.acked, b)
+    carry(place, a, b)
+    expect(checks, "it never starts over", lambda: outside.read("starts") == [None, 1, 3], b)
+
+
+def repair(checks, place):
+    a, b, outside = offline(place, "repair")
+    outside.put("1")
+    a.configure(*outside.both([], start="now")).start()
+    expect(checks, "both run", lambda: outside.events() == ["1"], a)
+    ticket = a.must("space", "invite", "s").one()["ticket"]
+    carry(place, a, b)
+    a.stop()
+    Path(a.folder, "data.mdb").write_bytes(b"x" * 65536)
+    a.must("repair")
+    a.must("space", "join", "-", data=ticket)
+    expect_held(checks, a.start(), "in", "out")
+    carry(place, b, a)
+    assert wait(lambda: states(a) == {"running"})
+    outside.put("2")
+    expect(checks, "both continue", lambda: "2" in outside.events(), a)
+    checks.equal((outside.read("starts"), outside.events().count("1")), ([None, 1], 1),
+                 "neither repeats the history")
+
+
+def erased_position(checks, place):
+    a, = mesh(place, "erased", 1)
+    outside = Outside(place, "erased")
+    a.configure(outside.section("source", "in")).start()
+    for end in (a.stop, a.kill):
+        outside.put("k")
+        expect(checks, "the source runs", outside.acked, a)
+        end()
+        a.must("erase", "s", RECORDS, f"source/in/{a.id[:16]}")
+        a.must("space", "compact", "s")
+        a.start()
+    checks.that("resync" in a.wait_state("in", "failed")["error"], "a lost position is not guessed")
+    a.must("connector", "resync", "in")
+    expect(checks, "only a resync starts over",
+           lambda: outside.read("starts") == [None, 1, None], a)
+
+
+def test(checks):
+    with Place("lifecycle") as place:
+        os.chmod(place.write("driver", f"#!{sys.executable} -S{DRIVER}"), 0o755)
+        concurrently(checks, [
+            failover_through_relay, no_failover_through_bundles, restore_through_relay,
+            empty_mailbox, lost_commits_return, repair, erased_position], place)
+
+
+if __name__ == "__main__":
+    main(test)
