@@ -136,6 +136,11 @@ def old_directory(lab: Lab, compacts: bool) -> None:
         lab.expect(f"cp {flag}, state {has_state}",
                    "deleted edited erased" if compacts else "deleted erased")
         lab.expect_no_trace()
+    copy(lab.old, lab.backup, "-r")
+    shutil.copy(lab.there / ".meshsync/id", lab.backup / ".meshsync")
+    lab.there.rename(lab.there.with_name("replaced"))
+    lab.backup.rename(lab.there)
+    lab.expect("under a running node", "deleted edited erased" if compacts else "deleted erased")
 
 
 def old_node(lab: Lab, event: str) -> None:
@@ -261,6 +266,16 @@ def dropped(lab: Lab) -> None:
     lab.equal((status["files"], status["problems"]), (0, 4), "the files of a dropped collection")
 
 
+def kept_holds(lab: Lab) -> None:
+    """A node of 0.4 that holds a deleted and an erased file."""
+    archive = Path(support.ROOT, "tests/vectors/folders-held-1.tar.gz")
+    subprocess.run(["tar", "-xzf", archive, "-C", lab.place.folder], check=True)
+    node = lab.place.node("kept/node")
+    do(node, "folder", "add", "s", lab.place.path("kept/data"))
+    lab.equal(do(node, "--json", "folder", "approve", "s", "--publish").one()["count"], 2,
+              "the stored holds last")
+
+
 def indirect(lab: Lab, route: str, role: str) -> None:
     def has_arrived(*paths: Path) -> bool:
         for source, target in ((lab.b, lab.a), (lab.a, lab.b)):
@@ -301,7 +316,7 @@ CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
     *((case, (flag,)) for case in (old_directory, copied_node) for flag in (False, True)),
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
-                              dropped)),
+                              dropped, kept_holds)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 
 
