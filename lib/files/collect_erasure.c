@@ -28,6 +28,7 @@ struct msy_eraser {
     struct eraser_round {
         enum eraser_phase phase;
         uint8_t id[ERASER_ID_BYTES];
+        uint64_t began_ms; /* Unix time. */
         bool has_fresh_tags, is_deferred;
         struct msy_content_root position;
     } round;
@@ -188,6 +189,7 @@ static meshsync_status eraser_find(struct msy_files_space *own, struct msy_store
         if (round.phase == ERASER_CHECK && erased.done) {
             round.phase = ERASER_SWEEP;
             memcpy(round.id, id, sizeof id);
+            round.began_ms = msy_node_unix_ms(own->files->node);
         }
         if (round.phase == ERASER_CHECK) {
             check_at_ms = own->files->now_ms + ERASER_POLL_MS;
@@ -290,7 +292,8 @@ static meshsync_status eraser_review(struct msy_files_space *own, struct msy_sto
                                      const struct msy_cstore_info *info)
 {
     const struct msy_content_root *root = &info->root;
-    uint64_t replaced_ms = 0;
+    /* An add from before the round protects nothing, because a folder also adds stale files. */
+    uint64_t replaced_ms = own->eraser->round.began_ms;
     bool is_marked = false;
     if (!info->is_used) { /* Its reference may have been erased before it was indexed. */
         return info->disk_bytes > 0 ? msy_cstore_remove(own->store, root) : MESHSYNC_OK;

@@ -1,0 +1,300 @@
+# SPDX-License-Identifier: Apache-2.0
+"""An erasure leaves no derived copy in a node's folder, and names the commands for the others."""
+
+import contextlib
+import json
+import pickle
+import shutil
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+import meshsync as ms
+
+MARK = "Ann-of-1-Old-Street"
+pytestmark = [pytest.mark.filterwarnings("ignore::meshsync.ArgumentWarning"),
+              pytest.mark.skipif(not shutil.which("meshnode"), reason="meshnode is missing")]
+
+
+def cli(folder, *words):
+    done = subprocess.run(["meshnode", "-d", folder, *words], capture_output=True, text=True,
+                          timeout=120)
+    assert done.returncode == 0, done.stderr
+    return done
+
+
+def shell(*commands):
+    subprocess.run(["sh", "-ec", "\n".join(commands)], check=True, timeout=120)
+
+
+def printed(done):
+    return [line.partition(", run: ")[2] for line in done.stderr.splitlines()]
+
+
+def marked(folder):
+    """Return the top-level entries of a folder that contain the marker."""
+    while True:
+        with contextlib.suppress(FileNotFoundError):  # A running node may be deleting files.
+            return {path.relative_to(folder).parts[0] for path in Path(folder).rglob("*")
+                    if path.is_file() and "lock" not in path.name
+                    and MARK.encode() in path.read_bytes()}
+
+
+def until(condition):
+    deadline = time.monotonic() + 120
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+
+
+def assert_clean(folder):
+    assert marked(folder) <= {"data.mdb"}  # Its free pages need a shrink.
+    ms.shrink(folder)
+    assert not marked(folder)
+
+
+@contextlib.contextmanager
+def daemon(folder, *words):
+    with subprocess.Popen(["meshnode", "-d", folder, "run", "--listen", "127.0.0.1:0",
+                           *words]) as process:
+        try:
+            until(lambda: (folder / "control.sock").exists() or process.poll() is not None)
+            yield
+        finally:
+            process.terminate()
+
+
+def fill(space):
+    people = space.table("people", {"address": str})
+    for key in "abcde":  # The first commits bypass the journal.
+        people[key] = {"address": "elsewhere"}
+    people["ann"] = {"address": MARK}
+    space.files("docs").write("d/ann", MARK.encode() * 10_000)
+    return space.tag("v1")
+
+
+def freeze(space, table="people"):
+    with space.snapshot() as snapshot:
+        return Path(snapshot.freeze(table).path)
+
+
+def derive(space):
+    folder = Path(space.node.path)
+    shutil.copytree(freeze(space), folder / "frozen" / f".meshsync-{'0' * 16}")  # As after a crash.
+    space.files("docs").checkout("d")
+    for name in ("data.mdb.damaged-1", "journal.damaged-1"):
+        (folder / name).write_text(MARK)
+    assert marked(folder) >= {"frozen", "content"}
+
+
+def erase(space):
+    space.erase("people", "ann")
+    space.erase("docs", "d/ann")
+
+
+@pytest.mark.parametrize("way", [erase, lambda space: space.leave(erase=True)])
+def test_a_local_erasure_removes_only_its_own_copies(node, space, way):
+    other = node.space("other")
+    other.table("people", {"address": str})["ben"] = {"address": "kept"}
+    kept = freeze(other)
+    fill(space)
+    derive(space)
+    way(space)
+    assert marked(node.path) <= {"data.mdb"} and kept.exists()
+    node.close()
+    assert_clean(node.path)
+
+
+@pytest.mark.parametrize("route", ["daemon", "sync", "bundle"])
+def test_an_erasure_arrives_without_python(tmp_path, route):
+    two = tmp_path / "two"
+    with ms.open(tmp_path / "one", listen="127.0.0.1:0") as one:
+        here = one.space("lab")
+        version = fill(here)
+        with ms.open(two) as node:
+            there = node.join(here.invite(), wait=120)
+            there.wait(version, timeout=120)
+            derive(there)
+            here.wait(there.version, timeout=120)
+        erase(here)
+        if route == "daemon":
+            with daemon(two):
+                until(lambda: marked(two) <= {"data.mdb"})
+        elif route == "sync":
+            cli(two, "sync")
+        else:
+            here.create_bundle(tmp_path / "bundle", encrypt=False)
+            cli(two, "bundle", "apply", tmp_path / "bundle", "--trust")
+    assert_clean(two)
+
+
+def test_a_handled_erasure_deletes_nothing_later(node, space):
+    fill(space)
+    space.table("people-2", {"n": int})["ann"] = {"n": 1}
+    kept = [freeze(space, "people-2"), Path(node.path, "data.mdb.damaged-1")]
+    with space.snapshot() as before:
+        erase(space)
+        assert before.freeze("people").rows == 6 and "frozen" not in marked(node.path)
+    kept.append(freeze(space))
+    kept[1].touch()
+    node.close()
+    cli(node.path, "erase", "lab")
+    assert all(path.exists() for path in kept)
+
+
+def test_an_old_version_that_was_added_again_without_a_commit(node, space):
+    fill(space)
+    space.files("docs").write("d/ann", bytes(10_000))
+    space.erase()  # Waits until the replacement is indexed.
+    time.sleep(0.01)
+    space.contents.add(MARK.encode() * 10_000)
+    erase(space)
+    assert "content" not in marked(node.path)
+
+
+def test_a_failed_removal_fails_the_erasure(node, space):
+    fill(space)
+    Path(node.path, "frozen").symlink_to("frozen")
+    with pytest.raises(ms.Error, match="copies of erased values remain"):
+        space.erase("people", "ann")
+    Path(node.path, "frozen").unlink()
+    assert space.erase().waits_for is None
+
+
+@pytest.mark.parametrize("compacted", [False, True])
+def test_a_tag_hides_a_value_while_its_erasure_waits(pair, compacted):
+    here, there = pair
+    fill(here)
+    here.table("people")["ann"] = {"address": "moved"}
+    if compacted:
+        here.compact()
+    there.wait(here.version, timeout=120)
+    if compacted:
+        there.compact()
+    here.node.close()
+    assert there.erase("people", "ann").waits_for is not None
+    with there.at("v1") as tagged:
+        assert list(tagged["people"]) == list("abcde") and "ann" not in tagged["people"]
+        assert tagged["people"].columns().rows == 5
+    assert MARK not in repr(list(there.diff("v1")))
+
+
+@pytest.mark.parametrize("compacted", [False, True])
+@pytest.mark.parametrize("key", [None, {"id": "i8"}, {"id": "i8", "site": str}])
+def test_the_commands_reach_all_branches(node, space, compacted, key):
+    ann = "-7" if key is None else -7 if len(key) == 1 else (-7, "a")
+    space.table("people", {"address": str}, key=key)[ann] = {"address": MARK}
+    space.table("unrelated", {"address": str}, key=key)[ann] = {"address": "elsewhere"}
+    for source, name in (("people", "b"), ("b", "c"), ("c", "gone")):
+        space.branch(source, name)
+    space.table("gone")[ann] = {"address": f"{MARK}, edited"}
+    space.tag("v1")
+    space.delete_branch("gone")
+    if compacted:
+        space.compact()
+    node.close()
+    done = cli(node.path, "erase", "--json", "lab", "b", "--", "-7/a" if ann == (-7, "a") else "-7")
+    report = json.loads(done.stdout)
+    assert [one["collection"] for one in report["copies"]] == ["c", "gone", "people"]
+    assert report["searched_all"]
+    shell(*(one["command"] for one in report["copies"]))
+    assert_clean(node.path)
+
+
+def test_a_dropped_table_with_a_typed_key(node, space):
+    space.table("t", {"address": str}, key={"id": "i8"})[7] = {"address": MARK}
+    space.drop("t")
+    node.close()
+    assert "the same --key" in cli(node.path, "erase", "lab", "t", "7").stderr
+    cli(node.path, "collection", "lab", "t", "--key", "id:i8")
+    cli(node.path, "erase", "lab", "t", "7")
+    assert_clean(node.path)
+
+
+def test_awkward_keys_and_fields(tmp_path):
+    keys = ["it's $HOME `x` *", "--why", "-", "a\nb", "a\\b", "é\u202e", b"\xff\0", "ü ü", ""]
+    fields = [("k", "a.b"), ("k", "-x y")]
+    folder = tmp_path / "a node's folder"
+    with ms.open(folder, network=False) as node:
+        space = node.space("lab")
+        space.table("t").update(dict.fromkeys(keys, MARK))
+        space.maps("m")["k"] = {"a.b": MARK, "-x y": MARK, "kept": 1}
+        space.branch("t", "t2"), space.branch("m", "m2")
+        with pytest.warns(ms.ArgumentWarning, match="run: meshnode"):
+            erased = space.erase("t", *keys)
+        assert len(erased) == 4 and pickle.loads(pickle.dumps(erased)).copies == erased.copies
+        copies = erased.copies + space.erase("m", *fields).copies
+    assert len(copies) == len(keys + fields) and all(one.command.isprintable() for one in copies)
+    shell(*(one.command for one in copies))
+    assert_clean(folder)
+    assert "kept" in cli(folder, "mget", "lab", "m2", "k").stdout
+
+
+@pytest.mark.parametrize("compacted", [False, True])
+def test_renamed_files_and_profiles(node, space, compacted):
+    fill(space)
+    docs = space.table("docs")
+    docs["new name"] = space.table("archive")["copy"] = docs["d/ann"]
+    del docs["d/ann"]
+    published = node.space("fleet").table("profiles")
+    published["paris"] = bytes(ms.Profile.from_rows(space.table("people").values()))
+    published["other"] = bytes(ms.Profile.from_rows([{"speed": 1}]))
+    if compacted:
+        space.compact()
+    node.close()
+    files = printed(cli(node.path, "erase", "lab", "docs", "new name"))
+    profiles = printed(cli(node.path, "erase", "lab", "people", "ann"))
+    assert (len(files), len(profiles)) == (2, 1)
+    shell(*files, *profiles)
+    assert_clean(node.path)
+
+
+def test_dead_letters(node, space, tmp_path):
+    space.table("people", {"age": int}, key={"id": "i8"})
+    node.close()
+    folder, driver, config = Path(node.path), tmp_path / "driver", tmp_path / "config"
+    lines = [*({"op": "put", "collection": "people", "key": key, "value": {"age": age}}
+                             for key, age in (("7", MARK), ("8", "old"))),
+             {"reject": "x", "reason": "malformed", "raw": "?"}, {"commit": "1"}]
+    driver.write_text("#!/bin/sh\nread -r start\ncat <<'END'\n" + "\n".join(map(json.dumps, lines))
+                      + "\nEND\ncat >/dev/null\n")
+    driver.chmod(0o700)
+    config.write_text(f"[source in]\ndriver = {driver}\nspace = lab\n")
+    config.chmod(0o600)
+
+    def letters():
+        return cli(folder, "connector", "dead-letters", "--json").stdout.splitlines()
+
+    with daemon(folder, "--config", config):
+        until(lambda: len(letters()) == 3)
+        with ms.open(folder, client=True) as client:
+            client.space("lab").erase("people", 7)
+        until(lambda: len(letters()) == 2 and marked(folder) <= {"data.mdb"})
+    assert_clean(folder)
+    assert printed(cli(folder, "erase", "lab", "people", "8")) == [
+        "meshnode connector discard source/in"]
+    assert len(letters()) == 1
+    cli(folder, "space", "leave", "lab", "--erase")
+    assert not letters()
+
+
+def test_a_drop_names_what_stays(node, space, tmp_path):
+    for name in "tu":
+        space.table(name)
+        space.branch(name, f"{name}2")
+    space.set_rules("t", {"type": "object"})
+    space.set_policy("t", ttl=500)
+    with pytest.warns(ms.ArgumentWarning, match='"u2" is still a branch'):
+        space.drop("u")
+    node.close()
+    (tmp_path / "dir").mkdir()
+    cli(node.path, "content", "want", "lab", "t", "ask", "--match", "a *", "--min-size", "5")
+    cli(node.path, "folder", "add", "lab", tmp_path / "dir", "--collection", "t")
+    commands = printed(cli(node.path, "collection", "lab", "t", "--drop"))
+    assert len(commands) == 5
+    shell(*(one for one in commands if "--ttl" not in one))
+    cli(node.path, "collection", "lab", "t", "--type", "register")
+    shell(*(one for one in commands if "--ttl" in one))
+    assert not cli(node.path, "collection", "lab", "t", "--drop").stderr
