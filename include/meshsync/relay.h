@@ -85,6 +85,20 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_mailbox_delete(meshsync
                                                                         const char *name,
                                                                         meshsync_error *error);
 
+/**
+ * Check the index of the node's mailboxes. If it is damaged, move it aside and build a new one from
+ * its readable rows. The members then upload what is missing. Create any mailbox that is gone
+ * afterwards again. A node without mailboxes succeeds.
+ *
+ * @param[out] rebuilt  Receives 1 if the index was damaged, and otherwise 0. May be NULL.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_mailbox_repair(meshsync_node *node,
+                                                                        int32_t *rebuilt,
+                                                                        meshsync_error *error);
+
 /** Information about a mailbox. */
 typedef struct meshsync_mailbox_info {
     size_t size;             /**< Set this to the sizeof of the struct. */

@@ -201,6 +201,18 @@ static meshsync_status relay_choose(struct msy_store_txn *txn, uint32_t space,
     return status;
 }
 
+meshsync_status msy_relay_founder_joins(struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_perms *perms, bool *joining)
+{
+    uint64_t lsn = 0;
+    if (*joining || perms == NULL || msy_perms_device(perms, 1) != NULL) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_access_genesis(txn, space, &lsn);
+    *joining = status == MESHSYNC_OK && lsn == 0;
+    return status;
+}
+
 meshsync_status msy_relay_place_of(struct msy_alloc *alloc, struct msy_store_txn *txn,
                                    uint32_t first, struct msy_perms *perms,
                                    struct msy_relay_place *place, bool *recorded)
@@ -212,10 +224,11 @@ meshsync_status msy_relay_place_of(struct msy_alloc *alloc, struct msy_store_txn
     *recorded = false;
     meshsync_status status = msy_access_row(txn, space, &row);
     const bool syncs = status == MESHSYNC_OK && perms != NULL && !row.left && !row.detached;
-    const bool joining = syncs && row.joining;
+    bool joining = syncs && row.joining;
+    status = syncs ? msy_relay_founder_joins(txn, space, perms, &joining) : status;
     msy_wipe(&row, sizeof row);
-    if (!syncs || joining) {
-        return syncs ? relay_fall_back(txn, first, MSY_RELAY_ROW_TICKET, place) : status;
+    if (status != MESHSYNC_OK || !syncs || joining) {
+        return joining ? relay_fall_back(txn, first, MSY_RELAY_ROW_TICKET, place) : status;
     }
     msy_leaf_init(&leaf, alloc);
     status = relay_leaf(txn, space, &leaf);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "node/courier_hooks.h"
 
 _Static_assert(MESHSYNC_LEVEL_MAX == MSY_RULES_LEVELS - 1,
                "all levels except the one for non-administrators");
@@ -215,6 +216,9 @@ meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *dev
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (what == MESHSYNC_REVOKE_DEVICE) { /* The other kinds are for thefts. */
+        msy_courier_hooks.fetch(space); /* A revocation excludes the writes that this node lacks. */
+    }
     status = msy_decide_revoke(space, device, (uint32_t)what, msy_check_inner(&inner));
     return decide_leave(space->node, status, &inner, error);
 }
@@ -243,6 +247,7 @@ meshsync_status meshsync_access_replace_with(meshsync_space *space, const uint8_
     if (status != MESHSYNC_OK) {
         return status;
     }
+    msy_courier_hooks.fetch(space);
     status = msy_decide_replace(space, old_device, new_device, label, msy_check_inner(&inner));
     return decide_leave(space->node, status, &inner, error);
 }

@@ -405,6 +405,26 @@ meshsync_status msy_courier_allow(struct msy_courier *courier, meshsync_error *e
     return status;
 }
 
+meshsync_status msy_courier_forward(struct msy_courier *courier, meshsync_error *error)
+{
+    const struct msy_ledger *ledger = &courier->ledger;
+    if (courier->forwarded || ledger->predecessors_count == 0 || ledger->at.root == 0 ||
+        msy_mailbox_state(courier->client)->role != MSY_MAILBOX_ADMIN) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_mailbox_forward(
+        courier->client,
+        msy_bytes(ledger->predecessors, ledger->predecessors_count * sizeof *ledger->predecessors),
+        error);
+    if (status == MESHSYNC_E_UNSUPPORTED) {
+        msy_log_write(
+            &courier->node->log, MSY_LOG_WARN, "relay",
+            "the relay cannot lead members from a lost mailbox to the new one: upgrade the relay");
+    }
+    courier->forwarded = status == MESHSYNC_OK || status == MESHSYNC_E_UNSUPPORTED;
+    return courier->forwarded ? MESHSYNC_OK : status;
+}
+
 /* ---- Getting on the list ---- */
 
 meshsync_status msy_courier_ticket(const struct msy_courier *courier,
@@ -461,6 +481,7 @@ meshsync_status msy_courier_enter(struct msy_courier *courier, meshsync_error *e
         (state->role == MSY_MAILBOX_ADMIN || !courier->view.admin || !courier->order.retry)) {
         return MESHSYNC_OK;
     }
+    courier->forwarded = false;
     courier->allowed = 0;
     meshsync_status status = msy_mailbox_refresh(courier->client, error);
     if (status == MESHSYNC_OK && state->role != MSY_MAILBOX_ADMIN && courier->view.admin) {

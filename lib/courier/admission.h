@@ -26,6 +26,9 @@ meshsync_status msy_courier_admit(struct msy_courier *courier, const struct msy_
 /* Gives the relay the view's members, unless it has got them. */
 meshsync_status msy_courier_allow(struct msy_courier *courier, meshsync_error *error);
 
+/* Asks the relay to show this mailbox to the members that still ask for a lost predecessor. */
+meshsync_status msy_courier_forward(struct msy_courier *courier, meshsync_error *error);
+
 /* These need an open view. */
 
 /* Sets *secret to that of the mailbox ticket for a place, or to NULL if this node has none. */

@@ -4,14 +4,18 @@
 
 #include "api/check_arguments.h"
 #include "base/interrupt.h"
+#include "courier/admission.h"
 #include "courier/backlog.h"
 #include "courier/courier.h"
+#include "courier/receive.h"
 #include "courier/worker.h"
 #include "node/control_write.h"
 #include "node/files_hooks.h"
 #include "node/share_client.h"
 
-enum relay_op { RELAY_ADD = 1, RELAY_REMOVE = 2, RELAY_GET = 3, RELAY_WAIT = 4 };
+enum relay_op { RELAY_ADD = 1, RELAY_REMOVE = 2, RELAY_GET = 3, RELAY_WAIT = 4, RELAY_FETCH = 5 };
+/* A relay can delay a revocation by at most this time. */
+enum { RELAY_FETCH_MS = 10000 };
 enum { RELAY_SLICE_MS = 100, RELAY_RECORD_BYTES_MAX = 1024 };
 
 /* The result of a request. */
@@ -258,6 +262,48 @@ static meshsync_status relay_wait(struct msy_relay_view *view, struct relay_repl
     return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
 }
 
+/* ---- Fetching before a revocation ---- */
+
+static meshsync_status relay_read(struct msy_courier *courier, meshsync_error *error)
+{
+    struct msy_relay_view *view = &courier->view;
+    meshsync_status status = relay_find(view, error);
+    status = status == MESHSYNC_OK ? msy_relay_view_ledger(view, &courier->ledger) : status;
+    msy_relay_view_close(view);
+    if (status != MESHSYNC_OK || !view->admin) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (courier->ledger.place.address[0] == '\0' ||
+        msy_relay_place_same(&courier->ledger.place, &view->place)) {
+        courier->ledger.place = view->place;
+    }
+    status = msy_courier_new_client(courier, courier->node->identity, &courier->client, error);
+    if (status == MESHSYNC_OK) {
+        msy_mailbox_cancel_at(courier->client, msy_clock_mono_ms() + RELAY_FETCH_MS);
+        status = msy_courier_enter(courier, error);
+        status = status == MESHSYNC_OK ? msy_courier_receive(courier, error) : status;
+        msy_mailbox_free(courier->client);
+    }
+    return status == MESHSYNC_E_CANCELLED
+               ? msy_fail(error, MESHSYNC_E_TIMEOUT, "the relay is too slow")
+               : status;
+}
+
+/* Uses a courier of its own, because the node may not be started. */
+static meshsync_status relay_fetch_here(meshsync_space *space, meshsync_error *error)
+{
+    struct msy_courier *courier = msy_new(&space->node->alloc, sizeof *courier);
+    if (courier == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_courier_init(courier, space);
+    courier->only_reads = true;
+    const meshsync_status status = relay_read(courier, error);
+    msy_courier_fini(courier);
+    msy_free(&space->node->alloc, courier, sizeof *courier);
+    return status;
+}
+
 /* ---- Requests ---- */
 
 static meshsync_status relay_execute(meshsync_space *space, const struct msy_share_message *request,
@@ -276,6 +322,7 @@ static meshsync_status relay_execute(meshsync_space *space, const struct msy_sha
         status = relay_get(&view, &reply->relay, &inner);
         status = status == MESHSYNC_OK ? msy_backlog_count(space, &reply->relay, &inner) : status;
         break;
+    case RELAY_FETCH: status = relay_fetch_here(space, &inner); break;
     case RELAY_WAIT: status = relay_wait(&view, reply, &inner); break;
     default: break;
     }
@@ -300,6 +347,25 @@ static meshsync_status relay_call(meshsync_space *space, struct msy_share_messag
         .request = request, .result = reply, .result_size = sizeof *reply};
     return space->node->client != NULL ? msy_client_call(space->node, &call, error)
                                        : relay_execute(space, &request, reply, error);
+}
+
+static void relay_fetch(meshsync_space *space)
+{
+    struct msy_relay_place place;
+    struct relay_reply reply;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (space->node->simulation == NULL &&
+        (relay_place(space, &place, &error) != MESHSYNC_OK ||
+         (place.address[0] != '\0' &&
+          relay_call(space, (struct msy_share_message){.a = RELAY_FETCH}, &reply, &error) !=
+              MESHSYNC_OK))) {
+        meshsync_error alarm;
+        (void)msy_fail(
+            &alarm, MESHSYNC_E_UNREACHABLE,
+            "cannot fetch from the relay, so the device's writes that wait there are excluded: %s",
+            error.message);
+        msy_node_alarm(space->node, space->number, &alarm);
+    }
 }
 
 static meshsync_status relay_change(meshsync_space *space, struct msy_share_message request,
@@ -412,4 +478,5 @@ const struct msy_courier_hooks msy_courier_hooks = {.init = msy_couriers_init,
                                                     .round_get = msy_couriers_round_get,
                                                     .describe = relay_get_changes,
                                                     .request = relay_serve,
+                                                    .fetch = relay_fetch,
                                                     .invite = relay_invite};

@@ -3,7 +3,7 @@
 #include "courier/blob_fetch.h"
 
 #include "base/dynamic_array.h"
-#include "courier/blob_secret.h"
+#include "courier/blob_find.h"
 #include "files/base_chunks.h"
 #include "files/collect_erasure.h"
 #include "files/leases.h"
@@ -12,7 +12,8 @@
 enum {
     FETCH_QUEUED_MAX = MSY_BLOBS_BATCH_MAX / 2, /* The other jobs are for callers. */
     FETCH_PASS_MS = 50, /* Pause before asking for missing contents again, besides 1 ms for each. */
-    FETCH_ACTIVE_MS = 5000 /* A fetch does not count as stalled for this time after a blob. */
+    FETCH_REQUEST_MS = 60000, /* Pause before requesting a file from the members again. */
+    FETCH_ACTIVE_MS = 5000    /* A fetch does not count as stalled for this time after a blob. */
 };
 
 /* A connected peer is usually nearer and cheaper than the relay. */
@@ -93,6 +94,12 @@ static bool fetch_rewinds(struct msy_blobs *blobs)
     return true;
 }
 
+/* The index of a restored or new device has no use for a file that is only in the history. */
+static bool fetch_is_known(const struct msy_files_space *own, const struct msy_cstore_info *info)
+{
+    return info->is_used || (info->is_held && !msy_leases_is_erased(own->leases, &info->root));
+}
+
 /* Decides whether a job goes on, and finds its base. Needs the turn. */
 static meshsync_status fetch_check(struct msy_blobs *blobs, const struct msy_blob_job *job,
                                    struct msy_content_root *base)
@@ -104,7 +111,7 @@ static meshsync_status fetch_check(struct msy_blobs *blobs, const struct msy_blo
     meshsync_status status = msy_cstore_info(own->store, &hint.root, &info);
     status = status == MESHSYNC_OK ? msy_cstore_totals(own->store, &totals) : status;
     if (status != MESHSYNC_OK || info.is_complete ||
-        !(job->is_asked ? info.is_used && (info.is_held || info.present_bytes == 0)
+        !(job->is_asked ? fetch_is_known(own, &info) && (info.is_held || info.present_bytes == 0)
                         : info.is_queued)) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_END;
     }
@@ -132,7 +139,7 @@ static meshsync_status fetch_store(struct msy_blobs *blobs, const struct msy_blo
     bool is_complete = false;
     meshsync_status status = msy_blobs_take_turn(blobs);
     status = status == MESHSYNC_OK ? msy_cstore_info(own->store, &blob->content, &info) : status;
-    if (status == MESHSYNC_OK && (info.is_used || info.is_queued)) {
+    if (status == MESHSYNC_OK && (fetch_is_known(own, &info) || info.is_queued)) {
         status = item->root.levels > 0
                      ? msy_cstore_list_put(own->store, &blob->content, item->root.id, bytes)
                      : msy_cstore_write(own->store, &blob->content, item->offset, bytes,
@@ -227,7 +234,7 @@ static meshsync_status fetch_on_blob(void *user, size_t index, meshsync_bytes se
     struct msy_blob_job *job = &blobs->jobs[blob->job];
     meshsync_status status = MESHSYNC_E_NOT_FOUND;
     meshsync_bytes plain;
-    if (msy_blob_open(blobs, &blob->item.root, sealed, &plain)) {
+    if (msy_blobs_open_at(blobs, index, sealed, &plain)) {
         status = fetch_store(blobs, blob, plain);
     } else if (sealed.len > 0) {
         blobs->forged = blobs->names + index * MSY_BLOB_NAME_BYTES;
@@ -236,12 +243,42 @@ static meshsync_status fetch_on_blob(void *user, size_t index, meshsync_bytes se
     return MESHSYNC_OK;
 }
 
+/* Asks the members for a file that they would not upload by themselves. A request that fails here is made when the file is missed again. */
+static void fetch_request(struct msy_blobs *blobs, const struct msy_content_root *root)
+{
+    struct msy_courier *courier = blobs->courier;
+    struct msy_file_requests *asked = &courier->asked;
+    const uint64_t now_ms = msy_node_mono_ms(courier->node);
+    struct msy_cstore_info info;
+    bool is_current = true;
+    if (now_ms >= courier->asked_ms && asked->handled == asked->ids.len) {
+        msy_buf_reset(&asked->ids);
+        asked->handled = 0;
+        courier->asked_ms = now_ms + FETCH_REQUEST_MS;
+    }
+    meshsync_status status = msy_blobs_take_turn(blobs);
+    status = status == MESHSYNC_OK ? msy_cstore_info(blobs->own->store, root, &info) : status;
+    status = status == MESHSYNC_OK ? msy_blobs_is_current(blobs, &info, &is_current) : status;
+    msy_files_end_turn(blobs->own->files);
+    if (status == MESHSYNC_OK && !is_current &&
+        asked->ids.len - asked->handled < MSY_BLOBS_BATCH_MAX * sizeof root->id &&
+        !msy_ids_have(&asked->ids, root->id) &&
+        msy_buf_append(&asked->ids, root->id, sizeof root->id) == MESHSYNC_OK) {
+        courier->complete = false;
+        courier->continues = true;
+        msy_courier_due(courier, 0);
+    }
+}
+
 /* Removes the jobs that have ended, and all of them if the batch was lost. */
 static void fetch_retire(struct msy_blobs *blobs, bool is_lost)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < blobs->jobs_count; i++) {
         const struct msy_blob_job job = blobs->jobs[i];
+        if (job.failed == MESHSYNC_E_NOT_FOUND) {
+            fetch_request(blobs, &job.want.root);
+        }
         if (!is_lost && job.failed == MESHSYNC_OK && job.want.range.first < job.want.range.end) {
             blobs->jobs[kept++] = job;
         } else if (!job.is_asked && job.failed == MESHSYNC_E_NOT_FOUND) {
@@ -285,7 +322,7 @@ meshsync_status msy_blobs_fetch(struct msy_blobs *blobs)
             break; /* Large files go one at a time, so that each base is indexed once. */
         }
     }
-    status = msy_blob_secret_check(courier, blobs->error);
+    status = msy_blobs_locate(blobs, 0);
     if (status == MESHSYNC_OK) {
         status = msy_mailbox_blobs_get(courier->client, blobs->names, blobs->count, fetch_on_blob,
                                        blobs, blobs->error);

@@ -39,12 +39,46 @@ void msy_blob_secret_take(struct msy_courier *courier, const struct msy_ledger_i
     }
     const bool wins =
         ledger->secret.since == 0 || secret_compare(&note->secret, &ledger->secret) <= 0;
-    ledger->secret_is_shared = wins && item->for_all;
     if (wins) {
+        msy_ledger_retire_secret(ledger);
         ledger->secret = note->secret;
+        for (size_t i = 0; i < ledger->earlier_count; i++) {
+            if (memcmp(ledger->earlier[i], note->secret.key, sizeof *ledger->earlier) == 0) {
+                memmove(ledger->earlier[i], ledger->earlier[--ledger->earlier_count],
+                        sizeof *ledger->earlier);
+            }
+        }
     }
+    ledger->secret_is_shared = wins && item->for_all;
     if (memcmp(item->sender, view->self, sizeof view->self) != 0) {
         ledger->secret_is_tentative = false;
+    }
+}
+
+void msy_blob_secret_keep(struct msy_courier *courier, const struct msy_ledger_item *item)
+{
+    struct msy_ledger *ledger = &courier->ledger;
+    const meshsync_bytes tags = item->note->tags;
+    /* The members may have used the secret of a sender that was revoked later. Such senders must not fill the list, however. */
+    const size_t max =
+        MSY_LEDGER_EARLIER_MAX / (msy_relay_view_may(&courier->view, item->sender, 0) ? 1u : 2u) -
+        1;
+    if (item->note->secret.since != 0 && ledger->earlier_count < max) {
+        msy_ledger_keep_secret(ledger, item->note->secret.key);
+    }
+    for (size_t at = 0; at < tags.len && ledger->earlier_count < max; at += MSY_NOTE_TAG_BYTES) {
+        if (tags.data[at + MSY_TAG_ID_BYTES] == MSY_NOTE_EARLIER_SECRET) {
+            msy_ledger_keep_secret(ledger, tags.data + at);
+        }
+    }
+}
+
+void msy_blob_secret_discard_earlier(struct msy_courier *courier)
+{
+    if (courier->ledger.earlier_count > 0) {
+        msy_wipe(courier->ledger.earlier, sizeof courier->ledger.earlier);
+        courier->ledger.earlier_count = 0;
+        courier->save_ms = msy_node_mono_ms(courier->node);
     }
 }
 

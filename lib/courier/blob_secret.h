@@ -11,6 +11,10 @@ void msy_blob_secret_offer(struct msy_courier *courier, struct msy_note *note);
 /* Considers the note of a member's envelope. `members_only` describes its recipients. */
 void msy_blob_secret_take(struct msy_courier *courier, const struct msy_ledger_item *item,
                           bool members_only);
+/* Keeps the other secrets of any note for reading. Call it after msy_blob_secret_take(). */
+void msy_blob_secret_keep(struct msy_courier *courier, const struct msy_ledger_item *item);
+/* Discards the earlier secrets, once no file needs them. */
+void msy_blob_secret_discard_earlier(struct msy_courier *courier);
 /* Returns E_TIMEOUT, which asks for another step, if a member was lost since courier->view was
  * read. Call it after choosing contents, and before their names go to the relay. */
 meshsync_status msy_blob_secret_check(const struct msy_courier *courier, meshsync_error *error);

@@ -26,13 +26,14 @@ static meshsync_status send_advance(struct msy_blobs *blobs)
     if (status != MESHSYNC_OK) {
         return msy_files_ended(status);
     }
-    if (!is_current || !(info.is_complete || info.has_copies)) {
+    const bool is_owed = info.is_used && msy_ids_have(&blobs->courier->owed.ids, info.root.id);
+    if (!(is_current || is_owed) || !(info.is_complete || info.has_copies)) {
         return msy_relayed_withdraw(own, &info.root);
     }
     /* A part of a file that can never fit would only take the room of the others. */
     const bool fits = (info.is_stored ? info.disk_bytes : info.root.size) <
                       msy_mailbox_state(blobs->courier->client)->quota_bytes / 8 * 7;
-    blobs->has_oversized = blobs->has_oversized || !fits;
+    blobs->has_oversized = blobs->has_oversized || (!fits && is_current);
     blobs->sending_offset = fits && info.is_complete ? 0 : blobs->sending_offset;
     return MESHSYNC_OK;
 }
@@ -86,8 +87,7 @@ static meshsync_status send_seal(struct msy_blobs *blobs, const struct msy_blob_
     return status;
 }
 
-/* False if the budget of a sync round, the daily quota or the schedule forbids sending. */
-static bool send_is_allowed(struct msy_courier *courier)
+bool msy_blobs_may_send(struct msy_courier *courier)
 {
     const uint64_t pause_ms = msy_quota_wait_ms(&courier->quota, msy_node_unix_ms(courier->node));
     const bool allowed = pause_ms == 0 && (courier->order.bytes_max == 0 ||
@@ -119,7 +119,8 @@ static meshsync_status send_batch(struct msy_blobs *blobs, uint32_t *done)
             status = msy_mailbox_blob_put(courier->client,
                                           blobs->names + (size_t)*done * MSY_BLOB_NAME_BYTES,
                                           sealed, blobs->error);
-            goes_on = send_is_allowed(courier) && msy_node_mono_ms(courier->node) < blobs->until_ms;
+            goes_on =
+                msy_blobs_may_send(courier) && msy_node_mono_ms(courier->node) < blobs->until_ms;
         }
     }
     return status == MESHSYNC_OK ? msy_mailbox_blobs_flush(courier->client, blobs->error) : status;
@@ -146,7 +147,8 @@ meshsync_status msy_blobs_send(struct msy_blobs *blobs)
     blobs->bytes = 0;
     meshsync_status status = send_gather(blobs);
     if (status == MESHSYNC_OK && blobs->count > 0) {
-        status = send_is_allowed(blobs->courier) ? send_batch(blobs, &done) : MESHSYNC_E_END;
+        blobs->has_sent = true;
+        status = msy_blobs_may_send(blobs->courier) ? send_batch(blobs, &done) : MESHSYNC_E_END;
         status = status == MESHSYNC_OK ? send_book(blobs, done) : status;
     }
     done = status == MESHSYNC_OK ? done : 0;

@@ -2,6 +2,8 @@
 /* Names, encrypts and batches blobs. */
 #include "courier/blob_state.h"
 
+#include <stdlib.h>
+
 #include "files/policy.h"
 
 void msy_blobs_free(struct msy_blobs *blobs)
@@ -10,35 +12,50 @@ void msy_blobs_free(struct msy_blobs *blobs)
         msy_guarded_free(blobs->secret);
         msy_buf_fini(&blobs->base_chunks);
         msy_buf_fini(&blobs->suspects);
+        msy_buf_fini(&blobs->renewal.listed);
+        msy_tree_cursor_fini(&blobs->renewal.walk.tree);
         msy_free(&blobs->courier->node->alloc, blobs, sizeof *blobs);
     }
 }
 
-static void blob_derive(const struct msy_blobs *blobs, const char *label,
+static void blob_derive(const struct msy_blobs *blobs, uint8_t secret, const char *label,
                         const struct msy_content_root *part, uint8_t *out)
 {
     uint8_t root[MSY_ROOT_BYTES];
-    msy_derive_key(out, blobs->secret, label, msy_root_write(part, root));
+    msy_derive_key(out, blobs->secret + (size_t)secret * MSY_AEAD_KEY_BYTES, label,
+                   msy_root_write(part, root));
 }
 
-void msy_blob_name(const struct msy_blobs *blobs, const struct msy_content_root *part,
-                   uint8_t *name)
+void msy_blob_name(const struct msy_blobs *blobs, uint8_t secret,
+                   const struct msy_content_root *part, uint8_t *name)
 {
-    blob_derive(blobs, "meshsync blob name 1", part, name);
+    blob_derive(blobs, secret, "meshsync blob name 1", part, name);
+}
+
+int msy_blob_mark_compare(const void *a, const void *b)
+{
+    return memcmp(a, b, MSY_BLOB_MARK_BYTES);
+}
+
+bool msy_blob_is_marked(const struct msy_buf *sorted_marks, const uint8_t *name)
+{
+    return sorted_marks->len > 0 &&
+           bsearch(name, sorted_marks->data, sorted_marks->len / MSY_BLOB_MARK_BYTES,
+                   MSY_BLOB_MARK_BYTES, msy_blob_mark_compare) != NULL;
 }
 
 meshsync_bytes msy_blob_seal(struct msy_blobs *blobs, const struct msy_content_root *part,
                              meshsync_bytes plain)
 {
     uint8_t key[MSY_AEAD_KEY_BYTES];
-    blob_derive(blobs, "meshsync blob key 1", part, key);
+    blob_derive(blobs, 0, "meshsync blob key 1", part, key);
     msy_aead_seal(blobs->buffer, plain, msy_bytes(part->id, sizeof part->id), key);
     msy_wipe(key, sizeof key);
     return msy_bytes(blobs->buffer, plain.len + MSY_AEAD_EXTRA_BYTES);
 }
 
-bool msy_blob_open(struct msy_blobs *blobs, const struct msy_content_root *part,
-                   meshsync_bytes sealed, meshsync_bytes *plain)
+static bool blob_open(struct msy_blobs *blobs, uint8_t secret, const struct msy_content_root *part,
+                      meshsync_bytes sealed, meshsync_bytes *plain)
 {
     uint8_t key[MSY_AEAD_KEY_BYTES];
     uint8_t hash[MSY_CONTENT_ID_BYTES];
@@ -46,7 +63,7 @@ bool msy_blob_open(struct msy_blobs *blobs, const struct msy_content_root *part,
     if (sealed.len <= MSY_AEAD_EXTRA_BYTES || sealed.len > sizeof blobs->buffer) {
         return false;
     }
-    blob_derive(blobs, "meshsync blob key 1", part, key);
+    blob_derive(blobs, secret, "meshsync blob key 1", part, key);
     const bool opens =
         msy_aead_open(blobs->buffer, sealed, msy_bytes(part->id, sizeof part->id), key);
     msy_wipe(key, sizeof key);
@@ -58,10 +75,30 @@ bool msy_blob_open(struct msy_blobs *blobs, const struct msy_content_root *part,
     return plain->len == part->size && memcmp(hash, part->id, sizeof hash) == 0;
 }
 
+bool msy_blob_open(struct msy_blobs *blobs, const struct msy_content_root *part,
+                   meshsync_bytes sealed, meshsync_bytes *plain)
+{
+    return blob_open(blobs, 0, part, sealed, plain);
+}
+
+bool msy_blobs_open_at(struct msy_blobs *blobs, size_t index, meshsync_bytes sealed,
+                       meshsync_bytes *plain)
+{
+    return blob_open(blobs, blobs->batch[index].secret, &blobs->batch[index].item.root, sealed,
+                     plain);
+}
+
+bool msy_blobs_are_tight(const struct msy_blobs *blobs)
+{
+    const struct msy_mailbox_state *state = msy_mailbox_state(blobs->courier->client);
+    return 2 * state->blob_bytes + state->envelope_bytes > state->quota_bytes / 4 * 3;
+}
+
 void msy_blobs_add(struct msy_blobs *blobs, const struct msy_blob_item *item)
 {
     const struct msy_content_root *part = &item->item.root;
-    msy_blob_name(blobs, part, blobs->names + (size_t)blobs->count * MSY_BLOB_NAME_BYTES);
+    msy_blob_name(blobs, item->secret, part,
+                  blobs->names + (size_t)blobs->count * MSY_BLOB_NAME_BYTES);
     blobs->batch[blobs->count++] = *item;
     blobs->bytes += part->levels == 0 ? part->size : 0;
 }

@@ -20,6 +20,7 @@ struct msy_blob_item {
     struct msy_content_root content;
     struct msy_tree_item item;
     uint32_t job;
+    uint8_t secret; /* 0 for the current secret, or the number of an earlier one. */
 };
 /* A part of a content that is being fetched. */
 struct msy_blob_job {
@@ -28,12 +29,35 @@ struct msy_blob_job {
     meshsync_status failed;
 };
 
+/* Walks over the blobs of a content, with list nodes from the mailbox where this node lacks them. */
+struct msy_blob_walk {
+    struct msy_blobs *blobs;
+    struct msy_tree_cursor tree;
+    uint64_t offset;
+    struct msy_buf *node;
+    meshsync_status failed; /* Of the relay, which must not pass for a missing node. */
+    /* If a list node was missing, the mailbox's version at that time. An upload of that file may be
+     * under way. Otherwise 0. */
+    uint64_t version;
+    bool has_lost_track; /* A list node was moved just now, so its chunks were skipped. */
+};
+
+/* The pass that moves blobs from earlier secrets to the current one (blob_renew.h). */
+struct msy_blob_renewal {
+    uint64_t secrets;      /* Fingerprint of the secrets with which it has begun, or 0. */
+    struct msy_buf listed; /* Marks of the mailbox's blobs at that time. */
+    struct msy_blob_walk walk;
+    bool has_ended, has_gaps;
+    struct msy_backoff retry;
+};
+
 struct msy_blobs {
     struct msy_courier *courier;
     struct msy_files_space *own; /* During a step. */
     meshsync_error *error;
     uint64_t until_ms;
-    uint8_t *secret; /* Guarded. Derived from the blob secret and the mailbox's id. */
+    /* Guarded. Derived from the mailbox's id and the blob secret, and then each earlier one. */
+    uint8_t *secret;
     /* As in MSY_ROW_RELAYED: the state of the mailbox in which it has all contents that are not
      * listed as unsent, and what the last collection saw. */
     struct msy_blobs_saved {
@@ -42,6 +66,7 @@ struct msy_blobs {
     } saved;
 
     bool is_sending, has_oversized;
+    bool has_sent;                   /* In this step. */
     struct msy_content_root sending; /* Where the pass over the unsent contents has come to. */
     uint64_t sending_offset;
     struct msy_backoff send;
@@ -60,6 +85,8 @@ struct msy_blobs {
 
     struct msy_backoff collect;
     uint64_t collected_cursor;
+    bool must_collect;
+    struct msy_blob_renewal renewal;
     struct msy_buf suspects; /* Marks of the unused blobs that the last collection had to leave. */
 
     struct msy_blob_item batch[MSY_BLOBS_BATCH_MAX];
@@ -70,13 +97,20 @@ struct msy_blobs {
 };
 
 void msy_blobs_free(struct msy_blobs *blobs);
-void msy_blob_name(const struct msy_blobs *blobs, const struct msy_content_root *part,
-                   uint8_t *name);
+void msy_blob_name(const struct msy_blobs *blobs, uint8_t secret,
+                   const struct msy_content_root *part, uint8_t *name);
+int msy_blob_mark_compare(const void *a, const void *b);
+bool msy_blob_is_marked(const struct msy_buf *sorted_marks, const uint8_t *name);
 /* The results are in blobs->buffer. Opening also checks the hash. */
 meshsync_bytes msy_blob_seal(struct msy_blobs *blobs, const struct msy_content_root *part,
                              meshsync_bytes plain);
 bool msy_blob_open(struct msy_blobs *blobs, const struct msy_content_root *part,
                    meshsync_bytes sealed, meshsync_bytes *plain);
+/* Opens a blob of the batch, under the secret that its item names. */
+bool msy_blobs_open_at(struct msy_blobs *blobs, size_t index, meshsync_bytes sealed,
+                       meshsync_bytes *plain);
+/* True if the mailbox has no room to spare for a second copy of its blobs. */
+bool msy_blobs_are_tight(const struct msy_blobs *blobs);
 void msy_blobs_add(struct msy_blobs *blobs, const struct msy_blob_item *item);
 /* True if the batch can take a chunk with all nodes above it. */
 bool msy_blobs_have_room(const struct msy_blobs *blobs);

@@ -4,6 +4,8 @@
 
 #include "courier/blob_collect.h"
 #include "courier/blob_fetch.h"
+#include "courier/blob_renew.h"
+#include "courier/blob_secret.h"
 #include "courier/blob_send.h"
 #include "files/base_chunks.h"
 #include "files/collect_erasure.h"
@@ -124,6 +126,20 @@ static meshsync_status blobs_offer_again(struct msy_blobs *blobs)
     return MESHSYNC_OK;
 }
 
+static meshsync_status blobs_offer_owed(struct msy_blobs *blobs)
+{
+    struct msy_file_requests *owed = &blobs->courier->owed;
+    meshsync_status status = blobs_index(blobs);
+    while (status == MESHSYNC_OK && owed->handled < owed->ids.len) {
+        struct msy_cstore_info info;
+        status = msy_cstore_find(blobs->own->store, owed->ids.data + owed->handled, &info);
+        status = status == MESHSYNC_OK ? msy_relayed_offer(blobs->own, &info.root) : status;
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        owed->handled += status == MESHSYNC_OK ? MSY_CONTENT_ID_BYTES : 0;
+    }
+    return status;
+}
+
 /* ---- Steps ---- */
 
 static uint64_t blobs_room(const struct msy_mailbox_state *state)
@@ -141,7 +157,8 @@ static meshsync_status blobs_collect(struct msy_blobs *blobs)
     const struct msy_ledger_numbers *at = &courier->ledger.at;
     const bool erases = blobs->saved.erasures != courier->view.erasures;
     const bool is_renewed =
-        blobs->saved.mailbox != 0 && blobs->saved.secret != blobs_fingerprint(blobs);
+        blobs->must_collect ||
+        (blobs->saved.mailbox != 0 && blobs->saved.secret != blobs_fingerprint(blobs));
     const bool is_short = blobs_room(state) < state->quota_bytes / 4 + MSY_MAILBOX_PIECE_BYTES_MAX;
     if (!courier->view.admin || state->role != MSY_MAILBOX_ADMIN || state->blobs == 0 ||
         at->stuck != 0 || at->broken != MSY_FAULT_NONE || at->cursor != state->last ||
@@ -157,13 +174,14 @@ static meshsync_status blobs_collect(struct msy_blobs *blobs)
         return status;
     }
     const bool is_erased = !erases || blobs_with_turn(blobs, blobs_await_erasures) == MESHSYNC_OK;
-    status = msy_blobs_collect(blobs, erases || is_short);
+    status = msy_blobs_collect(blobs, erases || is_short, !is_short && is_erased);
     msy_courier_back_off(courier, &blobs->collect, (uint64_t)10 * MSY_COURIER_RETRY_MS_MAX);
     if (status != MESHSYNC_OK || !is_erased) {
         msy_courier_due(courier, blobs->collect.at_ms);
         return status == MESHSYNC_E_CONFLICT ? MESHSYNC_OK : status;
     }
     blobs->collected_cursor = at->cursor;
+    blobs->must_collect = false;
     blobs->saved.kept_bytes = state->blob_bytes;
     blobs->saved.erasures = courier->view.erasures;
     return blobs_with_turn(blobs, blobs_save);
@@ -190,14 +208,47 @@ static meshsync_status blobs_send(struct msy_blobs *blobs)
     return status;
 }
 
+/* Moves blobs to the current secret, until the slice ends. */
+static meshsync_status blobs_renew(struct msy_blobs *blobs)
+{
+    meshsync_status status = MESHSYNC_OK;
+    do {
+        status = msy_blobs_renew(blobs);
+    } while (status == MESHSYNC_OK && msy_node_mono_ms(blobs->courier->node) < blobs->until_ms);
+    return status;
+}
+
+/* Follows a step in which this node has uploaded all that it has. */
+static meshsync_status blobs_finish(struct msy_blobs *blobs)
+{
+    struct msy_courier *courier = blobs->courier;
+    /* An envelope that has arrived meanwhile may have replaced the secret of those uploads. */
+    if (blobs->has_sent && msy_mailbox_state(courier->client)->last > courier->ledger.at.cursor) {
+        return MESHSYNC_E_TIMEOUT;
+    }
+    msy_buf_reset(&courier->owed.ids);
+    courier->owed.handled = 0;
+    if (!msy_blobs_renew_end(blobs)) {
+        return MESHSYNC_OK;
+    }
+    blobs->must_collect = true;
+    blobs->collect.at_ms = 0;
+    return blobs_collect(blobs);
+}
+
 /* Returns E_TIMEOUT if work remains. */
 static meshsync_status blobs_work(struct msy_blobs *blobs)
 {
     struct msy_courier *courier = blobs->courier;
     meshsync_status status = blobs_with_turn(blobs, blobs_load);
-    if (status == MESHSYNC_OK && courier->order.hurry) {
+    blobs->has_sent = false;
+    if (status == MESHSYNC_OK && (courier->order.hurry || courier->ledger.earlier_count > 0)) {
         status = blobs_with_turn(blobs, blobs_index);
     }
+    if (status == MESHSYNC_OK && courier->owed.handled < courier->owed.ids.len) {
+        status = blobs_with_turn(blobs, blobs_offer_owed);
+    }
+    status = status == MESHSYNC_OK ? msy_blobs_renew_begin(blobs) : status;
     status = status == MESHSYNC_OK ? blobs_collect(blobs) : status;
     if (status == MESHSYNC_OK &&
         (courier->order.retry ||
@@ -207,16 +258,20 @@ static meshsync_status blobs_work(struct msy_blobs *blobs)
         blobs->refused_room = UINT64_MAX;
         status = blobs_with_turn(blobs, blobs_offer_again);
     }
-    for (uint32_t part = 0, idle = 0; idle < 3 && status == MESHSYNC_OK; part = (part + 1) % 3) {
+    for (uint32_t part = 0, idle = 0; idle < 4 && status == MESHSYNC_OK; part = (part + 1) % 4) {
         status = part == 0   ? blobs_with_turn(blobs, blobs_recheck)
-                 : part == 1 ? msy_blobs_fetch(blobs)
+                 : part == 1 ? blobs_renew(blobs)
+                 : part == 2 ? msy_blobs_fetch(blobs)
                              : blobs_send(blobs);
         idle = status == MESHSYNC_E_END ? idle + 1 : 0;
         status = msy_files_ended(status);
-        if (status == MESHSYNC_OK && part == 2 && idle < 3 &&
+        if (status == MESHSYNC_OK && part == 3 && idle < 4 &&
             msy_node_mono_ms(courier->node) >= blobs->until_ms) {
             return MESHSYNC_E_TIMEOUT;
         }
+    }
+    if (status == MESHSYNC_OK && courier->complete && blobs->refusal.status == MESHSYNC_OK) {
+        status = blobs_finish(blobs);
     }
     return status == MESHSYNC_OK && courier->order.hurry
                ? msy_cstore_sync(blobs->own->store, blobs->error)
@@ -231,9 +286,10 @@ static meshsync_status blobs_create(struct msy_courier *courier)
         return MESHSYNC_E_NO_MEMORY;
     }
     blobs->courier = courier;
-    blobs->secret = msy_guarded_new(MSY_AEAD_KEY_BYTES);
+    blobs->secret = msy_guarded_new((size_t)(1 + MSY_LEDGER_EARLIER_MAX) * MSY_AEAD_KEY_BYTES);
     msy_base_chunks_init(&blobs->base_chunks, &node->alloc);
     msy_buf_init(&blobs->suspects, &node->alloc, (size_t)MSY_BLOBS_MARKS_MAX * MSY_BLOB_MARK_BYTES);
+    blobs->renewal.listed = blobs->suspects;
     if (blobs->secret == NULL) {
         msy_blobs_free(blobs);
         return MESHSYNC_E_NO_MEMORY;
@@ -250,6 +306,9 @@ meshsync_status msy_blobs_step(struct msy_courier *courier, meshsync_error *erro
     if (courier->ledger.secret.since == 0) {
         return MESHSYNC_OK; /* The envelope that brings one is due. */
     }
+    if (!has_blobs && courier->ledger.secret_is_shared) {
+        msy_blob_secret_discard_earlier(courier);
+    }
     meshsync_status status = msy_files_acquire(courier->view.space, has_blobs, &own, error);
     if (status == MESHSYNC_E_NOT_FOUND) {
         return MESHSYNC_OK;
@@ -257,8 +316,12 @@ meshsync_status msy_blobs_step(struct msy_courier *courier, meshsync_error *erro
     status = status == MESHSYNC_OK && courier->blobs == NULL ? blobs_create(courier) : status;
     struct msy_blobs *blobs = courier->blobs;
     if (status == MESHSYNC_OK) {
-        msy_derive_key(blobs->secret, courier->ledger.secret.key, "meshsync blobs 1",
-                       msy_bytes(courier->ledger.place.id, MSY_MAILBOX_ID_BYTES));
+        const struct msy_ledger *ledger = &courier->ledger;
+        for (size_t i = 0; i <= ledger->earlier_count; i++) {
+            msy_derive_key(blobs->secret + i * MSY_AEAD_KEY_BYTES,
+                           i == 0 ? ledger->secret.key : ledger->earlier[i - 1], "meshsync blobs 1",
+                           msy_bytes(ledger->place.id, MSY_MAILBOX_ID_BYTES));
+        }
         blobs->own = own;
         blobs->error = error;
         /* A budget is for one step. */

@@ -25,6 +25,11 @@ void msy_courier_init(struct msy_courier *courier, meshsync_space *space)
     msy_buf_init(&courier->wanted, &node->alloc, (size_t)MSY_NOTE_TAGS_MAX * MSY_NOTE_TAG_BYTES);
     msy_buf_init(&courier->revoked, &node->alloc,
                  (size_t)32 * (MSY_MAILBOX_DEVICES_MAX - MSY_LEDGER_MEMBERS_MAX));
+    msy_buf_init(&courier->asked.ids, &node->alloc,
+                 (size_t)MSY_RELAYED_WANTS_MAX * MSY_CONTENT_ID_BYTES);
+    courier->owed = courier->asked;
+    msy_vector_init(&courier->unstored.sent, &node->alloc);
+    msy_buf_init(&courier->unstored.absent, &node->alloc, (size_t)32 * MSY_MAILBOX_DEVICES_MAX);
     msy_quota_init(&courier->quota, options->send_day_bytes, options->send_hours);
     msy_rate_init(&courier->rate, each != 0 && (all == 0 || each < all) ? each : all,
                   options->send_burst_bytes, msy_node_mono_ms(node));
@@ -39,6 +44,10 @@ void msy_courier_fini(struct msy_courier *courier)
     msy_buf_fini(&courier->sent);
     msy_buf_fini(&courier->revoked);
     msy_buf_fini(&courier->wanted);
+    msy_buf_fini(&courier->asked.ids);
+    msy_buf_fini(&courier->owed.ids);
+    msy_buf_fini(&courier->unstored.absent);
+    msy_vector_fini(&courier->unstored.sent);
     msy_vector_fini(&courier->scanned);
 }
 
@@ -80,6 +89,9 @@ meshsync_status msy_courier_save(struct msy_courier *courier, meshsync_error *er
 {
     struct msy_buf row;
     msy_relay_view_close(&courier->view);
+    if (courier->only_reads) {
+        return MESHSYNC_OK;
+    }
     msy_buf_init(&row, &courier->node->alloc, UINT32_MAX);
     meshsync_status status = msy_buf_append_u8(&row, MSY_RELAY_ROW_LEDGER);
     if (status == MESHSYNC_OK && courier->ledger.place.address[0] != '\0') {
@@ -141,6 +153,16 @@ meshsync_status msy_courier_spend(struct msy_courier *courier, uint64_t bytes)
     return MESHSYNC_OK;
 }
 
+bool msy_ids_have(const struct msy_buf *ids, const uint8_t id[32])
+{
+    for (size_t at = 0; at < ids->len; at += 32) {
+        if (memcmp(ids->data + at, id, 32) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const char *msy_fault_text(uint64_t fault)
 {
     switch (fault) {
@@ -159,7 +181,11 @@ void msy_courier_fault(struct msy_courier *courier, enum msy_fault fault)
     struct msy_ledger_numbers *at = &courier->ledger.at;
     const uint64_t now_ms = msy_node_unix_ms(courier->node);
     meshsync_error alarm;
+    if (courier->only_reads) {
+        return;
+    }
     at->faults += 1;
+    courier->greets = courier->greets || fault == MSY_FAULT_WIPED;
     if (at->fault == (uint64_t)fault && now_ms - at->fault_ms < COURIER_ALARM_MS) {
         return;
     }

@@ -28,6 +28,21 @@ struct msy_courier_order {
     uint64_t bytes_max; /* Budget for each direction, or 0 for no limit. */
 };
 
+/* Ids of replaced or deleted files, which members upload only on request. */
+struct msy_file_requests {
+    struct msy_buf ids;
+    size_t handled; /* The bytes of `ids` that were sent, or listed for uploading. */
+};
+
+/* What a node with a full disk knows about the envelopes that it cannot store (full_disk.h). */
+struct msy_unstored {
+    bool is_on;
+    bool has_other_secret; /* The blob secret may be out of date. */
+    struct msy_mailbox_position after;
+    struct msy_vector sent; /* What this node's envelopes among them add. */
+    struct msy_buf absent;  /* The keys of the members that one of them leaves out. */
+};
+
 struct msy_courier {
     meshsync_node *node;
     struct msy_mailbox *client; /* Borrowed. A client for msy_courier_place(), or NULL. */
@@ -54,9 +69,15 @@ struct msy_courier {
     bool announced;                  /* True once MESHSYNC_EVENT_SYNCED was raised. */
     bool heard_other;                /* True once another member's envelope was read. */
     struct msy_backoff send, repair, reread, move;
-    meshsync_error send_error; /* Why the last upload failed. */
-    struct msy_vector scanned; /* The changes that are known not to be critical. */
-    struct msy_blobs *blobs;   /* Owned. NULL unless the space has files. */
+    meshsync_error send_error;            /* Why the last upload failed. */
+    struct msy_vector scanned;            /* The changes that are known not to be critical. */
+    struct msy_blobs *blobs;              /* Owned. NULL unless the space has files. */
+    struct msy_file_requests asked, owed; /* By this node, and by the others. */
+    uint64_t asked_ms; /* When to empty `asked`, so that its files can be requested again. */
+    struct msy_unstored unstored;
+    bool greets;     /* The mailbox has lost envelopes, and this node has sent none since. */
+    bool forwarded;  /* The relay has got the ledger's predecessors. */
+    bool only_reads; /* It runs beside the space's own courier, and stores no ledger. */
     struct msy_quota quota;
     struct msy_rate rate;
 
@@ -92,6 +113,8 @@ bool msy_courier_may(struct msy_courier *courier, const struct msy_backoff *back
 meshsync_status msy_courier_spend(struct msy_courier *courier, uint64_t bytes);
 /* Counts a fault of the relay, and raises an alarm. */
 void msy_courier_fault(struct msy_courier *courier, enum msy_fault fault);
+/* Searches a list of device keys or content ids. */
+bool msy_ids_have(const struct msy_buf *ids, const uint8_t id[32]);
 /* Returns "" for none. */
 const char *msy_fault_text(uint64_t fault);
 

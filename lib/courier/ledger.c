@@ -14,15 +14,31 @@ void msy_ledger_init(struct msy_ledger *ledger, struct msy_alloc *alloc)
     msy_vector_init(&ledger->missing, alloc);
 }
 
+void msy_ledger_keep_secret(struct msy_ledger *ledger, const uint8_t key[32])
+{
+    bool known = ledger->secret.since != 0 && memcmp(ledger->secret.key, key, 32) == 0;
+    for (size_t i = 0; i < ledger->earlier_count; i++) {
+        known = known || memcmp(ledger->earlier[i], key, 32) == 0;
+    }
+    if (!known && ledger->earlier_count < MSY_LEDGER_EARLIER_MAX) {
+        memcpy(ledger->earlier[ledger->earlier_count++], key, 32);
+    }
+}
+
 void msy_ledger_retire_secret(struct msy_ledger *ledger)
 {
+    if (ledger->secret.since != 0) {
+        ledger->secret.since = 0;
+        msy_ledger_keep_secret(ledger, ledger->secret.key);
+    }
     msy_wipe(&ledger->secret, sizeof ledger->secret);
-    ledger->secret_is_shared = ledger->secret_is_tentative = false;
+    ledger->secret_is_shared = false;
 }
 
 void msy_ledger_fini(struct msy_ledger *ledger)
 {
-    msy_ledger_retire_secret(ledger);
+    msy_wipe(&ledger->secret, sizeof ledger->secret);
+    msy_wipe(ledger->earlier, sizeof ledger->earlier);
     msy_vector_fini(&ledger->held);
     msy_vector_fini(&ledger->former);
     msy_vector_fini(&ledger->missing);
@@ -40,7 +56,7 @@ void msy_ledger_rewind(struct msy_ledger *ledger)
     ledger->at = (struct msy_ledger_numbers){
         .faults = old.faults, .fault = old.fault, .fault_ms = old.fault_ms};
     msy_ledger_retire_secret(ledger);
-    ledger->refused = false;
+    ledger->refused = ledger->secret_is_tentative = false;
     ledger->members_count = 0;
     ledger->last.sender = 0;
     memset(&ledger->requests, 0, sizeof ledger->requests);
@@ -248,6 +264,7 @@ meshsync_status msy_ledger_settle(struct msy_ledger *ledger, struct msy_ledger_l
                                   uint64_t first)
 {
     bool has = false;
+    ledger->at.unread = ledger->at.unread < first ? 0 : ledger->at.unread;
     if (ledger->at.root < first) {
         msy_ledger_clear(ledger);
     }

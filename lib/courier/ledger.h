@@ -8,9 +8,14 @@
 
 enum {
     MSY_LEDGER_MEMBERS_MAX = 256,
+    MSY_LEDGER_EARLIER_MAX = 64,     /* One complete sync makes all earlier secrets unnecessary. */
+    MSY_LEDGER_PREDECESSORS_MAX = 8, /* A member may miss so many replacements of the mailbox. */
     /* A tag in a note is its id, and then the enum msy_page_base of a request, or ANSWERED. */
     MSY_NOTE_TAG_BYTES = MSY_TAG_ID_BYTES + 1,
     MSY_NOTE_TAG_ANSWERED = 255,
+    /* Other entries of that list, which release 0.3 ignores. */
+    MSY_NOTE_EARLIER_SECRET = 254,
+    MSY_NOTE_FILE_REQUEST = 253,
     MSY_NOTE_PROOF_BYTES = 32,
     MSY_NOTE_TAGS_MAX = 256 /* Further tags are requested when these have arrived. */
 };
@@ -92,6 +97,10 @@ struct msy_ledger {
     bool secret_is_shared;    /* Every member gets it by reading from the root. */
     bool secret_is_tentative; /* Envelopes that this device cannot open may have an older one. */
     bool refused;             /* The relay kept this device out when it last answered. */
+    /* The keys of replaced secrets, under which the mailbox may have the only copy of a file. */
+    uint8_t earlier_count, earlier[MSY_LEDGER_EARLIER_MAX][32];
+    /* The space's previous mailboxes at this relay, newest first. */
+    uint8_t predecessors_count, predecessors[MSY_LEDGER_PREDECESSORS_MAX][MSY_TICKET_MAILBOX_BYTES];
     uint32_t members_count;
     struct msy_ledger_member members[MSY_LEDGER_MEMBERS_MAX];
 };
@@ -119,7 +128,10 @@ meshsync_status msy_ledger_read(meshsync_bytes bytes, struct msy_ledger *ledger)
 void msy_ledger_rewind(struct msy_ledger *ledger);
 /* Assumes that the mailbox holds nothing, so that the next envelope is a full one. */
 void msy_ledger_clear(struct msy_ledger *ledger);
+/* Makes the blob secret an earlier one. */
 void msy_ledger_retire_secret(struct msy_ledger *ledger);
+/* Adds an earlier secret, unless it is known or the list is full. */
+void msy_ledger_keep_secret(struct msy_ledger *ledger, const uint8_t key[32]);
 
 struct msy_ledger_member *msy_ledger_member(struct msy_ledger *ledger, const uint8_t device[32]);
 /* Sets the members from `count` keys, clears the ledger if one of them is new, and retires the

@@ -41,14 +41,15 @@ static void format_put_secret(const struct msy_blob_secret *secret, struct msy_b
     }
 }
 
-/* The secret is the last field, and is optional. */
+/* The secret is optional. If other fields follow, a zero stands for none. */
 static meshsync_status format_get_secret(struct msy_cursor *in, struct msy_blob_secret *secret)
 {
     memset(secret, 0, sizeof *secret);
     return msy_cursor_left(in) == 0 ||
-                   (msy_cursor_varint(in, &secret->since) && secret->since != 0 &&
-                    msy_cursor_copy(in, secret->revoked, sizeof secret->revoked) &&
-                    msy_cursor_copy(in, secret->key, sizeof secret->key))
+                   (msy_cursor_varint(in, &secret->since) &&
+                    (secret->since == 0 ||
+                     (msy_cursor_copy(in, secret->revoked, sizeof secret->revoked) &&
+                      msy_cursor_copy(in, secret->key, sizeof secret->key))))
                ? MESHSYNC_OK
                : MESHSYNC_E_PROTOCOL;
 }
@@ -110,7 +111,7 @@ uint64_t msy_note_requests(meshsync_bytes tags)
     uint64_t sum = 0;
     for (size_t at = 0; at < tags.len; at += MSY_NOTE_TAG_BYTES) {
         const uint8_t kind = tags.data[at + MSY_TAG_ID_BYTES];
-        sum += kind != MSY_NOTE_TAG_ANSWERED ? msy_get_be64(tags.data + at) + kind : 0;
+        sum += kind < MSY_NOTE_FILE_REQUEST ? msy_get_be64(tags.data + at) + kind : 0;
     }
     return sum;
 }
@@ -138,7 +139,27 @@ meshsync_status msy_ledger_write(const struct msy_ledger *ledger, struct msy_buf
                                      (ledger->refused ? FORMAT_REFUSED : 0) |
                                      (ledger->requests.waiting ? FORMAT_REQUESTS : 0));
     format_put_secret(&ledger->secret, out);
+    if (ledger->earlier_count + ledger->predecessors_count > 0) {
+        (void)msy_buf_append(out, "", ledger->secret.since == 0 ? 1 : 0);
+        (void)msy_buf_append_u8(out, ledger->earlier_count);
+        (void)msy_buf_append(out, ledger->earlier, ledger->earlier_count * sizeof *ledger->earlier);
+        (void)msy_buf_append_u8(out, ledger->predecessors_count);
+        (void)msy_buf_append(out, ledger->predecessors,
+                             ledger->predecessors_count * sizeof *ledger->predecessors);
+    }
     return status == MESHSYNC_OK ? msy_buf_end(out, start) : status;
+}
+
+/* Reads an optional list into an array of `bytes_max`. */
+static bool format_get_list(struct msy_cursor *in, void *items, size_t item_bytes, size_t bytes_max,
+                            uint8_t *count)
+{
+    uint8_t stated = 0;
+    const bool good = msy_cursor_left(in) == 0 ||
+                      (msy_cursor_u8(in, &stated) && stated * item_bytes <= bytes_max &&
+                       msy_cursor_copy(in, items, stated * item_bytes));
+    *count = good ? stated : 0;
+    return good;
 }
 
 meshsync_status msy_ledger_read(meshsync_bytes bytes, struct msy_ledger *ledger)
@@ -177,5 +198,10 @@ meshsync_status msy_ledger_read(meshsync_bytes bytes, struct msy_ledger *ledger)
     ledger->refused = (flags & FORMAT_REFUSED) != 0;
     ledger->secret_is_shared = (flags & FORMAT_SHARED) != 0;
     ledger->secret_is_tentative = (flags & FORMAT_TENTATIVE) != 0;
-    return status == MESHSYNC_OK ? format_get_secret(&in, &ledger->secret) : status;
+    status = status == MESHSYNC_OK ? format_get_secret(&in, &ledger->secret) : status;
+    good = format_get_list(&in, ledger->earlier, sizeof *ledger->earlier, sizeof ledger->earlier,
+                           &ledger->earlier_count) &&
+           format_get_list(&in, ledger->predecessors, sizeof *ledger->predecessors,
+                           sizeof ledger->predecessors, &ledger->predecessors_count);
+    return status == MESHSYNC_OK && !good ? MESHSYNC_E_PROTOCOL : status;
 }

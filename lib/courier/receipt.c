@@ -32,7 +32,7 @@ static size_t receipt_members(const struct msy_relay_view *view, const struct ms
     return members;
 }
 
-/* Tracks the other members' requests for tags that this node can answer. */
+/* Tracks the other members' requests for files, and for tags that this node can answer. */
 static meshsync_status receipt_tags(struct msy_courier *courier, meshsync_bytes tags)
 {
     struct msy_buf *wanted = &courier->wanted;
@@ -41,6 +41,13 @@ static meshsync_status receipt_tags(struct msy_courier *courier, meshsync_bytes 
         const uint8_t *entry = tags.data + i;
         const uint8_t kind = entry[MSY_TAG_ID_BYTES];
         struct msy_pinned_tag own;
+        struct msy_buf *owed = &courier->owed.ids;
+        if (kind == MSY_NOTE_FILE_REQUEST && owed->len < owed->max) {
+            status = msy_buf_append(owed, entry, MSY_TAG_ID_BYTES);
+        }
+        if (kind == MSY_NOTE_FILE_REQUEST || kind == MSY_NOTE_EARLIER_SECRET) {
+            continue;
+        }
         for (size_t at = 0; at < wanted->len; at += MSY_NOTE_TAG_BYTES) {
             if (memcmp(wanted->data + at, entry, MSY_TAG_ID_BYTES) == 0) {
                 wanted->len -= MSY_NOTE_TAG_BYTES;
@@ -83,19 +90,28 @@ static meshsync_status receipt_book(struct msy_courier *courier, const struct ms
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
     }
     status = msy_ledger_add(&courier->ledger, view->log, &item, &replayed);
-    if (replayed) {
+    /* A relay shows the envelopes of a new mailbox to the members that ask for a lost one. */
+    const bool forwarded = note->mailbox == msy_get_be64(view->place.id) &&
+                           !msy_relay_place_same(&view->place, &courier->ledger.place);
+    if (replayed && !forwarded) {
         msy_courier_fault(courier, MSY_FAULT_REPLAYED);
     }
-    if (status != MESHSYNC_OK || replayed || !msy_relay_view_may(view, item.sender, 0)) {
-        return status;
-    }
-    courier->heard_other =
-        courier->heard_other || memcmp(item.sender, courier->node->id, sizeof receipt->sender) != 0;
-    msy_blob_secret_take(courier, &item, members == receipt->recipients_count);
-    if (!item.for_all) {
-        return status;
-    }
+    const bool counts =
+        status == MESHSYNC_OK && !replayed && msy_relay_view_may(view, item.sender, 0);
     const bool own = memcmp(item.sender, courier->node->id, sizeof receipt->sender) == 0;
+    if (counts) {
+        courier->heard_other = courier->heard_other || !own;
+        msy_blob_secret_take(courier, &item, members == receipt->recipients_count);
+    }
+    msy_blob_secret_keep(courier, &item);
+    if (!counts || !item.for_all) {
+        return status;
+    }
+    if (at->root == item.seq && at->unread != 0) {
+        /* This node's root cannot replace the envelopes that it could not open. */
+        at->keep = own ? 0 : at->keep;
+        at->unread = !own && at->unread <= note->read ? 0 : at->unread;
+    }
     const uint64_t requests = msy_note_requests(note->tags);
     at->seals = note->seals == view->seals ? note->seals : at->seals;
     at->tags = own && requests != 0 ? requests : at->tags;

@@ -70,6 +70,9 @@ static meshsync_status reader_commit(struct reader *reader)
     }
     meshsync_status status =
         msy_bundle_submit(&reader->parcel.bundle, courier->view.space, &reader->batch);
+    if (status != MESHSYNC_OK) {
+        msy_buf_reset(&reader->receipts); /* Their changes were not stored. */
+    }
     if (status == MESHSYNC_OK && (reader->receipts.len > 0 || reader->again)) {
         status = msy_receipts_book(courier, &reader->receipts, reader->error);
     }
@@ -224,6 +227,9 @@ static meshsync_status reader_take_page(struct reader *reader, bool *slow)
     if (status == MESHSYNC_OK && reader->page.more && reader_hand_over(reader)) {
         return status;
     }
+    if (status == MESHSYNC_E_DISK_FULL || status == MESHSYNC_E_STORE_FULL) {
+        msy_buf_reset(&reader->receipts); /* The refused batch may have had their changes. */
+    }
     const meshsync_status committed = reader_commit(reader); /* Keep what came before a failure. */
     return committed != MESHSYNC_OK ? committed : status;
 }
@@ -306,7 +312,8 @@ static meshsync_status reader_run(struct reader *reader, struct msy_mailbox_posi
             status = MESHSYNC_E_END;
         }
     }
-    if (status == MESHSYNC_OK && !reader->again && courier->ledger.requests.waiting) {
+    if (status == MESHSYNC_OK && !reader->again && !courier->only_reads &&
+        courier->ledger.requests.waiting) {
         status = reader_judge_requests(reader);
     }
     status = status == MESHSYNC_OK ? msy_courier_look(courier, reader->error) : status;

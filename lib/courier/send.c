@@ -16,6 +16,7 @@ struct sender {
     struct msy_note note;
     uint8_t proof[MSY_NOTE_PROOF_BYTES];
     struct msy_buf encoded, tags;
+    size_t asked; /* The new value of courier->asked.handled. */
     uint64_t bytes;
     meshsync_error *error;
 };
@@ -25,7 +26,8 @@ bool msy_courier_has_extras(const struct msy_courier *courier)
     const struct msy_relay_view *view = &courier->view;
     const struct msy_ledger_numbers *at = &courier->ledger.at;
     return (view->seals != 0 && view->seals != at->seals) || courier->wanted.len > 0 ||
-           !courier->ledger.secret_is_shared ||
+           !courier->ledger.secret_is_shared || courier->greets ||
+           courier->asked.handled < courier->asked.ids.len ||
            (view->tags.len > 0 && msy_note_requests(msy_buf_bytes(&view->tags)) != at->tags);
 }
 
@@ -113,7 +115,15 @@ static meshsync_status sender_limit(struct sender *sender, uint64_t bytes_max)
     return status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
 
-/* Lists this node's new requests for tags, and the requests that the envelope answers. */
+/* Returns false if the note's list is full. */
+static bool sender_list(struct sender *sender, const uint8_t *id, uint8_t kind)
+{
+    return sender->tags.len < (size_t)2 * MSY_NOTE_TAGS_MAX * MSY_NOTE_TAG_BYTES &&
+           msy_buf_append(&sender->tags, id, MSY_TAG_ID_BYTES) == MESHSYNC_OK &&
+           msy_buf_append_u8(&sender->tags, kind) == MESHSYNC_OK;
+}
+
+/* Lists this node's new requests, the requests that the envelope answers, and earlier secrets. */
 static meshsync_status sender_list_tags(struct sender *sender, bool full)
 {
     const struct msy_courier *courier = sender->courier;
@@ -123,8 +133,17 @@ static meshsync_status sender_list_tags(struct sender *sender, bool full)
         (void)msy_buf_append(&sender->tags, own.data, own.len);
     }
     for (size_t at = 0; at < courier->wanted.len; at += MSY_NOTE_TAG_BYTES) {
-        (void)msy_buf_append(&sender->tags, courier->wanted.data + at, MSY_TAG_ID_BYTES);
-        (void)msy_buf_append_u8(&sender->tags, MSY_NOTE_TAG_ANSWERED);
+        (void)sender_list(sender, courier->wanted.data + at, MSY_NOTE_TAG_ANSWERED);
+    }
+    const bool shares =
+        sender->note.secret.since != 0 && msy_mailbox_state(courier->client)->blobs > 0;
+    for (size_t i = 0; shares && i < courier->ledger.earlier_count; i++) {
+        (void)sender_list(sender, courier->ledger.earlier[i], MSY_NOTE_EARLIER_SECRET);
+    }
+    sender->asked = courier->asked.handled;
+    while (sender->asked < courier->asked.ids.len &&
+           sender_list(sender, courier->asked.ids.data + sender->asked, MSY_NOTE_FILE_REQUEST)) {
+        sender->asked += MSY_TAG_ID_BYTES;
     }
     sender->note.tags = msy_buf_bytes(&sender->tags);
     return msy_buf_end(&sender->tags, start);
@@ -176,7 +195,7 @@ static meshsync_status sender_describe(struct sender *sender, const struct msy_v
     const uint64_t day_bytes = courier->quota.bytes_per_day;
     struct msy_note *note = &sender->note;
     note->mailbox = msy_get_be64(courier->ledger.place.id);
-    note->read = courier->ledger.at.cursor;
+    note->read = courier->unstored.is_on ? courier->unstored.after.seq : courier->ledger.at.cursor;
     note->erasures = view->erasures;
     note->seals = view->seals;
     meshsync_status status = msy_vector_copy(&note->base, base);
@@ -209,8 +228,12 @@ static meshsync_status sender_upload(struct sender *sender, bool full, struct ms
         .note = msy_buf_bytes(&sender->encoded),
         .signs_preface = full,
         .io = {.write = sender_write, .user = sender}};
-    const bool replaces =
-        full && view->admin && msy_mailbox_state(courier->client)->role == MSY_MAILBOX_ADMIN;
+    /* An envelope that this node could not open or store may have the only copy of a change. */
+    const bool spares = courier->unstored.is_on ||
+                        (at->unread != 0 && at->root == 0 && view->erasures <= at->root_erasures &&
+                         at->stored_bytes < at->quota_bytes / 2);
+    const bool replaces = full && !spares && view->admin &&
+                          msy_mailbox_state(courier->client)->role == MSY_MAILBOX_ADMIN;
     meshsync_bundle_info info;
     msy_mailbox_put_begin(
         courier->client,
@@ -249,6 +272,10 @@ meshsync_status msy_courier_send(struct msy_courier *courier, const struct msy_v
     status = status == MESHSYNC_OK ? sender_upload(&sender, base->count == 0, &receipt) : status;
     status = status == MESHSYNC_OK ? msy_receipt_add(&courier->sent, &receipt) : status;
     courier->sent_at = receipt.at;
+    if (status == MESHSYNC_OK) {
+        courier->asked.handled = sender.asked;
+        courier->greets = false;
+    }
     /* If other items came first, the reader books the receipt after them. */
     if (status == MESHSYNC_OK && receipt.at.seq == courier->ledger.at.cursor + 1) {
         status = msy_receipts_book(courier, &courier->sent, error);

@@ -5,7 +5,7 @@
 
 #include "courier/courier.h"
 
-/* True if an envelope is due even without changes, for signed snapshots or tags. */
+/* True if an envelope is due even without changes, as for signed snapshots or requests. */
 bool msy_courier_has_extras(const struct msy_courier *courier);
 /* Sends what `base` lacks, as a full envelope if it is empty. Returns E_CONFLICT if a recipient
  * was revoked meanwhile. */

@@ -5,6 +5,7 @@
 #include "archive/bundle_install.h"
 #include "courier/admission.h"
 #include "courier/blobs.h"
+#include "courier/full_disk.h"
 #include "courier/receive.h"
 #include "courier/send.h"
 #include "node/catch_up.h"
@@ -252,6 +253,14 @@ static meshsync_status step_exchange(struct msy_courier *courier, struct step_pl
     meshsync_status status = msy_courier_enter(courier, error);
     while (status == MESHSYNC_OK) {
         status = step_read(courier, plan->sent == 0, error);
+        if (status == MESHSYNC_E_DISK_FULL || status == MESHSYNC_E_STORE_FULL) {
+            meshsync_error second = {.status =
+                                         MESHSYNC_OK}; /* The caller gets the first failure. */
+            courier->has_read = false;
+            (void)msy_courier_send_unread(courier, &second);
+            return status;
+        }
+        courier->unstored.is_on = false;
         status = status == MESHSYNC_OK ? step_plan(courier, plan, error) : status;
         status = status == MESHSYNC_OK ? msy_relay_view_check_size(view, error) : status;
         if (status == MESHSYNC_OK && !courier->moved &&
@@ -269,6 +278,7 @@ static meshsync_status step_exchange(struct msy_courier *courier, struct step_pl
     }
     msy_relay_view_close(&courier->view);
     status = status == MESHSYNC_OK ? step_drop(courier, plan, read, error) : status;
+    status = status == MESHSYNC_OK ? msy_courier_forward(courier, error) : status;
     if (status == MESHSYNC_OK && !plan->sends) {
         courier->send_ms = 0;
         courier->send = (struct msy_backoff){.at_ms = 0};
@@ -320,6 +330,26 @@ static meshsync_status step_enter_next(struct msy_courier *courier, meshsync_err
     return status;
 }
 
+/* Remembers the mailbox that is left, if its relay also has the next one and can thus forward. */
+static bool step_keep_predecessor(struct msy_ledger *ledger, const struct msy_relay_place *next)
+{
+    const bool stays =
+        ledger->place.address[0] != '\0' &&
+        (memcmp(ledger->place.relay_key, next->relay_key, sizeof next->relay_key) == 0 ||
+         strcmp(ledger->place.address, next->address) == 0);
+    if (!stays) {
+        ledger->predecessors_count = 0;
+        return false;
+    }
+    memmove(ledger->predecessors + 1, ledger->predecessors,
+            sizeof ledger->predecessors - sizeof *ledger->predecessors);
+    memcpy(ledger->predecessors, ledger->place.id, sizeof *ledger->predecessors);
+    if (ledger->predecessors_count < MSY_LEDGER_PREDECESSORS_MAX) {
+        ledger->predecessors_count++;
+    }
+    return true;
+}
+
 /* Follows a change of the space's relay. A member first enters the new mailbox, and an
  * administrator then tells the old one. */
 static meshsync_status step_move(struct msy_courier *courier, struct step_plan *plan,
@@ -343,7 +373,8 @@ static meshsync_status step_move(struct msy_courier *courier, struct step_plan *
         if (status == MESHSYNC_E_CANCELLED) {
             return status;
         }
-        if (status != MESHSYNC_OK) {
+        const bool forwards = step_keep_predecessor(ledger, &view->place);
+        if (status != MESHSYNC_OK && !(forwards && status == MESHSYNC_E_NOT_FOUND)) {
             (void)msy_fail(error, status,
                            "cannot announce the change of relay in the old mailbox (%s): let the "
                            "other members sync directly once, or send them a bundle",
@@ -351,6 +382,7 @@ static meshsync_status step_move(struct msy_courier *courier, struct step_plan *
             msy_node_alarm(courier->node, view->space->number, error);
         }
         msy_blobs_leave(courier);
+        courier->forwarded = courier->unstored.is_on = false;
         msy_ledger_rewind(ledger);
         ledger->at = (struct msy_ledger_numbers){.cursor = 0};
     }

@@ -84,6 +84,9 @@ static meshsync_status view_members(struct msy_relay_view *view, struct msy_perm
             &view->rights, (now.level < MSY_RULES_LEVELS ? MSY_RELAY_ADMINISTERS : 0) |
                                ((now.actions & MSY_ACTION_DELETE) != 0 ? MSY_RELAY_REDACTS : 0));
     }
+    if (status == MESHSYNC_OK) {
+        status = msy_relay_founder_joins(view->log.txn, view->log.space, perms, &view->joining);
+    }
     view_digest_revoked(view, perms);
     memcpy(view->self, node->id, sizeof view->self);
     if (status == MESHSYNC_OK && perms != NULL && !msy_relay_view_may(view, node->id, 0)) {

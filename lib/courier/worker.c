@@ -258,7 +258,7 @@ static bool shift_turn(struct shift *shift)
     if (courier->has_read) {
         shift->retry = (struct msy_backoff){.at_ms = 0};
         shift_wait(shift, metered);
-    } else {
+    } else if (!courier->continues) {
         msy_courier_back_off(courier, &shift->retry, MSY_COURIER_RETRY_MS_MAX);
     }
     return true;

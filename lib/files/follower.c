@@ -3,6 +3,7 @@
  * from the current state, so events may be repeated, and may overlap with a rescan. */
 #include "files/follower.h"
 
+#include "access/relay_record.h"
 #include <meshsync/sync.h>
 
 #include "api/feed.h"
@@ -85,6 +86,17 @@ static bool follower_resume(struct msy_files_space *own)
            follower_start(own) == MESHSYNC_OK;
 }
 
+static bool follower_may_have_relay(const struct msy_files_space *own)
+{
+    struct msy_store_txn *txn = NULL;
+    if (msy_node_begin_read(own->files->node, &txn, NULL) != MESHSYNC_OK) {
+        return true;
+    }
+    const bool may = msy_relay_mentioned(own->alloc, txn, own->space->number);
+    msy_node_end_read(txn);
+    return may;
+}
+
 meshsync_status msy_follower_open(struct msy_files_space *own)
 {
     struct msy_follower *follower = (struct msy_follower *)msy_new(own->alloc, sizeof *follower);
@@ -105,9 +117,9 @@ meshsync_status msy_follower_open(struct msy_files_space *own)
     follower->next_rescan = RESCAN_STATE;
     follower->cursor.len = 0;
     follower->version.len = 0;
-    /* Stored contents may belong to earlier versions, whose references only the log has. */
+    /* Contents here or at a relay may belong to earlier versions, whose references only the log has. */
     status = msy_cstore_totals(own->store, &totals);
-    if (status == MESHSYNC_OK && totals.complete_count == 0) {
+    if (status == MESHSYNC_OK && totals.complete_count == 0 && !follower_may_have_relay(own)) {
         status =
             meshsync_space_cursor((meshsync_space *)own->space->handle, &follower->cursor, NULL);
     }

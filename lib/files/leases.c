@@ -191,7 +191,7 @@ void msy_leases_erased(struct msy_files_space *own, const struct msy_content_roo
     own->leases->erased[own->leases->erased_count++ % LEASE_ERASED_MAX] = msy_get_be64(root->id);
 }
 
-static bool leases_is_erased(const struct msy_leases *leases, const struct msy_content_root *root)
+bool msy_leases_is_erased(const struct msy_leases *leases, const struct msy_content_root *root)
 {
     bool is_erased = false;
     for (uint64_t i = 0; i < msy_files_min(leases->erased_count, LEASE_ERASED_MAX); i++) {
@@ -265,7 +265,8 @@ static meshsync_status leases_start(struct msy_files_space *own, const struct ms
     if (status != MESHSYNC_OK || verdict.info.is_complete) {
         return status == MESHSYNC_OK && demand->will_read ? leases_renew(own, root) : status;
     }
-    if (!verdict.info.is_used && msy_follower_is_idle(own) && leases_is_erased(own->leases, root)) {
+    if (!verdict.info.is_used && msy_follower_is_idle(own) &&
+        msy_leases_is_erased(own->leases, root)) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "the file was erased");
     }
     if (msy_policy_refuses(&verdict)) {

@@ -26,6 +26,7 @@ meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_
 void msy_leases_end(struct msy_files_space *own, const struct msy_content_root *root);
 /* Makes demands for an erased content fail at once, until it is referenced again. */
 void msy_leases_erased(struct msy_files_space *own, const struct msy_content_root *root);
+bool msy_leases_is_erased(const struct msy_leases *leases, const struct msy_content_root *root);
 /* Reports that bytes have arrived (OK), or that a fetch has ended. */
 void msy_leases_update(struct msy_files_space *own, const struct msy_content_root *root,
                        meshsync_status status);

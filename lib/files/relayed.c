@@ -8,6 +8,7 @@ meshsync_status msy_relayed_open(struct msy_files_space *own)
 {
     const meshsync_status status = msy_files_row_get(own, MSY_ROW_RELAYED, msy_bytes(NULL, 0));
     own->relayed.is_on = status == MESHSYNC_OK;
+    msy_courier_hooks.changed(own->files->node, NULL); /* A read may have created the store. */
     own->relayed.has_offers = true;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }

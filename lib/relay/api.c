@@ -7,7 +7,7 @@
 /* Largest quota of a mailbox. Sums of such sizes cannot overflow. */
 #define MSY_MAILBOX_QUOTA_BYTES_MAX (UINT64_C(1) << 50)
 
-enum api_action { API_NEXT, API_INFO, API_CREATE, API_TICKET, API_QUOTA, API_DELETE };
+enum api_action { API_NEXT, API_INFO, API_CREATE, API_TICKET, API_QUOTA, API_DELETE, API_REPAIR };
 
 struct api_call {
     enum api_action action;
@@ -17,6 +17,7 @@ struct api_call {
     char *text; /* Receives the ticket, or NULL. */
     struct msy_mailbox_ticket ticket;
     meshsync_mailbox_info info;
+    bool rebuilt;
 };
 
 static meshsync_status api_check_address(meshsync_node *node, struct api_call *call,
@@ -53,7 +54,7 @@ static meshsync_status api_check(meshsync_node *node, struct api_call *call, mes
     const size_t len =
         strspn(call->name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-");
     if (call->name[len] != '\0' || len >= MESHSYNC_MAILBOX_NAME_BYTES_MAX ||
-        (len == 0 && call->action != API_NEXT)) {
+        (len == 0 && call->action != API_NEXT && call->action != API_REPAIR)) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "the name of a mailbox must have 1 to 63 letters, digits, '.', '_' or '-'");
     }
@@ -175,6 +176,18 @@ static meshsync_status api_perform(meshsync_node *node, struct api_call *call,
     return status;
 }
 
+static meshsync_status api_repair(meshsync_node *node, struct api_call *call, meshsync_error *error)
+{
+    struct msy_relay *relay = NULL;
+    meshsync_error inner;
+    meshsync_status status = msy_relay_of(node, false, &relay, error);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    status = msy_relay_repair(relay, &call->rebuilt, msy_check_inner(&inner));
+    return msy_check_forward(status, &inner, "repairing the mailboxes", error);
+}
+
 static meshsync_status api_run(meshsync_node *node, struct api_call *call, meshsync_error *error)
 {
     struct msy_thread_guard guard;
@@ -187,7 +200,8 @@ static meshsync_status api_run(meshsync_node *node, struct api_call *call, meshs
         return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
     msy_thread_guard_files(&guard);
-    status = api_perform(node, call, error);
+    status =
+        call->action == API_REPAIR ? api_repair(node, call, error) : api_perform(node, call, error);
     msy_thread_unguard(&guard);
     msy_wipe(call->ticket.secret, sizeof call->ticket.secret);
     msy_progress_leave(&node->progress);
@@ -224,6 +238,17 @@ meshsync_status meshsync_mailbox_delete(meshsync_node *node, const char *name,
 {
     struct api_call call = {.action = API_DELETE, .name = name};
     return api_run(node, &call, error);
+}
+
+meshsync_status meshsync_mailbox_repair(meshsync_node *node, int32_t *rebuilt,
+                                        meshsync_error *error)
+{
+    struct api_call call = {.action = API_REPAIR, .name = ""};
+    const meshsync_status status = api_run(node, &call, error);
+    if (rebuilt != NULL) {
+        *rebuilt = status == MESHSYNC_OK && call.rebuilt;
+    }
+    return status;
 }
 
 static meshsync_status api_inspect(meshsync_node *node, enum api_action action, const char *name,

@@ -35,15 +35,19 @@ meshsync_status msy_relay_dial_poll(struct msy_relay_dial *dial, short events, u
 {
     struct pollfd fds[2] = {{dial_owner(dial)->event_fd, POLLIN, 0}, {dial->stream.fd, events, 0}};
     const uint64_t now_ms = msy_clock_mono_ms();
-    const uint64_t wait_ms = until_ms > now_ms ? until_ms - now_ms : 0;
-    if (atomic_load(&dial_owner(dial)->cancelled)) {
+    const uint64_t cancel_ms =
+        dial_owner(dial)->cancel_ms != 0 ? dial_owner(dial)->cancel_ms : UINT64_MAX;
+    const uint64_t end_ms = until_ms < cancel_ms ? until_ms : cancel_ms;
+    const uint64_t wait_ms = end_ms > now_ms ? end_ms - now_ms : 0;
+    if (atomic_load(&dial_owner(dial)->cancelled) || now_ms >= cancel_ms) {
         return MESHSYNC_E_CANCELLED;
     }
     const int ready = poll(fds, events != 0 ? 2 : 1, wait_ms < INT32_MAX ? (int)wait_ms : -1);
     if (ready < 0 && errno != EINTR) {
         return MESHSYNC_E_RESOURCE;
     }
-    if (ready < 0 && msy_interrupt_poll(NULL) != MESHSYNC_OK) {
+    if ((ready == 0 && end_ms < until_ms) ||
+        (ready < 0 && msy_interrupt_poll(NULL) != MESHSYNC_OK)) {
         return MESHSYNC_E_CANCELLED;
     }
     if (fds[0].revents != 0) {

@@ -15,6 +15,7 @@ struct msy_relay_dial {
     int event_fd; /* Signalled after setting a flag below. */
     _Atomic bool woken, cancelled;
     struct msy_relay_dial *owner; /* If set, its signal and its cancellation apply instead. */
+    uint64_t cancel_ms;           /* When to cancel, or 0. */
     uint64_t active_ms;           /* When bytes last moved. */
     int errno_value;              /* Why connecting failed, or 0. */
     int lookup_result;            /* Why the DNS lookup failed, or 0. */

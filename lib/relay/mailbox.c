@@ -75,6 +75,11 @@ void msy_mailbox_cancel(struct msy_mailbox *client)
     msy_relay_dial_signal(&client->dial);
 }
 
+void msy_mailbox_cancel_at(struct msy_mailbox *client, uint64_t at_ms)
+{
+    client->dial.cancel_ms = at_ms;
+}
+
 void msy_mailbox_disconnect(struct msy_mailbox *client)
 {
     if (msy_mailbox_connected(client) &&
@@ -149,6 +154,12 @@ meshsync_status msy_mailbox_succeed(struct msy_mailbox *client, const struct msy
         msy_mailbox_free(other);
     }
     return status;
+}
+
+meshsync_status msy_mailbox_forward(struct msy_mailbox *client, meshsync_bytes ids,
+                                    meshsync_error *error)
+{
+    return msy_pipeline_call(client, MSY_ALLOW_FORWARD, NULL, ids, error);
 }
 
 /* ---- Reading and waiting ---- */

@@ -80,6 +80,8 @@ void msy_mailbox_free(struct msy_mailbox *client);
 void msy_mailbox_wake(struct msy_mailbox *client);
 /* Any thread, never blocks: the current call and all later ones return E_CANCELLED. */
 void msy_mailbox_cancel(struct msy_mailbox *client);
+/* Cancels the calls that still wait at a monotonic time. */
+void msy_mailbox_cancel_at(struct msy_mailbox *client, uint64_t at_ms);
 /* Closes the socket, as on a metered link. The next call connects again. */
 void msy_mailbox_disconnect(struct msy_mailbox *client);
 bool msy_mailbox_connected(const struct msy_mailbox *client);
@@ -121,6 +123,10 @@ meshsync_status msy_mailbox_allow(struct msy_mailbox *client,
 /* Lists this device with the role of its earlier key, in a second session.
  * Cancelling the client also ends that session. */
 meshsync_status msy_mailbox_succeed(struct msy_mailbox *client, const struct msy_identity *earlier,
+                                    meshsync_error *error);
+
+/* Administrators only. A device that asks for one of these mailbox ids, if the relay has no such mailbox, can read this one instead, subject to its allow list. */
+meshsync_status msy_mailbox_forward(struct msy_mailbox *client, meshsync_bytes ids,
                                     meshsync_error *error);
 
 /* ---- Items: envelopes and join requests ---- */

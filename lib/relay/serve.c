@@ -3,6 +3,8 @@
  * repeated. A handler's result is a refusal; failures of the storage end the whole round. */
 #include "relay/serve.h"
 
+#include "relay/forward.h"
+
 /* Maximum number of envelopes in a mailbox, since one commit may have to drop them all. */
 #define MSY_MAILBOX_ENVELOPES_MAX 1000000u
 /* What an envelope or blob counts against the quota besides its bytes, for its row in the index. */
@@ -13,7 +15,7 @@
 enum { SERVE_KEY_BYTES = 32, SERVE_ENTRY_BYTES = sizeof(struct msy_mailbox_device) };
 enum { SERVE_GUEST_VERSIONS = 3, SERVE_SOURCES = 1024 };
 
-static uint64_t serve_cost(uint64_t size)
+uint64_t msy_relay_cost(uint64_t size)
 {
     return MSY_MAILBOX_ROW_BYTES +
            (size <= MSY_MAILBOX_SMALL_BYTES_MAX ? size : msy_relay_whole_blocks(size));
@@ -120,7 +122,7 @@ static meshsync_status serve_drop_items(struct msy_relay_call *call)
             serve_remove_join(call, item.data.data);
         } else {
             box->envelopes -= 1;
-            box->envelope_bytes -= serve_cost(item.size);
+            box->envelope_bytes -= msy_relay_cost(item.size);
             box->is_full = 0;
             msy_relay_delete(call->storage, &key, &item);
         }
@@ -140,7 +142,7 @@ static void serve_append(struct msy_relay_call *call, struct msy_relay_row *item
     if (item->value == 0) {
         box->envelope = (struct msy_mailbox_position){box->last, msy_relay_random(call->storage)};
         box->envelopes += 1;
-        box->envelope_bytes += serve_cost(item->size);
+        box->envelope_bytes += msy_relay_cost(item->size);
         box->written_ms = call->unix_ms;
     }
     /* A join request repeats the mark before it, so that its position outlives it. */
@@ -159,7 +161,7 @@ static meshsync_status serve_admit_piece(struct msy_relay_call *call, uint64_t s
 {
     const struct msy_mailbox_fields *fields = &call->request.fields;
     const struct msy_relay_box *box = &call->box;
-    uint64_t bytes = serve_cost(stored + call->request.data.len) - stored;
+    uint64_t bytes = msy_relay_cost(stored + call->request.data.len) - stored;
     if (fields->at.seq == 0) {
         return box->envelopes < MSY_MAILBOX_ENVELOPES_MAX ? serve_admit_ordinary(call, bytes)
                                                           : serve_admit(call, bytes, 0);
@@ -170,7 +172,7 @@ static meshsync_status serve_admit_piece(struct msy_relay_call *call, uint64_t s
     struct msy_relay_key key = serve_item_key(call, fields->at.seq - 1);
     struct msy_relay_row kept;
     while (fields->flags != 0 && msy_relay_next(call->storage, &key, &kept)) {
-        bytes += kept.value == 0 ? serve_cost(kept.size) : 0;
+        bytes += kept.value == 0 ? msy_relay_cost(kept.size) : 0;
     }
     return serve_admit(call, bytes, box->quota_bytes + box->quota_bytes / 8 + box->envelope_bytes);
 }
@@ -393,7 +395,7 @@ static bool serve_remove_blob(struct msy_relay_call *call, const uint8_t *name)
         return false;
     }
     call->box.blobs -= 1;
-    call->box.blob_bytes -= serve_cost(blob.size);
+    call->box.blob_bytes -= msy_relay_cost(blob.size);
     call->box.version += 1;
     msy_relay_delete(call->storage, &key, &blob);
     return true;
@@ -409,7 +411,7 @@ static meshsync_status serve_put_blobs(struct msy_relay_call *call)
             !msy_mailbox_sized_get(&cursor, &bytes) || bytes.len == 0) {
             return MESHSYNC_E_INVALID;
         }
-        cost += serve_cost(bytes.len);
+        cost += msy_relay_cost(bytes.len);
     }
     const meshsync_status status = serve_admit_ordinary(call, cost);
     msy_cursor_init(&cursor, call->request.data);
@@ -427,7 +429,7 @@ static meshsync_status serve_put_blobs(struct msy_relay_call *call)
         }
         msy_relay_put(call->storage, &key, &blob);
         call->box.blobs += 1;
-        call->box.blob_bytes += serve_cost(bytes.len);
+        call->box.blob_bytes += msy_relay_cost(bytes.len);
         call->box.version += 1;
         call->box.written_ms = call->unix_ms;
     }
@@ -624,7 +626,9 @@ static meshsync_status serve_claim(struct msy_relay_call *call)
     if (!is_open && call->role != MSY_MAILBOX_ADMIN) {
         return MESHSYNC_E_REFUSED;
     }
-    if (box->devices > 0 && !msy_secret_equal(purpose, box->hashes.purpose, sizeof hash)) {
+    static const uint8_t lost[MSY_HASH_BYTES]; /* A repair may not have found the purpose. */
+    if (box->devices > 0 && !msy_secret_equal(lost, box->hashes.purpose, sizeof hash) &&
+        !msy_secret_equal(purpose, box->hashes.purpose, sizeof hash)) {
         return MESHSYNC_E_EXISTS;
     }
     if (is_open) {
@@ -661,6 +665,7 @@ static const struct {
     {MSY_ALLOW_CLAIM, MSY_MAILBOX_GUEST, 0, serve_claim},
     {MSY_ALLOW_ADD, MSY_MAILBOX_LISTED, SERVE_ENTRY_BYTES, serve_allow},
     {MSY_ALLOW_REPLACE, MSY_MAILBOX_ADMIN, SERVE_ENTRY_BYTES, serve_allow},
+    {MSY_ALLOW_FORWARD, MSY_MAILBOX_ADMIN, MSY_MAILBOX_ID_BYTES, msy_relay_forward_add},
 };
 
 static meshsync_status serve_dispatch(struct msy_relay_call *call)
@@ -710,7 +715,8 @@ void msy_relay_serve(struct msy_relay_call *call)
     call->reply = (struct msy_mailbox_reply){.status = MESHSYNC_E_NOT_FOUND};
     call->may_wait = false;
     call->role = MSY_MAILBOX_GUEST;
-    if (!msy_relay_box_get(call->storage, call->request.id, &call->box)) {
+    if (!msy_relay_box_get(call->storage, call->request.id, &call->box) &&
+        !msy_relay_forward(call)) {
         return;
     }
     const struct msy_relay_box before = call->box;

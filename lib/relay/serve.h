@@ -19,8 +19,9 @@ struct msy_relay_call {
     uint64_t unix_ms;
     struct msy_buf *data; /* Scratch space, which holds the reply's data. */
 
-    struct msy_mailbox_reply reply; /* Void if the round fails. */
-    bool may_wait;                  /* True if this is a WAIT without news. */
+    struct msy_mailbox_reply reply;          /* Void if the round fails. */
+    bool may_wait;                           /* True if this is a WAIT without news. */
+    uint8_t successor[MSY_MAILBOX_ID_BYTES]; /* See relay/forward.h. */
     struct msy_relay_box box;
     uint64_t role;
 };
@@ -28,5 +29,7 @@ struct msy_relay_call {
 void msy_relay_serve(struct msy_relay_call *call);
 /* The form in which a relay keeps the secret of a ticket. */
 void msy_relay_ticket_hash(const uint8_t *secret, uint8_t hash[MSY_HASH_BYTES]);
+/* Returns what an envelope or blob counts against the quota. */
+uint64_t msy_relay_cost(uint64_t size);
 
 #endif

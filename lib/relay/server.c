@@ -17,6 +17,7 @@
 #include "fs/fs.h"
 #include "node/relay_hooks.h"
 #include "relay/page_delta.h"
+#include "relay/rebuild.h"
 #include "relay/stream.h"
 #include "system/clock.h"
 
@@ -60,18 +61,23 @@ static void server_close_storage(struct msy_relay *relay)
     relay->storage.disk.fd = -1;
 }
 
-static meshsync_status server_open_storage(struct msy_relay *relay, enum msy_txn_mode mode)
+static struct msy_store_options server_index(const struct msy_relay *relay, enum msy_txn_mode mode)
 {
     meshsync_node *node = relay->node;
-    const struct msy_store_options options = {.alloc = &node->alloc,
-                                              .path = relay->path,
-                                              .map_bytes = node->options.store_map_bytes,
-                                              .readers_max = SERVER_READERS,
-                                              .direct_count = SERVER_DIRECT_COMMITS,
-                                              .read_only = mode == MSY_TXN_READ,
-                                              .key = msy_node_store_key(node)};
+    return (struct msy_store_options){.alloc = &node->alloc,
+                                      .path = relay->path,
+                                      .map_bytes = node->options.store_map_bytes,
+                                      .readers_max = SERVER_READERS,
+                                      .direct_count = SERVER_DIRECT_COMMITS,
+                                      .read_only = mode == MSY_TXN_READ,
+                                      .key = msy_node_store_key(node)};
+}
+
+static meshsync_status server_open_storage(struct msy_relay *relay, enum msy_txn_mode mode)
+{
+    const struct msy_store_options options = server_index(relay, mode);
     meshsync_error error;
-    meshsync_status status = msy_node_check_folder(node, &error);
+    meshsync_status status = msy_node_check_folder(relay->node, &error);
     status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &relay->storage.index, &error)
                                    : status;
     if (status != MESHSYNC_OK) {
@@ -140,11 +146,12 @@ static meshsync_status server_commit(struct msy_relay *relay, meshsync_error *er
         return status;
     }
     relay->purges = false;
-    return msy_fail(error, status, "cannot use the mailboxes in %.100s: %s%s", relay->path,
-                    meshsync_strerror(status),
-                    status == MESHSYNC_E_STORE_CORRUPT
-                        ? "; stop the node, remove that directory, and create them again"
-                        : "");
+    return msy_fail(
+        error, status, "cannot use the mailboxes in %.100s: %s%s", relay->path,
+        meshsync_strerror(status),
+        status == MESHSYNC_E_STORE_CORRUPT
+            ? "; stop the node, and run 'meshnode repair' rather than remove that directory"
+            : "");
 }
 
 static void server_lock(struct msy_relay *relay)
@@ -165,6 +172,19 @@ meshsync_status msy_relay_leave(struct msy_relay *relay, meshsync_error *error)
     const meshsync_status status = server_commit(relay, error);
     if (relay->storage.changed != 0) {
         (void)eventfd_write(relay->event_fd, 1);
+    }
+    (void)pthread_mutex_unlock(&relay->lock);
+    return status;
+}
+
+meshsync_status msy_relay_repair(struct msy_relay *relay, bool *rebuilt, meshsync_error *error)
+{
+    server_lock(relay);
+    server_close_storage(relay);
+    const meshsync_status status =
+        msy_relay_rebuild(&relay->storage, server_index(relay, MSY_TXN_WRITE), rebuilt, error);
+    if (*rebuilt) { /* The members check their files again. */
+        relay->storage.run = msy_relay_random(&relay->storage);
     }
     (void)pthread_mutex_unlock(&relay->lock);
     return status;

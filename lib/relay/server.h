@@ -47,6 +47,8 @@ meshsync_status msy_relay_of(meshsync_node *node, bool create, struct msy_relay 
 /* Enclose a round of another thread. msy_relay_leave() returns any failure of the round. */
 void msy_relay_enter(struct msy_relay *relay);
 meshsync_status msy_relay_leave(struct msy_relay *relay, meshsync_error *error);
+/* See relay/rebuild.h. Sessions wait meanwhile. */
+meshsync_status msy_relay_repair(struct msy_relay *relay, bool *rebuilt, meshsync_error *error);
 uint32_t msy_relay_sessions(const struct msy_relay *relay, const uint8_t *id);
 
 #endif

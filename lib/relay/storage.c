@@ -243,8 +243,9 @@ void msy_relay_box_put(struct msy_relay_storage *storage, const uint8_t *id,
 
 bool msy_relay_purge(struct msy_relay_storage *storage)
 {
-    static const uint8_t kinds[] = {MSY_RELAY_UPLOAD, MSY_RELAY_ITEM,   MSY_RELAY_BLOB,
-                                    MSY_RELAY_JOIN,   MSY_RELAY_DEVICE, MSY_RELAY_BAR};
+    static const uint8_t kinds[] = {MSY_RELAY_UPLOAD,     MSY_RELAY_ITEM,   MSY_RELAY_BLOB,
+                                    MSY_RELAY_JOIN,       MSY_RELAY_DEVICE, MSY_RELAY_BAR,
+                                    MSY_RELAY_PREDECESSOR};
     struct msy_relay_key deleted = msy_relay_key(MSY_RELAY_DELETED, NULL, NULL, 0);
     struct msy_relay_row row;
     uint32_t left = MSY_RELAY_PURGE_ROWS_MAX;

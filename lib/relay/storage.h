@@ -21,6 +21,7 @@ enum msy_relay_kind {
     MSY_RELAY_DELETED = 'X',
     MSY_RELAY_DEVICE = 'D',
     MSY_RELAY_BAR = 'R',
+    MSY_RELAY_PREDECESSOR = 'P',
     MSY_RELAY_UPLOAD = 'U',
     MSY_RELAY_ITEM = 'I',
     MSY_RELAY_JOIN = 'J',

@@ -9,10 +9,13 @@ import random
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 from scrape import samples
-from diagnosis import Scene
+from diagnosis import SECONDS, Scene, do, id_of
 from support import MESHNODE, Place, main, until
+from test_relayed_files import get, put
+from test_relayed_spaces import admit, begin, status, sync, value
 
 MIB = 1 << 20
 # Of each kind: the smallest disk that it takes, and its command.
@@ -222,9 +225,51 @@ def shared_blocks(checks, kind):
         subprocess.run(["umount", disk], check=True)
 
 
+def relayed_member(checks, role):
+    """A member with a full disk sends, but not to a device whose revocation it cannot store."""
+    with Place("full-member") as place:
+        folder, scene = mount(place, "tmpfs"), Scene(checks, place)
+        hub, a = begin(scene)
+        b, thief = admit(scene, a, "tmpfs/b"), admit(scene, a, "thief")
+        b.log = place.path("b.log")
+        do(a, "access", "grant", "s", id_of(b), role)
+        sync(a, b)
+        for key in "running", "stopped", "revoking":
+            data = put(scene, b, "file", os.urandom(200000))
+            do(b, "put", "s", "c", key, "--file", place.write("v", os.urandom(99999)))
+            do(b, "put", "s", "c", "k", key)
+            do(a, "put", "s", "c", "other", "--file", place.write("v", os.urandom(MIB)))
+            if key == "revoking":
+                do(a, "access", "revoke", "s", id_of(thief))
+            sync(a)
+            fill(folder + "/filler")
+            before = set(Path(hub.folder).glob("mailboxes/*.bin"))
+            if key == "running":
+                assert b.start(listen=())
+                until(lambda sent=data: sync(a) and get(scene, a, "file") == sent, SECONDS)
+                b.stop()
+            answer = b.run("sync")
+            checks.that("full" in answer.err, "the sync reports the full disk", answer)
+            sent = set(Path(hub.folder).glob("mailboxes/*.bin")) - before
+            if key == "revoking":
+                name = bytes.fromhex(id_of(thief))[:8]
+                checks.equal([name in path.read_bytes() for path in sent],
+                             [False], "the revoked device is no recipient")
+            sync(a)
+            checks.equal((value(a, "k"), get(scene, a, "file") == data), (key, key != "revoking"),
+                         f"{role}, {key}: changes arrive, and files unless the secret has changed")
+            os.unlink(folder + "/filler")
+            sync(b, a)
+            checks.that(get(scene, a, "file") == data, "with free space, the rest follows")
+        checks.equal([status(node)["faults"] for node in (a, b)], [0, 0], "no false alarm")
+        subprocess.run(["umount", folder], check=True)
+
+
 def test(checks):
     shared_blocks(checks, "btrfs")
     shared_blocks(checks, "xfs")
+    for role in "writer", "admin":
+        relayed_member(checks, role)
     relay(checks)
     with Place("full") as place:
         output(checks, place)

@@ -83,7 +83,7 @@ def unfetched_writes(scene, checks):
     out = c.run("sync").out
     checks.that("in sync" in out and "peer" not in out, "the relay is not called a peer", out)
     for options, remedy in (["--dry-run"], "--relay' first"), ([], "access grant"):
-        answer = a.run("access", "revoke", "s", id_of(c), *options)
+        answer = a.run("access", "revoke", "s", id_of(c), "--with-invited", *options)
         checks.that(remedy in answer.err, "revoking warns of unfetched writes", answer)
     sync(a, b, a)
     checks.equal(value(a, "k"), "", "they are excluded")

@@ -18,6 +18,7 @@ meshsync_status case_mailbox(struct api_world *world)
     THEN(meshsync_mailbox_create(node, "m", 100000, NULL, NULL, error));
     THEN(meshsync_mailbox_ticket(node, "m", world->address, ticket, error));
     THEN(meshsync_mailbox_set_quota(node, "m", 200000, error));
+    THEN(meshsync_mailbox_repair(node, NULL, error));
     THEN(meshsync_mailbox_next(node, "", &info, error));
     THEN(meshsync_mailbox_get_info(node, "m", &info, error));
     assert_true(status != MESHSYNC_OK || (info.quota_bytes == 200000 && info.ticket_open == 1));

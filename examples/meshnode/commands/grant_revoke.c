@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "alarms.h"
 #include "commands.h"
 #include "commands/access.h"
 #include "commands/open_tickets.h"
@@ -294,6 +295,7 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
     struct removed_devices removed = {.count = 0};
+    meshsync_queue *alarms = NULL;
     const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
     const meshsync_revoke what =
         (meshsync_revoke)((cli_given(&ctx->args, CLI_OPT_WITH_INVITED) ? MESHSYNC_REVOKE_INVITED
@@ -308,13 +310,17 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
         code = grant_check_dry(ctx, space, argv[0], &removed);
     }
     if (code == CLI_EXIT_DONE && !dry) {
+        code = alarms_begin(ctx, &alarms);
+    }
+    if (code == CLI_EXIT_DONE && !dry) {
         meshsync_status status = meshsync_access_revoke(space, device, what, &error);
         code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
     }
+    code = alarms_end(ctx, alarms, code);
     if (code == CLI_EXIT_DONE) {
         code = grant_print_revoked(ctx, argv[0], !dry, &removed);
     }
-    if (code == CLI_EXIT_DONE && space_relay_exists(space)) {
+    if (code == CLI_EXIT_DONE && what != MESHSYNC_REVOKE_DEVICE && space_relay_exists(space)) {
         cli_warn(ctx,
                  "revoking excludes any writes of the device that this node has not fetched from "
                  "the relay; to keep them, %s",
@@ -386,11 +392,14 @@ int cmd_access_replace(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         code = access_find_device(ctx, space, argv[2], new_device);
     }
+    meshsync_queue *alarms = NULL;
+    code = code == CLI_EXIT_DONE ? alarms_begin(ctx, &alarms) : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     meshsync_status status = meshsync_access_replace_with(
         space, old_device, new_device, cli_text(&ctx->args, CLI_OPT_LABEL), &error);
+    (void)alarms_end(ctx, alarms, code);
     return status == MESHSYNC_OK
                ? grant_report_replacement(ctx, space, argv[0], new_device, old_device)
                : cli_error(ctx, status, &error);

@@ -38,6 +38,20 @@ static meshsync_status repair_folders(struct cli_context *ctx, meshsync_error *e
     return status;
 }
 
+static meshsync_status repair_mailboxes(struct cli_context *ctx, meshsync_node *node,
+                                        uint32_t *repaired, meshsync_error *error)
+{
+    int32_t rebuilt = 0;
+    const meshsync_status status = meshsync_mailbox_repair(node, &rebuilt, error);
+    if (rebuilt != 0) {
+        *repaired += 1;
+        cli_warn(ctx, "the damaged index of the mailboxes was rebuilt, and the members upload what "
+                      "is missing; check the names and quotas with 'meshnode relay list', create "
+                      "any lost mailbox again, and have an administrator add its ticket");
+    }
+    return status;
+}
+
 int cmd_repair(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -56,11 +70,16 @@ int cmd_repair(struct cli_context *ctx, int argc, char **argv)
     }
     if (node != NULL) {
         meshsync_error why = {.status = MESHSYNC_OK};
+        meshsync_error cause = {.status = MESHSYNC_OK};
+        const meshsync_status mailboxes = repair_mailboxes(ctx, node, &discarded, &cause);
         meshsync_status folders = meshsync_folder_verify(node, &why);
         (void)meshsync_node_close(node); /* Any write is already durable. */
         if (folders == MESHSYNC_E_STORE_CORRUPT) {
             folders = repair_folders(ctx, &why);
             discarded += 1;
+        }
+        if (mailboxes != MESHSYNC_OK && sound) {
+            return cli_error(ctx, mailboxes, &cause);
         }
         if (folders != MESHSYNC_OK && sound) {
             return cli_error(ctx, folders, &why);
