@@ -854,7 +854,8 @@ const struct api_case api_cases[] = {
     {"meshsync_local_ensure meshsync_local_at", case_local},
     {"meshsync_bundle_adopt", case_adopt},
     {"meshsync_space_join", case_space_join},
-    {"meshsync_space_find meshsync_space_get_info meshsync_space_name meshsync_space_node",
+    {"meshsync_space_find meshsync_space_get_info meshsync_space_name meshsync_space_node "
+     "meshsync_space_id",
      case_space_look},
     {"meshsync_space_at", case_space_at},
     {"meshsync_access_next meshsync_access_explain", case_access},
@@ -862,6 +863,7 @@ const struct api_case api_cases[] = {
      "meshsync_access_invited meshsync_access_replace meshsync_access_recover "
      "meshsync_access_replace_with meshsync_access_recover_with "
      "meshsync_rotation_step_at meshsync_access_previous_at "
+     "meshsync_access_inherited_at meshsync_access_current "
      "meshsync_decision_next meshsync_invite_create meshsync_invite_next "
      "meshsync_invite_withdraw",
      case_decide},
