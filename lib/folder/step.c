@@ -115,7 +115,7 @@ static const char *step_why_behind(struct msy_folder *folder, const meshsync_cat
     if (!state->has_data) {
         return STEP_FIRST_SYNC_TEXT;
     }
-    /* A node that was put back by copying its files knows of no gap. Only the directory shows it. */
+    /* A node that was restored by copying files knows of no gap. Only the directory shows it. */
     if (!folder->progress.awaits_peer || state->heard ||
         (state->caught_up && state->since_ms > msy_serial_read(folder) >> MSY_FOLDER_SLOT_SHIFT) ||
         (meshsync_space_get_info(folder->space->handle, &info, NULL) == MESHSYNC_OK &&

@@ -55,6 +55,9 @@ REWORDED = {
     # Every interface now accepts the sizes and durations that any of them accepted.
     ("0.3", "tests/e2e/test_cli.py"): [('"1 d"', '"1 day"')],
     ("0.3", "bindings/python/tests/test_signatures.py"): [
+        # The test demands a value for every parameter, also for one that was added later.
+        ('    "Folder.release":',
+         '    "Folder.approve": lambda w: dict(pattern="*", publish=False), "Folder.release":'),
         ('1.5, "1"]', '1.5, "1M" if parameter.name.startswith("bytes_") else "1"]')],
     # A restored node took a missing ledger entry as proof that nothing was spent.
     ("0.3", "bindings/python/tests/test_federated.py"): [
