@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/buf.h"
@@ -131,6 +132,14 @@ static meshsync_status file_begin_stream(struct msy_file *file, meshsync_error *
                : MESHSYNC_OK;
 }
 
+/* A full disk still accepts an empty file. Some file systems report no size at all. */
+static bool file_disk_is_full(int fd)
+{
+    struct statvfs disk;
+    return fstatvfs(fd, &disk) == 0 && disk.f_blocks > 0 &&
+           (uint64_t)disk.f_bavail * disk.f_frsize < FILE_BLOCK_BYTES;
+}
+
 meshsync_status msy_file_spool(struct msy_file *file, const char *folder, meshsync_error *error)
 {
     char name[FILE_FOLDER_BYTES_MAX];
@@ -138,6 +147,10 @@ meshsync_status msy_file_spool(struct msy_file *file, const char *folder, meshsy
         (void)snprintf(name, sizeof name, "%s%s.spool-XXXXXX",
                        place < 2 && folder != NULL ? folder : "/tmp/", place == 1 ? "" : "/");
         file->fd = mkostemp(name, O_CLOEXEC);
+        if (place < 2 && file->fd >= 0 && file_disk_is_full(file->fd) && unlink(name) == 0) {
+            (void)close(file->fd);
+            file->fd = -1;
+        }
     }
     return file->fd >= 0 && unlink(name) == 0
                ? MESHSYNC_OK

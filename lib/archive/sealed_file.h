@@ -63,7 +63,7 @@ meshsync_status msy_file_receive_all(struct msy_file *file, const char *folder,
                                      meshsync_error *error);
 void msy_file_close(struct msy_file *file);
 /* Creates the temporary file that buffers a stream. Tries three places in order: inside `folder`,
- * next to `folder` (which may not exist yet), and /tmp. */
+ * next to `folder` (which may not exist yet), and /tmp. Skips those on a full disk. */
 meshsync_status msy_file_spool(struct msy_file *file, const char *folder, meshsync_error *error);
 
 /* Creates a file with mode 0600. If `path` names a stream, opens the stream and creates a temporary
