@@ -317,6 +317,12 @@ def kills(**numbers):
                    MESHSYNC_SEED=seed() + 1)
 
 
+def lifecycle(seeds, *options):
+    """Random sequences of features and events on real nodes, from the plan's seed on."""
+    return script("lifecycle", "tests/lifecycle/test_lifecycle.py", f"--seeds={seeds}", *options,
+                  timeout_s=3600, targets=plain("meshnode", "python"))
+
+
 def e2e_encrypted(names):
     return scripts("e2e", names, label="encrypted", MESHSYNC_ENCRYPTED=1)
 
@@ -627,6 +633,8 @@ def campaign(make):
             # Each of these skips itself without the right to mount or to create namespaces.
             *scripts("e2e", stems("tests/e2e/root_*.py")),
             *connectors_sample(), *swarm(4, 900),
+            # Only the fixed seeds are known to cover every pair.
+            lifecycle(32, *["--all-pairs"] if seed() == SEED else []),
             # Seeds that the check has not reached.
             *tests("plain", DEEP, label="more", effort=4, **CHECK, MESHSYNC_SEED=seed() + 1000000),
             *e2e_encrypted(E2E_ENCRYPTED_SAMPLE), *encrypted_tests(ENCRYPTED_SAMPLE),

@@ -23,7 +23,8 @@ from runner.schedule import Scheduler
 # The test sizes of a full round, which takes about half an hour on two cores. They shrink if less
 # than ROUND_SECONDS is left.
 ROUND_SECONDS = 600
-ROUND = {"swarm": 60, "kills": 100, "seconds": 14, "deep_seconds": 60, "fuzz_seconds": 30}
+ROUND = {"swarm": 60, "kills": 100, "seconds": 14, "deep_seconds": 60, "fuzz_seconds": 30,
+         "lifecycle": 60}
 ROUND_SEEDS = 1000000  # More seeds than any round uses.
 # The exhaustive stage runs before the rounds and takes about an hour and a half.
 PROOFS_HOURS_MIN = 2
@@ -63,7 +64,8 @@ def round_stages(share):
              *randomized(plan.DEEP, "deep_seconds"),
              *randomized(plan.without((*plan.STRIDED, *plan.TRIES), plan.DEEP), "seconds"),
              *plan.encrypted_tests(plan.ENCRYPTED)],
-            [*plan.connectors(connectors, MESHSYNC_PROFILE="long"),
+            [plan.lifecycle(more("lifecycle")),
+             *plan.connectors(connectors, MESHSYNC_PROFILE="long"),
              *plan.python_tests(MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100, MESHSYNC_WRITERS=1000),
              *plan.e2e_encrypted(plan.E2E_ENCRYPTED),
              *plan.python_tests("encrypted", MESHSYNC_RANDOM=1, MESHSYNC_ENCRYPTED=1)],

@@ -79,10 +79,12 @@ def full_disk(world: World) -> None:
     if shell.can_mount:
         world.begin("full disk", device)
         fill_disk(device)
-    witness.cli(f"put lab scratch incoming {word}")
+    if witness.writes:
+        witness.cli(f"put lab scratch incoming {word}")
     world.start(device)
+    # A bundle with files would first have to commit the edits in the synced folder.
     shell.until(lambda: witness.http(f"collections/scratch/keys/{word}"),
-                lambda: world.route.send(device, witness))
+                lambda: world.route.send(device, witness, files=False))
     expect("a read on a full disk", device.cli(f"get lab scratch {word}")["value"], "sent")
     shell.remove(f"{device.disk}/ballast")
     shell.until(lambda: device.cli(f"del lab scratch {word}"))

@@ -26,7 +26,7 @@ class Route:
     def start(self, device: Device) -> None:
         device.start()
 
-    def send(self, sender: Device, receiver: Device) -> None:
+    def send(self, sender: Device, receiver: Device, files: bool = True) -> None:
         """Moves changes in one direction, unless running nodes do that by themselves."""
 
     def exchange(self, group: list[Device]) -> None:
@@ -74,14 +74,15 @@ class Relay(Route):
 
 
 class Bundles(Route):
-    def send(self, sender: Device, receiver: Device) -> None:
+    def send(self, sender: Device, receiver: Device, files: bool = True) -> None:
         # A sender can encrypt only for the keys that it knows.
         is_known = not sender.recovering and self.world.is_current(sender, "access")
         plain = "--plaintext" if sender.encrypted and (receiver.inviter or not is_known) else ""
         for name in ("request", "bundle"):
             self.world.shell.remove(name)
         receiver.cli("bundle request lab request")
-        sender.cli(f"bundle create lab bundle --since request --content {plain}")
+        content = "--content" if files else ""
+        sender.cli(f"bundle create lab bundle --since request {content} {plain}")
         receiver.cli("bundle apply bundle --trust")
 
 

@@ -14,7 +14,7 @@ from device import SECRET, Device
 from feature import Feature, discover
 from model import Fact, Model
 from routes import ROUTES
-from shell import Mismatch, Shell, expect
+from shell import Mismatch, Shell, T, expect
 
 
 class World:
@@ -107,9 +107,9 @@ class World:
         return device.knows.difference(*(other.knows for other in self.devices if other.writes
                                          and other is not device and not other.recovering))
 
-    def eventually(self, attempt: Callable[[], object]) -> None:
+    def eventually(self, attempt: Callable[[], T]) -> T:
         """Waits for background work during a sync, which may need further exchanges."""
-        self.shell.until(attempt, lambda: self.route.exchange(self.group))
+        return self.shell.until(attempt, lambda: self.route.exchange(self.group))
 
     def sync(self, chosen: Iterable[Device]) -> None:
         """Lets some devices converge, and compares each of them with the model."""

@@ -66,13 +66,10 @@ class Budgets(Feature):
                 self.check(device)
 
     def settle(self, device: Device) -> None:
-        """A restored node either finds the right total, or asks for it."""
+        """A restored node that has caught up finds its total in the ledger."""
         if device in self.restored:
             self.restored.remove(device)
-            reply = device.cli(SET_BUDGET, check=False)
-            if reply.code != 0:
-                expect(f"the remedy in {reply.text}", "spent" in reply.text, True)
-                device.cli(f"{SET_BUDGET} --spent {self.totals[device][-1]}")
+            self.world.eventually(lambda: device.cli(SET_BUDGET))
 
     def check(self, device: Device) -> None:
         if device in self.totals:

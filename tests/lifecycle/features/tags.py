@@ -2,7 +2,6 @@
 """Tags: the tagged rows and files stay readable on every device, until they are erased."""
 
 import dataclasses
-from functools import partial
 
 from device import Device
 from feature import Feature, Keyed
@@ -37,13 +36,12 @@ class Tags(Feature):
         for name, tag in self.view(device).items():
             for feature in self.world.features:
                 if isinstance(feature, Keyed) and feature.name in ("tables", "files"):
-                    self.world.eventually(partial(self.compare, device, feature, name, tag))
+                    self.compare(device, feature, name, tag)
 
     def compare(self, device: Device, feature: Keyed, name: str, tag: Tag) -> None:
-        found = feature.read(device, name)
+        # A node may still be fetching the tag. Its first answer must be right.
+        found = self.world.eventually(lambda: feature.read(device, name))
         expected = self.model.view(feature.name, device.knows, tag.facts)
-        # An erasure reaches tags only once every administrator has acknowledged it.
-        tagged = self.model.view(feature.name, tag.facts) if self.world.is_erasing else expected
         for key in feature.keys:
-            if (feature.name, key) not in tag.uncertain and found.get(key) != tagged.get(key):
+            if (feature.name, key) not in tag.uncertain:
                 expect(f"{key} of {feature.name} at {name}", found.get(key), expected.get(key))

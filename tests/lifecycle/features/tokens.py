@@ -41,11 +41,19 @@ class Tokens(Feature):
         elif step == "repair":
             self.valid[device] = []
         elif step == "leave --erase" and self.world.chance(0.4):
-            device.cli("space create lab")
-            device.start()
-            expect("the tokens that open another space of the same name", self.accepted(device), [])
-            device.stop()
-            device.cli("space leave lab --erase")
+            self.visit_namesake(device)
+
+    def visit_namesake(self, device: Device) -> None:
+        """The device joins another team's space of the same name, and leaves it again."""
+        stranger = Device(self.shell, f"stranger{next(self.world.numbers)}", "admin")
+        stranger.cli("space create lab")
+        device.cli(f"space join {stranger.cli('space invite lab')['ticket']}")
+        stranger.cli(f"bundle create lab {stranger}/bundle")
+        device.cli(f"bundle apply {stranger}/bundle")
+        device.start()
+        expect("the tokens that open another space of the same name", self.accepted(device), [])
+        device.stop()
+        device.cli("space leave lab --erase")
 
     def accepted(self, device: Device) -> list[str]:
         return [name for name, secret in self.secrets[device].items()
