@@ -299,6 +299,9 @@ typedef enum meshsync_revoke {
  * received are kept. All its other writes are ignored (excluded) on every node. Nodes that know of
  * the revocation send the device no new data, but the device keeps the data that it already has.
  *
+ * If the space has a relay, MESHSYNC_REVOKE_DEVICE and meshsync_access_replace() first read its
+ * mailbox for up to 10 seconds, even on a node that is not started. A failure raises an alarm.
+ *
  * The tickets that the device issued stop working. However, the person who has the device could
  * join again from a new device, with any other ticket that is still open. After a revocation, list
  * the open tickets with meshsync_invite_next() and close them with meshsync_invite_withdraw(). In

@@ -86,6 +86,18 @@ def during_an_upload(scene, checks):
                      [True, False], "the next batch has a new secret")
 
 
+def overtaken(scene, checks):
+    """The administrator finishes a change of secret just before blobs arrive under the old one."""
+    with MockRelay() as relay:
+        a, thief = pair(scene, relay.ticket)
+        b = admit(scene, a, "member")
+        data = put(scene, b, "file", os.urandom(999))
+        relay.before[160, 3] = lambda: (do(a, "access", "revoke", "s", id_of(thief)), sync(a))
+        do(b, "wait", "s", "--relay", "--timeout", SECONDS, seconds=SECONDS)
+        sync(a)
+        checks.that(get(scene, a, "file") == data, "the wait includes a second upload")
+
+
 def direct_newcomer(scene, checks):
     """An administrator that can open no envelope yet creates a secret of its own."""
     with MockRelay() as relay:
@@ -105,6 +117,7 @@ def direct_newcomer(scene, checks):
         do(late, "wait", "s", "--relay")
         late.stop()
         checks.that(names < set(relay.blobs), "it drops no files of the others")
+        checks.that(any(item.sender.hex() == id_of(b) for item in relay.items), "nor envelopes")
         sync(b, late, b)
         checks.that((get(scene, late, "old"), get(scene, b, "new")) == (old, new), "they agree")
         checks.that(len(relay.blobs) <= len(names) + 2, "on the older secret")
@@ -125,7 +138,7 @@ def upload_while_collecting(scene, checks):
     with MockRelay() as relay:
         a, b = pair(scene, relay.ticket)
         do(a, "content", "want", "s", "ask")
-        put(scene, b, "file", os.urandom(2 * MB))
+        relay.blobs[os.urandom(32)] = bytes(2 * MB)
         sync(b)
         garbage = dict(relay.blobs)
         put(scene, b, "file", os.urandom(300000))
@@ -138,7 +151,7 @@ def upload_while_collecting(scene, checks):
 
         relay.before[LIST] = arrive
         sync(a, a)
-        checks.equal(set(relay.blobs), set(late), "only the replaced version is dropped")
+        checks.equal(set(relay.blobs), set(late), "only the unused blob is dropped")
 
 
 def kept_sample(scene, checks):
@@ -155,4 +168,4 @@ def kept_sample(scene, checks):
 
 if __name__ == "__main__":
     main(lambda checks: run_scenes(checks, revoked, during_an_upload, direct_newcomer, crowded,
-                                   upload_while_collecting, kept_sample))
+                                   overtaken, upload_while_collecting, kept_sample))

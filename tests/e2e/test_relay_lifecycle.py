@@ -6,6 +6,7 @@ import base64
 import json
 import os
 import shutil
+import signal
 import tarfile
 from collections.abc import Callable
 from pathlib import Path
@@ -58,10 +59,10 @@ def announced_by_a_member(scene: Scene, checks: Checks) -> None:
     b, gone, phone = (admit(scene, a, name) for name in ("b", "gone", "phone"))
     files = {"f": put(scene, gone, "f", os.urandom(600000))}
     sync(gone)
-    hub.stop()
+    hub.process.send_signal(signal.SIGSTOP)
     answer = a.run("access", "revoke", "s", id_of(phone), seconds=SECONDS)
     checks.that(answer.code == 0 and "cannot fetch" in answer.err, "it needs no relay", answer)
-    assert hub.start(listen=hub.addresses)
+    hub.process.send_signal(signal.SIGCONT)
     scene.carry(a, b)
     b.run("sync", seconds=SECONDS)
     checks.that(fetched(scene, b, files), "a member reads files that it has no room to move")

@@ -981,7 +981,8 @@ const struct api_case api_cases[] = {
      "meshsync_folder_verify",
      case_folder},
     {"meshsync_mailbox_create meshsync_mailbox_ticket meshsync_mailbox_set_quota "
-     "meshsync_mailbox_delete meshsync_mailbox_get_info meshsync_mailbox_next",
+     "meshsync_mailbox_delete meshsync_mailbox_get_info meshsync_mailbox_next "
+     "meshsync_mailbox_repair",
      case_mailbox},
     {"meshsync_space_relay_add meshsync_space_relay_get meshsync_space_relay_remove "
      "meshsync_space_relay_wait",
