@@ -48,6 +48,12 @@ PYTHON_CORRECTED = (
 # (released fragment, current fragment). The current fragment is substituted, so that the rest of
 # the test still applies.
 REWORDED = {
+    # A relay keeps replaced files, and a plain revocation keeps the device's uploaded writes.
+    ("0.3", "tests/e2e/test_blob_secrets.py"): [
+        ('put(scene, b, "file", os.urandom(2 * MB))',
+         'relay.blobs[os.urandom(32)] = bytes(2 * MB)')],
+    ("0.3", "tests/e2e/test_relayed_spaces.py"): [
+        ("id_of(c), *options)", 'id_of(c), "--with-invited", *options)')],
     ("0.2", "tests/e2e/rights.py"): [('says="no id"', 'says="not a device ID"')],
     ("0.2", "tests/e2e/versions.py"): [("as its maker had it", "matches its creator's data")],
     ("0.2", "tests/e2e/test_files.py"): [("no number", "not a number"),
