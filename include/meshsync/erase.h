@@ -63,8 +63,8 @@ typedef struct meshsync_erase_report {
  * for the acknowledgements. After that, the node completes the erasure in the background.
  *
  * Each node also deletes the derived files in its folder: frozen tables of the collection,
- * checkouts, old journal records, and the stores that meshsync_set_aside() has moved. To find copies
- * under other keys, first call meshsync_erasure_copies().
+ * checkouts, old journal records, and the stores that meshsync_set_aside() has moved. To find
+ * copies under other keys, first call meshsync_erasure_copies().
  *
  * Freed pages of the store file keep their old bytes until they are reused or meshsync_shrink() is
  * called.

@@ -5,9 +5,12 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "fs/fs.h"
 
 enum { TREE_DEPTH_MAX = 256 }; /* Each level holds a descriptor. */
 
@@ -62,4 +65,11 @@ int msy_fs_remove_tree(int dir_fd, const char *name)
 {
     int depth = 0;
     return tree_remove(&depth, dir_fd, name);
+}
+
+int msy_fs_discard_tree(int dir_fd, const char *name, const char *trash)
+{
+    const bool moved = renameat(dir_fd, name, dir_fd, trash) == 0; /* A full disk may refuse. */
+    const int result = msy_fs_remove_tree(dir_fd, moved ? trash : name);
+    return result == 0 ? msy_fs_sync_dir(dir_fd) : result;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Follows the erasures of all spaces, and deletes derived files. The file `erasures` lists the
- * handled ones. It outlives a repair, so that fetching them again deletes nothing. */
+ * handled ones. It outlives a repair, so that fetching them again spares the damaged store. */
 #include "node/derived_copies.h"
 
 #include <errno.h>
@@ -64,11 +64,8 @@ static int derived_visit_frozen(void *user, int dir_fd, const char *name)
     if (!derived_matches(user, dir_fd, name)) {
         return 0;
     }
-    /* The rename hides a partly deleted table from readers. A full disk may refuse it. */
     (void)snprintf(path, sizeof path, ".meshsync-%016llx", (unsigned long long)msy_clock_mono_us());
-    const int result =
-        msy_fs_remove_tree(dir_fd, renameat(dir_fd, name, dir_fd, path) == 0 ? path : name);
-    return result == 0 ? msy_fs_sync_dir(dir_fd) : result;
+    return msy_fs_discard_tree(dir_fd, name, path);
 }
 
 /* An empty name selects all tables. Folder names are percent-encoded (_frozen_folders.py). */
@@ -115,13 +112,13 @@ static meshsync_status derived_status(int result)
     return result == 0 ? MESHSYNC_OK : msy_fs_status(result);
 }
 
-static meshsync_status derived_remove_stores(const meshsync_space *space)
+static meshsync_status derived_remove_stores(const meshsync_space *space, bool with_damaged)
 {
     static const char *const folders[] = {".", "folders"};
     meshsync_node *node = space->node;
     int result = 0;
     /* Programs erase local spaces routinely, to discard their history. */
-    for (size_t i = 0; i < 2 && result == 0 && !space->local; i++) {
+    for (size_t i = 0; i < 2 && result == 0 && with_damaged && !space->local; i++) {
         result = msy_fs_each(node->folder_fd, folders[i], derived_visit_aside, node);
     }
     const meshsync_status status = msy_store_wipe_journal(node->store);
@@ -145,7 +142,7 @@ meshsync_status msy_derived_remove_space(meshsync_space *space, bool is_final,
         return MESHSYNC_OK;
     }
     const int result = space->local ? 0 : derived_remove_frozen(space, msy_bytes(NULL, 0));
-    const meshsync_status status = is_final ? derived_remove_stores(space) : MESHSYNC_OK;
+    const meshsync_status status = is_final ? derived_remove_stores(space, true) : MESHSYNC_OK;
     return derived_explain(result != 0 ? derived_status(result) : status, error);
 }
 
@@ -154,7 +151,9 @@ meshsync_status msy_derived_remove_space(meshsync_space *space, bool is_final,
 struct derived_round {
     struct msy_buf ids; /* The content of DERIVED_LIST, followed by the new ids. */
     size_t known_bytes;
-    bool has_finished;
+    uint64_t lsns[2];
+    bool has_new, has_finished;
+    bool has_unlisted; /* A finished erasure was not in DERIVED_LIST. */
     int failure;
 };
 
@@ -196,19 +195,27 @@ static meshsync_status derived_handle(const meshsync_space *space, const struct 
 {
     const struct msy_pathlog_change *change = erased->change;
     const uint64_t id = (msy_get_be64(change->hash) & ~UINT64_C(1)) | (erased->done ? 1 : 0);
-    for (size_t at = round->known_bytes; at > 0; at -= DERIVED_ID_BYTES) {
-        if (msy_get_be64(round->ids.data + at - DERIVED_ID_BYTES) == id) {
-            return erased->done && !msy_store_has_excluded(erased->pathlog.txn) ? MESHSYNC_E_END
-                                                                                : MESHSYNC_OK;
-        }
+    uint64_t *last = &round->lsns[id & 1];
+    bool is_listed = false;
+    for (size_t at = round->known_bytes; at > 0 && !is_listed; at -= DERIVED_ID_BYTES) {
+        is_listed = msy_get_be64(round->ids.data + at - DERIVED_ID_BYTES) == id;
     }
+    /* After a repair, a listed erasure arrives again, and the values may have new copies. */
+    if (is_listed && (change->lsn <= space->node->spaces.lsn_opened ||
+                      change->lsn <= space->derived_lsns[id & 1])) {
+        return erased->done && !msy_store_has_excluded(erased->pathlog.txn) ? MESHSYNC_E_END
+                                                                            : MESHSYNC_OK;
+    }
+    *last = change->lsn > *last ? change->lsn : *last;
     for (uint32_t i = 0; i < change->collections_count; i++) {
         const meshsync_bytes name = change->collections[i];
         const int result = name.len > 0 ? derived_remove_frozen(space, name) : 0;
         round->failure = result != 0 ? result : round->failure;
     }
     round->has_finished = round->has_finished || erased->done;
-    return msy_buf_append_be64(&round->ids, id);
+    round->has_unlisted = round->has_unlisted || (erased->done && !is_listed);
+    round->has_new = true;
+    return is_listed ? MESHSYNC_OK : msy_buf_append_be64(&round->ids, id);
 }
 
 static meshsync_status derived_follow(const meshsync_space *space, struct derived_round *round)
@@ -231,13 +238,16 @@ static meshsync_status derived_follow(const meshsync_space *space, struct derive
 
 static void derived_sweep_space(meshsync_space *space)
 {
-    struct derived_round round = {.known_bytes = 0};
+    struct derived_round round = {.lsns = {space->derived_lsns[0], space->derived_lsns[1]}};
     meshsync_error error;
     msy_buf_init(&round.ids, &space->node->alloc, SIZE_MAX / 2);
     meshsync_status status = derived_follow(space, &round);
-    status = status == MESHSYNC_OK && round.has_finished ? derived_remove_stores(space) : status;
+    status = status == MESHSYNC_OK && round.has_finished
+                 ? derived_remove_stores(space, round.has_unlisted)
+                 : status;
     status = status == MESHSYNC_OK ? derived_status(round.failure) : status;
-    if (status == MESHSYNC_OK && round.ids.len > round.known_bytes) {
+    if (status == MESHSYNC_OK && round.has_new) {
+        memcpy(space->derived_lsns, round.lsns, sizeof round.lsns);
         derived_save(space->node, &round);
         atomic_store(&space->has_new_erasure, true);
     }

@@ -33,6 +33,7 @@ struct meshsync_space {
     _Atomic bool erased; /* True if the space was erased. The object is kept, so that later calls
                             get an error. */
     _Atomic bool has_new_erasure;   /* True if no call has waited for the last erasure. */
+    uint64_t derived_lsns[2];       /* The writer's last handled erasures: unfinished, finished. */
     _Atomic int derived_status;     /* See msy_derived_check(). */
     struct msy_space_cursor cursor; /* Guarded by the table's lock. */
 };

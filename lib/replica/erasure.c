@@ -22,7 +22,6 @@
 #include "replica/erasure_copies.h"
 #include "replica/install_erase.h"
 #include "replica/snapshot_seal.h"
-#include "replica/step.h"
 #include "replica/tag_pin.h"
 
 enum {
@@ -470,13 +469,6 @@ static meshsync_status erasure_slice(struct msy_replica *replica, struct msy_spa
 }
 
 /* ---- Scheduling ---- */
-
-bool msy_replica_take_erasures(struct msy_replica *replica)
-{
-    const bool moved = replica->erasures_moved;
-    replica->erasures_moved = false;
-    return moved;
-}
 
 meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
 {

@@ -656,3 +656,10 @@ bool msy_replica_is_installing(const struct msy_replica *replica)
 {
     return replica->hidden != NULL;
 }
+
+bool msy_replica_take_erasures(struct msy_replica *replica)
+{
+    const bool moved = replica->erasures_moved;
+    replica->erasures_moved = false;
+    return moved;
+}

@@ -3,7 +3,6 @@
 #include "state/erasure_list.h"
 
 #include "leaf/control.h"
-#include "state/rewind.h"
 
 static meshsync_bytes erased_path(void)
 {
@@ -86,7 +85,8 @@ meshsync_status msy_erased_last(struct msy_store_txn *txn, struct msy_alloc *all
     }
     tip->seq = 0;
     if (status == MESHSYNC_OK) {
-        *tip = msy_rewind_tip(erased.change);
+        *tip = (struct msy_tip){.actor = erased.change->actor, .seq = erased.change->seq};
+        memcpy(tip->hash, erased.change->hash, sizeof tip->hash);
         status = msy_history_resolve_tip(txn, space, tip);
     }
     msy_erased_fini(&erased);

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
 from typing import Any, NamedTuple
 
@@ -13,6 +14,7 @@ from ._errors import Error, Invalid
 from ._file_paths import encoded
 from ._files import Files
 from ._history import converter
+from ._escape import escaped
 
 _WARNED_MAX = 10
 
@@ -65,6 +67,12 @@ def dependents(space: Any, table: str, *keys: Any) -> tuple[tuple[Dependent, ...
     return found, notes + failure
 
 
+def log_notes(notes: list[str]) -> None:
+    """Log what remains. A warning would fail the programs that turn warnings into errors."""
+    for note in notes:
+        logging.getLogger("meshsync").warning("%s", escaped(note))
+
+
 def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]:
     """Replace the long paths of files by their keys, and warn of directories."""
     found = list(keys)
@@ -114,8 +122,7 @@ class ErasureMixin(_core.Space):
         if copies := sorted({one for branch in related for one in branch[:2]} - {table}):
             warn("an erasure does not reach the copies that branching made: erase the keys also in "
                  + ", ".join(map(repr, copies)))
-        for note in notes:
-            warn(note)
+        log_notes(notes)
         erased = Erased(values, version, device if held_by else None, name)
         erased.copies = found
         return erased

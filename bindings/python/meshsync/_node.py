@@ -26,7 +26,7 @@ from ._compaction import CompactionMixin
 from ._conflicts import Contested, Written
 from ._contents import Contents
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
-from ._erasure import ErasureMixin, dependents
+from ._erasure import ErasureMixin, dependents, log_notes
 from ._errors import (
     Exists,
     Invalid,
@@ -408,8 +408,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         table = _core.Table(self, _arguments.text("name", name), None, None, None)
         _, notes = dependents(self, name)
         version = table._drop(why, flag("mass", mass))
-        for note in notes:
-            _arguments.warn(note)
+        log_notes(notes)
         return version
 
     def counters(self, name: str) -> Counters:

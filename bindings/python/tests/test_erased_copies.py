@@ -144,6 +144,24 @@ def test_a_handled_erasure_deletes_nothing_later(node, space):
     assert all(path.exists() for path in kept)
 
 
+def test_an_erasure_that_arrives_again_at_a_replaced_store(pair, tmp_path):
+    here, there = pair
+    folder = Path(there.node.path)
+    there.wait(fill(here), timeout=120)
+    here.wait(there.version, timeout=120)
+    there.node.close()
+    shutil.copy(folder / "data.mdb", tmp_path / "old")
+    here.erase("people", "ann")
+    cli(folder, "sync")
+    (folder / "data.mdb").rename(folder / "data.mdb.damaged-1")
+    shutil.copy(tmp_path / "old", folder / "data.mdb")
+    with ms.open(folder, network=False) as node:
+        frozen = freeze(node.space("lab"))
+    assert "frozen" in marked(folder)
+    cli(folder, "sync")
+    assert not frozen.exists() and (folder / "data.mdb.damaged-1").exists()
+
+
 def test_an_old_version_that_was_added_again_without_a_commit(node, space):
     fill(space)
     space.files("docs").write("d/ann", bytes(10_000))
@@ -152,6 +170,16 @@ def test_an_old_version_that_was_added_again_without_a_commit(node, space):
     space.contents.add(MARK.encode() * 10_000)
     erase(space)
     assert "content" not in marked(node.path)
+
+
+def test_the_stored_list_of_erasures(node, space):
+    """Its entries have eight bytes, and a torn one is overwritten."""
+    stored, sample = Path(node.path, "erasures"), bytes.fromhex("9c41d07be25a6f13")
+    stored.write_bytes(sample + b"cut")
+    fill(space)
+    space.erase("people", "ann")
+    found = stored.read_bytes()
+    assert found.startswith(sample) and len(found) in (16, 24) and found[-1] & 1
 
 
 def test_a_failed_removal_fails_the_erasure(node, space):
@@ -213,7 +241,7 @@ def test_a_dropped_table_with_a_typed_key(node, space):
     assert_clean(node.path)
 
 
-def test_awkward_keys_and_fields(tmp_path):
+def test_awkward_keys_and_fields(tmp_path, caplog):
     keys = ["it's $HOME `x` *", "--why", "-", "a\nb", "a\\b", "é\u202e", b"\xff\0", "ü ü", ""]
     fields = [("k", "a.b"), ("k", "-x y")]
     folder = tmp_path / "a node's folder"
@@ -222,8 +250,8 @@ def test_awkward_keys_and_fields(tmp_path):
         space.table("t").update(dict.fromkeys(keys, MARK))
         space.maps("m")["k"] = {"a.b": MARK, "-x y": MARK, "kept": 1}
         space.branch("t", "t2"), space.branch("m", "m2")
-        with pytest.warns(ms.ArgumentWarning, match="run: meshnode"):
-            erased = space.erase("t", *keys)
+        erased = space.erase("t", *keys)
+        assert all(one.command in caplog.text for one in erased.copies)
         assert len(erased) == 4 and pickle.loads(pickle.dumps(erased)).copies == erased.copies
         copies = erased.copies + space.erase("m", *fields).copies
     assert len(copies) == len(keys + fields) and all(one.command.isprintable() for one in copies)
@@ -280,14 +308,14 @@ def test_dead_letters(node, space, tmp_path):
     assert not letters()
 
 
-def test_a_drop_names_what_stays(node, space, tmp_path):
+def test_a_drop_names_what_stays(node, space, tmp_path, caplog):
     for name in "tu":
         space.table(name)
         space.branch(name, f"{name}2")
     space.set_rules("t", {"type": "object"})
     space.set_policy("t", ttl=500)
-    with pytest.warns(ms.ArgumentWarning, match='"u2" is still a branch'):
-        space.drop("u")
+    space.drop("u")
+    assert '"u2" is still a branch' in caplog.text
     node.close()
     (tmp_path / "dir").mkdir()
     cli(node.path, "content", "want", "lab", "t", "ask", "--match", "a *", "--min-size", "5")

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Quotes commands for a shell. Keys that a terminal or an argument cannot carry are given in hex. */
+/* Quotes commands for a shell. Keys that a terminal or an argument cannot carry are in hex. */
 #include "ml/dependents/command.h"
 
 #include <meshsync/table.h>
