@@ -69,10 +69,10 @@ typedef struct meshsync_space_info {
                                  otherwise 0. Since 0.3. */
     char label[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The required label, or "". Since 0.3. */
     uint8_t reserved2[7];                    /**< Always 0. */
-    uint64_t
-        rights; /**< This device's enum meshsync_action flags. While it is joining, the rights that its ticket states, or 0 if unknown. Since 0.4. */
-    uint64_t
-        first_lsn; /**< The position in this node's log at which the node created or joined the space. Since 0.4. */
+    uint64_t rights;    /**< This device's enum meshsync_action flags. While it is joining, the
+                             rights that its ticket states, or 0 if unknown. Since 0.4. */
+    uint64_t first_lsn; /**< The position in this node's log at which the node created or joined the
+                             space. Since 0.4. */
 } meshsync_space_info;
 
 /**

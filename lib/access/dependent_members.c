@@ -108,8 +108,8 @@ static meshsync_status guests_close(struct guests *at)
     return status;
 }
 
-/* Adds the members that joined with a ticket of a device in the set, where either device has rotated
- * its key since. */
+/* Adds the members that joined with a ticket of a device in the set, where either device has
+ * rotated its key since. */
 static meshsync_status guests_add_rotated(struct guests *at, bool *added)
 {
     struct msy_perms *perms = at->perms;

@@ -58,7 +58,8 @@ static meshsync_status keys_next_successor(const struct msy_key_source *at, cons
 }
 
 /* A grant by one of the key's own predecessors confirms nothing. */
-static meshsync_status keys_granted(const struct msy_key_source *at, const uint8_t key[32], bool *granted)
+static meshsync_status keys_granted(const struct msy_key_source *at, const uint8_t key[32],
+                                    bool *granted)
 {
     uint32_t index = 0;
     const struct perms_device *found = msy_perms_find(at->perms, key, &index);

@@ -3,8 +3,8 @@
  * Resolves references to a device across its key rotations.
  *
  * A key inherits the references to the key that it succeeds while neither is revoked. A thief can
- * rotate too, so after a revocation it inherits only if an administrator has confirmed it, or one of
- * its successors, with a grant. `access replace` and `access recover` write such a grant.
+ * rotate too, so after a revocation it inherits only if an administrator has confirmed it, or one
+ * of its successors, with a grant. `access replace` and `access recover` write such a grant.
  */
 #ifndef MSY_ACCESS_KEY_LINEAGE_H
 #define MSY_ACCESS_KEY_LINEAGE_H

@@ -92,7 +92,7 @@ meshsync_status msy_access_row(struct msy_store_txn *txn, uint32_t space,
  * the last device.
  */
 meshsync_status msy_access_next(struct msy_store_txn *txn, uint32_t space, uint8_t device[32]);
-/* Replaces `device` with the next key, other than `except`, that has a record of the type `word`. */
+/* Replaces `device` with the next key, other than `except`, that has a `word` record. */
 meshsync_status msy_access_next_record(struct msy_store_txn *txn, uint32_t space, const char *word,
                                        const uint8_t except[32], uint8_t device[32]);
 /* Gets the label that the space requires, or "". A device without it is not a member. */

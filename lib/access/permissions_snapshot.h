@@ -59,6 +59,18 @@ bool msy_perms_admits(const struct msy_perms *perms, const uint8_t device[32],
 /* Counts the devices that access decisions list as having joined with the given invitation. */
 uint64_t msy_perms_used(const struct msy_perms *perms, const uint8_t invite[32]);
 
+/* Summarizes the member records of a device. */
+struct msy_guests_joins {
+    uint32_t count;
+    uint32_t actions; /* The rights of the latest ticket, or 0 if they are unknown. */
+    bool refused;     /* True if the device replaced each earlier ticket before it was admitted. */
+};
+struct msy_guests_joins msy_guests_joins(const struct msy_perms *perms, const uint8_t device[32]);
+/* Returns the most rights that a device may use. The permission rules of all releases add
+ * up the tickets of a device until an administrator decides. Until then, this limit keeps a device
+ * that joined again to its latest ticket. It never affects which changes are authorized. */
+uint32_t msy_guests_limit(struct msy_perms *perms, const uint8_t device[32]);
+
 struct msy_perms_overuse {
     const uint8_t *admitter; /* The member that admitted the device; borrowed from the snapshot. */
     uint64_t uses, used;     /* The invitation's use limit, and its actual number of uses. */

@@ -9,7 +9,6 @@
 #include "access/key_lineage.h"
 #include "access/permissions_snapshot.h"
 #include "access/record_encoding.h"
-#include "access/replaced_ticket.h"
 #include "leaf/commit_request.h"
 #include "log/log.h"
 #include "wire/change.h"

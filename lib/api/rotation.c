@@ -6,7 +6,6 @@
 
 #include "api/check_arguments.h"
 #include "api/options.h"
-#include "node/device_keys.h"
 #include "node/key_rotation.h"
 #include "system/thread.h"
 

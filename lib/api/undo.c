@@ -10,7 +10,6 @@
 
 #include "api/check_arguments.h"
 #include "base/callback_wrappers.h"
-#include "node/device_keys.h"
 #include "node/files_hooks.h"
 #include "undo/undo.h"
 

@@ -12,6 +12,7 @@
 #include "node/compact_driver.h"
 #include "node/concurrent_use.h"
 #include "node/control_write.h"
+#include "node/device_keys.h"
 #include "node/erasure_driver.h"
 #include "node/fields.h"
 #include "node/folder_check.h"

@@ -39,7 +39,7 @@ static struct msy_mesh_link *round_link(struct msy_mesh *mesh)
     return link != NULL && link->state == MSY_LINK_LIVE ? link : NULL;
 }
 
-/* In a space with a label, a peer serves us only once it has the grants, which it may need from us. */
+/* Where a label is required, a peer may need the grants from us before it serves us. */
 static bool round_awaits_grant(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < link->channels_count; i++) {

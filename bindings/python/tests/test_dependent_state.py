@@ -6,7 +6,7 @@ import shutil
 import time
 
 import pytest
-from federated_kit import Sites
+from federated_kit import NOISE, Sites
 
 import meshsync as ms
 
@@ -121,6 +121,19 @@ def test_an_earlier_id_selects_the_device(team):
     assert list(targets(team[0])) == [team.nodes[1].id]
     team[0].undo(device=old)
     assert list(team[0].table("t")) == ["model"]
+
+
+def test_the_ledger_lists_a_rotated_device_once(team):
+    def spend(name, limit):
+        task = team.create(name, **NOISE)
+        team.nodes[2].set_budget("people", epsilon=limit, delta=NOISE["delta"])
+        team[2].task(task, budget="people").submit(1, [1, 1])
+        team.sync()
+
+    spend("first", 3)
+    team.rotate(2)
+    spend("second", 4)
+    assert team[0].ledger() == [team.nodes[2].budget("people")]
 
 
 def test_invitations_follow_both_devices(team):

@@ -22,7 +22,8 @@ struct token {
 };
 
 /* Looks up a secret with one hash and one read, so a revocation applies at once. Returns E_AUTH if
- * the secret is unknown (token->name is then ""), has expired or is orphaned. Other errors are the store's. */
+ * the secret is unknown (token->name is then ""), has expired or is orphaned. Other errors are the
+ * store's. */
 meshsync_status token_check(meshsync_node *node, const char *secret, struct token *token);
 
 /* Stores a new token, and sets its created_ms. Returns E_EXISTS if a token that has not expired has

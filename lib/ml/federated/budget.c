@@ -445,6 +445,30 @@ static bool budget_advance(meshsync_bytes path, meshsync_budget *budget)
     return true;
 }
 
+/* Merges the ledger entries of all keys of a device. The account stays empty unless `device` is the
+ * newest key with an entry, so that the ledger lists each budget once. */
+static meshsync_status budget_read_latest(struct budget *at, meshsync_space *space,
+                                          meshsync_snapshot *snapshot, const uint8_t *device)
+{
+    uint8_t current[MESHSYNC_NODE_ID_BYTES] = {0};
+    uint8_t key[sizeof current];
+    meshsync_status status = meshsync_access_current(space, device, current, &at->error);
+    memcpy(key, current, sizeof key);
+    for (uint32_t age = 0; status == MESHSYNC_OK; age++) {
+        const bool empty = at->account->lives_count == 0;
+        const bool asked = memcmp(key, device, sizeof key) == 0;
+        status = budget_merge_entry(at, space, snapshot, key);
+        if (status == MESHSYNC_OK && empty && at->account->lives_count > 0 && !asked) {
+            memset(at->account, 0, sizeof *at->account);
+            break;
+        }
+        status = status == MESHSYNC_OK
+                     ? meshsync_access_inherited_at(space, current, age, key, &at->error)
+                     : status;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 meshsync_status meshsync_budget_next(meshsync_space *space, meshsync_budget *budget,
                                      meshsync_error *error)
 {
@@ -470,7 +494,7 @@ meshsync_status meshsync_budget_next(meshsync_space *space, meshsync_budget *bud
         meshsync_snapshot_release(snapshot);
         status = meshsync_scan_next(scan, &entry, &at.error);
         if (status == MESHSYNC_OK && budget_advance(entry.key, &full)) {
-            status = budget_merge_entry(&at, space, snapshot, full.device);
+            status = budget_read_latest(&at, space, snapshot, full.device);
         }
     }
     meshsync_snapshot_close(snapshot);

@@ -372,6 +372,26 @@ static void asked_in_callback(void *user, meshsync_status status, const meshsync
     uv_sem_post(&asked->done);
 }
 
+static void test_a_wait_follows_a_key_rotation(void **state)
+{
+    struct pair pair;
+    meshsync_error error = {0};
+    uint8_t old[MESHSYNC_NODE_ID_BYTES];
+    (void)state;
+    pair_open(&pair);
+    pair_same(&pair);
+    API_OK(meshsync_node_id(pair.nodes[1], old));
+    API_OK(meshsync_node_close(pair.nodes[1]));
+    const meshsync_options options = api_options(pair.folders[1]);
+    API_OK(meshsync_key_rotate(&options, MESHSYNC_ROTATE_IF_SAFE, &error));
+    pair.nodes[1] = api_open(pair.folders[1]);
+    API_OK(meshsync_node_start(pair.nodes[1], &error));
+    API_OK(meshsync_peer_add(pair.nodes[1], pair.address, &error));
+    const meshsync_token token = pair_put(pair.spaces[0], "k", "v");
+    API_OK(meshsync_wait_peer(pair.spaces[0], &token, old, API_WAIT_MS, &error));
+    pair_close(&pair);
+}
+
 /* One particular peer: in a call, as an event, and at once. */
 static void test_one_peer_is_asked(void **state)
 {
@@ -645,6 +665,7 @@ int main(void)
         cmocka_unit_test(test_the_first_data_can_be_waited_for),
         cmocka_unit_test(test_versions_are_reached),
         cmocka_unit_test(test_one_peer_is_asked),
+        cmocka_unit_test(test_a_wait_follows_a_key_rotation),
         cmocka_unit_test(test_members_are_shown),
         cmocka_unit_test(test_a_restart_finds_its_mesh),
         cmocka_unit_test(test_a_socket_of_the_file_system),
