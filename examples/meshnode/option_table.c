@@ -127,7 +127,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_PEERS] = {"peers", "K", "wait until K peers have stored the version durably", 0},
     [CLI_OPT_RELAY] = {"relay", NULL, "also wait until the space's relay has stored everything", 0},
     [CLI_OPT_AGREED] = {"agreed", NULL, "also wait until the peers' digests match this node's", 0},
-    [CLI_OPT_ASSUME] = {"assume", NULL, "go on without the other members, which are gone for good",
+    [CLI_OPT_ASSUME] = {"assume", NULL, "go on without the other members, which are gone forever",
                         0},
     [CLI_OPT_MESH] = {"mesh", NULL, "also ask the other nodes for their findings", 0},
     [CLI_OPT_CACHED] = {"cached", NULL, "show the stored answers, without asking or waiting", 0},

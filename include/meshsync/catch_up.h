@@ -28,10 +28,10 @@ typedef enum meshsync_gap {
 
 /** How a node has caught up. */
 typedef enum meshsync_route {
-    MESHSYNC_ROUTE_NONE = 0,
-    MESHSYNC_ROUTE_PEER = 1,
-    MESHSYNC_ROUTE_RELAY = 2,
-    MESHSYNC_ROUTE_BUNDLE = 3,
+    MESHSYNC_ROUTE_NONE = 0,   /**< No gap has closed. */
+    MESHSYNC_ROUTE_PEER = 1,   /**< In a session, also with a hub. */
+    MESHSYNC_ROUTE_RELAY = 2,  /**< By reading the space's mailbox. */
+    MESHSYNC_ROUTE_BUNDLE = 3, /**< By applying a bundle. */
     MESHSYNC_ROUTE_ALONE = 4,  /**< The node knows of no member or relay that could have more. */
     MESHSYNC_ROUTE_ASSUMED = 5 /**< By meshsync_space_assume_caught_up(). */
 } meshsync_route;
@@ -62,7 +62,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_space_catch_up_get(meshsync_space *space, meshsync_catch_up *state, meshsync_error *error);
 
 /**
- * Declare that this node has caught up, because the members that could have more are gone for good.
+ * Declare that this node has caught up, because the members that could have more are gone forever.
  * Connectors and folders then continue from the history that is here, and peers rely on it.
  *
  * @retval MESHSYNC_OK       Also if the node had already caught up.

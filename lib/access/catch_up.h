@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rules by which a gap in a space's history opens and closes (docs/internals/catching-up.md). */
+/* When a gap in a space's history opens and closes (docs/internals/catching-up.md). */
 #ifndef MSY_ACCESS_CATCH_UP_H
 #define MSY_ACCESS_CATCH_UP_H
 

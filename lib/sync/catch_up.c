@@ -3,7 +3,7 @@
 #include "sync/catch_up.h"
 
 #include "sync/compare_vector_advertise.h"
-#include "sync/fetch.h"
+#include "sync/fetch_missing.h"
 
 void msy_catch_up_advertise(struct msy_mesh *mesh, struct msy_mesh_link *link,
                             struct msy_channel *channel)
@@ -34,7 +34,8 @@ meshsync_status msy_catch_up_load(struct msy_mesh *mesh, struct msy_store_txn *t
         msy_advertise_notes(mesh, space);
     }
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_OUT, &at, &link)) != NULL) {
-        if (channel->fetch->synced) { /* The space was left and joined again between two loads. */
+        if (msy_want_is_synced(
+                channel)) { /* The space was left and joined again between two loads. */
             msy_catch_up_synced(mesh, space, link, channel);
         }
         msy_catch_up_advertise(mesh, link, channel);
@@ -55,7 +56,7 @@ meshsync_status msy_catch_up_on_incomplete(struct msy_mesh *mesh, struct msy_mes
     if (space != NULL) {
         const bool closed = channel->peer_incomplete && numbers[1] == 0;
         channel->peer_incomplete = numbers[1] != 0;
-        if (closed && channel->fetch->synced) {
+        if (closed && msy_want_is_synced(channel)) {
             msy_catch_up_synced(mesh, space, link, channel);
         }
     }

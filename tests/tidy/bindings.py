@@ -68,7 +68,7 @@ CORE_LAYERS = (
     ("load_stream", "scan", "table_write"),
     ("load",),
     ("access", "columns", "compact", "content", "diff", "erase", "folder", "history",
-     "profile", "rules", "space_relay",
+     "profile", "rules", "space_relay", "catch_up",
      "mailbox", "branch", "rollout", "federated", "node",
      "space", "table", "tags", "text", "undo", "watch_queue", "zero_copy"),
     ("module",),

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from threading import Event
 from typing import NamedTuple
 
@@ -100,12 +100,12 @@ class WaitMixin(RelayMixin):
     def catch_up_state(self) -> CatchUp:
         """Return whether this node has caught up since it joined, was restored or was repaired."""
         caught_up, has_data, cause, route, since_ms, message = _core.catch_up(self, False)
-        since = datetime.fromtimestamp(since_ms / 1000, timezone.utc) if since_ms else None
+        since = datetime.fromtimestamp(since_ms / 1000, UTC) if since_ms else None
         return CatchUp(bool(caught_up), bool(has_data), _CAUSES[cause], _ROUTES[route], since,
                        message or None)
 
     def assume_caught_up(self) -> None:
-        """Declare that this node has caught up, because the other members are gone for good."""
+        """Declare that this node has caught up, because the other members are gone forever."""
         _core.catch_up(self, True)
 
     def catch_up(self, timeout: float = 30) -> None:

@@ -4,7 +4,9 @@
 import contextlib
 import shutil
 import subprocess
+import tarfile
 import time
+from pathlib import Path
 
 import pytest
 
@@ -103,6 +105,17 @@ def test_restored_members_count_only_all_together(lab):
     assert lab.state("a") == (False, "restored", None)
     lab.send("c", "a")
     assert lab.state("a") == (True, "restored", "bundle")
+
+
+def test_a_gap_stored_by_release_0_4_closes(tmp_path):
+    """All three members of the sample were restored. The bundle is from the one not yet heard."""
+    with tarfile.open(Path(__file__).parents[3] / "tests/vectors/catch-up-1.tar.gz") as archive:
+        archive.extraction_filter = lambda member, _: member
+        archive.extractall(tmp_path)
+    with ms.open(tmp_path / "a", network=False) as node:
+        assert node.space("lab").catch_up_state()[:4] == (False, True, "restored", None)
+        node.apply_bundle(tmp_path / "bundle")
+        assert node.space("lab").catch_up_state()[:4] == (True, True, "restored", "bundle")
 
 
 def test_a_restored_hub_counts_once_it_has_caught_up(lab):

@@ -6,7 +6,7 @@
 
 #include "connect/failover.h"
 
-/* Stores the view's value. Its position is used again only if `final` says that no commit follows. */
+/* Stores the view's value. Its position is reused only if `final` says that no commit follows. */
 bool record_copy_save(struct failover *own, bool final);
 bool record_copy_drop(struct failover *own);
 /* If the view is older than the copy, takes the copy's position, or else marks the view as lost:
