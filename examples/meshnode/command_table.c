@@ -98,6 +98,8 @@ static const char repair_details[] =
     "and ID. Afterwards, rejoin each space with a ticket from a peer ('space join')\n"
     "to recover all data that the peers have, including this node's own writes. If\n"
     "you have a backup that is newer than the peers' data, restore it instead.\n"
+    "If only the journal is damaged, the store stays, with all commits before the\n"
+    "damage, and the command reports how many were lost.\n"
     "A damaged or missing identity.key cannot be repaired; nothing is changed then.\n";
 
 static const char create_details[] =

@@ -26,6 +26,10 @@ static const char *remedy_for_damage(const struct cli_context *ctx, const meshsy
         return "; 'meshnode repair' cannot replace the key: without a copy of that file, run "
                "'meshnode restore' or 'meshnode space join' in a new directory";
     }
+    if (error->status == MESHSYNC_E_STORE_CORRUPT &&
+        strstr(error->message, "the journal ") != NULL) {
+        return "; run 'meshnode repair' to salvage the commits before the damage";
+    }
     /* Check that the message is about the store, because 'restore' and 'bundle apply' use the same
      * status for a damaged input file. */
     return error->status == MESHSYNC_E_STORE_CORRUPT && strncmp(error->message, "store ", 6) == 0

@@ -53,6 +53,7 @@
 #include <meshsync/relay.h>
 #include <meshsync/roles.h>
 #include <meshsync/rotation.h>
+#include <meshsync/salvage.h>
 #include <meshsync/secret.h>
 #include <meshsync/space.h>
 #include <meshsync/space_relay.h>

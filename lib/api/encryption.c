@@ -3,6 +3,7 @@
 #include "api/check_arguments.h"
 #include "api/options.h"
 #include "node/protection.h"
+#include "node/salvage.h"
 #include "system/thread.h"
 
 meshsync_status meshsync_key_inspect(const char *folder, meshsync_key_info *info,
@@ -89,6 +90,22 @@ meshsync_status meshsync_shrink_with(const meshsync_options *options, uint64_t *
         *freed_bytes = call.freed_bytes;
     }
     return status;
+}
+
+meshsync_status meshsync_salvage(const meshsync_options *options, meshsync_journal_damage *damage,
+                                 meshsync_error *error)
+{
+    struct msy_protection_call call = {.damage.size = sizeof call.damage};
+    meshsync_status status = msy_check_given(damage, "damage", error);
+    if (status == MESHSYNC_OK) { /* A wrong size must fail before the record is cleared. */
+        status = msy_check_write_sized(damage, &call.damage, sizeof call.damage, "damage", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = encryption_run(&call, options, msy_salvage_run, "salvage", error);
+    }
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(damage, &call.damage, sizeof call.damage, "damage", error)
+               : status;
 }
 
 meshsync_status meshsync_known_peers_with(const meshsync_options *options, uint32_t *count,

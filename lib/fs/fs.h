@@ -70,5 +70,8 @@ int msy_fs_replace_end(struct msy_fs_replacement *replacement, int failure);
  * user, who could not open it otherwise. The file is opened only with O_PATH, because closing an
  * ordinary descriptor would release this process's locks on the file. */
 void msy_fs_match_owner(int folder_fd, const char *name);
+/* Gives the file `fd` the owner, group, mode and ACL of `model_fd`. If this process may not set the
+ * group or the ACL, the file gets fewer permissions than the model, never more. */
+int msy_fs_match_access(int fd, int model_fd);
 
 #endif

@@ -103,12 +103,17 @@ meshsync_status msy_keyed_load(struct msy_keyed_store *at, meshsync_error *error
     return status == MESHSYNC_OK ? msy_keyring_unlock(ring, at->options, at->use, error) : status;
 }
 
+static void keyed_pause(void)
+{
+    const struct timespec pause = {.tv_nsec = 10 * 1000000};
+    (void)nanosleep(&pause, NULL); /* A signal only shortens the pause. */
+}
+
 /* Opens the store. If another writer has it open, retries for up to busy_wait_ms. A reader
  * whose memory is too small for the journal retries until the owner has flushed. */
 static meshsync_status keyed_open_with(struct msy_keyed_store *at, const uint8_t *key,
                                        meshsync_error *error)
 {
-    const struct timespec pause = {.tv_nsec = 10 * 1000000};
     uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), at->options->busy_wait_ms);
     const uint64_t flushed_ms = msy_clock_mono_ms() + KEYED_FLUSH_WAIT_MS;
     const struct msy_store_options options = {
@@ -121,12 +126,15 @@ static meshsync_status keyed_open_with(struct msy_keyed_store *at, const uint8_t
         .read_only = at->use == MSY_KEY_READ,
         .key = key,
         .pinned_bytes_max = at->options->pinned_bytes_max,
+        .loss = at->salvages ? MSY_LOSS_SALVAGE : MSY_LOSS_AT_END,
+        .pause = keyed_pause,
+        .has_leaves = true,
     };
     at->key = key;
     meshsync_status status = msy_store_open_lmdb(&options, &at->store, error);
     while ((status == MESHSYNC_E_STORE_LOCKED && msy_clock_mono_ms() < deadline_ms) ||
            (status == MESHSYNC_E_BUSY && msy_clock_mono_ms() < flushed_ms)) {
-        (void)nanosleep(&pause, NULL); /* A signal only shortens the pause. */
+        keyed_pause();
         status = msy_interrupt_poll(error);
         status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &at->store, error) : status;
     }

@@ -12,6 +12,7 @@ struct msy_keyed_store {
     const meshsync_options *options;
     enum msy_key_use use;
     bool may_create;
+    bool salvages;
     /* The results. The caller frees them, also after a failure. */
     struct msy_keyring *ring; /* Empty if a reader needs no key. */
     struct msy_store *store;

@@ -16,11 +16,13 @@
 #include "node/keyed_store.h"
 #include "node/net_callbacks.h"
 #include "node/relay_hooks.h"
+#include "node/salvage.h"
 #include "node/sampler.h"
 #include "node/share_client.h"
 #include "node/succession_copy.h"
 #include "node/trim_thread.h"
 #include "state/rules_filter.h"
+#include "store/background_flush.h"
 #include "system/clock.h"
 
 /* ---- Opening: the folder, the store, the identity ---- */
@@ -87,7 +89,7 @@ static meshsync_status node_open_store(meshsync_node *node, meshsync_error *erro
                       (unsigned long long)(stats.map_bytes >> 20),
                       (unsigned long long)(node->options.store_map_bytes >> 20));
     }
-    return status;
+    return status == MESHSYNC_OK ? msy_salvage_notice(node, error) : status;
 }
 
 /* Reads the node's id from the store, and checks that this release supports the store's format.
@@ -363,6 +365,7 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
     if (!node->read_only) {
         msy_folder_mark(options->path);
     }
+    msy_store_share_journal(node->store);
     *out = node;
     return MESHSYNC_OK;
 }

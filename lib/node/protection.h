@@ -4,6 +4,7 @@
 #define MSY_NODE_PROTECTION_H
 
 #include <meshsync/encryption.h>
+#include <meshsync/salvage.h>
 
 /* `folder_fd` is the open folder, or -1. */
 meshsync_status msy_protection_inspect(int folder_fd, const char *folder, meshsync_key_info *info,
@@ -17,6 +18,7 @@ struct msy_protection_call {
     struct msy_alloc *alloc;
     uint64_t freed_bytes;
     uint32_t peers_count;
+    meshsync_journal_damage damage;
     meshsync_error error;
 };
 meshsync_status msy_protection_set(struct msy_protection_call *call);

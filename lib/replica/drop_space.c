@@ -42,7 +42,9 @@ static meshsync_status drop_seek(struct msy_replica *replica, enum msy_table tab
     if (status != MESHSYNC_OK) {
         return status;
     }
+    const bool accepted = msy_store_accept_damage(replica->txn, true);
     status = msy_store_seek(iter, from, &found, &value);
+    (void)msy_store_accept_damage(replica->txn, accepted);
     if (status == MESHSYNC_OK && value.len == 8) {
         *number = msy_get_be64(value.data);
     }

@@ -449,7 +449,7 @@ static meshsync_status repair_slice(struct msy_replica *replica, struct msy_repa
                                                                  : status;
 }
 
-meshsync_status msy_repair_tick(struct msy_replica *replica)
+static meshsync_status repair_tick(struct msy_replica *replica)
 {
     uint32_t suspect = msy_store_flagged_space(replica->store);
     struct msy_space_state *space = suspect != 0 ? msy_replica_space(replica, suspect) : NULL;
@@ -487,5 +487,13 @@ meshsync_status msy_repair_tick(struct msy_replica *replica)
         repair_end(replica, repair, status);
         return MESHSYNC_OK;
     }
+    return status;
+}
+
+meshsync_status msy_repair_tick(struct msy_replica *replica)
+{
+    const bool accepted = msy_store_accept_damage(replica->txn, true);
+    const meshsync_status status = repair_tick(replica);
+    (void)msy_store_accept_damage(replica->txn, accepted);
     return status;
 }

@@ -263,11 +263,14 @@ static meshsync_status writeset_look_ahead(struct msy_writeset *set, meshsync_by
                                            meshsync_bytes *value)
 {
     struct msy_store_gap *gap = &set->gap;
-    const struct msy_store_row *after = &gap->beside.after;
+    const struct msy_store_row *before = &gap->beside.before, *after = &gap->beside.after;
     const meshsync_status status = msy_store_look_ahead(set->txn, MSY_TABLE_STATE, key, value, gap);
     if (status == MESHSYNC_E_NOT_FOUND && !gap->verified) {
-        /* A damaged key at the end of the gap could hide the rows after it. */
-        gap->verified = after->key.data == NULL || msy_leaf_intact(after->key, after->value);
+        /* A damaged key at either end of the gap could hide rows. */
+        gap->verified = (before->key.data == NULL || msy_leaf_intact(before->key, before->value)) &&
+                        (after->key.data == NULL || msy_leaf_intact(after->key, after->value));
+        return gap->verified ? status
+                             : msy_store_flag_leaf(set->txn, key, MESHSYNC_E_STORE_CORRUPT);
     }
     return status;
 }

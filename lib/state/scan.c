@@ -173,6 +173,9 @@ static bool scan_bounds(struct msy_scanner *walk, const meshsync_scan_options *o
 static meshsync_status scan_iters(struct msy_scanner *walk)
 {
     meshsync_status status = msy_store_iter_open(walk->view->txn, MSY_TABLE_STATE, &walk->iter);
+    if (status == MESHSYNC_OK) {
+        msy_store_skip_step_checks(walk->iter);
+    }
     if (status == MESHSYNC_OK && walk->view->over != NULL) {
         status = msy_store_iter_open(walk->view->over, MSY_TABLE_STATE, &walk->over_iter);
     }

@@ -27,6 +27,7 @@ meshsync_status msy_store_flush_idle(struct msy_store *base)
         return MESHSYNC_OK;
     }
     (void)pthread_mutex_lock(&store->turn);
+    msy_journaled_match_access(store);
     const bool is_busy = msy_journaled_flush_continue(store);
     (void)pthread_mutex_unlock(&store->turn);
     return is_busy ? MESHSYNC_OK : msy_store_flush(base);

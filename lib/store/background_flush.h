@@ -19,5 +19,8 @@ void msy_store_flush_in_background(struct msy_store *store, uint64_t bytes,
 /* Like msy_store_flush(), but after sustained writes it works in the background, so that the next
  * commit need not wait. Call it repeatedly while the store is idle. */
 meshsync_status msy_store_flush_idle(struct msy_store *store);
+/* Lets readers keep reading after they drop their privileges. A writer creates an empty journal for
+ * them to open. A privileged reader that finds none asks for a flush of each commit. */
+void msy_store_share_journal(struct msy_store *store);
 
 #endif

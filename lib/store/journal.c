@@ -34,6 +34,8 @@ enum {
     JOURNAL_CIPHER_ROWS_AT = JOURNAL_CIPHER_AT + 4,
 };
 
+#define JOURNAL_CRC_POLYNOMIAL 0x82f63b78u /* Of CRC32C, with the lowest bit first. */
+
 enum journal_kind { JOURNAL_PUT = 1, JOURNAL_DEL = 2, JOURNAL_APPEND = 3, JOURNAL_ENCRYPTED = 4 };
 
 /* The file grows by this many blocks at a time. A small commit takes the small step, because it
@@ -64,7 +66,7 @@ void msy_journal_init(struct msy_journal *journal, struct msy_alloc *alloc, int 
     memset(journal, 0, sizeof *journal);
     journal->name = MSY_JOURNAL_NAME;
     journal->folder_fd = folder_fd;
-    journal->fd = -1;
+    journal->fd = journal->read_fd = -1;
     msy_buf_init(&journal->record, alloc, MSY_JOURNAL_RECORD_BYTES_MAX);
 }
 
@@ -76,8 +78,11 @@ void msy_journal_fini(struct msy_journal *journal)
     if (journal->folder_fd >= 0) {
         (void)close(journal->folder_fd); /* Nothing was written, so a close error is harmless. */
     }
+    if (journal->read_fd >= 0) {
+        (void)close(journal->read_fd);
+    }
     msy_buf_fini(&journal->record);
-    journal->fd = -1;
+    journal->fd = journal->read_fd = -1;
     journal->folder_fd = -1;
 }
 
@@ -126,7 +131,6 @@ static bool journal_make(struct msy_journal *journal)
 {
     int flags = O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW;
     journal->fd = openat(journal->folder_fd, journal->name, flags, 0600);
-    msy_fs_match_owner(journal->folder_fd, journal->name);
     journal->filled[0] = journal->filled[1] = journal->half = 0;
     if (journal->fd >= 0) {
         msy_disk_disable_cow(journal->fd);
@@ -301,6 +305,8 @@ meshsync_status msy_journal_remove(struct msy_journal *journal)
 
 struct journal_reader {
     int fd;
+    bool owns_fd;
+    uint64_t durable; /* For msy_journal_correct(). */
     struct msy_buf record;
     struct msy_journal_position after; /* The position after the last header that was read. */
     size_t len;                        /* The length in that header. */
@@ -382,13 +388,11 @@ static bool journal_is_newer(uint64_t base, uint64_t than)
     return ahead != 0 && ahead <= INT32_MAX;
 }
 
-/* Advances *end past the last record. A crash can leave only the last record incomplete. If a valid
- * record follows an invalid one, the file is therefore corrupt. */
-static meshsync_status journal_measure(struct journal_reader *reader,
-                                       struct msy_journal_position *end)
+/* Checks that the file can belong to a B-tree with this base, and gets its size. */
+static meshsync_status journal_check_file(struct journal_reader *reader, uint64_t base,
+                                          uint64_t *size)
 {
     struct stat file;
-    bool has_later = false;
     if (fstat(reader->fd, &file) != 0) {
         return msy_fail_errno(reader->error, MESHSYNC_E_IO, errno, "stat the journal");
     }
@@ -396,16 +400,30 @@ static meshsync_status journal_measure(struct journal_reader *reader,
         return msy_fail(reader->error, MESHSYNC_E_STORE_CORRUPT,
                         "the journal is too big or not a file");
     }
-    if (journal_read_head(reader, 0) && journal_is_newer(reader->after.base, end->base) &&
+    if (journal_read_head(reader, 0) && journal_is_newer(reader->after.base, base) &&
         journal_read_record(reader, 0)) {
         return msy_fail(reader->error, MESHSYNC_E_STORE_CORRUPT,
                         "the journal is newer than the data file");
     }
+    *size = (uint64_t)file.st_size;
+    return reader->status;
+}
+
+/* Advances *end past the last record. A crash can leave only the last record incomplete. If a valid
+ * record follows an invalid one, the file is therefore corrupt. */
+static meshsync_status journal_measure(struct journal_reader *reader,
+                                       struct msy_journal_position *end)
+{
+    uint64_t size = 0;
+    bool has_later = false;
+    const meshsync_status status = journal_check_file(reader, end->base, &size);
+    if (status != MESHSYNC_OK || size == 0) {
+        return status;
+    }
     while (journal_step(reader, end)) {
         /* The rows are read in a second pass. */
     }
-    for (uint64_t at = 0; at < (uint64_t)file.st_size && !has_later;
-         at += MSY_JOURNAL_BLOCK_BYTES) {
+    for (uint64_t at = 0; at < size && !has_later; at += MSY_JOURNAL_BLOCK_BYTES) {
         has_later = journal_is_later(reader, at, end) && journal_read_record(reader, at);
     }
     /* A running writer may have added the missing record meanwhile. */
@@ -413,8 +431,9 @@ static meshsync_status journal_measure(struct journal_reader *reader,
         return msy_fail(reader->error, MESHSYNC_E_STORE_CORRUPT,
                         "the journal is damaged at byte %zu, before its end", (size_t)end->next);
     }
-    /* Rows that become visible must survive a power failure. */
-    if (reader->status == MESHSYNC_OK && msy_fs_sync_data(reader->fd) != 0) {
+    /* Rows that become visible must survive a power failure. Read-only media cannot sync. */
+    if (reader->status == MESHSYNC_OK && msy_fs_sync_data(reader->fd) != 0 && errno != EINVAL &&
+        errno != EROFS) {
         return msy_fail_errno(reader->error, MESHSYNC_E_IO, errno, "sync the journal");
     }
     return reader->status;
@@ -478,17 +497,19 @@ static meshsync_status journal_reader_open(const struct msy_journal *journal,
 {
     msy_buf_init(&reader->record, journal->record.alloc, MSY_JOURNAL_RECORD_BYTES_MAX);
     /* Use O_NONBLOCK, because opening a FIFO with this name would block forever. */
-    reader->fd =
-        openat(journal->folder_fd, journal->name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    reader->owns_fd = journal->read_fd < 0;
+    reader->fd = !reader->owns_fd ? journal->read_fd
+                                  : openat(journal->folder_fd, journal->name,
+                                           O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     return reader->fd >= 0 || errno == ENOENT
                ? MESHSYNC_OK
-               : msy_fail_errno(reader->error, MESHSYNC_E_IO, errno, "open the journal");
+               : msy_fail_errno(reader->error, msy_fs_status(errno), errno, "open the journal");
 }
 
 static void journal_reader_close(struct journal_reader *reader)
 {
     msy_buf_fini(&reader->record);
-    if (reader->fd >= 0) {
+    if (reader->fd >= 0 && reader->owns_fd) {
         (void)close(reader->fd); /* Nothing was written, so a close error is harmless. */
     }
 }
@@ -543,4 +564,153 @@ meshsync_status msy_journal_follow(const struct msy_journal *journal, uint64_t c
     }
     journal_reader_close(&reader);
     return status;
+}
+
+/* ---- Damage ---- */
+
+/* A torn record of n bits seems to have one flipped bit with the probability n / 2^32. A record that
+ * is not known to have been durable is thus corrected only if it fits in a block. */
+enum { JOURNAL_GUESS_BYTES_MAX = MSY_JOURNAL_BLOCK_BYTES };
+
+static meshsync_status journal_skip_row(void *user, const struct msy_memtable_row *row)
+{
+    (void)user;
+    (void)row;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_journal_survey(const struct msy_journal *journal,
+                                   const struct msy_journal_position *from, uint64_t *usable,
+                                   uint64_t *last, meshsync_error *error)
+{
+    struct journal_reader reader = {.error = error};
+    struct msy_journal_position end = *from;
+    uint64_t size = 0;
+    meshsync_status status = journal_reader_open(journal, &reader);
+    status = reader.fd >= 0 ? journal_check_file(&reader, from->base, &size) : status;
+    *usable = from->count;
+    while (size > 0 && journal_step(&reader, &end) &&
+           journal_replay(journal->key, reader.record.data, reader.len, journal_skip_row, NULL) ==
+               MESHSYNC_OK) {
+        *usable = end.count;
+    }
+    for (uint64_t at = 0; at < size; at += MSY_JOURNAL_BLOCK_BYTES) {
+        if (journal_is_later(&reader, at, &end) && journal_read_record(&reader, at)) {
+            end = reader.after;
+        }
+    }
+    *last = end.count;
+    journal_reader_close(&reader);
+    return status == MESHSYNC_OK ? reader.status : status;
+}
+
+static uint32_t journal_syndrome(const uint8_t *record, size_t len)
+{
+    return msy_get_be32(record + 4) ^
+           msy_crc32c(0, record + JOURNAL_CRC_FROM, len - JOURNAL_CRC_FROM);
+}
+
+/* Undoes one flipped bit, and returns its byte, or NULL. A CRC is linear, so the difference between
+ * the stored and the computed one depends only on the distance of that bit from the end. */
+static uint8_t *journal_unflip(uint8_t *record, size_t len)
+{
+    const uint32_t syndrome = journal_syndrome(record, len);
+    const uint32_t magic = msy_get_be32(record) ^ JOURNAL_MAGIC;
+    const uint64_t uncovered = (uint64_t)magic << 32 | syndrome; /* The first eight bytes. */
+    if (__builtin_popcountll(uncovered) == 1) {
+        msy_put_be64(record, msy_get_be64(record) ^ uncovered);
+        return record + __builtin_clzll(uncovered) / 8;
+    }
+    uint32_t effect = 1;
+    for (size_t bit = len * 8; magic == 0 && bit-- > JOURNAL_CRC_FROM * 8;) {
+        effect = effect >> 1 ^ ((effect & 1) != 0 ? JOURNAL_CRC_POLYNOMIAL : 0);
+        if (effect == syndrome) {
+            record[bit / 8] ^= (uint8_t)(1u << bit % 8);
+            return record + bit / 8;
+        }
+    }
+    return NULL;
+}
+
+static bool journal_load_sized(struct journal_reader *reader, uint64_t at, size_t len)
+{
+    return len >= JOURNAL_HEAD_BYTES && len <= MSY_JOURNAL_RECORD_BYTES_MAX &&
+           journal_load(reader, at, len);
+}
+
+/* If the record after `position` is at this offset with one flipped bit, loads it and returns the
+ * corrected byte. */
+static const uint8_t *journal_find_flip(struct journal_reader *reader, uint64_t at,
+                                        const struct msy_journal_position *position)
+{
+    (void)journal_read_head(reader, at); /* Its magic number or its length may be wrong. */
+    if (reader->record.len != JOURNAL_HEAD_BYTES ||
+        __builtin_popcountll(reader->after.base ^ position->base) +
+                __builtin_popcountll(reader->after.count ^ (position->count + 1)) >
+            1) {
+        return NULL;
+    }
+    if (journal_load_sized(reader, at, reader->len)) {
+        const uint8_t *byte = journal_unflip(reader->record.data, reader->len);
+        if (byte != NULL || journal_syndrome(reader->record.data, reader->len) == 0) {
+            return byte;
+        }
+    }
+    for (unsigned bit = 0; bit < 32; bit++) {
+        const uint32_t len = (uint32_t)reader->len ^ 1u << bit;
+        if (journal_load_sized(reader, at, len)) {
+            msy_put_be32(reader->record.data + 32, len);
+            if (journal_syndrome(reader->record.data, len) == 0) {
+                return reader->record.data + 35 - bit / 8;
+            }
+        }
+    }
+    return NULL;
+}
+
+/* Corrects the record after `position`, and advances. The replay syncs the file. */
+static bool journal_correct_next(const struct msy_journal *journal, struct journal_reader *reader,
+                                 struct msy_journal_position *position)
+{
+    const uint64_t places[] = {position->next, 0, MSY_JOURNAL_HALF_BYTES};
+    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
+        const uint8_t *byte = journal_find_flip(reader, places[i], position);
+        if (byte == NULL ||
+            (reader->record.len > JOURNAL_GUESS_BYTES_MAX && position->count >= reader->durable)) {
+            continue;
+        }
+        const uint64_t at = places[i] + (uint64_t)(byte - reader->record.data);
+        const int fd = openat(journal->folder_fd, journal->name, O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
+        if (fd < 0 || msy_fs_write_at(fd, msy_bytes(byte, 1), at) != 0) {
+            reader->status = msy_fs_fail(journal->name, errno, "correct a bit", reader->error);
+        }
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+        if (journal_step(reader, position)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+meshsync_status msy_journal_correct(const struct msy_journal *journal,
+                                    const struct msy_journal_position *from, uint64_t durable,
+                                    uint64_t *count, meshsync_error *error)
+{
+    struct journal_reader reader = {.error = error};
+    struct msy_journal_position end = *from;
+    uint64_t size = 0;
+    meshsync_status status = journal_reader_open(journal, &reader);
+    status = reader.fd >= 0 ? journal_check_file(&reader, from->base, &size) : status;
+    reader.durable = durable;
+    *count = 0;
+    for (bool more = size > 0; more;) {
+        if (!journal_step(&reader, &end)) {
+            more = journal_correct_next(journal, &reader, &end);
+            *count += more ? 1 : 0;
+        }
+    }
+    journal_reader_close(&reader);
+    return status == MESHSYNC_OK ? reader.status : status;
 }

@@ -54,8 +54,9 @@ struct msy_journal_checkpoint {
 
 struct msy_journal {
     const char *name;
-    int folder_fd;         /* Owned. */
-    int fd;                /* Owned; -1 until the file is created. */
+    int folder_fd; /* Owned. */
+    int fd;        /* Owned; -1 until the file is created. */
+    int read_fd;   /* Owned. The file as a reader last opened it; if -1, each read opens it. */
     struct msy_buf record; /* The record being built: a header, then the rows. */
     uint64_t filled[2];    /* Bytes at the start of each half that have been written. */
     uint64_t half;         /* Offset of the half that takes new records. */
@@ -114,5 +115,22 @@ meshsync_status msy_journal_read(const struct msy_journal *journal,
 meshsync_status msy_journal_follow(const struct msy_journal *journal, uint64_t count,
                                    msy_journal_fn fn, void *user, struct msy_journal_position *at,
                                    meshsync_error *error);
+/* Finds the numbers of the last record before any damage, and of the last intact record. */
+meshsync_status msy_journal_survey(const struct msy_journal *journal,
+                                   const struct msy_journal_position *from, uint64_t *usable,
+                                   uint64_t *last, meshsync_error *error);
+/* Rewrites each record after `from` that differs from its checksum by one bit, and counts them.
+ * The records up to number `durable` are known to have been complete. */
+meshsync_status msy_journal_correct(const struct msy_journal *journal,
+                                    const struct msy_journal_position *from, uint64_t durable,
+                                    uint64_t *count, meshsync_error *error);
+
+/* The writer notes the number of durable records in its lock file, which tells a lost record from
+ * one that a crash has torn. The note is never synced, so it is a lower bound. */
+enum { MSY_JOURNAL_COUNT_BYTES = 20 };
+void msy_journal_count_write(int lock_fd, uint64_t base, uint64_t count);
+/* Returns 0 if there is no note for this base. */
+uint64_t msy_journal_count_read(int lock_fd, uint64_t base);
+void msy_journal_count_clear(int lock_fd);
 
 #endif

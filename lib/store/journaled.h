@@ -17,6 +17,7 @@
 
 #include <limits.h>
 #include <pthread.h>
+#include <sys/stat.h>
 
 #include "fs/identity.h"
 #include "store/background_flush.h"
@@ -41,7 +42,8 @@ struct journaled_store;
 struct journaled_side {
     meshsync_status status; /* E_END if the source is exhausted. */
     struct msy_memtable_row row;
-    bool taken; /* True if the cursor returned this entry last. */
+    bool taken;   /* True if the cursor returned this entry last. */
+    bool checked; /* True if the key of the B-tree's entry has been verified. */
 };
 
 struct journaled_iter {
@@ -112,6 +114,7 @@ struct journaled_tail {
     uint64_t commit; /* The B-tree commit that has this checkpoint. */
     struct msy_journal_checkpoint checkpoint;
     struct msy_journal_position at;
+    uint64_t missing_count; /* As of the last replay, which may have raced with the owner. */
     msy_store_replayed_fn on_replayed; /* May be NULL. */
     void *user;
     bool trimming; /* True while msy_store_trim_replayed() is called periodically. */
@@ -129,6 +132,19 @@ struct journaled_watch {
     uint64_t last_at;
     uint8_t first[JOURNALED_WATCHED_BYTES], last[JOURNALED_WATCHED_BYTES];
     char path[PATH_MAX]; /* Of the folder, or empty. */
+};
+
+/* Who can read the journal; see journaled_access.c. Guarded by `turn`. */
+struct journaled_access {
+    struct stat matched; /* Owner: the data file when the journal last got its permissions. */
+    /* The other members are for a reader. */
+    void (*pause)(void);
+    int count_fd;       /* Owned, or -1. The owner's lock file. */
+    int failure;        /* Why the journal could not be opened; 0 if it is open or missing. */
+    bool is_privileged; /* The process may give up its right to open the journal. */
+    bool wants_flushes; /* It has asked the owner to flush each commit. */
+    bool gets_flushes;  /* The B-tree has also been complete at some time since then. */
+    _Atomic uint64_t missing_count; /* Acknowledged records that the journal lacks. */
 };
 
 struct journaled_store {
@@ -150,6 +166,8 @@ struct journaled_store {
     struct journaled_flusher flusher;
     struct journaled_shown shown;
     struct journaled_tail tail;
+    struct journaled_access access;
+    enum msy_store_loss loss;
     struct journaled_deferred deferred;
     bool checkpointed; /* True if the B-tree may have a checkpoint, or the journal two halves. */
     _Atomic uint64_t generation;  /* Counts the replacements of `memtable`. */
@@ -224,6 +242,18 @@ bool msy_journaled_check_lost(struct journaled_store *store, bool checks_names);
 /* For a lost store: saves its commits in its own data file if that is intact, and removes its
  * journal if that would keep a replacement from opening. */
 void msy_journaled_retire(struct journaled_store *store, bool closes);
+
+/* journal_damage.c: replays the records after the checkpoint into a writer's memtable. */
+meshsync_status msy_journaled_replay(struct journaled_store *store,
+                                     const struct msy_journal_checkpoint *checkpoint,
+                                     struct msy_journal_position *end, meshsync_error *error);
+
+/* journaled_access.c. Gives the journal the permissions of the data file, if that has changed. */
+void msy_journaled_match_access(struct journaled_store *store);
+/* Deletes or empties the journal of a flushed store that is being closed. */
+void msy_journaled_end_journal(struct journaled_store *store);
+/* For a reader: opens the journal again, or else keeps its descriptor or asks for flushes. */
+void msy_journaled_attach(struct journaled_store *store);
 
 /* journaled_checkpoint.c */
 meshsync_status msy_journaled_last_commit(struct journaled_store *store, uint64_t *commit);

@@ -71,6 +71,7 @@ static void iter_move_tree(struct journaled_iter *iter, enum msy_store_move move
                            meshsync_bytes key)
 {
     struct journaled_side *side = &iter->in_tree;
+    side->checked = false;
     side->status = iter->tree->ops->move(iter->tree, move, key, &side->row.key, &side->row.value);
 }
 
@@ -120,6 +121,18 @@ static void iter_reverse(struct journaled_iter *iter, bool back)
     iter_move_memory(iter, MSY_MOVE_NEXT, iter->key);
 }
 
+/* If the memtable's entry comes first, the caller may never see the B-tree's entry, whose key may
+ * only seem to come later. */
+static bool iter_may_pass_tree(struct journaled_iter *iter)
+{
+    struct journaled_side *tree = &iter->in_tree;
+    tree->checked =
+        tree->checked || tree->status != MESHSYNC_OK ||
+        msy_store_key_is_intact(msy_store_on_disk(iter_txn(iter)->tree), iter->head.table,
+                                &(struct msy_store_row){tree->row.key, tree->row.value});
+    return tree->checked;
+}
+
 /* Returns the next entry in key order, from either the B-tree or the memtable. If both have the
  * same key, the memtable's version is newer, and may be a deletion. */
 static meshsync_status iter_choose(struct journaled_iter *iter, meshsync_bytes *key,
@@ -135,6 +148,9 @@ static meshsync_status iter_choose(struct journaled_iter *iter, meshsync_bytes *
             order = iter->back ? -order : order;
         } else if (tree->status != MESHSYNC_OK && tree->status != MESHSYNC_E_END) {
             return tree->status;
+        }
+        if (order >= 0 && !iter_may_pass_tree(iter)) {
+            return MESHSYNC_E_STORE_CORRUPT;
         }
         tree->taken = order <= 0;
         memory->taken = order >= 0;

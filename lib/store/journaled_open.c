@@ -23,7 +23,7 @@ static meshsync_status open_init(struct journaled_store *store, struct msy_alloc
     store->head.checksummed = tree->checksummed;
     store->alloc = alloc;
     store->tree = tree;
-    store->shown.fd = -1;
+    store->shown.fd = store->access.count_fd = -1;
     store->dirty_bytes_max = JOURNALED_DIRTY_BYTES_MAX;
     store->flusher.progress = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
     msy_journal_init(&store->journal, alloc, folder_fd);
@@ -52,15 +52,11 @@ static meshsync_status open_read(struct journaled_store *store, meshsync_error *
         return msy_fail(error, status, "cannot read the last commit: %s",
                         meshsync_strerror(status));
     }
-    status = msy_journal_read(journal, &checkpoint, msy_journaled_replay_row, store->memtable, &end,
-                              error);
-    if (status == MESHSYNC_OK && end.count > checkpoint.from.count) {
-        msy_memtable_commit(store->memtable);
-    }
+    store->complete_at = UINT64_MAX;
+    status = msy_journaled_replay(store, &checkpoint, &end, error);
     journal->kept = checkpoint.from;
     journal->kept.salt = end.salt;
     journal->count = end.count;
-    store->complete_at = UINT64_MAX;
     store->checkpointed =
         checkpoint.from.salt != 0 || (fstatat(journal->folder_fd, journal->name, &file, 0) == 0 &&
                                       file.st_size > MSY_JOURNAL_BYTES_MAX);
@@ -86,6 +82,9 @@ static meshsync_status open_journal(struct journaled_store *store, meshsync_erro
          i++) {
         status = msy_journaled_flush(store);
     }
+    if (status == MESHSYNC_OK) {
+        msy_journal_count_clear(((struct msy_lmdb_store *)store->tree)->lock_fd);
+    }
     /* If the disk is full, acknowledged commits stay readable from the memtable. They are flushed
      * before any other data once there is space. */
     return status == MESHSYNC_OK || status == MESHSYNC_E_DISK_FULL
@@ -109,6 +108,8 @@ meshsync_status msy_store_open_journaled(struct msy_store *tree,
     }
     store->memtable_bytes_max = JOURNALED_BYTES_MAX;
     store->direct_count = options->direct_count;
+    store->loss = options->loss;
+    store->access.pause = options->pause;
     const bool has_journal =
         options->key != NULL && faccessat(folder_fd, MSY_JOURNAL_NAME, F_OK, 0) == 0;
     status = msy_encrypted_open(tree, options, has_journal, &store->rows, error);
@@ -120,8 +121,17 @@ meshsync_status msy_store_open_journaled(struct msy_store *tree,
     }
     status = status == MESHSYNC_OK ? open_journal(store, error) : status;
     if (status != MESHSYNC_OK) {
+        /* A clean-shutdown marker would replace the number of durable records. */
+        ((struct msy_lmdb_store *)tree)->unsure |= tree->suspect;
         msy_journaled_free(store);
         return status;
+    }
+    if (!store->head.encrypted && tree->checksummed) { /* Encrypted pages are authenticated. */
+        store->head.checked_tables = tree->checked_tables =
+            options->has_leaves ? UINT32_MAX : ~(1u << MSY_TABLE_STATE);
+    }
+    if (options->loss == MSY_LOSS_SALVAGE) { /* The next open must still check the log. */
+        ((struct msy_lmdb_store *)tree)->unsure |= tree->suspect;
     }
     *out = &store->head;
     return MESHSYNC_OK;

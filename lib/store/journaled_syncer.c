@@ -5,6 +5,7 @@
 #include <semaphore.h>
 
 #include "store/journaled.h"
+#include "store/lmdb_store.h"
 
 struct journaled_syncer {
     pthread_t thread;
@@ -110,6 +111,8 @@ void msy_journaled_publish(struct journaled_store *store, uint64_t version)
 {
     msy_journaled_watch_record(store);
     msy_journal_advance(&store->journal);
+    msy_journal_count_write(((struct msy_lmdb_store *)store->tree)->lock_fd, store->journal.base,
+                            store->journal.count);
     store->shown.behind = !msy_journaled_show_records(store);
     msy_memtable_publish(store->memtable, version);
     store->deferred.suspended = false;

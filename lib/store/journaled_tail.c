@@ -18,6 +18,7 @@
 
 #include "base/close_on_fork.h"
 #include "base/error.h"
+#include "fs/fs.h"
 #include "store/encrypted.h"
 #include "store/lmdb_store.h"
 
@@ -25,7 +26,8 @@
 #define TAIL_FROM (INT64_C(1) << 61)
 #define TAIL_TO (INT64_C(1) << 62)
 
-/* A try fails only if the owner commits to the B-tree meanwhile, which takes a sync. */
+/* A try fails only if the owner commits to the B-tree meanwhile, which takes a sync, or
+ * after a pause for its flush. */
 enum { TAIL_TRIES_MAX = 1000 };
 
 /* The gaps keep the kernel from joining the lock of a new series to a later one. */
@@ -129,6 +131,47 @@ static meshsync_status tail_restart(struct journaled_store *store)
     return MESHSYNC_OK;
 }
 
+/* Checks that the B-tree is complete, for a reader that cannot open the journal. */
+static meshsync_status tail_do_without(struct journaled_store *store, const struct flock *lock,
+                                       meshsync_error *error)
+{
+    struct journaled_access *access = &store->access;
+    const struct msy_journal_position *from = &store->tail.checkpoint.from;
+    struct stat file;
+    const bool has_records =
+        lock->l_type != F_UNLCK
+            ? tail_count(lock, from->base) > 0
+            : msy_journal_count_read(access->count_fd, from->base) > 0 ||
+                  (fstatat(store->journal.folder_fd, store->journal.name, &file, 0) == 0 &&
+                   file.st_size > 0);
+    if (from->salt == 0 && (access->gets_flushes || !has_records)) {
+        access->gets_flushes = access->wants_flushes;
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_fail_errno(error, msy_fs_status(access->failure), access->failure,
+                       "cannot open the journal, which has the latest commits; give it the "
+                       "permissions of data.mdb, or open the node for writing once");
+    if (lock->l_type == F_UNLCK || access->pause == NULL) {
+        return status;
+    }
+    access->pause();
+    return MESHSYNC_E_BUSY;
+}
+
+/* Replays the journal as crash recovery would. */
+static meshsync_status tail_recover(struct journaled_store *store, meshsync_error *error)
+{
+    struct journaled_tail *tail = &store->tail;
+    const uint64_t durable =
+        msy_journal_count_read(store->access.count_fd, tail->checkpoint.from.base);
+    const meshsync_status status =
+        msy_journal_read(&store->journal, &tail->checkpoint, msy_journaled_replay_row,
+                         store->memtable, &tail->at, error);
+    tail->missing_count = durable > tail->at.count ? durable - tail->at.count : 0;
+    return status;
+}
+
 /* Replays the records that complete a B-tree snapshot with this checkpoint. */
 static meshsync_status tail_replay(struct journaled_store *store,
                                    const struct msy_journal_checkpoint *checkpoint,
@@ -145,16 +188,24 @@ static meshsync_status tail_replay(struct journaled_store *store,
     if (!continues && tail_restart(store) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the journal");
     }
-    if (lock->l_type != F_UNLCK && count <= tail->at.count) {
+    tail->missing_count = 0;
+    if (lock->l_type != F_UNLCK && count <= tail->at.count &&
+        (continues || store->journal.read_fd >= 0)) {
         return MESHSYNC_OK;
     }
     if (store->head.encrypted && tail->at.count == checkpoint->from.count) {
         const bool is_plain = faccessat(store->journal.folder_fd, MSY_JOURNAL_NAME, F_OK, 0) == 0;
         store->journal.name = is_plain ? MSY_JOURNAL_NAME : MSY_JOURNAL_ENCRYPTED_NAME;
     }
+    const bool wanted_flushes = store->access.wants_flushes;
+    msy_journaled_attach(store);
+    if (store->access.failure != 0) {
+        /* `lock` must be newer than the request for flushes. */
+        return store->access.wants_flushes != wanted_flushes ? MESHSYNC_E_BUSY
+                                                             : tail_do_without(store, lock, error);
+    }
     return lock->l_type == F_UNLCK
-               ? msy_journal_read(&store->journal, checkpoint, msy_journaled_replay_row,
-                                  store->memtable, &tail->at, error)
+               ? tail_recover(store, error)
                : msy_journal_follow(&store->journal, count, msy_journaled_replay_row,
                                     store->memtable, &tail->at, error);
 }
@@ -193,6 +244,7 @@ static meshsync_status tail_catch_up(struct journaled_store *store, struct msy_s
         msy_memtable_commit(store->memtable);
         tail->state = follows ? TAIL_FOLLOWING : TAIL_COMPLETE;
         tail->commit = msy_lmdb_txn_id(tree);
+        store->access.missing_count = tail->missing_count;
     }
     return status;
 }
@@ -213,7 +265,10 @@ meshsync_status msy_journaled_tail_begin(struct journaled_store *store, struct m
             *out = NULL;
         }
     }
-    if (status == MESHSYNC_E_BUSY) {
+    if (status == MESHSYNC_E_BUSY && store->access.failure != 0) {
+        status = msy_fail_errno(error, msy_fs_status(store->access.failure), store->access.failure,
+                                "cannot open the journal, and its owner does not flush it");
+    } else if (status == MESHSYNC_E_BUSY) {
         (void)msy_fail(error, status, "the store changes too fast to be read; try again");
     } else if (status == MESHSYNC_OK &&
                msy_journaled_overlay(store, msy_memtable_share(store->memtable), out) !=
@@ -230,6 +285,8 @@ meshsync_status msy_journaled_tail_open(struct journaled_store *store, meshsync_
 {
     struct msy_store_txn *first = NULL;
     struct flock lock;
+    store->access.count_fd = openat(store->journal.folder_fd, MSY_LMDB_LOCK_NAME,
+                                    O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     const meshsync_status status = msy_journaled_tail_begin(store, &first, error);
     msy_store_abort(first);
     if (status == MESHSYNC_E_NO_MEMORY && store->alloc->bytes_max != 0 &&

@@ -35,6 +35,8 @@ static meshsync_status writer_spill(struct journaled_txn *txn)
     }
     /* Marks and pinned pages carry over to the new transaction. */
     txn->head.pins = tree->pins = txn->tree != NULL ? txn->tree->pins : tree->pins;
+    tree->checked_tables =
+        txn->tree != NULL ? msy_store_on_disk(txn->tree)->checked_tables : tree->checked_tables;
     txn->before = txn->tree;
     txn->tree = tree;
     txn->memtable = NULL;
@@ -172,6 +174,7 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
     while ((entry = msy_memtable_written(store->memtable, entry, &row)) != NULL) {
         msy_journal_add(&store->journal, &row);
     }
+    msy_journaled_match_access(store);
     if (msy_journaled_defer(store)) {
         return MESHSYNC_OK;
     }
@@ -289,7 +292,9 @@ static meshsync_status writer_check_append(struct journaled_txn *txn, enum msy_t
 /* True if the transaction still fits in the memtable. */
 static bool writer_fits(const struct journaled_txn *txn)
 {
-    return !txn->head.large && txn->bytes < JOURNALED_LARGE_BYTES &&
+    /* A repair goes to the B-tree, where the damaged row would still fail the reads beside it. */
+    const bool repairs = txn->head.checked_tables != txn->store->head.checked_tables;
+    return !txn->head.large && !repairs && txn->bytes < JOURNALED_LARGE_BYTES &&
            journaled_bytes(txn->store) <= txn->store->room_bytes;
 }
 

@@ -175,6 +175,7 @@ meshsync_status msy_lmdb_status(int result)
     case EAGAIN: return MESHSYNC_E_RESOURCE;
     case MDB_MAP_RESIZED: return MESHSYNC_E_BUSY;
     case MSY_LMDB_ASSERTED:
+    case MSY_LMDB_BAD_KEY:
     case MDB_PAGE_NOTFOUND:
     case MDB_CORRUPTED:
     case MDB_INVALID:

@@ -232,6 +232,25 @@ static int tree_seek(struct msy_lmdb_iter *iter, meshsync_bytes key)
     return result;
 }
 
+/* Like tree_seek(), but also verifies the row before. The caller verifies the row that is found. */
+static int tree_seek_checked(struct msy_lmdb_iter *iter, const MDB_val *key)
+{
+    struct msy_lmdb_position *way = &iter->way;
+    uint32_t *index = &way->indexes[way->depth - 1];
+    struct msy_store_row before;
+    int result = tree_seek(iter, (meshsync_bytes){key->mv_data, key->mv_size});
+    if (result != MDB_SUCCESS || *index == 0) {
+        return msy_tree_check_search(way->txn, way->table, key, result);
+    }
+    if (msy_store_checks_keys(&way->txn->head, way->table)) {
+        *index -= 1;
+        result = tree_row(way, &before);
+        result = result == MDB_SUCCESS ? msy_tree_check_key(way->txn, way, &before) : result;
+        *index += 1;
+    }
+    return result;
+}
+
 int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op)
 {
     const meshsync_bytes none = {NULL, 0};
@@ -247,6 +266,8 @@ int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_c
         result = tree_down(iter, 0, way->root, TREE_LAST, none);
     } else if (op == MDB_NEXT || op == MDB_PREV) {
         result = tree_step(iter, op == MDB_PREV);
+    } else if (op == MDB_SET_RANGE) {
+        result = tree_seek_checked(iter, key);
     } else {
         result = tree_seek(iter, (meshsync_bytes){key->mv_data, key->mv_size});
     }
@@ -315,6 +336,7 @@ int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_pos
         return MDB_CORRUPTED;
     }
     way->txn = txn;
+    way->table = table;
     way->root = tree->root;
     way->depth = tree->depth;
     way->cold_levels = tree->branch_pages >= TREE_COLD_PAGES_MIN ? 2
@@ -437,23 +459,31 @@ static bool tree_take_hint(struct msy_lmdb_position *way, meshsync_bytes key, ui
 /* Gets the rows around a missing key, whose place is the current position. The keys of branch pages
  * have no checksum. If a damaged one has misled the search, these rows do not enclose the key. */
 static __attribute__((noinline)) int tree_neighbours(struct msy_lmdb_iter *iter, meshsync_bytes key,
-                                                     struct msy_store_neighbours *beside)
+                                                     struct msy_store_neighbours *beside,
+                                                     bool checks)
 {
+    const struct msy_lmdb_position *way = &iter->way;
     int result = beside->after.key.data != NULL ? MDB_NOTFOUND : tree_next_leaf(iter, false);
     result = result == MDB_SUCCESS ? tree_row(&iter->way, &beside->after) : result;
     if ((result == MDB_SUCCESS && msy_bytes_compare(beside->after.key, key) <= 0) ||
         result == MDB_CORRUPTED) {
         return MDB_CORRUPTED;
     }
-    result = tree_step(iter, true);
-    result = result == MDB_SUCCESS ? tree_row(&iter->way, &beside->before) : result;
+    result = checks && beside->after.key.data != NULL
+                 ? msy_tree_check_key(way->txn, way, &beside->after)
+                 : MDB_SUCCESS;
+    result = result == MDB_SUCCESS ? tree_step(iter, true) : result;
+    result = result == MDB_SUCCESS ? tree_row(way, &beside->before) : result;
+    if (result == MDB_SUCCESS && checks) {
+        result = msy_tree_check_key(way->txn, way, &beside->before);
+    }
     if (result != MDB_SUCCESS) {
         return result;
     }
     return tree_less(beside->before.key, key) ? MDB_NOTFOUND : MDB_CORRUPTED;
 }
 
-/* Looks up a key with a single descent. `beside` may be NULL. */
+/* Looks up a key with a single descent. The caller verifies `beside`, unless it is NULL. */
 static __attribute__((flatten)) int tree_look(struct msy_lmdb_txn *txn, unsigned table,
                                               meshsync_bytes key, meshsync_bytes *value,
                                               struct msy_store_neighbours *beside)
@@ -482,14 +512,15 @@ static __attribute__((flatten)) int tree_look(struct msy_lmdb_txn *txn, unsigned
             *value = found.value;
             return MDB_SUCCESS;
         }
-        if (beside == NULL && way->indexes[way->depth - 1] > 0) {
+        if (beside == NULL && way->indexes[way->depth - 1] > 0 &&
+            !msy_store_checks_keys(&txn->head, table)) {
             return MDB_NOTFOUND;
         }
     }
     struct msy_store_neighbours unwanted;
     beside = beside != NULL ? beside : &unwanted;
     beside->after = found;
-    return tree_neighbours(&iter, key, beside);
+    return tree_neighbours(&iter, key, beside, beside == &unwanted);
 }
 
 int msy_tree_seek(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key,
@@ -562,12 +593,6 @@ void msy_tree_map(struct msy_lmdb_store *store)
             mdb_txn_abort(txn);
         }
     }
-}
-
-int msy_lmdb_iter_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op)
-{
-    return iter->way.txn != NULL ? msy_tree_get(iter, key, value, op)
-                                 : msy_lmdb_cursor_get(iter->cursor, key, value, op);
 }
 
 /* ---- Page validation for the writer, which reads through LMDB ---- */

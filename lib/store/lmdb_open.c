@@ -19,7 +19,6 @@
 #include "store/lmdb_check_file.h"
 #include "store/lmdb_private_table.h"
 
-#define OPEN_LOCK_NAME "writer.lock"
 /* A file with at most this many pages is fully checked whenever it is opened. The check takes a few
  * milliseconds. */
 enum { OPEN_CHECKED_PAGES = 1024 };
@@ -33,6 +32,13 @@ enum { OPEN_CHECKED_PAGES = 1024 };
  * an OFD lock. Other processes can then name the writer, even on a full disk.
  */
 #define OPEN_LOCK_BYTES (INT64_C(1) << 62)
+
+/* LMDB 1.0 has another page layout, which its previews, numbered 0.9.90, have too. It calls the
+ * files of 0.9 invalid, and this library could not check its pages. */
+#define OPEN_SUPPORTS_LMDB(major, minor, patch) ((major) == 0 && (minor) == 9 && (patch) < 90)
+#if !OPEN_SUPPORTS_LMDB(MDB_VERSION_MAJOR, MDB_VERSION_MINOR, MDB_VERSION_PATCH)
+#error "this LMDB has another file format: point PKG_CONFIG_PATH to a release of LMDB 0.9"
+#endif
 
 /* State shared by the steps of opening a store. */
 struct opening {
@@ -82,6 +88,18 @@ static meshsync_status open_fail_lmdb(const struct opening *opening, int result,
                     opening->options->path, what, reason);
 }
 
+meshsync_status msy_store_check_library(meshsync_error *error)
+{
+    int major = 0, minor = 0, patch = 0;
+    msy_store_library(&major, &minor, &patch);
+    return OPEN_SUPPORTS_LMDB(major, minor, patch)
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_UNSUPPORTED,
+                          "the loaded library LMDB %d.%d.%d has another file format: install a "
+                          "release of LMDB 0.9, or select one with LD_LIBRARY_PATH",
+                          major, minor, patch);
+}
+
 static meshsync_status open_check_options(const struct msy_store_options *options,
                                           meshsync_error *error)
 {
@@ -98,7 +116,7 @@ static meshsync_status open_check_options(const struct msy_store_options *option
                         (unsigned long long)options->bytes_max,
                         (unsigned long long)options->map_bytes);
     }
-    return MESHSYNC_OK;
+    return msy_store_check_library(error);
 }
 
 /* Syncs a directory, so that its entries survive a power failure. */
@@ -173,7 +191,7 @@ static meshsync_status open_sync_data(const struct opening *opening)
 /* True if a writer holds a lock on writer.lock at or after this offset. Sets *len to its length. */
 static bool open_find_lock(int folder_fd, int64_t from, int64_t *len)
 {
-    int fd = openat(folder_fd, OPEN_LOCK_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    int fd = openat(folder_fd, MSY_LMDB_LOCK_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = from};
     bool locked = fd >= 0 && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_WRLCK;
     if (fd >= 0) {
@@ -204,10 +222,10 @@ bool msy_store_find_writer(int folder_fd, int32_t *pid)
 static meshsync_status open_lock(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
-    store->lock_fd =
-        openat(opening->dir_fd, OPEN_LOCK_NAME, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    store->lock_fd = openat(opening->dir_fd, MSY_LMDB_LOCK_NAME,
+                            O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (store->lock_fd < 0) {
-        return open_fail_errno(opening, errno, "open " OPEN_LOCK_NAME);
+        return open_fail_errno(opening, errno, "open " MSY_LMDB_LOCK_NAME);
     }
     msy_inherit_register(store->lock_fd);
     struct flock lock = {
@@ -225,7 +243,7 @@ static meshsync_status open_lock(struct opening *opening)
                         "store %.160s: it is already open for writing in this or another process%s",
                         opening->options->path, holder);
     }
-    return open_fail_errno(opening, errno, "lock " OPEN_LOCK_NAME);
+    return open_fail_errno(opening, errno, "lock " MSY_LMDB_LOCK_NAME);
 }
 
 /* Opens an LMDB environment. Returns NULL on failure, with the reason in *result. */
@@ -308,6 +326,7 @@ static meshsync_status open_create(const struct opening *opening)
         return msy_fail(opening->error, MESHSYNC_E_NO_MEMORY, "store: no memory for a path");
     }
     (void)snprintf(path, path_size, "%s/" MSY_LMDB_NEW_NAME, opening->options->path);
+    msy_journal_count_clear(opening->store->lock_fd);
     meshsync_status status = open_remove_journal(opening, MSY_JOURNAL_NAME);
     if (status == MESHSYNC_OK) {
         status = open_remove_journal(opening, MSY_JOURNAL_ENCRYPTED_NAME);
@@ -385,7 +404,7 @@ static bool open_has_writer(const struct opening *opening)
 
 static bool open_is_marked(const struct opening *opening, const struct msy_lmdb_file *file)
 {
-    int fd = openat(opening->dir_fd, OPEN_LOCK_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    int fd = openat(opening->dir_fd, MSY_LMDB_LOCK_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     bool marked = fd >= 0 && msy_lmdb_mark_read(fd, file);
     if (fd >= 0) {
         (void)close(fd); /* Nothing was written, so a close error is harmless. */
@@ -439,7 +458,7 @@ static meshsync_status open_check_data(struct opening *opening)
     }
     opening->store->head.suspect = !marked;
     if (!read_only && msy_lmdb_mark_clear(opening->store->lock_fd) != MESHSYNC_OK) {
-        return open_fail_errno(opening, errno, "write " OPEN_LOCK_NAME);
+        return open_fail_errno(opening, errno, "write " MSY_LMDB_LOCK_NAME);
     }
     return MESHSYNC_OK;
 }
@@ -471,7 +490,7 @@ static int open_fill_file(struct msy_lmdb_store *store)
  * user's folder. */
 static void open_follow(const struct opening *opening)
 {
-    static const char *const names[] = {MSY_LMDB_DATA_NAME, "lock.mdb", OPEN_LOCK_NAME};
+    static const char *const names[] = {MSY_LMDB_DATA_NAME, "lock.mdb", MSY_LMDB_LOCK_NAME};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         msy_fs_match_owner(opening->dir_fd, names[i]);
     }

@@ -52,11 +52,21 @@ static bool readers_hold(int fd, int64_t at, int64_t len)
 
 /* ---- The reader ---- */
 
+static bool readers_can_follow(const struct msy_lmdb_store *store)
+{
+    return store->alloc->bytes_max == 0 || store->alloc->bytes_max >= READERS_FOLLOWING_BYTES_MIN;
+}
+
+bool msy_lmdb_want_flushes(const struct msy_lmdb_store *store, bool wants)
+{
+    struct flock lock = readers_range(wants ? F_RDLCK : F_UNLCK, READERS_OPEN_AT, 1);
+    const bool always_does = !store->shows || !readers_can_follow(store);
+    return always_does || fcntl(store->data_fd, F_OFD_SETLK, &lock) == 0;
+}
+
 bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
 {
-    const size_t limit = store->alloc->bytes_max;
-    const int64_t from =
-        limit == 0 || limit >= READERS_FOLLOWING_BYTES_MIN ? READERS_COMMITS_AT : READERS_OPEN_AT;
+    const int64_t from = readers_can_follow(store) ? READERS_COMMITS_AT : READERS_OPEN_AT;
     struct flock lock = readers_range(F_RDLCK, from, READERS_OLD_AT - from);
     struct stat mapped;
     struct stat own;

@@ -71,6 +71,9 @@ static int row_skip(struct msy_lmdb_iter *iter, enum msy_table table, MDB_val *k
     int result = MDB_SUCCESS;
     while (result == MDB_SUCCESS && !row_is_of(key, table)) {
         uint8_t head[MSY_ROW_HEAD_BYTES];
+        if (msy_lmdb_iter_check(iter, key, value) != MDB_SUCCESS) {
+            return MSY_LMDB_BAD_KEY;
+        }
         if (!row_head_after(key, table, head)) {
             return MDB_NOTFOUND;
         }
@@ -86,7 +89,7 @@ static int row_skip_back(struct msy_lmdb_iter *iter, enum msy_table table, MDB_v
 {
     int result = MDB_SUCCESS;
     while (result == MDB_SUCCESS && !row_is_of(key, table)) {
-        result = msy_lmdb_iter_get(iter, key, value, MDB_PREV);
+        result = msy_lmdb_iter_back(iter, key, value);
     }
     return result;
 }
@@ -109,8 +112,8 @@ int msy_row_move(struct msy_lmdb_iter *iter, enum msy_table table, enum msy_stor
                                                   : (meshsync_bytes){key->mv_data, key->mv_size});
         result = msy_lmdb_iter_get(iter, key, value, MDB_SET_RANGE);
         if (back && (result == MDB_SUCCESS || result == MDB_NOTFOUND)) {
-            result =
-                msy_lmdb_iter_get(iter, key, value, result == MDB_SUCCESS ? MDB_PREV : MDB_LAST);
+            result = result == MDB_SUCCESS ? msy_lmdb_iter_back(iter, key, value)
+                                           : msy_lmdb_iter_get(iter, key, value, MDB_LAST);
         }
         break;
     }

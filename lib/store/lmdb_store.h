@@ -13,6 +13,7 @@
 #include "store/store_ops.h"
 
 #define MSY_LMDB_DATA_NAME "data.mdb"
+#define MSY_LMDB_LOCK_NAME "writer.lock"
 /* Temporary name of a data file while a store is being created or shrunk. */
 #define MSY_LMDB_NEW_NAME "new.mdb"
 /* Temporary folder of the copy while a store is being converted. */
@@ -24,6 +25,8 @@
 #define MSY_LMDB_VALIDATED 1024
 /* Returned by a wrapped LMDB call if one of LMDB's assertions failed (lmdb_assert_recovery.c). */
 #define MSY_LMDB_ASSERTED (-31999)
+/* A damaged key may have misled a read. Unlike a damaged page, it does not break a transaction. */
+#define MSY_LMDB_BAD_KEY (-31998)
 /* LMDB's built-in tables: the free list and the main tree. The main tree holds the roots of the
  * other tables and the rows of the small tables (lmdb_small_tables.h). */
 enum { MSY_LMDB_FREE = 0, MSY_LMDB_MAIN = 1 };
@@ -32,6 +35,7 @@ enum { MSY_LMDB_FREE = 0, MSY_LMDB_MAIN = 1 };
 struct msy_lmdb_position {
     struct msy_lmdb_txn *txn; /* Borrowed. NULL if the iterator uses an LMDB cursor. */
     uint64_t root;
+    uint32_t table; /* MSY_TABLE_COUNT for the main tree. Also set with an LMDB cursor. */
     uint32_t depth;
     uint32_t cold_levels; /* This many of the lowest levels are too large to stay in the cache. */
     bool placed;          /* True if the cursor is on an entry. */
@@ -281,6 +285,15 @@ int msy_tree_validate(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *k
 void msy_tree_map(struct msy_lmdb_store *store);
 /* Reads the root page of a snapshot that just began. */
 int msy_tree_begin(struct msy_lmdb_txn *txn);
+
+/* damaged_keys.c. Verifies the key of the row at `way`. */
+int msy_tree_check_key(struct msy_lmdb_txn *txn, const struct msy_lmdb_position *way,
+                       const struct msy_store_row *row);
+/* Repeats a search in the committed tree with all checks. Returns `result` if they pass. */
+int msy_tree_check_search(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, int result);
+/* These verify the current row, which the caller skips. The second then moves to the one before. */
+int msy_lmdb_iter_check(struct msy_lmdb_iter *iter, const MDB_val *key, const MDB_val *value);
+int msy_lmdb_iter_back(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value);
 /* Moves an iterator, through either its LMDB cursor or lmdb_checked_btree.c. */
 int msy_lmdb_iter_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
 
@@ -296,6 +309,8 @@ void msy_lmdb_checksum_cache_free(struct msy_lmdb_store *store);
  */
 bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd);
 void msy_lmdb_announce_opened(const struct msy_lmdb_store *store);
+/* Asks the writer to flush each commit, or withdraws the request. Returns false if it cannot. */
+bool msy_lmdb_want_flushes(const struct msy_lmdb_store *store, bool wants);
 /* msy_lmdb_announce() sets a file lock that tells the writer which commit a snapshot reads. It
  * returns false if a newer commit was made in the meantime. msy_lmdb_withdraw() releases the
  * lock. */

@@ -52,7 +52,7 @@ static meshsync_status shrink_bar_readers(const struct shrink *at)
 static meshsync_status shrink_match_owner(const struct shrink *at, int fd)
 {
     if (fchown(fd, at->before.st_uid, at->before.st_gid) != 0 ||
-        fchmod(fd, at->before.st_mode & 0777) != 0) {
+        msy_fs_match_access(fd, at->tree->data_fd) != 0) {
         return shrink_fail(at->error, "give the copy the owner and mode of " MSY_LMDB_DATA_NAME);
     }
     return MESHSYNC_OK;

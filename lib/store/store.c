@@ -33,7 +33,7 @@ static bool store_has_checksums(const struct msy_store_txn *txn, enum msy_table 
     return txn->checksummed && table != MSY_TABLE_LOG && table != MSY_TABLE_STATE;
 }
 
-static uint32_t store_checksum(meshsync_bytes key, const uint8_t *value, size_t len)
+uint32_t msy_store_checksum(meshsync_bytes key, const uint8_t *value, size_t len)
 {
     return msy_crc32c(msy_crc32c(0, key.data, key.len), value, len);
 }
@@ -54,7 +54,8 @@ static meshsync_status store_verify(struct msy_store_txn *txn, meshsync_bytes ke
         }
         msy_store_prefetch(*value);
     }
-    if (msy_get_be32(value->data + value->len) != store_checksum(key, value->data, value->len)) {
+    if (msy_get_be32(value->data + value->len) !=
+        msy_store_checksum(key, value->data, value->len)) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     if (large && txn->mode == MSY_TXN_WRITE) {
@@ -107,6 +108,7 @@ meshsync_status msy_store_begin(struct msy_store *store, enum msy_txn_mode mode,
     begun->store = store;
     begun->mode = mode;
     begun->checksummed = store->checksummed;
+    begun->checked_tables = store->checked_tables;
     begun->forked = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->forked);
     begun->excluded = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->excluded);
     begun->compacted =
@@ -184,6 +186,9 @@ static inline meshsync_status store_check_read(struct msy_store_txn *txn, enum m
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_store_count_damage(txn->store, 1);
+        if (table == MSY_TABLE_STATE && key.len >= 4 && msy_store_checks_keys(txn, table)) {
+            msy_store_flag_space(txn->store, msy_get_be32(key.data));
+        }
     }
     return status;
 }
@@ -260,7 +265,7 @@ meshsync_status msy_store_put_parts(struct msy_store_txn *txn, enum msy_table ta
         memcpy(buffer + head.len, tail.data, tail.len);
     }
     if (status == MESHSYNC_OK && checksummed) {
-        msy_put_be32(buffer + len, store_checksum(key, buffer, len));
+        msy_put_be32(buffer + len, msy_store_checksum(key, buffer, len));
     }
     return status;
 }
@@ -317,6 +322,7 @@ meshsync_status msy_store_iter_open(struct msy_store_txn *txn, enum msy_table ta
     opened->txn = txn;
     opened->table = table;
     opened->place = MSY_PLACE_NONE;
+    opened->checks_steps = table == MSY_TABLE_STATE;
     opened->changes_count = txn->changes_count;
     *iter = opened;
     return MESHSYNC_OK;
@@ -327,6 +333,20 @@ void msy_store_iter_close(struct msy_store_iter *iter)
     if (iter != NULL) {
         iter->ops->iter_close(iter);
     }
+}
+
+void msy_store_skip_step_checks(struct msy_store_iter *iter)
+{
+    iter->checks_steps = false;
+}
+
+/* A caller may end its scan at a leaf, or skip it, because of the key alone. */
+static meshsync_status iter_check_leaf(struct msy_store_iter *iter, meshsync_bytes key,
+                                       meshsync_bytes value)
+{
+    return msy_store_key_is_intact(iter->txn, MSY_TABLE_STATE, &(struct msy_store_row){key, value})
+               ? MESHSYNC_OK
+               : msy_store_flag_leaf(iter->txn, key, MESHSYNC_E_STORE_CORRUPT);
 }
 
 static inline meshsync_status iter_move(struct msy_store_iter *iter, enum msy_store_move move,
@@ -341,6 +361,10 @@ static inline meshsync_status iter_move(struct msy_store_iter *iter, enum msy_st
     iter->changes_count = iter->txn->changes_count;
     meshsync_status status = iter->ops->move(iter, move, key, found_key, value);
     iter->place = status == MESHSYNC_OK ? MSY_PLACE_ENTRY : MSY_PLACE_END;
+    if (move >= MSY_MOVE_NEXT ? iter->checks_steps : iter->table == MSY_TABLE_STATE) {
+        return status == MESHSYNC_OK ? iter_check_leaf(iter, *found_key, *value)
+                                     : store_check_read(iter->txn, iter->table, key, value, status);
+    }
     return store_check_read(iter->txn, iter->table, *found_key, value, status);
 }
 

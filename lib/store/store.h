@@ -77,6 +77,13 @@ struct msy_store_stats {
     bool usage_only; /* Set by msy_store_get_usage(), to skip counting entries. */
 };
 
+/* What a writer does if the journal has lost acknowledged commits. See store/journal_damage.h. */
+enum msy_store_loss {
+    MSY_LOSS_REFUSE = 0, /* Return E_STORE_CORRUPT. For an index that can be rebuilt. */
+    MSY_LOSS_AT_END = 1, /* Record the loss and go on, unless intact records follow the damage. */
+    MSY_LOSS_SALVAGE = 2 /* Give up those records too. */
+};
+
 struct msy_store_options {
     struct msy_alloc *alloc;
     const char *path;     /* Folder. Created with mode 0700 if missing, unless read_only. */
@@ -93,10 +100,17 @@ struct msy_store_options {
     const uint8_t *key;
     /* See msy_store_check_pins(). The page cache takes a quarter as much. 0 selects 256 MiB. */
     uint64_t pinned_bytes_max;
+    enum msy_store_loss loss;
+    /* Sleeps for about 10 ms, while a reader that cannot open the journal waits for a flush. If it
+     * is NULL, such a reader fails at once. */
+    void (*pause)(void);
+    bool has_leaves; /* Each value of STATE starts with a CRC32C of its key and its other bytes. */
 };
 
 /* Gets the version of the LMDB library. */
 void msy_store_library(int *major, int *minor, int *patch);
+/* Returns E_UNSUPPORTED if that version has another file format. Opening a store checks it too. */
+meshsync_status msy_store_check_library(meshsync_error *error);
 
 /*
  * Opens a store on disk. Returns E_STORE_LOCKED if another writer, in this or another process, has
@@ -155,6 +169,9 @@ void msy_store_expect_many(struct msy_store_txn *txn);
 /* Makes a read transaction poll the thread's interrupt handler, so that its reads may fail with
  * E_CANCELLED. The caller must hold no lock while it reads. */
 void msy_store_allow_interrupt(struct msy_store_txn *txn);
+/* A read normally fails if a damaged row may have misled it. Code that counts, repairs or deletes
+ * such rows turns that off. Returns the previous setting. */
+bool msy_store_accept_damage(struct msy_store_txn *txn, bool accepts);
 /* Makes all later calls on the transaction fail with `status`. */
 void msy_store_fail(struct msy_store_txn *txn, meshsync_status status);
 /* For the backends: counts a read, and returns true if it must fail with txn->failed. */
@@ -261,6 +278,8 @@ meshsync_status msy_store_del(struct msy_store_txn *txn, enum msy_table table, m
 meshsync_status msy_store_iter_open(struct msy_store_txn *txn, enum msy_table table,
                                     struct msy_store_iter **iter);
 void msy_store_iter_close(struct msy_store_iter *iter);
+/* Promises that the caller verifies each leaf that a step returns, so the store need not. */
+void msy_store_skip_step_checks(struct msy_store_iter *iter);
 /* Moves to the first entry at or after `key`. An empty key means the start of the table. */
 meshsync_status msy_store_seek(struct msy_store_iter *iter, meshsync_bytes key,
                                meshsync_bytes *found_key, meshsync_bytes *value);

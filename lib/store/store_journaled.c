@@ -2,6 +2,8 @@
 /* Operations on the journaled store as a whole (design: store/journaled.h). */
 #include "store/journaled.h"
 
+#include <unistd.h>
+
 #include "base/error.h"
 #include "store/lmdb_store.h"
 
@@ -91,6 +93,9 @@ void msy_journaled_free(struct journaled_store *store)
     msy_memtable_release(store->frozen);
     msy_memtable_release(store->spare);
     msy_journaled_show_nothing(store);
+    if (store->access.count_fd >= 0) {
+        (void)close(store->access.count_fd); /* Nothing was written. */
+    }
     msy_journal_fini(&store->journal);
     msy_store_close(store->rows != store->tree ? store->rows : NULL);
     msy_store_close(store->tree);
@@ -113,7 +118,7 @@ static void journaled_close(struct msy_store *base)
         msy_journaled_retire(store, true);
     } else if (!base->read_only && msy_journaled_flush(store) == MESHSYNC_OK) {
         msy_journaled_show_nothing(store);
-        (void)msy_journal_remove(&store->journal);
+        msy_journaled_end_journal(store);
         rest_reserve(store);
     }
     msy_journaled_free(store);

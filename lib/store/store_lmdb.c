@@ -84,7 +84,8 @@ static meshsync_status lmdb_result(struct msy_lmdb_txn *txn, int result)
     if (result == MSY_LMDB_ASSERTED) {
         __atomic_store_n(&txn->store->broken, true, __ATOMIC_RELEASE);
     }
-    if (status != MESHSYNC_OK && result != MDB_NOTFOUND && result != MDB_KEYEXIST) {
+    if (status != MESHSYNC_OK && result != MDB_NOTFOUND && result != MDB_KEYEXIST &&
+        result != MSY_LMDB_BAD_KEY) {
         txn->head.failed = status;
     }
     return status;
@@ -441,6 +442,9 @@ static meshsync_status lmdb_get(struct msy_store_txn *base, enum msy_table table
     result = result == MDB_SUCCESS ? msy_lmdb_get(txn->txn, place, &key_val, &value_val) : result;
     if (result == MDB_SUCCESS) {
         *value = lmdb_bytes(&value_val);
+    } else {
+        result = msy_tree_check_search(
+            txn, place == MSY_LMDB_MAIN ? MSY_TABLE_COUNT : (unsigned)table, &key_val, result);
     }
     return lmdb_result(txn, result);
 }
@@ -533,10 +537,11 @@ static int lmdb_iter_begin(struct msy_lmdb_txn *txn, enum msy_table table,
 {
     bool row = msy_lmdb_is_row(txn->store, table);
     iter->way.txn = NULL;
+    iter->way.table = row ? MSY_TABLE_COUNT : table;
     iter->steps = false;
     iter->next = NULL;
     if (msy_lmdb_walks(txn)) {
-        return msy_tree_enter(txn, row ? MSY_TABLE_COUNT : table, &iter->way);
+        return msy_tree_enter(txn, iter->way.table, &iter->way);
     }
     if (iter->cursor != NULL) {
         /* Reuse the idle cursor. A reader's cursor belongs to an earlier snapshot and must be
@@ -596,7 +601,7 @@ static int lmdb_cursor_move(struct msy_lmdb_iter *iter, enum msy_store_move move
     case MSY_MOVE_BEFORE: {
         int result = msy_lmdb_iter_get(iter, key, value, MDB_SET_RANGE);
         if (result == MDB_SUCCESS) {
-            return msy_lmdb_iter_get(iter, key, value, MDB_PREV);
+            return msy_lmdb_iter_back(iter, key, value);
         }
         if (result == MDB_NOTFOUND) {
             return msy_lmdb_iter_get(iter, key, value, MDB_LAST);

@@ -95,6 +95,8 @@ struct msy_store_ops {
                                                      on_disk(). If NULL, space is unlimited. */
 };
 
+enum { MSY_STORE_INTACT_KEYS = 256 }; /* Searches keep ending beside the same few long rows. */
+
 /* The progress of msy_store_repack(). It is not stored. */
 struct msy_store_repack {
     uint64_t deletes;     /* Since the last pass. */
@@ -110,8 +112,10 @@ struct msy_store {
     const struct msy_store_ops *ops; /* Static. */
     bool read_only;
     bool encrypted;
-    bool suspect;               /* True if the file may be corrupt. */
-    bool checksummed;           /* True if values outside LOG and STATE end with a checksum. */
+    bool suspect;     /* True if the file may be corrupt. */
+    bool checksummed; /* True if values outside LOG and STATE end with a checksum. */
+    /* A bit for each table whose keys msy_store_key_is_intact() checks, and one for the main tree. */
+    uint32_t checked_tables;
     _Atomic uint32_t forked;    /* enum msy_store_has: whether an actor's history has forked. */
     _Atomic uint32_t excluded;  /* enum msy_store_has: whether any change is excluded. */
     _Atomic uint32_t timed;     /* enum msy_store_has: whether any value has an expiry time. */
@@ -123,22 +127,24 @@ struct msy_store {
     _Atomic uint64_t damaged[MSY_STORE_DAMAGED_MAX]; /* LSNs of corrupt log records, or 0 if
                                                         unused. */
     struct msy_store_repack repack;                  /* Writer only. */
+    _Atomic uint64_t intact[MSY_STORE_INTACT_KEYS];  /* Fingerprints of verified keys. */
 };
 
 struct msy_store_txn {
     const struct msy_store_ops *ops; /* Static. */
     struct msy_store *store;
     enum msy_txn_mode mode;
-    bool checksummed;       /* Copied from the store. */
-    uint32_t forked;        /* enum msy_store_has: whether an actor's history has forked. */
-    uint32_t excluded;      /* enum msy_store_has: whether any change is excluded. */
-    uint32_t timed;         /* enum msy_store_has: whether any value has an expiry time. */
-    uint32_t compacted;     /* enum msy_store_has: whether any change was compacted. */
-    bool uses_reserve;      /* Set by msy_store_use_reserve(). */
-    bool large;             /* Set by msy_store_expect_many(). */
-    uint32_t until_poll;    /* Reads until the interrupt handler is polled, or 0 for never. */
-    uint64_t changes_count; /* Number of puts and deletes. Each invalidates cursor positions. */
-    meshsync_status failed; /* Set by an implementation when the transaction can only abort. */
+    bool checksummed;        /* Copied from the store. */
+    uint32_t checked_tables; /* The same, or 0 after msy_store_accept_damage(). */
+    uint32_t forked;         /* enum msy_store_has: whether an actor's history has forked. */
+    uint32_t excluded;       /* enum msy_store_has: whether any change is excluded. */
+    uint32_t timed;          /* enum msy_store_has: whether any value has an expiry time. */
+    uint32_t compacted;      /* enum msy_store_has: whether any change was compacted. */
+    bool uses_reserve;       /* Set by msy_store_use_reserve(). */
+    bool large;              /* Set by msy_store_expect_many(). */
+    uint32_t until_poll;     /* Reads until the interrupt handler is polled, or 0 for never. */
+    uint64_t changes_count;  /* Number of puts and deletes. Each invalidates cursor positions. */
+    meshsync_status failed;  /* Set by an implementation when the transaction can only abort. */
     /* The last two large values that a writer has verified since it last changed a row. */
     const uint8_t *verified[2];
     struct msy_page_pins *pins; /* Set by an encrypted store, and otherwise NULL. */
@@ -149,8 +155,20 @@ struct msy_store_iter {
     struct msy_store_txn *txn;       /* Borrowed: outlives the cursor. */
     enum msy_table table;
     enum msy_store_place place;
+    bool checks_steps;      /* True if the store verifies the leaves that steps return. */
     uint64_t changes_count; /* The transaction's changes_count at the last move. */
 };
+
+uint32_t msy_store_checksum(meshsync_bytes key, const uint8_t *value, size_t len);
+
+static inline bool msy_store_checks_keys(const struct msy_store_txn *txn, unsigned table)
+{
+    return (txn->checked_tables >> table & 1) != 0;
+}
+
+/* damaged_keys.c: returns false if a stored row, with its checksum, may have a damaged key. */
+bool msy_store_key_is_intact(struct msy_store_txn *txn, enum msy_table table,
+                             const struct msy_store_row *row);
 
 /* Sets range->total, and shortens the range to lie within a value of that length. */
 void msy_store_clamp(struct msy_store_range *range, size_t total);

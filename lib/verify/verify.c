@@ -600,7 +600,9 @@ static meshsync_status verify_space(struct verify_log *at, meshsync_error *error
     msy_vector_init(&at->tips, at->alloc);
     msy_vector_init(&at->heads, at->alloc);
     msy_vector_init(&at->maybe, at->alloc);
+    const bool accepted = msy_store_accept_damage(at->txn, true);
     meshsync_status status = verify_run(at, at->txn, at->space, error);
+    (void)msy_store_accept_damage(at->txn, accepted);
     if (at->change != NULL) {
         msy_change_fini(at->change);
         msy_free(at->alloc, at->change, sizeof *at->change);

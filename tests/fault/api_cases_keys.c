@@ -62,10 +62,13 @@ meshsync_status case_encryption(struct api_world *world)
     status = status == MESHSYNC_OK ? meshsync_key_unprotect(&options, error) : status;
     status = status == MESHSYNC_OK ? meshsync_encrypt(&options, error) : status;
     status = status == MESHSYNC_OK ? meshsync_shrink_with(&options, NULL, error) : status;
+    meshsync_journal_damage damage = {.size = sizeof damage};
+    status = status == MESHSYNC_OK ? meshsync_salvage(&options, &damage, error) : status;
     status = status == MESHSYNC_OK ? meshsync_known_peers_with(&options, &count, error) : status;
     status = status == MESHSYNC_OK ? meshsync_node_open(&options, &node, error) : status;
     status = status == MESHSYNC_OK ? keys_read_private(node, error) : status;
     status = status == MESHSYNC_OK ? meshsync_node_key_info(node, &info, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_node_journal_damage(node, &damage, error) : status;
     status = status == MESHSYNC_OK ? meshsync_node_unlock_key(node, key, error) : status;
     status = status == MESHSYNC_OK ? meshsync_node_backup(node, backup, error) : status;
     assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);

@@ -198,6 +198,11 @@ static void test_a_torn_record_after_nothing(void **state)
     assert_true(at < len);
     assert_int_equal(pwrite(fd, zeros, sizeof zeros, (off_t)at), sizeof zeros);
     assert_int_equal(close(fd), 0);
+    /* The lock file counts the record as durable, which it never does for a torn one. */
+    assert_int_equal(open_store(copy, false, &cut), MESHSYNC_E_STORE_CORRUPT);
+    char lock[WORK_PATH_BYTES_MAX + 20];
+    (void)snprintf(lock, sizeof lock, "%s/writer.lock", copy);
+    assert_int_equal(truncate(lock, 1), 0);
     assert_int_equal(open_store(copy, false, &cut), MESHSYNC_OK);
     assert_false(has(cut, "fleeting"));
     assert_false(has(cut, "torn"));

@@ -74,6 +74,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     kit_must(status == MESHSYNC_E_STORE_CORRUPT ||
              (status == MESHSYNC_OK && end.count >= checkpoint.required &&
               end.base == checkpoint.from.base));
+    uint64_t corrected = 0, usable = 0, last = 0;
+    end = checkpoint.from;
+    if (msy_journal_correct(&journal, &end, checkpoint.required, &corrected, NULL) == MESHSYNC_OK &&
+        msy_journal_survey(&journal, &end, &usable, &last, NULL) == MESHSYNC_OK) {
+        kit_must(usable <= last &&
+                 msy_journal_follow(&journal, usable, check_row, &sum, &end, NULL) == MESHSYNC_OK);
+    }
     msy_journal_fini(&journal);
     kit_must(unlink(path) == 0 && close(fd) == 0 && alloc.bytes_used == 0);
     return 0;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The 'repair' command, which moves a damaged store aside so that peers can rebuild it. */
+/* The 'repair' command, which salvages a damaged journal, or moves a damaged store aside. */
 #include <limits.h>
 #include <stdio.h>
 
@@ -9,20 +9,19 @@
 #include "remedies.h"
 #include "secret/unlock.h"
 
-/* Returns false if verification finds damage in any space. */
-static bool repair_is_intact(meshsync_node *node)
+/* Verifies all spaces. Only E_STORE_CORRUPT shows damage, and only MESHSYNC_OK its absence. */
+static meshsync_status repair_verify(meshsync_node *node, meshsync_error *error)
 {
-    meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
         meshsync_space *space = NULL;
         meshsync_verify_report report = {.size = sizeof report};
         status = meshsync_space_at(node, i, &space);
         if (status == MESHSYNC_OK) {
-            status = meshsync_space_verify(space, &report, &error);
+            status = meshsync_space_verify(space, &report, error);
         }
     }
-    return status != MESHSYNC_E_STORE_CORRUPT;
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 /* The content stores still have the settings of the folders. */
@@ -52,6 +51,39 @@ static meshsync_status repair_mailboxes(struct cli_context *ctx, meshsync_node *
     return status;
 }
 
+/* Opens the node. Salvages its journal first if that is, or has been, damaged. */
+static meshsync_status repair_open(const meshsync_options *options, meshsync_node **node,
+                                   meshsync_journal_damage *damage, meshsync_error *error)
+{
+    meshsync_error why = {.status = MESHSYNC_OK};
+    meshsync_status status = cli_node_open(options, node, error);
+    status = status == MESHSYNC_OK ? meshsync_node_journal_damage(*node, damage, error) : status;
+    if (status != MESHSYNC_E_STORE_CORRUPT && damage->message[0] == '\0') {
+        return status;
+    }
+    if (*node != NULL) {
+        (void)meshsync_node_close(*node); /* Any write is already durable. */
+        *node = NULL;
+    }
+    const meshsync_status salvaged = meshsync_salvage(options, damage, &why);
+    if (salvaged != MESHSYNC_OK && salvaged != status) {
+        *error = why;
+    }
+    return salvaged == MESHSYNC_OK ? cli_node_open(options, node, error) : salvaged;
+}
+
+static int repair_print_salvage(struct cli_context *ctx, const meshsync_journal_damage *damage)
+{
+    if (!ctx->json) {
+        io_printf(&ctx->io, "salvaged %s: %s\n", ctx->dir, damage->message);
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_pack(
+        "{s:o,s:I,s:I}", "salvaged", json_of_bytes(meshsync_bytes_of(ctx->dir)), "lost_commits",
+        (json_int_t)damage->lost_count, "corrected_commits", (json_int_t)damage->corrected_count);
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
 int cmd_repair(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -61,8 +93,10 @@ int cmd_repair(struct cli_context *ctx, int argc, char **argv)
     meshsync_node *node = NULL;
     cli_node_options(ctx, &options);
     options.create = 0;
-    meshsync_status status = cli_node_open(&options, &node, &error);
-    bool sound = status == MESHSYNC_OK && repair_is_intact(node);
+    meshsync_journal_damage damage = {.size = sizeof damage};
+    meshsync_status status = repair_open(&options, &node, &damage, &error);
+    status = status == MESHSYNC_OK ? repair_verify(node, &error) : status;
+    bool sound = status == MESHSYNC_OK;
     uint32_t discarded = 0;
     if (sound) {
         status = local_repair(ctx, node, &discarded, &error);
@@ -84,6 +118,9 @@ int cmd_repair(struct cli_context *ctx, int argc, char **argv)
         if (folders != MESHSYNC_OK && sound) {
             return cli_error(ctx, folders, &why);
         }
+    }
+    if (sound && damage.message[0] != '\0') {
+        return repair_print_salvage(ctx, &damage);
     }
     if (sound) {
         return print_result(ctx, "sound", ctx->dir,

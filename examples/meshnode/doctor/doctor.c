@@ -60,6 +60,21 @@ static bool doctor_check_writing(struct doctor *doctor)
     return status != MESHSYNC_E_STATE;
 }
 
+static void doctor_check_journal(struct doctor *doctor)
+{
+    const struct finding_origin origin = {.node = doctor->subject.id, .dir = doctor->subject.dir};
+    meshsync_journal_damage damage = {.size = sizeof damage};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_status status = meshsync_node_journal_damage(doctor->ctx->node, &damage, &error);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT) {
+        report_fail(&doctor->report, status, &error);
+    } else if (status != MESHSYNC_OK || damage.message[0] != '\0') {
+        report_add(&doctor->report, &origin, FINDING_JOURNAL_DAMAGED, NULL, "%s",
+                   status == MESHSYNC_OK ? damage.message : error.message);
+        report_evidence(&doctor->report, "this finding stays until the stopped node is repaired");
+    }
+}
+
 static void doctor_add_space(struct doctor *doctor, meshsync_space *space)
 {
     struct probe *grown = realloc(doctor->probes, (doctor->count + 1) * sizeof *grown);
@@ -213,6 +228,7 @@ int cmd_doctor(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     doctor_check_process(&doctor);
+    doctor_check_journal(&doctor);
     if (space != NULL) {
         doctor_add_space(&doctor, space);
     } else {

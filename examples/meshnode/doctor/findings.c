@@ -37,6 +37,7 @@ static const struct kind {
     [FINDING_STORE_FULL] = {"store-full", KIND_ERROR | KIND_SPACE, "disk-filling",
                             "M space compact --dry-run S"},
     [FINDING_STORE_DAMAGED] = {"store-damaged", KIND_ERROR | KIND_SPACE, "errors", "M verify S"},
+    [FINDING_JOURNAL_DAMAGED] = {"journal-damaged", KIND_LOCAL, "errors", "M repair"},
     [FINDING_NEVER_SYNCED] = {"never-synced", KIND_ERROR | KIND_SPACE, "not-admitted", "M status"},
     [FINDING_NOT_ADMITTED] = {"not-admitted", KIND_ERROR | KIND_SPACE, "not-admitted",
                               "M access explain S N read"},
