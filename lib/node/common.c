@@ -114,8 +114,8 @@ meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **
                                     meshsync_error *error)
 {
     meshsync_status status = msy_store_begin(node->store, MSY_TXN_READ, txn);
-    if (status == MESHSYNC_E_IO && msy_node_check_folder(node, error) != MESHSYNC_OK) {
-        return status;
+    if (status != MESHSYNC_OK && msy_node_check_folder(node, error) != MESHSYNC_OK) {
+        return MESHSYNC_E_IO;
     }
     return status == MESHSYNC_OK
                ? MESHSYNC_OK

@@ -8,8 +8,9 @@
 static meshsync_status wipe_flushed(struct journaled_store *store)
 {
     uint64_t commit = 0;
-    const meshsync_status status =
-        store->distrusted ? MESHSYNC_E_IO : msy_journaled_last_commit(store, &commit);
+    const meshsync_status status = store->distrusted || msy_journaled_check_lost(store, true)
+                                       ? MESHSYNC_E_IO
+                                       : msy_journaled_last_commit(store, &commit);
     if (status != MESHSYNC_OK) {
         return status;
     }

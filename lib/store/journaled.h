@@ -233,7 +233,7 @@ static inline bool journaled_is_lost(const struct journaled_store *store)
     return store->watch.loss != MSY_HEALTH_GOOD;
 }
 
-/* health.c. These need `turn`. */
+/* journaled_watch.c. These need `turn`. */
 void msy_journaled_watch(struct journaled_store *store, const char *path);
 /* Call it for a durable record, before the journal advances. */
 void msy_journaled_watch_record(struct journaled_store *store);

@@ -212,8 +212,8 @@ int msy_lmdb_table_open(MDB_txn *txn, const char *name, unsigned flags, MDB_dbi 
 int msy_lmdb_drop(MDB_txn *txn, MDB_dbi table);
 int msy_lmdb_commit(MDB_txn *txn);
 
-/* lmdb_meta_page.c. Commits or aborts the writer's transaction. Returns an LMDB result, which is EIO
- * if the commit may be on the disk although it failed. */
+/* lmdb_meta_page.c. Commits or aborts the writer's transaction. Returns an LMDB result, which is
+ * EIO if the commit may be on the disk although it failed. */
 int msy_lmdb_commit_checked(struct msy_lmdb_txn *txn);
 /* Durably undoes such a commit, if there is one. No transaction may write until this returns 0. */
 int msy_lmdb_root_restore(struct msy_lmdb_store *store);

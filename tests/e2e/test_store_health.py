@@ -143,7 +143,8 @@ def disk_errors(scene: Scene, checks: Checks) -> None:
         use_journal(node)
         flag = Path(scene.place.path(fault))
         flag.touch()
-        kept += [fault] * (put(node, fault).code == 0)
+        if put(node, fault).code == 0:
+            kept.append(fault)
         scene.finds(node, "disk-failing", says="in the store")
         checks.equal(probes(node), [200, 503], f"{fault}: the probes")
         checks.that("check the disk" in put(node, "refused").err, f"{fault}: the error")
