@@ -44,7 +44,8 @@ meshsync_status msy_relay_remember(struct msy_alloc *alloc, struct msy_store_txn
 /* Returns false if the space certainly never had a relay. It is cheap, and allocates nothing in
  * that case. */
 bool msy_relay_mentioned(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t first);
-/* Sets *joining for a founder that joins again and has yet to get the space. Unlike other devices, it is a member at once. `perms` may be NULL. */
+/* Sets *joining for a founder that joins again and has yet to get the space. Unlike other devices,
+ * it is a member at once. `perms` may be NULL. */
 meshsync_status msy_relay_founder_joins(struct msy_store_txn *txn, uint32_t space,
                                         struct msy_perms *perms, bool *joining);
 /* Gets the mailbox that the space uses now. `perms` is NULL for a version 1 space. *recorded is

@@ -14,7 +14,7 @@ struct collect {
     bool is_urgent, keeps_history;
 };
 
-/* Marks a content's names under the current secret, and under so many earlier ones. */
+/* Marks a content's names under the current secret, and under the first `earlier` others. */
 static meshsync_status collect_mark(struct collect *collect, const struct msy_content_root *root,
                                     uint8_t earlier)
 {

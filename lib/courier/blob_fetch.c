@@ -243,7 +243,8 @@ static meshsync_status fetch_on_blob(void *user, size_t index, meshsync_bytes se
     return MESHSYNC_OK;
 }
 
-/* Asks the members for a file that they would not upload by themselves. A request that fails here is made when the file is missed again. */
+/* Asks the members for a file that they would not upload by themselves. A request that fails here
+ * is made when the file is missed again. */
 static void fetch_request(struct msy_blobs *blobs, const struct msy_content_root *root)
 {
     struct msy_courier *courier = blobs->courier;

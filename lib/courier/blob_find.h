@@ -5,7 +5,9 @@
 
 #include "courier/blob_state.h"
 
-/* Checks the secret, and renames the batch's blobs from `first` on that exist only under an earlier one. It uses only names that the relay has listed, because any other would let a revoked device test guesses of a new file. */
+/* Checks the secret, and renames the batch's blobs from `first` on that exist only under an earlier
+ * one. It uses only names that the relay has listed, because any other would let a revoked device
+ * test guesses of a new file. */
 meshsync_status msy_blobs_locate(struct msy_blobs *blobs, size_t first);
 
 /* Starts at a content. `walk` is zeroed or was used before. The caller finishes walk->tree. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Downloads the blobs that exist only under an earlier secret, and uploads them under the current one. An old blob is dropped only after its new copy is durable. */
+/* Downloads the blobs that exist only under an earlier secret, and uploads them under the current
+ * one. An old blob is dropped only after its new copy is durable. */
 #include "courier/blob_renew.h"
 
 #include "courier/blob_find.h"
@@ -14,7 +15,8 @@ struct renew_batch {
     uint32_t lens[MSY_BLOBS_BATCH_MAX];
 };
 
-/* A member that uploads under an earlier secret after this point has yet to read the current one, and then uploads again. */
+/* A member that uploads under an earlier secret after this point has yet to read the current one,
+ * and then uploads again. */
 static bool renew_is_informed(const struct msy_courier *courier)
 {
     const struct msy_ledger *ledger = &courier->ledger;

@@ -59,7 +59,8 @@ void msy_blob_secret_keep(struct msy_courier *courier, const struct msy_ledger_i
 {
     struct msy_ledger *ledger = &courier->ledger;
     const meshsync_bytes tags = item->note->tags;
-    /* The members may have used the secret of a sender that was revoked later. Such senders must not fill the list, however. */
+    /* The members may have used the secret of a sender that was revoked later. Such senders must
+     * not fill the list, however. */
     const size_t max =
         MSY_LEDGER_EARLIER_MAX / (msy_relay_view_may(&courier->view, item->sender, 0) ? 1u : 2u) -
         1;

@@ -29,7 +29,8 @@ struct msy_blob_job {
     meshsync_status failed;
 };
 
-/* Walks over the blobs of a content, with list nodes from the mailbox where this node lacks them. */
+/* Walks over the blobs of a content, with list nodes from the mailbox where this node lacks
+ * them. */
 struct msy_blob_walk {
     struct msy_blobs *blobs;
     struct msy_tree_cursor tree;

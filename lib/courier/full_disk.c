@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An envelope that cannot be stored may bring a revocation. Its sender then leaves out the revoked device, so this node sends only to the members that all such envelopes are addressed to. */
+/* An envelope that cannot be stored may bring a revocation. Its sender then leaves out the revoked
+ * device, so this node sends only to the members that all such envelopes are addressed to. */
 #include "courier/full_disk.h"
 
 #include "archive/bundle_envelope.h"

@@ -5,7 +5,8 @@
 
 #include "courier/courier.h"
 
-/* Call after a read has failed for lack of space. Sets courier->unstored.is_on, which the next successful read clears. */
+/* Call after a read has failed for lack of space. Sets courier->unstored.is_on, which the next
+ * successful read clears. */
 meshsync_status msy_courier_send_unread(struct msy_courier *courier, meshsync_error *error);
 
 #endif

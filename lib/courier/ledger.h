@@ -9,7 +9,7 @@
 enum {
     MSY_LEDGER_MEMBERS_MAX = 256,
     MSY_LEDGER_EARLIER_MAX = 64,     /* One complete sync makes all earlier secrets unnecessary. */
-    MSY_LEDGER_PREDECESSORS_MAX = 8, /* A member may miss so many replacements of the mailbox. */
+    MSY_LEDGER_PREDECESSORS_MAX = 8, /* Replacements of the mailbox that a member may miss. */
     /* A tag in a note is its id, and then the enum msy_page_base of a request, or ANSWERED. */
     MSY_NOTE_TAG_BYTES = MSY_TAG_ID_BYTES + 1,
     MSY_NOTE_TAG_ANSWERED = 255,

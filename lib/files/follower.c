@@ -117,7 +117,8 @@ meshsync_status msy_follower_open(struct msy_files_space *own)
     follower->next_rescan = RESCAN_STATE;
     follower->cursor.len = 0;
     follower->version.len = 0;
-    /* Contents here or at a relay may belong to earlier versions, whose references only the log has. */
+    /* Contents here or at a relay may belong to earlier versions, whose references only the log
+     * has. */
     status = msy_cstore_totals(own->store, &totals);
     if (status == MESHSYNC_OK && totals.complete_count == 0 && !follower_may_have_relay(own)) {
         status =

@@ -35,7 +35,8 @@ struct msy_courier_hooks {
     /* Executes a client's MSY_SHARE_SPACE_RELAY request. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                struct msy_buf *reply, meshsync_error *error);
-    /* Applies what waits in the space's mailbox, if it has one, and sends nothing. It blocks for some seconds at most, and raises an alarm if it fails. */
+    /* Applies what waits in the space's mailbox, if it has one, and sends nothing. It blocks for
+     * some seconds at most, and raises an alarm if it fails. */
     void (*fetch)(meshsync_space *space);
     /* Names the space's mailbox in a ticket, if it has one. */
     meshsync_status (*invite)(meshsync_space *space, struct msy_ticket *ticket,

@@ -26,7 +26,8 @@ meshsync_status msy_relay_forward_add(struct msy_relay_call *call)
     return MESHSYNC_OK;
 }
 
-/* Uploads are bound to a mailbox's id, and a device that has yet to read may not know of a revocation. It may thus only read, and list its own rotated key. */
+/* Uploads are bound to a mailbox's id, and a device that has yet to read may not know of a
+ * revocation. It may thus only read, and list its own rotated key. */
 static bool forward_allows(const struct msy_mailbox_request *request)
 {
     return request->op == MSY_LIST_STATE || request->op == MSY_READ_ITEMS ||

@@ -125,7 +125,8 @@ meshsync_status msy_mailbox_allow(struct msy_mailbox *client,
 meshsync_status msy_mailbox_succeed(struct msy_mailbox *client, const struct msy_identity *earlier,
                                     meshsync_error *error);
 
-/* Administrators only. A device that asks for one of these mailbox ids, if the relay has no such mailbox, can read this one instead, subject to its allow list. */
+/* Administrators only. A device that asks for one of these mailbox ids, if the relay has no such
+ * mailbox, can read this one instead, subject to its allow list. */
 meshsync_status msy_mailbox_forward(struct msy_mailbox *client, meshsync_bytes ids,
                                     meshsync_error *error);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Copies the readable rows into a new index, and counts them again. Every envelope gets a new mark, so the members read the mailbox from its start and upload what is missing. */
+/* Copies the readable rows into a new index, and counts them again. Every envelope gets a new mark,
+ * so the members read the mailbox from its start and upload what is missing. */
 #include "relay/rebuild.h"
 
 #include <errno.h>
@@ -68,7 +69,8 @@ static meshsync_status rebuild_step(struct rebuild *rebuild, struct msy_relay_ke
     return status;
 }
 
-/* Visits each readable row at least once. After damage, it seeks ever further ahead, and then reads backwards to the other side of the damage. */
+/* Visits each readable row at least once. After damage, it seeks ever further ahead, and then reads
+ * backwards to the other side of the damage. */
 static meshsync_status rebuild_scan(struct rebuild *rebuild,
                                     void (*copy)(struct rebuild *, const struct msy_relay_key *))
 {
@@ -149,7 +151,12 @@ static void rebuild_named(struct rebuild *rebuild, const struct msy_relay_key *k
 static void rebuild_unnamed(struct rebuild *rebuild, const struct msy_relay_key *key)
 {
     char text[32];
-    if (key->bytes[0] == MSY_RELAY_BOX) {
+    const uint8_t kind = key->bytes[0];
+    const struct msy_relay_key deleted = msy_relay_key(MSY_RELAY_DELETED, key->bytes + 1, NULL, 0);
+    struct msy_relay_row row;
+    if ((kind == MSY_RELAY_BOX || kind == MSY_RELAY_BLOB || kind == MSY_RELAY_ITEM) &&
+        !msy_relay_get(&rebuild->from, &deleted, &row)) {
+        rebuild_skip_damage(rebuild);
         (void)snprintf(text, sizeof text, "recovered-%016llx",
                        (unsigned long long)msy_get_be64(key->bytes + 1));
         const struct msy_relay_key name = msy_relay_key(MSY_RELAY_NAME, NULL, text, strlen(text));
@@ -236,7 +243,12 @@ static meshsync_status rebuild_open(struct rebuild *rebuild, struct msy_store_op
     struct msy_relay_storage *from = &rebuild->from;
     meshsync_status status = msy_store_open_lmdb(&options, &from->index, error);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        rebuild->is_damaged = options.read_only = true; /* A reader checks less. */
+        rebuild->is_damaged = true;
+        options.loss = MSY_LOSS_SALVAGE;
+        status = msy_store_open_lmdb(&options, &from->index, error);
+    }
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
+        options.read_only = true; /* Only a reader tolerates damaged pages. */
         status = msy_store_open_lmdb(&options, &from->index, error);
     }
     if (msy_relay_check(from, status)) {

@@ -5,7 +5,8 @@
 
 #include "relay/storage.h"
 
-/* `options` names the index, which must be closed. `storage` lends its allocator and entropy. Sets *rebuilt if the index was damaged. */
+/* `options` names the index, which must be closed. `storage` lends its allocator and entropy. Sets
+ * *rebuilt if the index was damaged. */
 meshsync_status msy_relay_rebuild(const struct msy_relay_storage *storage,
                                   struct msy_store_options options, bool *rebuilt,
                                   meshsync_error *error);
