@@ -513,7 +513,9 @@ meshsync_status meshsync_erasure_copies(meshsync_space *space, const meshsync_er
     if (search == NULL) {
         return msy_ml_no_memory(error);
     }
-    meshsync_status status = msy_command_init(&search->call, options, error);
+    search->call.error = error;
+    meshsync_status status = copies_list(search, space);
+    status = status == MESHSYNC_OK ? msy_command_init(&search->call, options, error) : status;
     status = status == MESHSYNC_OK ? msy_ml_given(erasure, "erasure", error) : status;
     if (status == MESHSYNC_OK) {
         status = msy_check_read_sized(erasure, &full, sizeof full, "erasure", error);
@@ -521,7 +523,6 @@ meshsync_status meshsync_erasure_copies(meshsync_space *space, const meshsync_er
     if (status == MESHSYNC_OK) {
         status = msy_ml_check_name(full.collection, "collection", error);
     }
-    status = status == MESHSYNC_OK ? copies_list(search, space) : status;
     status = status == MESHSYNC_OK ? copies_search(search, &full) : status;
     msy_ml_arena_fini(&search->arena);
     free(search->call.text);

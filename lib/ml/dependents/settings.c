@@ -132,9 +132,9 @@ meshsync_status meshsync_collection_dependents(meshsync_space *space, const char
     if (at == NULL) {
         return msy_ml_no_memory(error);
     }
-    meshsync_status status = msy_command_init(&at->command, options, error);
+    meshsync_status status = meshsync_space_get_info(space, &info, error);
+    status = status == MESHSYNC_OK ? msy_command_init(&at->command, options, error) : status;
     status = status == MESHSYNC_OK ? msy_ml_check_name(collection, "collection", error) : status;
-    status = status == MESHSYNC_OK ? meshsync_space_get_info(space, &info, error) : status;
     at->space = space;
     at->space_name = info.name;
     at->name = collection;
