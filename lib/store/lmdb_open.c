@@ -440,8 +440,10 @@ static meshsync_status open_check_data(struct opening *opening)
     }
     meshsync_status status = msy_lmdb_check_roots(fd, &file, &why);
     bool marked = status == MESHSYNC_OK && open_is_marked(opening, &file);
+    /* A reader checks each page that it uses, so it can salvage the intact ones. */
+    const bool salvages = read_only && opening->options->loss == MSY_LOSS_SALVAGE;
     if (status == MESHSYNC_OK &&
-        (!marked || !file.whole || file.pages_count <= OPEN_CHECKED_PAGES)) {
+        (!file.whole || (!salvages && (!marked || file.pages_count <= OPEN_CHECKED_PAGES)))) {
         status = msy_lmdb_check_pages(opening->options->alloc, fd, &why);
         if (status == MESHSYNC_E_STORE_CORRUPT && open_file_changed(opening, fd, &file)) {
             status = MESHSYNC_OK;

@@ -16,6 +16,8 @@ from support import ENCRYPTED, ROOT, Checks, Node, converged, main
 from test_relayed_files import MB, get, put, stored
 from test_relayed_spaces import admit, begin, status, sync, value
 
+LEAF = 2  # In the flags of an LMDB page.
+
 
 def fetched(scene: Scene, node: Node, files: dict[str, bytes]) -> bool:
     return {key: get(scene, node, key) for key in files} == files
@@ -201,7 +203,7 @@ def rolled_back(scene: Scene, checks: Checks) -> None:
 def damaged_index(scene: Scene, checks: Checks) -> None:
     hub, a = begin(scene)
     b, gone = admit(scene, a, "b"), admit(scene, a, "gone")
-    files = {"f": put(scene, gone, "f", os.urandom(200000))}
+    files = {"f": put(scene, gone, "f", os.urandom(4 * MB))}
     sync(gone)
     hub.stop()
     checks.that("nothing to repair" in hub.run("repair").out, "a sound index stays")
@@ -217,6 +219,12 @@ def damaged_index(scene: Scene, checks: Checks) -> None:
     sync(a, b)
     checks.that(fetched(scene, b, files), "the other rows survive")
     hub.stop()
+    data = index.read_bytes()
+    pages = (data[at:at + 4096] for at in range(0, len(data), 4096))
+    index.write_bytes(b"".join(bytes(4096) if page[10] == LEAF and b"M" + box in page else page
+                               for page in pages))
+    do(hub, "repair")
+    checks.that(do(hub, "relay", "list")["blobs"] > 0, "and so do the other pages")
     index.write_bytes(os.urandom(index.stat().st_size))
     do(hub, "repair")
     assert hub.start(listen=hub.addresses)
