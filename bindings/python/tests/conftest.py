@@ -34,6 +34,7 @@ def pytest_sessionfinish(session):
 # These choose their own protection, edit the store's bytes, or rely on a plain node's defaults:
 # hard links, unencrypted bundles, and no secret in another process.
 PLAIN_ONLY = ("encrypt", "protect", "rotat", "at_rest", "stolen_disk", "reports_a_damaged_value",
+              "a_local_erasure", "an_erasure_arrives",
               "beside_meshnode_run", "a_client_process_fetches", "a_checkout_is_reused", "bundle")
 
 
