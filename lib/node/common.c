@@ -108,6 +108,13 @@ void msy_node_disown(meshsync_node *node, struct msy_owned *owned)
     (void)pthread_mutex_unlock(&node->lock);
 }
 
+meshsync_status msy_node_check_folder(const meshsync_node *node, meshsync_error *error)
+{
+    const enum msy_health health = msy_store_health(node->store);
+    return msy_health_is_lost(health) ? msy_health_explain(health, "the store", error)
+                                      : MESHSYNC_OK;
+}
+
 /* ---- Reading ---- */
 
 meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **txn,

@@ -132,6 +132,8 @@ static inline const uint8_t *msy_node_store_key(const meshsync_node *node)
 
 /* Returns E_FORKED unless this is the process that opened the node. */
 meshsync_status msy_node_check(const meshsync_node *node, meshsync_error *error);
+/* Returns E_IO if the folder may now belong to another store, so that no file may be written. */
+meshsync_status msy_node_check_folder(const meshsync_node *node, meshsync_error *error);
 /* Returns E_READ_ONLY for a read-only node that is not a client. */
 meshsync_status msy_node_may_write(const meshsync_node *node, meshsync_error *error);
 /* Returns E_READ_ONLY for a client, naming the owner. `what` is a verb phrase. */

@@ -28,13 +28,6 @@ static enum msy_health health_worst(meshsync_node *node, meshsync_error *error)
     return parts[worst].health;
 }
 
-meshsync_status msy_node_check_folder(const meshsync_node *node, meshsync_error *error)
-{
-    const enum msy_health health = msy_store_health(node->store);
-    return msy_health_is_lost(health) ? msy_health_explain(health, "the store", error)
-                                      : MESHSYNC_OK;
-}
-
 void msy_node_watch_health(meshsync_node *node)
 {
     struct msy_node_health *state = &node->health;

@@ -17,7 +17,5 @@ struct msy_node_health {
 meshsync_status msy_node_check_health(meshsync_node *node, meshsync_error *error);
 /* Called by the writer thread at each tick. Reports each change of the node's health. */
 void msy_node_watch_health(meshsync_node *node);
-/* Returns E_IO if the folder may now belong to another store, so that no file may be written. */
-meshsync_status msy_node_check_folder(const meshsync_node *node, meshsync_error *error);
 
 #endif

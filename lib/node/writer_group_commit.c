@@ -247,8 +247,8 @@ static bool writer_loses_received(const struct msy_writer *writer)
 /*
  * Handles a failed batch by closing the replica state machine, which is later reopened from the
  * store. Peers may already know of changes that were lost with the batch, so all sessions are
- * restarted. The exception is a full or lost store: if no changes from peers were lost, the sessions
- * continue.
+ * restarted. The exception is a full or lost store: if no changes from peers were lost, the
+ * sessions continue.
  */
 static void writer_failed(struct msy_writer *writer, meshsync_status status, meshsync_error *error)
 {

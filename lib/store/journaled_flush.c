@@ -33,7 +33,7 @@ static uint64_t flush_min(uint64_t a, uint64_t b)
 /* Keeps out all processes that would ignore a checkpoint. Returns false if it cannot. */
 static bool flush_allow_checkpoints(struct journaled_store *store)
 {
-    if (journaled_is_lost(store) || msy_lmdb_has_readers(store->tree)) {
+    if (msy_journaled_check_lost(store, true) || msy_lmdb_has_readers(store->tree)) {
         return false;
     }
     store->checkpointed = true;
@@ -223,7 +223,6 @@ meshsync_status msy_journaled_flush_begin(struct journaled_store *store, struct 
                                       __atomic_load_n(&store->early_flushes, __ATOMIC_RELAXED) > 0};
     struct msy_store_txn *tree = NULL;
     msy_journaled_flush_wait(store);
-    (void)msy_journaled_check_lost(store, true); /* A lost store leaves the journal alone. */
     meshsync_status status =
         flush_has_spare(store) ? flush_begin_slice(store, &pass, &tree) : MESHSYNC_E_NO_MEMORY;
     status = status == MESHSYNC_OK ? flush_memtable(store, store->frozen, &pass, &tree) : status;
@@ -267,7 +266,7 @@ meshsync_status msy_journaled_flush_commit(struct journaled_store *store,
     msy_memtable_release(frozen);
     if (store->checkpointed) {
         store->checkpointed = false;
-        if (!journaled_is_lost(store)) {
+        if (!msy_journaled_check_lost(store, true)) {
             msy_journal_shrink(&store->journal, MSY_JOURNAL_BYTES_MAX);
         }
         msy_lmdb_admit_old_readers(store->tree);
