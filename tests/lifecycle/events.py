@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from device import DISK_BYTES, Device
 from model import Fact
+from routes import ROUTES, Relay
 from shell import Mismatch, expect
 from world import World
 
@@ -116,7 +117,7 @@ def restore(world: World) -> None:
     device.cli(f"restore {device}/backup")
     lose_store(device, known)
     notify(world, "restore", device)
-    if world.route_name != "relay" and world.chance(0.4):
+    if not isinstance(world.route, Relay) and world.chance(0.4):
         world.say(f"{device} runs without reaching anybody")
         device.start()
         device.cli("folder sync lab --timeout 0.3", check=False)
@@ -130,7 +131,6 @@ def repair(world: World) -> None:
     device.stop()
     world.shell.run("truncate", "--size", "10000", f"{device.home}/data.mdb")
     device.cli("repair")
-    world.shell.run("sh", "-c", f"rm -r {device.home}/*.damaged-*")
     lose_store(device, set())
     world.join(device, inviter)
     notify(world, "repair", device)
@@ -183,6 +183,7 @@ def revocation(world: World) -> None:
     world.model.facts[count:] = [f for f in world.model.facts[count:] if f.author != device.name]
     world.begin("revocation", admin)
     admin.cli(f"access revoke lab {device.id}")
+    admin.exposed |= isinstance(world.route, Relay)  # The command visits the mailbox.
     world.record(admin, "access", device.name, None)
     world.devices.remove(device)
     world.revoked.append(device)
@@ -203,6 +204,7 @@ def encryption(world: World) -> None:
     device = world.random.choice(world.devices)
     world.begin("encryption", device)
     device.stop()
+    world.shell.run("sh", "-c", f"rm -rf {device.home}/*.damaged-*")
     cost = "" if device.encrypted else "--cost minimal"
     device.encrypted = True
     device.cli(f"encrypt {cost}")
@@ -221,7 +223,23 @@ def rejoin(world: World) -> None:
     notify(world, "rejoin", device)
 
 
+def lost_mailbox(world: World) -> None:
+    """The relay is restored without its mailbox. Only an administrator has to act."""
+    relay = world.route
+    assert isinstance(relay, Relay)
+    if any(device.recovering for device in world.devices):
+        world.sync([])  # Open tickets name the old mailbox.
+    for device in world.devices:
+        world.begin("lost mailbox", device)
+    relay.restore_host()
+    work(world, 3)
+    sources = [device for device in world.devices if device.writes and relay.stored <= device.knows]
+    world.sync([world.founder, *(sources[:1] or world.devices)])
+
+
 EVENTS: dict[str, Callable[[World], None]] = {
     event.__name__.replace("_", " "): event
     for event in (kill, full_disk, restore, repair, compaction, undo, erasure, revocation, rotation,
-                  encryption, rejoin)}
+                  encryption, rejoin, lost_mailbox)}
+INAPPLICABLE = {("lost mailbox", route): "only a relay has a mailbox"
+                for route in ROUTES if route != "relay"}

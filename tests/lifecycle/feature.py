@@ -117,17 +117,20 @@ class Keyed(Feature):
     def check(self, device: Device) -> None:
         expect("the values", self.read(device), self.view(device))
 
-    def can_undo(self, history: list[Fact]) -> bool:
-        return bool(history[-1].version) and not any(fact.concurrent for fact in history)
+    def can_revert(self, key: str) -> bool:
+        history = self.model.about(self.name, key)
+        return bool(history and history[-1].version) and not any(f.concurrent for f in history)
+
+    def revert(self, device: Device, key: str) -> None:
+        *earlier, last = self.model.about(self.name, key)
+        word = earlier[-1].value if earlier else None
+        if not self.try_undo(device, last.version):
+            self.write(device, key, word)
+        self.record(device, key, word)
 
     def undo(self, device: Device) -> None:
-        histories = [self.model.about(self.name, key) for key in self.free_keys(device)]
-        if histories := [history for history in histories if history and self.can_undo(history)]:
-            *earlier, last = self.random.choice(histories)
-            word = earlier[-1].value if earlier else None
-            if not self.try_undo(device, last.version):
-                self.write(device, last.key, word)
-            self.record(device, last.key, word)
+        if keys := list(filter(self.can_revert, self.free_keys(device))):
+            self.revert(device, self.random.choice(keys))
 
     def erase(self, device: Device) -> None:
         if keys := [key for key in self.free_keys(device) if self.model.about(self.name, key)]:

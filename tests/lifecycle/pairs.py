@@ -3,7 +3,7 @@
 
 from collections import Counter
 
-from events import EVENTS
+from events import EVENTS, INAPPLICABLE
 from feature import discover
 from routes import ROUTES
 
@@ -13,13 +13,14 @@ def report(counts: Counter[tuple[str, str]], can_mount: bool) -> bool:
     features = [feature.name for feature in discover()]
     reasons = {(feature.name, other): reason
                for feature in discover() for other, reason in feature.inapplicable.items()}
+    reasons |= INAPPLICABLE
     applicable = []
     for rows, columns in ((features, [*EVENTS]), ([*features, *EVENTS], [*ROUTES])):
-        print("\n" + " " * 10, *columns, sep="  ")
+        print("\n" + " " * 12, *columns, sep="  ")
         for row in rows:
             cells = (f"{'-' if (row, column) in reasons else counts[row, column]:>{len(column)}}"
                      for column in columns)
-            print(row.ljust(10), *cells, sep="  ")
+            print(row.ljust(12), *cells, sep="  ")
             applicable += [(row, column) for column in columns if (row, column) not in reasons]
     print()
     for pair, reason in reasons.items():

@@ -63,6 +63,16 @@ class Relay(Route):
 
     def set_up(self) -> None:
         self.host = Device(self.world.shell, "relay", "")
+        self.create_mailbox()
+        self.host.cli("backup relay/backup")
+
+    def restore_host(self) -> None:
+        self.host.stop()
+        self.world.shell.run("rm", "-r", self.host.home)
+        self.host.cli("restore relay/backup")
+        self.create_mailbox()
+
+    def create_mailbox(self) -> None:
         ticket = self.host.cli(f"relay create lab --address {self.host.address}")["ticket"]
         self.host.start(f"--listen {self.host.address}")
         self.world.founder.cli(f"relay add lab {ticket}")

@@ -3,7 +3,8 @@
 
 from pathlib import Path
 
-from events import EVENTS, back_up, work
+from events import EVENTS, INAPPLICABLE, back_up, work
+from routes import ROUTES
 from shell import expect
 from world import World
 
@@ -22,14 +23,18 @@ def play(world: World) -> None:
         feature.act(device)
     world.sync(world.devices)
     for number in range(1, ROUNDS + 1):
-        play_round(world)
+        play_round(world, world.seed // len(ROUTES) * ROUNDS + number)
         world.sync(world.devices if number == ROUNDS else [world.pick()])
     if world.revoked:
         return_of_the_revoked(world)
     inspect_stores(world)
 
 
-def play_round(world: World) -> None:
+def play_round(world: World, turn: int) -> None:
+    """One event is taken in turn, so that a few consecutive seeds have each on each route."""
+    possible = [name for name in EVENTS if (name, world.route_name) not in INAPPLICABLE]
+    names = world.random.choices(possible, k=world.random.randint(0, 2))
+    names.insert(world.random.randint(0, len(names)), possible[turn % len(possible)])
     world.say("some devices go offline")
     for device in world.devices:
         if world.chance(0.5):
@@ -39,8 +44,8 @@ def play_round(world: World) -> None:
         if not device.backup and world.chance(0.6):
             back_up(world, device)
     work(world, 5)
-    for event in world.random.choices(list(EVENTS.values()), k=world.random.randint(1, 3)):
-        event(world)
+    for name in names:
+        EVENTS[name](world)
         work(world, 2)
 
 

@@ -19,7 +19,7 @@ from shell import Mismatch, Shell, T, expect
 
 class World:
     def __init__(self, shell: Shell, seed: int, route: str) -> None:
-        self.shell, self.route_name = shell, route
+        self.shell, self.seed, self.route_name = shell, seed, route
         self.random = random.Random(seed)
         self.numbers = itertools.count(1)
         self.model = Model()

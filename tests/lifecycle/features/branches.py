@@ -61,10 +61,9 @@ class Branches(Feature):
             advice = self.erase_key(device, "trunk", key).text
             self.record_erasure(device, f"trunk/{key}")
             for name in (fact.key for fact in self.model.about(self.name) if fact.value is True):
-                is_live = name in self.names(device)
-                if is_live or name in advice:
+                if name in advice:
                     self.erase_key(device, name, key)
-                if is_live:
+                if name in self.names(device):
                     self.record_erasure(device, f"{name}/{key}")
 
     def check(self, device: Device) -> None:

@@ -3,7 +3,6 @@
 
 from device import Device
 from feature import Keyed
-from model import Fact
 from shell import word_of
 
 
@@ -18,10 +17,12 @@ class Files(Keyed):
         self.shell.save("upload", word)
         return str(device.cli(f"put lab files {key} --file upload --content")["version"])
 
-    def can_undo(self, history: list[Fact]) -> bool:
-        """No device has to keep the bytes of a replaced file, so only creations are undone."""
-        is_new = len(history) == 1 or history[-2].value is None
-        return super().can_undo(history) and is_new
+    def undo(self, device: Device) -> None:
+        """Undoes a deletion at once, because no device has to keep a replaced file for long."""
+        if keys := [key for key in self.free_keys(device) if key in self.view(device)]:
+            key = self.random.choice(keys)
+            self.put(device, key, None)
+            self.revert(device, key)
 
     def check(self, device: Device) -> None:
         self.world.eventually(lambda: device.http("wait?content&timeout=0.2"))

@@ -3,11 +3,17 @@
 copied long ago, never brings back a deleted file and never displaces a newer one."""
 
 import contextlib
+import time
 from pathlib import Path
+from typing import Any
 
 from device import Device
 from feature import Keyed
 from shell import expect, file_of, word_of
+
+
+def size_of(value: Any) -> int:
+    return int(value["size"]) if isinstance(value, dict) else len(value)
 
 
 class Folders(Keyed):
@@ -33,6 +39,9 @@ class Folders(Keyed):
             self.add(device)
         elif step == "leave --erase":
             self.added.remove(device)
+        if step in ("restore", "repair") and device.writes:  # New work needs no approval.
+            time.sleep(0.02)  # The clock of modification times lags by up to one tick.
+            self.put(device, f"new-{next(self.world.numbers)}", self.world.word())
         if step != "backup":
             self.stale.add(device)
 
@@ -75,7 +84,7 @@ class Folders(Keyed):
         expected = self.view(device)
         if device in self.stale:
             device.cli("folder sync lab --timeout 1", check=False)
-        sizes = {row["key"]: "conflict" if row["conflict"] else row["value"]["size"]
+        sizes = {row["key"]: "conflict" if row["conflict"] else size_of(row["value"])
                  for row in device.http("collections/folders/keys").rows}
         expect("the sizes in the collection", sizes,
                {key: len(file_of(word)) for key, word in expected.items()})
