@@ -108,7 +108,7 @@ meshsync_gap msy_catch_up_join_cause(const meshsync_node *node)
     if (node->simulation != NULL) {
         return MESHSYNC_GAP_NONE;
     }
-    if (fstatat(node->folder_fd, "data.mdb.damaged-1", &found, AT_SYMLINK_NOFOLLOW) == 0) {
+    if (fstatat(node->folder_fd, MSY_REPAIRED_FILE, &found, AT_SYMLINK_NOFOLLOW) == 0) {
         return MESHSYNC_GAP_REPAIRED;
     }
     return fstatat(node->folder_fd, MSY_RESTORED_FILE, &found, AT_SYMLINK_NOFOLLOW) == 0

@@ -8,6 +8,8 @@
 /* A restore adds a key to the META table, and an empty file that outlasts the store. */
 #define MSY_META_RESTORED "restored"
 #define MSY_RESTORED_FILE "restored"
+/* This empty file outlasts a store that was set aside. */
+#define MSY_REPAIRED_FILE "repaired"
 
 enum { MSY_PRIVATE_NAME_BYTES_MAX = 128 };
 

@@ -9,6 +9,7 @@
 #include "base/close_on_fork.h"
 #include "fs/fs.h"
 #include "node/node.h"
+#include "node/private_files.h"
 
 enum { ASIDE_COUNT_MAX = 1000, ASIDE_NAME_BYTES = 40 };
 
@@ -17,6 +18,18 @@ static meshsync_status aside_fail(const char *folder, const char *what, meshsync
     int errno_value = errno;
     return msy_fail_errno(error, errno_value == ENOENT ? MESHSYNC_E_NOT_FOUND : MESHSYNC_E_IO,
                           errno_value, "%.120s: %s", folder, what);
+}
+
+/* Tells later joins that the node has lost data. The folder of an index needs no mark. */
+static bool aside_mark(int folder_fd)
+{
+    struct stat found;
+    if (fstatat(folder_fd, "identity.key", &found, AT_SYMLINK_NOFOLLOW) != 0) {
+        return errno == ENOENT;
+    }
+    const int fd =
+        openat(folder_fd, MSY_REPAIRED_FILE, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    return fd >= 0 && close(fd) == 0; /* The file is empty, so the folder's sync covers it. */
 }
 
 /* Renames the store's files. Takes the lock on writer.lock first, so that a store that is open for
@@ -51,6 +64,9 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
     if (errno != ENOENT) { /* fstatat() failed for another reason, so a file with this name may
                               exist. Do not risk overwriting it. */
         return aside_fail(folder, "cannot stat data.mdb.damaged-*", error);
+    }
+    if (!aside_mark(folder_fd)) {
+        return aside_fail(folder, "cannot mark the folder as repaired", error);
     }
     if (renameat(folder_fd, "data.mdb", folder_fd, name) != 0) {
         return aside_fail(folder, "cannot move data.mdb", error);

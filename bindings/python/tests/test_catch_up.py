@@ -166,6 +166,7 @@ def test_a_returning_member_is_no_newcomer(lab, name, event):
         lab.nodes[name].close()
         (lab.folder / name / "data.mdb").write_bytes(b"x" * 65536)
         subprocess.run(["meshnode", "-d", lab.folder / name, "repair"], check=True, timeout=60)
+        (lab.folder / name / "data.mdb.damaged-1").unlink()
     else:
         lab[name].leave(erase=event == "erase")
     lab.open(name).join(lab.ticket)

@@ -47,6 +47,7 @@ static enum audit_kind describe_kind(const struct cli_context *ctx, int code)
         (cli_prints_result(ctx) && !cli_prints_secret(ctx)) ||
         describe_is(ctx, "init,doctor,survey,") ||
         (handler == cmd_tag && cmd_tag_reads(&ctx->args)) || cmd_text_reads(ctx) ||
+        (handler == cmd_space_caught_up && !cli_given(&ctx->args, CLI_OPT_ASSUME)) ||
         (describe_is(ctx, "erase,content want,") && ctx->args.argc == 1)) {
         return AUDIT_READ;
     }
