@@ -140,6 +140,7 @@ SLOW = (*SIM_LONG, "e2e/test_relay_lifecycle",
         "fault/test_damage", "fault/test_mesh_fails", "fault/test_power_loss",
         "fault/test_syscalls", "sim/test_checkpoints", "unit/folder/test_folder_model",
         "e2e/test_folder_stale", "python/test_erased_copies",
+        "python/test_journal",
         "unit/transfer/test_swarm")
 # These repeat on bulk data the code paths that shorter tests run under ASan.
 ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",

@@ -322,7 +322,7 @@ meshsync_status msy_store_iter_open(struct msy_store_txn *txn, enum msy_table ta
     opened->txn = txn;
     opened->table = table;
     opened->place = MSY_PLACE_NONE;
-    opened->checks_steps = table == MSY_TABLE_STATE;
+    opened->checks_steps = table != MSY_TABLE_LOG;
     opened->changes_count = txn->changes_count;
     *iter = opened;
     return MESHSYNC_OK;
@@ -340,18 +340,22 @@ void msy_store_skip_step_checks(struct msy_store_iter *iter)
     iter->checks_steps = false;
 }
 
-/* A caller may end its scan at a leaf, or skip it, because of the key alone. */
-static meshsync_status iter_check_leaf(struct msy_store_iter *iter, meshsync_bytes key,
-                                       meshsync_bytes value)
+/* Completes a move. A caller may end its scan at a leaf, or skip it, because of the key alone. */
+static __attribute__((noinline)) meshsync_status iter_check(struct msy_store_iter *iter,
+                                                            const meshsync_bytes *key,
+                                                            meshsync_bytes *value,
+                                                            meshsync_status status)
 {
-    return msy_store_key_is_intact(iter->txn, MSY_TABLE_STATE, &(struct msy_store_row){key, value})
-               ? MESHSYNC_OK
-               : msy_store_flag_leaf(iter->txn, key, MESHSYNC_E_STORE_CORRUPT);
+    if (status == MESHSYNC_OK && iter->table == MSY_TABLE_STATE &&
+        !msy_store_key_is_intact(iter->txn, iter->table, &(struct msy_store_row){*key, *value})) {
+        status = MESHSYNC_E_STORE_CORRUPT;
+    }
+    return store_check_read(iter->txn, iter->table, *key, value, status);
 }
 
-static inline meshsync_status iter_move(struct msy_store_iter *iter, enum msy_store_move move,
-                                        meshsync_bytes key, meshsync_bytes *found_key,
-                                        meshsync_bytes *value)
+static inline __attribute__((always_inline)) meshsync_status
+iter_move(struct msy_store_iter *iter, enum msy_store_move move, meshsync_bytes key,
+          meshsync_bytes *found_key, meshsync_bytes *value)
 {
     *found_key = (meshsync_bytes){NULL, 0};
     *value = (meshsync_bytes){NULL, 0};
@@ -361,11 +365,12 @@ static inline meshsync_status iter_move(struct msy_store_iter *iter, enum msy_st
     iter->changes_count = iter->txn->changes_count;
     meshsync_status status = iter->ops->move(iter, move, key, found_key, value);
     iter->place = status == MESHSYNC_OK ? MSY_PLACE_ENTRY : MSY_PLACE_END;
-    if (move >= MSY_MOVE_NEXT ? iter->checks_steps : iter->table == MSY_TABLE_STATE) {
-        return status == MESHSYNC_OK ? iter_check_leaf(iter, *found_key, *value)
-                                     : store_check_read(iter->txn, iter->table, key, value, status);
+    if (move < MSY_MOVE_NEXT && status == MESHSYNC_E_STORE_CORRUPT) {
+        return store_check_read(iter->txn, iter->table, key, value, status);
     }
-    return store_check_read(iter->txn, iter->table, *found_key, value, status);
+    return status == MESHSYNC_OK && move >= MSY_MOVE_NEXT && !iter->checks_steps
+               ? MESHSYNC_OK
+               : iter_check(iter, found_key, value, status);
 }
 
 /* Moves a cursor one step. A new cursor moves to the first entry when stepping forward, or to the

@@ -155,7 +155,7 @@ struct msy_store_iter {
     struct msy_store_txn *txn;       /* Borrowed: outlives the cursor. */
     enum msy_table table;
     enum msy_store_place place;
-    bool checks_steps;      /* True if the store verifies the leaves that steps return. */
+    bool checks_steps;      /* True if the store verifies the rows that steps return. */
     uint64_t changes_count; /* The transaction's changes_count at the last move. */
 };
 

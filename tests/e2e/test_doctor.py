@@ -33,6 +33,25 @@ def offline(scene, checks):
     scene.finds(a, "store-unreadable")
 
 
+def lost_journal(scene, checks):
+    a, b = scene.pair()
+
+    def loses_commits():  # An idle node flushes its journal, so this may take several attempts.
+        for i in range(6):
+            do(b, "put", "s", "c", f"k{i}", "v", "--ack", "1")
+        b.kill()
+        os.truncate(os.path.join(b.folder, "journal"), 0)
+        assert b.start(peers=[a.address()])
+        return "journal-damaged" in scene.codes(b)
+    assert until(loses_commits, SECONDS)
+    do(b, "put", "s", "c", "later", "v")
+    checks.that(converged([a, b], "s", SECONDS), "the peer returns the lost changes")
+    do(b, "space", "caught-up", "s", "--timeout", str(SECONDS))
+    b.stop()
+    scene.finds(b, "journal-damaged")
+    checks.equal(scene.codes(b), ["not-running"], "the repair clears the finding")
+
+
 def quoting(scene, checks):
     a = scene.founder()
     b = scene.member(a, "b")
@@ -184,7 +203,8 @@ def documented(checks):
 
 
 def test(checks):
-    run_scenes(checks, offline, quoting, addresses, admission, hidden_records, bad_answers)
+    run_scenes(checks, offline, lost_journal, quoting, addresses, admission, hidden_records,
+               bad_answers)
     documented(checks)
 
 

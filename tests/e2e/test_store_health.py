@@ -53,7 +53,8 @@ def shell(scene: Scene, line: str) -> None:
 
 
 def use_journal(node: Node) -> None:
-    assert until(lambda: put(node, "new").code == 0 and list(Path(node.folder).glob("journal*")),
+    assert until(lambda: put(node, "new").code == 0 and
+                 any(path.stat().st_size for path in Path(node.folder).glob("journal*")),
                  SECONDS, 0)
 
 

@@ -168,6 +168,7 @@ static bool crash_at(const struct disk *disk, int32_t cut, struct disk_random *r
     after.options.read_only = false;
     if (is_half && disk_draw(random, 4) == 0) {
         assert_int_equal(unlink(path_of(&after, TEST_JOURNAL)), 0);
+        after.options.loss = (enum msy_store_loss)(cut % 3); /* No salvage keeps half a commit. */
         assert_int_equal(msy_store_open_lmdb(&after.options, &after.store, NULL),
                          MESHSYNC_E_STORE_CORRUPT);
     } else {

@@ -131,7 +131,10 @@ def test_a_lost_end_is_reported(journal: Path, how: str) -> None:
     else:
         journal.unlink()
     assert f"lost the last {lost} commit" in cli(folder, "doctor")
-    ms.open(folder, **secret(folder)).close()
+    logged = subprocess.run([sys.executable, "-c", "import logging, meshsync; logging.basicConfig()"
+                             f"\nmeshsync.open({str(folder)!r}, **{secret(folder)}).close()"],
+                            capture_output=True, text=True, timeout=120, check=True).stderr
+    assert f"lost the last {lost} commit" in logged
     assert f"lost the last {lost} commit" in cli(folder, "doctor")
     assert repair(folder) == (lost, 0)
 

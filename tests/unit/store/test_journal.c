@@ -350,12 +350,12 @@ static void what_was_not_written_is_void(void **state)
     limit_files(3 * BLOCK);
     meshsync_status torn = write_record(world, 2, 4 * BLOCK);
     limit_files(BLOCK);
-    meshsync_status unknown = write_record(world, 2, 10);
+    meshsync_status refused = write_record(world, 2, 10);
     meshsync_status grown = write_record(world, 2, 500000);
     limit_files(RLIM_INFINITY);
     (void)signal(SIGXFSZ, before);
     assert_int_equal(torn, MESHSYNC_E_RESOURCE);
-    assert_int_equal(unknown, MESHSYNC_E_IO);
+    assert_int_equal(refused, MESHSYNC_E_RESOURCE);
     assert_int_equal(grown, MESHSYNC_E_RESOURCE);
     expect(world, COMMIT(7), 1, 1);
     assert_int_equal(write_record(world, 2, 10), MESHSYNC_OK); /* In the same place. */
