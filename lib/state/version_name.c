@@ -132,23 +132,27 @@ static meshsync_status naming_skip_merges(const struct msy_version_state *state,
                                           uint64_t *lsn, struct msy_tip *own)
 {
     const uint32_t mark = msy_store_mark(state->txn);
-    struct msy_change change;
+    struct msy_change *change = msy_new(state->alloc, sizeof *change);
     meshsync_status status = MESHSYNC_OK;
-    msy_change_init(&change, state->alloc);
+    if (change == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_change_init(change, state->alloc);
     for (uint32_t left = NAMING_RECORDS_MAX; left > 0 && *lsn > floor; left--, *lsn -= 1) {
         struct msy_record record;
         msy_store_release(state->txn, mark);
-        status = naming_read_merge(state, *lsn, &record, &change);
+        status = naming_read_merge(state, *lsn, &record, change);
         if (status != MESHSYNC_OK) {
             break;
         }
         if (own != NULL && record.space == state->space && (record.flags & MSY_RECORD_LOCAL) != 0 &&
-            change.header.heads_count < MSY_CHANGE_HEADS_MAX) {
-            *own = (struct msy_tip){.actor = change.header.actor, .seq = change.header.seq};
+            change->header.heads_count < MSY_CHANGE_HEADS_MAX) {
+            *own = (struct msy_tip){.actor = change->header.actor, .seq = change->header.seq};
             break;
         }
     }
-    msy_change_fini(&change);
+    msy_change_fini(change);
+    msy_free(state->alloc, change, sizeof *change);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
