@@ -37,7 +37,7 @@ void msy_journaled_watch_record(struct journaled_store *store)
     }
     /* A busy writer spends most of its time in the sync. If the data file was truncated meanwhile,
      * the reads that follow the commit must fail before they touch the map. */
-    (void)msy_lmdb_is_overwritten(watch_tree(store));
+    (void)msy_lmdb_is_overwritten(watch_tree(store), false);
 }
 
 static bool watch_lacks_record(const struct msy_journal *journal, uint64_t at, const uint8_t *head)
@@ -63,7 +63,7 @@ static enum msy_health watch_examine(struct journaled_store *store, bool checks_
 {
     const struct msy_journal *journal = &store->journal;
     const struct journaled_watch *watch = &store->watch;
-    if (msy_lmdb_is_overwritten(watch_tree(store))) {
+    if (msy_lmdb_is_overwritten(watch_tree(store), checks_names)) {
         return MSY_HEALTH_OVERWRITTEN;
     }
     if (checks_names && watch_is_misplaced(store)) {

@@ -52,8 +52,7 @@ static uint64_t writer_budget(const struct journaled_store *store, struct msy_st
 
 static meshsync_status writer_start(struct journaled_store *store, struct journaled_txn *txn)
 {
-    if (msy_journaled_check_lost(store, store->commits_count % JOURNALED_NAME_CHECK_COMMITS == 0 ||
-                                            !store->watch.has_last)) {
+    if (msy_journaled_check_lost(store, store->commits_count % JOURNALED_NAME_CHECK_COMMITS == 0)) {
         msy_journaled_retire(store, false);
         return MESHSYNC_E_IO;
     }
@@ -155,6 +154,9 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
     struct msy_memtable_row row;
     meshsync_status status = MESHSYNC_OK;
     bool empty = journaled_is_flushed(store);
+    if (empty && msy_journaled_check_lost(store, true)) {
+        return MESHSYNC_E_IO; /* A new series could overwrite the journal of another store. */
+    }
     if (empty && txn->bytes < JOURNALED_FILE_BYTES && store->commits_count < store->direct_count) {
         return MESHSYNC_E_RESOURCE;
     }

@@ -86,18 +86,19 @@ static void root_cover_tail(const struct msy_lmdb_store *store, uint64_t from, u
     }
 }
 
-bool msy_lmdb_is_overwritten(struct msy_lmdb_store *store)
+bool msy_lmdb_is_overwritten(struct msy_lmdb_store *store, bool checks_length)
 {
     uint8_t root[MSY_PAGE_ROOT_BYTES];
     const uint64_t own = store->own_commit, own_bytes = store->own_bytes;
     struct msy_fs_identity file = {.size = own_bytes};
-    (void)msy_fs_identify(store->data_fd, "", &file); /* A failure proves nothing. */
     /* A flush on another thread reuses the page only after it has changed own_commit. */
-    const bool differs =
-        file.size < own_bytes ||
-        (own != 0 && root_read(store, own >> 32, root) == 0 &&
-         msy_crc32c(0, root, sizeof root) != (uint32_t)own && own == store->own_commit);
-    if (differs) {
+    const bool differs = own != 0 && root_read(store, own >> 32, root) == 0 &&
+                         msy_crc32c(0, root, sizeof root) != (uint32_t)own &&
+                         own == store->own_commit;
+    if (differs || checks_length) {
+        (void)msy_fs_identify(store->data_fd, "", &file); /* A failure proves nothing. */
+    }
+    if (differs || file.size < own_bytes) {
         store->overwritten = true;
         root_cover_tail(store, file.size, own_bytes);
     }
@@ -109,7 +110,7 @@ bool msy_lmdb_is_overwritten(struct msy_lmdb_store *store)
 int msy_lmdb_root_restore(struct msy_lmdb_store *store)
 {
     const struct msy_lmdb_root *before = &store->root_before;
-    if (msy_lmdb_is_overwritten(store)) {
+    if (msy_lmdb_is_overwritten(store, true)) {
         return EIO;
     }
     if (!store->root_failed) {
@@ -160,7 +161,8 @@ int msy_lmdb_commit_checked(struct msy_lmdb_txn *txn)
     struct msy_lmdb_root *before = &store->root_before;
     uint8_t after[MSY_PAGE_ROOT_BYTES];
     before->commit = mdb_txn_id(txn->txn);
-    if (msy_lmdb_is_overwritten(store) || root_read(store, before->commit, before->bytes) != 0) {
+    if (msy_lmdb_is_overwritten(store, true) ||
+        root_read(store, before->commit, before->bytes) != 0) {
         mdb_txn_abort(txn->txn);
         return EIO;
     }
@@ -168,7 +170,7 @@ int msy_lmdb_commit_checked(struct msy_lmdb_txn *txn)
     if (result != MDB_SUCCESS) {
         return result == MSY_LMDB_ASSERTED ? result : root_handle_failure(store, result);
     }
-    if (msy_lmdb_is_overwritten(store)) { /* The previous meta page must have survived. */
+    if (msy_lmdb_is_overwritten(store, false)) { /* The previous meta page must have survived. */
         return EIO;
     }
     /* LMDB writes nothing for a transaction without changes. */

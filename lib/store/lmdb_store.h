@@ -221,8 +221,9 @@ int msy_lmdb_root_restore(struct msy_lmdb_store *store);
 void msy_lmdb_clear_panic(struct msy_lmdb_store *store);
 /* Records the data file's state after the writer has opened or changed it. */
 void msy_lmdb_remember_file(struct msy_lmdb_store *store, uint64_t commit);
-/* True if another program has changed that state. Safe on any thread, and reads no mapped page. */
-bool msy_lmdb_is_overwritten(struct msy_lmdb_store *store);
+/* True if another program has changed that state. Safe on any thread, and reads no mapped page.
+ * Without `checks_length`, it misses a truncation that spares the meta page. */
+bool msy_lmdb_is_overwritten(struct msy_lmdb_store *store, bool checks_length);
 
 /* Opens all tables in a transaction of its own. Sets *apart if the small tables have their own
  * trees. */
