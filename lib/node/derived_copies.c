@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Follows the erasures of all spaces, and deletes derived files. The file `erasures` lists the
- * handled ones. It outlives a repair, so that fetching them again spares the damaged store. */
+ * handled ones. */
 #include "node/derived_copies.h"
 
 #include <errno.h>
@@ -88,23 +88,25 @@ static int derived_remove_frozen(const meshsync_space *space, meshsync_bytes tab
     return msy_fs_each(space->node->folder_fd, "frozen", derived_visit_frozen, &frozen);
 }
 
-/* A damaged store cannot be redacted, so all of it goes. */
+/* A damaged store cannot be redacted, and may be the only copy of other data. */
 static int derived_visit_aside(void *user, int dir_fd, const char *name)
 {
-    static const char *const stems[] = {"data.mdb.damaged-", "journal.damaged-",
-                                        "journal.encrypted.damaged-"};
     meshsync_node *node = user;
-    for (size_t i = 0; i < sizeof stems / sizeof stems[0]; i++) {
-        const size_t len = strlen(stems[i]);
-        if (strncmp(name, stems[i], len) == 0 &&
-            name[len + strspn(name + len, "0123456789")] == '\0') {
-            msy_log_write(&node->log, MSY_LOG_WARN, "erasure",
-                          "deleting %.60s, which may hold erased values", name);
-            const int result = msy_fs_remove_tree(dir_fd, name);
-            return result == 0 ? msy_fs_sync_dir(dir_fd) : result;
-        }
+    (void)dir_fd;
+    if (strstr(name, ".damaged-") != NULL) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "erasure",
+                      "%.60s in the node's folder may hold erased values: save any data that you "
+                      "still need from it, and delete it",
+                      name);
     }
     return 0;
+}
+
+/* An old index of the synced folders, in contrast, holds nothing of its own. */
+static int derived_visit_index(void *user, int dir_fd, const char *name)
+{
+    (void)user;
+    return strstr(name, ".damaged-") != NULL ? msy_fs_remove_tree(dir_fd, name) : 0;
 }
 
 static meshsync_status derived_status(int result)
@@ -112,14 +114,14 @@ static meshsync_status derived_status(int result)
     return result == 0 ? MESHSYNC_OK : msy_fs_status(result);
 }
 
-static meshsync_status derived_remove_stores(const meshsync_space *space, bool with_damaged)
+static meshsync_status derived_clean_stores(const meshsync_space *space)
 {
-    static const char *const folders[] = {".", "folders"};
     meshsync_node *node = space->node;
     int result = 0;
-    /* Programs erase local spaces routinely, to discard their history. */
-    for (size_t i = 0; i < 2 && result == 0 && with_damaged && !space->local; i++) {
-        result = msy_fs_each(node->folder_fd, folders[i], derived_visit_aside, node);
+    if (!space->local) { /* Programs erase local spaces routinely, to discard their history. */
+        result = msy_fs_each(node->folder_fd, ".", derived_visit_aside, node);
+        result = result == 0 ? msy_fs_each(node->folder_fd, "folders", derived_visit_index, NULL)
+                             : result;
     }
     const meshsync_status status = msy_store_wipe_journal(node->store);
     return result != 0 ? derived_status(result) : status;
@@ -131,7 +133,7 @@ static meshsync_status derived_explain(meshsync_status status, meshsync_error *e
                ? status
                : msy_fail(error, status,
                           "copies of erased values remain in the node's folder (%s): check the "
-                          "disk, delete frozen/ and *.damaged-* there, and erase again",
+                          "disk, delete frozen/ there, and erase again",
                           meshsync_strerror(status));
 }
 
@@ -142,7 +144,7 @@ meshsync_status msy_derived_remove_space(meshsync_space *space, bool is_final,
         return MESHSYNC_OK;
     }
     const int result = space->local ? 0 : derived_remove_frozen(space, msy_bytes(NULL, 0));
-    const meshsync_status status = is_final ? derived_remove_stores(space, true) : MESHSYNC_OK;
+    const meshsync_status status = is_final ? derived_clean_stores(space) : MESHSYNC_OK;
     return derived_explain(result != 0 ? derived_status(result) : status, error);
 }
 
@@ -153,7 +155,6 @@ struct derived_round {
     size_t known_bytes;
     uint64_t lsns[2];
     bool has_new, has_finished;
-    bool has_unlisted; /* A finished erasure was not in DERIVED_LIST. */
     int failure;
 };
 
@@ -213,7 +214,6 @@ static meshsync_status derived_handle(const meshsync_space *space, const struct 
         round->failure = result != 0 ? result : round->failure;
     }
     round->has_finished = round->has_finished || erased->done;
-    round->has_unlisted = round->has_unlisted || (erased->done && !is_listed);
     round->has_new = true;
     return is_listed ? MESHSYNC_OK : msy_buf_append_be64(&round->ids, id);
 }
@@ -242,9 +242,7 @@ static void derived_sweep_space(meshsync_space *space)
     meshsync_error error;
     msy_buf_init(&round.ids, &space->node->alloc, SIZE_MAX / 2);
     meshsync_status status = derived_follow(space, &round);
-    status = status == MESHSYNC_OK && round.has_finished
-                 ? derived_remove_stores(space, round.has_unlisted)
-                 : status;
+    status = status == MESHSYNC_OK && round.has_finished ? derived_clean_stores(space) : status;
     status = status == MESHSYNC_OK ? derived_status(round.failure) : status;
     if (status == MESHSYNC_OK && round.has_new) {
         memcpy(space->derived_lsns, round.lsns, sizeof round.lsns);

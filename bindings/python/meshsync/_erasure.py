@@ -23,7 +23,7 @@ class Dependent(NamedTuple):
     """A copy that an erasure does not reach."""
 
     kind: str
-    """One of "branch", "copy", "dropped" and "profile"."""
+    """One of "branch", "copy", "dropped", "profile" and "damaged"."""
     space: str
     """The name of its space."""
     table: str

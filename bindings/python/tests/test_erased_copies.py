@@ -84,8 +84,6 @@ def derive(space):
     folder = Path(space.node.path)
     shutil.copytree(freeze(space), folder / "frozen" / f".meshsync-{'0' * 16}")  # As after a crash.
     space.files("docs").checkout("d")
-    for name in ("data.mdb.damaged-1", "journal.damaged-1"):
-        (folder / name).write_text(MARK)
     assert marked(folder) >= {"frozen", "content"}
 
 
@@ -133,15 +131,26 @@ def test_an_erasure_arrives_without_python(tmp_path, route):
 def test_a_handled_erasure_deletes_nothing_later(node, space):
     fill(space)
     space.table("people-2", {"n": int})["ann"] = {"n": 1}
-    kept = [freeze(space, "people-2"), Path(node.path, "data.mdb.damaged-1")]
+    kept = [freeze(space, "people-2")]
     with space.snapshot() as before:
         erase(space)
         assert before.freeze("people").rows == 6 and "frozen" not in marked(node.path)
     kept.append(freeze(space))
-    kept[1].touch()
     node.close()
     cli(node.path, "erase", "lab")
     assert all(path.exists() for path in kept)
+
+
+def test_a_store_that_was_set_aside_is_listed_and_kept(node, space, caplog):
+    fill(space)
+    files = [Path(node.path, name) for name in ("data.mdb.damaged-1", "journal.damaged-1")]
+    for file in files:
+        file.write_text(MARK)
+    copies = space.erase("people", "ann").copies
+    until(lambda: "data.mdb.damaged-1 in the node's folder may hold" in caplog.text)
+    assert all(file.exists() for file in files)
+    shell(*(one.command for one in copies if one.kind == "damaged"))
+    assert not any(file.exists() for file in files)
 
 
 def test_an_erasure_that_arrives_again_at_a_replaced_store(pair, tmp_path):

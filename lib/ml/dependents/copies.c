@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Searches for copies of the values that an erasure will destroy. Erasing cannot be undone, so a
  * collection that merely has the same key is not listed. */
+#include <dirent.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -475,6 +476,36 @@ static meshsync_status copies_find_profiles(struct copies *search)
     return status;
 }
 
+/* ---- Stores that a repair set aside ---- */
+
+static meshsync_status copies_report_damaged(struct msy_command *call, const char *space,
+                                             const char *collection)
+{
+    meshsync_status status = MESHSYNC_OK;
+    DIR *folder = opendir(call->options.folder);
+    if (folder == NULL) {
+        return msy_fail(call->error, MESHSYNC_E_IO, "cannot list the node's folder \"%.120s\"",
+                        call->options.folder);
+    }
+    for (const struct dirent *file; status == MESHSYNC_OK && (file = readdir(folder)) != NULL;) {
+        if (strstr(file->d_name, ".damaged-") != NULL) {
+            msy_command_raw(call, "(cd");
+            msy_command_option(call, "-- ", call->options.folder);
+            msy_command_option(call, "&& rm -f -- ", file->d_name);
+            msy_command_raw(call, ")");
+            status = msy_command_report(
+                call, (meshsync_dependent){
+                          .kind = "damaged",
+                          .space = space,
+                          .collection = collection,
+                          .reason = "a file that a repair set aside may hold the values, and also "
+                                    "data that no peer has"});
+        }
+    }
+    (void)closedir(folder);
+    return status;
+}
+
 /* ---- The search ---- */
 
 static meshsync_status copies_search(struct copies *search, const meshsync_erasure *erasure)
@@ -524,6 +555,9 @@ meshsync_status meshsync_erasure_copies(meshsync_space *space, const meshsync_er
         status = msy_ml_check_name(full.collection, "collection", error);
     }
     status = status == MESHSYNC_OK ? copies_search(search, &full) : status;
+    if (status == MESHSYNC_OK && search->call.options.folder != NULL) {
+        status = copies_report_damaged(&search->call, meshsync_space_name(space), full.collection);
+    }
     msy_ml_arena_fini(&search->arena);
     free(search->call.text);
     free(search->paths);
