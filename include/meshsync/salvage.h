@@ -3,7 +3,7 @@
  * @file salvage.h
  * @brief Recovering a node's latest commits from a damaged journal.
  *
- * Opening a node for writing corrects one flipped bit per record. If the end of the journal is lost,
+ * Opening a node for writing corrects one flipped bit per record. If the journal's end is lost,
  * the node opens without those commits, and logs a warning. Other damage makes opening fail with
  * MESHSYNC_E_STORE_CORRUPT until meshsync_salvage() is called.
  */
@@ -35,12 +35,12 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_journal_damage(
     meshsync_node *node, meshsync_journal_damage *damage, meshsync_error *error);
 
 /**
- * Keep all commits before the damage in the journal of the closed node in options->path, and give up
+ * Keep all commits before the damage in the journal of the closed node in options->path, and drop
  * the later ones. If some of those are intact, the file is first copied to journal.damaged-N. The
  * call reports all damage since the previous call, and then clears that record.
  *
  * After a loss, the node is like one that was restored from a backup: its spaces have to catch up,
- * and earlier feed cursors and context tokens are void. Peers return the lost changes that they have.
+ * and earlier feed cursors and context tokens are void. Peers return any lost changes they have.
  *
  * @retval MESHSYNC_OK               Also if there was no damage.
  * @retval MESHSYNC_E_NOT_FOUND      The folder contains no store.

@@ -32,3 +32,11 @@ meshsync_status msy_store_flush_idle(struct msy_store *base)
     (void)pthread_mutex_unlock(&store->turn);
     return is_busy ? MESHSYNC_OK : msy_store_flush(base);
 }
+
+void msy_store_share_journal(struct msy_store *base)
+{
+    struct journaled_store *store = journaled_store(base);
+    (void)pthread_mutex_lock(&store->turn);
+    msy_journaled_share_journal(store);
+    (void)pthread_mutex_unlock(&store->turn);
+}

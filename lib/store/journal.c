@@ -568,7 +568,7 @@ meshsync_status msy_journal_follow(const struct msy_journal *journal, uint64_t c
 
 /* ---- Damage ---- */
 
-/* A torn record of n bits seems to have one flipped bit with the probability n / 2^32. A record that
+/* A torn record of n bits seems to have one flipped bit with probability n / 2^32. A record that
  * is not known to have been durable is thus corrected only if it fits in a block. */
 enum { JOURNAL_GUESS_BYTES_MAX = MSY_JOURNAL_BLOCK_BYTES };
 

@@ -131,6 +131,7 @@ enum { MSY_JOURNAL_COUNT_BYTES = 20 };
 void msy_journal_count_write(int lock_fd, uint64_t base, uint64_t count);
 /* Returns 0 if there is no note for this base. */
 uint64_t msy_journal_count_read(int lock_fd, uint64_t base);
+bool msy_journal_count_exists(int lock_fd);
 void msy_journal_count_clear(int lock_fd);
 
 #endif

@@ -67,7 +67,8 @@ static meshsync_status salvage_record(struct journaled_store *store, uint64_t lo
     damage.corrected += corrected;
     damage.is_new = damage.is_new || lost > 0;
     (void)salvage_encode(&damage, value);
-    msy_put_be32(value + SALVAGE_ROW_BYTES, msy_store_checksum(row.key, value, SALVAGE_ROW_BYTES));
+    msy_put_be32(value + SALVAGE_ROW_BYTES,
+                 msy_crc32c(msy_crc32c(0, row.key.data, row.key.len), value, SALVAGE_ROW_BYTES));
     status = status == MESHSYNC_OK ? msy_journaled_replay_row(store->memtable, &row) : status;
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "recording a loss: %s", meshsync_strerror(status));

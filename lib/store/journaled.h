@@ -243,13 +243,9 @@ bool msy_journaled_check_lost(struct journaled_store *store, bool checks_names);
  * journal if that would keep a replacement from opening. */
 void msy_journaled_retire(struct journaled_store *store, bool closes);
 
-/* journal_damage.c: replays the records after the checkpoint into a writer's memtable. */
-meshsync_status msy_journaled_replay(struct journaled_store *store,
-                                     const struct msy_journal_checkpoint *checkpoint,
-                                     struct msy_journal_position *end, meshsync_error *error);
-
 /* journaled_access.c. Gives the journal the permissions of the data file, if that has changed. */
 void msy_journaled_match_access(struct journaled_store *store);
+void msy_journaled_share_journal(struct journaled_store *store);
 /* Deletes or empties the journal of a flushed store that is being closed. */
 void msy_journaled_end_journal(struct journaled_store *store);
 /* For a reader: opens the journal again, or else keeps its descriptor or asks for flushes. */

@@ -82,11 +82,9 @@ void msy_journaled_attach(struct journaled_store *store)
     }
 }
 
-void msy_store_share_journal(struct msy_store *base)
+void msy_journaled_share_journal(struct journaled_store *store)
 {
-    struct journaled_store *store = journaled_store(base);
-    (void)pthread_mutex_lock(&store->turn);
-    if (base->read_only) {
+    if (store->head.read_only) {
         store->access.is_privileged = geteuid() == 0 || geteuid() != getuid();
         msy_journaled_attach(store);
         /* No journal exists, so no commit can precede the request, unless one appears now. */
@@ -95,5 +93,4 @@ void msy_store_share_journal(struct msy_store *base)
     } else {
         access_match(store, O_RDWR | O_CREAT);
     }
-    (void)pthread_mutex_unlock(&store->turn);
 }

@@ -8,6 +8,7 @@
 
 #include "base/error.h"
 #include "store/encrypted.h"
+#include "store/journal_damage.h"
 #include "store/lmdb_store.h"
 
 /* Maximum number of times to double the memory map during recovery. This makes room for any

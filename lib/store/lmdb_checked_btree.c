@@ -529,6 +529,17 @@ int msy_tree_seek(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key,
     return tree_look(txn, table, msy_bytes(key->mv_data, key->mv_size), value, NULL);
 }
 
+int msy_tree_check_search(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, int result)
+{
+    meshsync_bytes value;
+    if ((result != MDB_SUCCESS && result != MDB_NOTFOUND) || txn->store->map == NULL ||
+        !msy_store_checks_keys(&txn->head, table)) {
+        return result;
+    }
+    const int checked = msy_tree_seek(txn, table, key, &value);
+    return checked == MDB_SUCCESS || checked == MDB_NOTFOUND ? result : MSY_LMDB_BAD_KEY;
+}
+
 meshsync_status msy_lmdb_look(struct msy_store_txn *base, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes *value, struct msy_store_neighbours *beside)
 {

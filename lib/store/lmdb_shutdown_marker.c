@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The content of the writer's lock file: the clean-shutdown marker (store/lmdb_check_file.h), or
- * else the number of durable journal records (store/journal.h). */
+/* The clean-shutdown marker, which is stored in the writer's lock file. Declared in
+ * store/lmdb_check_file.h. */
 #include <string.h>
 #include <unistd.h>
 
@@ -33,15 +33,10 @@ bool msy_lmdb_mark_read(int lock_fd, const struct msy_lmdb_file *file)
            memcmp(found, mark, sizeof mark) == 0;
 }
 
-static bool mark_is_count(int lock_fd)
-{
-    uint8_t note[MSY_JOURNAL_COUNT_BYTES + 1];
-    return pread(lock_fd, note, sizeof note, 0) == MSY_JOURNAL_COUNT_BYTES;
-}
-
 meshsync_status msy_lmdb_mark_clear(int lock_fd)
 {
-    return mark_is_count(lock_fd) || ftruncate(lock_fd, 0) == 0 ? MESHSYNC_OK : MESHSYNC_E_IO;
+    return msy_journal_count_exists(lock_fd) || ftruncate(lock_fd, 0) == 0 ? MESHSYNC_OK
+                                                                           : MESHSYNC_E_IO;
 }
 
 void msy_lmdb_mark_write(int lock_fd, const struct msy_lmdb_file *file)
@@ -50,30 +45,5 @@ void msy_lmdb_mark_write(int lock_fd, const struct msy_lmdb_file *file)
     mark_make(file, mark);
     if (pwrite(lock_fd, mark, sizeof mark, 0) != (ssize_t)sizeof mark) {
         (void)ftruncate(lock_fd, 0); /* If this fails too, a partial marker never matches. */
-    }
-}
-
-void msy_journal_count_write(int lock_fd, uint64_t base, uint64_t count)
-{
-    uint8_t note[MSY_JOURNAL_COUNT_BYTES];
-    msy_put_be64(note, base);
-    msy_put_be64(note + 8, count);
-    msy_put_be32(note + 16, msy_crc32c(0, note, 16));
-    (void)!pwrite(lock_fd, note, sizeof note, 0); /* An older note is still a lower bound. */
-}
-
-uint64_t msy_journal_count_read(int lock_fd, uint64_t base)
-{
-    uint8_t note[MSY_JOURNAL_COUNT_BYTES];
-    return lock_fd >= 0 && pread(lock_fd, note, sizeof note, 0) == (ssize_t)sizeof note &&
-                   msy_get_be64(note) == base && msy_get_be32(note + 16) == msy_crc32c(0, note, 16)
-               ? msy_get_be64(note + 8)
-               : 0;
-}
-
-void msy_journal_count_clear(int lock_fd)
-{
-    if (mark_is_count(lock_fd)) {
-        (void)!ftruncate(lock_fd, 1); /* An empty file would suggest a new folder. */
     }
 }

@@ -7,46 +7,22 @@
 
 #include "base/buf.h"
 
-enum { ROW_PREFIX_BYTES = 4 };
-
-static void row_head(uint8_t head[MSY_ROW_HEAD_BYTES], enum msy_table table, const void *key,
-                     size_t len)
-{
-    memset(head, 0, ROW_PREFIX_BYTES);
-    if (len > 0) {
-        memcpy(head, key, len < ROW_PREFIX_BYTES ? len : ROW_PREFIX_BYTES);
-    }
-    head[ROW_PREFIX_BYTES] = (uint8_t)table;
-}
-
 MDB_val msy_row_key(uint8_t out[MSY_ROW_KEY_BYTES_MAX], enum msy_table table, meshsync_bytes key)
 {
     /* A seek key may be longer than any stored key. Truncating it does not change the result. */
     size_t room = MSY_ROW_KEY_BYTES_MAX - MSY_ROW_HEAD_BYTES;
     size_t len = key.len < room ? key.len : room;
-    row_head(out, table, key.data, key.len);
+    msy_row_head(out, table, key.data, key.len);
     if (len > 0) {
         memcpy(out + MSY_ROW_HEAD_BYTES, key.data, len);
     }
     return (MDB_val){MSY_ROW_HEAD_BYTES + len, out};
 }
 
-enum msy_table msy_row_table(meshsync_bytes key)
-{
-    uint8_t head[MSY_ROW_HEAD_BYTES];
-    if (key.len <= MSY_ROW_HEAD_BYTES || key.data[ROW_PREFIX_BYTES] >= MSY_TABLE_COUNT) {
-        return MSY_TABLE_COUNT;
-    }
-    enum msy_table table = (enum msy_table)key.data[ROW_PREFIX_BYTES];
-    row_head(head, table, key.data + MSY_ROW_HEAD_BYTES, key.len - MSY_ROW_HEAD_BYTES);
-    return msy_table_is_small(table) && memcmp(head, key.data, sizeof head) == 0 ? table
-                                                                                 : MSY_TABLE_COUNT;
-}
-
 static bool row_is_of(const MDB_val *key, enum msy_table table)
 {
     return key->mv_size > MSY_ROW_HEAD_BYTES &&
-           ((const uint8_t *)key->mv_data)[ROW_PREFIX_BYTES] == (uint8_t)table;
+           ((const uint8_t *)key->mv_data)[MSY_ROW_PREFIX_BYTES] == (uint8_t)table;
 }
 
 /* `key` is a row of another table. Computes the next position after `key` where a row of `table`
@@ -55,8 +31,9 @@ static bool row_head_after(const MDB_val *key, enum msy_table table,
                            uint8_t head[MSY_ROW_HEAD_BYTES])
 {
     const uint8_t *bytes = key->mv_data;
-    bool passed = key->mv_size > ROW_PREFIX_BYTES && bytes[ROW_PREFIX_BYTES] > (uint8_t)table;
-    row_head(head, table, bytes, key->mv_size);
+    bool passed =
+        key->mv_size > MSY_ROW_PREFIX_BYTES && bytes[MSY_ROW_PREFIX_BYTES] > (uint8_t)table;
+    msy_row_head(head, table, bytes, key->mv_size);
     uint32_t prefix = msy_get_be32(head);
     if (passed && prefix == UINT32_MAX) {
         return false;

@@ -287,7 +287,7 @@ void msy_tree_map(struct msy_lmdb_store *store);
 /* Reads the root page of a snapshot that just began. */
 int msy_tree_begin(struct msy_lmdb_txn *txn);
 
-/* damaged_keys.c. Verifies the key of the row at `way`. */
+/* Verifies the key of the row at `way`. */
 int msy_tree_check_key(struct msy_lmdb_txn *txn, const struct msy_lmdb_position *way,
                        const struct msy_store_row *row);
 /* Repeats a search in the committed tree with all checks. Returns `result` if they pass. */

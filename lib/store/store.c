@@ -33,7 +33,7 @@ static bool store_has_checksums(const struct msy_store_txn *txn, enum msy_table 
     return txn->checksummed && table != MSY_TABLE_LOG && table != MSY_TABLE_STATE;
 }
 
-uint32_t msy_store_checksum(meshsync_bytes key, const uint8_t *value, size_t len)
+static uint32_t store_checksum(meshsync_bytes key, const uint8_t *value, size_t len)
 {
     return msy_crc32c(msy_crc32c(0, key.data, key.len), value, len);
 }
@@ -54,8 +54,7 @@ static meshsync_status store_verify(struct msy_store_txn *txn, meshsync_bytes ke
         }
         msy_store_prefetch(*value);
     }
-    if (msy_get_be32(value->data + value->len) !=
-        msy_store_checksum(key, value->data, value->len)) {
+    if (msy_get_be32(value->data + value->len) != store_checksum(key, value->data, value->len)) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     if (large && txn->mode == MSY_TXN_WRITE) {
@@ -162,6 +161,14 @@ void msy_store_allow_interrupt(struct msy_store_txn *txn)
     txn->until_poll = STORE_POLL_READS;
 }
 
+bool msy_store_accept_damage(struct msy_store_txn *txn, bool accepts)
+{
+    const bool accepted = txn->checked_tables == 0;
+    txn->checked_tables = accepts ? 0 : txn->store->checked_tables;
+    msy_store_on_disk(txn)->checked_tables = txn->checked_tables;
+    return accepted;
+}
+
 void msy_store_fail(struct msy_store_txn *txn, meshsync_status status)
 {
     txn->failed = txn->failed == MESHSYNC_OK ? status : txn->failed;
@@ -265,7 +272,7 @@ meshsync_status msy_store_put_parts(struct msy_store_txn *txn, enum msy_table ta
         memcpy(buffer + head.len, tail.data, tail.len);
     }
     if (status == MESHSYNC_OK && checksummed) {
-        msy_put_be32(buffer + len, msy_store_checksum(key, buffer, len));
+        msy_put_be32(buffer + len, store_checksum(key, buffer, len));
     }
     return status;
 }

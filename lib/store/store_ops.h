@@ -114,7 +114,7 @@ struct msy_store {
     bool encrypted;
     bool suspect;     /* True if the file may be corrupt. */
     bool checksummed; /* True if values outside LOG and STATE end with a checksum. */
-    /* A bit for each table whose keys msy_store_key_is_intact() checks, and one for the main tree. */
+    /* A bit for each table whose keys are verified, and one for the main tree. */
     uint32_t checked_tables;
     _Atomic uint32_t forked;    /* enum msy_store_has: whether an actor's history has forked. */
     _Atomic uint32_t excluded;  /* enum msy_store_has: whether any change is excluded. */
@@ -158,8 +158,6 @@ struct msy_store_iter {
     bool checks_steps;      /* True if the store verifies the rows that steps return. */
     uint64_t changes_count; /* The transaction's changes_count at the last move. */
 };
-
-uint32_t msy_store_checksum(meshsync_bytes key, const uint8_t *value, size_t len);
 
 static inline bool msy_store_checks_keys(const struct msy_store_txn *txn, unsigned table)
 {

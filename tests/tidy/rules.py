@@ -44,11 +44,11 @@ MAY_INCLUDE = {
     "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "fs"),
     "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h",
              "replica/step.h", "store/background_flush.h", "store/deferred_commit.h",
-             "store/journal_wipe.h",
+             "store/journal_wipe.h", "store/journal_damage.h",
              "store/replayed_rows.h", "store/health.h", "outlook/outlook.h", "fs"),
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
             "state/rules_filter.h", "node/key_rotation.h", "node/private_files.h", "node/sampler.h",
-            "node/protection.h", "net/net.h", "node/node.h", "node/files_hooks.h",
+            "node/protection.h", "node/salvage.h", "net/net.h", "node/node.h", "node/files_hooks.h",
             "node/courier_hooks.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "system", "node", "api"),

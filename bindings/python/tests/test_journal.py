@@ -139,6 +139,11 @@ def test_a_lost_end_is_reported(journal: Path, how: str) -> None:
     assert repair(folder) == (lost, 0)
 
 
+def test_the_stored_count_of_records(journal: Path) -> None:
+    note = (journal.parent / "writer.lock").read_bytes()
+    assert note[:-4] == journal.read_bytes()[16:24] + struct.pack(">Q", len(records(journal)))
+
+
 def preload(folder: Path, source: str) -> str:
     library = str(folder.with_name("preload.so"))
     subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-o", library, "-"], input=source, text=True,
