@@ -164,7 +164,7 @@ def undo(world: World) -> None:
 def erasure(world: World) -> None:
     device = world.pick(lambda device: device.manages)
     world.begin("erasure", device)
-    world.has_snapshots = world.is_erasing = True
+    world.has_snapshots = True
     for feature in world.features:
         feature.erase(device)
 

@@ -68,6 +68,8 @@ def inspect_stores(world: World) -> None:
     """Every store passes verification, and holds neither erased nor unencrypted values."""
     world.say("inspect the stores")
     erased = [fact.value for fact in world.model.facts if fact.erased_by and fact.value]
+    if erased:  # The command fails until the administrators have acknowledged the erasures.
+        world.eventually(lambda: [device.cli("erase lab") for device in world.devices])
     for device in world.devices:
         device.stop()
         device.cli("verify lab")

@@ -31,7 +31,6 @@ class World:
         self.group: list[Device] = []  # The devices of the latest sync.
         self.recovery_key = ""
         self.has_snapshots = False  # Whether any device may lack history.
-        self.is_erasing = False  # Whether an erasure may still await acknowledgements.
         self.unchecked: list[tuple[Feature, str, Device]] = []
         self.covered: set[tuple[str, str]] = set()
 
@@ -128,9 +127,6 @@ class World:
             fact.synced = True
         for device in group:
             device.knows = set(known)
-        if self.is_erasing and len(group) == len(self.devices):
-            self.eventually(lambda: [device.cli("erase lab") for device in group])
-            self.is_erasing = False
         for feature, device in itertools.product(self.features, group):
             feature.settle(device)
         self._converge()
