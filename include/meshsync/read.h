@@ -198,8 +198,8 @@ typedef struct meshsync_snapshot_info {
  * transaction's uncommitted writes.
  *
  * More than ten heads are merged as by meshsync_space_version(). If the space has changed since the
- * snapshot was opened, other nodes can then wait for the version, but refuse to read at it. To avoid
- * that, call meshsync_space_version() just before opening the snapshot.
+ * snapshot was opened, other nodes can then wait for the version, but refuse to read at it. To
+ * avoid that, call meshsync_space_version() just before opening the snapshot.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_UNSUPPORTED  The snapshot shows an earlier version, for which no digest is

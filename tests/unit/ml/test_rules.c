@@ -196,8 +196,11 @@ static void counting_close(void *checker)
 static void test_each_version_is_compiled_once(void **state)
 {
     int opened = 0;
-    const meshsync_validator validator = {sizeof validator, &opened, counting_open,
-                                          counting_check,   NULL,    counting_close};
+    const meshsync_validator validator = {.size = sizeof validator,
+                                          .user = &opened,
+                                          .open = counting_open,
+                                          .check = counting_check,
+                                          .close = counting_close};
     meshsync_snapshot *snapshot = NULL;
     uint64_t keys = 0;
     char text[16];
