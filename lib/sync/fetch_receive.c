@@ -144,6 +144,18 @@ static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_m
     return status;
 }
 
+/* Unlike `newcomer`, this covers a founder that joins again, and a restart during the sync. */
+static bool intake_is_initial(struct msy_mesh *mesh, const struct msy_mesh_space *space)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_history_gap gap;
+    const bool is_initial =
+        space->incomplete && msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK &&
+        msy_gap_read(txn, space->id, &gap) == MESHSYNC_OK && (gap.flags & MSY_GAP_HAS_DATA) == 0;
+    msy_store_abort(txn);
+    return is_initial;
+}
+
 /* Returns true if we accept redacted changes from the peer. It must have the delete permission,
  * unless this node is still in its initial sync. A node with an old ticket is admitted long before
  * it receives the current permissions. A refusal is no protocol violation, because either side may
@@ -151,7 +163,8 @@ static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_m
 static bool intake_trusts(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           struct msy_channel *channel, const struct msy_mesh_space *space)
 {
-    if (space->newcomer || msy_space_trusts(mesh, NULL, space, link->device)) {
+    if (space->newcomer || msy_space_trusts(mesh, NULL, space, link->device) ||
+        intake_is_initial(mesh, space)) {
         return true;
     }
     if (!channel->fetch->dropped && channel->fetch->gap.count == 0) {
