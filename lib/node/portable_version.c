@@ -31,7 +31,8 @@ static bool portable_merge(meshsync_space *space, meshsync_token *commit)
     meshsync_error error;
     struct msy_intent intent = {.type = MSY_INTENT_DELETE, .path.data = path};
     (void)msy_path_append(path, &intent.path.len, sizeof path, msy_key_name("merge"));
-    return !space->node->read_only && msy_node_may_block(space->node, false, NULL) == MESHSYNC_OK &&
+    return (!space->node->read_only || space->node->client != NULL) &&
+           msy_node_may_block(space->node, false, NULL) == MESHSYNC_OK &&
            msy_admin_write(space, &intent, commit, &error) == MESHSYNC_OK;
 }
 

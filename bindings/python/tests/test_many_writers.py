@@ -6,6 +6,8 @@ import contextlib
 import itertools
 import os
 import random
+import subprocess
+import sys
 
 import pytest
 
@@ -129,3 +131,15 @@ def test_nodes_that_poll_their_versions_stop_merging(fleet):
     devices[0].node.apply_bundle(fleet.write(1)[0])
     assert rows_at(devices[0], merged[0]) == 13
     assert rows_at(devices[0], devices[0].version) == 14
+
+
+def test_the_version_of_a_client_is_portable(fleet):
+    other = fleet.device()
+    fleet.write(11)
+    program = "import meshsync, sys; print(meshsync.open(sys.argv[1], client=True)" \
+              ".space(sys.argv[2]).version, end='')"
+    version = subprocess.check_output(
+        [sys.executable, "-c", program, fleet.hub.node.path, fleet.hub.name], text=True,
+        timeout=120)
+    other.node.apply_bundle(fleet.bundle(fleet.hub))
+    assert rows_at(other, version) == 12
