@@ -188,8 +188,20 @@ static meshsync_status dispatch_open(struct cli_context *ctx, meshsync_error *er
     return status;
 }
 
+/* Only a running node prints the library's log, which has this warning. */
+static void dispatch_warn_of_loss(struct cli_context *ctx)
+{
+    meshsync_journal_damage damage = {.size = sizeof damage};
+    if (ctx->node != NULL &&
+        meshsync_node_journal_damage(ctx->node, &damage, NULL) == MESHSYNC_OK &&
+        damage.lost_count > 0) {
+        cli_warn(ctx, "%s; run 'meshnode repair'", damage.message);
+    }
+}
+
 static int dispatch_on_store(struct cli_context *ctx)
 {
+    dispatch_warn_of_loss(ctx);
     int code = cli_run(ctx);
     audit_direct(ctx, code);
     if (ctx->node != NULL && !dispatch_reads(ctx) && code == CLI_EXIT_DONE) {

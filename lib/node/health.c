@@ -2,10 +2,14 @@
 /* Combines the health of a node's stores. A client asks the folder's owner. */
 #include "node/health.h"
 
+#include <errno.h>
+
+#include "fs/identity.h"
 #include "node/common.h"
 #include "node/files_hooks.h"
 #include "node/relay_hooks.h"
 #include "node/share_client.h"
+#include "secure/keyring.h"
 #include "system/clock.h"
 
 /* A disk that fails for this long has probably been detached or remounted read-only. */
@@ -28,6 +32,22 @@ static enum msy_health health_worst(meshsync_node *node, meshsync_error *error)
     return parts[worst].health;
 }
 
+/* The probes must not ask for a restart, because the process may have the last copy of the keys. */
+static void health_watch_key(meshsync_node *node)
+{
+    static const char text[] =
+        MSY_KEY_FILE_NAME " is missing, so the node cannot start again: put the file back, or sync "
+                          "or export the data before you stop the node";
+    struct msy_fs_identity file;
+    const bool lacks_key = node->simulation == NULL &&
+                           msy_fs_identify(node->folder_fd, MSY_KEY_FILE_NAME, &file) == ENOENT;
+    if (lacks_key && !node->health.lacks_key) {
+        msy_log_write(&node->log, MSY_LOG_ERROR, "node", "%s", text);
+        msy_node_notice(node, MESHSYNC_EVENT_ALARM, 0, NULL, text);
+    }
+    node->health.lacks_key = lacks_key;
+}
+
 void msy_node_watch_health(meshsync_node *node)
 {
     struct msy_node_health *state = &node->health;
@@ -39,6 +59,9 @@ void msy_node_watch_health(meshsync_node *node)
     const enum msy_health health = health_worst(node, &error);
     if (msy_health_is_lost(health) && msy_node_check_folder(node, NULL) != MESHSYNC_OK) {
         msy_addrfile_abandon(node->remember);
+    }
+    if (health == MSY_HEALTH_GOOD) {
+        health_watch_key(node);
     }
     if (health == state->reported) {
         return;

@@ -8,6 +8,7 @@ import shutil
 import struct
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -130,6 +131,7 @@ def test_a_lost_end_is_reported(journal: Path, how: str) -> None:
         os.truncate(journal, records(journal)[-2])
     else:
         journal.unlink()
+    assert f"lost the last {lost} commit" in cli(folder, "get", "s", "t", f"k{ROWS - 1}")
     assert f"lost the last {lost} commit" in cli(folder, "doctor")
     logged = subprocess.run([sys.executable, "-c", "import logging, meshsync; logging.basicConfig()"
                              f"\nmeshsync.open({str(folder)!r}, **{secret(folder)}).close()"],
@@ -219,3 +221,12 @@ def test_permissions_follow_the_data_file(tmp_path: Path) -> None:
             change()
             write(node, value)
             assert access(tmp_path / "journal") == access(data)
+
+
+def test_a_deleted_key_raises_an_alarm(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    with ms.open(tmp_path / "node", network=False):
+        (tmp_path / "node" / "identity.key").unlink()
+        deadline = time.monotonic() + 120
+        while "identity.key is missing" not in caplog.text:
+            assert time.monotonic() < deadline
+            time.sleep(0.1)
