@@ -11,6 +11,7 @@
 
 #include "fs/fs.h"
 #include "fs/tree.h"
+#include "node/share_client.h"
 #include "store/journal_wipe.h"
 
 #define DERIVED_LIST "erasures"
@@ -269,5 +270,11 @@ void msy_derived_sweep(meshsync_node *node)
 
 meshsync_status msy_derived_check(meshsync_space *space, meshsync_error *error)
 {
+    if (space->node->client != NULL) {
+        struct msy_client_call call = {
+            .request = {.code = MSY_SHARE_CHECK, .space = space->number}};
+        const meshsync_status status = msy_client_call(space->node, &call, error);
+        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status; /* An owner of release 0.3. */
+    }
     return derived_explain((meshsync_status)atomic_load(&space->derived_status), error);
 }

@@ -13,6 +13,7 @@
 #include "node/catch_up.h"
 #include "node/compact_driver.h"
 #include "node/courier_hooks.h"
+#include "node/derived_copies.h"
 #include "node/files_hooks.h"
 #include "node/node_stats.h"
 #include "node/node_status.h"
@@ -212,6 +213,16 @@ static meshsync_status call_join(struct call *call)
     msy_wipe(ticket, MESHSYNC_TICKET_TEXT_BYTES_MAX);
     msy_free(&call->node->alloc, ticket, MESHSYNC_TICKET_TEXT_BYTES_MAX);
     return status;
+}
+
+static meshsync_status call_check(struct call *call)
+{
+    meshsync_space *space = NULL;
+    if (call->request->space == 0) {
+        return msy_node_check_health(call->node, &call->error);
+    }
+    const meshsync_status status = call_space(call, &space);
+    return status == MESHSYNC_OK ? msy_derived_check(space, &call->error) : status;
 }
 
 static meshsync_status call_leave(struct call *call)
@@ -478,7 +489,7 @@ static meshsync_status call_dispatch(struct call *call)
     case MSY_SHARE_MEMBER_AT:
     case MSY_SHARE_LISTEN_AT: return call_query(call);
     case MSY_SHARE_DIAL: return call_dial(call);
-    case MSY_SHARE_CHECK: return msy_node_check_health(call->node, &call->error);
+    case MSY_SHARE_CHECK: return call_check(call);
     case MSY_SHARE_METER: return call_meter(call);
     case MSY_SHARE_ROUND: return call_round(call);
     case MSY_SHARE_BACKUP: return call_backup(call);

@@ -288,6 +288,58 @@ def test_renamed_files_and_profiles(node, space, compacted):
     assert_clean(node.path)
 
 
+@pytest.mark.parametrize("event", ["delete", "compact", "drop profiles", "drop people"])
+def test_earlier_profiles(node, space, event):
+    space.table("people", {"address": str})["ann"] = {"address": MARK}
+    fleet = node.space("fleet")
+    fleet.table("profiles")["paris"] = bytes(space.profile("people"))
+    fleet.tag("v1")
+    if event == "drop people":
+        space.drop("people")
+    elif event == "drop profiles":
+        fleet.drop("profiles")
+    else:
+        del fleet.table("profiles")["paris"]
+    if event == "compact":
+        fleet.compact()
+    (copy,) = space.erase("people", "ann").copies
+    node.close()
+    shell(copy.command)
+    assert_clean(node.path)
+
+
+def test_a_long_path(node, space):
+    path = "directory/" * 60 + "ann"
+    space.files("docs").write(path, MARK.encode() * 1000)
+    node.close()
+    cli(node.path, "erase", "lab", "docs", path)
+    assert_clean(node.path)
+
+
+def test_a_client_learns_of_remaining_copies(node, space):
+    fill(space)
+    node.close()
+    folder = Path(node.path)
+    with daemon(folder), ms.open(folder, client=True) as client:
+        (folder / "erasures").mkdir()
+        with pytest.raises(ms.Error, match="copies of erased values remain"):
+            client.space("lab").erase("people", "ann")
+        (folder / "erasures").rmdir()
+        client.space("lab").erase("people", "ann")
+
+
+def test_the_founder_rejoins_from_a_later_member(tmp_path):
+    with ms.open(tmp_path / "member", listen="127.0.0.1:0") as member:
+        with ms.open(tmp_path / "founder", listen="127.0.0.1:0") as founder:
+            space = founder.space("lab")
+            space.table("people").update({"ann": MARK, "bob": "kept"})
+            space.erase("people", "ann")
+            ticket = member.join(space.invite(), wait=120).invite()
+        cli(founder.path, "space", "leave", "lab", "--erase")
+        with ms.open(founder.path) as founder:
+            assert dict(founder.join(ticket, wait=60).table("people")) == {"bob": "kept"}
+
+
 def test_dead_letters(node, space, tmp_path):
     space.table("people", {"age": int}, key={"id": "i8"})
     node.close()

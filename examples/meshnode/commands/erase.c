@@ -150,6 +150,16 @@ static int erase_hex(struct cli_context *ctx, size_t count, char **argv)
     return code;
 }
 
+/* A file with a long path is stored under a shorter key. */
+static void erase_long_path(const char *text, struct table_key *key)
+{
+    size_t len = 0;
+    if (key->bytes.len > MESHSYNC_FILE_KEY_BYTES_MAX && strchr(text, '/') != NULL &&
+        meshsync_file_key(text, key->room, &len, NULL) == MESHSYNC_OK) {
+        key->bytes = (meshsync_bytes){key->room, len};
+    }
+}
+
 /* Erases every combination of a key and a field path. */
 static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
                       const struct field_path *fields, size_t fields_count)
@@ -172,6 +182,7 @@ static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
     int code = allocated ? find_space(ctx, argv[0], &space) : no_memory(ctx);
     for (size_t i = 0; allocated && i < keys_count && code == CLI_EXIT_DONE; i++) {
         code = key_argument(ctx, argv[1], argv[2 + i], KEY_WHOLE, &keys[i]);
+        erase_long_path(argv[2 + i], &keys[i]);
     }
     meshsync_bytes *own = parts;
     for (size_t i = 0; i < count && allocated; i++) {

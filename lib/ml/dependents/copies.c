@@ -47,7 +47,7 @@ struct copies {
     size_t hashes_count, hashes_capacity;
     struct copies_hit *hits;
     size_t hits_count, hits_capacity;
-    bool has_files, has_dropped;
+    bool has_files, has_dropped, has_profile;
     meshsync_table_info table;
     size_t gap;
     size_t sample_len;
@@ -72,11 +72,11 @@ static meshsync_status copies_list(struct copies *search, meshsync_space *space)
     return msy_versions_ended(status);
 }
 
-/* Call it only while the list has the erased space alone. */
-static struct copies_collection *copies_named(const struct copies *search, const char *name)
+static struct copies_collection *copies_named(const struct copies *search,
+                                              const meshsync_space *space, const char *name)
 {
     struct copies_collection *one = search->all;
-    while (one != NULL && strcmp(one->info.name, name) != 0) {
+    while (one != NULL && (one->space != space || strcmp(one->info.name, name) != 0)) {
         one = one->next;
     }
     return one;
@@ -92,8 +92,8 @@ static struct copies_collection *copies_family(struct copies_collection *one)
 
 static void copies_relate(const struct copies *search, const char *name, const char *source_name)
 {
-    struct copies_collection *branch = copies_named(search, name);
-    struct copies_collection *source = copies_named(search, source_name);
+    struct copies_collection *branch = copies_named(search, search->erased->space, name);
+    struct copies_collection *source = copies_named(search, search->erased->space, source_name);
     if (branch != NULL && source != NULL && copies_family(branch) != copies_family(source)) {
         copies_family(branch)->family = copies_family(source);
         branch->source = source;
@@ -246,7 +246,7 @@ static const char *copies_explain(const struct copies *search, const struct copi
         text = "has or had the same file or value";
     } else if (hit->kind == COPIES_PROFILE) {
         kind = "profile";
-        text = "has a profile of the same columns, which may contain the values";
+        text = "has or had a profile of the same columns, which may contain the values";
     } else if ((one->info.dropped || erased->info.dropped) && one->info.compacted) {
         kind = "dropped";
         text = "has the same key, and the compacted history cannot rule out a deleted branch";
@@ -386,10 +386,11 @@ static meshsync_status copies_visit_file(const struct msy_versions *at, meshsync
                : MESHSYNC_OK;
 }
 
-static meshsync_status copies_find_files(struct copies *search)
+/* Visits the values in the history of one collection, or of the whole space if `only` is NULL. */
+static meshsync_status copies_read_history(struct msy_versions at, const char *only)
 {
-    const meshsync_feed_options from_start = {.size = sizeof from_start};
-    struct msy_versions at = copies_walk(search, search->erased);
+    const meshsync_feed_options from_start = {.size = sizeof from_start, .collection = only};
+    const struct copies *search = at.user;
     meshsync_event event = {.size = sizeof event};
     meshsync_feed *feed = NULL;
     meshsync_status status = meshsync_feed_open(at.space, &from_start, &feed, search->call.error);
@@ -397,15 +398,21 @@ static meshsync_status copies_find_files(struct copies *search)
         const struct copies_collection *one = NULL;
         status = meshsync_feed_next(feed, 0, &event, search->call.error);
         if (status == MESHSYNC_OK && event.type == MESHSYNC_EVENT_PUT &&
-            (one = copies_named(search, event.collection)) != NULL) {
+            (one = copies_named(search, at.space, event.collection)) != NULL) {
             at.collection = &one->info;
-            status = copies_visit_file(&at, event.key, &event.value);
+            status = at.visit(&at, event.key, &event.value);
         }
         status = status == MESHSYNC_OK && i == 0 ? msy_versions_poll(&search->call) : status;
     }
     meshsync_feed_close(feed);
-    status = status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : msy_versions_ended(status);
+    return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : msy_versions_ended(status);
+}
+
+static meshsync_status copies_find_files(struct copies *search)
+{
+    struct msy_versions at = copies_walk(search, search->erased);
     at.visit = copies_visit_file;
+    meshsync_status status = copies_read_history(at, NULL);
     for (const struct copies_collection *one = search->all; one != NULL && status == MESHSYNC_OK;
          one = one->next) {
         at.collection = &one->info;
@@ -424,6 +431,9 @@ static bool copies_has_column(const struct copies *search, const char *name)
             return true;
         }
     }
+    if (search->erased->info.dropped) { /* The names of its columns are gone. */
+        return search->sample_len > 0;
+    }
     return table->columns_count == 0 &&
            memmem(search->sample, search->sample_len, name, strlen(name)) != NULL;
 }
@@ -435,10 +445,10 @@ static meshsync_status copies_visit_profile(const struct msy_versions *at, meshs
     struct copies *search = at->user;
     meshsync_profile *profile = NULL;
     const char *name = NULL;
-    search->gap = copies_is_profile(value) ? 0 : search->gap + 1;
-    if (search->gap > 0) {
-        return search->gap < COPIES_PROFILE_GAP ? MESHSYNC_OK : MESHSYNC_E_END;
+    if (!copies_is_profile(value)) {
+        return MESHSYNC_OK;
     }
+    search->has_profile = true;
     const meshsync_status status = meshsync_profile_unpack(value->bytes, &profile, NULL);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NO_MEMORY ? msy_ml_no_memory(search->call.error) : MESHSYNC_OK;
@@ -449,6 +459,44 @@ static meshsync_status copies_visit_profile(const struct msy_versions *at, meshs
     }
     meshsync_profile_free(profile);
     return shares ? copies_add(at, key, COPIES_PROFILE) : MESHSYNC_OK;
+}
+
+static meshsync_status copies_visit_current(const struct msy_versions *at, meshsync_bytes key,
+                                            const meshsync_value *value)
+{
+    struct copies *search = at->user;
+    search->gap = copies_is_profile(value) ? 0 : search->gap + 1;
+    return search->gap < COPIES_PROFILE_GAP ? copies_visit_profile(at, key, value) : MESHSYNC_E_END;
+}
+
+/* Reading the history is slow, so it takes a collection that has a profile, or no value at all. */
+static meshsync_status copies_find_profiles_in(struct copies *search, meshsync_space *space)
+{
+    struct msy_versions at = {.call = &search->call, .space = space, .user = search};
+    const char *suspect = NULL;
+    size_t suspects_count = 0;
+    meshsync_status status = MESHSYNC_OK;
+    for (const struct copies_collection *one = search->all; one != NULL && status == MESHSYNC_OK;
+         one = one->next) {
+        if (one->space != space) {
+            continue;
+        }
+        at.collection = &one->info;
+        at.visit = copies_visit_current;
+        search->gap = 0;
+        search->has_profile = false;
+        status = one->info.dropped ? MESHSYNC_OK : msy_versions_at(&at, NULL);
+        if (status == MESHSYNC_OK && (search->has_profile || search->gap == 0)) {
+            suspect = one->info.name;
+            suspects_count++;
+            search->gap = 0;
+            status = msy_versions_retained(&at);
+        }
+    }
+    at.visit = copies_visit_profile;
+    return status == MESHSYNC_OK && suspects_count > 0
+               ? copies_read_history(at, suspects_count == 1 ? suspect : NULL)
+               : status;
 }
 
 /* Profiles are usually published in another space. */
@@ -463,17 +511,10 @@ static meshsync_status copies_find_profiles(struct copies *search)
     for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
         status = meshsync_space_at(meshsync_space_node(own), i, &space);
         status = status == MESHSYNC_OK && space != own ? copies_list(search, space) : status;
-    }
-    status = msy_versions_ended(status);
-    for (const struct copies_collection *one = search->all; one != NULL && status == MESHSYNC_OK;
-         one = one->next) {
-        struct msy_versions at = copies_walk(search, one);
-        at.visit = copies_visit_profile;
-        search->gap = 0;
-        status = one->info.dropped ? MESHSYNC_OK : msy_versions_at(&at, NULL);
+        status = status == MESHSYNC_OK ? copies_find_profiles_in(search, space) : status;
     }
     meshsync_table_close(table);
-    return status;
+    return msy_versions_ended(status);
 }
 
 /* ---- Stores that a repair set aside ---- */
@@ -508,10 +549,11 @@ static meshsync_status copies_report_damaged(struct msy_command *call, const cha
 
 /* ---- The search ---- */
 
-static meshsync_status copies_search(struct copies *search, const meshsync_erasure *erasure)
+static meshsync_status copies_search(struct copies *search, const meshsync_space *space,
+                                     const meshsync_erasure *erasure)
 {
     meshsync_error *error = search->call.error;
-    search->erased = copies_named(search, erasure->collection);
+    search->erased = copies_named(search, space, erasure->collection);
     if (search->erased == NULL) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no register or map \"%s\"",
                         erasure->collection);
@@ -554,7 +596,7 @@ meshsync_status meshsync_erasure_copies(meshsync_space *space, const meshsync_er
     if (status == MESHSYNC_OK) {
         status = msy_ml_check_name(full.collection, "collection", error);
     }
-    status = status == MESHSYNC_OK ? copies_search(search, &full) : status;
+    status = status == MESHSYNC_OK ? copies_search(search, space, &full) : status;
     if (status == MESHSYNC_OK && search->call.options.folder != NULL) {
         status = copies_report_damaged(&search->call, meshsync_space_name(space), full.collection);
     }
