@@ -54,6 +54,9 @@ REWORDED = {
          'relay.blobs[os.urandom(32)] = bytes(2 * MB)')],
     ("0.3", "tests/e2e/test_relayed_spaces.py"): [
         ("id_of(c), *options)", 'id_of(c), "--with-invited", *options)')],
+    # A writer creates its journal when it opens the store.
+    ("0.3", "tests/e2e/test_streams.py"): [
+        ("sorted(os.listdir(self.node.folder))", '{*os.listdir(self.node.folder), "journal"}')],
     ("0.2", "tests/e2e/rights.py"): [('says="no id"', 'says="not a device ID"')],
     ("0.2", "tests/e2e/versions.py"): [("as its maker had it", "matches its creator's data")],
     ("0.2", "tests/e2e/test_files.py"): [("no number", "not a number"),

@@ -119,8 +119,9 @@ def retention(scene, checks):
     checks.that(status(a)["stored_bytes"] < before - 25000, "an erasure reaches the mailbox")
     do(b, "shrink")
     c = admit(scene, b, "c")
-    sync(a)
-    checks.that(converged([a, b, c], "s", 0), "a compacted member serves a newcomer")
+    # The newcomer may ask for a checkpoint, which takes another round.
+    checks.that(until(lambda: sync(a, c, b) and converged([a, b, c], "s", 0), SECONDS),
+                "a compacted member serves a newcomer")
     checks.equal([status(node)["faults"] for node in (a, b, c)], [0] * 3, "no false alarm")
 
 

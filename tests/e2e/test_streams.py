@@ -123,7 +123,9 @@ class World:
             self.node.json("space", "info", "s").one()["changes"] - self.changes)
 
     def files(self):
-        return sorted(os.listdir(self.place.folder)), sorted(os.listdir(self.node.folder))
+        # A writer that is killed leaves its journal, which is part of the store.
+        return (sorted(os.listdir(self.place.folder)),
+                sorted({*os.listdir(self.node.folder), "journal"}))
 
     def refused(self, node, words, name, says, before="", after=""):
         files = self.files()
