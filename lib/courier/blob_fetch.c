@@ -149,6 +149,9 @@ static meshsync_status fetch_store(struct msy_blobs *blobs, const struct msy_blo
         msy_eraser_note(own, &blob->content);
         msy_leases_update(own, &blob->content, status);
     }
+    if (is_complete) {
+        msy_relayed_note_fetched(own, &blob->content);
+    }
     msy_files_end_turn(own->files);
     if (is_complete) {
         msy_files_gained(own->space, &blob->content);

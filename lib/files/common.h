@@ -100,6 +100,8 @@ struct msy_files_space {
         bool is_on, has_offers;
         struct msy_buf wants;
         uint64_t fetched_bytes, active_until_ms;
+        uint64_t completed[UINT8_MAX + 1]; /* A ring of the first bytes of recently fetched ids. */
+        uint8_t completed_next;
     } relayed;
     struct msy_follower *follower;
     struct msy_tag_scan *tags;

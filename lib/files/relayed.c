@@ -59,3 +59,17 @@ void msy_relayed_ask(struct msy_files_space *own, const struct msy_transfer_fetc
         msy_relayed_wake(own);
     }
 }
+
+void msy_relayed_note_fetched(struct msy_files_space *own, const struct msy_content_root *root)
+{
+    own->relayed.completed[own->relayed.completed_next++] = msy_get_be64(root->id);
+}
+
+bool msy_relayed_was_fetched(const struct msy_files_space *own, const struct msy_content_root *root)
+{
+    bool is_found = false;
+    for (size_t i = 0; i <= UINT8_MAX && own->relayed.is_on && !is_found; i++) {
+        is_found = own->relayed.completed[i] == msy_get_be64(root->id);
+    }
+    return is_found;
+}

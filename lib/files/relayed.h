@@ -22,5 +22,10 @@ meshsync_status msy_relayed_withdraw(struct msy_files_space *own,
 /* Asks the relay for bytes that are not in the fetch queue, or that a caller waits for. */
 void msy_relayed_ask(struct msy_files_space *own, const struct msy_transfer_fetch *fetch);
 void msy_relayed_wake(struct msy_files_space *own);
+/* Notes that the mailbox has completed a content. A transfer that awaited it ends a little later,
+ * and must not list it as unsent. */
+void msy_relayed_note_fetched(struct msy_files_space *own, const struct msy_content_root *root);
+bool msy_relayed_was_fetched(const struct msy_files_space *own,
+                             const struct msy_content_root *root);
 
 #endif

@@ -71,7 +71,7 @@ static void worker_finished(void *user, uint32_t space, const struct msy_content
     msy_eraser_note(own, root);
     msy_leases_update(own, root, status);
     msy_fetch_queue_finished(own, root, status);
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !msy_relayed_was_fetched(own, root)) {
         (void)msy_relayed_offer(own, root); /* The node that it came from offers it too. */
     }
     if (status == MESHSYNC_OK && msy_folder_hooks.completed != NULL) {
