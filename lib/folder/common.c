@@ -38,6 +38,12 @@ static void folder_code_progress(struct msy_row_codec *codec, struct msy_folder_
     if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) { /* Since release 0.4. */
         progress->gap_ms = msy_row_number(codec, progress->gap_ms);
     }
+    if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) {
+        progress->dated_ms = msy_row_number(codec, progress->dated_ms);
+        progress->ignore_crc = (uint32_t)msy_row_number(codec, progress->ignore_crc);
+        progress->may_be_ahead = msy_row_number(codec, progress->may_be_ahead) != 0;
+        progress->began_empty = msy_row_number(codec, progress->began_empty) != 0;
+    }
 }
 
 static void folder_code_settings(struct msy_row_codec *codec, struct msy_folder *folder)

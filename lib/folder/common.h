@@ -32,9 +32,13 @@ struct msy_folder_progress {
     uint64_t merge_ms;   /* The Unix time at which the merge began, or 0 after its end. */
     uint64_t copy_ms;    /* In a merge, files that were written after this Unix time are new. */
     uint64_t gap_ms;     /* Identifies the last loss of history that has voided the records. */
+    uint64_t dated_ms;   /* The last merge's `copy_ms`, for the files that it ignored. */
+    uint32_t ignore_crc; /* Of the patterns under which all files were last examined, or 0. */
     uint32_t generation; /* Increases when the content store has forgotten the files. */
     bool needs_setup;    /* The collection and its guard may not exist yet. */
     bool awaits_peer;    /* The directory may be newer than the node's store. */
+    bool may_be_ahead;   /* It may also be newer than the member with which the node caught up. */
+    bool began_empty;    /* The collection had no files when the last merge began. */
 };
 enum { MSY_FOLDER_SLOT_SHIFT = 20 };
 
@@ -65,6 +69,7 @@ struct msy_folder {
 
     struct msy_buf ignore; /* Compiled patterns. */
     struct msy_disk_stamp ignore_stamp;
+    uint32_t ignore_crc;
     bool has_ignore;   /* False if the patterns must be compiled again. */
     bool lacks_ignore; /* .meshignore is unreadable or has not arrived, so no file may be added. */
     bool is_recovered, may_write, may_delete, is_erasing;

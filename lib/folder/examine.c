@@ -475,6 +475,7 @@ static void examine_updates(struct examine *at)
         record->note = MESHSYNC_FOLDER_ABSENT;
     }
     const int32_t missing = msy_folder_decide_updates(facts);
+    record->origin = facts->updates_count > 0 ? NULL : record->origin;
     const bool is_grouped = facts->updates_count > 0 && facts->is_wanted &&
                             msy_rows_get(&at->folder->rows, MSY_ROW_GROUPED, record->key, NULL);
     if (missing >= 0 || is_grouped) {
@@ -526,6 +527,10 @@ static void examine_compare(struct examine *at)
     }
     if (!examine_files(at) || msy_stale_check(at->folder, at->entry)) {
         return;
+    }
+    if (msy_stale_withdraw(at->folder, at->entry)) {
+        at->flags |= MSY_QUEUED_APPROVED;
+        msy_folder_postpone(at->folder, record, 0, 0);
     }
     if (record->choice == MSY_CHOICE_IGNORED || at->facts->versions_count == 0) {
         record->choice = MSY_CHOICE_RULES;

@@ -59,9 +59,14 @@ static void record_code(struct msy_row_codec *codec, struct msy_folder_record *r
         msy_folder_copy_code(codec, &record->copies[i], record->path);
     }
     /* Release 0.3 ignores the rest, and holds a file by `wait` alone. */
-    if (codec->is_decoding ? msy_cursor_left(&codec->cursor) > 0 : record->hold != MSY_HOLD_NONE) {
+    if (codec->is_decoding ? msy_cursor_left(&codec->cursor) > 0
+                           : record->hold != MSY_HOLD_NONE || record->origin != NULL) {
+        record->held.local = record->held.local != NULL ? record->held.local : record->path;
         record->hold = (enum msy_folder_hold)msy_row_number(codec, record->hold);
         msy_folder_copy_code(codec, &record->held, record->path);
+        if (codec->is_decoding ? msy_cursor_left(&codec->cursor) > 0 : record->origin != NULL) {
+            record->origin = msy_row_text(codec, record->origin);
+        }
     } else if (codec->is_decoding && record->wait == MSY_WAIT_OUTDATED) {
         record->hold = MSY_HOLD_UNKNOWN;
         record->held = (struct msy_folder_copy){.local = record->path,
@@ -158,7 +163,7 @@ void msy_folder_record_put(struct msy_rows *rows, struct msy_folder_record *reco
     struct msy_folder_record before;
     struct msy_row_codec codec = msy_row_encoder(rows);
     if (record->copies_count > 0 || record->note != 0 || record->choice != MSY_CHOICE_RULES ||
-        record->hold != MSY_HOLD_NONE) {
+        record->hold != MSY_HOLD_NONE || record->origin != NULL) {
         record_code(&codec, record);
     }
     if (msy_bytes_equal(msy_buf_bytes(&rows->value), record->stored)) {

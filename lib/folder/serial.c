@@ -122,6 +122,7 @@ bool msy_serial_check(struct msy_folder *folder, uint64_t store_id, uint64_t gap
     progress->copy_ms = serial_new_from(folder, serial, now_ms);
     progress->merge_ms = now_ms;
     progress->awaits_peer |= is_old_node;
+    progress->may_be_ahead = serial != 0 && (is_old_node || progress->store_id == 0);
     progress->store_id = store_id;
     progress->gap_ms = gap_ms;
     progress->erasure = 0; /* The directory may have brought erased files in .meshsync/old. */

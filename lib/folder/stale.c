@@ -63,6 +63,7 @@ void msy_stale_read_gaps(struct msy_folder *folder)
 /* ---- The history of one key ---- */
 
 struct stale_history {
+    uint64_t erasure_hlc; /* Of the key's last erasure. */
     bool has_content;
     bool has_erased;
     bool is_erased_conflict; /* The file is named after an erased version, and is no younger. */
@@ -81,6 +82,9 @@ static struct stale_history stale_read_history(struct msy_folder *folder, meshsy
                                                    &(meshsync_path){&key, 1}, &history, NULL);
     while (status == MESHSYNC_OK &&
            (status = meshsync_history_next(history, &change, NULL)) == MESHSYNC_OK) {
+        if (change.erasure != 0 && !change.excluded && change.hlc > found.erasure_hlc) {
+            found.erasure_hlc = change.hlc;
+        }
         for (size_t i = 0; i < change.ops_count; i++) {
             struct msy_folder_version version;
             meshsync_bytes data;
@@ -135,6 +139,49 @@ static bool stale_is_renamed(struct msy_folder *folder, const struct msy_folder_
     uint8_t prefix[MSY_FOLDER_HINT_BYTES];
     struct msy_row hint = {.kind = MSY_ROW_HINT, .prefix = msy_folder_hint(content, prefix)};
     return msy_rows_next(&folder->rows, &hint);
+}
+
+/* True if the file came with the directory, and may have been ignored until now. */
+static bool stale_is_uncovered(const struct msy_folder *folder,
+                               const struct msy_folder_entry *entry)
+{
+    const struct msy_folder_progress *progress = &folder->progress;
+    return progress->ignore_crc != 0 && progress->ignore_crc != folder->ignore_crc &&
+           progress->dated_ms != 0 && !entry->facts.files[0].has_base &&
+           entry->record.hold == MSY_HOLD_NONE &&
+           !stale_is_written_after(&entry->found[0].stamp, progress->dated_ms);
+}
+
+/* Returns the key of a missing file that had this file's content and mtime, or NULL. */
+static const char *stale_find_origin(struct msy_folder *folder, const struct msy_folder_copy *found)
+{
+    uint8_t prefix[MSY_FOLDER_HINT_BYTES];
+    struct msy_row hint = {.kind = MSY_ROW_HINT,
+                           .prefix = msy_folder_hint(&found->content, prefix)};
+    struct msy_folder_record source;
+    if (folder->missing == 0 || found->content.root.size == 0 ||
+        !msy_rows_next(&folder->rows, &hint)) {
+        return NULL;
+    }
+    msy_folder_record_get(&folder->rows,
+                          msy_bytes(hint.bytes + sizeof prefix, hint.key.len - sizeof prefix),
+                          &source);
+    return source.copies_count > 0 && source.copies[0].stamp.mtime_ns == found->stamp.mtime_ns
+               ? msy_rows_text(&folder->rows, source.key)
+               : NULL;
+}
+
+/* True if the file was erased under its previous name, earlier than `hlc`. */
+static bool stale_is_origin_erased(struct msy_folder *folder, const struct msy_folder_entry *entry,
+                                   uint64_t hlc)
+{
+    if (entry->record.origin == NULL || folder->erased_ms == 0) {
+        return false;
+    }
+    const struct stale_history history =
+        stale_read_history(folder, msy_key_name(entry->record.origin), &entry->found[0]);
+    return history.erasure_hlc != 0 && history.erasure_hlc < hlc && !history.has_content &&
+           !stale_is_written_after(&entry->found[0].stamp, history.erasure_hlc >> 16);
 }
 
 /* A former conflict copy was a version of the key that its name has without the label. */
@@ -197,7 +244,8 @@ static enum msy_folder_hold stale_classify(struct msy_folder *folder,
     const struct msy_folder_file *file = &entry->facts.files[0];
     const struct msy_folder_copy *found = &entry->found[0];
     const enum msy_folder_hold earlier = stale_earlier_hold(folder, record, found);
-    const bool is_merged = earlier != MSY_HOLD_NONE ||
+    const bool is_uncovered = stale_is_uncovered(folder, entry);
+    const bool is_merged = earlier != MSY_HOLD_NONE || is_uncovered ||
                            (folder->progress.merge_ms != 0 &&
                             (record->hold == MSY_HOLD_NONE || record->hold == MSY_HOLD_UNREAD) &&
                             (!file->has_base || folder->copying_ms != 0));
@@ -232,8 +280,10 @@ static enum msy_folder_hold stale_classify(struct msy_folder *folder,
         return earlier;
     }
     /* An erased file may have had another name. */
-    const bool has_gap = folder->is_compacted || predates_erasure;
-    return is_merged && (is_inherited || earlier == MSY_HOLD_UNREAD) && has_gap &&
+    const bool has_gap =
+        folder->progress.may_be_ahead || ((folder->is_compacted || predates_erasure) &&
+                                          !(is_uncovered && folder->progress.began_empty));
+    return is_merged && (is_inherited || is_uncovered || earlier == MSY_HOLD_UNREAD) && has_gap &&
                    !stale_is_renamed(folder, &file->now)
                ? MSY_HOLD_UNKNOWN
                : MSY_HOLD_NONE;
@@ -250,6 +300,9 @@ static void stale_hold(struct msy_folder *folder, struct msy_folder_record *reco
     record->detail =
         hold == MSY_HOLD_DELETED
             ? "held, as it was deleted elsewhere: delete it, " MSY_FOLDER_PUBLISH_TEXT
+        : hold == MSY_HOLD_ERASED && record->origin != NULL
+            ? "held, as it was erased under another name: delete it and erase this key "
+              "too, " MSY_FOLDER_PUBLISH_TEXT
         : hold == MSY_HOLD_ERASED
             ? "held, as it may contain erased data: delete it, " MSY_FOLDER_PUBLISH_TEXT
             : "held, as it may have been deleted or replaced elsewhere: delete "
@@ -272,6 +325,7 @@ bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
     bool is_obsolete = false;
     uint8_t key[17];
     if (entry->facts.files_count == 0 || !file->is_present) {
+        record->origin = NULL;
         record->hold = MSY_HOLD_NONE;
         return false;
     }
@@ -282,9 +336,15 @@ bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
         record->hold = MSY_HOLD_NONE;
     } else if (record->hold == MSY_HOLD_APPROVED) {
         msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key));
+        record->origin = NULL;
         return false; /* The approval lasts until the commit. */
     } else {
-        record->hold = stale_classify(folder, entry, is_inherited, &is_obsolete);
+        if (record->hold == MSY_HOLD_NONE) {
+            record->origin = stale_find_origin(folder, found);
+        }
+        record->hold = stale_is_origin_erased(folder, entry, UINT64_MAX)
+                           ? MSY_HOLD_ERASED
+                           : stale_classify(folder, entry, is_inherited, &is_obsolete);
     }
     if (is_obsolete) {
         /* Repeating the erasure removes the file from .meshsync/old. */
@@ -296,6 +356,43 @@ bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
         stale_hold(folder, record, found);
     }
     return record->hold != MSY_HOLD_NONE;
+}
+
+bool msy_stale_withdraw(struct msy_folder *folder, struct msy_folder_entry *entry)
+{
+    struct msy_folder_file *file = &entry->facts.files[0];
+    char message[256];
+    if (entry->record.origin == NULL || !folder->may_delete || !file->has_base ||
+        !msy_folder_content_equal(&file->base, &file->now)) {
+        return false;
+    }
+    /* A rename from before the erasure is a copy, which the user may have chosen to keep. */
+    const int32_t live = msy_folder_version_find(&entry->facts, &file->now);
+    if (live < 0 || !stale_is_origin_erased(folder, entry, entry->facts.versions[live].hlc)) {
+        return false;
+    }
+    file->is_present = false;
+    entry->record.hold = MSY_HOLD_ERASED;
+    entry->record.held = entry->found[0];
+    (void)snprintf(message, sizeof message,
+                   "an erased file was renamed here, and stays in the history until you erase its "
+                   "new key too: %.120s",
+                   entry->record.path);
+    msy_folder_notify(folder, message);
+    return true;
+}
+
+void msy_stale_enqueue_renamed(struct msy_folder *folder)
+{
+    msy_stale_read_gaps(folder);
+    for (struct msy_row row = {.kind = MSY_ROW_RECORD};
+         folder->erased_ms != 0 && msy_folder_next(folder, &row);) {
+        struct msy_folder_record record;
+        msy_folder_record_get(&folder->rows, row.key, &record);
+        if (record.origin != NULL) {
+            msy_folder_enqueue(folder, MSY_ROW_CHANGED, &record, 0);
+        }
+    }
 }
 
 void msy_stale_defer(struct msy_folder *folder, struct msy_folder_record *record,

@@ -18,6 +18,11 @@ void msy_stale_read_gaps(struct msy_folder *folder);
 /* Checks the entry's first file, and updates record.hold. Returns true if the file is held. A file
  * that is known to be obsolete is marked as unchanged instead, so that it is replaced. */
 bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry);
+/* True if this node has committed a rename of the entry's file without knowing that the file was
+ * erased. The file is then marked as missing, so that its key is deleted and the file is held. */
+bool msy_stale_withdraw(struct msy_folder *folder, struct msy_folder_entry *entry);
+/* Queues the keys to which that may apply after an erasure. */
+void msy_stale_enqueue_renamed(struct msy_folder *folder);
 /* Keeps a file that cannot be read now from passing as new after the merge. */
 void msy_stale_defer(struct msy_folder *folder, struct msy_folder_record *record,
                      const struct msy_folder_copy *found);

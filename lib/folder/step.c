@@ -126,6 +126,24 @@ static const char *step_why_behind(struct msy_folder *folder, const meshsync_cat
            "if none is left, remove the folder and add it again";
 }
 
+/* Notes what the history can prove in the merge that is about to begin. A peer or a bundle may
+ * come from a member that has slept, and that lacks what the directory got from a third one. */
+static void step_begin_merge(struct msy_folder *folder, const meshsync_catch_up *state,
+                             uint64_t entries)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    const bool is_complete = state->since_ms > msy_serial_read(folder) >> MSY_FOLDER_SLOT_SHIFT &&
+                             state->route != MESHSYNC_ROUTE_PEER &&
+                             state->route != MESHSYNC_ROUTE_BUNDLE;
+    if (folder->progress.may_be_ahead &&
+        msy_rows_check(&folder->rows, meshsync_space_get_info(folder->space->handle, &info, NULL),
+                       NULL)) {
+        folder->progress.may_be_ahead = info.members > 2 && !is_complete;
+    }
+    msy_stale_read_gaps(folder);
+    folder->progress.began_empty = entries == 0 && !folder->is_compacted && folder->erased_ms == 0;
+}
+
 static bool step_check_space(struct msy_folder *folder)
 {
     meshsync_node *node = folder->space->node;
@@ -170,6 +188,9 @@ static bool step_check_space(struct msy_folder *folder)
         (status == MESHSYNC_OK && info.type != MESHSYNC_REGISTER)) {
         return step_pause(folder, MESHSYNC_FOLDER_WAITING,
                           "waiting for a device to create the collection as a register");
+    }
+    if (folder->progress.serial == 0 && folder->progress.totals.records == 0) {
+        step_begin_merge(folder, &state, info.entries);
     }
     return msy_rows_check(&folder->rows, status, NULL);
 }
@@ -251,8 +272,10 @@ static void step_load_ignore(struct msy_folder *folder)
     const meshsync_bytes texts[] = {msy_bytes(text, len),
                                     msy_key_name((const char *)folder->local_ignore.data)};
     msy_buf_reset(&folder->ignore);
+    folder->ignore_crc = 0;
     for (size_t i = 0; i < 2; i++) {
         (void)msy_rows_check(&folder->rows, msy_ignore_parse(texts[i], &folder->ignore), NULL);
+        folder->ignore_crc = msy_crc32c(folder->ignore_crc, texts[i].data, texts[i].len);
     }
     folder->has_ignore = true;
     folder->scan_ms = 0;
@@ -441,11 +464,16 @@ static void step_end_merge(struct msy_folder *folder)
         folder->has_new_mtimes = false;
         msy_serial_write(folder, progress->serial != 0);
     }
+    if (progress->ignore_crc != folder->ignore_crc && (is_settled || progress->ignore_crc == 0)) {
+        progress->ignore_crc = folder->ignore_crc;
+        msy_folder_put_settings(folder);
+    }
     if (progress->merge_ms != 0 && msy_clock_mono_ms() >= folder->copying_ms &&
         (is_settled || msy_clock_unix_ms() > progress->merge_ms + MSY_FOLDER_COPYING_MS)) {
         /* Erased files may have arrived in .meshsync/old since the merge began. */
         progress->erasure = folder->copying_ms != 0 ? 0 : progress->erasure;
         folder->copying_ms = 0;
+        progress->dated_ms = progress->copy_ms;
         progress->copy_ms = 0;
         progress->merge_ms = 0;
         msy_folder_put_settings(folder);
@@ -487,6 +515,7 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     const uint64_t erasure = step_last_erasure(folder);
     if (erasure != folder->progress.erasure && !folder->is_erasing) {
         folder->is_erasing = true;
+        msy_stale_enqueue_renamed(folder);
         msy_folder_enqueue_index(folder, MSY_ROW_PENDING, false);
         msy_folder_enqueue_index(folder, MSY_ROW_PROBLEM, false);
     }

@@ -255,6 +255,60 @@ def conflicts_and_erasure(lab: Lab) -> None:
     lab.expect("erased names", "deleted", same="winner", erased="unrelated")
 
 
+def outdated_peer(lab: Lab) -> None:
+    lab.begin()
+    do(lab.b, "backup", lab.backup)
+    sleeper = lab.place.node("sleeper")
+    do(sleeper, "space", "join", do(lab.a, "space", "invite", "s").out.strip())
+    do(sleeper, "sync")
+    for name in ("deleted", "edited", "erased"):
+        write(lab.here / name, "interim")
+    lab.settle()
+    lab.b.stop()
+    lab.move_on(False)
+    lab.a.stop()
+    write(lab.there / "offline", "new")
+    lab.lose_node("restore")
+    sleeper.start()
+    lab.b.start(peers=[sleeper.address()])
+    do(lab.b, "folder", "sync", "s")
+    lab.a.start(peers=[lab.b.address()])
+    lab.expect("a peer that has slept proves nothing", "deleted erased", offline="new")
+
+
+def ignored_at_first(lab: Lab, compacts: bool) -> None:
+    lab.begin()
+    do(lab.b, "folder", "remove", "s")
+    lab.add("--ignore", "*ed")
+    lab.settle()
+    lab.move_on(compacts)
+    write(lab.there / "added", "new")
+    lab.b.stop()
+    lab.add("--ignore", "other")
+    lab.expect("no longer ignored", "deleted edited erased" if compacts else "deleted erased",
+               added="new")
+
+
+def renamed_while_asleep(lab: Lab, commits: bool) -> None:
+    lab.begin()
+    lab.b.stop()
+    (lab.there / "erased").rename(lab.there / "renamed")
+    lab.move_on(False)
+    if commits:
+        do(lab.b, "folder", "sync", "s")
+    else:
+        lab.there.rename(lab.backup)
+        lab.b.run("sync")
+        lab.backup.rename(lab.there)
+    lab.settle()
+    do(lab.b, "erase", "s")
+    lab.expect("the erasure follows the rename", "renamed")
+    do(lab.b, "folder", "approve", "s", "--publish")
+    lab.settle()
+    do(lab.a, "erase", "s", "f", "deleted")
+    lab.expect("an approval lasts", "", renamed="second")
+
+
 def dropped(lab: Lab) -> None:
     lab.a.start()
     do(lab.a, "folder", "sync", "s")
@@ -313,10 +367,11 @@ def indirect(lab: Lab, route: str, role: str) -> None:
 
 
 CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
-    *((case, (flag,)) for case in (old_directory, copied_node) for flag in (False, True)),
+    *((case, (flag,)) for case in (old_directory, copied_node, ignored_at_first,
+                                   renamed_while_asleep) for flag in (False, True)),
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
-                              dropped, kept_holds)),
+                              outdated_peer, dropped, kept_holds)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 
 
