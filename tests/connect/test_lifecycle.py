@@ -143,6 +143,36 @@ def lost_commits_return(checks, place):
     expect(checks, "it never starts over", lambda: outside.read("starts") == [None, 1, 3], b)
 
 
+def backup_before_rotation(checks, place):
+    a, b, outside = offline(place, "rotated")
+    b.must("backup", b.folder + ".backup")
+    b.must("key", "rotate")
+    outside.put("1", "2")
+    b.configure(outside.section("source", "in")).start()
+    expect(checks, "the source runs", outside.acked, b)
+    carry(place, b, a)
+    b.stop()
+    restore(b)
+    carry(place, a, b)
+    expect(checks, "the old key continues at the new key's position",
+           lambda: outside.read("starts") == [None, 2], b.start())
+
+
+def copy_put_back(checks, place):
+    a, b, outside = offline(place, "copied")
+    add_relay(place, a, b)
+    shutil.copytree(b.folder, b.folder + ".copy")
+    outside.put("1", "2")
+    b.configure(outside.section("source", "in")).start(listen=[])
+    expect(checks, "the source runs", outside.acked, b)
+    b.must("wait", "s", "--relay")
+    b.stop()
+    shutil.rmtree(b.folder)
+    os.rename(b.folder + ".copy", b.folder)
+    expect(checks, "the source reads the mailbox first",
+           lambda: outside.read("starts") == [None, 2], b.start(listen=[]))
+
+
 def repair(checks, place):
     a, b, outside = offline(place, "repair")
     outside.put("1")
@@ -185,7 +215,8 @@ def test(checks):
         os.chmod(place.write("driver", f"#!{sys.executable} -S{DRIVER}"), 0o755)
         concurrently(checks, [
             failover_through_relay, no_failover_through_bundles, restore_through_relay,
-            empty_mailbox, lost_commits_return, repair, erased_position], place)
+            empty_mailbox, lost_commits_return, backup_before_rotation, copy_put_back, repair,
+            erased_position], place)
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import math
 import numbers
 import time
@@ -359,5 +360,16 @@ class BudgetMixin(_core.Node):
         unless `spent` gives the epsilon that the budget is known to have used.
         """
         known = () if spent is None else (_real("spent", spent),)
-        return Budget(*_core.budget(self, text("name", name), _real("epsilon", epsilon),
-                                    _real("delta", delta), *known))
+        may_resume = False
+        if spent is None:
+            try:
+                self.budget(name)
+            except NotFound:
+                may_resume = True
+        budget = Budget(*_core.budget(self, text("name", name), _real("epsilon", epsilon),
+                                      _real("delta", delta), *known))
+        if may_resume and budget.spent > 0:
+            logging.getLogger("meshsync").warning(
+                "budget %r resumes from the published epsilon %.4g; if this device has spent "
+                "more, set it again with spent=", name, budget.spent)
+        return budget

@@ -364,6 +364,20 @@ def test_a_restored_budget_counts_a_space_that_the_backup_lacks(sites, published
             sites.nodes[2].set_budget("people", **NOISE)
 
 
+def test_a_backup_from_before_a_rotation_counts_later_charges(sites, caplog):
+    ids = open_tasks(sites, 2)
+    assert spend(sites, ids[0])
+    sites.nodes[2].backup(sites.folder / "backup")
+    sites.reopen(2, ms.rotate_key)
+    assert spend(sites, ids[1])
+    spent = sites.nodes[2].budget("people").spent
+    sites.sync()
+    sites.restore(2)
+    sites.sync()
+    assert sites.nodes[2].set_budget("people", **NOISE).spent == spent
+    assert f"resumes from the published epsilon {spent:.4g}" in caplog.text
+
+
 @pytest.mark.parametrize("event", ["undo", "delete", "leave", "assume"])
 def test_a_restored_budget_trusts_only_a_current_total(sites, event):
     ids = open_tasks(sites, 2)

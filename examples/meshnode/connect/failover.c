@@ -16,6 +16,7 @@
 enum {
     FAILOVER_GRACE_MS = 10000,  /* Lets an owner restart without losing the connector. */
     FAILOVER_REDIAL_MS = 30000, /* How long an owner may take to return to a restarted relay. */
+    FAILOVER_GLANCE_MS = 5000,  /* FAILOVER_SYNC_MS for a source without `nodes`. */
     FAILOVER_SYNC_MS = 30000    /* How long a starting node waits to hear from its peers. */
 };
 
@@ -155,7 +156,7 @@ static bool standby_recall(struct standby *standby)
     standby->remembered = current;
     standby->owned = current && owned != 0;
     standby->replaced = current && replaced != 0;
-    standby->synced = current || connector->settings->nodes.count == 0;
+    standby->synced = current;
     json_decref(json);
     free(text);
     return true;
@@ -200,12 +201,34 @@ bool failover_has_peer(const struct failover *own, const char *id)
 }
 
 /* Another node may have taken over while this one was down. */
+/* Whether a peer or the relay may be about to deliver changes. */
+static bool standby_is_connecting(const struct connector *connector)
+{
+    meshsync_space_relay relay = {.size = sizeof relay};
+    meshsync_peer_info peer = {.size = sizeof peer};
+    for (uint32_t i = 0; meshsync_peer_at(connector->node, i, &peer) == MESHSYNC_OK; i++) {
+        if (peer.state != MESHSYNC_PEER_IDLE && peer.state != MESHSYNC_PEER_REFUSED) {
+            return true;
+        }
+    }
+    return meshsync_space_relay_get(connector->space, &relay, NULL) == MESHSYNC_OK &&
+           relay.state == MESHSYNC_SPACE_RELAY_CONNECTING;
+}
+
 static bool standby_is_synced(const struct failover *own)
 {
     const struct connector *connector = own->connector;
     meshsync_space_info info = {.size = sizeof info};
     meshsync_catch_up state = {.size = sizeof state};
-    return own->looked_ms >= connector->daemon->started_ms + FAILOVER_SYNC_MS || own->route.none ||
+    /* A source without `nodes` must run offline. But nothing shows that a disk snapshot was put
+     * back, so the members in reach get a moment to send a later position. */
+    const uint64_t started_ms = connector->daemon->started_ms;
+    if (connector->settings->nodes.count == 0 &&
+        own->looked_ms >= started_ms + (standby_is_connecting(connector) ? FAILOVER_GLANCE_MS
+                                                                         : FAILOVER_LOOK_MS)) {
+        return true;
+    }
+    return own->looked_ms >= started_ms + FAILOVER_SYNC_MS || own->route.none ||
            (meshsync_space_catch_up_get(connector->space, &state, NULL) == MESHSYNC_OK &&
             state.heard != 0) ||
            (meshsync_space_get_info(connector->space, &info, NULL) == MESHSYNC_OK &&
@@ -374,9 +397,16 @@ static bool standby_inherit(struct failover *own, bool *dirty)
     bool good =
         settings->nodes.count > 0 || standby_inherit_from(own, settings->label, own->self, dirty);
     char earlier[RECORD_ID_BYTES];
-    for (uint32_t age = 1; good && record_id_at(own->connector, own->self, age, earlier); age++) {
+    char latest[RECORD_ID_BYTES];
+    uint8_t device[MESHSYNC_NODE_ID_BYTES] = {0};
+    /* A backup from before a rotation has an earlier key than the last record. */
+    (void)meshsync_node_id(own->connector->node, device);
+    good = good && failover_check(own, meshsync_access_current(own->connector->space, device,
+                                                               device, &own->error));
+    meshsync_hex_format(device, sizeof device, latest);
+    for (uint32_t age = 0; good && record_id_at(own->connector, latest, age, earlier); age++) {
         (void)snprintf(key, sizeof key, "%s/%.16s", settings->label, earlier);
-        good = standby_inherit_from(own, key, earlier, dirty);
+        good = strcmp(earlier, own->self) == 0 || standby_inherit_from(own, key, earlier, dirty);
     }
     for (size_t i = 0; good && i < settings->nodes.count; i++) {
         const char *id = own->nodes[i].hex;
@@ -684,7 +714,9 @@ static bool standby_inspect(struct standby *standby)
     }
     standby->synced = standby->synced || standby_is_synced(own);
     if (!standby->synced) {
-        connector_standby(own->connector, NULL, "");
+        if (own->connector->settings->nodes.count > 0) {
+            connector_standby(own->connector, NULL, "");
+        }
         failover_due(own, own->looked_ms + FAILOVER_LOOK_MS);
         return true;
     }

@@ -67,11 +67,20 @@ int cmd_budget(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     meshsync_error error = {0};
     meshsync_budget budget = {.size = sizeof budget};
+    const bool may_resume =
+        !cmd_budget_reads(ctx) && !cli_given(&ctx->args, CLI_OPT_SPENT) &&
+        meshsync_budget_get(ctx->node, argv[0], &budget, NULL) == MESHSYNC_E_NOT_FOUND;
     const int code = cmd_budget_reads(ctx) ? CLI_EXIT_DONE : budget_change(ctx, argv[0]);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     const meshsync_status status = meshsync_budget_get(ctx->node, argv[0], &budget, &error);
+    if (status == MESHSYNC_OK && may_resume && budget.spent > 0) {
+        cli_warn(ctx,
+                 "the budget resumes from the published epsilon %.4g; if this device has spent "
+                 "more, set it again with --spent",
+                 budget.spent);
+    }
     return status == MESHSYNC_OK ? budget_print(ctx, &budget)
                                  : cli_fail(ctx, status, "%s", error.message);
 }

@@ -108,6 +108,9 @@ static meshsync_status budget_merge_space(struct budget *at, meshsync_space *spa
     uint8_t id[sizeof self];
     meshsync_snapshot *snapshot = NULL;
     meshsync_status status = meshsync_node_id(at->node, self);
+    /* A backup from before a rotation has an earlier key than the last entry. */
+    status =
+        status == MESHSYNC_OK ? meshsync_access_current(space, self, self, &at->error) : status;
     memcpy(id, self, sizeof id);
     at->entries = 0;
     status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, &at->error) : status;
