@@ -235,12 +235,12 @@ static uint32_t update_rejoined_rights(struct msy_perms *perms, const uint8_t de
     return access.actions;
 }
 
-/* Reports this device's role after it has joined again, since its tickets may differ. */
+/* Reports a limited role after this device has joined again, since its tickets may differ. */
 static meshsync_status update_report_role(struct msy_access_scan *scan)
 {
     const uint8_t *self = msy_identity_public(scan->replica->identity);
     const uint32_t rights = update_rejoined_rights(scan->after, self);
-    if (rights == 0 ||
+    if (rights == 0 || rights == MSY_ACTIONS_ALL ||
         (scan->before != NULL ? update_rejoined_rights(scan->before, self) != 0
                               : !scan->space->row.joining && !scan->space->admitted)) {
         return MESHSYNC_OK;
@@ -253,9 +253,7 @@ static meshsync_status update_report_role(struct msy_access_scan *scan)
     effect->space = scan->space->number;
     (void)msy_fail(&effect->error, MESHSYNC_E_STATE,
                    "this device has joined \"%s\" again, with the role %s", scan->space->row.name,
-                   rights == MSY_ACTIONS_ALL          ? "member"
-                   : (rights & MSY_ACTION_WRITE) != 0 ? "writer"
-                                                      : "reader");
+                   (rights & MSY_ACTION_WRITE) != 0 ? "writer" : "reader");
     effect->error.status = MESHSYNC_OK;
     return MESHSYNC_OK;
 }
