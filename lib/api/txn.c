@@ -122,6 +122,7 @@ static meshsync_status txn_encode(meshsync_txn *txn, const meshsync_value *value
     meshsync_error inner;
     meshsync_status status = msy_txn_encode(txn, value, payload, msy_check_inner(&inner));
     if (status == MESHSYNC_OK && value->type == MESHSYNC_VALUE_CONTENT) {
+        txn->has_references = true;
         status = msy_files_hooks.check_put(txn->space, value, &inner);
     }
     return msy_check_forward(status, &inner, "value", error);
@@ -524,6 +525,24 @@ static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options
     return status;
 }
 
+/* An erasure may have destroyed a content since its reference was written. */
+static meshsync_status txn_check_references(meshsync_txn *txn, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    struct msy_intent intent;
+    size_t at = 0;
+    while (txn->has_references && status == MESHSYNC_OK &&
+           msy_request_next(&txn->work.request, &at, &intent)) {
+        if (intent.type == MSY_INTENT_PUT) {
+            meshsync_value value;
+            (void)msy_value_decode_timed(intent.payload, &value);
+            status = msy_files_hooks.check_put(txn->space, &value, error);
+        }
+    }
+    txn->has_references = false;
+    return status;
+}
+
 meshsync_status meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_options *options,
                                     meshsync_token *token, meshsync_error *error)
 {
@@ -540,6 +559,7 @@ meshsync_status meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_opt
         token->len = 0;
     }
     status = txn_options(txn, options, &full, error);
+    status = status == MESHSYNC_OK ? txn_check_references(txn, error) : status;
     if (status == MESHSYNC_OK) {
         status = msy_node_may_block(node, full.ack >= 1, error);
     }
@@ -575,6 +595,7 @@ meshsync_status meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_comm
     if (status == MESHSYNC_OK) {
         status = txn_options(txn, options, &full, error);
     }
+    status = status == MESHSYNC_OK ? txn_check_references(txn, error) : status;
     if (status != MESHSYNC_OK) {
         msy_txn_end(txn);
         return status;

@@ -235,7 +235,8 @@ static void budget_drop(struct msy_cstore *store, struct msy_cs_record *record)
     msy_cs_dequeue(store, record);
     if (record->is.copies + record->is.stale_copies == 0) {
         msy_cs_drop_lists(store, record);
-        record->is.flags = 0;
+        const bool is_recent = msy_cs_now(store) < record->is.added_ms + MSY_CSTORE_ADDED_SAFE_MS;
+        record->is.flags &= is_recent ? MSY_CS_LOST_ADD : 0u;
         record->is.adds = 0;
     }
     msy_cs_save(store, record);

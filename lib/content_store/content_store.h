@@ -124,10 +124,12 @@ struct msy_cstore_info {
     uint64_t added_ms;      /* Unix time of the last local add, or 0 once a live use followed. */
     uint64_t touched_ms;    /* Unix time when it was last stored or read. */
     uint32_t flags;
-    uint8_t priority; /* If queued. */
-    bool is_complete; /* In the store, or in a user's file. */
-    bool is_stored;   /* Complete in the store's own files. */
-    bool has_copies;  /* In users' files, even ones that have changed or gone. */
+    uint8_t priority;  /* If queued. */
+    bool is_complete;  /* In the store, or in a user's file. */
+    bool is_stored;    /* Complete in the store's own files. */
+    bool has_copies;   /* In users' files, even ones that have changed or gone. */
+    bool is_tentative; /* All adds that await a commit are tentative. */
+    bool has_lost_add; /* An erasure dropped the bytes while an add awaited its commit. */
     bool is_used, is_live, is_queued, is_pinned, is_held, was_read;
 };
 /* Succeeds for an unknown content too, with zero in all but `root`. */
@@ -217,7 +219,8 @@ struct msy_cstore_source {
     int fd; /* A regular file is read from its start, anything else until it ends. */
     /* The file's absolute path, to register it as an in-place copy. NULL copies the bytes. */
     const char *in_place;
-    bool hash_only; /* Computes the root and stores nothing. */
+    bool is_tentative; /* The caller does not know yet whether it will commit the file. */
+    bool hash_only;    /* Computes the root and stores nothing. */
     struct msy_cstore_progress progress;
 };
 /* Returns E_BUSY if the file changed while it was read. */

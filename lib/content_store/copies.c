@@ -347,8 +347,9 @@ meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_cont
         msy_cs_delete_all(store, msy_cs_bytes(&copies));
         record.is.copies = 0;
         record.is.stale_copies = 0;
+        record.is.flags = (is_awaited ? MSY_CS_ERASED : 0u) |
+                          (msy_cs_is_new(store, &record) ? MSY_CS_LOST_ADD : 0u);
         record.is.adds = 0;
-        record.is.flags = is_awaited ? MSY_CS_ERASED : 0;
         msy_cs_refresh(store, &record);
         msy_cs_save(store, &record);
     }

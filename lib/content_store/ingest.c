@@ -34,6 +34,7 @@ struct ingest_window {
 struct msy_cstore_writer {
     struct msy_cstore *store;
     enum ingest_purpose purpose;
+    bool is_tentative;
     const char *path;                        /* For INGEST_IN_PLACE. */
     const struct msy_content_root *expected; /* May be NULL. */
     meshsync_status status;                  /* The first failure. */
@@ -57,6 +58,19 @@ static bool ingest_check(struct msy_cstore_writer *writer, meshsync_status statu
 {
     writer->status = writer->status == MESHSYNC_OK ? status : writer->status;
     return writer->status == MESHSYNC_OK;
+}
+
+static void ingest_count_add(const struct msy_cstore_writer *writer, struct msy_cs_record *record)
+{
+    struct msy_cs_fields *is = &record->is;
+    is->adds = msy_cs_is_new(writer->store, record) ? is->adds + 1 : 1;
+    is->flags &= ~(uint64_t)(MSY_CSTORE_EXPENDABLE | MSY_CS_ERASED | MSY_CS_LOST_ADD);
+    /* A tentative add neither weakens nor renews the protection of another kind of add. */
+    if (!writer->is_tentative || is->adds == 1 || (is->flags & MSY_CS_TENTATIVE) != 0) {
+        is->added_ms = msy_cs_now(writer->store);
+        is->flags &= ~(uint64_t)MSY_CS_TENTATIVE;
+        is->flags |= writer->is_tentative ? MSY_CS_TENTATIVE : 0u;
+    }
 }
 
 static bool ingest_copies(const struct msy_cstore_writer *writer)
@@ -303,9 +317,7 @@ static void ingest_publish(struct msy_cstore_writer *writer, const struct msy_cs
         (void)msy_cs_check(store, MESHSYNC_E_CONFLICT);
     }
     if (writer->purpose == INGEST_ADD || is_in_place) {
-        record.is.adds = msy_cs_is_new(store, &record) ? record.is.adds + 1 : 1;
-        record.is.added_ms = msy_cs_now(store);
-        record.is.flags &= ~(uint64_t)(MSY_CSTORE_EXPENDABLE | MSY_CS_ERASED);
+        ingest_count_add(writer, &record);
     } else if ((record.is.flags & MSY_CS_ERASED) != 0) {
         (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
     }
@@ -555,6 +567,7 @@ meshsync_status msy_cstore_add_file(struct msy_cstore *store,
         writer->input_bytes = source->spool->size;
     }
     writer->path = source->in_place;
+    writer->is_tentative = source->is_tentative;
     status = ingest_file(writer, source->fd, &source->progress, added);
     const int input_errno = writer->input_errno;
     msy_cstore_writer_free(writer);

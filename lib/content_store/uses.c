@@ -61,7 +61,7 @@ static void uses_put(struct msy_cstore *store, const struct uses_place *at, mesh
                msy_bytes(NULL, 0));
     record->is.uses++;
     record->is.live_uses += replaced_ms == 0;
-    record->is.flags &= ~(uint64_t)(MSY_CSTORE_EXPENDABLE | MSY_CS_ERASED);
+    record->is.flags &= ~(uint64_t)(MSY_CSTORE_EXPENDABLE | MSY_CS_ERASED | MSY_CS_LOST_ADD);
 }
 
 /* Editing a user's file replaces the content in that folder's collection, but must not take it from

@@ -49,11 +49,19 @@ meshsync_status msy_availability_check_put(meshsync_space *space, const meshsync
         .op = MSY_FILES_INDEX, .number = 1, .wait_ms = MSY_FILES_SLICE_MS};
     struct msy_files_state state = {.is_done = false};
     struct msy_reference reference;
+    struct msy_cstore_info info;
     meshsync_space *other = NULL;
     bool is_foreign = false;
     if (!msy_references_decode(value, &reference) ||
         msy_node_may_block(space->node, false, NULL) != MESHSYNC_OK ||
-        availability_find(space, &reference.root) != MESHSYNC_E_NOT_FOUND) {
+        availability_look(space, &reference.root, &info) != MESHSYNC_OK || info.is_complete) {
+        return MESHSYNC_OK;
+    }
+    if (info.has_lost_add && !info.is_live) {
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND,
+                        "an erasure destroyed the content before its commit: add its bytes again");
+    }
+    if (info.is_used) {
         return MESHSYNC_OK;
     }
     for (uint32_t i = 0; !is_foreign && msy_spaces_at(space->node, i, &other, NULL) == MESHSYNC_OK;

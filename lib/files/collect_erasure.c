@@ -292,8 +292,8 @@ static meshsync_status eraser_review(struct msy_files_space *own, struct msy_sto
                                      const struct msy_cstore_info *info)
 {
     const struct msy_content_root *root = &info->root;
-    /* An add from before the round protects nothing, because a folder also adds stale files. */
-    uint64_t replaced_ms = own->eraser->round.began_ms;
+    /* A folder also adds stale files, so its adds from before the round protect nothing. */
+    uint64_t replaced_ms = info->is_tentative ? own->eraser->round.began_ms : 0;
     bool is_marked = false;
     if (!info->is_used) { /* Its reference may have been erased before it was indexed. */
         return info->disk_bytes > 0 ? msy_cstore_remove(own->store, root) : MESHSYNC_OK;

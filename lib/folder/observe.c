@@ -125,6 +125,7 @@ enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observ
         status = observe_copy(folder, source.fd, &found->stamp, &added, &error);
     } else if (msy_folder_ok(folder) && msy_disk_stat_at(source.fd, "", &stamp) == 0 &&
                msy_disk_same(&stamp, &found->stamp)) {
+        source.is_tentative = true; /* The file may turn out to be stale. */
         status = msy_cstore_add_file(folder->contents, &source, &added, &error);
     }
     if (status == MESHSYNC_OK && !seen->is_growing &&

@@ -41,7 +41,7 @@ struct msy_files_hooks {
     meshsync_status (*tagged)(meshsync_space *space, meshsync_error *error);
     /* True if an op's payload is a reference whose bytes are not all on this node. */
     bool (*lacks)(meshsync_space *space, meshsync_bytes payload);
-    /* Refuses a reference that belongs to another space of this node. */
+    /* Refuses a reference that belongs to another space of this node, or whose add was erased. */
     meshsync_status (*check_put)(meshsync_space *space, const meshsync_value *value,
                                  meshsync_error *error);
     /* Counts a tag's files without an intact copy. Returns E_NOT_FOUND if the rules want one. */

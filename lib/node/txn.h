@@ -57,6 +57,7 @@ struct meshsync_txn {
                                    was set. Counters and sets cannot expire. */
     meshsync_snapshot snapshot; /* Open after meshsync_txn_snapshot(). */
     bool has_snapshot;
+    bool has_references;          /* It may have written a reference to a content. */
     struct msy_store *over_store; /* In-memory store for the transaction's uncommitted writes. */
     struct msy_store_txn *over;
     uint32_t over_index;

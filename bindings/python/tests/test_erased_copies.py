@@ -7,6 +7,7 @@ import pickle
 import shutil
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -171,14 +172,30 @@ def test_an_erasure_that_arrives_again_at_a_replaced_store(pair, tmp_path):
     assert not frozen.exists() and (folder / "data.mdb.damaged-1").exists()
 
 
-def test_an_old_version_that_was_added_again_without_a_commit(node, space):
+def test_an_old_version_that_was_added_again_for_another_key(node, space):
     fill(space)
     space.files("docs").write("d/ann", bytes(10_000))
     space.erase()  # Waits until the replacement is indexed.
     time.sleep(0.01)
-    space.contents.add(MARK.encode() * 10_000)
+    content = space.contents.add(MARK.encode() * 10_000)
     erase(space)
-    assert "content" not in marked(node.path)
+    space.table("docs")["other"] = content
+    assert space.files("docs").read("other") == MARK.encode() * 10_000
+
+
+def test_the_commit_of_an_erased_add_fails(node, space):
+    fill(space)
+    content = space.contents.add(MARK.encode() * 10_000)
+    with (ThreadPoolExecutor() as pool, pytest.raises(ms.NotFound, match="add its bytes again"),
+          space.transaction()):
+        space.table("docs")["other"] = content
+        pool.submit(erase, space).result()
+    space.contents.clean()
+    with pytest.raises(ms.NotFound, match="add its bytes again"):
+        space.table("docs")["other"] = content
+    assert "other" not in space.table("docs") and "content" not in marked(node.path)
+    space.files("docs").write("other", MARK.encode() * 10_000)
+    assert space.files("docs").read("other") == MARK.encode() * 10_000
 
 
 def test_the_stored_list_of_erasures(node, space):
