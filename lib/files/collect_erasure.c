@@ -148,7 +148,7 @@ static meshsync_bytes eraser_key(meshsync_bytes collection, meshsync_bytes path,
 static meshsync_status eraser_mark(struct msy_files_space *own,
                                    const struct msy_pathlog_change *change)
 {
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = msy_node_check_path(own->files->node, NULL); /* For the checkouts. */
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
         const meshsync_bytes collection = change->collections[change->ops[i].collection];
         struct msy_pathlog_decoded op;

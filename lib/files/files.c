@@ -296,6 +296,16 @@ static void files_leaving(meshsync_space *space)
     }
 }
 
+/* Contents are deleted by path, so those of a moved node would seem to be gone already. */
+static meshsync_status files_check_path(const meshsync_space *space, meshsync_error *error)
+{
+    const meshsync_node *node = space->node;
+    return !space->local && msy_store_is_moved(node->store) &&
+                   faccessat(node->folder_fd, "content", F_OK, 0) == 0
+               ? msy_node_check_path(node, error)
+               : MESHSYNC_OK;
+}
+
 static meshsync_status files_left(meshsync_space *space, meshsync_error *error)
 {
     struct msy_files *files = space->node->files;
@@ -311,14 +321,15 @@ static meshsync_status files_left(meshsync_space *space, meshsync_error *error)
     msy_files_release(own);
     char name[MSY_FILES_NAME_BYTES];
     msy_files_space_name(msy_node_store_key(space->node), space->id, name);
-    return files_settle(space->node, name, true, error);
+    const meshsync_status status = files_check_path(space, error);
+    return status == MESHSYNC_OK ? files_settle(space->node, name, true, error) : status;
 }
 
 static meshsync_status files_erase(meshsync_space *space, meshsync_error *error)
 {
     struct msy_files_request request = {.op = MSY_FILES_ERASE};
     struct msy_files_state state = {.is_done = !msy_files_space_exists(space)};
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = files_check_path(space, error);
     for (; status == MESHSYNC_OK && !state.is_done; request.number++) {
         status = msy_interrupt_poll(error);
         status = status == MESHSYNC_OK

@@ -69,7 +69,7 @@ static meshsync_status spaces_open_store(struct msy_files_space *own, meshsync_e
     } else if (path[0] == '\0') {
         return msy_fail(error, MESHSYNC_E_LIMIT,
                         "the node's path is too long for files: move its folder");
-    } else if (msy_node_check_folder(node, error) != MESHSYNC_OK) {
+    } else if (msy_node_check_path(node, error) != MESHSYNC_OK) {
         return MESHSYNC_E_IO;
     }
     const meshsync_status status =

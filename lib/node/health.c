@@ -48,6 +48,29 @@ static void health_watch_key(meshsync_node *node)
     node->health.lacks_key = lacks_key;
 }
 
+static void health_watch_path(meshsync_node *node)
+{
+    static const char text[] =
+        "the node's folder was moved; nothing is lost and writing continues, "
+        "but move it back or restart the node at its new path";
+    const bool is_moved = msy_store_is_moved(node->store);
+    if (is_moved && !node->health.is_moved) {
+        msy_log_write(&node->log, MSY_LOG_ERROR, "node", "%s", text);
+        msy_node_notice(node, MESHSYNC_EVENT_ALARM, 0, NULL, text);
+    }
+    node->health.is_moved = is_moved;
+}
+
+meshsync_status msy_node_check_path(const meshsync_node *node, meshsync_error *error)
+{
+    const meshsync_status status = msy_node_check_folder(node, error);
+    return status == MESHSYNC_OK && msy_store_is_moved(node->store)
+               ? msy_fail(error, MESHSYNC_E_IO,
+                          "the node's folder was moved: move it back, or restart the node at its "
+                          "new path")
+               : status;
+}
+
 void msy_node_watch_health(meshsync_node *node)
 {
     struct msy_node_health *state = &node->health;
@@ -62,6 +85,7 @@ void msy_node_watch_health(meshsync_node *node)
     }
     if (health == MSY_HEALTH_GOOD) {
         health_watch_key(node);
+        health_watch_path(node);
     }
     if (health == state->reported) {
         return;

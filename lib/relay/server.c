@@ -77,7 +77,7 @@ static meshsync_status server_open_storage(struct msy_relay *relay, enum msy_txn
 {
     const struct msy_store_options options = server_index(relay, mode);
     meshsync_error error;
-    meshsync_status status = msy_node_check_folder(relay->node, &error);
+    meshsync_status status = msy_node_check_path(relay->node, &error);
     status = status == MESHSYNC_OK ? msy_store_open_lmdb(&options, &relay->storage.index, &error)
                                    : status;
     if (status != MESHSYNC_OK) {

@@ -34,6 +34,12 @@ enum msy_health msy_store_health(struct msy_store *base)
     return store->failing ? MSY_HEALTH_DISK_FAILING : MSY_HEALTH_GOOD;
 }
 
+bool msy_store_is_moved(struct msy_store *store)
+{
+    return store != NULL && store->ops == &msy_journaled_ops && !store->read_only &&
+           msy_journaled_is_moved(journaled_store(store));
+}
+
 meshsync_status msy_health_explain(enum msy_health health, const char *what, meshsync_error *error)
 {
     static const char *const causes[] = {

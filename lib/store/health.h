@@ -23,6 +23,8 @@ static inline bool msy_health_is_lost(enum msy_health health)
 
 /* Checks the store's files, unless a write is doing so. Safe on any thread. Accepts NULL. */
 enum msy_health msy_store_health(struct msy_store *store);
+/* True if nothing is at the path of the store's folder. Safe on any thread. Accepts NULL. */
+bool msy_store_is_moved(struct msy_store *store);
 /* Returns E_IO with the cause and the remedy, or OK. `what` names the store, as in "the store". */
 meshsync_status msy_health_explain(enum msy_health health, const char *what, meshsync_error *error);
 

@@ -233,7 +233,8 @@ static inline bool journaled_is_lost(const struct journaled_store *store)
     return store->watch.loss != MSY_HEALTH_GOOD;
 }
 
-/* journaled_watch.c. These need `turn`. */
+/* journaled_watch.c. All but the first need `turn`. */
+bool msy_journaled_is_moved(const struct journaled_store *store);
 void msy_journaled_watch(struct journaled_store *store, const char *path);
 /* Call it for a durable record, before the journal advances. */
 void msy_journaled_watch_record(struct journaled_store *store);

@@ -230,3 +230,29 @@ def test_a_deleted_key_raises_an_alarm(tmp_path: Path, caplog: pytest.LogCapture
         while "identity.key is missing" not in caplog.text:
             assert time.monotonic() < deadline
             time.sleep(0.1)
+
+
+@pytest.mark.parametrize("moved", ["parent", "parent/node"])
+def test_a_moved_node_keeps_writing(tmp_path: Path, caplog: pytest.LogCaptureFixture,
+                                    moved: str) -> None:
+    folder, deadline = tmp_path / "parent/node", time.monotonic() + 120
+    folder.parent.mkdir()
+    with ms.open(folder, network=False) as node:
+        files = node.space("s").files("f")
+        files.write("before", b"1" * 10_000)
+        (tmp_path / moved).rename(tmp_path / "away")
+        while "folder was moved" not in caplog.text:
+            assert time.monotonic() < deadline
+            time.sleep(0.1)
+        write(node, 1)
+        files.write("during", b"2" * 10_000)
+        with pytest.raises(ms.Error, match="move it back"):
+            node.space("other").contents.add(bytes(10_000))
+        (tmp_path / "away").rename(tmp_path / moved)
+        files.write("after", b"3" * 10_000)
+        assert files.read("during") == b"2" * 10_000
+        (folder / "content").rename(tmp_path / "away")
+        while "writing has stopped" not in caplog.text:
+            assert time.monotonic() < deadline
+            time.sleep(0.1)
+    assert count(folder) == ROWS and caplog.text.count("nothing is lost") == 1
