@@ -145,8 +145,9 @@ static meshsync_bytes eraser_key(meshsync_bytes collection, meshsync_bytes path,
     return msy_bytes(key, ERASER_HASH_BYTES);
 }
 
+/* Removes the checkouts of the erased places, and marks the places if the erasure is final. */
 static meshsync_status eraser_mark(struct msy_files_space *own,
-                                   const struct msy_pathlog_change *change)
+                                   const struct msy_pathlog_change *change, bool is_final)
 {
     meshsync_status status = msy_node_check_path(own->files->node, NULL); /* For the checkouts. */
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
@@ -154,12 +155,40 @@ static meshsync_status eraser_mark(struct msy_files_space *own,
         struct msy_pathlog_decoded op;
         uint8_t key[ERASER_HASH_BYTES];
         msy_pathlog_read(change, &change->ops[i], &op);
-        status = msy_files_row_put(own, MSY_ROW_ERASED, eraser_key(collection, op.path, key),
-                                   msy_bytes(NULL, 0));
+        status = is_final
+                     ? msy_files_row_put(own, MSY_ROW_ERASED, eraser_key(collection, op.path, key),
+                                         msy_bytes(NULL, 0))
+                     : status;
         status =
             status == MESHSYNC_OK ? msy_content_pins_erase_path(own, collection, op.path) : status;
     }
     return status;
+}
+
+/* Removes checkouts once for each unfinished erasure. Their pins keep the contents, because a
+ * revocation may still cancel the erasure. */
+static meshsync_status eraser_hide(struct msy_files_space *own, struct msy_store_txn *txn)
+{
+    const meshsync_bytes name = msy_key_name("arrived");
+    struct msy_erased erased = {.done = false};
+    uint8_t newest[8];
+    meshsync_status status = msy_files_row_get(own, MSY_ROW_ERASURE, name);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    const uint64_t handled =
+        status == MESHSYNC_OK && own->row.len == sizeof newest ? msy_get_be64(own->row.data) : 0;
+    status = msy_erased_init(&erased, own->alloc, txn, msy_space_in(txn, own->space->number));
+    msy_put_be64(newest, erased.next);
+    while (status == MESHSYNC_OK && erased.next != handled &&
+           (status = msy_erased_next(&erased)) == MESHSYNC_OK && !erased.done) {
+        status = erased.change->authorized ? eraser_mark(own, erased.change, false) : status;
+    }
+    msy_erased_fini(&erased);
+    status = msy_files_ended(status);
+    return status == MESHSYNC_OK && msy_get_be64(newest) != handled
+               ? msy_files_row_put(own, MSY_ROW_ERASURE, name, msy_bytes(newest, sizeof newest))
+               : status;
 }
 
 /* Starts a round if the replica has finished erasures since the last one. Compaction and snapshots
@@ -194,11 +223,13 @@ static meshsync_status eraser_find(struct msy_files_space *own, struct msy_store
         if (round.phase == ERASER_CHECK) {
             check_at_ms = own->files->now_ms + ERASER_POLL_MS;
         } else if (erased.change->authorized) {
-            status = eraser_mark(own, erased.change);
+            status = eraser_mark(own, erased.change, true);
         }
     }
     msy_erased_fini(&erased);
-    if (msy_files_ended(status) != MESHSYNC_OK) {
+    status = msy_files_ended(status);
+    status = status == MESHSYNC_OK && check_at_ms != UINT64_MAX ? eraser_hide(own, txn) : status;
+    if (status != MESHSYNC_OK) {
         return status;
     }
     eraser->round = round;

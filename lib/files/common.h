@@ -33,13 +33,14 @@ enum msy_files_row {
     MSY_ROW_DEFERRED = 'd',   /* Root with many uses, to which the rules must be applied. */
     MSY_ROW_REVIEW = 'v',     /* Root that garbage collection must review. */
     MSY_ROW_POLICIES = 'o',   /* Checksum of the history policies at its last pass. */
-    MSY_ROW_ERASURE = 'E',    /* Actor and sequence number of the last finished erasure. */
-    MSY_ROW_ERASED = 'e',     /* Hash of a place whose contents are being erased. */
-    MSY_ROW_SETTINGS = 'S',   /* Whether the copy of the rules and pins is out of date. */
-    MSY_ROW_RELAYED = 'R',    /* Exists if the space has a relay. See courier/blob_state.h. */
-    MSY_ROW_UNSENT = 'u',     /* Root that the relay may lack. */
-    MSY_ROW_PIN = 'n',        /* Name: count and bytes. */
-    MSY_ROW_PINNED = 'm'      /* Name, a zero and root. */
+    /* Under the key "arrived", the next kind has the LSN of the last unfinished erasure seen. */
+    MSY_ROW_ERASURE = 'E',  /* Actor and sequence number of the last finished erasure. */
+    MSY_ROW_ERASED = 'e',   /* Hash of a place whose contents are being erased. */
+    MSY_ROW_SETTINGS = 'S', /* Whether the copy of the rules and pins is out of date. */
+    MSY_ROW_RELAYED = 'R',  /* Exists if the space has a relay. See courier/blob_state.h. */
+    MSY_ROW_UNSENT = 'u',   /* Root that the relay may lack. */
+    MSY_ROW_PIN = 'n',      /* Name: count and bytes. */
+    MSY_ROW_PINNED = 'm'    /* Name, a zero and root. */
 };
 
 /* The parts of the worker's step that can fail. */

@@ -187,7 +187,7 @@ def test_the_commit_of_an_erased_add_fails(node, space):
     fill(space)
     content = space.contents.add(MARK.encode() * 10_000)
     with (ThreadPoolExecutor() as pool, pytest.raises(ms.NotFound, match="add its bytes again"),
-          space.transaction()):
+          space.txn()):
         space.table("docs")["other"] = content
         pool.submit(erase, space).result()
     space.contents.clean()
@@ -233,6 +233,17 @@ def test_a_tag_hides_a_value_while_its_erasure_waits(pair, compacted):
         assert list(tagged["people"]) == list("abcde") and "ann" not in tagged["people"]
         assert tagged["people"].columns().rows == 5
     assert MARK not in repr(list(there.diff("v1")))
+
+
+def test_a_checkout_goes_while_its_erasure_waits(pair):
+    here, there = pair
+    there.wait(fill(here), timeout=120)
+    checkout = Path(there.files("docs").checkout("d"))
+    here.node.close()
+    assert there.erase("docs", "d/ann").waits_for is not None and not checkout.exists()
+    there.files("docs").write("d/ann", bytes(10_000))
+    checkout = Path(there.files("docs").checkout("d"))
+    assert there.erase().waits_for is not None and checkout.exists()
 
 
 @pytest.mark.parametrize("compacted", [False, True])
