@@ -306,7 +306,8 @@ meshsync_status msy_journal_remove(struct msy_journal *journal)
 struct journal_reader {
     int fd;
     bool owns_fd;
-    uint64_t durable; /* For msy_journal_correct(). */
+    bool corrects;    /* Undoes flipped bits in `record`. */
+    uint64_t durable; /* The number of records known to have been durable. */
     struct msy_buf record;
     struct msy_journal_position after; /* The position after the last header that was read. */
     size_t len;                        /* The length in that header. */
@@ -332,11 +333,8 @@ static bool journal_load(struct journal_reader *reader, uint64_t at, size_t len)
     return bytes->len == len;
 }
 
-static bool journal_read_head(struct journal_reader *reader, uint64_t at)
+static bool journal_parse_head(struct journal_reader *reader, uint64_t at)
 {
-    if (!journal_load(reader, at, JOURNAL_HEAD_BYTES)) {
-        return false;
-    }
     const uint8_t *head = reader->record.data;
     reader->len = msy_get_be32(head + 32);
     reader->after = (struct msy_journal_position){.salt = msy_get_be64(head + 8),
@@ -345,6 +343,11 @@ static bool journal_read_head(struct journal_reader *reader, uint64_t at)
                                                   .next = at + journal_blocks(reader->len)};
     return msy_get_be32(head) == JOURNAL_MAGIC && reader->len >= JOURNAL_HEAD_BYTES &&
            reader->len <= MSY_JOURNAL_RECORD_BYTES_MAX;
+}
+
+static bool journal_read_head(struct journal_reader *reader, uint64_t at)
+{
+    return journal_load(reader, at, JOURNAL_HEAD_BYTES) && journal_parse_head(reader, at);
 }
 
 /* Reads and verifies the record whose header was just read. A writer may have replaced it. */
@@ -367,6 +370,9 @@ static bool journal_is_later(struct journal_reader *reader, uint64_t at,
            reader->after.count > position->count;
 }
 
+static const uint8_t *journal_read_flipped(struct journal_reader *reader, uint64_t at,
+                                           const struct msy_journal_position *position);
+
 /* Reads the record at a position and advances. Returns false if there is no complete record. */
 static bool journal_step(struct journal_reader *reader, struct msy_journal_position *position)
 {
@@ -374,6 +380,12 @@ static bool journal_step(struct journal_reader *reader, struct msy_journal_posit
     for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
         if (journal_is_later(reader, places[i], position) &&
             reader->after.count == position->count + 1 && journal_read_record(reader, places[i])) {
+            *position = reader->after;
+            return true;
+        }
+    }
+    for (size_t i = 0; reader->corrects && i < sizeof places / sizeof places[0]; i++) {
+        if (journal_read_flipped(reader, places[i], position) != NULL) {
             *position = reader->after;
             return true;
         }
@@ -496,6 +508,8 @@ static meshsync_status journal_reader_open(const struct msy_journal *journal,
                                            struct journal_reader *reader)
 {
     msy_buf_init(&reader->record, journal->record.alloc, MSY_JOURNAL_RECORD_BYTES_MAX);
+    reader->corrects = journal->corrects_reads;
+    reader->durable = journal->durable;
     /* Use O_NONBLOCK, because opening a FIFO with this name would block forever. */
     reader->owns_fd = journal->read_fd < 0;
     reader->fd = !reader->owns_fd ? journal->read_fd
@@ -668,15 +682,29 @@ static const uint8_t *journal_find_flip(struct journal_reader *reader, uint64_t 
     return NULL;
 }
 
+/* Like journal_find_flip(), but refuses guesses and other series, and parses the header. */
+static const uint8_t *journal_read_flipped(struct journal_reader *reader, uint64_t at,
+                                           const struct msy_journal_position *position)
+{
+    const uint8_t *byte = journal_find_flip(reader, at, position);
+    const struct msy_journal_position *after = &reader->after;
+    const bool is_next = byte != NULL && journal_parse_head(reader, at) &&
+                         reader->len == reader->record.len && after->base == position->base &&
+                         (position->salt == 0 || after->salt == position->salt) &&
+                         after->count == position->count + 1;
+    return is_next && (reader->len <= JOURNAL_GUESS_BYTES_MAX || position->count < reader->durable)
+               ? byte
+               : NULL;
+}
+
 /* Corrects the record after `position`, and advances. The replay syncs the file. */
 static bool journal_correct_next(const struct msy_journal *journal, struct journal_reader *reader,
                                  struct msy_journal_position *position)
 {
     const uint64_t places[] = {position->next, 0, MSY_JOURNAL_HALF_BYTES};
     for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
-        const uint8_t *byte = journal_find_flip(reader, places[i], position);
-        if (byte == NULL ||
-            (reader->record.len > JOURNAL_GUESS_BYTES_MAX && position->count >= reader->durable)) {
+        const uint8_t *byte = journal_read_flipped(reader, places[i], position);
+        if (byte == NULL) {
             continue;
         }
         const uint64_t at = places[i] + (uint64_t)(byte - reader->record.data);

@@ -61,6 +61,8 @@ struct msy_journal {
     uint64_t filled[2];    /* Bytes at the start of each half that have been written. */
     uint64_t half;         /* Offset of the half that takes new records. */
     bool extended;
+    bool corrects_reads; /* For a reader, which corrects flipped bits in memory only. */
+    uint64_t durable;    /* For a reader: the number of records known to have been durable. */
     struct msy_journal_position kept; /* The records from here on are still needed. */
     uint64_t rows_count;              /* Rows in this half. */
     uint64_t next;                    /* Offset of the next record. */

@@ -165,6 +165,7 @@ static meshsync_status tail_recover(struct journaled_store *store, meshsync_erro
     struct journaled_tail *tail = &store->tail;
     const uint64_t durable =
         msy_journal_count_read(store->access.count_fd, tail->checkpoint.from.base);
+    store->journal.durable = durable > store->journal.durable ? durable : store->journal.durable;
     const meshsync_status status =
         msy_journal_read(&store->journal, &tail->checkpoint, msy_journaled_replay_row,
                          store->memtable, &tail->at, error);
@@ -184,6 +185,8 @@ static meshsync_status tail_replay(struct journaled_store *store,
                            checkpoint->from.count == tail->checkpoint.from.count;
     uint64_t count = tail_count(lock, checkpoint->from.base);
     count = count > checkpoint->required ? count : checkpoint->required;
+    store->journal.corrects_reads = true;
+    store->journal.durable = count;
     tail->checkpoint = *checkpoint;
     if (!continues && tail_restart(store) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the journal");

@@ -99,6 +99,7 @@ def test_a_crash_raises_no_alarm(journal: Path) -> None:
 def test_single_bits_are_corrected(journal: Path) -> None:
     for record, at in ((0, 1), (-1, 100), (-2, 34), (-3, 5), (-4, 31)):
         flip(journal, record, at, 4)
+    assert count(journal.parent) == ROWS
     assert repair(journal.parent) == (0, 5)
     assert count(journal.parent) == ROWS
 
