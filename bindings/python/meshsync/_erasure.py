@@ -23,7 +23,7 @@ class Dependent(NamedTuple):
     """A copy that an erasure does not reach."""
 
     kind: str
-    """One of "branch", "copy", "dropped", "profile" and "damaged"."""
+    """One of "branch", "copy", "dropped", "profile", "letter" and "damaged"."""
     space: str
     """The name of its space."""
     table: str

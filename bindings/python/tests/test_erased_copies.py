@@ -390,6 +390,11 @@ def test_dead_letters(node, space, tmp_path):
             client.space("lab").erase("people", 7)
         until(lambda: len(letters()) == 2 and marked(folder) <= {"data.mdb"})
     assert_clean(folder)
+    with ms.open(shutil.copytree(folder, tmp_path / "copy"), network=False) as alone:
+        copies = alone.space("lab").erase("people", 8).copies
+    assert [one.kind for one in copies] == ["letter"] * 2
+    shell(*(one.command for one in copies))
+    assert not cli(alone.path, "connector", "dead-letters", "--json").stdout
     assert printed(cli(folder, "erase", "lab", "people", "8")) == [
         "meshnode connector discard source/in"]
     assert len(letters()) == 1

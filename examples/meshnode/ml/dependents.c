@@ -3,6 +3,7 @@
 #include "ml/dependents.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include <meshsync/dependents.h>
 
@@ -11,6 +12,9 @@
 static int32_t dependents_add(void *user, const meshsync_dependent *one)
 {
     const struct dependents *found = user;
+    if (strcmp(one->kind, "letter") == 0) {
+        return 0; /* The command deals with dead letters itself. */
+    }
     return json_array_append_new(found->list,
                                  json_pack("{ss ss ss ss ss}", "kind", one->kind, "space",
                                            one->space, "collection", one->collection, "reason",

@@ -9,6 +9,7 @@
 #include <meshsync/branch.h>
 #include <meshsync/profile.h>
 
+#include "ml/dependents/letters.h"
 #include "ml/dependents/versions.h"
 
 enum {
@@ -599,6 +600,9 @@ meshsync_status meshsync_erasure_copies(meshsync_space *space, const meshsync_er
     status = status == MESHSYNC_OK ? copies_search(search, space, &full) : status;
     if (status == MESHSYNC_OK && search->call.options.folder != NULL) {
         status = copies_report_damaged(&search->call, meshsync_space_name(space), full.collection);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_letters_report(&search->call, space, full.collection);
     }
     msy_ml_arena_fini(&search->arena);
     free(search->call.text);
