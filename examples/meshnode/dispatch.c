@@ -21,6 +21,7 @@
 #include "ml/rollout.h"
 #include "ml/rules.h"
 #include "ml/text.h"
+#include "scratch_node.h"
 #include "secret/unlock.h"
 #include "streams.h"
 
@@ -239,6 +240,14 @@ static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
     return cli_error_open(ctx, status, error);
 }
 
+static int dispatch_on_copy(struct cli_context *ctx)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_status status = dispatch_open(ctx, &error);
+    return status == MESHSYNC_OK ? dispatch_on_store(ctx)
+                                 : dispatch_open_failed(ctx, status, &error);
+}
+
 /* Sends the command to the running node, or opens the store directly if no node is running. If
  * another process holds the writer lock, retries both, because that process may be a node that is
  * still starting. */
@@ -279,6 +288,11 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
         }
         if ((ctx->command->flags & CLI_RUNNING) != 0) {
             return cli_run(ctx); /* Reports that no node is running, or who owns the folder. */
+        }
+        /* Only a writer can flush the journal into the data file, which a backup copies. */
+        if (ctx->command->handler == cmd_backup && dispatch_has_file(ctx, "data.mdb") &&
+            access(ctx->dir, W_OK) != 0 && errno == EROFS) {
+            return scratch_node_run(ctx, dispatch_on_copy);
         }
         meshsync_error error = {.status = MESHSYNC_OK};
         meshsync_status status = dispatch_open(ctx, &error);

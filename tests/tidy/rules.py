@@ -13,7 +13,7 @@ OUTSIDE = ("ml", "reader")
 UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/calendar.h",
              "base/byte_size.h", "base/duration.h", "base/json_scan.h", "base/utf8.h")
 # meshnode links the static library, and writes its own files through the same layer.
-MESHNODE_UTILITIES = ("fs/fs.h",)
+MESHNODE_UTILITIES = ("fs/fs.h", "fs/tree.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own. The
 # folders are listed from the bottom up, and none may call a function of a later one.

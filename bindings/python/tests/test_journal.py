@@ -147,6 +147,33 @@ def test_the_stored_count_of_records(journal: Path) -> None:
     assert note[:-4] == journal.read_bytes()[16:24] + struct.pack(">Q", len(records(journal)))
 
 
+@as_root
+def test_a_backup_from_read_only_media(journal: Path, tmp_path: Path) -> None:
+    folder, scratch, file = journal.parent, tmp_path / "scratch", str(tmp_path / "backup")
+    if subprocess.run(["unshare", "-m", "true"], check=False).returncode:
+        pytest.skip("needs a mount namespace")
+
+    def backup() -> str:
+        return subprocess.run(
+            ["unshare", "-m", "sh", "-c", 'mount --bind -o ro "$0" "$0" && exec "$@"', folder,
+             MESHNODE, "-d", folder, "backup", "--content", file,
+             *(f"--secret-file={path}" for path in secret(folder).values())],
+            env={**os.environ, "TMPDIR": str(scratch)}, capture_output=True, text=True,
+            timeout=120, check=False).stderr
+
+    scratch.mkdir()
+    with ms.open(folder, network=False, **secret(folder)) as node:
+        node.space("s").files("f").write("x", b"x" * 100_000)
+        assert "another process is writing" in backup()
+    (folder / "content").symlink_to((folder / "content").rename(tmp_path / "content"))
+    write_and_die(folder, 2)
+    assert not backup() and not list(scratch.iterdir())
+    cli(folder.with_name("new"), "restore", file)
+    with ms.open(folder.with_name("new"), network=False, **secret(folder)) as node:
+        assert list(node.space("s").table("t").values()) == [2] * ROWS
+        assert node.space("s").files("f").read("x") == b"x" * 100_000
+
+
 def preload(folder: Path, source: str) -> str:
     library = str(folder.with_name("preload.so"))
     subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-o", library, "-"], input=source, text=True,
