@@ -2,7 +2,8 @@
 /*
  * Fuzzes the ticket decoder. It must stay within its buffers and accept only text that the encoder
  * would produce. The first input byte selects whether the rest is raw text, or content that is
- * given a valid checksum and id to reach the later checks.
+ * given a valid checksum and id to reach the later checks. Each input is also read as a local
+ * version token, which users paste like tickets.
  */
 #include <stddef.h>
 #include <stdint.h>
@@ -10,6 +11,7 @@
 #include <string.h>
 
 #include "secure/ticket_format.h"
+#include "state/version_name.h"
 
 enum {
     PREFIX_BYTES = 4,
@@ -69,11 +71,26 @@ static void take_content(const uint8_t *data, size_t size)
     }
 }
 
+static void take_version(const uint8_t *data, size_t size)
+{
+    meshsync_token token = {.len = (uint32_t)size}; /* It may claim more bytes than it has. */
+    struct msy_local_token local;
+    memcpy(token.bytes, data, size < sizeof token.bytes ? size : sizeof token.bytes);
+    const bool is_local = msy_local_token_read(&token, &local);
+    must(is_local == msy_local_token_read(&token, NULL));
+    if (is_local) {
+        must(size <= sizeof token.bytes && local.last.seq > 0 && local.cover.len < size);
+        must(memcmp(local.cover.bytes, data + size - local.cover.len, local.cover.len) == 0);
+        must(!msy_local_token_read(&local.cover, NULL));
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0 || msy_crypto_init() != MESHSYNC_OK) {
         return 0;
     }
+    take_version(data, size);
     if (data[0] % 2 == 0) {
         char *text = malloc(size); /* Of its own size, so that reading behind it is seen. */
         if (text != NULL) {
