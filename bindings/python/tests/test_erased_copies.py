@@ -183,6 +183,20 @@ def test_an_old_version_that_was_added_again_for_another_key(node, space):
     assert space.files("docs").read("other") == MARK.encode() * 10_000
 
 
+def test_an_old_version_that_a_stale_folder_added_again(node, space, tmp_path):
+    fill(space)
+    space.files("docs").write("d/ann", bytes(10_000))
+    node.close()
+    stale = tmp_path / "stale/d/ann"
+    stale.parent.mkdir(parents=True)
+    stale.write_text(MARK * 10_000)
+    cli(node.path, "folder", "add", "lab", stale.parents[1], "--collection", "docs")
+    cli(node.path, "folder", "sync", "lab")
+    assert stale.read_bytes() == bytes(10_000) and "content" in marked(node.path)
+    cli(node.path, "erase", "lab", "docs", "d/ann")
+    assert "content" not in marked(node.path)
+
+
 def test_the_commit_of_an_erased_add_fails(node, space):
     fill(space)
     content = space.contents.add(MARK.encode() * 10_000)
