@@ -63,7 +63,8 @@ static meshsync_status gap_find_relay(const struct msy_gap_space *space)
 static meshsync_status gap_settle(const struct msy_gap_space *space, struct msy_history_gap *gap,
                                   uint8_t route)
 {
-    if (!msy_gap_is_open(gap) || (gap->flags & MSY_GAP_HAS_DATA) == 0) {
+    if (!msy_gap_is_open(gap) || (gap->flags & MSY_GAP_HAS_DATA) == 0 ||
+        (gap->flags & MSY_GAP_BEHIND) != 0) {
         return MESHSYNC_OK;
     }
     meshsync_status status = gap_find_member(space, gap);
@@ -141,6 +142,7 @@ static void gap_count(struct msy_history_gap *gap, const struct msy_gap_report *
     } else if (report->source == MSY_SOURCE_INCOMPLETE && !relayed &&
                gap->heard_count < MSY_GAP_HEARD_MAX && !gap_has_heard(gap, report->device)) {
         memcpy(gap->heard[gap->heard_count++], report->device, sizeof report->device);
+        gap->flags &= (uint8_t)~MSY_GAP_BEHIND;
     }
 }
 
@@ -151,6 +153,14 @@ meshsync_status msy_gap_apply(const struct msy_gap_space *space,
     uint64_t genesis = 0;
     meshsync_status status = msy_gap_read(space->txn, space->row->id, gap);
     *changed = false;
+    if (report->source == MSY_SOURCE_AHEAD) {
+        *changed = status == MESHSYNC_OK && gap->route == MESHSYNC_ROUTE_ALONE;
+        if (*changed) {
+            gap->route = MESHSYNC_ROUTE_NONE;
+            gap->flags |= MSY_GAP_BEHIND;
+        }
+        return status;
+    }
     if (status != MESHSYNC_OK || !msy_gap_is_open(gap) || space->row->detached) {
         return status;
     }

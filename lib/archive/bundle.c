@@ -121,6 +121,12 @@ static meshsync_status bundle_put_message(struct msy_bundle *bundle, struct msy_
         if (status == MESHSYNC_OK) {
             status = bundle_check(bundle, &record);
         }
+        if (status == MESHSYNC_OK && !msy_record_full(&record)) {
+            struct msy_space_row_descriptor row;
+            status = msy_space_descriptor(txn, record.space, &row);
+            status = status == MESHSYNC_OK ? msy_unproven_check(txn, row.id, lsn) : status;
+            msy_wipe(&row, sizeof row);
+        }
         if (status == MESHSYNC_OK) {
             status = msy_message_put_change(&bundle->buf, 0, record.change);
         }
@@ -135,6 +141,9 @@ static meshsync_status bundle_put_message(struct msy_bundle *bundle, struct msy_
 
 static meshsync_status bundle_unreadable(const struct msy_bundle *bundle, meshsync_status status)
 {
+    if (status == MESHSYNC_E_BUSY) {
+        return msy_fail(bundle->error, status, MSY_UNPROVEN_MESSAGE);
+    }
     return status == MESHSYNC_E_FORGOTTEN
                ? msy_fail(bundle->error, status,
                           "the receiver lacks changes that were compacted here, and no signed "

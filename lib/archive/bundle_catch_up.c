@@ -56,11 +56,9 @@ meshsync_status msy_bundle_report(struct msy_bundle *bundle, meshsync_space *spa
         status = bundle_find_tips(bundle, txn, msy_space_in(txn, space->number));
     }
     msy_node_end_read(txn);
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND
-                   ? MESHSYNC_OK
-                   : msy_fail(bundle->error, status, "cannot compare the bundle with the log: %s",
-                              meshsync_strerror(status));
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return msy_fail(bundle->error, status, "cannot compare the bundle with the log: %s",
+                        meshsync_strerror(status));
     }
     const uint64_t since_ms = msy_get_be64(gap.since_ms);
     /* The reply to a request is newer than the gap, whatever its creator's clock says. */
@@ -68,6 +66,12 @@ meshsync_status msy_bundle_report(struct msy_bundle *bundle, meshsync_space *spa
         msy_get_be64(header + BUNDLE_AT_BASE_GAP) == since_ms) {
         report.source =
             msy_get_be64(header + BUNDLE_AT_GAP) != 0 ? MSY_SOURCE_INCOMPLETE : MSY_SOURCE_COMPLETE;
+    }
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        report.source = MSY_SOURCE_AHEAD;
+    } else if (bundle->info.rejected == 0) { /* Later changes have released those that waited. */
+        bundle->info.accepted += bundle->info.pending;
+        bundle->info.pending = 0;
     }
     memcpy(report.device, bundle->info.maker, sizeof report.device);
     status = msy_catch_up_report(space, &report, bundle->error);

@@ -255,6 +255,7 @@ bool msy_parcel_pop(struct msy_parcel_stack *stack, struct msy_parcel *parcel, c
     }
     stack->kept.len = kept.start;
     parcel->preface_len = kept.preface_len;
+    parcel->signed_preface = parcel->plain.data[PARCEL_AT_FLAGS] == PARCEL_SIGNED;
     parcel->note.len = kept.note_len;
     parcel->reading =
         (struct msy_envelope_reading){.state = MSY_ENVELOPE_VERIFIED,

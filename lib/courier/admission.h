@@ -37,7 +37,7 @@ meshsync_status msy_courier_ticket(const struct msy_courier *courier,
 /* Computes the proof that `sender` has the space's discovery secret. */
 meshsync_status msy_courier_prove(const struct msy_courier *courier, const uint8_t sender[32],
                                   uint8_t proof[MSY_NOTE_PROOF_BYTES]);
-/* Decides whether a joining device accepts the redactions in an envelope. It cannot check the
+/* Decides whether a device with a gap accepts an envelope's redactions. It cannot check the
  * sender's rights, which may depend on the redacted changes. As in a direct session, the sender
  * must have the discovery secret, and must not be known as revoked. */
 meshsync_status msy_courier_newcomer_trusts(const struct msy_courier *courier,

@@ -107,12 +107,14 @@ static meshsync_status reader_trusts(struct reader *reader, bool *trusts)
     struct msy_courier *courier = reader->courier;
     const uint8_t *sender = reader->parcel.reading.sender;
     meshsync_status status = MESHSYNC_OK;
-    if (courier->view.joining) { /* An earlier envelope may have brought the permissions. */
+    const bool behind = courier->view.incomplete && reader->parcel.signed_preface &&
+                        !msy_relay_view_may(&courier->view, sender, MSY_RELAY_REDACTS);
+    if (courier->view.joining || behind) { /* An earlier envelope may have brought the rights. */
         status = reader_commit(reader);
         status = status == MESHSYNC_OK ? msy_courier_look(courier, reader->error) : status;
     }
     *trusts = msy_relay_view_may(&courier->view, sender, MSY_RELAY_REDACTS);
-    if (status == MESHSYNC_OK && !*trusts && courier->view.joining) {
+    if (status == MESHSYNC_OK && !*trusts && (courier->view.joining || behind)) {
         status = msy_courier_newcomer_trusts(courier, sender, reader->parcel.note, trusts);
     }
     msy_relay_view_close(&courier->view);

@@ -87,6 +87,9 @@ static meshsync_status view_members(struct msy_relay_view *view, struct msy_perm
     if (status == MESHSYNC_OK) {
         status = msy_relay_founder_joins(view->log.txn, view->log.space, perms, &view->joining);
     }
+    struct msy_history_gap gap;
+    status = status == MESHSYNC_OK ? msy_gap_read(view->log.txn, view->space->id, &gap) : status;
+    view->incomplete = status == MESHSYNC_OK && msy_gap_is_open(&gap);
     view_digest_revoked(view, perms);
     memcpy(view->self, node->id, sizeof view->self);
     if (status == MESHSYNC_OK && perms != NULL && !msy_relay_view_may(view, node->id, 0)) {

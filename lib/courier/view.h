@@ -12,7 +12,8 @@ struct msy_relay_view {
     meshsync_space *space;
     struct msy_ledger_log log; /* Its transaction is NULL once the view is closed. */
     struct msy_relay_place place;
-    bool recorded; /* True if an administrator's record names the place. */
+    bool incomplete; /* True if the space has an open history gap. */
+    bool recorded;   /* True if an administrator's record names the place. */
     bool joining, member, admin;
     uint32_t version;
     char label[MESHSYNC_NAME_BYTES_MAX + 1];

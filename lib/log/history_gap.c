@@ -6,12 +6,12 @@
 
 #include "secure/crypto.h"
 
-enum { GAP_KEY_BYTES = 3 + 16 };
+enum { GAP_KEY_BYTES = 3 + 16, GAP_UNPROVEN_BYTES = 4 + 8 + 8 };
 
 /* The id is hashed, because an erased space must leave no readable trace. */
-static meshsync_bytes gap_key(uint8_t key[GAP_KEY_BYTES], const uint8_t *id)
+static meshsync_bytes gap_key(uint8_t key[GAP_KEY_BYTES], const char *name, const uint8_t *id)
 {
-    const meshsync_bytes parts[] = {msy_key_name("gap"), {id, MESHSYNC_SPACE_ID_BYTES}};
+    const meshsync_bytes parts[] = {msy_key_name(name), {id, MESHSYNC_SPACE_ID_BYTES}};
     memcpy(key, parts[0].data, parts[0].len);
     msy_hash(key + parts[0].len, GAP_KEY_BYTES - parts[0].len, parts, 2);
     return msy_bytes(key, GAP_KEY_BYTES);
@@ -27,7 +27,8 @@ meshsync_status msy_gap_read(struct msy_store_txn *txn, const uint8_t id[MESHSYN
 {
     uint8_t key[GAP_KEY_BYTES];
     meshsync_bytes value = {NULL, 0};
-    const meshsync_status status = msy_store_get(txn, MSY_TABLE_META, gap_key(key, id), &value);
+    const meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_META, gap_key(key, "gap", id), &value);
     *gap = (struct msy_history_gap){.flags = MSY_GAP_HAS_DATA};
     if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -46,6 +47,47 @@ meshsync_status msy_gap_write(struct msy_store_txn *txn, const uint8_t id[MESHSY
                               const struct msy_history_gap *gap)
 {
     uint8_t key[GAP_KEY_BYTES];
-    return msy_store_put(txn, MSY_TABLE_META, gap_key(key, id), msy_bytes(gap, gap_bytes(gap)),
-                         MSY_PUT_ANY);
+    return msy_store_put(txn, MSY_TABLE_META, gap_key(key, "gap", id),
+                         msy_bytes(gap, gap_bytes(gap)), MSY_PUT_ANY);
+}
+
+meshsync_status msy_unproven_read(struct msy_store_txn *txn,
+                                  const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
+                                  struct msy_unproven *range)
+{
+    uint8_t key[GAP_KEY_BYTES];
+    meshsync_bytes value = {NULL, 0};
+    const meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_META, gap_key(key, "red", id), &value);
+    *range = (struct msy_unproven){.first = status == MESHSYNC_E_NOT_FOUND ? 0 : 1};
+    if (status == MESHSYNC_OK && value.len == GAP_UNPROVEN_BYTES) {
+        *range = (struct msy_unproven){msy_get_be32(value.data), msy_get_be64(value.data + 4),
+                                       msy_get_be64(value.data + 12)};
+    }
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+                                                                                : status;
+}
+
+meshsync_status msy_unproven_write(struct msy_store_txn *txn,
+                                   const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
+                                   const struct msy_unproven *range)
+{
+    uint8_t bytes[GAP_KEY_BYTES];
+    uint8_t value[GAP_UNPROVEN_BYTES];
+    const meshsync_bytes key = gap_key(bytes, "red", id);
+    msy_put_be32(value, range->space);
+    msy_put_be64(value + 4, range->first);
+    msy_put_be64(value + 12, range->last);
+    return range->first == 0 ? msy_store_del(txn, MSY_TABLE_META, key)
+                             : msy_store_put(txn, MSY_TABLE_META, key,
+                                             msy_bytes(value, sizeof value), MSY_PUT_ANY);
+}
+
+meshsync_status msy_unproven_check(struct msy_store_txn *txn,
+                                   const uint8_t id[MESHSYNC_SPACE_ID_BYTES], uint64_t lsn)
+{
+    struct msy_unproven range;
+    const meshsync_status status = msy_unproven_read(txn, id, &range);
+    return status == MESHSYNC_OK && range.first != 0 && lsn >= range.first ? MESHSYNC_E_BUSY
+                                                                           : status;
 }

@@ -15,7 +15,8 @@ enum {
 
 enum msy_gap_flag {
     MSY_GAP_HAS_DATA = 1,
-    MSY_GAP_MAILBOX_LOST = 2 /* The mailbox was empty, so this node may have filled it itself. */
+    MSY_GAP_MAILBOX_LOST = 2, /* The mailbox was empty, so this node may have filled it itself. */
+    MSY_GAP_BEHIND = 4        /* Changes were lost, so the known members may not be all. */
 };
 
 /* The stored bytes. The row ends after the used part of `heard`. */
@@ -32,7 +33,8 @@ enum msy_gap_source {
     MSY_SOURCE_COMPLETE = 0,
     MSY_SOURCE_INCOMPLETE = 1, /* A member with an open gap, or an empty mailbox. */
     /* A bundle that may be older than the gap, or a mailbox without news from another member. */
-    MSY_SOURCE_UNDATED = 2
+    MSY_SOURCE_UNDATED = 2,
+    MSY_SOURCE_AHEAD = 3 /* The opposite report: the source has changes that this node lacks. */
 };
 
 /* States that this node has everything that a source had. */
@@ -52,5 +54,26 @@ meshsync_status msy_gap_read(struct msy_store_txn *txn, const uint8_t id[MESHSYN
                              struct msy_history_gap *gap);
 meshsync_status msy_gap_write(struct msy_store_txn *txn, const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
                               const struct msy_history_gap *gap);
+
+/* The LSNs of the changes whose redactions await their proof (state/redaction_proof.h). */
+struct msy_unproven {
+    uint32_t space;       /* The copy to which the LSNs belong. */
+    uint64_t first, last; /* `first` is 0 if there are none. */
+};
+
+#define MSY_UNPROVEN_MESSAGE                                                                       \
+    "values arrived as erased, but their erasure has not: sync with another member; if this "      \
+    "lasts, the sender withheld them, so restore or join again without that sender"
+
+/* A damaged row covers the whole log, and belongs to no copy. */
+meshsync_status msy_unproven_read(struct msy_store_txn *txn,
+                                  const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
+                                  struct msy_unproven *range);
+meshsync_status msy_unproven_write(struct msy_store_txn *txn,
+                                   const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
+                                   const struct msy_unproven *range);
+/* Returns E_BUSY if the redacted change at `lsn` must not leave this node yet. */
+meshsync_status msy_unproven_check(struct msy_store_txn *txn,
+                                   const uint8_t id[MESHSYNC_SPACE_ID_BYTES], uint64_t lsn);
 
 #endif

@@ -12,7 +12,7 @@
 /* Gets the space's gap. With a report, also finds out whether that would change it. */
 static meshsync_status catch_up_read(meshsync_space *space, const struct msy_gap_report *report,
                                      struct msy_history_gap *gap, bool *changes,
-                                     meshsync_error *error)
+                                     struct msy_unproven *unproven, meshsync_error *error)
 {
     struct msy_spaces *spaces = &space->node->spaces;
     struct msy_space_row_descriptor row;
@@ -29,6 +29,7 @@ static meshsync_status catch_up_read(meshsync_space *space, const struct msy_gap
         status = report != NULL ? msy_gap_apply(&at, report, gap, changes) : msy_gap_get(&at, gap);
         (void)pthread_mutex_unlock(&spaces->perms_lock);
     }
+    status = status == MESHSYNC_OK ? msy_unproven_read(at.txn, space->id, unproven) : status;
     msy_wipe(&row, sizeof row);
     msy_node_end_read(at.txn);
     return status == MESHSYNC_OK ? status
@@ -42,8 +43,9 @@ meshsync_status msy_catch_up_get(meshsync_space *space, meshsync_catch_up *state
     static const char *const causes[] = {"", "joined", "joined again", "was restored",
                                          "was repaired"};
     struct msy_history_gap gap = {.cause = MESHSYNC_GAP_NONE};
+    struct msy_unproven unproven = {0};
     *state = (meshsync_catch_up){.size = sizeof *state, .heard = atomic_load(&space->heard)};
-    const meshsync_status status = catch_up_read(space, NULL, &gap, NULL, error);
+    const meshsync_status status = catch_up_read(space, NULL, &gap, NULL, &unproven, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -53,7 +55,12 @@ meshsync_status msy_catch_up_get(meshsync_space *space, meshsync_catch_up *state
     state->cause = gap.cause;
     state->route = gap.route;
     state->since_ms = msy_get_be64(gap.since_ms);
-    if (state->caught_up == 0) {
+    if (unproven.first != 0) {
+        state->caught_up = 0;
+        state->route = MESHSYNC_ROUTE_NONE;
+        (void)snprintf(state->message, sizeof state->message,
+                       "this node has not caught up: " MSY_UNPROVEN_MESSAGE);
+    } else if (state->caught_up == 0) {
         (void)snprintf(state->message, sizeof state->message,
                        "this node has not caught up since it %s: sync with %s, or apply a new "
                        "bundle%s",
@@ -91,12 +98,14 @@ meshsync_status msy_catch_up_report(meshsync_space *space, const struct msy_gap_
                                     meshsync_error *error)
 {
     struct msy_history_gap gap;
+    struct msy_unproven unproven = {0};
     bool changes = false;
-    meshsync_status status = catch_up_read(space, report, &gap, &changes, error);
-    if (changes) {
+    meshsync_status status = catch_up_read(space, report, &gap, &changes, &unproven, error);
+    if (status == MESHSYNC_OK &&
+        (changes || (unproven.first != 0 && report->route == MESHSYNC_ROUTE_ASSUMED))) {
         status = catch_up_store(space, msy_bytes(report, sizeof *report), error);
     }
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && report->source != MSY_SOURCE_AHEAD) {
         msy_spaces_synced(space->node, space->number);
     }
     return status;

@@ -2,7 +2,9 @@
 /* Writes the row that records a gap in a space's history. */
 #include "replica/catch_up.h"
 
+#include "base/error.h"
 #include "replica/common.h"
+#include "state/state.h"
 
 meshsync_status msy_replica_open_gap(struct msy_replica *replica,
                                      const struct msy_space_state *space, meshsync_gap cause,
@@ -16,24 +18,115 @@ meshsync_status msy_replica_open_gap(struct msy_replica *replica,
     return status;
 }
 
-meshsync_status msy_replica_caught_up(struct msy_replica *replica,
+static meshsync_status catch_up_count(struct msy_replica *replica,
                                       const struct msy_space_state *space,
-                                      const struct msy_replica_event *event)
+                                      const struct msy_gap_report *report)
 {
     struct msy_perms_cache perms;
     struct msy_history_gap gap;
-    struct msy_gap_report report;
     const struct msy_gap_space at = {&perms, replica->txn, space->number, &space->row};
     bool changed = false;
-    memcpy(&report, event->bytes.data, sizeof report);
     msy_perms_cache_init(&perms, replica->alloc, replica->verified);
-    meshsync_status status = msy_gap_apply(&at, &report, &gap, &changed);
+    meshsync_status status = msy_gap_apply(&at, report, &gap, &changed);
     msy_perms_cache_fini(&perms);
     if (changed) {
         msy_replica_space_changed(replica, space); /* Peers and folders must learn of it. */
         status = msy_gap_write(replica->txn, space->row.id, &gap);
     }
+    return status;
+}
+
+static meshsync_status catch_up_alarm(struct msy_replica *replica,
+                                      const struct msy_space_state *space)
+{
+    struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_ALARM);
+    if (effect == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    effect->space = space->number;
+    replica->stats.alarms += 1;
+    (void)msy_fail(&effect->error, MESHSYNC_E_PROTOCOL, "space \"%s\": " MSY_UNPROVEN_MESSAGE,
+                   space->row.name);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_replica_caught_up(struct msy_replica *replica,
+                                      const struct msy_space_state *space,
+                                      const struct msy_replica_event *event)
+{
+    struct msy_gap_report report;
+    memcpy(&report, event->bytes.data, sizeof report);
+    meshsync_status status = msy_unproven_check(replica->txn, space->row.id, UINT64_MAX);
+    if (status == MESHSYNC_E_BUSY && report.route == MESHSYNC_ROUTE_ASSUMED) {
+        msy_replica_space_changed(replica, space);
+        status = msy_unproven_write(replica->txn, space->row.id, &(struct msy_unproven){0});
+    } else if (status == MESHSYNC_E_BUSY) { /* An honest source would have had the erasure. */
+        status = catch_up_alarm(replica, space);
+    }
+    status = status == MESHSYNC_OK ? catch_up_count(replica, space, &report) : status;
     return status == MESHSYNC_OK
                ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, 0, NULL, NULL)
                : status;
+}
+
+meshsync_status msy_replica_doubt_alone(struct msy_replica *replica,
+                                        const struct msy_space_state *space, uint64_t dated_ms)
+{
+    static const struct msy_gap_report report = {.source = MSY_SOURCE_AHEAD};
+    struct msy_history_gap gap;
+    const meshsync_status status = msy_gap_read(replica->txn, space->row.id, &gap);
+    return status == MESHSYNC_OK && gap.route == MESHSYNC_ROUTE_ALONE &&
+                   dated_ms < msy_get_be64(gap.since_ms)
+               ? catch_up_count(replica, space, &report)
+               : status;
+}
+
+meshsync_status msy_replica_note_redacted(struct msy_replica *replica,
+                                          struct msy_space_state *space)
+{
+    struct msy_history_gap gap;
+    struct msy_unproven range;
+    meshsync_status status = msy_gap_read(replica->txn, space->row.id, &gap);
+    /* A node that never had a gap has checked the sender's right to delete. */
+    if (status != MESHSYNC_OK || gap.cause == MESHSYNC_GAP_NONE) {
+        return status;
+    }
+    status = msy_unproven_read(replica->txn, space->row.id, &range);
+    if (range.first == 0) {
+        range = (struct msy_unproven){.space = space->number, .first = replica->lsn_last};
+    }
+    range.last = replica->lsn_last;
+    space->redactions_proven = false;
+    return status == MESHSYNC_OK ? msy_unproven_write(replica->txn, space->row.id, &range) : status;
+}
+
+meshsync_status msy_replica_prove_redacted(struct msy_replica *replica,
+                                           struct msy_space_state *space)
+{
+    struct msy_unproven stored;
+    if (space->redactions_proven || space->erased || space->unevaluated_count > 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_unproven_read(replica->txn, space->row.id, &stored);
+    if (status != MESHSYNC_OK || stored.first == 0) {
+        space->redactions_proven = status == MESHSYNC_OK;
+        return status;
+    }
+    struct msy_unproven range = stored;
+    if (range.space != space->number) { /* A snapshot or a new join has replaced the copy. */
+        range = (struct msy_unproven){space->number, 1, replica->lsn_last};
+    }
+    status = msy_writeset_flush_leaves(&replica->set);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_redactions_prove(replica->alloc, replica->txn, &range);
+    if (status != MESHSYNC_OK || (range.first == stored.first && range.space == stored.space)) {
+        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Await the repair. */
+    }
+    replica->worked = true;
+    if (range.first == 0) {
+        msy_replica_space_changed(replica, space); /* Folders may be waiting. */
+    }
+    return msy_unproven_write(replica->txn, space->row.id, &range);
 }

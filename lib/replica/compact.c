@@ -347,6 +347,11 @@ static meshsync_status compact_plan(struct msy_compact_step *at,
     } else if (status == MESHSYNC_OK &&
                msy_store_flagged_space(replica->store) == at->space->number) {
         (void)msy_fail(error, MESHSYNC_E_BUSY, "the space is being repaired: try again later");
+    } else if (status == MESHSYNC_OK &&
+               (status = msy_unproven_check(replica->txn, at->space->row.id, UINT64_MAX)) ==
+                   MESHSYNC_E_BUSY) {
+        (void)msy_fail(error, status, MSY_UNPROVEN_MESSAGE); /* Compaction would hide the loss. */
+        return MESHSYNC_OK;
     } else if (status == MESHSYNC_OK) {
         status = msy_seal_for_compaction(replica, at->space, event, &at->end, later);
         if (status == MESHSYNC_OK && !*later) {

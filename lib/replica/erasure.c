@@ -15,6 +15,7 @@
 #include "base/path_encoding.h"
 #include "replica/access_update.h"
 #include "replica/apply.h"
+#include "replica/catch_up.h"
 #include "replica/common.h"
 #include "replica/compact.h"
 #include "replica/compact_checkpoint.h"
@@ -475,7 +476,8 @@ meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
-        status = msy_erasure_copies(replica, space);
+        status = msy_replica_prove_redacted(replica, space);
+        status = status == MESHSYNC_OK ? msy_erasure_copies(replica, space) : status;
         const bool changed = space->erasure_controls != space->controls && replica->erasure == NULL;
         const bool held = space->erasure_hold_ms - replica->now_ms <= MSY_COPIES_HOLD_MS;
         if (status == MESHSYNC_OK && !space->erased && !held &&

@@ -150,6 +150,7 @@ struct msy_space_state {
                              a control record may have changed. */
     uint64_t guards_controls;  /* Value of `controls` when the guards were read, or 0. */
     bool guarded;              /* True if any collection has a delete guard. */
+    bool redactions_proven;    /* True if the space is known to have no struct msy_unproven. */
     uint64_t admit_controls;   /* Value of `controls` at the last search for devices to admit. */
     uint64_t erasure_controls; /* Value of `controls` at the last search for erasures. */
     uint64_t erasure_lsn;      /* LSN of the newest unfinished erasure, or 0 if none. */

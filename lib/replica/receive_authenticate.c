@@ -10,6 +10,7 @@
 #include "base/path_encoding.h"
 #include "replica/access_track.h"
 #include "replica/apply.h"
+#include "replica/catch_up.h"
 #include "replica/clock_held.h"
 #include "replica/clock_skew.h"
 #include "replica/common.h"
@@ -37,6 +38,7 @@ struct receive_item {
 
 struct receive_counts {
     uint32_t accepted, duplicate, pending, rejected;
+    uint64_t oldest_ms; /* The earliest timestamp of a new, authentic change. */
     bool alarmed;
 };
 
@@ -351,6 +353,7 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
     status = msy_apply_change(replica, space, change, replica->hashes.data, item->tip.hash);
     if (status == MESHSYNC_OK && change->form != MSY_FORM_FULL) {
         status = msy_trim_received(replica, space->number, replica->lsn_last, false);
+        status = status == MESHSYNC_OK ? msy_replica_note_redacted(replica, space) : status;
     }
     if (status == MESHSYNC_OK && space->row.version >= 2) {
         uint8_t device[32];
@@ -439,6 +442,9 @@ static meshsync_status receive_gate_cause(struct msy_replica *replica,
     meshsync_status status = receive_check(replica, space, item);
     if (status == MESHSYNC_OK) {
         status = receive_alarm_revoked(replica, space, item);
+    }
+    if (status == MESHSYNC_OK && item->proven && !space->hidden) {
+        status = msy_replica_doubt_alone(replica, space, 0);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -573,6 +579,9 @@ static meshsync_status receive_one(struct msy_replica *replica, struct msy_space
     status = msy_receive_own_epoch(replica, space, &item->tip.actor);
     if (status == MESHSYNC_OK) {
         status = receive_gate(replica, space, item, &flag);
+    }
+    if (item->proven && msy_hlc_ms(replica->change.header.hlc) < counts->oldest_ms) {
+        counts->oldest_ms = msy_hlc_ms(replica->change.header.hlc);
     }
     if (status != MESHSYNC_OK || flag) {
         counts->pending += flag ? 1 : 0;
@@ -731,7 +740,7 @@ static meshsync_status receive_all(struct msy_replica *replica, struct msy_space
 meshsync_status msy_receive_changes(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct msy_replica_event *event)
 {
-    struct receive_counts counts = {0};
+    struct receive_counts counts = {.oldest_ms = UINT64_MAX};
     uint32_t count = receive_count(event->bytes);
     struct receive_item *items = (struct receive_item *)msy_arena_take(
         &replica->set.arena, (count == 0 ? 1 : count) * sizeof *items);
@@ -743,6 +752,9 @@ meshsync_status msy_receive_changes(struct msy_replica *replica, struct msy_spac
     status = malformed ? MESHSYNC_OK : status;
     if (status == MESHSYNC_OK) {
         status = receive_all(replica, space, items, count, &counts);
+    }
+    if (status == MESHSYNC_OK && counts.oldest_ms != UINT64_MAX) {
+        status = msy_replica_doubt_alone(replica, space, counts.oldest_ms);
     }
     counts.rejected += malformed ? 1 : 0;
     replica->stats.changes_duplicate += counts.duplicate;

@@ -42,6 +42,7 @@
 #include "state/image_read.h"
 #include "state/key_history.h"
 #include "state/policy_record.h"
+#include "state/redaction_proof.h"
 #include "state/resolve_version.h"
 #include "state/rewind.h"
 #include "state/rewind_counter.h"

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/dynamic_array.h"
+#include "clock/hlc.h"
 #include "peer/peer.h"
 #include "secure/crypto.h"
 #include "sync/compare_acks.h"
@@ -144,27 +145,29 @@ static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_m
     return status;
 }
 
-/* Unlike `newcomer`, this covers a founder that joins again, and a restart during the sync. */
-static bool intake_is_initial(struct msy_mesh *mesh, const struct msy_mesh_space *space)
+/* True if the space has an open gap, or the change in mesh->header is about to reopen it. */
+static bool intake_is_behind(struct msy_mesh *mesh, const struct msy_mesh_space *space)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_history_gap gap;
-    const bool is_initial =
-        space->incomplete && msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK &&
-        msy_gap_read(txn, space->id, &gap) == MESHSYNC_OK && (gap.flags & MSY_GAP_HAS_DATA) == 0;
+    const bool is_behind =
+        msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK &&
+        msy_gap_read(txn, space->id, &gap) == MESHSYNC_OK &&
+        (msy_gap_is_open(&gap) || (gap.route == MESHSYNC_ROUTE_ALONE &&
+                                   msy_hlc_ms(mesh->header.hlc) < msy_get_be64(gap.since_ms)));
     msy_store_abort(txn);
-    return is_initial;
+    return is_behind;
 }
 
 /* Returns true if we accept redacted changes from the peer. It must have the delete permission,
- * unless this node is still in its initial sync. A node with an old ticket is admitted long before
- * it receives the current permissions. A refusal is no protocol violation, because either side may
- * have outdated permissions, and a snapshot can bring us the same changes. */
+ * unless this node is catching up: the peer's rights may then depend on these very changes, and the
+ * replica demands a proof instead. A refusal is no protocol violation, because either side may have
+ * outdated permissions, and a snapshot can bring us the same changes. */
 static bool intake_trusts(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           struct msy_channel *channel, const struct msy_mesh_space *space)
 {
     if (space->newcomer || msy_space_trusts(mesh, NULL, space, link->device) ||
-        intake_is_initial(mesh, space)) {
+        (channel->refuses != MESHSYNC_REFUSAL_REMOVED && intake_is_behind(mesh, space))) {
         return true;
     }
     if (!channel->fetch->dropped && channel->fetch->gap.count == 0) {

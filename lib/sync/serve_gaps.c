@@ -29,14 +29,15 @@ enum msy_stream_gaps msy_serve_gaps_mode(const struct msy_mesh_link *link,
 
 bool msy_serve_can_stream(struct msy_mesh *mesh, struct msy_store_txn *txn,
                           const struct msy_mesh_link *link, const struct msy_channel *channel,
-                          const struct msy_record *record)
+                          uint64_t lsn, const struct msy_record *record)
 {
     if (msy_record_full(record)) {
         return true;
     }
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     return !msy_record_lacks_ops(record) && (link->features & MSY_FEATURE_TRIMMED) != 0 &&
-           space != NULL && msy_space_trusts(mesh, txn, space, mesh->device);
+           space != NULL && msy_space_trusts(mesh, txn, space, mesh->device) &&
+           msy_unproven_check(txn, space->id, lsn) == MESHSYNC_OK;
 }
 
 void msy_serve_skip_chain(const struct msy_mesh_link *link, struct msy_channel *channel,

@@ -11,10 +11,10 @@
 enum msy_stream_gaps msy_serve_gaps_mode(const struct msy_mesh_link *link,
                                          const struct msy_channel *channel);
 /* Returns true if a stream to the peer may carry the record. A change with dropped ops is never
- * streamed. A redacted change is streamed only by a device that may delete. */
+ * streamed. A redacted change is streamed only by a device that may delete, and once it is proven. */
 bool msy_serve_can_stream(struct msy_mesh *mesh, struct msy_store_txn *txn,
                           const struct msy_mesh_link *link, const struct msy_channel *channel,
-                          const struct msy_record *record);
+                          uint64_t lsn, const struct msy_record *record);
 /* Drops the stream's next change and the later changes of its chain. `record` is that change, or
  * NULL if it was discarded. */
 void msy_serve_skip_chain(const struct msy_mesh_link *link, struct msy_channel *channel,

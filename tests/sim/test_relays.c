@@ -399,8 +399,9 @@ static meshsync_status collect(void *user, meshsync_bytes bytes)
     return msy_buf_append(user, bytes.data, bytes.len);
 }
 
-/* Stores a full envelope with the data of `from`, which `signer` signs. */
-static void post_copy(uint32_t from, uint32_t signer, uint32_t prover, uint32_t to)
+/* Stores a full envelope with the data of `from`, which `signer` signs. It ends at `tips`. */
+static void post_part(uint32_t from, uint32_t signer, uint32_t prover, uint32_t to,
+                      const struct msy_vector *tips)
 {
     struct msy_courier *courier = &sites[from].courier;
     struct msy_relay_view *view = &courier->view;
@@ -411,7 +412,7 @@ static void post_copy(uint32_t from, uint32_t signer, uint32_t prover, uint32_t 
     msy_buf_init(&encoded, &courier->node->alloc, UINT32_MAX);
     out = encoded;
     API_OK(msy_relay_view_open(view, &error));
-    const struct msy_note note = {.news = view->tips, .proof = prover < NODES ? proof : NULL};
+    const struct msy_note note = {.news = *tips, .proof = prover < NODES ? proof : NULL};
     API_OK(msy_courier_prove(courier, fake.clients[prover % NODES].device, proof));
     API_OK(msy_note_write(&note, &encoded));
     API_OK(msy_envelope_new(out.alloc, api_own(sites[signer].node)->simulation->identity, NULL,
@@ -420,6 +421,7 @@ static void post_copy(uint32_t from, uint32_t signer, uint32_t prover, uint32_t 
         .excerpt = {view->log.txn, view->log.space, &note.base, &note.news, {NULL, 0}, false},
         .recipients = msy_bytes(fake.clients[to].device, 32),
         .note = msy_buf_bytes(&encoded),
+        .signs_preface = true,
         .io = {.write = collect, .user = &out}};
     API_OK(msy_parcel_write(view->space, envelope, &plan, &info, &error));
     fake_append((struct fake_item){.sender = signer, .data = out.data, .len = out.len});
@@ -427,6 +429,64 @@ static void post_copy(uint32_t from, uint32_t signer, uint32_t prover, uint32_t 
     msy_envelope_free(envelope);
     msy_buf_fini(&encoded);
     msy_buf_fini(&out);
+}
+
+static void post_copy(uint32_t from, uint32_t signer, uint32_t prover, uint32_t to)
+{
+    post_part(from, signer, prover, to, &sites[from].courier.view.tips);
+}
+
+/* Simulated nodes record no gap by themselves. */
+static void open_gap(uint32_t at)
+{
+    const struct msy_history_gap gap = {.cause = MESHSYNC_GAP_RESTORED, .flags = MSY_GAP_HAS_DATA};
+    struct msy_store_txn *txn = NULL;
+    API_OK(msy_store_begin(api_own(sites[at].node)->store, MSY_TXN_WRITE, &txn));
+    API_OK(msy_gap_write(txn, sites[at].courier.view.space->id, &gap));
+    API_OK(msy_store_commit(txn));
+}
+
+static bool awaits_erasure(uint32_t at)
+{
+    meshsync_catch_up state = {.size = sizeof state};
+    API_OK(meshsync_space_catch_up_get(sites[at].space, &state, &error));
+    return state.caught_up == 0 && strstr(state.message, "arrived as erased") != NULL;
+}
+
+/* The sender is a reader (C), has only had a ticket (D), or is revoked (E). */
+static void a_redaction_awaits_its_erasure(void **state)
+{
+    for (uint32_t sender = C; sender <= E; sender++) {
+        struct msy_relay_view before;
+        begin(2);
+        join(C, A, (meshsync_invite){.uses = 1, .rights = MESHSYNC_ROLE_READER});
+        join(E, A, (meshsync_invite){.uses = 1});
+        settle();
+        revoke_by(A, E);
+        settle();
+        open_gap(B);
+        api_put(sites[A].space, "secret", "1");
+        api_put(sites[A].space, "secret", "2");
+        api_put(sites[A].space, "kept", "v");
+        msy_relay_view_init(&before, sites[A].courier.view.space);
+        API_OK(msy_relay_view_open(&before, &error));
+        msy_relay_view_close(&before);
+        erase(A, "secret");
+        post_part(A, sender, sender, B, &before.tips);
+        msy_relay_view_fini(&before);
+        (void)visit(B);
+        restart(B, false);
+        assert_int_equal(has(B, "kept"), sender != E);
+        assert_int_equal(awaits_erasure(B), sender != E);
+        assert_int_equal(visit(B) == MESHSYNC_E_BUSY, sender != E); /* B must not pass it on. */
+        if (sender == D) {
+            API_FAILS(MESHSYNC_E_BUSY, meshsync_space_compact(sites[B].space, NULL, NULL, &error));
+            API_OK(meshsync_space_assume_caught_up(sites[B].space, &error));
+        }
+        settle();
+        assert_false(awaits_erasure(B));
+        (void)(sender != E ? end(state) : 0);
+    }
 }
 
 static void a_newcomer_checks_who_redacts(void **state)
@@ -722,6 +782,7 @@ int main(void)
         cmocka_unit_test_teardown(a_removal_cancels_an_upload, end),
         cmocka_unit_test_teardown(an_erasure_empties_the_mailbox, end),
         cmocka_unit_test_teardown(members_compact_and_the_mailbox_stays_small, end),
+        cmocka_unit_test_teardown(a_redaction_awaits_its_erasure, end),
         cmocka_unit_test_teardown(a_newcomer_checks_who_redacts, end),
         cmocka_unit_test_teardown(a_newcomer_refuses_the_redactions_of_a_revoked_device, end),
         cmocka_unit_test_teardown(a_member_that_joined_after_an_erasure_admits, end),

@@ -51,8 +51,9 @@ class Lab:
     def send(self, sender, receiver, **options):
         self.nodes[receiver].apply_bundle(self.bundle(sender, **options))
 
-    def restore(self, name):
+    def restore(self, name, lost=lambda: None):
         self.nodes[name].backup(self.folder / f"{name}.backup")
+        lost()
         self.nodes[name].close()
         shutil.rmtree(self.folder / name)
         ms.restore(self.folder / f"{name}.backup", self.folder / name)
@@ -145,6 +146,36 @@ def test_a_sole_member_has_nobody_to_wait_for(tmp_path):
     with contextlib.closing(Lab(tmp_path, "a")) as lab:
         lab.restore("a")
         assert lab.state("a") == (True, "restored", "alone")
+        lab.open("b").join(lab.ticket)
+        lab.send("b", "a")
+        assert lab.state("a") == (True, "restored", "alone")
+
+
+@pytest.mark.parametrize("members", ["a", "ab"])
+@pytest.mark.parametrize("route", ["peer", "bundle"])
+def test_a_member_that_joined_after_an_erasure_serves_a_restored_node(tmp_path, members, route):
+    def lost():
+        table = lab["a"].table("t")
+        table["erased"] = table["kept"] = 1
+        lab["a"].erase("t", "erased")
+        lab.open("late").join(lab["a"].invite())
+        lab.send("late", "a")
+        lab.nodes["late"].apply_bundle(lab.bundle("a"), trust=True)
+
+    with contextlib.closing(Lab(tmp_path, members)) as lab:
+        lab.restore("a", lost)
+        if route == "peer":
+            lab.connect("late")
+            lab.connect("a", "late")
+            lab["a"].wait(lab["late"].version, timeout=60)
+            lab["a"].catch_up(timeout=60)
+        else:
+            lab.send("late", "a", since=lab.bundle("late"))
+            lab.open("a")
+            assert lab.state("a") == (False, "restored", None)
+            assert lab.nodes["a"].apply_bundle(lab.bundle("late"), trust=True).pending == 0
+        assert lab.state("a") == (True, "restored", route)
+        assert dict(lab["a"].table("t")) == {"kept": 1}
 
 
 def test_a_client_gives_up_on_lost_members_and_a_reader_sees_it(lab):

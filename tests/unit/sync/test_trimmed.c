@@ -270,6 +270,24 @@ static void a_value_that_is_withheld_raises_an_alarm(void **state)
     assert_true(rig.nodes[1].alarms > 0);
 }
 
+static void a_newcomer_does_not_pass_on_an_unproven_redaction(void **state)
+{
+    (void)state;
+    const struct msy_history_gap gap = {.cause = MESHSYNC_GAP_JOINED};
+    struct msy_store_txn *txn = begin(1, MSY_TXN_WRITE);
+    assert_int_equal(msy_gap_write(txn, rig.ticket.space, &gap), MESHSYNC_OK);
+    assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
+    withhold(MSY_RECORD_TRIMMED);
+    rig_break(&rig, 2, 0, true);
+    join(2, 1);
+    erase(1, 4); /* The erasure of another key proves nothing. */
+    rig_run(&rig, 30000);
+    assert_true(rig_lives(&rig, 1, "k2") && !rig_lives(&rig, 2, "k2"));
+    erase(1, 3);
+    rig_run(&rig, 120000);
+    assert_true(rig_lives(&rig, 2, "k2"));
+}
+
 static struct msy_agreement agreement_at(uint32_t node)
 {
     struct msy_agreement agreement;
@@ -401,6 +419,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(an_earlier_version_asks_others, setup, teardown),
         cmocka_unit_test_setup_teardown(a_value_that_is_withheld_raises_an_alarm, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_newcomer_does_not_pass_on_an_unproven_redaction, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(two_members_vouch_for_a_newcomer, setup, teardown),
         cmocka_unit_test_setup_teardown(a_trimmed_change_that_is_not_told_as_such_is_a_breach,
                                         setup, teardown),

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A redaction is not signed. It is proven once an authorized change supersedes the value, as every
+ * erasure does (docs/internals/catching-up.md). */
+#ifndef MSY_STATE_REDACTION_PROOF_H
+#define MSY_STATE_REDACTION_PROOF_H
+
+#include "log/log.h"
+
+/* Advances range->first to the first change with an unproven redaction, or sets it to 0. */
+meshsync_status msy_redactions_prove(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                     struct msy_unproven *range);
+
+#endif
