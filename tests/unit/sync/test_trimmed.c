@@ -270,14 +270,45 @@ static void a_value_that_is_withheld_raises_an_alarm(void **state)
     assert_true(rig.nodes[1].alarms > 0);
 }
 
-static void a_newcomer_does_not_pass_on_an_unproven_redaction(void **state)
+static void withhold_from_newcomer(void)
 {
-    (void)state;
     const struct msy_history_gap gap = {.cause = MESHSYNC_GAP_JOINED};
     struct msy_store_txn *txn = begin(1, MSY_TXN_WRITE);
     assert_int_equal(msy_gap_write(txn, rig.ticket.space, &gap), MESHSYNC_OK);
     assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
     withhold(MSY_RECORD_TRIMMED);
+}
+
+static meshsync_status proof_at(uint32_t node)
+{
+    struct msy_store_txn *txn = begin(node, MSY_TXN_READ);
+    const meshsync_status status = msy_unproven_check(txn, rig.ticket.space, UINT64_MAX);
+    msy_store_abort(txn);
+    return status;
+}
+
+static void a_snapshot_proves_a_redaction(void **state)
+{
+    (void)state;
+    withhold_from_newcomer();
+    assert_int_equal(proof_at(1), MESHSYNC_E_BUSY);
+    rig_break(&rig, 0, 1, true);
+    put_from(0, 3, "second");
+    put_from(0, 3, "third");
+    rig_seconds(&rig, 10);
+    rig_forget(&rig, 0);
+    put_from(0, 19, "last");
+    erase(0, 19);
+    wake();
+    rig_seconds(&rig, 60);
+    assert_true(find(1, "second 5.") == 0 && rig_same(&rig, 0, 1));
+    assert_int_equal(proof_at(1), MESHSYNC_OK);
+}
+
+static void a_newcomer_does_not_pass_on_an_unproven_redaction(void **state)
+{
+    (void)state;
+    withhold_from_newcomer();
     rig_break(&rig, 2, 0, true);
     join(2, 1);
     erase(1, 4); /* The erasure of another key proves nothing. */
@@ -421,6 +452,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_value_that_is_withheld_raises_an_alarm, setup, teardown),
         cmocka_unit_test_setup_teardown(a_newcomer_does_not_pass_on_an_unproven_redaction, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_snapshot_proves_a_redaction, setup, teardown),
         cmocka_unit_test_setup_teardown(two_members_vouch_for_a_newcomer, setup, teardown),
         cmocka_unit_test_setup_teardown(a_trimmed_change_that_is_not_told_as_such_is_a_breach,
                                         setup, teardown),
