@@ -11,7 +11,7 @@
 enum msy_stream_gaps msy_serve_gaps_mode(const struct msy_mesh_link *link,
                                          const struct msy_channel *channel);
 /* Returns true if a stream to the peer may carry the record. A change with dropped ops is never
- * streamed. A redacted change is streamed only by a device that may delete, and once it is proven. */
+ * streamed. A redacted change is streamed only by a device that may delete, once proven. */
 bool msy_serve_can_stream(struct msy_mesh *mesh, struct msy_store_txn *txn,
                           const struct msy_mesh_link *link, const struct msy_channel *channel,
                           uint64_t lsn, const struct msy_record *record);
