@@ -180,7 +180,7 @@ def revocation(world: World) -> None:
     device.stop()
     count = len(world.model.facts)
     work(world, 4, device)
-    world.model.facts[count:] = [f for f in world.model.facts[count:] if f.author != device.name]
+    world.model.exclude([fact for fact in world.model.facts[count:] if fact.author == device.name])
     world.begin("revocation", admin)
     admin.cli(f"access revoke lab {device.id}")
     admin.exposed |= isinstance(world.route, Relay)  # The command visits the mailbox.

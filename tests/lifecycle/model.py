@@ -21,6 +21,17 @@ class Fact:
 class Model:
     def __init__(self) -> None:
         self.facts: list[Fact] = []
+        self.excluded: list[Fact] = []  # Nodes keep these, in case their author is reinstated.
+
+    def exclude(self, facts: list[Fact]) -> None:
+        self.excluded += facts
+        self.facts = [fact for fact in self.facts if fact not in facts]
+
+    def destroyed(self) -> list[str]:
+        """The erased values. A copy that had not reached the erasing node survives an erasure."""
+        copies = [fact.value for fact in self.excluded]
+        return sorted({fact.value for fact in self.facts
+                       if fact.erased_by and fact.value and fact.value not in copies})
 
     def about(self, topic: str, key: str | None = None) -> list[Fact]:
         return [fact for fact in self.facts if fact.topic == topic and key in (None, fact.key)]

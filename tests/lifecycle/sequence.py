@@ -67,7 +67,7 @@ def return_of_the_revoked(world: World) -> None:
 def inspect_stores(world: World) -> None:
     """Every store passes verification, and holds neither erased nor unencrypted values."""
     world.say("inspect the stores")
-    erased = [fact.value for fact in world.model.facts if fact.erased_by and fact.value]
+    erased = world.model.destroyed()
     if erased:  # The command fails until the administrators have acknowledged the erasures.
         world.eventually(lambda: [device.cli("erase lab") for device in world.devices])
     for device in world.devices:
