@@ -6,6 +6,7 @@ for the real timeouts, all at the same time."""
 import os
 import shutil
 import sys
+import time
 from pathlib import Path
 
 from harness import Place, concurrently, main, wait
@@ -72,6 +73,45 @@ def failover_through_relay(checks, place):
     a.start(listen=[])
     expect_roles(checks, b, a)
     checks.equal(outside.read("starts"), [None, 1], "at the owner's position")
+
+
+def expect_no_takeover(checks, node, outside, reason, seconds):
+    expect(checks, f"the standby says '{reason}'",
+           lambda: reason in (node.connector("in").get("error") or ""), node)
+    time.sleep(seconds)
+    checks.equal((states(node), outside.read("starts")), ({"standby"}, [None]), reason)
+
+
+def relayed_source(checks, place, name, *extra):
+    a, b, outside = offline(place, name)
+    relay = add_relay(place, a, b)
+    outside.put("1")
+    a.configure(outside.section("source", "in", [a, b])).start(listen=[], extra=extra)
+    b.configure(outside.section("source", "in", [a, b])).start(listen=[])
+    expect(checks, "the first node runs", lambda: outside.read("starts") == [None], a)
+    return a, b, outside, relay
+
+
+def metered_owner(checks, place):
+    a, b, outside, _ = relayed_source(checks, place, "metered", "--metered", "notes")
+    expect_no_takeover(checks, b, outside, "the first node", 23)
+    a.must("sync")
+    expect_no_takeover(checks, b, outside, "is metered", 35)
+    a.kill()
+    b.configure(outside.section("source", "in", [b])).must("reload")
+    expect(checks, "the remedy works", lambda: outside.read("starts") == [None, 1], b)
+
+
+def relay_outage(checks, place):
+    a, b, outside, relay = relayed_source(checks, place, "outage")
+    expect_roles(checks, a, b)
+    relay.kill()
+    expect_no_takeover(checks, b, outside, "connected to the relay", 35)
+    serial = a.values(RECORDS)["source/in"]["serial"]
+    relay.start()
+    expect(checks, "the owner answers again",
+           lambda: b.values(RECORDS)["source/in"]["serial"] > serial, a, b)
+    checks.equal((states(b), outside.read("starts")), ({"standby"}, [None]), "the owner stays")
 
 
 def no_failover_through_bundles(checks, place):
@@ -216,7 +256,7 @@ def test(checks):
         concurrently(checks, [
             failover_through_relay, no_failover_through_bundles, restore_through_relay,
             empty_mailbox, lost_commits_return, backup_before_rotation, copy_put_back, repair,
-            erased_position], place)
+            erased_position, metered_owner, relay_outage], place)
 
 
 if __name__ == "__main__":

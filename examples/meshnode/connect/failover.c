@@ -291,6 +291,9 @@ static bool standby_relayed_is_live(struct standby *standby, const struct failov
         standby->relayed.seen_ms = own->looked_ms;
         standby->relayed.silent_ms = 0;
     }
+    if (own->view.value.metered) {
+        return true;
+    }
     if (!own->route.relay_works) {
         standby->relayed.silent_ms = own->looked_ms + FAILOVER_REDIAL_MS + FAILOVER_PROBE_MS;
         return !owner->listed || standby->relayed.answered; /* Otherwise membership decides. */
@@ -362,6 +365,7 @@ static bool standby_write(struct standby *standby, bool *written)
     struct record_value *value = &own->view.value;
     memcpy(value->owner, own->self, sizeof value->owner);
     value->serial = record_serial_next(value->serial);
+    value->metered = own->route.metered;
     const meshsync_status status =
         record_write(own->connector, own->key, value, &own->view, &own->error);
     *written = status == MESHSYNC_OK;
@@ -639,6 +643,35 @@ static bool standby_unlisted(struct standby *standby, bool mine)
     return standby_remember(standby, false, false);
 }
 
+/* A metered first node may be running the connector, with its record still unsent. */
+static bool standby_awaits_first(const struct failover *own)
+{
+    return own->view.value.serial == 0 && own->nodes[0].relayed && !own->nodes[0].listed;
+}
+
+/* Returns why this node cannot tell whether the owner is dead, or "". */
+static const char *standby_problem(const struct failover *own)
+{
+    const struct failover_node *owner = standby_relayed_owner(own);
+    if (own->route.none) {
+        return FAILOVER_NO_ROUTE;
+    }
+    if (standby_awaits_first(own)) {
+        return "no failover until the first node has reported through the relay; sync that node, "
+               "or hand over by changing 'nodes'";
+    }
+    if (owner == NULL || own->view.value.released) {
+        return "";
+    }
+    if (own->view.value.metered) {
+        return "no failover, as the owner is metered and its silence proves nothing; if it is "
+               "dead, remove it from 'nodes'";
+    }
+    return own->route.relay_works || owner->listed
+               ? ""
+               : "no failover until this node is connected to the relay";
+}
+
 static bool standby_decide(struct standby *standby)
 {
     struct failover *own = standby->own;
@@ -653,12 +686,12 @@ static bool standby_decide(struct standby *standby)
         return false;
     }
     connector_standby(connector, value->serial != 0 && !value->released ? value->owner : NULL,
-                      own->route.none ? FAILOVER_NO_ROUTE : "");
+                      standby_problem(own));
     if (!listed) {
         return standby_unlisted(standby, mine);
     }
     /* Without a route, silence says nothing about a listed owner, or about the first node. */
-    if (own->route.none && !value->released &&
+    if ((own->route.none || standby_awaits_first(own)) && !value->released &&
         (value->serial != 0 ? record_rank(connector, value->owner) < CONNECTOR_NODES_MAX
                             : own->rank > 0)) {
         return true;

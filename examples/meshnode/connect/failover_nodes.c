@@ -65,11 +65,15 @@ static bool failover_find_route(struct failover *own)
     meshsync_space_relay relay = {.size = sizeof relay};
     meshsync_access access = {.size = sizeof access};
     meshsync_status status = meshsync_space_relay_get(connector->space, &relay, &own->error);
+    meshsync_stats stats = {.size = sizeof stats};
     const bool warned = route->none;
     memset(route, 0, sizeof *route);
     route->due_ms = own->looked_ms + FAILOVER_ROUTE_MS;
     route->has_relay = status == MESHSYNC_OK;
     route->relay_works = relay.state == MESHSYNC_SPACE_RELAY_LIVE;
+    route->metered = route->has_relay &&
+                     meshsync_node_stats(connector->node, &stats) == MESHSYNC_OK &&
+                     stats.metered != MESHSYNC_METERED_NOT;
     route->exchanged_ms = relay.synced_ms;
     route->none = connector->settings->nodes.count > 1 &&
                   (!route->has_relay || relay.state == MESHSYNC_SPACE_RELAY_PAUSED) &&

@@ -158,6 +158,10 @@ static bool record_follow_standbys(struct record *record)
         }
         record_take_receipt(record, i, &receipt);
     }
+    if (own->view.value.metered != own->route.metered) {
+        own->view.value.metered = own->route.metered;
+        record->dirty = true;
+    }
     /* With this write, a takeover across a partition leaves siblings even if this node crashes
      * before the partition heals. */
     if (own->connector->settings->role == CONNECTOR_SINK &&
@@ -330,6 +334,7 @@ meshsync_status record_put(struct record *record, meshsync_txn *txn,
     memcpy(staged->owner, own->self, sizeof staged->owner);
     staged->serial = record_serial_next(own->view.value.serial);
     staged->applied = progress->applied;
+    staged->metered = own->route.metered;
     staged->partial = progress->partial;
     return record_stage(txn, own->key, staged, &own->view, error);
 }

@@ -137,6 +137,7 @@ static meshsync_status value_take_members(const char *text, size_t len, struct r
     value->partial = partial != 0;
     value->released = released != 0;
     value->rewound = json_is_true(json_object_get(json, "rewound"));
+    value->metered = json_is_true(json_object_get(json, "metered"));
     value->cursors = json_incref(cursors);
     json_decref(json);
     return good ? MESHSYNC_OK : MESHSYNC_E_INVALID;
@@ -183,11 +184,11 @@ static char *value_format(const struct record_value *value)
     char *text = value->cursors == NULL || cursors != NULL ? malloc(size) : NULL;
     if (text != NULL) {
         (void)snprintf(
-            text, size, "{\"owner\":\"%s\",\"serial\":%" PRIu64 ",\"position\":%s%s%s%s%s%s%s%s}",
+            text, size, "{\"owner\":\"%s\",\"serial\":%" PRIu64 ",\"position\":%s%s%s%s%s%s%s%s%s}",
             value->owner, value->serial, position, applied,
             value->partial ? ",\"partial\":true" : "", value->released ? ",\"released\":true" : "",
-            value->rewound ? ",\"rewound\":true" : "", unreached,
-            cursors != NULL ? ",\"cursors\":" : "", cursors != NULL ? cursors : "");
+            value->rewound ? ",\"rewound\":true" : "", value->metered ? ",\"metered\":true" : "",
+            unreached, cursors != NULL ? ",\"cursors\":" : "", cursors != NULL ? cursors : "");
     }
     free(cursors);
     return text;

@@ -11,6 +11,7 @@ struct record_value {
     char owner[RECORD_ID_BYTES];
     uint64_t serial; /* Grows with each write of an owner. 0 means that there is no value. */
     bool released;   /* The owner has stopped, and is not a candidate. */
+    bool metered;    /* The owner cannot answer probes through the relay. */
     char *position;
     uint64_t applied;
     bool partial;
