@@ -250,13 +250,57 @@ def erased_position(checks, place):
            lambda: outside.read("starts") == [None, 1, None], a)
 
 
+def erased_and_repaired(checks, place):
+    a, b, outside = offline(place, "forgotten")
+    outside.put("1")
+    b.configure(outside.section("source", "in")).start()
+    expect(checks, "the source runs", outside.acked, b)
+    b.stop()
+    carry(place, b, a)
+    a.must("erase", "s", RECORDS, f"source/in/{b.id[:16]}")
+    a.start()
+    b.configure().start(peers=[a.listen])
+
+    def forgotten():
+        for node in (a, b):
+            node.must("put", "s", "c", "k", "v")
+            node.must("wait", "s", "--peers", "1")
+        a.must("space", "compact", "s")
+        return '"ops"' not in a.json("history", "s", RECORDS, f"source/in/{b.id[:16]}").out
+
+    expect(checks, "compaction removes the erasure from the history", forgotten, a)
+    b.stop()
+    Path(b.folder, "data.mdb").write_bytes(b"x" * 65536)
+    b.must("repair")
+    b.must("space", "join", "-", data=a.must("space", "invite", "s").one()["ticket"])
+    b.configure(outside.section("source", "in")).start(peers=[a.listen])
+    checks.that("resync" in b.wait_state("in", "failed")["error"], "a lost position is not guessed")
+    checks.equal(outside.read("starts"), [None], "the driver has not started again")
+    b.must("connector", "resync", "in")
+    expect(checks, "a resync starts over", lambda: outside.read("starts") == [None, None], b)
+
+
+def new_source_after_restore(checks, place):
+    a, = mesh(place, "fresh", 1)
+    outside = Outside(place, "fresh")
+    a.must("put", "s", "c", "k", "v")
+    a.must("erase", "s", "c", "k")
+    a.must("space", "compact", "s")
+    a.must("backup", a.folder + ".backup")
+    restore(a)
+    outside.put("1")
+    expect(checks, "a new source needs no resync", outside.acked,
+           a.configure(outside.section("source", "in")).start())
+
+
 def test(checks):
     with Place("lifecycle") as place:
         os.chmod(place.write("driver", f"#!{sys.executable} -S{DRIVER}"), 0o755)
         concurrently(checks, [
             failover_through_relay, no_failover_through_bundles, restore_through_relay,
             empty_mailbox, lost_commits_return, backup_before_rotation, copy_put_back, repair,
-            erased_position, metered_owner, relay_outage], place)
+            erased_position, metered_owner, relay_outage, erased_and_repaired,
+            new_source_after_restore], place)
 
 
 if __name__ == "__main__":

@@ -516,8 +516,15 @@ static bool standby_prepare_source(struct failover *own, bool takeover, bool *di
             "/%s is damaged or lost; start from the beginning with 'meshnode connector resync'",
             own->key);
     }
-    return ((rewinds && own->view.overlap) || standby_inherit(own, dirty)) &&
-           (!rewinds || !(takeover || own->view.overlap) || standby_mark_or_rewind(own));
+    if (!(rewinds && own->view.overlap) && !standby_inherit(own, dirty)) {
+        return false;
+    }
+    if (value->serial == 0 && own->view.hlc == 0 && record_may_be_lost(own->connector)) {
+        return connector_fail(own->connector,
+                              "an earlier position may have been erased; if this source is new or "
+                              "may start from the beginning, run 'meshnode connector resync'");
+    }
+    return !rewinds || !(takeover || own->view.overlap) || standby_mark_or_rewind(own);
 }
 
 static bool standby_prepare_sink(struct standby *standby, bool takeover, bool *dirty)

@@ -2,8 +2,10 @@
 /* Stores and recalls the local copy of a source's record. */
 #include "connect/record_copy.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 static const char copy_key[] = "record";
 
@@ -62,4 +64,38 @@ bool record_copy_recall(struct failover *own)
     json_decref(json);
     free(text);
     return good;
+}
+
+/* Returns false only if the space evidently had no records at that Unix time. */
+static bool records_existed(const struct connector *connector, uint64_t at_ms)
+{
+    const time_t seconds = (time_t)(at_ms / 1000);
+    meshsync_snapshot *snapshot = NULL;
+    uint64_t keys = 0;
+    struct tm utc;
+    char version[48];
+    const size_t len = gmtime_r(&seconds, &utc) != NULL ? strftime(version, 32, "%FT%T", &utc) : 0;
+    (void)snprintf(version + len, sizeof version - len, ".%03uZ", (unsigned)(at_ms % 1000));
+    const bool absent =
+        meshsync_snapshot_open_at(connector->space, version, &snapshot, NULL) == MESHSYNC_OK &&
+        meshsync_snapshot_count(snapshot, RECORD_COLLECTION, &keys, NULL) == MESHSYNC_E_NOT_FOUND;
+    meshsync_snapshot_close(snapshot);
+    return !absent;
+}
+
+bool record_may_be_lost(const struct connector *connector)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_token erased = {.len = 0};
+    if (connector->catch_up.cause == MESHSYNC_GAP_NONE ||
+        connector->catch_up.cause == MESHSYNC_GAP_JOINED) {
+        return false;
+    }
+    const bool known = meshsync_space_get_info(connector->space, &info, NULL) == MESHSYNC_OK &&
+                       meshsync_snapshot_open(connector->space, &snapshot, NULL) == MESHSYNC_OK &&
+                       meshsync_snapshot_erased(snapshot, &erased, NULL) == MESHSYNC_OK;
+    meshsync_snapshot_close(snapshot);
+    return !known || (info.readable_ms != 0 && erased.len != 0 &&
+                      records_existed(connector, info.readable_ms));
 }
