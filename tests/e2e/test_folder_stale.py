@@ -320,9 +320,10 @@ def dropped(lab: Lab) -> None:
     lab.equal((status["files"], status["problems"]), (0, 4), "the files of a dropped collection")
 
 
-def kept_holds(lab: Lab) -> None:
-    """A node of 0.4 that holds a deleted and an erased file."""
-    archive = Path(support.ROOT, "tests/vectors/folders-held-1.tar.gz")
+def kept_holds(lab: Lab, sample: int) -> None:
+    """A node of 0.4 that holds a deleted and an erased file. Sample 2 also has the date of its
+    merge and the previous key of a renamed file."""
+    archive = Path(support.ROOT, f"tests/vectors/folders-held-{sample}.tar.gz")
     subprocess.run(["tar", "-xzf", archive, "-C", lab.place.folder], check=True)
     node = lab.place.node("kept/node")
     do(node, "folder", "add", "s", lab.place.path("kept/data"))
@@ -371,7 +372,8 @@ CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
                                    renamed_while_asleep) for flag in (False, True)),
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
-                              outdated_peer, dropped, kept_holds)),
+                              outdated_peer, dropped)),
+    *((kept_holds, (sample,)) for sample in (1, 2)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 
 
