@@ -127,6 +127,19 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer_queued(
     meshsync_space *space, const meshsync_token *token, const uint8_t peer[MESHSYNC_NODE_ID_BYTES],
     uint64_t timeout_ms, meshsync_queue *queue, uint64_t number, meshsync_error *error);
 
+/**
+ * Raise an alarm about a fault that a layer above the library has found. The node logs @p message
+ * as a warning, and sends MESHSYNC_EVENT_ALARM to its queues in this process.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  @p message is NULL, is not UTF-8, or does not fit a meshsync_error.
+ * @threads Any. Does not block.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_alarm(meshsync_node *node,
+                                                                    const char *message,
+                                                                    meshsync_error *error);
+
 /** Close a queue. NULL is a no-op. @threads One at a time per queue. @since 0.1 */
 MESHSYNC_API void meshsync_queue_close(meshsync_queue *queue);
 

@@ -384,3 +384,21 @@ void meshsync_queue_close(meshsync_queue *queue)
         queue_release(&queue->owned);
     }
 }
+
+meshsync_status meshsync_node_alarm(meshsync_node *node, const char *message, meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    status = status == MESHSYNC_OK ? msy_check_given(message, "message", error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const meshsync_bytes text = msy_bytes(message, strlen(message));
+    if (text.len >= MESHSYNC_ERROR_MESSAGE_BYTES_MAX || !msy_utf8_valid(text)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "message must be under %d bytes of UTF-8",
+                        (int)MESHSYNC_ERROR_MESSAGE_BYTES_MAX);
+    }
+    const struct msy_log_ids ids = {.space = NULL};
+    msy_node_notice(node, MESHSYNC_EVENT_ALARM, 0, NULL, message);
+    msy_log_about(&node->log, MSY_LOG_WARN, "node", &ids, "%s", message);
+    return MESHSYNC_OK;
+}

@@ -181,6 +181,8 @@ def lost_commits_return(checks, place):
     expect(checks, "the operator lets it go on", outside.acked, b)
     carry(place, a, b)
     expect(checks, "it never starts over", lambda: outside.read("starts") == [None, 1, 3], b)
+    expect(checks, "an alarm names the overlap", lambda: (
+        "source/in: lost commits up to position 2 " in Path(b.log).read_text()), b)
 
 
 def backup_before_rotation(checks, place):

@@ -364,6 +364,25 @@ def test_a_restored_budget_counts_a_space_that_the_backup_lacks(sites, published
             sites.nodes[2].set_budget("people", **NOISE)
 
 
+def test_a_restored_budget_rises_with_a_later_total(sites, caplog):
+    ids = open_tasks(sites, 4)
+    assert spend(sites, ids[0])
+    sites.sync()
+    sites.nodes[2].backup(sites.folder / "backup")
+    assert spend(sites, ids[1])
+    sites.send(2, 0)
+    sites.restore(2)
+    sites.send(1, 2)
+    sites.nodes[2].set_budget("people", **NOISE)
+    assert spend(sites, ids[2])
+    before = sites.nodes[2].budget("people").spent
+    sites.sync()
+    assert sites.nodes[2].budget("people").spent > before
+    assert not spend(sites, ids[3])
+    sites.reopen(2)
+    assert caplog.text.count(f"rises from {before:.4g}") == 1
+
+
 def test_a_backup_from_before_a_rotation_counts_later_charges(sites, caplog):
     ids = open_tasks(sites, 2)
     assert spend(sites, ids[0])

@@ -566,9 +566,7 @@ static bool standby_claim(struct standby *standby, bool mine)
     if (own->view.overlap && !own->view.rivals && standby->adopt == NULL &&
         connector->settings->nodes.count <= 1 &&
         strcmp(connector->settings->driver, "postgres") != 0) {
-        connector_log(connector, MESHSYNC_LOG_WARN,
-                      "commits that this node had lost have arrived, so their messages were read "
-                      "twice; continuing at the latest position");
+        record_report_overlap(connector, &own->view);
         own->view.overlap = false;
     }
     if (own->view.overlap && !connector->resync && !source_rewinds(connector->settings) &&

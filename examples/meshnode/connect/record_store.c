@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/json_scan.h"
+#include "base/utf8.h"
 
 /* Changes searched for an owner's last write. A running owner repairs each foreign write. */
 enum { RECORD_HISTORY_MAX = 64 };
@@ -219,6 +220,26 @@ static size_t value_order(const struct connector *connector, const struct record
     return value->released ? SIZE_MAX : record_rank(connector, value->owner);
 }
 
+static void value_abridge(const struct record_value *value, char *text, size_t size)
+{
+    (void)snprintf(text, size, "%s", value->position != NULL ? value->position : "null");
+    text[msy_utf8_prefix(text, strlen(text))] = '\0';
+}
+
+void record_report_overlap(const struct connector *connector, const struct record_view *view)
+{
+    char position[sizeof view->other];
+    char text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+    value_abridge(&view->value, position, sizeof position);
+    (void)snprintf(text, sizeof text,
+                   "%.72s: lost commits up to position %s have arrived, so their messages are read "
+                   "twice; continuing at %s",
+                   connector->settings->label, view->other, position);
+    if (meshsync_node_alarm(connector->node, text, NULL) != MESHSYNC_OK) {
+        connector_log(connector, MESHSYNC_LOG_WARN, "%s", text);
+    }
+}
+
 /* Takes ownership of a sibling. Every node with the same `nodes` chooses the same one. */
 static void view_merge(const struct connector *connector, struct record_view *view,
                        struct record_value *value)
@@ -228,9 +249,11 @@ static void view_merge(const struct connector *connector, struct record_view *vi
     view->overlap = before != 0;
     view->rivals = view->rivals || (before != 0 && strcmp(value->owner, view->value.owner) != 0);
     if (before == 0 || value_order(connector, value) <= value_order(connector, &view->value)) {
+        value_abridge(&view->value, view->other, sizeof view->other);
         record_value_fini(&view->value);
         view->value = *value;
     } else {
+        value_abridge(value, view->other, sizeof view->other);
         record_value_fini(value);
     }
     view->value.serial = highest;

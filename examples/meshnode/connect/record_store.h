@@ -24,10 +24,11 @@ struct record_value {
 struct record_view {
     struct record_value value; /* The value that counts. */
     uint64_t hlc;
-    bool overlap;  /* Several owners wrote concurrently. */
-    bool rivals;   /* They are different devices, not one before and after a restore. */
-    bool excluded; /* A recent write has lost its authorization, together with its data. */
-    bool altered;  /* The key does not hold exactly what its owners wrote last. */
+    bool overlap;   /* Several owners wrote concurrently. */
+    bool rivals;    /* They are different devices, not one before and after a restore. */
+    bool excluded;  /* A recent write has lost its authorization, together with its data. */
+    bool altered;   /* The key does not hold exactly what its owners wrote last. */
+    char other[33]; /* With `overlap`, the start of a position that does not count. */
     uint8_t *context;
     size_t context_len;
 };
@@ -51,6 +52,9 @@ void record_value_fini(struct record_value *value);
 void record_view_fini(struct record_view *view);
 /* Returns the serial that follows. */
 uint64_t record_serial_next(uint64_t serial);
+
+/* Raises the alarm that a source has read the messages of lost commits again. */
+void record_report_overlap(const struct connector *connector, const struct record_view *view);
 
 /* Replaces *view. With `recover`, the key's history overrides an undo, a delete or damage. */
 meshsync_status record_read(const struct connector *connector, const char *key, bool recover,

@@ -223,6 +223,47 @@ static meshsync_status budget_update(struct budget *at, meshsync_private_fn chan
     return msy_fed_report(status == MESHSYNC_OK ? at->status : status, &at->error, error);
 }
 
+/* Adds the ledgers to a loaded account. Reports and stores charges that its file had lost. */
+static meshsync_status budget_catch_up(struct budget *at)
+{
+    const struct msy_fed_account *account = at->account;
+    const uint64_t before = msy_fed_account_spent(account);
+    char text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+    meshsync_status status = budget_merge_ledgers(at);
+    if (status != MESHSYNC_OK || msy_fed_account_spent(account) == before) {
+        return status;
+    }
+    (void)snprintf(text, sizeof text,
+                   "budget \"%.64s\": charges that this node had lost have arrived, so its spent "
+                   "epsilon rises from %.4g to %.4g of %.4g",
+                   at->name, msy_fed_epsilon(before, account->delta),
+                   msy_fed_epsilon(msy_fed_account_spent(account), account->delta),
+                   account->epsilon);
+    status = meshsync_node_alarm(at->node, text, &at->error);
+    return status == MESHSYNC_OK ? budget_save(at) : status;
+}
+
+static void budget_catch_up_locked(void *user)
+{
+    struct budget *at = user;
+    at->status = budget_load(at);
+    at->status = at->status == MESHSYNC_OK ? budget_catch_up(at) : at->status;
+}
+
+/* Like budget_catch_up(), without the lock. Only the lock tells a lost charge from a new one. */
+static meshsync_status budget_refresh(struct budget *at)
+{
+    const uint64_t before = msy_fed_account_spent(at->account);
+    const meshsync_status status = budget_merge_ledgers(at);
+    if (status == MESHSYNC_OK && msy_fed_account_spent(at->account) > before) {
+        struct msy_fed_account account = {0};
+        struct budget locked = {.node = at->node, .name = at->name, .account = &account};
+        /* If this fails, as on a read-only node, the next charge repeats it. */
+        (void)budget_update(&locked, budget_catch_up_locked, NULL);
+    }
+    return status;
+}
+
 static void budget_charge_locked(void *user)
 {
     struct budget *at = user;
@@ -232,7 +273,7 @@ static void budget_charge_locked(void *user)
     if (at->status == MESHSYNC_E_NOT_FOUND) {
         at->status = at->error.status = MESHSYNC_E_REFUSED;
     }
-    at->status = at->status == MESHSYNC_OK ? budget_merge_ledgers(at) : at->status;
+    at->status = at->status == MESHSYNC_OK ? budget_catch_up(at) : at->status;
     if (at->status == MESHSYNC_OK && cost > msy_fed_account_left(account)) {
         at->status = msy_fail(
             &at->error, MESHSYNC_E_REFUSED,
@@ -337,8 +378,10 @@ static void budget_set_locked(void *user)
         account->lives_count = 1;
         randombytes_buf(&account->lives[0].id, sizeof account->lives[0].id);
         status = at->spent != NULL ? MESHSYNC_OK : budget_recover(at);
+        status = status == MESHSYNC_OK ? budget_merge_ledgers(at) : status;
+    } else if (status == MESHSYNC_OK) {
+        status = budget_catch_up(at);
     }
-    status = status == MESHSYNC_OK ? budget_merge_ledgers(at) : status;
     if (status == MESHSYNC_OK && at->spent != NULL && *at->spent > 0) {
         const uint64_t known = msy_fed_account_spent(account);
         const uint64_t stated = msy_fed_allowance(*at->spent, at->delta);
@@ -385,7 +428,7 @@ meshsync_status meshsync_budget_get(meshsync_node *node, const char *name, meshs
     meshsync_status status = msy_ml_given(budget, "budget", &at.error);
     status = status == MESHSYNC_OK ? budget_init(&at) : status;
     status = status == MESHSYNC_OK ? budget_load(&at) : status;
-    status = status == MESHSYNC_OK ? budget_merge_ledgers(&at) : status;
+    status = status == MESHSYNC_OK ? budget_refresh(&at) : status;
     status = status == MESHSYNC_OK ? meshsync_node_id(node, full.device) : status;
     if (status != MESHSYNC_OK) {
         return msy_fed_report(status, &at.error, error);
@@ -411,7 +454,7 @@ meshsync_status meshsync_task_check_budget(meshsync_task *task, meshsync_error *
     struct budget at = {.node = task->node, .name = task->budget, .account = &account};
     status = budget_init(&at);
     status = status == MESHSYNC_OK ? budget_load(&at) : status;
-    status = status == MESHSYNC_OK ? budget_merge_ledgers(&at) : status;
+    status = status == MESHSYNC_OK ? budget_refresh(&at) : status;
     if (status != MESHSYNC_OK) {
         return msy_fed_report(status, &at.error, error);
     }
