@@ -519,7 +519,7 @@ static bool standby_prepare_source(struct failover *own, bool takeover, bool *di
     if (!(rewinds && own->view.overlap) && !standby_inherit(own, dirty)) {
         return false;
     }
-    if (value->serial == 0 && own->view.hlc == 0 && record_may_be_lost(own->connector)) {
+    if (value->serial == 0 && own->view.hlc == 0 && own->may_be_lost) {
         return connector_fail(own->connector,
                               "an earlier position may have been erased; if this source is new or "
                               "may start from the beginning, run 'meshnode connector resync'");
@@ -768,7 +768,8 @@ static bool standby_inspect(struct standby *standby)
 bool failover_acquire(struct failover *own, record_adopt_fn adopt)
 {
     struct standby standby = {.own = own, .adopt = adopt};
-    bool good = standby_recall(&standby) && standby_fix_start(&standby);
+    bool good = standby_recall(&standby) && standby_fix_start(&standby) &&
+                (adopt != NULL || record_check_gap(own));
     own->due_ms = 0;
     while (good && !standby.acquired) {
         good = failover_wait(own, false, NULL, 0, -1) &&

@@ -2,10 +2,10 @@
 /* Stores and recalls the local copy of a source's record. */
 #include "connect/record_copy.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 static const char copy_key[] = "record";
 
@@ -66,36 +66,42 @@ bool record_copy_recall(struct failover *own)
     return good;
 }
 
-/* Returns false only if the space evidently had no records at that Unix time. */
-static bool records_existed(const struct connector *connector, uint64_t at_ms)
+/* Sets `may_be_lost` if the space has had records, an erasure and a compaction. */
+static bool record_find_doubt(struct failover *own)
 {
-    const time_t seconds = (time_t)(at_ms / 1000);
-    meshsync_snapshot *snapshot = NULL;
-    uint64_t keys = 0;
-    struct tm utc;
-    char version[48];
-    const size_t len = gmtime_r(&seconds, &utc) != NULL ? strftime(version, 32, "%FT%T", &utc) : 0;
-    (void)snprintf(version + len, sizeof version - len, ".%03uZ", (unsigned)(at_ms % 1000));
-    const bool absent =
-        meshsync_snapshot_open_at(connector->space, version, &snapshot, NULL) == MESHSYNC_OK &&
-        meshsync_snapshot_count(snapshot, RECORD_COLLECTION, &keys, NULL) == MESHSYNC_E_NOT_FOUND;
-    meshsync_snapshot_close(snapshot);
-    return !absent;
-}
-
-bool record_may_be_lost(const struct connector *connector)
-{
+    meshsync_space *space = own->connector->space;
     meshsync_space_info info = {.size = sizeof info};
+    meshsync_collection_info records = {.size = sizeof records};
     meshsync_snapshot *snapshot = NULL;
     meshsync_token erased = {.len = 0};
-    if (connector->catch_up.cause == MESHSYNC_GAP_NONE ||
-        connector->catch_up.cause == MESHSYNC_GAP_JOINED) {
-        return false;
+    meshsync_status status = meshsync_space_get_info(space, &info, &own->error);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, &own->error) : status;
+    status =
+        status == MESHSYNC_OK ? meshsync_snapshot_erased(snapshot, &erased, &own->error) : status;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_collection(snapshot, RECORD_COLLECTION, &records, &own->error);
     }
-    const bool known = meshsync_space_get_info(connector->space, &info, NULL) == MESHSYNC_OK &&
-                       meshsync_snapshot_open(connector->space, &snapshot, NULL) == MESHSYNC_OK &&
-                       meshsync_snapshot_erased(snapshot, &erased, NULL) == MESHSYNC_OK;
     meshsync_snapshot_close(snapshot);
-    return !known || (info.readable_ms != 0 && erased.len != 0 &&
-                      records_existed(connector, info.readable_ms));
+    own->may_be_lost = status == MESHSYNC_OK && info.readable_ms != 0 && erased.len != 0;
+    return status == MESHSYNC_E_NOT_FOUND || failover_check(own, status);
+}
+
+bool record_check_gap(struct failover *own)
+{
+    struct connector *connector = own->connector;
+    const meshsync_catch_up *state = &connector->catch_up;
+    char gap[24];
+    char *checked = NULL;
+    if (state->cause == MESHSYNC_GAP_NONE || state->cause == MESHSYNC_GAP_JOINED) {
+        return true;
+    }
+    (void)snprintf(gap, sizeof gap, "%" PRIu64, state->since_ms);
+    bool good = connector_load(connector, "checked", &checked);
+    /* Once per gap suffices, as the local copy covers later erasures. */
+    if (good && (checked == NULL || strcmp(checked, gap) != 0)) {
+        good = record_find_doubt(own) &&
+               (own->may_be_lost || connector_save(connector, "checked", gap));
+    }
+    free(checked);
+    return good;
 }

@@ -12,7 +12,7 @@ bool record_copy_drop(struct failover *own);
 /* If the view is older than the copy, takes the copy's position, or else marks the view as lost:
  * altered, and without a serial. */
 bool record_copy_recall(struct failover *own);
-/* Whether an earlier position may have vanished without a trace, together with its local copy. */
-bool record_may_be_lost(const struct connector *connector);
+/* Sets `may_be_lost`. Call it before creating RECORD_COLLECTION. */
+bool record_check_gap(struct failover *own);
 
 #endif
