@@ -145,20 +145,25 @@ static meshsync_status availability_scan(struct tag_check *check, const char *ta
 meshsync_status msy_availability_check_tag(meshsync_space *space, const char *tag,
                                            uint64_t *missing, meshsync_error *error)
 {
-    struct tag_check check = {.missing = 0};
     if (msy_node_may_block(space->node, false, NULL) != MESHSYNC_OK &&
         !msy_files_space_exists(space)) {
         return MESHSYNC_OK; /* A callback may check a tag in a space without files. */
     }
+    struct tag_check *check = msy_new(&space->node->alloc, sizeof *check);
+    if (check == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
     meshsync_status status =
-        msy_content_call_begin(&check.call, (meshsync_space *)space->handle, NULL, 0);
-    status = status == MESHSYNC_OK ? availability_scan(&check, tag) : status;
-    *missing = check.missing;
-    if (status == MESHSYNC_OK && check.wanted > 0) {
-        status = msy_fail(&check.call.error, MESHSYNC_E_NOT_FOUND,
+        msy_content_call_begin(&check->call, (meshsync_space *)space->handle, NULL, 0);
+    status = status == MESHSYNC_OK ? availability_scan(check, tag) : status;
+    *missing = check->missing;
+    if (status == MESHSYNC_OK && check->wanted > 0) {
+        status = msy_fail(&check->call.error, MESHSYNC_E_NOT_FOUND,
                           "this node has no intact copy of %llu of the files at tag \"%s\": wait "
                           "for them to arrive from a peer, or add them again",
-                          (unsigned long long)check.wanted, tag);
+                          (unsigned long long)check->wanted, tag);
     }
-    return msy_content_call_end(&check.call, status, "checking the tag's files", error);
+    status = msy_content_call_end(&check->call, status, "checking the tag's files", error);
+    msy_free(&space->node->alloc, check, sizeof *check);
+    return status;
 }

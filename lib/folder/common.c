@@ -299,7 +299,7 @@ const char *msy_folder_time_text(struct msy_folder *folder, uint64_t unix_ms)
 
 void msy_folder_notify(struct msy_folder *folder, const char *message)
 {
-    char text[MESHSYNC_NAME_BYTES_MAX + MESHSYNC_ERROR_MESSAGE_BYTES_MAX + 16];
+    char text[MESHSYNC_NAME_BYTES_MAX + MESHSYNC_ERROR_MESSAGE_BYTES_MAX + 32];
     (void)snprintf(text, sizeof text, "folder \"%s\": %s", folder->collection, message);
     msy_node_notice(folder->space->node, MESHSYNC_EVENT_FOLDER, folder->space->number, NULL, text);
 }

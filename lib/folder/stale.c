@@ -200,7 +200,7 @@ static struct stale_history stale_read_original(struct msy_folder *folder,
     }
     const size_t len = (size_t)(label - found->local);
     memcpy(path, found->local, len);
-    memcpy(path + len, end + 1, strlen(end));
+    memcpy(path + len, end + 1, strlen(end + 1) + 1);
     return stale_read_history(folder, msy_file_key_of(msy_key_name(path), &key), found);
 }
 

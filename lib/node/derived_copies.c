@@ -79,7 +79,8 @@ static int derived_remove_frozen(const meshsync_space *space, meshsync_bytes tab
     }
     for (size_t i = 0; i < table.len && i < MESHSYNC_NAME_BYTES_MAX; i++) {
         const uint8_t c = table.data[i];
-        if (((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || memchr("0123456789_.-~", c, 14) != NULL) {
+        if (((c | 0x20) >= 'a' && (c | 0x20) <= 'z') ||
+            (c != 0 && strchr("0123456789_.-~", c) != NULL)) {
             frozen.prefix[len++] = (char)c;
         } else {
             len += (size_t)snprintf(frozen.prefix + len, 4, "%%%02X", c);

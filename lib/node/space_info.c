@@ -2,6 +2,8 @@
 /* Gathers the ids, counts and status flags for meshsync_space_get_info(). */
 #include "node/space_info.h"
 
+#include <meshsync/access.h>
+
 #include "state/state.h"
 
 static meshsync_status admin_row(meshsync_space *space, struct msy_store_txn *txn,

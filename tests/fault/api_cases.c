@@ -215,7 +215,8 @@ static meshsync_status case_stats(struct api_world *world)
 {
     meshsync_stats stats = {.size = sizeof stats};
     world->deep = true;
-    return meshsync_node_stats(world->nodes[0], &stats);
+    const meshsync_status status = meshsync_node_alarm(world->nodes[0], "test", &world->error);
+    return status == MESHSYNC_OK ? meshsync_node_stats(world->nodes[0], &stats) : status;
 }
 
 static meshsync_status case_outlook(struct api_world *world)
@@ -844,7 +845,7 @@ const struct api_case api_cases[] = {
      case_encryption},
     {"meshsync_key_rotate meshsync_key_discard", case_rotate},
     {"meshsync_set_aside", case_set_aside},
-    {"meshsync_node_stats", case_stats},
+    {"meshsync_node_stats meshsync_node_alarm", case_stats},
     {"meshsync_node_outlook meshsync_series_name", case_outlook},
     {"meshsync_version meshsync_version_number meshsync_build_info "
      "meshsync_strerror meshsync_status_name",

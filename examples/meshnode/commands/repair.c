@@ -8,6 +8,7 @@
 #include "print.h"
 #include "remedies.h"
 #include "secret/unlock.h"
+#include "values/values.h"
 
 /* Verifies all spaces. Only E_STORE_CORRUPT shows damage, and only MESHSYNC_OK its absence. */
 static meshsync_status repair_verify(meshsync_node *node, meshsync_error *error)
