@@ -2,6 +2,8 @@
 /* Decides whether a file is new, is obsolete, or must be held because the node cannot tell. */
 #include "folder/stale.h"
 
+#include <stdio.h>
+
 #include <meshsync/version.h>
 
 #include "log/compact_collections.h"
