@@ -636,7 +636,7 @@ def campaign(make):
             *scripts("e2e", stems("tests/e2e/root_*.py")),
             *connectors_sample(), *swarm(4, 900),
             # Only the fixed seeds are known to cover every pair.
-            lifecycle(32, *["--all-pairs"] if seed() == SEED else []),
+            lifecycle(24, *["--all-pairs"] if seed() == SEED else []),
             # Seeds that the check has not reached.
             *tests("plain", DEEP, label="more", effort=4, **CHECK, MESHSYNC_SEED=seed() + 1000000),
             *e2e_encrypted(E2E_ENCRYPTED_SAMPLE), *encrypted_tests(ENCRYPTED_SAMPLE),

@@ -100,7 +100,7 @@ static bool follower_may_have_relay(const struct msy_files_space *own)
 meshsync_status msy_follower_open(struct msy_files_space *own)
 {
     struct msy_follower *follower = (struct msy_follower *)msy_new(own->alloc, sizeof *follower);
-    struct msy_cstore_totals totals;
+    struct msy_cstore_totals totals = {0};
     if (follower == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -117,9 +117,12 @@ meshsync_status msy_follower_open(struct msy_files_space *own)
     follower->next_rescan = RESCAN_STATE;
     follower->cursor.len = 0;
     follower->version.len = 0;
+    /* A replaced store can get erased files again from a stale peer, so erasures are repeated. */
+    status = status == MESHSYNC_OK ? msy_files_row_delete(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0))
+                                   : MESHSYNC_OK;
     /* Contents here or at a relay may belong to earlier versions, whose references only the log
      * has. */
-    status = msy_cstore_totals(own->store, &totals);
+    status = status == MESHSYNC_OK ? msy_cstore_totals(own->store, &totals) : status;
     if (status == MESHSYNC_OK && totals.complete_count == 0 && !follower_may_have_relay(own)) {
         status =
             meshsync_space_cursor((meshsync_space *)own->space->handle, &follower->cursor, NULL);
