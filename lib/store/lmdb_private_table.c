@@ -30,8 +30,10 @@ bool msy_private_table_create(struct msy_private_table *table, int folder_fd, ui
     char data[48];
     *table = (struct msy_private_table){MSY_PRIVATE_TABLE_PATTERN, -1};
     (void)snprintf(data, sizeof data, "/proc/self/fd/%d/" MSY_LMDB_DATA_NAME, folder_fd);
-    if (!private_may_copy_on_write(folder_fd) || access(data, F_OK) != 0 ||
-        mkdtemp(table->path) == NULL) {
+    /* A shrink deletes the table, and the disk may have filled up since. */
+    const bool is_needed =
+        private_may_copy_on_write(folder_fd) || msy_disk_reserve_lock(folder_fd, readers_max) != 0;
+    if (!is_needed || access(data, F_OK) != 0 || mkdtemp(table->path) == NULL) {
         return false;
     }
     table->fd = open(table->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);

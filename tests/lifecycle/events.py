@@ -71,12 +71,15 @@ def full_disk(world: World) -> None:
     device = world.pick(lambda device: device.writes)
     witness = world.pick(lambda other: other is not device and (hub in (None, device, other)))
     word = world.word()
-    if world.chance(0.5):
+    if stops := world.chance(0.5):
         device.stop()
     work(world, 2, device)
     world.start(witness)
     work(world, 2, witness)
     device.cli(f"put lab scratch {word} sent")
+    if stops:
+        device.stop()
+        device.cli("shrink")
     if shell.can_mount:
         world.begin("full disk", device)
         fill_disk(device)
