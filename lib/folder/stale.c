@@ -268,6 +268,10 @@ static enum msy_folder_hold stale_classify(struct msy_folder *folder,
     if (file->now.kind == MSY_CONTENT_DIRECTORY) {
         return MSY_HOLD_NONE;
     }
+    if (!is_merged && history.erasure_hlc != 0 &&
+        stale_is_written_after(&found->stamp, history.erasure_hlc >> 16)) {
+        return MSY_HOLD_NONE; /* The later erasures were of other keys. */
+    }
     if (history.has_erased && (!file->has_base || is_inherited || predates_erasure)) {
         *is_obsolete = earlier == MSY_HOLD_DELETED &&
                        msy_folder_content_equal(&record->held.content, &file->now);

@@ -167,6 +167,17 @@ def offline_work_after_compaction(lab: Lab) -> None:
     lab.equal(status["folders"][0]["files"], 1, "a first folder needs no approval")
 
 
+def name_used_again(lab: Lab) -> None:
+    lab.begin()
+    lab.move_on(False)
+    write(lab.backup, "new")
+    do(lab.a, "erase", "s", "f", "deleted")
+    lab.settle()
+    lab.b.stop()
+    lab.backup.rename(lab.there / "erased")
+    lab.expect("an erasure of another key holds no new file", "", erased="new")
+
+
 def copied_node(lab: Lab, with_directory: bool) -> None:
     lab.begin()
     lab.b.stop()
@@ -372,7 +383,7 @@ CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
                                    renamed_while_asleep) for flag in (False, True)),
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
-                              outdated_peer, dropped)),
+                              outdated_peer, dropped, name_used_again)),
     *((kept_holds, (sample,)) for sample in (1, 2)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 
