@@ -54,6 +54,9 @@ REWORDED = {
          'relay.blobs[os.urandom(32)] = bytes(2 * MB)')],
     ("0.3", "tests/e2e/test_relayed_spaces.py"): [
         ("id_of(c), *options)", 'id_of(c), "--with-invited", *options)')],
+    # The test demands a line for every command, also for one that was added later.
+    ("0.3", "tests/e2e/test_times.py"): [
+        ('"branch": "s r copy",', '"branch": "s r copy", "space caught-up": "s",')],
     # A writer creates its journal when it opens the store.
     ("0.3", "tests/e2e/test_streams.py"): [
         ("sorted(os.listdir(self.node.folder))", '{*os.listdir(self.node.folder), "journal"}')],
