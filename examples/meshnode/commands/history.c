@@ -159,9 +159,9 @@ static int history_all(const struct history_run *run, const char *collection, co
                         collection, key);
     }
     return field == NULL ? cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
-                                    "nothing was ever written to '%s' in '%s'", key, collection)
+                                    "this node has no history of '%s' in '%s'", key, collection)
                          : cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
-                                    "nothing was ever written to '%s' of '%s' in '%s'", field, key,
+                                    "this node has no history of '%s' of '%s' in '%s'", field, key,
                                     collection);
 }
 
