@@ -305,9 +305,9 @@ def freeze(snapshot: SnapshotBase, table: TableBase, folder: str | None) -> Froz
     frozen._old_digests = old
     with contextlib.suppress(OSError):  # The folder may belong to another user.
         os.utime(frozen.path)
-        for name in ("sources", "sources/spaces"):
+        for part in ("sources", "sources/spaces"):
             with contextlib.suppress(FileExistsError):
-                os.mkdir(f"{frozen.path}/{name}")
+                os.mkdir(f"{frozen.path}/{part}")
         # The node finds the tables of an erasure by this mark (lib/node/derived_copies.c).
         open(f"{frozen.path}/sources/spaces/{snapshot.space.id}", "a").close()
         for name in filter(None, [source, old and f"0.2-{old[0]}"]):
