@@ -189,11 +189,11 @@ static meshsync_status dispatch_open(struct cli_context *ctx, meshsync_error *er
     return status;
 }
 
-/* Only a running node prints the library's log, which has this warning. */
+/* Only a running node prints the library's log, which has this warning. Doctor has a finding. */
 static void dispatch_warn_of_loss(struct cli_context *ctx)
 {
     meshsync_journal_damage damage = {.size = sizeof damage};
-    if (ctx->node != NULL &&
+    if (ctx->node != NULL && strcmp(ctx->command->name, "doctor") != 0 &&
         meshsync_node_journal_damage(ctx->node, &damage, NULL) == MESHSYNC_OK &&
         damage.lost_count > 0) {
         cli_warn(ctx, "%s; run 'meshnode repair'", damage.message);
