@@ -30,10 +30,10 @@ meshsync_status msy_gap_read(struct msy_store_txn *txn, const uint8_t id[MESHSYN
     const meshsync_status status =
         msy_store_get(txn, MSY_TABLE_META, gap_key(key, "gap", id), &value);
     *gap = (struct msy_history_gap){.flags = MSY_GAP_HAS_DATA};
-    if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT) {
+    if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    if (status == MESHSYNC_OK && value.len > 0 && value.len <= sizeof *gap) {
+    if (value.len > 0 && value.len <= sizeof *gap) {
         memcpy(gap, value.data, value.len);
     }
     if (gap->cause == MESHSYNC_GAP_NONE || gap->cause > MESHSYNC_GAP_REPAIRED ||
@@ -64,8 +64,7 @@ meshsync_status msy_unproven_read(struct msy_store_txn *txn,
         *range = (struct msy_unproven){msy_get_be32(value.data), msy_get_be64(value.data + 4),
                                        msy_get_be64(value.data + 12)};
     }
-    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
-                                                                                : status;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_unproven_write(struct msy_store_txn *txn,

@@ -49,7 +49,7 @@ static inline bool msy_gap_is_open(const struct msy_history_gap *gap)
     return gap->cause != MESHSYNC_GAP_NONE && gap->route == MESHSYNC_ROUTE_NONE;
 }
 
-/* A missing row is no gap, and a damaged one is an open gap. */
+/* A missing row is no gap, and a malformed one is an open gap. */
 meshsync_status msy_gap_read(struct msy_store_txn *txn, const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
                              struct msy_history_gap *gap);
 meshsync_status msy_gap_write(struct msy_store_txn *txn, const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
@@ -65,7 +65,7 @@ struct msy_unproven {
     "values arrived as erased, but their erasure has not: sync with another member; if this "      \
     "lasts, the sender withheld them, so restore or join again without that sender"
 
-/* A damaged row covers the whole log, and belongs to no copy. */
+/* A malformed row covers the whole log, and belongs to no copy. */
 meshsync_status msy_unproven_read(struct msy_store_txn *txn,
                                   const uint8_t id[MESHSYNC_SPACE_ID_BYTES],
                                   struct msy_unproven *range);
