@@ -466,7 +466,8 @@ def python_campaign(make):
     is_full_clone = os.path.exists(".git") and not os.path.exists(".git/shallow")
     from_git = make.argv("python-git") if is_full_clone else [
         "sh", "-c", "echo this is not a full git clone; exit 77"]
-    elsewhere = python_files("feast* fsspec* oracle_*")
+    # The last two need a shell and a compiler, and have their own jobs in the campaign.
+    elsewhere = python_files("feast* fsspec* oracle_* erased_copies journal")
     # Importing the optional packages takes seconds, so a job has many files.
     return [*(on_wheel("old", f"python/test_{letters}*",
                        without(python_files(f"{letters}*"), elsewhere))
