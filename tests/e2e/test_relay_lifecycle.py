@@ -200,6 +200,12 @@ def rolled_back(scene: Scene, checks: Checks) -> None:
                  "the revoked device neither reads nor writes")
 
 
+def has_key(page: bytes, key: bytes) -> bool:
+    """Searches the rows of an LMDB leaf. The unused part of any page may hold old keys."""
+    end = int.from_bytes(page[12:14], "little") if page[10] == LEAF else 0
+    return any(page.startswith(key, row + 8) for row in memoryview(page).cast("H")[8:end // 2])
+
+
 def damaged_index(scene: Scene, checks: Checks) -> None:
     hub, a = begin(scene)
     b, gone = admit(scene, a, "b"), admit(scene, a, "gone")
@@ -221,7 +227,7 @@ def damaged_index(scene: Scene, checks: Checks) -> None:
     hub.stop()
     data = index.read_bytes()
     pages = (data[at:at + 4096] for at in range(0, len(data), 4096))
-    index.write_bytes(b"".join(bytes(4096) if page[10] == LEAF and b"M" + box in page else page
+    index.write_bytes(b"".join(bytes(4096) if has_key(page, b"M" + box) else page
                                for page in pages))
     do(hub, "repair")
     checks.that(do(hub, "relay", "list")["blobs"] > 0, "and so do the other pages")
