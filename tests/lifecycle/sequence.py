@@ -75,6 +75,9 @@ def inspect_stores(world: World) -> None:
         device.cli("verify lab")
         if hidden := ["value-"] if device.encrypted else erased:
             device.cli("shrink")
+            for path in sorted(Path(device.home).glob("*.damaged-*")):
+                if f"{path.name} in the node's folder" in Path(device.name, "log").read_text():
+                    world.shell.remove(str(path))  # The node leaves this to its operator.
             for path in filter(Path.is_file, Path(device.home).rglob("*")):
                 content = path.read_bytes()
                 expect(f"values in {path}", [w for w in hidden if w.encode() in content], [])
