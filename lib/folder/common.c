@@ -393,7 +393,7 @@ static void folder_put_hints(struct msy_folder *folder, const struct msy_folder_
 {
     uint8_t key[MSY_ROW_KEY_BYTES] = {0};
     struct msy_folder_copy *copy = &record->copies[0];
-    if (msy_folder_is_shared(copy)) {
+    if (copy->content.kind == MSY_CONTENT_FILE) {
         struct msy_row_codec codec = msy_row_encoder(&folder->rows);
         msy_folder_copy_code(&codec, copy, copy->local);
         msy_put_be64(key + 1, copy->stamp.inode);
@@ -404,6 +404,19 @@ static void folder_put_hints(struct msy_folder *folder, const struct msy_folder_
     memcpy(key + len, record->key.data, record->key.len);
     msy_rows_put(&folder->rows, MSY_ROW_HINT, msy_bytes(key, len + record->key.len),
                  msy_key_name(""));
+}
+
+bool msy_folder_find_moved(struct msy_folder *folder, uint64_t inode, struct msy_folder_copy *moved)
+{
+    uint8_t key[9] = {0};
+    meshsync_bytes value;
+    msy_put_be64(key + 1, inode);
+    if (!msy_rows_get(&folder->rows, MSY_ROW_HINT, msy_bytes(key, sizeof key), &value)) {
+        return false;
+    }
+    struct msy_row_codec codec = msy_row_decoder(&folder->rows, value);
+    msy_folder_copy_code(&codec, moved, "");
+    return true;
 }
 
 static void folder_put_queued(struct msy_folder *folder, enum msy_row_kind queue,

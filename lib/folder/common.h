@@ -211,5 +211,8 @@ enum { MSY_FOLDER_HINT_BYTES = 16 };
 /* Computes the prefix of the hints for a content. */
 meshsync_bytes msy_folder_hint(const struct msy_folder_content *content,
                                uint8_t hint[MSY_FOLDER_HINT_BYTES]);
+/* Finds the file that had this inode, among those that are queued for removal. */
+bool msy_folder_find_moved(struct msy_folder *folder, uint64_t inode,
+                           struct msy_folder_copy *moved);
 
 #endif

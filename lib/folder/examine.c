@@ -93,6 +93,9 @@ static bool examine_file(struct examine *at, const char *local)
     }
     const enum msy_observed result = msy_folder_observe(at->folder, &seen);
     seen.known = known;
+    if (result != MSY_SEEN_PRESENT && result != MSY_SEEN_ABSENT && known == NULL) {
+        msy_stale_note_origin(at->folder, at->record, &seen.found.stamp);
+    }
     if ((result == MSY_SEEN_OPEN || result == MSY_SEEN_PROBLEM) && known == NULL) {
         msy_stale_defer(at->folder, at->record, &seen.found);
     }

@@ -139,15 +139,11 @@ enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observ
 /* Recognizes a file whose directory was renamed, which saves hashing it. */
 static bool observe_moved(struct msy_folder *folder, struct msy_folder_copy *found)
 {
-    uint8_t key[9] = {0};
     struct msy_folder_copy moved;
-    meshsync_bytes value;
-    msy_put_be64(key + 1, found->stamp.inode);
-    if (!msy_rows_get(&folder->rows, MSY_ROW_HINT, msy_bytes(key, sizeof key), &value)) {
+    if (!msy_folder_find_moved(folder, found->stamp.inode, &moved) ||
+        !msy_folder_is_shared(&moved)) {
         return false;
     }
-    struct msy_row_codec codec = msy_row_decoder(&folder->rows, value);
-    msy_folder_copy_code(&codec, &moved, "");
     found->content = moved.content;
     return msy_folder_is_unchanged(folder, &moved, &found->stamp) &&
            msy_folder_share(folder, found, found->local);

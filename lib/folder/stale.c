@@ -173,6 +173,16 @@ static const char *stale_find_origin(struct msy_folder *folder, const struct msy
                : NULL;
 }
 
+void msy_stale_note_origin(struct msy_folder *folder, struct msy_folder_record *record,
+                           const struct msy_disk_stamp *stamp)
+{
+    struct msy_folder_copy moved;
+    if (record->origin == NULL && msy_folder_find_moved(folder, stamp->inode, &moved) &&
+        msy_disk_same(&moved.stamp, stamp)) {
+        record->origin = stale_find_origin(folder, &moved);
+    }
+}
+
 /* True if the file was erased under its previous name, earlier than `hlc`. */
 static bool stale_is_origin_erased(struct msy_folder *folder, const struct msy_folder_entry *entry,
                                    uint64_t hlc)
@@ -345,7 +355,7 @@ bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
         record->origin = NULL;
         return false; /* The approval lasts until the commit. */
     } else {
-        if (record->hold == MSY_HOLD_NONE) {
+        if (record->hold == MSY_HOLD_NONE && (file->has_base || record->origin == NULL)) {
             record->origin = stale_find_origin(folder, found);
         }
         record->hold = stale_is_origin_erased(folder, entry, UINT64_MAX)

@@ -320,6 +320,18 @@ def renamed_while_asleep(lab: Lab, commits: bool) -> None:
     lab.expect("an approval lasts", "", renamed="second")
 
 
+def renamed_while_open(lab: Lab) -> None:
+    """The old key is removed before the file can be read under its new name."""
+    lab.begin()
+    lab.b.stop()
+    (lab.there / "erased").rename(lab.there / "renamed")
+    lab.move_on(False)
+    with (lab.there / "renamed").open("a"):
+        lab.settle()
+        do(lab.b, "erase", "s")
+    lab.expect("the erasure follows the rename", "renamed")
+
+
 def dropped(lab: Lab) -> None:
     lab.a.start()
     do(lab.a, "folder", "sync", "s")
@@ -383,7 +395,7 @@ CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
                                    renamed_while_asleep) for flag in (False, True)),
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
-                              outdated_peer, dropped, name_used_again)),
+                              outdated_peer, renamed_while_open, dropped, name_used_again)),
     *((kept_holds, (sample,)) for sample in (1, 2)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 
