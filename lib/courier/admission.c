@@ -22,6 +22,14 @@ struct join {
     const struct msy_mailbox_item *item;
 };
 
+static void join_derive_key(struct join *join, const uint8_t *mailbox)
+{
+    const meshsync_bytes parts[] = {msy_key_name("meshsync join request 1"),
+                                    msy_bytes(mailbox, MSY_MAILBOX_ID_BYTES)};
+    msy_hash_keyed(join->key, sizeof join->key,
+                   msy_bytes(join->row.discovery, sizeof join->row.discovery), parts, 2);
+}
+
 /* Calls `use` with an open view and the space's secrets. */
 static meshsync_status join_with(struct msy_courier *courier, const struct msy_mailbox_item *item,
                                  meshsync_status (*use)(struct join *join, meshsync_error *error),
@@ -39,10 +47,7 @@ static meshsync_status join_with(struct msy_courier *courier, const struct msy_m
     if (status == MESHSYNC_OK) {
         status = msy_access_row(courier->view.log.txn, courier->view.log.space, &join->row);
     }
-    const meshsync_bytes parts[] = {msy_key_name("meshsync join request 1"),
-                                    msy_bytes(courier->ledger.place.id, MSY_MAILBOX_ID_BYTES)};
-    msy_hash_keyed(join->key, sizeof join->key,
-                   msy_bytes(join->row.discovery, sizeof join->row.discovery), parts, 2);
+    join_derive_key(join, courier->ledger.place.id);
     status = status == MESHSYNC_OK ? use(join, error) : status;
     msy_relay_view_close(&courier->view);
     msy_wipe(&join->row, sizeof join->row);
@@ -325,6 +330,24 @@ static meshsync_status join_refuse(struct join *join, const struct msy_join_requ
     return msy_mailbox_connected(courier->client) ? MESHSYNC_OK : status;
 }
 
+/* Decrypts the item, and leaves the key for the answer. A request that the relay has forwarded
+ * starts with the id of the lost mailbox, which this member may never have known. */
+static bool join_open(struct join *join, bool forwarded, struct msy_join_request *request)
+{
+    const struct msy_mailbox_item *item = join->item;
+    const size_t start = forwarded ? MSY_MAILBOX_ID_BYTES : 0;
+    if (item->bytes.len <= start + MSY_AEAD_EXTRA_BYTES || item->bytes.len > sizeof join->bytes) {
+        return false;
+    }
+    if (forwarded) {
+        join_derive_key(join, item->bytes.data);
+    }
+    const meshsync_bytes sealed = msy_bytes(item->bytes.data + start, item->bytes.len - start);
+    return msy_aead_open(join->bytes, sealed, msy_bytes(item->sender, 32), join->key) &&
+           msy_join_request_parse(msy_bytes(join->bytes, sealed.len - MSY_AEAD_EXTRA_BYTES),
+                                  item->sender, &join->header, request);
+}
+
 static meshsync_status join_answer(struct join *join, meshsync_error *error)
 {
     struct msy_courier *courier = join->courier;
@@ -332,12 +355,8 @@ static meshsync_status join_answer(struct join *join, meshsync_error *error)
     const uint8_t *device = join->item->sender;
     struct msy_join_request request;
     int32_t reason = MESHSYNC_REFUSAL_NONE;
-    const meshsync_bytes sealed = join->item->bytes;
-    if (!courier->view.member || sealed.len <= MSY_AEAD_EXTRA_BYTES ||
-        sealed.len > sizeof join->bytes ||
-        !msy_aead_open(join->bytes, sealed, msy_bytes(device, 32), join->key) ||
-        !msy_join_request_parse(msy_bytes(join->bytes, sealed.len - MSY_AEAD_EXTRA_BYTES), device,
-                                &join->header, &request)) {
+    if (!courier->view.member ||
+        !(join_open(join, false, &request) || join_open(join, true, &request))) {
         return MESHSYNC_OK; /* Anybody can post a request. */
     }
     if (msy_relay_view_may(&courier->view, device, 0)) {

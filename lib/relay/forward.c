@@ -27,32 +27,71 @@ meshsync_status msy_relay_forward_add(struct msy_relay_call *call)
 }
 
 /* Uploads are bound to a mailbox's id, and a device that has yet to read may not know of a
- * revocation. It may thus only read, and list its own rotated key. */
+ * revocation. It may thus only read, take part in a join, and list its own rotated key. */
 static bool forward_allows(const struct msy_mailbox_request *request)
 {
     return request->op == MSY_LIST_STATE || request->op == MSY_READ_ITEMS ||
            request->op == MSY_READ_RANGE || request->op == MSY_READ_WAIT ||
+           request->op == MSY_PUT_JOIN || request->op == MSY_PUT_ANSWER ||
            (request->op == MSY_ALLOW_ADD && request->data.len == sizeof(struct msy_mailbox_device));
 }
 
+static bool forward_succeeds(struct msy_relay_call *call, const uint8_t *id, const uint8_t *earlier)
+{
+    const struct msy_relay_key key =
+        msy_relay_key(MSY_RELAY_PREDECESSOR, id, earlier, MSY_MAILBOX_ID_BYTES);
+    struct msy_relay_row row;
+    return msy_relay_get(call->storage, &key, &row);
+}
+
+/* Moves `name` to the next successor of the requested mailbox, and gets its id. */
+static bool forward_next(struct msy_relay_call *call, struct msy_relay_key *name, uint8_t *id)
+{
+    struct msy_relay_row row;
+    while (msy_relay_next(call->storage, name, &row)) {
+        memcpy(id, row.data.data, MSY_MAILBOX_ID_BYTES);
+        if (forward_succeeds(call, id, call->request.id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The administrator of any mailbox can name a predecessor, so a rival may serve another space. */
+static bool forward_has_rival(struct msy_relay_call *call)
+{
+    struct msy_relay_key name = msy_relay_key(MSY_RELAY_NAME, NULL, NULL, 0);
+    uint8_t id[MSY_MAILBOX_ID_BYTES];
+    while (forward_next(call, &name, id)) {
+        if (memcmp(id, call->successor, sizeof id) != 0 &&
+            !forward_succeeds(call, call->successor, id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Of several successors, one that lists the device wins, and otherwise the latest. */
 bool msy_relay_forward(struct msy_relay_call *call)
 {
     struct msy_relay_key name = msy_relay_key(MSY_RELAY_NAME, NULL, NULL, 0);
     struct msy_relay_row row;
+    uint8_t id[MSY_MAILBOX_ID_BYTES];
     bool found = false;
-    bool is_listed = false; /* Of several successors, one that lists the device wins. */
-    while (!is_listed && forward_allows(&call->request) &&
-           msy_relay_next(call->storage, &name, &row)) {
-        struct msy_relay_key key = msy_relay_key(MSY_RELAY_PREDECESSOR, row.data.data,
-                                                 call->request.id, MSY_MAILBOX_ID_BYTES);
-        if (msy_relay_get(call->storage, &key, &row)) {
-            found = true;
-            memcpy(call->successor, key.bytes + 1, sizeof call->successor);
-            key = msy_relay_key(MSY_RELAY_DEVICE, call->successor, call->device,
-                                MSY_SIGN_PUBLIC_BYTES);
-            is_listed = msy_relay_get(call->storage, &key, &row);
+    bool is_listed = false;
+    while (!is_listed && forward_allows(&call->request) && forward_next(call, &name, id)) {
+        const struct msy_relay_key key =
+            msy_relay_key(MSY_RELAY_DEVICE, id, call->device, MSY_SIGN_PUBLIC_BYTES);
+        is_listed = msy_relay_get(call->storage, &key, &row);
+        if (is_listed || !found || forward_succeeds(call, id, call->successor)) {
+            memcpy(call->successor, id, sizeof id);
         }
+        found = true;
     }
-    call->request.id = found ? call->successor : call->request.id;
-    return found && msy_relay_box_get(call->storage, call->successor, &call->box);
+    if (!found || (call->request.op == MSY_PUT_JOIN && forward_has_rival(call))) {
+        return false;
+    }
+    call->lost_id = msy_bytes(call->request.id, MSY_MAILBOX_ID_BYTES);
+    call->request.id = call->successor;
+    return msy_relay_box_get(call->storage, call->successor, &call->box);
 }

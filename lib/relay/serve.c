@@ -134,7 +134,8 @@ static meshsync_status serve_drop_items(struct msy_relay_call *call)
     return MESHSYNC_OK;
 }
 
-/* Appends an item. Without a file, its bytes are those of the request. */
+/* Appends an item. Without a file, its bytes are those of the request. A forwarded join request
+ * starts with the id that it named, from which the members derive its key. */
 static void serve_append(struct msy_relay_call *call, struct msy_relay_row *item)
 {
     struct msy_relay_box *box = &call->box;
@@ -148,7 +149,10 @@ static void serve_append(struct msy_relay_call *call, struct msy_relay_row *item
     /* A join request repeats the mark before it, so that its position outlives it. */
     item->at = (struct msy_mailbox_position){box->last, box->envelope.mark};
     (void)msy_buf_append(call->data, call->device, SERVE_KEY_BYTES);
-    (void)msy_buf_append(call->data, call->request.data.data, item->file == 0 ? item->size : 0);
+    if (item->file == 0) {
+        (void)msy_buf_append(call->data, call->lost_id.data, call->lost_id.len);
+        (void)msy_buf_append(call->data, call->request.data.data, item->size - call->lost_id.len);
+    }
     item->data = msy_buf_bytes(call->data);
     const struct msy_relay_key key = serve_item_key(call, box->last);
     msy_relay_put(call->storage, &key, item);
@@ -258,8 +262,8 @@ static void serve_displace_join(struct msy_relay_call *call)
 
 static meshsync_status serve_join(struct msy_relay_call *call)
 {
-    struct msy_relay_row item = {.size = call->request.data.len, .value = 1};
-    if (item.size == 0 || item.size > MSY_MAILBOX_JOIN_BYTES_MAX) {
+    struct msy_relay_row item = {.size = call->lost_id.len + call->request.data.len, .value = 1};
+    if (call->request.data.len == 0 || item.size > MSY_MAILBOX_JOIN_BYTES_MAX) {
         return MESHSYNC_E_INVALID;
     }
     serve_remove_join(call, call->device);
@@ -714,6 +718,7 @@ void msy_relay_serve(struct msy_relay_call *call)
 {
     call->reply = (struct msy_mailbox_reply){.status = MESHSYNC_E_NOT_FOUND};
     call->may_wait = false;
+    call->lost_id = msy_bytes(NULL, 0);
     call->role = MSY_MAILBOX_GUEST;
     if (!msy_relay_box_get(call->storage, call->request.id, &call->box) &&
         !msy_relay_forward(call)) {

@@ -22,6 +22,7 @@ struct msy_relay_call {
     struct msy_mailbox_reply reply;          /* Void if the round fails. */
     bool may_wait;                           /* True if this is a WAIT without news. */
     uint8_t successor[MSY_MAILBOX_ID_BYTES]; /* See relay/forward.h. */
+    meshsync_bytes lost_id;                  /* The id that a forwarded request named, or empty. */
     struct msy_relay_box box;
     uint64_t role;
 };

@@ -41,6 +41,7 @@ struct msy_relay_session {
     struct msy_buf replies; /* Of this round. */
     uint8_t device[32];
     uint8_t id[MSY_MAILBOX_ID_BYTES]; /* The mailbox of its last request. */
+    uint64_t box_bit;                 /* Of that mailbox, or of its successor. */
     uint64_t source;
     uint64_t active_ms, paused_until_ms;
     struct msy_mailbox_fields wait;
@@ -241,6 +242,7 @@ static void session_execute(struct msy_relay *relay, struct msy_relay_session *s
     server_begin(relay);
     msy_relay_serve(&call);
     memmove(session->id, request->id, sizeof session->id);
+    session->box_bit = msy_relay_box_bit(call.request.id);
     session->in_round = true;
     session->is_listed = call.role != MSY_MAILBOX_GUEST;
     session->was_listed = session->was_listed || session->is_listed;
@@ -350,7 +352,7 @@ static void server_round(struct msy_relay *relay, uint64_t now_ms)
             if (pass == 0) {
                 bytes += session_serve(relay, at, now_ms);
             } else if (at->wait_until_ms != 0 &&
-                       (is_due || (relay->storage.changed & msy_relay_box_bit(at->id)) != 0)) {
+                       (is_due || (relay->storage.changed & at->box_bit) != 0)) {
                 session_resume(relay, at, is_due ? 0 : at->wait_until_ms);
             }
             bytes += at->replies.len;

@@ -180,6 +180,38 @@ def lost_mailbox(scene: Scene, checks: Checks) -> None:
     checks.that(thief.run("sync").code == 5 and not value(thief, "f"), "the revoked one stays out")
 
 
+def tickets_of_a_lost_mailbox(scene: Scene, checks: Checks) -> None:
+    hub, a = begin(scene)
+    unaware, back, thief = (admit(scene, a, name) for name in ("unaware", "back", "thief"))
+    waiting, early = scene.join(a, "waiting"), scene.join(a, "early")
+    once, ticket = (do(a, "space", "invite", "s", "--uses", uses)["ticket"] for uses in "19")
+    do(a, "access", "revoke", "s", id_of(thief))
+    sync(a, waiting)
+    replace_mailboxes(hub)
+    do(a, "put", "s", "c", "k", "v")
+    for name in "replaced", "current":
+        do(a, "relay", "add", "s", do(hub, "relay", "create", name)["ticket"])
+        sync(a)
+    sync(waiting, early, admit(scene, a, "recent"), waiting, early)
+    checks.equal(value(early, "k"), "v", "a member that never knew the lost mailbox admits")
+    late = admit(scene, unaware, "late")
+    first, second = scene.place.node("first"), scene.place.node("second")
+    for node in back, thief:
+        do(node, "space", "leave", "s", "--erase")
+        do(node, "space", "join", ticket)
+    for node in first, second:
+        do(node, "space", "join", once)
+    sync(back, first, a, first, back, second, thief, a)
+    checks.that("used up" in second.run("sync", seconds=SECONDS).err, "a refusal is forwarded")
+    checks.equal((thief.run("sync", seconds=SECONDS).code, value(thief, "k")), (5, ""),
+                 "a revoked device stays out")
+    for node in waiting, early, late, first, back:
+        do(node, "put", "s", "c", id_of(node), "v")
+        sync(node, a)
+        checks.equal((value(node, "k"), value(a, id_of(node)), status(node)["faults"]),
+                     ("v", "v", 0), f"{node.folder} reads and writes")
+
+
 def rolled_back(scene: Scene, checks: Checks) -> None:
     hub, a = begin(scene)
     b, thief, gone = (admit(scene, a, name) for name in ("b", "thief", "gone"))
@@ -252,7 +284,7 @@ def kept_sample(scene: Scene, checks: Checks) -> None:
     checks.equal(get(scene, a, "f"), b"kept" * 999, "the stored earlier secret opens the file")
 
 
-SCENES = (kept_sample,
+SCENES = (kept_sample, tickets_of_a_lost_mailbox,
           uploader_gone, uploader_revoked, announced_by_a_member, deleted_files, lost_mailbox,
           rolled_back, damaged_index, *map(recovers, ("reader", "writer", "admin", "founder")))
 
