@@ -77,6 +77,19 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_private_lost(meshsync_n
                                                                       int32_t *lost,
                                                                       meshsync_error *error);
 
+/**
+ * Get a number that tells this copy of the private files from others, such as one made by `cp -a`.
+ * A change of the files' owner or mode changes it too. A disk snapshot keeps it.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_IO  Also if meshsync_private_locked() was never called on the node's folder.
+ * @threads Any. Blocks on the disk.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_private_copy_id(meshsync_node *node,
+                                                                         uint64_t *id,
+                                                                         meshsync_error *error);
+
 MESHSYNC_END_DECLS
 
 #endif

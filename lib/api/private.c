@@ -49,6 +49,13 @@ meshsync_status meshsync_private_locked(meshsync_node *node, const char *name,
     return status == MESHSYNC_OK ? msy_private_locked(node, name, callback, user, error) : status;
 }
 
+meshsync_status meshsync_private_copy_id(meshsync_node *node, uint64_t *id, meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    status = status == MESHSYNC_OK ? msy_check_given(id, "id", error) : status;
+    return status == MESHSYNC_OK ? msy_private_copy_id(node, id, error) : status;
+}
+
 meshsync_status meshsync_private_lost(meshsync_node *node, int32_t *lost, meshsync_error *error)
 {
     meshsync_status status = msy_check_node(node, &node, error);

@@ -269,6 +269,22 @@ meshsync_status msy_private_locked(meshsync_node *node, const char *name,
     return status;
 }
 
+/* The lock file is never written, and no tool can copy the change time of an inode. */
+meshsync_status msy_private_copy_id(meshsync_node *node, uint64_t *id, meshsync_error *error)
+{
+    struct stat lock;
+    uint8_t hash[16];
+    if (fstatat(node->folder_fd, "private/lock", &lock, AT_SYMLINK_NOFOLLOW) != 0) {
+        return msy_fail_errno(error, MESHSYNC_E_IO, errno, "cannot inspect the file private/lock");
+    }
+    const uint64_t numbers[] = {lock.st_ino, (uint64_t)lock.st_ctim.tv_sec,
+                                (uint64_t)lock.st_ctim.tv_nsec};
+    const meshsync_bytes part = msy_bytes(numbers, sizeof numbers);
+    msy_hash(hash, sizeof hash, &part, 1);
+    *id = msy_get_be64(hash);
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_private_lost(meshsync_node *node, int32_t *lost, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;

@@ -19,6 +19,7 @@ meshsync_status msy_private_write(meshsync_node *node, const char *name, meshsyn
                                   meshsync_error *error);
 meshsync_status msy_private_locked(meshsync_node *node, const char *name,
                                    meshsync_private_fn callback, void *user, meshsync_error *error);
+meshsync_status msy_private_copy_id(meshsync_node *node, uint64_t *id, meshsync_error *error);
 meshsync_status msy_private_lost(meshsync_node *node, int32_t *lost, meshsync_error *error);
 /* Re-encrypts the files of a stopped node. `from` is NULL if it was plain. It may be repeated. */
 meshsync_status msy_private_convert(const char *path, const uint8_t *from, const uint8_t *to,

@@ -841,6 +841,7 @@ const struct api_case api_cases[] = {
     {"meshsync_key_protect meshsync_key_unprotect meshsync_encrypt meshsync_shrink_with "
      "meshsync_known_peers_with meshsync_node_key_info meshsync_node_unlock_key "
      "meshsync_private_read meshsync_private_write meshsync_private_locked meshsync_private_lost "
+     "meshsync_private_copy_id "
      "meshsync_restore_into meshsync_key_inspect meshsync_salvage meshsync_node_journal_damage",
      case_encryption},
     {"meshsync_key_rotate meshsync_key_discard", case_rotate},

@@ -22,9 +22,11 @@ static meshsync_status keys_read_private(meshsync_node *node, meshsync_error *er
     uint8_t found[4];
     size_t len = 0;
     int32_t lost = 1;
+    uint64_t copy = 0;
     int calls = 0;
     meshsync_status status = meshsync_private_locked(node, "a", keys_count_call, &calls, error);
     assert_int_equal(calls, status == MESHSYNC_OK);
+    status = status == MESHSYNC_OK ? meshsync_private_copy_id(node, &copy, error) : status;
     status = status == MESHSYNC_OK ? meshsync_private_lost(node, &lost, error) : status;
     if (status == MESHSYNC_OK) {
         status = meshsync_private_read(node, "a", found, sizeof found, &len, error);

@@ -383,6 +383,39 @@ def test_a_restored_budget_rises_with_a_later_total(sites, caplog):
     assert caplog.text.count(f"rises from {before:.4g}") == 1
 
 
+@pytest.mark.parametrize(("earlier", "snapshot"), [(0, False), (1, True), (33, False), (33, True)])
+def test_charges_in_a_copy_of_the_folder_add_up(sites, caplog, earlier, snapshot):
+    def put_back(folder):
+        if not snapshot:
+            (folder / "private/lock").rename(sites.folder / "lock")
+        for file in folder.rglob("*"):
+            if file.is_file() and file != folder / "private/lock":
+                file.unlink()
+        shutil.copytree(sites.folder / "copy", folder, dirs_exist_ok=True,
+                        ignore=shutil.ignore_patterns("lock") if snapshot else None)
+
+    def charge():
+        task = sites[2].create_task(os.urandom(4).hex(), size=2, clip=1, rounds=earlier + 3,
+                                    contributors=sites.ids, aggregators=sites.ids[2:], **NOISE)
+        task.aggregate(once=True)
+        return spend(sites, task.id)
+
+    assert all(charge() for _ in range(earlier))
+    sites.reopen(2, lambda folder: shutil.copytree(folder, sites.folder / "copy"))
+    assert charge()
+    sites.sync()
+    sites.reopen(2, put_back)
+    assert charge()
+    sites.sync()
+    assert charge()
+    assert len(sites[2].maps("meshsync.budgets")[sites.ids[2]]["people"]) <= 17 + 16 * 34
+    if snapshot and earlier > 32:
+        sites.reopen(2)
+        assert "may be too low" in caplog.text
+    else:
+        assert not charge()
+
+
 def test_a_backup_from_before_a_rotation_counts_later_charges(sites, caplog):
     ids = open_tasks(sites, 2)
     assert spend(sites, ids[0])

@@ -8,6 +8,9 @@
 
 enum { BUDGET_SYNC_MS = 10000, BUDGET_POLL_MS = 20 }; /* The wait for one space to catch up. */
 enum { BUDGET_HISTORY_MAX = 256 }; /* Changes of an entry that are searched for an undone total. */
+/* An account with fewer pairs adds one for each charge, or for each copy of the node's folder. The
+ * remaining pairs are left for merges. */
+enum { BUDGET_CHARGE_PAIRS_MAX = 32, BUDGET_COPY_PAIRS_MAX = 128 };
 
 struct budget {
     meshsync_node *node;
@@ -16,6 +19,7 @@ struct budget {
     struct msy_fed_account *account;
     double epsilon, delta; /* The arguments of meshsync_budget_set(). */
     const double *spent;
+    bool forked;              /* Two copies of the file may have charged the same pair. */
     uint32_t entries;         /* Counts the ledger entries that were merged. */
     struct msy_fed_view view; /* The arguments of msy_fed_put_charged(). */
     const struct msy_fed_draft *input;
@@ -43,6 +47,7 @@ static meshsync_status budget_merge_entry(struct budget *at, meshsync_space *spa
     meshsync_entry entry;
     meshsync_sibling sibling;
     uint32_t next = 0;
+    uint32_t copies = 0;
     const bool takes_limit = at->account->lives_count == 0;
     meshsync_hex_format(device, MESHSYNC_NODE_ID_BYTES, id);
     const meshsync_bytes parts[] = {meshsync_bytes_of(id), meshsync_bytes_of(at->name)};
@@ -60,6 +65,9 @@ static meshsync_status budget_merge_entry(struct budget *at, meshsync_space *spa
                             id, at->name, meshsync_space_name(space));
         }
         at->entries += 1;
+        copies += other.lives[0].id == at->account->lives[0].id ? 1 : 0;
+        at->forked =
+            at->forked || (copies > 1 && at->account->lives_count > BUDGET_CHARGE_PAIRS_MAX);
         if (takes_limit) {
             at->account->epsilon = other.epsilon;
             at->account->delta = other.delta;
@@ -230,6 +238,13 @@ static meshsync_status budget_catch_up(struct budget *at)
     const uint64_t before = msy_fed_account_spent(account);
     char text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
     meshsync_status status = budget_merge_ledgers(at);
+    if (status == MESHSYNC_OK && at->forked) {
+        (void)snprintf(text, sizeof text,
+                       "budget \"%.64s\" was charged in two copies of this node; if one was a disk "
+                       "snapshot, the total may be too low, so state what the budget has spent",
+                       at->name);
+        status = meshsync_node_alarm(at->node, text, &at->error);
+    }
     if (status != MESHSYNC_OK || msy_fed_account_spent(account) == before) {
         return status;
     }
@@ -264,6 +279,33 @@ static meshsync_status budget_refresh(struct budget *at)
     return status;
 }
 
+/* Pairs merge by their maximum, so charges add up only if no other copy of the file uses the pair. */
+static meshsync_status budget_add(struct budget *at, uint64_t cost)
+{
+    struct msy_fed_account *account = at->account;
+    uint64_t id = 0;
+    uint32_t pair = 0;
+    const meshsync_status status = meshsync_private_copy_id(at->node, &id, &at->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    id ^= account->lives[0].id;
+    if (account->lives_count < BUDGET_CHARGE_PAIRS_MAX) {
+        randombytes_buf(&id, sizeof id);
+    }
+    while (pair < account->lives_count && account->lives[pair].id != id) {
+        pair++;
+    }
+    if (pair >= BUDGET_COPY_PAIRS_MAX) {
+        pair = 0;
+    } else if (pair == account->lives_count) {
+        account->lives[account->lives_count++].id = id;
+        account->lives[pair].cost = 0;
+    }
+    account->lives[pair].cost += cost;
+    return budget_save(at);
+}
+
 static void budget_charge_locked(void *user)
 {
     struct budget *at = user;
@@ -282,8 +324,7 @@ static void budget_charge_locked(void *user)
             at->name, msy_fed_epsilon(msy_fed_account_spent(account) + cost, account->delta),
             account->epsilon);
     } else if (at->status == MESHSYNC_OK) {
-        account->lives[0].cost += cost;
-        at->status = budget_save(at);
+        at->status = budget_add(at, cost);
     }
     /* Under the lock, so that another task cannot replace this total by an earlier one. */
     if (at->status == MESHSYNC_OK) {
