@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 from harness import Place, concurrently, main, wait
-from test_failover import DRIVER, RECORDS, Outside, expect, expect_roles, mesh, states
+from test_failover import DRIVER, RECORDS, Link, Outside, expect, expect_roles, mesh, states
 
 
 def carry(place, sender, receiver):
@@ -112,6 +112,37 @@ def relay_outage(checks, place):
     expect(checks, "the owner answers again",
            lambda: b.values(RECORDS)["source/in"]["serial"] > serial, a, b)
     checks.equal((states(b), outside.read("starts")), ({"standby"}, [None]), "the owner stays")
+    expect(checks, "the owner reports its outage",
+           lambda: "intermittent" in (b.connector("in").get("error") or ""), a, b)
+
+
+def intermittent_link(checks, place):
+    a, b = nodes = mesh(place, "seldom", 2)
+    outside = Outside(place, "seldom")
+    source = outside.section("source", "in", nodes)
+    link = Link(a.configure(source))
+    b.configure(source).start(listen=[], peers=[link.address])
+    expect_roles(checks, a, b)
+    link.cut()
+    expect_roles(checks, b)  # The first outage looks like a crash.
+    link.up = True
+    expect(checks, "one node gives way and learns", lambda: any(
+        "intermittent" in (node.connector("in").get("error") or "") for node in nodes), a, b)
+    standby = a if states(a) == {"standby"} else b
+    begin = time.monotonic()
+    link.cut()
+    expect_roles(checks, standby)
+    checks.that(time.monotonic() - begin > 30, "the next takeover needs a longer silence")
+
+
+def listening_founder(checks, place):
+    a, b, outside = offline(place, "listener")
+    outside.put("1")
+    b.configure(outside.section("source", "in", [b, a])).start(listen=[])
+    expect(checks, "the first node runs the source", outside.acked, b)
+    carry(place, b, a)
+    a.configure(outside.section("source", "in", [b, a])).start()
+    expect_no_takeover(checks, a, outside, "bundles", 13)
 
 
 def no_failover_through_bundles(checks, place):
@@ -198,6 +229,39 @@ def backup_before_rotation(checks, place):
     carry(place, a, b)
     expect(checks, "the old key continues at the new key's position",
            lambda: outside.read("starts") == [None, 2], b.start())
+
+
+def late_under_another_key(checks, place, name="rekeyed", stopped=False):
+    a, b, outside = offline(place, name)
+    b.must("backup", b.folder + ".backup")
+    b.must("key", "rotate")
+    outside.put("1", "2")
+    b.configure(outside.section("source", "in")).start()
+    expect(checks, "the source runs", outside.acked, b)
+    carry(place, b, a)
+    b.stop()
+    restore(b)
+    b.must("space", "caught-up", "s", "--assume")
+    if stopped:
+        b.must("key", "rotate")
+    outside.put("3")
+    expect(checks, "the source runs again", outside.acked, b.start())
+    if stopped:
+        b.stop()
+    carry(place, a, b)
+    if stopped:
+        b.start()
+    alarm = "lost commits up to position 2 "
+    expect(checks, "an alarm names the overlap", lambda: alarm in Path(b.log).read_text(), b)
+    b.stop()
+    Path(b.log).write_text("")
+    outside.put("4")
+    expect(checks, "the source continues", outside.acked, b.start())
+    checks.that(alarm not in Path(b.log).read_text(), "the alarm is not repeated")
+
+
+def late_after_a_second_rotation(checks, place):
+    late_under_another_key(checks, place, "forked", stopped=True)
 
 
 def copy_put_back(checks, place):
@@ -301,6 +365,8 @@ def test(checks):
         concurrently(checks, [
             failover_through_relay, no_failover_through_bundles, restore_through_relay,
             empty_mailbox, lost_commits_return, backup_before_rotation, copy_put_back, repair,
+            intermittent_link, listening_founder, late_under_another_key,
+            late_after_a_second_rotation,
             erased_position, metered_owner, relay_outage, erased_and_repaired,
             new_source_after_restore], place)
 

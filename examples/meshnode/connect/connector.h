@@ -58,6 +58,15 @@ struct connector_settings {
     uint8_t digest[16]; /* Of the section and the files that it names. */
 };
 
+/* What this process has seen of its links to the other `nodes`. Times are monotonic, or 0. */
+struct connector_outages {
+    uint64_t unreached;        /* One bit for each node that membership does not show as live. */
+    uint64_t lost_ms, back_ms; /* When such a bit was last set, and last cleared. */
+    uint64_t relay_lost_ms;    /* Since when the relay is out of reach. */
+    uint64_t changed_ms;       /* The last sign of an unsteady link. */
+    uint64_t patience_ms;      /* Added to the silence that causes a takeover. */
+};
+
 /* The members do not change during an attempt, unless noted. */
 struct connector {
     struct daemon *daemon;
@@ -67,6 +76,7 @@ struct connector {
     char space_id[2 * MESHSYNC_SPACE_ID_BYTES + 1];
     meshsync_catch_up catch_up; /* When the attempt began. */
     bool resync; /* Stays set, even across restarts of the node, until connector_resync_done(). */
+    struct connector_outages outages; /* Changes at any time, and outlasts attempts. */
     struct supervisor *supervisor;
 };
 

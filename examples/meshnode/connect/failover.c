@@ -10,6 +10,7 @@
 #include "audit/local.h"
 #include "connect/failover_nodes.h"
 #include "connect/record_copy.h"
+#include "connect/record_late.h"
 
 #define OVERLAP_REASON "the connector has run in two places at once"
 
@@ -273,13 +274,6 @@ static bool standby_may_doubt(const struct failover *own)
     return !connected || failover_has_peer(own, NULL);
 }
 
-/* Returns the owner if only the relay can show whether it is alive. */
-static const struct failover_node *standby_relayed_owner(const struct failover *own)
-{
-    const size_t rank = record_rank(own->connector, own->view.value.owner);
-    return rank < CONNECTOR_NODES_MAX && own->nodes[rank].relayed ? &own->nodes[rank] : NULL;
-}
-
 /* Silence counts only while a probe is in the mailbox, and the owner has had time to read it. */
 static bool standby_relayed_is_live(struct standby *standby, const struct failover_node *owner)
 {
@@ -366,6 +360,7 @@ static bool standby_write(struct standby *standby, bool *written)
     memcpy(value->owner, own->self, sizeof value->owner);
     value->serial = record_serial_next(value->serial);
     value->metered = own->route.metered;
+    value->patience_ms = own->connector->outages.patience_ms;
     const meshsync_status status =
         record_write(own->connector, own->key, value, &own->view, &own->error);
     *written = status == MESHSYNC_OK;
@@ -491,6 +486,9 @@ static bool standby_prepare_source(struct failover *own, bool takeover, bool *di
 {
     struct record_value *value = &own->view.value;
     const bool rewinds = source_rewinds(own->connector->settings);
+    if (!record_check_late(own, false)) {
+        return false;
+    }
     /* This node does not see the deletes that another owner has read, or that a resync skips. */
     if ((takeover || own->connector->resync) &&
         !(connector_outdate_letters(own->connector, NULL, NULL) &&
@@ -582,6 +580,7 @@ static bool standby_claim(struct standby *standby, bool mine)
         return standby_remember(standby, true, false);
     }
     if (takeover) {
+        connector->outages.lost_ms = 0; /* Only the owner knows whether it kept running. */
         connector_log(connector, MESHSYNC_LOG_WARN, "taking over from node %.16s", value->owner);
     }
     value->released = false;
@@ -648,35 +647,6 @@ static bool standby_unlisted(struct standby *standby, bool mine)
     return standby_remember(standby, false, false);
 }
 
-/* A metered first node may be running the connector, with its record still unsent. */
-static bool standby_awaits_first(const struct failover *own)
-{
-    return own->view.value.serial == 0 && own->nodes[0].relayed && !own->nodes[0].listed;
-}
-
-/* Returns why this node cannot tell whether the owner is dead, or "". */
-static const char *standby_problem(const struct failover *own)
-{
-    const struct failover_node *owner = standby_relayed_owner(own);
-    if (own->route.none) {
-        return FAILOVER_NO_ROUTE;
-    }
-    if (standby_awaits_first(own)) {
-        return "no failover until the first node has reported through the relay; sync that node, "
-               "or hand over by changing 'nodes'";
-    }
-    if (owner == NULL || own->view.value.released) {
-        return "";
-    }
-    if (own->view.value.metered) {
-        return "no failover, as the owner is metered and its silence proves nothing; if it is "
-               "dead, remove it from 'nodes'";
-    }
-    return own->route.relay_works || owner->listed
-               ? ""
-               : "no failover until this node is connected to the relay";
-}
-
 static bool standby_decide(struct standby *standby)
 {
     struct failover *own = standby->own;
@@ -684,10 +654,16 @@ static bool standby_decide(struct standby *standby)
     const struct record_value *value = &own->view.value;
     const bool mine = record_same_node(connector, own->self, value->owner);
     const bool listed = own->rank < CONNECTOR_NODES_MAX;
+    if (standby->owned && value->serial != 0 && (!mine || own->view.rivals)) {
+        failover_learn_outage(own);
+    }
     if (connector->settings->nodes.count == 0 || (mine && listed)) {
         return standby_claim(standby, mine);
     }
     if (standby->owned && !mine && value->serial != 0 && !standby_give_way(standby)) {
+        return false;
+    }
+    if (!standby_note_contact(own)) {
         return false;
     }
     connector_standby(connector, value->serial != 0 && !value->released ? value->owner : NULL,
@@ -695,10 +671,7 @@ static bool standby_decide(struct standby *standby)
     if (!listed) {
         return standby_unlisted(standby, mine);
     }
-    /* Without a route, silence says nothing about a listed owner, or about the first node. */
-    if ((own->route.none || standby_awaits_first(own)) && !value->released &&
-        (value->serial != 0 ? record_rank(connector, value->owner) < CONNECTOR_NODES_MAX
-                            : own->rank > 0)) {
+    if (standby_must_wait(own)) {
         return true;
     }
     if (failover_has_peer(own, value->owner)) {
@@ -717,7 +690,8 @@ static bool standby_decide(struct standby *standby)
         return (!refused || connector_resync_done(connector)) && standby_send_receipt(standby);
     }
     /* A takeover that needs a resync takes two attempts, and waits only in the first. */
-    const uint64_t turn_ms = connector->resync ? 0 : standby_turn_ms(standby);
+    const uint64_t turn_ms =
+        connector->resync ? 0 : standby_turn_ms(standby) + standby_patience_ms(own);
     failover_due(own, turn_ms);
     return own->looked_ms < turn_ms || standby_claim(standby, false);
 }

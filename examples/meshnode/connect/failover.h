@@ -39,9 +39,11 @@ struct failover {
     struct failover_node nodes[CONNECTOR_NODES_MAX];
     uint64_t loss_ms; /* When any member of the mesh last died or left, in Unix time. */
     struct failover_route route;
-    uint64_t kept_serial;  /* Of the local copy of a source's record (record_copy.h). */
-    bool may_be_lost;      /* The record and that copy may both have vanished without a trace. */
-    meshsync_queue *queue; /* Open only until something happens. */
+    bool met;               /* The network has at some time led to another of the nodes. */
+    uint64_t kept_serial;   /* Of the local copy of a source's record (record_copy.h). */
+    bool may_be_lost;       /* The record and that copy may both have vanished without a trace. */
+    meshsync_queue *queue;  /* Open only until something happens. */
+    uint64_t late_check_ms; /* When record_check_late() may search again. */
     uint64_t looked_ms;
     uint64_t due_ms; /* Of the next inspection, or UINT64_MAX. */
     meshsync_error error;

@@ -8,6 +8,7 @@
 
 #include "connect/failover.h"
 #include "connect/record_copy.h"
+#include "connect/record_late.h"
 
 enum { RECORD_SILENCE_MS = 60000 }; /* A standby that works writes 12 receipts in this time. */
 /* Behind a relay, a standby writes after each commit and each silence. */
@@ -162,6 +163,13 @@ static bool record_follow_standbys(struct record *record)
         own->view.value.metered = own->route.metered;
         record->dirty = true;
     }
+    /* A write that cannot leave this node would only turn a takeover into an overlap. */
+    const uint64_t patience_ms = own->connector->outages.patience_ms;
+    if (own->view.value.patience_ms != patience_ms &&
+        (own->route.relay_works || failover_has_peer(own, NULL))) {
+        own->view.value.patience_ms = patience_ms;
+        record->dirty = true;
+    }
     /* With this write, a takeover across a partition leaves siblings even if this node crashes
      * before the partition heals. */
     if (own->connector->settings->role == CONNECTOR_SINK &&
@@ -231,7 +239,7 @@ static bool record_inspect(struct record *record)
     if (self != NULL && self->hex[0] != '\0' && !self->live) {
         return connector_retry(own->connector, "this device may no longer write to the space");
     }
-    if (!record_follow_standbys(record)) {
+    if (!record_follow_standbys(record) || !record_check_late(own, true)) {
         return false;
     }
     record_advance_acks(record);
@@ -335,6 +343,7 @@ meshsync_status record_put(struct record *record, meshsync_txn *txn,
     staged->serial = record_serial_next(own->view.value.serial);
     staged->applied = progress->applied;
     staged->metered = own->route.metered;
+    staged->patience_ms = own->connector->outages.patience_ms;
     staged->partial = progress->partial;
     return record_stage(txn, own->key, staged, &own->view, error);
 }

@@ -44,6 +44,16 @@ bool record_same_node(const struct connector *connector, const char *id, const c
     return false;
 }
 
+bool record_same_origin(const struct connector *connector, const char *id, const char *other)
+{
+    char first[RECORD_ID_BYTES] = "";
+    uint32_t age = 0;
+    while (record_id_at(connector, id, age, first)) {
+        age++;
+    }
+    return record_same_node(connector, other, first);
+}
+
 size_t record_rank(const struct connector *connector, const char *id)
 {
     const struct connector_settings *settings = connector->settings;
@@ -139,6 +149,9 @@ static meshsync_status value_take_members(const char *text, size_t len, struct r
     value->released = released != 0;
     value->rewound = json_is_true(json_object_get(json, "rewound"));
     value->metered = json_is_true(json_object_get(json, "metered"));
+    const json_int_t patience_ms = json_integer_value(json_object_get(json, "patience_ms"));
+    value->patience_ms =
+        patience_ms > 0 && patience_ms <= RECORD_PATIENCE_MS_MAX ? (uint64_t)patience_ms : 0;
     value->cursors = json_incref(cursors);
     json_decref(json);
     return good ? MESHSYNC_OK : MESHSYNC_E_INVALID;
@@ -175,18 +188,23 @@ static char *value_format(const struct record_value *value)
     char *cursors = value->cursors != NULL ? json_dumps(value->cursors, JSON_COMPACT) : NULL;
     char applied[48] = "";
     char unreached[48] = "";
+    char patience[48] = "";
+    if (value->patience_ms != 0) {
+        (void)snprintf(patience, sizeof patience, ",\"patience_ms\":%" PRIu64, value->patience_ms);
+    }
     if (value->applied != 0) {
         (void)snprintf(applied, sizeof applied, ",\"applied\":%" PRIu64, value->applied);
     }
     if (value->unreached != 0) {
         (void)snprintf(unreached, sizeof unreached, ",\"unreached\":%" PRIu64, value->unreached);
     }
-    const size_t size = 320 + strlen(position) + (cursors != NULL ? strlen(cursors) : 0);
+    const size_t size = 368 + strlen(position) + (cursors != NULL ? strlen(cursors) : 0);
     char *text = value->cursors == NULL || cursors != NULL ? malloc(size) : NULL;
     if (text != NULL) {
         (void)snprintf(
-            text, size, "{\"owner\":\"%s\",\"serial\":%" PRIu64 ",\"position\":%s%s%s%s%s%s%s%s%s}",
-            value->owner, value->serial, position, applied,
+            text, size,
+            "{\"owner\":\"%s\",\"serial\":%" PRIu64 ",\"position\":%s%s%s%s%s%s%s%s%s%s}",
+            value->owner, value->serial, position, applied, patience,
             value->partial ? ",\"partial\":true" : "", value->released ? ",\"released\":true" : "",
             value->rewound ? ",\"rewound\":true" : "", value->metered ? ",\"metered\":true" : "",
             unreached, cursors != NULL ? ",\"cursors\":" : "", cursors != NULL ? cursors : "");
@@ -226,6 +244,14 @@ static void value_abridge(const struct record_value *value, char *text, size_t s
     text[msy_utf8_prefix(text, strlen(text))] = '\0';
 }
 
+void record_report_late(const struct connector *connector, const struct record_value *own,
+                        const struct record_value *late)
+{
+    struct record_view view = {.value = *own};
+    value_abridge(late, view.other, sizeof view.other);
+    record_report_overlap(connector, &view);
+}
+
 void record_report_overlap(const struct connector *connector, const struct record_view *view)
 {
     char position[sizeof view->other];
@@ -247,7 +273,8 @@ static void view_merge(const struct connector *connector, struct record_view *vi
     const uint64_t before = view->value.serial;
     const uint64_t highest = value->serial > before ? value->serial : before;
     view->overlap = before != 0;
-    view->rivals = view->rivals || (before != 0 && strcmp(value->owner, view->value.owner) != 0);
+    view->rivals = view->rivals ||
+                   (before != 0 && !record_same_origin(connector, value->owner, view->value.owner));
     if (before == 0 || value_order(connector, value) <= value_order(connector, &view->value)) {
         value_abridge(&view->value, view->other, sizeof view->other);
         record_value_fini(&view->value);

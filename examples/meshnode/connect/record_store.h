@@ -7,11 +7,14 @@
 
 enum { RECORD_KEY_BYTES = 128, RECORD_ID_BYTES = 2 * MESHSYNC_NODE_ID_BYTES + 1 };
 
+enum { RECORD_PATIENCE_MS_MAX = 48 * 3600 * 1000 }; /* Suffices for a daily sync. */
+
 struct record_value {
     char owner[RECORD_ID_BYTES];
-    uint64_t serial; /* Grows with each write of an owner. 0 means that there is no value. */
-    bool released;   /* The owner has stopped, and is not a candidate. */
-    bool metered;    /* The owner cannot answer probes through the relay. */
+    uint64_t serial;      /* Grows with each write of an owner. 0 means that there is no value. */
+    bool released;        /* The owner has stopped, and is not a candidate. */
+    bool metered;         /* The owner cannot answer probes through the relay. */
+    uint64_t patience_ms; /* How much longer than usual the owner may be silent. */
     char *position;
     uint64_t applied;
     bool partial;
@@ -48,6 +51,8 @@ bool record_id_at(const struct connector *connector, const char *id, uint32_t in
                   char earlier[RECORD_ID_BYTES]);
 /* True if `earlier` is, or once was, the id of node `id`. */
 bool record_same_node(const struct connector *connector, const char *id, const char *earlier);
+/* True if both ids stem from one key, even if a restored backup has rotated it again. */
+bool record_same_origin(const struct connector *connector, const char *id, const char *other);
 void record_value_fini(struct record_value *value);
 void record_view_fini(struct record_view *view);
 /* Returns the serial that follows. */
@@ -55,6 +60,9 @@ uint64_t record_serial_next(uint64_t serial);
 
 /* Raises the alarm that a source has read the messages of lost commits again. */
 void record_report_overlap(const struct connector *connector, const struct record_view *view);
+/* The same for a record under another key of this device. */
+void record_report_late(const struct connector *connector, const struct record_value *own,
+                        const struct record_value *late);
 
 /* Replaces *view. With `recover`, the key's history overrides an undo, a delete or damage. */
 meshsync_status record_read(const struct connector *connector, const char *key, bool recover,
