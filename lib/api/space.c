@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "api/rejoin.h"
 #include "replica/replica.h"
 #include "system/thread.h"
 
@@ -214,7 +215,8 @@ meshsync_status meshsync_space_join(meshsync_node *node, const char *ticket, con
     meshsync_space *made = NULL;
     struct msy_thread_guard guard;
     msy_thread_guard_files(&guard);
-    status = msy_admin_join(node, ticket, name == NULL ? "" : name, &made, msy_check_inner(&inner));
+    status = msy_join_within_role(node, ticket, name == NULL ? "" : name, &made,
+                                  msy_check_inner(&inner));
     msy_thread_unguard(&guard);
     *space = space_handle(made);
     status = msy_check_forward(status, &inner, "joining", error);

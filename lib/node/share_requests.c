@@ -207,7 +207,7 @@ static meshsync_status call_join(struct call *call)
     const meshsync_status status =
         call_name(call->request->text, name) &&
                 msy_share_text(call->request->data, ticket, MESHSYNC_TICKET_TEXT_BYTES_MAX)
-            ? msy_admin_join(call->node, ticket, name, &space, &call->error)
+            ? msy_admin_join(call->node, ticket, name, call->request->a != 0, &space, &call->error)
             : call_malformed(call);
     call->reply.space = space != NULL ? space->number : 0;
     msy_wipe(ticket, MESHSYNC_TICKET_TEXT_BYTES_MAX);

@@ -159,11 +159,13 @@ static bool admin_knows_peer(struct msy_addrfile *remember, const char *address)
  * peers if it crashes right after joining. If the join fails, the addresses are removed again.
  * Not inlined, because the ticket nearly fills the caller's stack frame. */
 __attribute__((noinline)) static meshsync_status
-admin_join_ticket(meshsync_node *node, const struct msy_ticket *ticket, const char *name,
+admin_join_ticket(meshsync_node *node, const struct msy_ticket *ticket, const char *name, bool asks,
                   struct msy_answer *answer, meshsync_error *error)
 {
-    const struct msy_replica_event event = {
-        .type = MSY_REPLICA_JOIN, .ticket = ticket, .gap = msy_catch_up_join_cause(node)};
+    const struct msy_replica_event event = {.type = MSY_REPLICA_JOIN,
+                                            .ticket = ticket,
+                                            .erase = asks ? 1 : 0,
+                                            .gap = msy_catch_up_join_cause(node)};
     const uint32_t count = node->remember != NULL ? ticket->addresses_count : 0;
     bool added[MSY_TICKET_ADDRESSES_MAX];
     for (uint32_t i = 0; i < count; i++) {
@@ -188,20 +190,21 @@ admin_join_ticket(meshsync_node *node, const struct msy_ticket *ticket, const ch
     return status;
 }
 
-meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char *name,
+meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char *name, bool asks,
                                meshsync_space **space, meshsync_error *error)
 {
     struct msy_answer answer = {.space = 0};
     struct msy_ticket ticket;
     if (node->client != NULL) {
         struct msy_client_call call = {.request = {.code = MSY_SHARE_JOIN,
+                                                   .a = asks ? 1 : 0,
                                                    .text = msy_key_name(name),
                                                    .data = msy_key_name(text)}};
         return admin_in_owner(node, &call, space, error);
     }
     meshsync_status status = msy_ticket_decode(text, strlen(text), &ticket, error);
     if (status == MESHSYNC_OK) {
-        status = admin_join_ticket(node, &ticket, name, &answer, error);
+        status = admin_join_ticket(node, &ticket, name, asks, &answer, error);
     }
     if (status == MESHSYNC_OK) {
         admin_dial_ticket(node, &ticket);

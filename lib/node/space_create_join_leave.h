@@ -18,7 +18,8 @@ enum { MSY_ADMIN_CREATE_LOCAL = 4 };
 meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                                  const meshsync_space_plan *plan, char *key, meshsync_space **space,
                                  meshsync_error *error);
-meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char *name,
+/* With `asks`, returns E_CONFLICT instead of replacing a ticket by one for a limited role. */
+meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char *name, bool asks,
                                meshsync_space **space, meshsync_error *error);
 /* Finds or creates a local space. */
 meshsync_status msy_admin_local(meshsync_node *node, const char *name, meshsync_space **space,

@@ -120,7 +120,7 @@ struct msy_replica_event {
      * CHANGES event emits VERIFIED if all of its changes pass their checks. */
     int32_t early;
     /* LEAVE: nonzero to erase the space's data. COMPACT: nonzero to delete only the copy that was
-     * kept for export. */
+     * kept for export. JOIN: nonzero for E_CONFLICT instead of changing to a limited role. */
     int32_t erase;
     struct msy_replica_limiter *limiter; /* SWEEP, COMPACT, WORK: consulted after each row or
                                             change. Borrowed; may be NULL. */

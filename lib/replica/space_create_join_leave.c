@@ -271,6 +271,11 @@ static meshsync_status spaces_apply(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
+static bool spaces_ticket_limits(const struct msy_ticket *ticket)
+{
+    return ticket->role != 0 && ticket->role != MSY_ACTIONS_ALL;
+}
+
 /* Gets the reason why peers refuse this device. If the device has already joined with `ticket`,
  * *reason is MESHSYNC_REFUSAL_NONE. */
 static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_space_state *space,
@@ -289,7 +294,7 @@ static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_sp
     msy_query_fini(&query);
     /* A refusal does not come back through a relay or a bundle. A new ticket therefore replaces the
      * old if it names a mailbox, or if the old one could give rights that it withholds. */
-    const bool limits = ticket->role != 0 && ticket->role != MSY_ACTIONS_ALL;
+    const bool limits = spaces_ticket_limits(ticket);
     *reason = refusal.reason == MESHSYNC_REFUSAL_NOT_SYNCED && (ticket->has_mailbox || limits)
                   ? MESHSYNC_REFUSAL_UNSPECIFIED
                   : refusal.reason;
@@ -332,6 +337,11 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
                              "this space is already here under another name: join without a name, "
                              "or erase the local copy first");
+    }
+    if (event->erase != 0 && space->row.joining && space->row.version >= 2 &&
+        space->row.label[0] == '\0' && spaces_ticket_limits(event->ticket)) {
+        return spaces_refuse(replica, event->id, MESHSYNC_E_CONFLICT,
+                             "the new role may forbid this device's earlier writes");
     }
     const bool returns = space->row.left && event->gap != MESHSYNC_GAP_NONE;
     space->row.left = false;

@@ -31,6 +31,8 @@
 /* The same if the peer transfers contents. Their requests come from another thread, which must
  * first index the new references. */
 #define MSY_PACE_ROUND_CONTENT_IDLE_MS 500u
+/* The same while the peer decides on our second ticket. It may lack the right to admit us. */
+#define MSY_PACE_ROUND_ADMISSION_MS 10000u
 
 static struct msy_mesh_link *round_link(struct msy_mesh *mesh)
 {
@@ -54,9 +56,23 @@ static bool round_awaits_grant(struct msy_mesh *mesh, const struct msy_mesh_link
     return false;
 }
 
+/* A peer admits us only after it has committed our second member record. */
+static bool round_awaits_admission(const struct msy_mesh_link *link)
+{
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        if (link->channels[i]->rejoined && link->channels[i]->state == MSY_CHANNEL_OUTBOUND) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static uint64_t round_idle_ms(struct msy_mesh *mesh)
 {
     const struct msy_mesh_link *link = round_link(mesh);
+    if (link != NULL && round_awaits_admission(link)) {
+        return MSY_PACE_ROUND_ADMISSION_MS;
+    }
     return link != NULL && (msy_content_link_is_up(link) || round_awaits_grant(mesh, link))
                ? MSY_PACE_ROUND_CONTENT_IDLE_MS + 2 * link->rtt_us / 1000
                : MSY_PACE_ROUND_IDLE_MS;
@@ -155,11 +171,10 @@ static struct msy_mesh_link *round_next(struct msy_mesh *mesh, uint64_t *soon_ms
             (link->features & MSY_FEATURE_TERMS) == 0) {
             continue;
         }
-        bool common = round_awaits_grant(mesh, link);
+        bool common = round_awaits_grant(mesh, link) || round_awaits_admission(link);
         for (uint32_t k = 0; k < link->channels_count; k++) {
             const struct msy_channel *channel = link->channels[k];
-            common = common || (msy_channel_is(channel, MSY_DIR_IN) && channel->vector_known) ||
-                     (channel->rejoined && channel->state == MSY_CHANNEL_OUTBOUND);
+            common = common || (msy_channel_is(channel, MSY_DIR_IN) && channel->vector_known);
         }
         uint64_t at_ms = link->pace->terms.asked_ms + 2 * MSY_PACE_METERED_AGAIN_MS;
         if (common && (link->pace->terms.asked_ms == 0 || at_ms <= mesh->now_ms)) {

@@ -56,7 +56,13 @@ def a_second_ticket(place, checks):
     do(guest, "space", "join", ticket(founder))
     first = do(founder, "space", "invite", "s", "--list")[0]["id"]
     do(founder, "space", "invite", "s", "--withdraw", first)
-    joined = do(guest, "space", "join", ticket(founder, "--role", "reader"))[0]
+    do(guest, "collection", "s", "r", "--type", "register")
+    do(guest, "put", "s", "r", "early", "x")
+    second = ticket(founder, "--role", "reader", "--uses", "1")
+    checks.that(guest.run("space", "join", second, "--as", "other").code != 0
+                and has(guest, "early"), "a failed join undoes nothing")
+    joined = do(guest, "space", "join", second)[0]
+    checks.that(not has(guest, "early"), "a reader keeps no write")
     checks.equal(joined["role"], "reader", "join names the role")
     assert founder.start()
     checks.that(until(lambda: "role reader" in guest.run("sync", "--peer", founder.address()).err,

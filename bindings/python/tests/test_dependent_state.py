@@ -3,6 +3,8 @@
 
 import pickle
 import shutil
+import subprocess
+import sys
 import time
 
 import pytest
@@ -172,6 +174,30 @@ def test_a_second_ticket_sets_the_role(team, caplog, uses):
     assert caplog.text.count("again, with the role reader") == 1
     assert late.table("t")["model"] == "v2"
     assert not any("early" in team[site].table("t") for site in (0, 1, 3))
+
+
+@pytest.mark.parametrize("role, how", [("reader", "owner"), ("writer", "owner"),
+                                       ("reader", "client"), ("reader", "left")])
+def test_a_second_ticket_undoes_what_its_role_forbids(team, caplog, role, how):
+    late = team.add(team.ticket)
+    late.table("t").update(early=1, model="mine")
+    late.tag("mine")
+    late.alias("best", "mine")
+    late.invite()
+    ticket = team[1].invite(role=role)
+    if how == "left":
+        late.leave()
+    if how == "client":
+        code = "import sys, meshsync; meshsync.open(sys.argv[1], client=True).join(sys.argv[2])"
+        subprocess.run([sys.executable, "-c", code, late.node.path, ticket], check=True)
+    else:
+        late.node.join(ticket)
+        assert "tags: 2, tickets: 1" in caplog.text
+    team.send(3, 1)  # The administrator is away.
+    assert dict(team[1].table("t")) == (
+        {"model": "v2"} if role == "reader" else {"model": "mine", "early": 1})
+    assert len(team[1].tags()) == len(team[0].tags())
+    assert [one.open for one in team[1].invitations()].count(False) == 1
 
 
 def test_a_member_that_erased_the_space_keeps_its_writes(team):

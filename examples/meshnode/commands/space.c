@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "alarms.h"
 #include "audit/tokens.h"
 #include "commands.h"
 #include "commands/access.h"
@@ -250,6 +251,8 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
     if (strcmp(argv[0], "-") == 0) {
         code = read_text(ctx, PASTED_TICKET_BYTES_MAX, &text, &len);
     }
+    meshsync_queue *alarms = NULL;
+    code = code == CLI_EXIT_DONE ? alarms_begin(ctx, &alarms) : code;
     if (code == CLI_EXIT_DONE) {
         meshsync_error error = {.status = MESHSYNC_OK};
         meshsync_space *space = NULL;
@@ -260,7 +263,7 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
                                      : cli_error(ctx, status, &error);
     }
     free(text);
-    return code;
+    return alarms_end(ctx, alarms, code);
 }
 
 int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
