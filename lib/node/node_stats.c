@@ -61,6 +61,7 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
                             changes received from peers. */
 #define STATS_SUM(name, kind, help) stats->name += replica.name + mesh.name;
     MESHSYNC_STATS_MAP(STATS_SUM)
+    stats->alarms += atomic_load(&node->notices.alarms);
     stats->store_map_bytes = store.map_bytes;
     stats->store_used_bytes = store.used_bytes;
     stats->store_bytes_max = store.bytes_max;

@@ -184,6 +184,9 @@ void msy_notices_post(struct msy_notices *notices, const struct msy_notice *noti
     size_t message_len = notice->message != NULL ? strlen(notice->message) : 0;
     struct msy_notice now = *notice;
     now.unix_ms = msy_clock_unix_of(notices->clock);
+    if (notice->type == MESHSYNC_EVENT_ALARM) {
+        notices->alarms += 1;
+    }
     (void)pthread_mutex_lock(&notices->lock);
     for (struct msy_events *at = notices->first; at != NULL; at = at->next) {
         if (notice->type == MESHSYNC_EVENT_LOG && !at->logs) {

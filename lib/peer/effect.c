@@ -114,7 +114,6 @@ void msy_effect_alarm(struct msy_mesh *mesh, const struct msy_mesh_link *link, u
                       const char *message)
 {
     struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_ALARM);
-    mesh->stats.alarms += 1;
     msy_mesh_log(mesh, MSY_LOG_ERROR, link, space, "%s", message);
     if (effect != NULL) {
         effect->space = space;

@@ -40,7 +40,6 @@ meshsync_error *msy_access_scan_alarm(const struct msy_access_scan *scan)
         return NULL;
     }
     effect->space = scan->space->number;
-    scan->replica->stats.alarms += 1;
     return &effect->error;
 }
 

@@ -245,7 +245,6 @@ static meshsync_status update_report_role(struct msy_access_scan *scan)
                               : !scan->space->row.joining && !scan->space->admitted)) {
         return MESHSYNC_OK;
     }
-    /* Nothing has failed, so this event is left out of the count of alarms. */
     struct msy_replica_effect *effect = msy_replica_effect(scan->replica, MSY_REPLICA_ALARM);
     if (effect == NULL) {
         return MESHSYNC_E_NO_MEMORY;

@@ -44,7 +44,6 @@ static meshsync_status catch_up_alarm(struct msy_replica *replica,
         return MESHSYNC_E_NO_MEMORY;
     }
     effect->space = space->number;
-    replica->stats.alarms += 1;
     (void)msy_fail(&effect->error, MESHSYNC_E_PROTOCOL, "space \"%s\": " MSY_UNPROVEN_MESSAGE,
                    space->row.name);
     return MESHSYNC_OK;

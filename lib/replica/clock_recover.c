@@ -102,7 +102,6 @@ static meshsync_status recover_alarm(struct msy_replica *replica, uint64_t last_
         return MESHSYNC_E_NO_MEMORY;
     }
     const uint64_t recover_ms = msy_hlc_ms(last_hlc) - replica->now_ms;
-    replica->stats.alarms += 1;
     (void)msy_fail(&effect->error, MESHSYNC_E_CLOCK,
                    "this machine's clock was ahead and is right again; peers with an earlier "
                    "release will accept the changes from that period in %llu s",

@@ -112,7 +112,6 @@ static meshsync_status fold_derive(struct fold *at, struct msy_ws_leaf *leaf)
     }
     at->alarms = false;
     effect->space = at->space->number;
-    at->replica->stats.alarms += 1;
     (void)msy_fail(&effect->error, MESHSYNC_E_CONFLICT,
                    "an undo in \"%s\" was concurrent with the upgrade and left its counters "
                    "unchanged: undo again",

@@ -72,7 +72,6 @@ static meshsync_error *forks_raise(struct msy_replica *replica, uint32_t space,
     }
     effect->space = space;
     effect->tip = *tip;
-    replica->stats.alarms += 1;
     return &effect->error;
 }
 

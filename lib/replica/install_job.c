@@ -41,7 +41,6 @@ meshsync_error *msy_install_alarm(struct msy_replica *replica, uint32_t space)
         return NULL;
     }
     effect->space = space;
-    replica->stats.alarms += 1;
     return &effect->error;
 }
 

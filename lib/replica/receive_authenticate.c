@@ -298,7 +298,6 @@ meshsync_status msy_receive_own_epoch(struct msy_replica *replica, struct msy_sp
     }
     space->has_epoch = false;
     effect->space = space->number;
-    replica->stats.alarms += 1;
     (void)msy_fail(
         &effect->error, MESHSYNC_E_STATE,
         "a copy of this running node is writing with the same key: starting a new epoch");
@@ -423,7 +422,6 @@ static meshsync_status receive_alarm_revoked(struct msy_replica *replica,
         return MESHSYNC_E_NO_MEMORY;
     }
     effect->space = space->number;
-    replica->stats.alarms += 1;
     (void)msy_fail(
         &effect->error, MESHSYNC_E_REFUSED,
         "a member says that this device was removed from \"%s\": its writes may be excluded",

@@ -17,7 +17,6 @@ static meshsync_status conflict_alarm(struct msy_replica *replica, uint32_t spac
         return MESHSYNC_E_NO_MEMORY;
     }
     effect->space = space;
-    replica->stats.alarms += 1;
     (void)(here != NULL
                ? msy_fail(&effect->error, MESHSYNC_E_TYPE,
                           "\"%.*s\" was created with two types, %s and %s: the first one applies",

@@ -18,7 +18,6 @@ meshsync_status msy_seal_alarm(struct msy_replica *replica, const struct msy_spa
         return MESHSYNC_E_NO_MEMORY;
     }
     effect->space = space->first;
-    replica->stats.alarms += 1;
     (void)msy_fail(&effect->error, MESHSYNC_E_REFUSED, "a snapshot of \"%s\" signed by %016llx %s",
                    space->row.name, (unsigned long long)msy_get_be64(signer), what);
     return MESHSYNC_OK;

@@ -151,7 +151,6 @@ static meshsync_status fetch_alarm(struct msy_tag_job *job, const struct msy_spa
         return MESHSYNC_E_NO_MEMORY;
     }
     effect->space = space->first;
-    job->replica->stats.alarms += 1;
     (void)msy_fail(&effect->error, MESHSYNC_E_CONFLICT,
                    "a peer's data for the tag \"%s\" of \"%s\" does not match the tag's digest: "
                    "read it on the node that created it, or delete it",
