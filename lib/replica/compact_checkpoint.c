@@ -235,6 +235,31 @@ meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_spa
     return status;
 }
 
+meshsync_status msy_checkpoint_is_implied(struct msy_replica *replica,
+                                          const struct msy_space_state *space, uint64_t lsn,
+                                          bool *implied)
+{
+    const uint8_t *device = NULL;
+    uint8_t author[32];
+    uint64_t at_ms = 0;
+    *implied = false;
+    if (space->perms == NULL || space->perms_unsure || space->perms_stale ||
+        space->perms_next != NULL || space->unevaluated_count > 0) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_access_author(replica->txn, space->number, lsn, author, &at_ms);
+    /* The author still writes its checkpoint, which earlier releases need. */
+    *implied = status == MESHSYNC_OK && msy_perms_now(space->perms, author).level == 1 &&
+               memcmp(author, msy_identity_public(replica->identity), sizeof author) != 0;
+    for (uint32_t i = 0; *implied && (device = msy_perms_device(space->perms, i)) != NULL; i++) {
+        const uint32_t level = msy_perms_now(space->perms, device).level;
+        *implied =
+            level == 0 || level >= MSY_RULES_LEVELS || memcmp(device, author, sizeof author) == 0;
+    }
+    return status;
+}
+
 /* ---- Acknowledging ---- */
 
 static meshsync_status checkpoint_acknowledge(struct msy_replica *replica,

@@ -165,8 +165,14 @@ static meshsync_status erasure_plan(struct msy_erasure *job, struct msy_erased *
     if (job->lsns_count > 0) {
         status = msy_checkpoint_limit(job->replica, job->space, 0, &end);
     }
-    while (status == MESHSYNC_OK && job->first > 0 && job->lsns[job->first - 1] < end &&
-           job->keys_count < ERASURE_KEYS_ENOUGH) {
+    while (status == MESHSYNC_OK && job->first > 0 && job->keys_count < ERASURE_KEYS_ENOUGH) {
+        const uint64_t lsn = job->lsns[job->first - 1];
+        bool stable = lsn < end;
+        status =
+            stable ? status : msy_checkpoint_is_implied(job->replica, job->space, lsn, &stable);
+        if (!stable) {
+            break;
+        }
         job->first -= 1;
         status = erasure_add_keys(job, &erased->pathlog, job->lsns[job->first]);
     }
