@@ -58,7 +58,10 @@ const char *explain_timeout(meshsync_space *space, const char *text,
     meshsync_refusal refusal = {.size = sizeof refusal};
     const bool known = meshsync_space_refusal(space, &refusal, NULL) == MESHSYNC_OK &&
                        refusal.reason != MESHSYNC_REFUSAL_NONE;
-    (void)snprintf(message, TIMEOUT_MESSAGE_BYTES, "%s%s%s", text, known ? "; " : "",
-                   known ? refusal.message : "");
+    meshsync_catch_up state = {.size = sizeof state};
+    const bool lacks = meshsync_space_catch_up_get(space, &state, NULL) == MESHSYNC_OK &&
+                       state.has_data != 0 && state.caught_up == 0;
+    const char *why = known ? refusal.message : lacks ? state.message : "";
+    (void)snprintf(message, TIMEOUT_MESSAGE_BYTES, "%s%s%s", text, why[0] != '\0' ? "; " : "", why);
     return message;
 }

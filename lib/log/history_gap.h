@@ -62,8 +62,8 @@ struct msy_unproven {
 };
 
 #define MSY_UNPROVEN_MESSAGE                                                                       \
-    "values arrived as erased, but their erasure has not: sync with another member; if this "      \
-    "lasts, the sender withheld them, so restore or join again without that sender"
+    "values arrived as erased without their erasure: sync directly with another member, or "       \
+    "run 'meshnode bundle apply FILE --trust' with a full bundle of one"
 
 /* A malformed row covers the whole log, and belongs to no copy. */
 meshsync_status msy_unproven_read(struct msy_store_txn *txn,

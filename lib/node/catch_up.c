@@ -75,6 +75,24 @@ meshsync_status msy_catch_up_get(meshsync_space *space, meshsync_catch_up *state
     return MESHSYNC_OK;
 }
 
+meshsync_status msy_catch_up_proven(meshsync_space *space, meshsync_status failure,
+                                    meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_unproven_check(txn, space->id, UINT64_MAX);
+    msy_node_end_read(txn);
+    if (status == MESHSYNC_E_BUSY) {
+        return msy_fail(error, failure, "space \"%s\": " MSY_UNPROVEN_MESSAGE, space->name);
+    }
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status, "space \"%s\": %s", space->name,
+                                            meshsync_strerror(status));
+}
+
 static meshsync_status catch_up_store(meshsync_space *space, meshsync_bytes report,
                                       meshsync_error *error)
 {
@@ -102,7 +120,7 @@ meshsync_status msy_catch_up_report(meshsync_space *space, const struct msy_gap_
     bool changes = false;
     meshsync_status status = catch_up_read(space, report, &gap, &changes, &unproven, error);
     if (status == MESHSYNC_OK &&
-        (changes || (unproven.first != 0 && report->route == MESHSYNC_ROUTE_ASSUMED))) {
+        (changes || (unproven.first != 0 && report->route != MESHSYNC_ROUTE_RELAY))) {
         status = catch_up_store(space, msy_bytes(report, sizeof *report), error);
     }
     if (status == MESHSYNC_OK && report->source != MSY_SOURCE_AHEAD) {

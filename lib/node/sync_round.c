@@ -2,6 +2,7 @@
 /* Requests a sync round from the mesh state machine and waits for it to finish. */
 #include "node/sync_round.h"
 
+#include "node/catch_up.h"
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/share_client.h"
@@ -182,6 +183,22 @@ static void round_explain(meshsync_node *node, meshsync_error *error)
     }
 }
 
+/* A round that leaves values missing must not report that everything is in sync. */
+static meshsync_status round_check_proven(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        meshsync_refusal refusal = {.size = sizeof refusal};
+        if (msy_wait_refusal(node, space->number, &refusal) != MESHSYNC_OK ||
+            refusal.reason != MESHSYNC_REFUSAL_LEFT) {
+            status = msy_catch_up_proven(space, MESHSYNC_E_UNREACHABLE, error);
+        }
+    }
+    return status;
+}
+
 static uint64_t round_unspent(const struct msy_pace_round *round, uint64_t spent)
 {
     return spent < round->bytes_max ? round->bytes_max - spent : 0;
@@ -242,6 +259,9 @@ static meshsync_status round_run(meshsync_node *node, enum msy_round_owner owner
         round.more =
             round.more || msy_files_hooks.remain(node, round_unspent(&round, round.in_bytes),
                                                  round_unspent(&round, round.out_bytes));
+    }
+    if (status == MESHSYNC_OK && round.peers > 0 && !round.more) {
+        status = round_check_proven(node, error);
     }
     if (!runs || round_release(node, owner)) {
         status = msy_fail(error, MESHSYNC_E_BUSY, "a sync is already running");

@@ -5,6 +5,7 @@
 
 #include <time.h>
 
+#include "node/catch_up.h"
 #include "node/common.h"
 #include "node/device_keys.h"
 #include "node/share_client.h"
@@ -21,6 +22,8 @@ static meshsync_status wait_here(meshsync_node *node, uint32_t space, const stru
 {
     struct msy_store_txn *txn = NULL;
     struct msy_vector own;
+    /* A wait for mere acknowledgements promises nothing about reads. */
+    const uint8_t *id = wait->k == 0 || wait->agreed ? msy_node_space_id(node, space) : NULL;
     *here = false;
     meshsync_status status = msy_node_begin_read(node, &txn, NULL);
     if (status != MESHSYNC_OK) {
@@ -36,6 +39,11 @@ static meshsync_status wait_here(meshsync_node *node, uint32_t space, const stru
         if (status == MESHSYNC_OK && *here && wait->k == 0) {
             status = msy_tag_arrived(txn, space, tip, here);
         }
+    }
+    if (status == MESHSYNC_OK && *here && id != NULL) {
+        struct msy_unproven unproven;
+        status = msy_unproven_read(txn, id, &unproven);
+        *here = unproven.first == 0;
     }
     msy_vector_fini(&own);
     msy_node_end_read(txn);
@@ -441,7 +449,9 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
                      ? MESHSYNC_E_TIMEOUT
                      : msy_wait_progress(node, here ? MSY_PROGRESS_PEERS : MSY_PROGRESS_COMMITS,
                                          version, wait->deadline_ms);
-        if (status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, space->number, error)) {
+        if (status == MESHSYNC_E_TIMEOUT &&
+            (msy_wait_explain(node, space->number, error) ||
+             (!here && msy_catch_up_proven(space, status, error) == status))) {
             return status;
         }
         if (status == MESHSYNC_E_TIMEOUT) {
@@ -537,6 +547,31 @@ meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wai
     return status;
 }
 
+static meshsync_status wait_proven(meshsync_space *space, uint64_t deadline_ms,
+                                   meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    meshsync_error why = {.status = MESHSYNC_OK};
+    meshsync_status status = MESHSYNC_OK;
+    meshsync_status waited = MESHSYNC_OK;
+    if (msy_progress_enter(&node->progress) != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
+    }
+    while (waited == MESHSYNC_OK) {
+        const uint64_t version = msy_progress_version(&node->progress);
+        status = msy_catch_up_proven(space, MESHSYNC_E_TIMEOUT, &why);
+        if (status != MESHSYNC_E_TIMEOUT || msy_clock_mono_ms() >= deadline_ms) {
+            break;
+        }
+        waited = msy_wait_progress(node, MSY_PROGRESS_COMMITS, version, deadline_ms);
+    }
+    msy_progress_leave(&node->progress);
+    if (waited == MESHSYNC_E_CANCELLED) {
+        return msy_fail(error, waited, "the node is closing");
+    }
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", why.message);
+}
+
 meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, meshsync_error *error)
 {
     meshsync_node *node = space->node;
@@ -547,7 +582,7 @@ meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, mes
         return msy_client_wait(node, request, deadline_ms, error);
     }
     if (atomic_load(&space->synced)) {
-        return MESHSYNC_OK;
+        return wait_proven(space, deadline_ms, error);
     }
     if (!msy_network_started(node->network)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
@@ -563,14 +598,17 @@ meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, mes
             status = msy_wait_progress(node, MSY_PROGRESS_PEERS, version, deadline_ms);
         }
     }
+    if (status == MESHSYNC_OK) { /* The node may close as soon as this call has left. */
+        status = wait_proven(space, deadline_ms, error);
+        msy_progress_leave(&node->progress);
+        return status;
+    }
     msy_progress_leave(&node->progress);
     if (status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, space->number, error)) {
         return status;
     }
-    return status == MESHSYNC_OK
-               ? status
-               : msy_fail(error, status,
-                          status == MESHSYNC_E_TIMEOUT ? "the initial sync of \"%s\" timed out"
-                                                       : "the node of \"%s\" is closing",
-                          space->name);
+    return msy_fail(error, status,
+                    status == MESHSYNC_E_TIMEOUT ? "the initial sync of \"%s\" timed out"
+                                                 : "the node of \"%s\" is closing",
+                    space->name);
 }

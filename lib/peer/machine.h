@@ -207,6 +207,7 @@ struct msy_mesh_space {
     uint64_t recheck_at_ms;
     uint64_t digest_at_ms;
     bool touched;                        /* True if the current commit has records of this space. */
+    uint64_t unproven_lsn;               /* The first change with an unproven redaction, or 0. */
     struct msy_mesh_space *touched_next; /* Next in the list of touched spaces. */
     uint32_t kept_count;                 /* Number of sessions that we need to keep and that have
                                             this space open. */

@@ -93,6 +93,7 @@ meshsync_status msy_replica_note_redacted(struct msy_replica *replica,
     status = msy_unproven_read(replica->txn, space->row.id, &range);
     if (range.first == 0) {
         range = (struct msy_unproven){.space = space->number, .first = replica->lsn_last};
+        msy_replica_space_changed(replica, space);
     }
     range.last = replica->lsn_last;
     space->redactions_proven = false;
@@ -124,8 +125,6 @@ meshsync_status msy_replica_prove_redacted(struct msy_replica *replica,
         return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Await the repair. */
     }
     replica->worked = true;
-    if (range.first == 0) {
-        msy_replica_space_changed(replica, space); /* Folders may be waiting. */
-    }
+    msy_replica_space_changed(replica, space); /* Folders wait, and the mesh fetches range.first. */
     return msy_unproven_write(replica->txn, space->row.id, &range);
 }

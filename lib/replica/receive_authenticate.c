@@ -754,6 +754,9 @@ meshsync_status msy_receive_changes(struct msy_replica *replica, struct msy_spac
     if (status == MESHSYNC_OK && counts.oldest_ms != UINT64_MAX) {
         status = msy_replica_doubt_alone(replica, space, counts.oldest_ms);
     }
+    if (status == MESHSYNC_OK && counts.duplicate > 0 && !space->redactions_proven) {
+        status = msy_replica_restore_redacted(replica, space, event->bytes);
+    }
     counts.rejected += malformed ? 1 : 0;
     replica->stats.changes_duplicate += counts.duplicate;
     replica->stats.changes_rejected += counts.rejected;

@@ -12,7 +12,8 @@ struct proof {
     struct msy_rewind rewind;
     struct msy_change change;
     struct msy_leaf leaf;
-    uint64_t end; /* The first unproven change found so far, or the end of the range. */
+    uint64_t end;   /* The first unproven change found so far, or the end of the range. */
+    uint8_t *marks; /* If not NULL, one byte for each op of the range's only change. */
     /* Hashes of replayed keys. One replay covers all values of a key. */
     uint8_t seen[PROOF_SEEN_SLOTS][PROOF_SEEN_BYTES];
 };
@@ -38,8 +39,14 @@ static meshsync_status proof_replay(struct proof *proof, meshsync_bytes key)
     status = status == MESHSYNC_OK ? msy_rewind(&proof->rewind, key, leaf) : status;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < leaf->entries_count; i++) {
         const struct msy_leaf_entry *entry = &leaf->entries[i];
-        if (entry->kind == MSY_OP_ERASE && entry->lsn >= proof->rewind.from) {
-            proof->end = entry->lsn < proof->end ? entry->lsn : proof->end;
+        if (entry->kind != MSY_OP_ERASE || entry->lsn < proof->rewind.from ||
+            entry->lsn >= proof->end) {
+            continue;
+        }
+        if (proof->marks != NULL) {
+            proof->marks[entry->index] = MSY_REDACTION_UNPROVEN;
+        } else {
+            proof->end = entry->lsn;
         }
     }
     return status;
@@ -70,8 +77,8 @@ static meshsync_status proof_visit(struct proof *proof, uint64_t lsn, meshsync_b
                : status;
 }
 
-meshsync_status msy_redactions_prove(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                     struct msy_unproven *range)
+static meshsync_status proof_run(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                 struct msy_unproven *range, uint8_t *marks)
 {
     struct proof *proof = msy_new(alloc, sizeof *proof);
     if (proof == NULL) {
@@ -86,6 +93,7 @@ meshsync_status msy_redactions_prove(struct msy_alloc *alloc, struct msy_store_t
     rewind->counted = proof_precedes;
     rewind->user = rewind;
     rewind->redacted_too = true;
+    proof->marks = marks;
     proof->end = range->last + 1;
     const uint32_t mark = msy_store_mark(txn);
     for (uint64_t lsn = rewind->from; status == MESHSYNC_OK && lsn < proof->end; lsn++) {
@@ -106,4 +114,17 @@ meshsync_status msy_redactions_prove(struct msy_alloc *alloc, struct msy_store_t
     msy_change_fini(&proof->change);
     msy_free(alloc, proof, sizeof *proof);
     return status;
+}
+
+meshsync_status msy_redactions_prove(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                     struct msy_unproven *range)
+{
+    return proof_run(alloc, txn, range, NULL);
+}
+
+meshsync_status msy_redactions_mark(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                    uint32_t space, uint64_t lsn, uint8_t *marks)
+{
+    struct msy_unproven range = {space, lsn, lsn};
+    return proof_run(alloc, txn, &range, marks);
 }

@@ -10,4 +10,9 @@
 meshsync_status msy_redactions_prove(struct msy_alloc *alloc, struct msy_store_txn *txn,
                                      struct msy_unproven *range);
 
+enum { MSY_REDACTION_UNPROVEN = 0xff };
+/* Sets marks[i] to MSY_REDACTION_UNPROVEN for each such op i of the change at `lsn`. */
+meshsync_status msy_redactions_mark(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                    uint32_t space, uint64_t lsn, uint8_t *marks);
+
 #endif

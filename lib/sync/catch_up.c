@@ -4,6 +4,7 @@
 
 #include "sync/compare_vector_advertise.h"
 #include "sync/fetch_missing.h"
+#include "sync/fetch_repair.h"
 
 void msy_catch_up_advertise(struct msy_mesh *mesh, struct msy_mesh_link *link,
                             struct msy_channel *channel)
@@ -25,7 +26,13 @@ meshsync_status msy_catch_up_load(struct msy_mesh *mesh, struct msy_store_txn *t
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
     uint32_t at = 0;
-    const meshsync_status status = msy_gap_read(txn, space->id, &gap);
+    struct msy_unproven unproven;
+    meshsync_status status = msy_unproven_read(txn, space->id, &unproven);
+    if (status == MESHSYNC_OK) {
+        space->unproven_lsn = unproven.space == space->number ? unproven.first : 0;
+        msy_fetch_repair_unproven(mesh, space);
+        status = msy_gap_read(txn, space->id, &gap);
+    }
     if (status != MESHSYNC_OK || space->incomplete == msy_gap_is_open(&gap)) {
         return status;
     }
@@ -69,6 +76,7 @@ void msy_catch_up_synced(struct msy_mesh *mesh, const struct msy_mesh_space *spa
     struct msy_gap_report report = {.route = MESHSYNC_ROUTE_PEER,
                                     .source = channel->peer_incomplete ? MSY_SOURCE_INCOMPLETE
                                                                        : MSY_SOURCE_COMPLETE};
+    msy_fetch_repair_unproven(mesh, space);
     uint8_t *bytes = space->incomplete ? msy_effect_alloc(mesh, sizeof report) : NULL;
     struct msy_mesh_effect *effect = bytes != NULL ? msy_effect_add(mesh, MSY_MESH_REMEMBER) : NULL;
     if (effect != NULL) {

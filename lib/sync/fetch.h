@@ -44,9 +44,11 @@ struct msy_fetch_channel {
     bool image_metered;        /* True if image_again_ms only awaits new metering limits. */
     bool told_busy, peer_busy; /* The last MSY_PAGE_BUSY or IDLE that was sent, and received. */
     struct msy_tags_channel tags;
-    uint32_t fruitless; /* Number of consecutive streams that brought nothing new. */
-    bool asked_hidden;  /* True if the peer could not see our vector at our last WANT. */
-    bool dropped;       /* True if we dropped redacted changes of the running stream. */
+    uint32_t fruitless;    /* Number of consecutive streams that brought nothing new. */
+    bool asked_hidden;     /* True if the peer could not see our vector at our last WANT. */
+    uint64_t unproven_lsn; /* The redacted change that we last requested, and when. */
+    uint64_t unproven_ms;
+    bool dropped;   /* True if we dropped redacted changes of the running stream. */
     bool exhausted; /* True if nothing was left to fetch at some time since the last gap began. */
     struct msy_buf held;     /* Certificate ids from the peer's last SNAPSHOT. */
     uint32_t image_serial;   /* Serial number of our last request for rows; never decreases. */

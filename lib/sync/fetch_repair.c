@@ -3,7 +3,8 @@
  * Repairs damaged log records with copies from peers (docs/internals/protocol.md, section 13). A
  * reader that finds a damaged record registers its LSN with the store. We identify the change from
  * the index and request it from a peer, and the replica rewrites the record in place. A few records
- * are repaired at a time, with at most one request per link.
+ * are repaired at a time, with at most one request per link. A change with an unproven redaction is
+ * requested in the same way.
  */
 #include "sync/fetch_repair.h"
 
@@ -56,12 +57,53 @@ void msy_fetch_repair_check(struct msy_mesh *mesh)
     }
 }
 
+static bool repair_is_unproven(struct msy_mesh *mesh, const struct msy_log_repair *repair)
+{
+    const struct msy_mesh_space *space = msy_space_find(mesh, repair->space);
+    return space != NULL && space->unproven_lsn == repair->lsn &&
+           !msy_store_is_damaged(mesh->store, repair->lsn);
+}
+
+/* A peer that is still sending will probably bring the erasure. The others are asked in turn. */
+static bool repair_may_ask(const struct msy_mesh *mesh, const struct msy_channel *channel,
+                           uint64_t lsn)
+{
+    return channel->fetch->synced &&
+           (channel->fetch->unproven_lsn != lsn ||
+            mesh->now_ms - channel->fetch->unproven_ms >= MSY_LOG_REPAIR_BACKOFF_MS_MAX);
+}
+
+void msy_fetch_repair_unproven(struct msy_mesh *mesh, const struct msy_mesh_space *space)
+{
+    if (space->unproven_lsn == 0) {
+        return;
+    }
+    struct msy_log_repair *repair = repair_find(mesh, space->unproven_lsn);
+    if (repair != NULL && repair->link == 0) {
+        repair->at_ms = mesh->now_ms;
+    }
+    mesh->fetch->repair_at_ms = mesh->now_ms;
+}
+
+bool msy_fetch_repair_is_busy(const struct msy_mesh_space *space, const struct msy_mesh_link *link,
+                              const struct msy_channel *channel)
+{
+    return space->unproven_lsn != 0 && channel->fetch->synced &&
+           (link->features & MSY_FEATURE_MEND) != 0 &&
+           (link->fetch->repairing || channel->fetch->unproven_lsn != space->unproven_lsn);
+}
+
 /* Updates our list of repairs from the store's list of damaged records. */
 static void repair_refresh_list(struct msy_mesh *mesh)
 {
     uint64_t lsns[MSY_STORE_DAMAGED_MAX];
     uint32_t count = msy_store_damaged(mesh->store, lsns);
     uint32_t kept = 0;
+    for (uint32_t i = 0; i < mesh->spaces_count && count < MSY_STORE_DAMAGED_MAX; i++) {
+        if (mesh->spaces[i]->unproven_lsn != 0) {
+            lsns[count++] = mesh->spaces[i]->unproven_lsn;
+        }
+    }
     for (uint32_t i = 0; i < mesh->fetch->repairs_count; i++) {
         bool still = false;
         for (uint32_t k = 0; k < count && !still; k++) {
@@ -184,7 +226,7 @@ static meshsync_status repair_is_intact(struct msy_mesh *mesh, struct msy_store_
     if (status == MESHSYNC_OK) {
         status = msy_serve_check(mesh, &record, &repair->tip);
     }
-    *whole = status == MESHSYNC_OK;
+    *whole = status == MESHSYNC_OK && !repair_is_unproven(mesh, repair);
     if (status == MESHSYNC_E_NOT_FOUND) { /* Compaction or a swap may have removed the change. */
         uint64_t lsn = 0;
         const meshsync_status found = msy_history_find(txn, repair->space, &repair->tip.actor,
@@ -206,7 +248,8 @@ static struct msy_channel *repair_choose_peer(struct msy_mesh *mesh,
     bool best_knows = false;
     while ((channel = msy_channel_next(mesh, repair->space, MSY_DIR_IN, &at, &link)) != NULL) {
         bool knows = msy_channel_peer_seq(channel, &repair->tip.actor) >= repair->tip.seq;
-        if ((link->features & MSY_FEATURE_MEND) == 0 || link->fetch->repairing) {
+        if ((link->features & MSY_FEATURE_MEND) == 0 || link->fetch->repairing ||
+            (repair_is_unproven(mesh, repair) && !repair_may_ask(mesh, channel, repair->lsn))) {
             continue;
         }
         /* Prefer a peer whose vector lists the change, but accept any peer. Vectors omit earlier
@@ -232,6 +275,11 @@ static void repair_request(struct msy_mesh *mesh, struct msy_log_repair *repair)
     }
     meshsync_status status =
         msy_message_put_tips(&link->plain, MSY_MESSAGE_MEND, channel->ours, 0, &repair->tip, 1);
+    if (repair_is_unproven(mesh, repair)) {
+        channel->fetch->unproven_lsn = repair->lsn;
+        channel->fetch->unproven_ms = mesh->now_ms;
+        repair->tries = 0;
+    }
     repair->link = link->number;
     repair->avoid = link->number;
     repair->waits = false;
@@ -418,7 +466,8 @@ meshsync_status msy_fetch_repair_on_reply(struct msy_mesh *mesh, struct msy_mesh
     if (change.len > 0 && !repair_matches(mesh, repair, change, &trimmed)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    if (change.len == 0 || (trimmed && !msy_space_trusts(mesh, NULL, space, link->device))) {
+    if (change.len == 0 || (trimmed && !repair_is_unproven(mesh, repair) &&
+                            !msy_space_trusts(mesh, NULL, space, link->device))) {
         repair_back_off(mesh, repair);
         mesh->fetch->repair_at_ms = msy_min_u64(mesh->fetch->repair_at_ms, repair->at_ms);
         return MESHSYNC_OK;

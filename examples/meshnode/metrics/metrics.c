@@ -93,15 +93,20 @@ static void serve_health(struct daemon *daemon, bool must_write, struct http_pag
 
 static void serve_readiness(struct daemon *daemon, struct http_page *page)
 {
-    char reason[CLI_MESSAGE_BYTES_MAX] = "";
+    char reason[2 * CLI_MESSAGE_BYTES_MAX] = "";
     const struct settings *settings = daemon_settings_hold(daemon);
     for (size_t i = 0; i < settings->spaces_count && reason[0] == '\0'; i++) {
         const char *name = settings->spaces[i].name;
         meshsync_space *space = NULL;
         if (meshsync_space_find(daemon->node, name, &space, NULL) != MESHSYNC_OK ||
             meshsync_space_wait_synced(space, 0, NULL) != MESHSYNC_OK) {
-            (void)snprintf(reason, sizeof reason,
-                           "space '%s' has not had its first sync; run 'meshnode doctor'\n", name);
+            meshsync_catch_up state = {.size = sizeof state};
+            const bool lacks = space != NULL &&
+                               meshsync_space_catch_up_get(space, &state, NULL) == MESHSYNC_OK &&
+                               state.has_data != 0 && state.caught_up == 0;
+            (void)snprintf(reason, sizeof reason, "space '%s'%s%s\n", name,
+                           lacks ? ": " : " has not had its first sync; ",
+                           lacks ? state.message : "run 'meshnode doctor'");
         }
     }
     daemon_settings_release(settings);

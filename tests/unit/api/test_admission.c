@@ -406,6 +406,8 @@ static void test_a_member_marks_a_late_guest(void **state)
     invite(F, 1, ALL, &ticket); /* Further records do not repeat the alarm. */
     assert_int_equal(alarms(F), 1);
     assert_int_equal(alarms(A), 1);
+    assert_int_equal(meshsync_node_alarm(world.nodes[A], "of the program", NULL), MESHSYNC_OK);
+    assert_int_equal(alarms(A), 2);
     grant(F, X, ALL, 0);
     assert_int_equal(marked(F), 0);
 }
