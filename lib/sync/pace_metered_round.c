@@ -14,6 +14,7 @@
 #include "sync/compare_vector_advertise.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
+#include "sync/fetch_repair.h"
 #include "sync/fetch_submit.h"
 #include "sync/pace.h"
 #include "sync/pace_metered.h"
@@ -151,7 +152,8 @@ static bool round_turn_complete(struct msy_mesh *mesh, const struct msy_mesh_lin
     for (uint32_t i = 0; i < link->channels_count && complete; i++) {
         const struct msy_channel *channel = link->channels[i];
         const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-        complete = (space == NULL || !msy_want_is_busy(mesh, space, link, channel)) &&
+        complete = (space == NULL || !(msy_want_is_busy(mesh, space, link, channel) ||
+                                       msy_fetch_repair_is_busy(space, link, channel))) &&
                    !msy_want_peer_is_busy(channel) && !msy_serve_image_is_active(channel) &&
                    !channel->serving && !channel->fetching && msy_submit_is_idle(channel) &&
                    (!msy_channel_is(channel, MSY_DIR_IN) || channel->vector_known);
