@@ -42,8 +42,8 @@ static meshsync_status invites_read_facts(meshsync_space *space, struct msy_stor
     return status;
 }
 
-static meshsync_status invites_read(meshsync_space *space, struct invites_facts *facts,
-                                    meshsync_error *error)
+static meshsync_status invites_read(meshsync_space *space, bool withdraws,
+                                    struct invites_facts *facts, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
@@ -52,7 +52,9 @@ static meshsync_status invites_read(meshsync_space *space, struct invites_facts 
     }
     status = invites_read_facts(space, txn, facts);
     msy_node_end_read(txn);
-    if (status == MESHSYNC_OK && (facts->row.left || facts->row.detached)) {
+    /* A device that was never admitted withdraws its tickets just before it joins again. */
+    if (status == MESHSYNC_OK &&
+        ((facts->row.left && !(withdraws && facts->row.joining)) || facts->row.detached)) {
         return msy_fail(error, MESHSYNC_E_STATE, "this node %s space \"%s\"",
                         space->local ? "never shares the local" : "has left", space->name);
     }
@@ -177,7 +179,7 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
         spec.expires_ms =
             spec.expires_ms == 0 ? invites_now_ms(node) + INVITES_OWN_MS : spec.expires_ms;
     }
-    meshsync_status status = invites_read(space, &facts, error);
+    meshsync_status status = invites_read(space, false, &facts, error);
     if (status == MESHSYNC_OK) {
         status = invites_check(space, &facts, &spec, error);
     }
@@ -335,7 +337,7 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
     struct invites_facts facts;
     struct msy_query_invite found;
     char text[17];
-    meshsync_status status = invites_read(space, &facts, error);
+    meshsync_status status = invites_read(space, true, &facts, error);
     msy_wipe(&facts.row.invite_seed, sizeof facts.row.invite_seed);
     if (status == MESHSYNC_OK) {
         status = msy_node_begin_read(node, &txn, error);

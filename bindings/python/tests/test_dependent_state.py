@@ -192,7 +192,10 @@ def test_a_second_ticket_undoes_what_its_role_forbids(team, caplog, role, how):
         subprocess.run([sys.executable, "-c", code, late.node.path, ticket], check=True)
     else:
         late.node.join(ticket)
-        assert "tags: 2, tickets: 1" in caplog.text
+        deadline = time.monotonic() + 60
+        while "tags: 2, tickets: 1" not in caplog.text:  # Another thread writes the log.
+            assert time.monotonic() < deadline
+            time.sleep(0.01)
     team.send(3, 1)  # The administrator is away.
     assert dict(team[1].table("t")) == (
         {"model": "v2"} if role == "reader" else {"model": "mine", "early": 1})
